@@ -13,7 +13,7 @@ import { addTrees } from "./commands/trees.ts";
 import { BenchFailure, EXIT, type ExitCode } from "./processes/failure.ts";
 
 const afterHelp = `
-Exit codes: 0 measured; 1 measured, but void: the raw echo drifted by more than 10 %; 2 usage; 4 something did not
+Exit codes: 0 measured; 1 measured, but void: the machine was busy or unsteady; 2 usage; 4 something did not
 start or answer. docs/performance.md says what the rows mean.`;
 
 /** Runs one command line, without `node` and the script. */

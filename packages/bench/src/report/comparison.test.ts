@@ -19,6 +19,10 @@ function measured(id: string, ...rates: number[]): Measured {
 }
 
 function compare(...rows: Measured[]) {
+  return compareBeside(0.01, rows);
+}
+
+function compareBeside(othersShare: number, rows: Measured[]) {
   return makeComparison({
     at: new Date(0),
     machine: A_MACHINE,
@@ -27,7 +31,7 @@ function compare(...rows: Measured[]) {
     windowSeconds: 5,
     connections: 60,
     keys: 1000,
-    othersShare: 0.01,
+    othersShare,
     measured: rows,
     leftOut: [{ id: "etcd/put/256/1/spread", reason: "etcd not found" }],
   });
@@ -42,7 +46,6 @@ it("takes medians, and ratios where both rows are there", () => {
     measured("kvorum/set/256/1/spread", 15_000, 15_500, 20_000),
   );
   expect(comparison.void).toBeNull();
-  expect(comparison.warnings).toEqual([]);
   expect(comparison.ratios.map(({ name, value }) => [name, value])).toEqual([
     ["fsynced SET ÷ etcd put", 0.5],
   ]);
@@ -50,6 +53,10 @@ it("takes medians, and ratios where both rows are there", () => {
   expect(text).toMatch(/\| kvorum\/set\/256\/1\/spread \| 2 of 3, fsynced +\| +15,500 \| +32 % \|/);
   expect(text).toContain("- Left out: etcd/put/256/1/spread: etcd not found");
   expect(text).not.toContain("Void");
+});
+
+it("a busy machine makes a run void, though the control is steady", () => {
+  expect(compareBeside(0.3, [echo]).void).toMatch(/busy, so these figures do not count: .* 30 %/);
 });
 
 it("says when the run is void", () => {

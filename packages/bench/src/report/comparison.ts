@@ -18,8 +18,6 @@ export interface Comparison extends Run {
   readonly keys: number;
   /** The part of the machine, 0 .. 1, that neither the servers nor the load used during the rounds. */
   readonly othersShare: number;
-  /** What else must be said of the figures. */
-  readonly warnings: readonly string[];
   readonly rows: readonly RowSummary[];
   readonly ratios: readonly Ratio[];
   readonly leftOut: readonly LeftOut[];
@@ -35,8 +33,7 @@ export function makeComparison({ at, measured, ...parts }: ComparisonRun): Compa
     kind: "comparison",
     at: at.toISOString(),
     ...parts,
-    void: voidReason(controls),
-    warnings: [othersFault(parts.othersShare)].filter((warning) => warning !== null),
+    void: othersFault(parts.othersShare) ?? voidReason(controls),
     rows,
     ratios: ratiosOf(rows),
     windows: measured,
@@ -77,14 +74,13 @@ function whoTable({ versions }: Comparison): string {
 
 /** For the terminal and for docs/performance.md, in Markdown. */
 export function comparisonText(comparison: Comparison): string {
-  const { at, machine, rounds, windowSeconds, connections, keys, leftOut, warnings } = comparison;
+  const { at, machine, rounds, windowSeconds, connections, keys, leftOut } = comparison;
   const blocks = [
     `${at.slice(0, 10)}; ${machineLine(machine)}. Servers and clients share the cores. ${rounds} interleaved rounds of ${windowSeconds} s, ${connections} connections, ${grouped(keys)} keys; medians, and how far the rounds spread. A row is server/operation/bytes/depth/route; CPU is that of all its server processes.`,
     rowTable(comparison),
     ...(comparison.ratios.length === 0 ? [] : [ratioTable(comparison)]),
     whoTable(comparison),
     ...(comparison.void === null ? [] : [`**Void:** ${comparison.void}.`]),
-    ...warnings.map((warning) => `**Note:** ${warning}.`),
     ...(leftOut.length === 0
       ? []
       : [leftOut.map(({ id, reason }) => `- Left out: ${id}: ${reason}`).join("\n")]),

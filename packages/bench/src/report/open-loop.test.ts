@@ -37,6 +37,5 @@ it("shows medians of the rounds, all errors, and how late the driver was", () =>
   );
   expect(text).toContain("up to 1.5 ms late");
   expect(text).toContain("**Void:** it drifted.");
-  expect(text).toContain("**Note:** other processes used 20 % of the machine");
   expect(text).toContain("- Left out: redis-cluster: not found");
 });

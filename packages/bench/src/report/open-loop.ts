@@ -1,7 +1,6 @@
 /** The table of the open loop. */
 import type { PhaseReport } from "../open-loop/recorder.ts";
 import type { OpenLoop, OpenLoopRow } from "../runs/run-open-loop.ts";
-import { othersFault } from "../rounds/void-rule.ts";
 import { median, spread } from "../rounds/statistics.ts";
 import { machineLine } from "../rounds/machine.ts";
 import { grouped, markdownTable, percent } from "./markdown.ts";
@@ -17,7 +16,6 @@ function numbers({ reports }: OpenLoopRow, of: Numbers): number[] {
 
 export function openLoopText(run: OpenLoop): string {
   const { at, machine, keys, rows, missing } = run;
-  const others = othersFault(run.othersShare);
   const lateness = Math.max(0, ...rows.flatMap((row) => row.reports.map((report) => report.lateness.p99Ms)));
   const table = markdownTable(
     ["store", "mix", "keys", "per second", "p50 ms", "p99 ms", "p99.9 ms", "spread of p99", "errors"],
@@ -38,7 +36,6 @@ export function openLoopText(run: OpenLoop): string {
     `${at.slice(0, 10)}; ${machineLine(machine)}. ${grouped(keys)} keys, constant arrivals, latency from the intended start; medians of the rounds. The driver itself was up to ${lateness.toFixed(1)} ms late (p99), which is in the figures.`,
     table,
     ...(run.void === null ? [] : [`**Void:** ${run.void}.`]),
-    ...(others === null ? [] : [`**Note:** ${others}.`]),
     ...missing.map((one) => `- Left out: ${one.name}: ${one.missing}`),
   ];
   return `${blocks.join("\n\n")}\n`;

@@ -11,7 +11,7 @@ it("a run without a second control shows nothing", () => {
   expect(voidReason([])).toMatch(/fewer than two rounds/);
 });
 
-it("others may use 5 % of the machine before it is told", () => {
+it("others may use 5 % of the machine before a run is void", () => {
   expect(othersFault(0.05)).toBeNull();
   expect(othersFault(0.3)).toMatch(/used 30 % of the machine/);
 });

@@ -1,4 +1,4 @@
-/** Declares a run void when the control changed by more than 10 % between rounds: the machine was doing other work. */
+/** Declares a run void when the machine was doing other work: the control drifted, or other processes used the CPU. */
 import { spread } from "./statistics.ts";
 
 const DRIFT_MAX = 0.1;
@@ -13,9 +13,9 @@ export function voidReason(controls: readonly number[]): string | null {
   return `the raw echo drifted by ${(100 * drift).toFixed(1)} % from round to round, and ${100 * DRIFT_MAX} % is the limit; run again when the machine is quiet`;
 }
 
-/** Why the figures are of a shared machine, or null. `share`: the part of the machine, 0 .. 1, that others used. */
+/** Why the run is void, or null. `share`: the part of the machine, 0 .. 1, that others used. */
 export function othersFault(share: number): string | null {
   return share <= OTHERS_MAX
     ? null
-    : `other processes used ${(100 * share).toFixed(0)} % of the machine during the rounds, so the figures are lower than they could be`;
+    : `the machine was busy, so these figures do not count: other processes used ${(100 * share).toFixed(0)} % of the machine during the rounds, and ${100 * OTHERS_MAX} % is the limit`;
 }

@@ -13,7 +13,7 @@ import type { DriverReport } from "../open-loop/recorder.ts";
 import { MachineWatch } from "../rounds/machine-load.ts";
 import { describeMachine, type Run } from "../rounds/machine.ts";
 import { isChosen } from "../rounds/chosen.ts";
-import { voidReason } from "../rounds/void-rule.ts";
+import { othersFault, voidReason } from "../rounds/void-rule.ts";
 
 export interface OpenLoopOptions {
   readonly rounds: number;
@@ -70,14 +70,15 @@ export function runOpenLoop(ground: Ground, options: OpenLoopOptions): Promise<O
       const trials = await prepare(driver, systems, options);
       const watch = new MachineWatch([driver.pid, ...[...systems.values()].flatMap(pidsOf)]);
       const controls = await runTrials(driver, trials, systems, options);
+      const othersShare = watch.othersShare();
       return {
         kind: "open-loop",
         at: new Date().toISOString(),
         machine: describeMachine(ground.work),
         versions: versionsOf(systems),
         keys: keysOf(options),
-        othersShare: watch.othersShare(),
-        void: voidReason(controls),
+        othersShare,
+        void: othersFault(othersShare) ?? voidReason(controls),
         rows: trials.map(({ system, load, perSecond, reports }) => ({
           system,
           mix: load.mix,
