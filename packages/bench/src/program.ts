@@ -41,7 +41,7 @@ function build(done: (code: ExitCode) => void): Command {
     )
     .option("--seconds <s>", "how long a window is", seconds)
     .option("--json <file>", "write machine, versions, every window")
-    .option("--write", "write the tables into docs/performance.md; a void run says so there")
+    .option("--write", "write the tables into docs/performance.md and the README; a void run says so there")
     .option(
       "--dir <dir>",
       "where the data of the servers goes: the disk that is measured (the temporary directory)",

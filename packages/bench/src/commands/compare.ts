@@ -2,6 +2,8 @@
 import type { Command } from "commander";
 import type { ExitCode } from "../processes/failure.ts";
 import { comparisonText, makeComparison } from "../report/comparison.ts";
+import { overviewText } from "../report/overview.ts";
+import { writeTable } from "../report/page.ts";
 import { runComparison } from "../runs/run-comparison.ts";
 import { another, deliver, onGround, progress, type CommonFlags } from "./common-flags.ts";
 
@@ -46,5 +48,9 @@ async function compare(flags: CompareFlags): Promise<ExitCode> {
     }),
   );
   const comparison = makeComparison(run);
-  return deliver(comparison, comparisonText(comparison), "comparison", flags);
+  const code = deliver(comparison, comparisonText(comparison), "comparison", flags);
+  // The README shows whole runs only.
+  if (flags.write === true && flags.quick !== true && flags.only === undefined)
+    writeTable("overview", overviewText(comparison));
+  return code;
 }

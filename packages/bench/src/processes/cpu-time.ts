@@ -1,5 +1,5 @@
 /** The CPU time and memory of processes, from /proc. */
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { BenchFailure, wordsOf } from "./failure.ts";
 
 /** `USER_HZ`, which Linux has fixed at 100 for everything that /proc shows. */
@@ -34,6 +34,23 @@ export function parseResidentBytes(status: string): number {
 /** CPU time of all these processes together, in µs. Fails when one of them is gone. */
 export function cpuUsOf(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => sum + parseCpuUs(read(pid, "stat")), 0);
+}
+
+/** The same of those of their threads whose line of statistics, with the name in it, matches. */
+export function threadsCpuUsOf(pids: readonly number[], pattern: RegExp): number {
+  return pids
+    .flatMap((pid) => readdirSync(`/proc/${pid}/task`).map((thread) => threadStat(pid, thread)))
+    .filter((stat) => pattern.test(stat))
+    .reduce((sum, stat) => sum + parseCpuUs(stat), 0);
+}
+
+/** Empty when the thread has ended. */
+function threadStat(pid: number, thread: string): string {
+  try {
+    return readFileSync(`/proc/${pid}/task/${thread}/stat`, "utf8");
+  } catch {
+    return "";
+  }
 }
 
 /** Memory of the process, in bytes. */

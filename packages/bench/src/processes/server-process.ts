@@ -10,7 +10,7 @@ import { pause } from "./pause.ts";
 /** Its input closes when we are gone; the command line tells the process from a later one with the same id. */
 const WATCHDOG = 'cat >/dev/null; grep -qF "$2" "/proc/$1/cmdline" 2>/dev/null && kill -KILL "$1"';
 
-const READY_MS_MAX = 60_000;
+const READY_MS_MAX = 180_000;
 const STOP_MS_MAX = 15_000;
 const LOOK_EVERY_MS = 50;
 const LOG_CHARS_SHOWN = 2_000;

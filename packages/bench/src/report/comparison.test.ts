@@ -3,6 +3,7 @@ import type { Measured } from "../rounds/interleave.ts";
 import { A_MACHINE } from "../rounds/machine.fixture.ts";
 import { allRows, QUICK_SIZES } from "../rounds/rows.ts";
 import { comparisonText, makeComparison } from "./comparison.ts";
+import { overviewText } from "./overview.ts";
 
 function measured(id: string, ...rates: number[]): Measured {
   const row = allRows(QUICK_SIZES).find((one) => one.id === id);
@@ -12,6 +13,7 @@ function measured(id: string, ...rates: number[]): Measured {
     perSecond,
     seconds: 1,
     cpuUsPerOperation: 10,
+    clientCpuUsPerOperation: 5,
     p50Ms: 1,
     p99Ms: 2,
   }));
@@ -57,6 +59,16 @@ it("takes medians, and ratios where both rows are there", () => {
 
 it("a busy machine makes a run void, though the control is steady", () => {
   expect(compareBeside(0.3, [echo]).void).toMatch(/busy, so these figures do not count: .* 30 %/);
+});
+
+it("the overview has the date, a dash for what was not measured, and no more lines when void", () => {
+  const rows = [echo, measured("cassandra/get/256/1/spread", 4_000, 5_000, 6_000)];
+  const quiet = overviewText(compareBeside(0, rows));
+  expect(quiet).toMatch(/\| Cassandra +\| +– \| +5,000 \| +– \|[^]* on 1970-01-01/);
+  expect(quiet).not.toContain("Void");
+  const busy = overviewText(compareBeside(0.3, rows));
+  expect(busy).toContain("**Void:** the machine was busy");
+  expect(busy.split("\n")).toHaveLength(quiet.split("\n").length);
 });
 
 it("says when the run is void", () => {

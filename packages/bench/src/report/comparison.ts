@@ -42,14 +42,15 @@ export function makeComparison({ at, measured, ...parts }: ComparisonRun): Compa
 
 function rowTable({ rows }: Comparison): string {
   return markdownTable(
-    ["row", "an answer means", "per second", "spread", "CPU µs each", "p50 ms", "p99 ms"],
-    ["left", "left", "right", "right", "right", "right", "right"],
+    ["row", "an answer means", "per second", "spread", "CPU µs each", "client µs", "p50 ms", "p99 ms"],
+    ["left", "left", "right", "right", "right", "right", "right", "right"],
     rows.map((row) => [
       row.id,
       row.promise,
       grouped(row.perSecond),
       percent(row.spread),
       row.cpuUsPerOperation.toFixed(1),
+      row.clientCpuUsPerOperation.toFixed(1),
       row.p50Ms === 0 ? "" : row.p50Ms.toFixed(2),
       row.p99Ms === 0 ? "" : row.p99Ms.toFixed(2),
     ]),
@@ -60,7 +61,12 @@ function ratioTable({ ratios }: Comparison): string {
   return markdownTable(
     ["ratio", "measured", "must", "aim"],
     ["left", "right", "right", "right"],
-    ratios.map(({ name, value, must, aim }) => [name, value.toFixed(2), String(must), String(aim)]),
+    ratios.map(({ name, value, must, aim }) => [
+      name,
+      value.toFixed(2),
+      String(must ?? ""),
+      String(aim ?? ""),
+    ]),
   );
 }
 

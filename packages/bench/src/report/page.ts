@@ -1,12 +1,14 @@
-/** Writes results into `docs/performance.md`, each table between its two markers. */
+/** Writes results into `docs/performance.md` and the README, each table between its two markers. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { BenchFailure } from "../processes/failure.ts";
 
 const PAGE = fileURLToPath(new URL("../../../../docs/performance.md", import.meta.url));
+const README = fileURLToPath(new URL("../../../../README.md", import.meta.url));
 
 export type TableName =
   | "comparison"
+  | "overview"
   | "open-loop"
   | "faults"
   | "background"
@@ -27,5 +29,6 @@ export function withTable(page: string, name: TableName, text: string): string {
 }
 
 export function writeTable(name: TableName, text: string): void {
-  writeFileSync(PAGE, withTable(readFileSync(PAGE, "utf8"), name, text));
+  const page = name === "overview" ? README : PAGE;
+  writeFileSync(page, withTable(readFileSync(page, "utf8"), name, text));
 }

@@ -5,9 +5,9 @@ export interface RatioGoal {
   readonly name: string;
   readonly over: string;
   readonly under: string;
-  /** Below this something is wrong. */
-  readonly must: number;
-  readonly aim: number;
+  /** Below this something is wrong. A ratio without goals is only shown. */
+  readonly must?: number;
+  readonly aim?: number;
 }
 
 export const RATIO_GOALS: readonly RatioGoal[] = [
@@ -45,6 +45,21 @@ export const RATIO_GOALS: readonly RatioGoal[] = [
     under: "kvorum/get/256/1/spread",
     must: 0.5,
     aim: 0.8,
+  },
+  {
+    name: "fsynced SET ÷ Cassandra's write",
+    over: "kvorum/set/256/1/spread",
+    under: "cassandra/set/256/1/spread",
+  },
+  {
+    name: "GET ÷ Cassandra's read",
+    over: "kvorum/get/256/1/spread",
+    under: "cassandra/get/256/1/spread",
+  },
+  {
+    name: "conditional SET ÷ Cassandra's LWT",
+    over: "kvorum/set-if/256/1/spread",
+    under: "cassandra/set-if/256/1/spread",
   },
 ];
 

@@ -11,6 +11,7 @@ export interface RowSummary {
   /** (Fastest − slowest) ÷ median. */
   readonly spread: number;
   readonly cpuUsPerOperation: number;
+  readonly clientCpuUsPerOperation: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
 }
@@ -23,6 +24,7 @@ export function summarise({ row, windows }: Measured): RowSummary {
     perSecond: median(rates),
     spread: spread(rates),
     cpuUsPerOperation: median(windows.map(({ cpuUsPerOperation }) => cpuUsPerOperation)),
+    clientCpuUsPerOperation: median(windows.map(({ clientCpuUsPerOperation }) => clientCpuUsPerOperation)),
     p50Ms: median(windows.map(({ p50Ms }) => p50Ms)),
     p99Ms: median(windows.map(({ p99Ms }) => p99Ms)),
   };

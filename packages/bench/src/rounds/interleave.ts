@@ -4,7 +4,9 @@
  */
 import { wordsOf } from "../processes/failure.ts";
 import { pidsOf, type System, type SystemName } from "../systems/system.ts";
+import { putToSleep, whileAwake } from "./awake.ts";
 import { MachineWatch } from "./machine-load.ts";
+import { prepareCassandra } from "./prepare-cassandra.ts";
 import type { Row } from "./rows.ts";
 import { measure, secondsMin, type LoadTools, type Window } from "./window.ts";
 
@@ -14,7 +16,7 @@ export interface Measured {
   readonly windows: readonly Window[];
 }
 
-/** A row without figures, and why. */
+/** A row or a system without figures, and why. */
 export interface LeftOut {
   readonly id: string;
   readonly reason: string;
@@ -62,6 +64,8 @@ export async function runRounds(
     const system = systems.get(row.system);
     return system === undefined ? [] : [{ row, system, windows: [], perSecond: 0, failure: null }];
   });
+  for (const system of systems.values()) putToSleep(system);
+  await prepareCql(running, options);
   await fillAll(running, options);
   for (const one of running) await warmUp(one, options);
   const watch = new MachineWatch([...systems.values()].flatMap(pidsOf));
@@ -83,6 +87,18 @@ export async function runRounds(
       failure === null ? [] : [{ id: row.id, reason: failure }],
     ),
   };
+}
+
+/** For all rows of Cassandra together; when it fails, they say why. */
+async function prepareCql(running: readonly Running[], { onProgress }: RoundsOptions): Promise<void> {
+  const system = running.find(({ row }) => row.load.kind === "cql")?.system;
+  if (system === undefined) return;
+  const loads = running.map(({ row }) => row.load).filter((load) => load.kind === "cql");
+  try {
+    await whileAwake(system, () => prepareCassandra(system, loads, onProgress));
+  } catch (error) {
+    for (const one of running) if (one.system === system) one.failure = wordsOf(error);
+  }
 }
 
 /**
@@ -136,7 +152,9 @@ async function warmUp(one: Running, options: RoundsOptions): Promise<void> {
 /** Null when it failed; the row says why. */
 async function attempt(one: Running, operations: number, { tools }: RoundsOptions): Promise<Window | null> {
   try {
-    const window = await measure(one.row, one.system, Math.max(Math.round(operations), 1), tools);
+    const window = await whileAwake(one.system, () =>
+      measure(one.row, one.system, Math.max(Math.round(operations), 1), tools),
+    );
     one.perSecond = window.perSecond;
     return window;
   } catch (error) {

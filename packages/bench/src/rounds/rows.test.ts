@@ -15,9 +15,11 @@ it("every row says what an answer promises", () => {
   expect(rows.filter(({ promise }) => promise === "")).toEqual([]);
 });
 
-it("a quick run has somebody of everybody", () => {
+it("a quick run has every system but Cassandra", () => {
   const quick = chosenRows(allRows(QUICK_SIZES), [], true);
-  expect(new Set(quick.map(({ system }) => system))).toEqual(new Set(rows.map(({ system }) => system)));
+  expect(new Set(quick.map(({ system }) => system))).toEqual(
+    new Set(rows.map(({ system }) => system).filter((system) => system !== "cassandra")),
+  );
   expect(quick.length).toBeLessThan(rows.length);
 });
 

@@ -1,10 +1,12 @@
 /** The measured combinations of system, operation, size, depth and route. */
+import { CQL_OPERATIONS, type CqlLoad } from "../closed-loop/cql-client.ts";
 import type { RespLoad, RespOperation } from "../closed-loop/redis-benchmark.ts";
 import { isChosen } from "./chosen.ts";
 import { SYSTEM_NAMES, type SystemName } from "../systems/system.ts";
 
 export type RowLoad =
   | ({ readonly kind: "resp" } & RespLoad)
+  | ({ readonly kind: "cql" } & CqlLoad)
   | {
       readonly kind: "etcd";
       readonly connections: number;
@@ -54,6 +56,7 @@ const PROMISES: Readonly<Record<SystemName, Promises>> = {
   "kvorum-tls": { set: "2 of 3, fsynced", get: "2 of 3 read" },
   "redis-cluster": { set: "1 in memory, synced every second", get: "1 read" },
   etcd: { put: "majority of 3, fsynced, linearizable" },
+  cassandra: { set: "2 of 3, fsynced", "set-if": "2 of 3, fsynced, conditional", get: "2 of 3 read" },
   engine: { append: "1 disk, fsynced" },
 };
 
@@ -123,6 +126,12 @@ export function allRows({ connections, keys }: RowSizes): Row[] {
     if (system === "etcd") {
       const load = { kind: "etcd", connections, valueBytes: SHORT, keys } as const;
       return [make(system, "put", [SHORT, 1, "spread"], load)];
+    }
+    if (system === "cassandra") {
+      const load = { kind: "cql", inFlight: connections, valueBytes: SHORT, keys } as const;
+      return CQL_OPERATIONS.map((operation) =>
+        make(system, operation, [SHORT, 1, "spread"], { ...load, operation }),
+      );
     }
     if (system === "engine") {
       const load = { kind: "engine", depth: connections, valueBytes: SHORT, keys } as const;

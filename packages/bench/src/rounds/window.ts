@@ -2,13 +2,15 @@
 import { CHECK_PERF_SECONDS, runCheckPerf, runEtcdBenchmark } from "../closed-loop/etcd-load.ts";
 import { runRespLoad, type Throughput } from "../closed-loop/redis-benchmark.ts";
 import { BenchFailure } from "../processes/failure.ts";
-import { pidsOf, type System, type SystemName } from "../systems/system.ts";
+import { cqlOf, pidsOf, type System, type SystemName } from "../systems/system.ts";
 import { cpuUsOf } from "../processes/cpu-time.ts";
 import type { Row, RowLoad } from "./rows.ts";
 
 export interface Window extends Throughput {
   /** Of all processes of the system, without the client's. */
   readonly cpuUsPerOperation: number;
+  /** Of this process and the load tools that it ran. */
+  readonly clientCpuUsPerOperation: number;
   readonly seconds: number;
 }
 
@@ -33,10 +35,17 @@ export async function measure(
   const pids = pidsOf(system);
   const startMs = performance.now();
   const startUs = cpuUsOf(pids);
+  const clientStartUs = cpuUsOf([process.pid]);
   const throughput = await run(load, system, operations, tools);
   const cpuUs = cpuUsOf(pids) - startUs;
+  const clientUs = cpuUsOf([process.pid]) - clientStartUs;
   const seconds = (performance.now() - startMs) / 1000;
-  return { ...throughput, seconds, cpuUsPerOperation: cpuUs / throughput.operations };
+  return {
+    ...throughput,
+    seconds,
+    cpuUsPerOperation: cpuUs / throughput.operations,
+    clientCpuUsPerOperation: clientUs / throughput.operations,
+  };
 }
 
 /** A window of this row cannot be shorter, whatever is asked for; 0 where it can. */
@@ -49,6 +58,8 @@ function run(load: RowLoad, system: System, operations: number, tools: LoadTools
   switch (load.kind) {
     case "resp":
       return runRespLoad(load, ports, operations, { connectWords, osWords: OS_WORDS[name] ?? [] });
+    case "cql":
+      return cqlOf(system).run(load, operations);
     case "etcd":
       return tools.etcdBenchmark === null
         ? runCheckPerf(tools.etcdctl, ports)

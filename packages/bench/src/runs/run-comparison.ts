@@ -1,12 +1,12 @@
 /** `npm run bench`: starts all systems, measures them in turns, stops them. */
 import { BenchFailure } from "../processes/failure.ts";
 import type { EtcdPrograms } from "../systems/etcd.ts";
-import type { Ground, Missing, SystemName } from "../systems/system.ts";
+import type { Ground, SystemName } from "../systems/system.ts";
 import { versionsOf, withSystems } from "../systems/start.ts";
 import { firstLineOf } from "../processes/run-program.ts";
 import { describeMachine, type Machine } from "../rounds/machine.ts";
 import { runRounds, type LeftOut, type Measured } from "../rounds/interleave.ts";
-import { allRows, chosenRows, DEFAULT_SIZES, QUICK_SIZES, type Row } from "../rounds/rows.ts";
+import { allRows, chosenRows, DEFAULT_SIZES, QUICK_SIZES } from "../rounds/rows.ts";
 
 export interface ComparisonOptions {
   readonly rounds: number;
@@ -56,11 +56,7 @@ export async function runComparison(ground: Ground, options: ComparisonOptions):
       ...sizes,
       othersShare: result.othersShare,
       measured: result.measured,
-      leftOut: [...missing.flatMap((one) => leaveOut(rows, one)), ...result.leftOut],
+      leftOut: [...missing.map((one) => ({ id: one.name, reason: one.missing })), ...result.leftOut],
     };
   });
-}
-
-function leaveOut(rows: readonly Row[], { name, missing }: Missing): LeftOut[] {
-  return rows.filter(({ system }) => system === name).map(({ id }) => ({ id, reason: missing }));
 }

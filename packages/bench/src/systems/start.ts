@@ -1,5 +1,6 @@
 /** Starts those that a run needs. */
 import { WorkDirectory } from "../processes/work-directory.ts";
+import { startCassandra } from "./cassandra.ts";
 import { startEcho } from "./echo.ts";
 import { startEngine } from "./engine.ts";
 import { startEtcd, type EtcdPrograms } from "./etcd.ts";
@@ -27,6 +28,8 @@ function start(name: SystemName, ground: Ground, etcd: EtcdPrograms): Promise<Sy
       return startRedisCluster(ground);
     case "etcd":
       return startEtcd(ground, etcd);
+    case "cassandra":
+      return startCassandra(ground);
     case "engine":
       return startEngine(ground);
     default:

@@ -1,9 +1,19 @@
 /** A measured system: its processes and what its acknowledgements mean. */
+import type { CqlClient } from "../closed-loop/cql-client.ts";
+import { BenchFailure } from "../processes/failure.ts";
 import type { FreePorts } from "../processes/free-ports.ts";
 import type { ServerProcess } from "../processes/server-process.ts";
 import type { WorkDirectory } from "../processes/work-directory.ts";
 
-export const SYSTEM_NAMES = ["echo", "kvorum", "kvorum-tls", "redis-cluster", "etcd", "engine"] as const;
+export const SYSTEM_NAMES = [
+  "echo",
+  "kvorum",
+  "kvorum-tls",
+  "redis-cluster",
+  "etcd",
+  "cassandra",
+  "engine",
+] as const;
 
 export type SystemName = (typeof SYSTEM_NAMES)[number];
 
@@ -23,6 +33,10 @@ export interface System {
   readonly processes: readonly ServerProcess[];
   /** How `redis-benchmark` connects, beside its port. */
   readonly connectWords?: readonly string[];
+  /** Its client, where it speaks CQL. */
+  readonly cql?: CqlClient;
+  /** It uses so much CPU when idle that it would disturb the others. */
+  readonly isRestless?: boolean;
   stop(): Promise<void>;
 }
 
@@ -43,6 +57,7 @@ export const DESCRIPTIONS: Readonly<Record<SystemName, string>> = {
   "kvorum-tls": "the same; members and clients speak TLS 1.3",
   "redis-cluster": "three masters with a replica each; replicated after the answer, append-only file",
   etcd: "three members; a Raft log, all writes through one leader",
+  cassandra: "three nodes; QUORUM of 3 replicas, batch commit log, Paxos v2",
   engine: "the storage of one kvorum member, in its own process; no network, one copy",
 };
 
@@ -62,6 +77,11 @@ export async function readyOrStopped(
     await stopAll(processes);
     throw error;
   }
+}
+
+export function cqlOf({ name, cql }: System): CqlClient {
+  if (cql === undefined) throw new BenchFailure("LOAD", `${name} speaks no CQL`);
+  return cql;
 }
 
 export function pidsOf({ processes }: System): number[] {

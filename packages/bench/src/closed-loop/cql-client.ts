@@ -1,0 +1,88 @@
+/** Load for Cassandra: prepared statements at QUORUM, sent to its nodes in turn by `cassandra-driver`. */
+import { Prng } from "@kvorum/core";
+import { Client, policies, types } from "cassandra-driver";
+import { BenchFailure } from "../processes/failure.ts";
+import { keepInFlight } from "./in-flight.ts";
+import type { Throughput } from "./redis-benchmark.ts";
+
+export const CQL_OPERATIONS = ["set", "set-if", "get"] as const;
+
+export interface CqlLoad {
+  readonly operation: (typeof CQL_OPERATIONS)[number];
+  /** Over all nodes; the requests to a node share one connection. */
+  readonly inFlight: number;
+  readonly valueBytes: number;
+  /** Random keys of so many. */
+  readonly keys: number;
+}
+
+const SCHEMA = [
+  "CREATE KEYSPACE bench WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",
+  "CREATE TABLE bench.pairs (k text PRIMARY KEY, v blob)",
+];
+const STATEMENTS = {
+  set: "UPDATE bench.pairs SET v = ? WHERE k = ?",
+  "set-if": "UPDATE bench.pairs SET v = ? WHERE k = ? IF EXISTS",
+  get: "SELECT v FROM bench.pairs WHERE k = ?",
+};
+const AT_QUORUM = { prepare: true, isIdempotent: true, consistency: types.consistencies.quorum };
+const ANSWER_MS_MAX = 60_000;
+const RETRIES_MAX = 5;
+
+/** A write may time out while code is cold, or when two conditional ones meet at a key. */
+class RepeatWrites extends policies.retry.RetryPolicy {
+  override onWriteTimeout({ nbRetry }: policies.retry.OperationInfo): policies.retry.DecisionInfo {
+    return nbRetry < RETRIES_MAX ? this.retryResult(AT_QUORUM.consistency) : this.rethrowResult();
+  }
+}
+
+export class CqlClient {
+  readonly #client: Client;
+  readonly #random = new Prng(1);
+
+  /** Connects with its first request. */
+  constructor(hosts: readonly string[], port: number) {
+    this.#client = new Client({
+      contactPoints: [...hosts],
+      protocolOptions: { port, maxSchemaAgreementWaitSeconds: ANSWER_MS_MAX / 1000 },
+      policies: { loadBalancing: new policies.loadBalancing.RoundRobinPolicy(), retry: new RepeatWrites() },
+      // Paused nodes answer no heartbeats.
+      pooling: { heartBeatInterval: 0 },
+      socketOptions: { readTimeout: ANSWER_MS_MAX },
+      isMetadataSyncEnabled: false,
+    });
+  }
+
+  async createTable(): Promise<void> {
+    for (const statement of SCHEMA) await this.#client.execute(statement);
+  }
+
+  /** Writes every key once. */
+  async fill(load: CqlLoad): Promise<void> {
+    await keepInFlight(load.inFlight, load.keys, this.#requestOf({ ...load, operation: "set" }));
+  }
+
+  run(load: CqlLoad, operations: number): Promise<Throughput> {
+    const request = this.#requestOf(load);
+    return keepInFlight(load.inFlight, operations, () => request(this.#random.below(load.keys)));
+  }
+
+  close(): Promise<void> {
+    return this.#client.shutdown();
+  }
+
+  #requestOf({ operation, valueBytes }: CqlLoad): (keyNumber: number) => Promise<void> {
+    const value = Buffer.alloc(valueBytes, "x");
+    const isRead = operation === "get";
+    return async (keyNumber) => {
+      const key = `key:${String(keyNumber).padStart(12, "0")}`;
+      const result = await this.#client.execute(
+        STATEMENTS[operation],
+        isRead ? [key] : [value, key],
+        AT_QUORUM,
+      );
+      if (isRead ? result.rowLength === 0 : !result.wasApplied())
+        throw new BenchFailure("LOAD", `Cassandra did not find ${key}`);
+    };
+  }
+}

@@ -1,0 +1,64 @@
+/** Cassandra needs minutes of load until its code is compiled, and becomes faster too slowly to tell by its speed. */
+import type { CqlLoad } from "../closed-loop/cql-client.ts";
+import { cpuUsOf, threadsCpuUsOf } from "../processes/cpu-time.ts";
+import { BenchFailure } from "../processes/failure.ts";
+import { cqlOf, pidsOf, type System } from "../systems/system.ts";
+
+const COMPILER_THREADS = /\(C[12] Compiler/;
+/** A full load leaves the compilers little of the CPU, so a light one comes first. */
+const LIGHT = { inFlight: 2, keys: 1_000 };
+
+interface Stage {
+  /** Of each load, between two looks. */
+  readonly operations: number;
+  /** It ends when compilers use no more than this part of the nodes' CPU time. */
+  readonly shareMax: number;
+  readonly msMax: number;
+}
+
+const LIGHT_STAGE: Stage = { operations: 1_000, shareMax: 0.1, msMax: 300_000 };
+const FULL_STAGE: Stage = { operations: 10_000, shareMax: 0.05, msMax: 900_000 };
+
+/** Writes all keys, and runs the loads until the compilers have little left to do. */
+export async function prepareCassandra(
+  system: System,
+  loads: readonly CqlLoad[],
+  onProgress: (text: string) => void,
+): Promise<void> {
+  await warms(
+    system,
+    loads.map((load) => ({ ...load, ...LIGHT })),
+    LIGHT_STAGE,
+    onProgress,
+  );
+  if (!(await warms(system, loads, FULL_STAGE, onProgress)))
+    throw new BenchFailure(
+      "LOAD",
+      `Cassandra still compiles after ${FULL_STAGE.msMax / 1000} s of full load`,
+    );
+}
+
+/** False when the time ran out. */
+async function warms(
+  system: System,
+  loads: readonly CqlLoad[],
+  { operations, shareMax, msMax }: Stage,
+  onProgress: (text: string) => void,
+): Promise<boolean> {
+  const [first] = loads;
+  if (first === undefined) return true;
+  const cql = cqlOf(system);
+  const pids = pidsOf(system);
+  onProgress(`fill: cassandra, ${first.keys} keys`);
+  await cql.fill(first);
+  const untilMs = performance.now() + msMax;
+  while (performance.now() < untilMs) {
+    const allUs = cpuUsOf(pids);
+    const compilersUs = threadsCpuUsOf(pids, COMPILER_THREADS);
+    for (const load of loads) await cql.run(load, operations);
+    const share = (threadsCpuUsOf(pids, COMPILER_THREADS) - compilersUs) / (cpuUsOf(pids) - allUs);
+    onProgress(`warm-up: cassandra: compilers use ${(100 * share).toFixed(0)} % of its CPU`);
+    if (share <= shareMax) return true;
+  }
+  return false;
+}
