@@ -31,7 +31,12 @@ import { Turn } from "../../packages/server/src/transport/turn.ts";
 
 const SECRET = Buffer.from("known to the three members of this test");
 /** Small, so that segments end and the engine flushes many times in a life. */
-const JOURNAL_LIMITS = { segmentBytesMax: 32 * 1024, roundBytesMax: 64 * 1024, engineLagBytesMax: 64 * 1024 };
+const JOURNAL_LIMITS = {
+  segmentBytesMax: 32 * 1024,
+  roundBytesMax: 64 * 1024,
+  engineBatchBytes: 4 * 1024,
+  engineLagBytesMax: 64 * 1024,
+};
 /** A disk that answers at once would hardly ever be caught between a write and its sync. */
 const DISK_MS_MAX = 3;
 

@@ -7,3 +7,4 @@ export {
 } from "./storage/memory/forgetful-files.ts";
 export { MemoryEngine } from "./storage/memory/memory-engine.ts";
 export { EngineRelay, FilesRelay } from "./storage/memory/relays.ts";
+export { MemoryTable } from "./storage/memory/memory-engine-table.ts";

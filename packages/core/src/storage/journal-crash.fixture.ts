@@ -34,6 +34,8 @@ export const EMPTY_DISK: Image = { files: new Map(), rows: [], key: "" };
 
 export interface LabOptions {
   readonly segmentBytesMax: number;
+  /** By default each round goes to the engine at once. */
+  readonly engineBatchBytes?: number;
   /** Put between the storage and its files or its engine: what lies about them. */
   readonly wrapFiles?: (files: Files) => Files;
   readonly wrapEngine?: (engine: Engine) => Engine;
@@ -69,7 +71,7 @@ export class Life {
   refusal: StorageRefusal | null = null;
 
   constructor(image: Image, options: LabOptions, fault: FileFault | null = null) {
-    const { segmentBytesMax, wrapFiles = same, wrapEngine = same } = options;
+    const { segmentBytesMax, engineBatchBytes = 0, wrapFiles = same, wrapEngine = same } = options;
     this.files = new ForgetfulFiles(this.work.defer, image.files, {
       sectorBytes: SECTOR_BYTES,
       ...(fault === null ? {} : { fault }),
@@ -88,7 +90,12 @@ export class Life {
         member: 1,
         createdBy: "lab",
         place: "data",
-        limits: { segmentBytesMax, roundBytesMax: 4096, engineLagBytesMax: 100 },
+        limits: {
+          segmentBytesMax,
+          roundBytesMax: 4096,
+          engineBatchBytes,
+          engineLagBytesMax: engineBatchBytes + 100,
+        },
       },
       {
         onStorageOpened: (storage) => (this.storage = storage),

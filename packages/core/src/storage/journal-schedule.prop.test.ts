@@ -27,6 +27,7 @@ const event: fc.Arbitrary<Event> = fc.oneof(
 );
 const run = fc.record({
   segmentBytesMax: fc.constantFrom(190, 300, 600),
+  engineBatchBytes: fc.constantFrom(0, 150, 10_000),
   events: fc.array(event, { minLength: 1, maxLength: 80, size: "max" }),
 });
 
@@ -46,8 +47,8 @@ function check(storage: Storage, ledger: Ledger, name: string, wrong: string[]):
 
 it("loses nothing that was acknowledged, and nobody is answered out of turn", () => {
   fc.assert(
-    fc.property(run, ({ segmentBytesMax, events }) => {
-      const life = new Life(EMPTY_DISK, { segmentBytesMax });
+    fc.property(run, ({ segmentBytesMax, engineBatchBytes, events }) => {
+      const life = new Life(EMPTY_DISK, { segmentBytesMax, engineBatchBytes });
       life.open();
       const { storage } = life;
       if (storage === null) throw new Error("not opened");

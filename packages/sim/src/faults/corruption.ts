@@ -14,14 +14,14 @@ type Row = readonly [Bytes, Bytes];
 export function isAnythingCorrupt(world: World): boolean {
   return world.members.some(
     ({ disk }) =>
-      disk.misread.isOpen || disk.rows().some(([key, value]) => isRecordKey(key) && !isRecord(value)),
+      disk.misread.isOpen || disk.engineRows().some(([key, value]) => isRecordKey(key) && !isRecord(value)),
   );
 }
 
 /** Damages a record of this member, or has one read of it fail. False: there is none that may be corrupt. */
 export function corruptRecord(world: World, id: MemberId, random: Prng): boolean {
   const { disk } = world.member(id);
-  const candidates = disk.rows().filter((row) => mayGoBad(world, id, row));
+  const candidates = disk.engineRows().filter((row) => mayGoBad(world, id, row));
   // Where replicas differ it matters from whom a copy is fetched.
   const telling = candidates.filter((row) => differs(world, row));
   const [first, ...more] = telling.length > 0 && random.u32() % 4 !== 0 ? telling : candidates;
@@ -38,7 +38,7 @@ function holds(rows: readonly Row[], key: Bytes, value: Bytes): boolean {
 
 function differs(world: World, [key, value]: Row): boolean {
   return world.members.some(({ disk }) => {
-    return disk.rows().some(([k, v]) => bytesEqual(k, key) && !bytesEqual(v, value));
+    return disk.engineRows().some(([k, v]) => bytesEqual(k, key) && !bytesEqual(v, value));
   });
 }
 
@@ -46,7 +46,7 @@ function mayGoBad(world: World, id: MemberId, [key, value]: Row): boolean {
   if (!isRecordKey(key) || !isRecord(value)) return false;
   // With several regions, no more copies at a time than one region has.
   const isBad = ({ disk }: SimMember): boolean =>
-    disk.misread.isOpenFor(key) || disk.rows().some(([k, v]) => bytesEqual(k, key) && !isRecord(v));
+    disk.misread.isOpenFor(key) || disk.engineRows().some(([k, v]) => bytesEqual(k, key) && !isRecord(v));
   if (
     world.members.filter((member) => member.id !== id && isBad(member)).length >=
     world.options.replicas - 1
@@ -54,6 +54,6 @@ function mayGoBad(world: World, id: MemberId, [key, value]: Row): boolean {
     return false;
   return world.members.some(({ id: other, disk }) => {
     if (other === id || disk.misread.isOpenFor(key)) return false;
-    return holds(disk.durableRows(), key, value) && holds(disk.rows(), key, value);
+    return holds(disk.durableRows(), key, value) && holds(disk.engineRows(), key, value);
   });
 }

@@ -7,7 +7,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     trap: "the journal answers when its bytes are written, and a power cut takes them back",
     patches: [patch("storage/journal/journal.js", "this.#log.sync();", "this.#endFlight(round);")],
     checkers: SAFETY,
-    seed: 10,
+    seed: 15,
   },
   {
     name: "fsync tried again",
@@ -47,7 +47,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: [...SAFETY, "invented", "stops", "assertion"],
-    seed: 19,
+    seed: 22,
   },
   {
     name: "tail is not replayed",
@@ -81,6 +81,13 @@ export const STORAGE_BUGS: readonly Mutant[] = [
         "batch.needsSequence < 0",
       ),
     ],
+    checkers: SAFETY,
+    seed: 19,
+  },
+  {
+    name: "read misses a held round",
+    trap: "a write waits in memory for its batch, and a read of its key goes to the engine",
+    patches: [patch("storage/journal/engine-feed.js", "% PLACES] = round.sequence;", "% PLACES] = 0;")],
     checkers: SAFETY,
     seed: 19,
   },

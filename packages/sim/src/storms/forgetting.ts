@@ -8,7 +8,7 @@ import { DEFAULT_LIMITS, Prng, checkLimits, isRecordKey, keyOfRecordKey } from "
 import { checkReads } from "../checkers/quorum-reads.ts";
 import { seenInRegion } from "../checkers/regions.ts";
 import { corruptRecord } from "../faults/corruption.ts";
-import { type Manner, Script } from "./script.ts";
+import { type Manner, Script, batchesOf } from "./script.ts";
 import { keyText } from "../workloads/key-bytes.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import type { DiskCopy } from "../world/disk.ts";
@@ -67,7 +67,11 @@ class Storm {
   constructor(seed: number, code: CoreCode, shape: Partial<WorldOptions>, isIncomplete: boolean) {
     this.#isIncomplete = isIncomplete;
     this.#random = new Prng(seed);
-    this.#script = new Script({ members: 4, code, change: { ...shape, limits: FORGETS_SOON } });
+    this.#script = new Script({
+      members: 4,
+      code,
+      change: { ...batchesOf(seed), ...shape, limits: FORGETS_SOON },
+    });
   }
 
   /** What is wrong, in words. */

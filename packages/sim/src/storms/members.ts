@@ -12,7 +12,7 @@ import {
 } from "@kvorum/core";
 import { checkReads } from "../checkers/quorum-reads.ts";
 import type { Operation } from "../history/history.ts";
-import { Script } from "./script.ts";
+import { Script, batchesOf } from "./script.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { infoOf } from "../world/topology.ts";
@@ -33,7 +33,7 @@ class Storm {
 
   constructor(seed: number, code: CoreCode) {
     this.#random = new Prng(seed);
-    const change = { replicas: 3, spares: MACHINES - (FIRST[seed % FIRST.length] ?? 0) };
+    const change = { ...batchesOf(seed), replicas: 3, spares: MACHINES - (FIRST[seed % FIRST.length] ?? 0) };
     this.#script = new Script({ members: MACHINES, code, change });
   }
 

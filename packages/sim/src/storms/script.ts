@@ -52,7 +52,7 @@ export class Script {
 
   constructor({ members, code, tracer, change }: ScriptChoices) {
     const root = new Prng(members);
-    const options = { ...calm(drawOptions(members, root), members), ...change };
+    const options = { ...calm(drawOptions(members, root), members), engineBatchBytes: 0, ...change };
     this.world = new World(options, root, composeWith(code, options), tracer ?? null);
     this.recorder = new Recorder(this.world);
   }
@@ -153,6 +153,11 @@ export interface Formed {
   readonly world: World;
   /** Of which members 1, 2 and 3 are the replicas, in this order. */
   readonly key: string;
+}
+
+/** In one storm of three, members hold journal rounds back from their engines. */
+export function batchesOf(seed: number): Partial<WorldOptions> {
+  return { engineBatchBytes: seed % 3 === 2 ? 2_000 : 0 };
 }
 
 /** A cluster that has formed: three members, unless more are wanted. */

@@ -44,7 +44,11 @@ class ComposedProcess implements CoreProcess {
         member: id,
         createdBy: "simulator",
         place: `member-${id}`,
-        limits: { ...code.DEFAULT_JOURNAL_LIMITS, segmentBytesMax: options.segmentBytes },
+        limits: {
+          ...code.DEFAULT_JOURNAL_LIMITS,
+          segmentBytesMax: options.segmentBytes,
+          engineBatchBytes: options.engineBatchBytes ?? 0,
+        },
       },
       this,
     );
@@ -59,10 +63,11 @@ class ComposedProcess implements CoreProcess {
     report: { readonly entries: number; readonly cutBytes: number; readonly hasLostRounds: boolean },
   ): void {
     this.#storage = storage;
+    if ((this.#options.engineBatchBytes ?? 0) > 0) this.#ports.disk.holdsRounds(storage);
     if (report.entries > 0) this.#ports.events.event("info", "tail-merged", "entries were replayed", {});
     if (report.cutBytes > 0) this.#ports.events.event("info", "tail-cut", "the tail was cut short", {});
     const { clock, alarm, random, transport, moved, joined, events, freeDiskBytes } = this.#ports;
-    const doubt = report.hasLostRounds ? this.#ports.noteLoss() : this.#ports.doubt;
+    const doubt = report.hasLostRounds ? this.#ports.disk.noteLoss() : this.#ports.doubt;
     const topology = joined ?? this.#topology;
     const members = topology.members.map((member) => ({
       ...member,

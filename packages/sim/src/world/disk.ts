@@ -14,6 +14,7 @@ import {
   type FileError,
   type Files,
   type FileHandler,
+  type JournaledStorage,
   type MemberId,
   type Random,
 } from "@kvorum/core";
@@ -28,10 +29,9 @@ import { between, exponential, oneIn } from "./draws.ts";
 import { type FileCall, type FileCalls, SimEngine, SimFiles } from "./disk-ports.ts";
 import type { EventLog } from "./event-log.ts";
 import type { Host } from "./host.ts";
+import { type EngineRows, Remains, withRounds } from "./engine-rows.ts";
 import { Misread } from "./misread.ts";
 import type { Scheduler, Target } from "./scheduler.ts";
-
-type EngineRows = readonly (readonly [Bytes, Bytes])[];
 
 export interface DiskOptions {
   /** Mean latencies, exponentially distributed above a fifth of themselves. */
@@ -75,6 +75,10 @@ export class SimDisk implements FileCalls {
   #failures = 0;
   readonly #rows = new Remains(Infinity);
   readonly #durableRows = new Remains(0);
+  /** Of the last process, if it holds rounds back from the engine. */
+  #storage: JournaledStorage | null = null;
+  /** The last result of `rows`, and what it was made of. */
+  #merged: { readonly base: EngineRows; readonly through: number; readonly rows: EngineRows } | null = null;
   #holdsSyncs = false;
   #held: PendingFileCall[] = [];
   /** All latencies are multiplied; 1 is usual. */
@@ -99,6 +103,7 @@ export class SimDisk implements FileCalls {
   /** The ports for a new process. */
   mount(host: Host): { readonly files: Files; readonly engine: Engine } {
     this.#host = host;
+    this.#storage = null;
     this.misread.restarted();
     return { files: new SimFiles(this, host), engine: new SimEngine(this.#engine, this.misread, host) };
   }
@@ -171,8 +176,25 @@ export class SimDisk implements FileCalls {
     this.#failing = kind;
   }
 
-  /** What the engine holds now; the same array for as long as that is the same. */
+  /** The process holds journal rounds back from the engine. */
+  holdsRounds(storage: JournaledStorage): void {
+    this.#storage = storage;
+    this.#merged = null;
+  }
+
+  /** What the engine holds, with the rounds that are held back from it; the same array for as long as that is the same. */
   rows(): EngineRows {
+    const base = this.engineRows();
+    const rounds = this.#storage?.unapplied ?? [];
+    const through = rounds.at(-1)?.sequence;
+    if (through === undefined) return base;
+    if (this.#merged?.base !== base || this.#merged.through !== through)
+      this.#merged = { base, through, rows: withRounds(base, rounds) };
+    return this.#merged.rows;
+  }
+
+  /** The same without these rounds. */
+  engineRows(): EngineRows {
     return this.#rows.of(this.#engine);
   }
 
@@ -264,6 +286,7 @@ export class SimDisk implements FileCalls {
   }
 
   #newEngine(rows: EngineRows): MemoryEngine {
+    this.#storage = null;
     return new MemoryEngine((operation, bytes, deliver) => {
       const host = this.#host;
       if (host === null || !host.isAlive) return;
@@ -373,26 +396,5 @@ class PendingEngineCall implements Target {
     this.#disk.forget(this);
     this.#disk.note("engine", this.#operation, this.#bytes);
     this.deliver();
-  }
-}
-
-/** What remains of an engine, put together anew only when it has changed: observers and faults ask all the time. */
-class Remains {
-  readonly #kept: number;
-  #engine: MemoryEngine | null = null;
-  #changeCount = 0;
-  #rows: EngineRows = [];
-
-  constructor(kept: number) {
-    this.#kept = kept;
-  }
-
-  of(engine: MemoryEngine): EngineRows {
-    if (engine !== this.#engine || engine.changeCount !== this.#changeCount) {
-      this.#engine = engine;
-      this.#changeCount = engine.changeCount;
-      this.#rows = engine.remains(this.#kept);
-    }
-    return this.#rows;
   }
 }

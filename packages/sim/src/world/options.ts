@@ -118,6 +118,8 @@ export interface WorldOptions {
   readonly partitions: number;
   readonly limits: Limits;
   readonly segmentBytes: number;
+  /** Without it, each journal round goes to the engine at once. */
+  readonly engineBatchBytes?: number;
   readonly machines: readonly MachineOptions[];
   /** So many of the machines, the last ones, are no members before they join. */
   readonly spares?: number;
@@ -188,6 +190,7 @@ export function drawOptions(seed: number, root: Prng): WorldOptions {
       pick(shape, [4 * 1024, 16 * 1024, 64 * 1024, 1024 * 1024]),
       faults.includes("damage") ? 8 * 1024 : Infinity,
     ),
+    engineBatchBytes: pick(root.fork("options-engine"), [0, 0, 1_000, 128 * 1024]),
     machines: drawMachines(root.fork("options-machines"), members),
     // So many hosts as replicas remain, and one for a fallback.
     sharedHost: members >= replicas + 2 && oneIn(hints, 2) && regions === 1,

@@ -55,8 +55,8 @@ export interface ProcessPorts {
   readonly events: Events;
   readonly freeDiskBytes: () => number;
   readonly doubt: Doubt | null;
-  /** The directory lacks something: the machine remembers that. */
-  readonly noteLoss: () => Doubt;
+  /** Hears that the directory lacks something, and which rounds the engine lacks. */
+  readonly disk: Pick<SimDisk, "noteLoss" | "holdsRounds">;
 }
 
 /** `onReady` is called when there is a member, before it starts. */
@@ -294,7 +294,7 @@ export class SimProcess implements Host, Target, Events {
       events: this,
       freeDiskBytes,
       doubt: machine.disk.doubt,
-      noteLoss: () => machine.disk.noteLoss(),
+      disk: machine.disk,
     };
     network.powerOn(machine.id);
     this.#core = compose(machine.id, ports, () => network.listen(transport));

@@ -1,7 +1,7 @@
 /**
  * Two rows in the engine say which journal rounds it has. Both name a member and a round.
  *
- * - *applied*: the last round that was applied. It is part of each round's batch, so it is always right: an engine keeps what
+ * - *applied*: the last round that was applied. It is part of each batch, so it is always right: an engine keeps what
  *   it was given in order. A round with range removals takes several batches, and the mark is in the first.
  * - *flushed*: through which round the engine's files are complete. It is written right before each flush. The journal claims
  *   the same after the flush, so an engine that is behind that claim has lost rounds that the journal no longer has: it was put

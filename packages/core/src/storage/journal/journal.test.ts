@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { latin1Encode } from "../../base/utf8.ts";
-import type { Durability } from "../../ports/storage.ts";
+import type { Durability, StorageHandler } from "../../ports/storage.ts";
 import { EMPTY_DISK, Life } from "../journal-crash.fixture.ts";
 import type { JournaledStorage } from "./journaled-storage.ts";
 
@@ -12,8 +12,8 @@ class Bench {
   readonly storage: JournaledStorage;
   #next = 0;
 
-  constructor(segmentBytesMax = 100_000) {
-    this.life = new Life(EMPTY_DISK, { segmentBytesMax }, ({ operation }) => {
+  constructor(segmentBytesMax = 100_000, engineBatchBytes = 0) {
+    this.life = new Life(EMPTY_DISK, { segmentBytesMax, engineBatchBytes }, ({ operation }) => {
       this.calls.push(operation);
       return null;
     });
@@ -242,5 +242,53 @@ describe("closing", () => {
     bench.drain();
     expect({ isClosed, late }).toEqual({ isClosed: true, late: 0 });
     expect(bench.answered).toEqual([0]);
+  });
+});
+
+describe("the engine", () => {
+  /** Nine rounds of 65 bytes are answered; a tenth would fill a batch. */
+  function holding(): Bench {
+    const bench = new Bench(100_000, 650);
+    for (let round = 0; round < 9; round++) {
+      bench.append("fsync");
+      bench.storage.onTurnEnd();
+      bench.drain();
+    }
+    expect([bench.answered.length, bench.storage.unapplied.length]).toEqual([9, 9]);
+    return bench;
+  }
+
+  const [FROM, KEY, TO] = [latin1Encode("a"), latin1Encode("key"), latin1Encode("z")];
+
+  it("gets many rounds in one write", () => {
+    const bench = holding();
+    const before = bench.life.engine.unflushedWrites;
+    bench.append("fsync");
+    bench.storage.onTurnEnd();
+    bench.drain();
+    expect([bench.life.engine.unflushedWrites - before, bench.storage.unapplied]).toEqual([1, []]);
+  });
+
+  it.each<[string, (storage: JournaledStorage, handler: StorageHandler) => void, unknown]>([
+    ["a read of their key", (storage, handler) => storage.get(KEY, handler, 0), [new Uint8Array(10)]],
+    ["a range read", (storage, handler) => storage.range(FROM, TO, 9, 999, handler, 0), [new Uint8Array(10)]],
+    ["a range removal", (storage, handler) => storage.deleteRange(FROM, TO, handler, 0), "stored"],
+    ["a flush", (storage, handler) => storage.flush(handler, 0), "stored"],
+    ["closing", (storage, handler) => storage.close(handler, 0), "stored"],
+  ])("gets the rounds that are held before %s", (_, ask, answer) => {
+    const bench = holding();
+    const answers: unknown[] = [];
+    ask(bench.storage, {
+      onStored: () => void answers.push("stored"),
+      onRows: (_tag, _error, _keys, values) => void answers.push([...values]),
+    });
+    bench.storage.onTurnEnd();
+    bench.drain();
+    expect([answers, bench.storage.unapplied]).toEqual([[answer], []]);
+  });
+
+  it("need not have them for a read of another key", () => {
+    const { storage } = holding();
+    expect([storage.prepareRead([FROM]), storage.sizes().engineLag]).toEqual([0, 0]);
   });
 });

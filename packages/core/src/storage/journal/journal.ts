@@ -2,8 +2,8 @@
  * Group-commit journal. Queued appends form a round: one write and, if any of them asks for it, one fsync. The next
  * round fills meanwhile, so one fsync serves many writers.
  *
- * An append completes when the journal has written (or synced) it. The engine receives the round at the same time and
- * may lag; only reads wait for it (journaled-storage-reads.ts).
+ * An append completes when the journal has written (or synced) it. The engine receives the round later
+ * (engine-feed.ts); only reads wait for it (journaled-storage-reads.ts).
  *
  * Rounds carry two marks (round-codec.ts). The flushed-through mark rises when the engine has flushed. A synced round
  * must carry it (the *claim*) before a segment is deleted, so that recovery knows which rounds it can do without.
@@ -39,6 +39,8 @@ export interface JournalLimits {
   readonly segmentBytesMax: number;
   /** A round takes no more than this, or one entry. */
   readonly roundBytesMax: number;
+  /** Rounds go to the engine when they have so many bytes together; `engineLagBytesMax` at most. */
+  readonly engineBatchBytes: number;
   /** No round begins while those that wait for the engine have so many bytes. */
   readonly engineLagBytesMax: number;
 }
@@ -126,13 +128,6 @@ export class Journal implements SegmentLogHandler {
   /** Entries that have not been handed to the disk, or not come back from it. */
   get queued(): number {
     return this.#queued;
-  }
-
-  /** Rounds handed to the engine and not applied yet. */
-  get engineLag(): number {
-    let lag = 0;
-    for (const round of this.#begun) if (!round.isApplied) lag++;
-    return lag;
   }
 
   /** The operating system has the rounds up to this one, so some of their entries have been answered. */

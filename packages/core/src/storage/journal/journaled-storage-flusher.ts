@@ -54,6 +54,11 @@ export class Flusher implements EngineHandler {
     this.#claimedThrough = claimedThrough;
   }
 
+  /** Whether a request has not been answered yet. */
+  get isRequested(): boolean {
+    return this.#requests.length > 0;
+  }
+
   /** The last flush: only the claim about it is written to the journal afterwards, and holds no entries. */
   close(count: number, handler: StorageHandler): void {
     this.#isClosing = true;

@@ -12,6 +12,7 @@ import { StepRunner, type StepsHandler } from "./recovery-steps.ts";
 export const DEFAULT_JOURNAL_LIMITS: JournalLimits = {
   segmentBytesMax: 64 * 1024 * 1024,
   roundBytesMax: 4 * 1024 * 1024,
+  engineBatchBytes: 128 * 1024,
   engineLagBytesMax: 16 * 1024 * 1024,
 };
 

@@ -3,7 +3,7 @@
  * one by one, so that one corrupt block does not affect healthy keys. Keys that were never stored are mostly answered
  * by a filter.
  *
- * A read sees every append that completed before it, so it waits while the engine still lacks some of them.
+ * A read sees every append that completed before it, so it waits while the engine still lacks one that may be of its keys.
  */
 import type { Bytes } from "../../base/bytes.ts";
 import type { Engine, EngineError, EngineHandler } from "../../ports/engine.ts";
@@ -14,8 +14,8 @@ import type { KeyFilter } from "./key-filter.ts";
 export interface ReadGate {
   /** The storage closes or has failed: nothing more is read, and no read is answered. */
   readonly hasEnded: boolean;
-  /** Some of what is in the rounds up to this one has been answered. */
-  readonly writtenSequence: number;
+  /** Returns the last round that a read of these keys (null: of any) must see. The engine gets it soon. */
+  prepareRead(keys: readonly Bytes[] | null): number;
   /** The engine has the rounds up to this one. */
   readonly appliedSequence: number;
 }
@@ -88,7 +88,7 @@ export class PointReads implements EngineHandler {
     const batch = this.#filling;
     if (batch.keys.length === 0) return;
     this.#filling = this.#spare.pop() ?? new PointBatch();
-    batch.needsSequence = this.#gate.writtenSequence;
+    batch.needsSequence = this.#gate.prepareRead(batch.keys);
     this.#held.push(batch);
     this.release();
   }
@@ -185,7 +185,7 @@ export class RangeReads implements EngineHandler {
     handler: StorageHandler,
     tag: number,
   ): void {
-    const needsSequence = this.#gate.writtenSequence;
+    const needsSequence = this.#gate.prepareRead(null);
     this.#held.push({ from, to, rowsMax, bytesMax, handler, tag, needsSequence });
     this.release();
   }

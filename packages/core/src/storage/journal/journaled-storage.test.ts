@@ -23,7 +23,12 @@ function open(): Promise<JournaledStorage> {
         member: 1,
         createdBy: "test",
         place: "data",
-        limits: { segmentBytesMax: 4096, roundBytesMax: 64 * 1024, engineLagBytesMax: 4096 },
+        limits: {
+          segmentBytesMax: 4096,
+          roundBytesMax: 64 * 1024,
+          engineBatchBytes: 1024,
+          engineLagBytesMax: 4096,
+        },
       },
       { onStorageOpened: resolve, onStorageRefused: ({ text }) => reject(new Error(text)) },
     );

@@ -1,22 +1,22 @@
 /**
- * Storage made of a journal and an engine. Each round goes to both in parallel. Appends complete when the journal is
- * done; reads wait until the engine has every completed append.
+ * Storage made of a journal and an engine. Appends complete when the journal is done, and the engine gets them later
+ * (engine-feed.ts). A read waits until the engine has the completed appends that it could see.
  *
  * A failure of either ends the storage: it is reported once, and nothing is answered afterwards.
  */
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import type { MemberId } from "../../model/member.ts";
-import type { Engine, EngineError, EngineHandler } from "../../ports/engine.ts";
+import type { Engine, EngineError } from "../../ports/engine.ts";
 import type { Events } from "../../ports/events.ts";
 import type { Files } from "../../ports/files.ts";
 import type { Durability, Storage, StorageSizes, StorageHandler } from "../../ports/storage.ts";
 import { Journal, type JournalLimits, type JournalListener, type JournalStart } from "./journal.ts";
 import { Flusher, type FlushHost } from "./journaled-storage-flusher.ts";
 import { PointReads, RangeReads, type ReadGate } from "./journaled-storage-reads.ts";
-import { appliedKey, encodeMark } from "./engine-marks.ts";
+import { EngineFeed, type FeedHost } from "./engine-feed.ts";
 import { KeyFilter } from "./key-filter.ts";
 import type { Round } from "./round.ts";
+import type { RoundContents } from "./round-codec.ts";
 import type { SegmentOwner } from "./segment-log.ts";
 
 export interface JournaledStorageParts {
@@ -35,10 +35,9 @@ export interface JournaledStorageOpener {
   onStorageNotReady(text: string): void;
 }
 
-export class JournaledStorage implements Storage, EngineHandler, JournalListener, FlushHost, ReadGate {
-  readonly #engine: Engine;
+export class JournaledStorage implements Storage, FeedHost, JournalListener, FlushHost, ReadGate {
   readonly #events: Events;
-  readonly #member: MemberId;
+  readonly #feed: EngineFeed;
   readonly #journal: Journal;
   /** Of all keys that were ever appended; null: there are older ones. */
   readonly #stored: KeyFilter | null;
@@ -47,9 +46,6 @@ export class JournaledStorage implements Storage, EngineHandler, JournalListener
   readonly #flusher: Flusher;
   /** Until the journal is ready. */
   #opener: JournaledStorageOpener | null;
-  /** By tag of their engine calls. */
-  readonly #applying: (Round | null)[] = [];
-  readonly #freeTags: number[] = [];
   #appended = 0;
   #hasFailed = false;
   #closer: StorageHandler | null = null;
@@ -59,9 +55,10 @@ export class JournaledStorage implements Storage, EngineHandler, JournalListener
 
   /** `opener` hears when appends may come. */
   constructor(parts: JournaledStorageParts, opener: JournaledStorageOpener) {
-    this.#engine = parts.engine;
     this.#events = parts.events;
-    this.#member = parts.owner.member;
+    const { engineBatchBytes, engineLagBytesMax } = parts.limits;
+    assert(engineBatchBytes <= engineLagBytesMax, "a batch fills before the journal waits for the engine");
+    this.#feed = new EngineFeed(parts.engine, this, parts.owner.member, engineBatchBytes);
     this.#opener = opener;
     this.#endedSequence = parts.start.sequence;
     this.#stored = parts.isEmpty ? new KeyFilter() : null;
@@ -80,12 +77,21 @@ export class JournaledStorage implements Storage, EngineHandler, JournalListener
     return this.#hasFailed || this.#closer !== null;
   }
 
-  get writtenSequence(): number {
-    return this.#journal.writtenSequence;
+  prepareRead(keys: readonly Bytes[] | null): number {
+    let changed = keys === null ? Infinity : 0;
+    for (const key of keys ?? []) changed = Math.max(changed, this.#feed.lastChangeOf(key));
+    const sequence = Math.min(changed, this.#journal.writtenSequence);
+    this.#feed.send(sequence);
+    return sequence;
   }
 
   get appliedSequence(): number {
     return this.#journal.appliedSequence;
+  }
+
+  /** Rounds that the engine lacks, the oldest first; lent. For checkers that look into the engine. */
+  get unapplied(): readonly RoundContents[] {
+    return this.#feed.unapplied;
   }
 
   get endedSequence(): number {
@@ -131,7 +137,9 @@ export class JournaledStorage implements Storage, EngineHandler, JournalListener
   }
 
   flush(handler: StorageHandler, tag: number): void {
-    if (!this.hasEnded) this.#flusher.request(this.#appended, handler, tag);
+    if (this.hasEnded) return;
+    this.#feed.send();
+    this.#flusher.request(this.#appended, handler, tag);
   }
 
   onTurnEnd(): void {
@@ -152,7 +160,7 @@ export class JournaledStorage implements Storage, EngineHandler, JournalListener
       queuedAppends: this.#journal.queued,
       rounds: this.#journal.rounds,
       syncs: this.#journal.syncs,
-      engineLag: this.#journal.engineLag,
+      engineLag: this.#feed.lag,
     };
   }
 
@@ -164,7 +172,10 @@ export class JournaledStorage implements Storage, EngineHandler, JournalListener
   close(handler: StorageHandler, tag: number): void {
     assert(this.#closer === null, "a storage is closed once");
     const closes = { onStored: () => this.#journal.close(), onRows: () => undefined };
-    if (!this.#hasFailed) this.#flusher.close(this.#appended, closes);
+    if (!this.#hasFailed) {
+      this.#feed.send();
+      this.#flusher.close(this.#appended, closes);
+    }
     this.#closer = handler;
     this.#closerTag = tag;
     this.onTurnEnd();
@@ -178,26 +189,8 @@ export class JournaledStorage implements Storage, EngineHandler, JournalListener
 
   onRoundStarted(round: Round): void {
     if (round.count === 0) return this.#journal.onApplied(round);
-    const tag = this.#freeTags.pop() ?? this.#applying.length;
-    this.#applying[tag] = round;
-    const mark = encodeMark(this.#member, round.sequence);
-    if (round.ranges.length === 0) round.addForEngine(appliedKey(), mark);
-    else {
-      // It takes several batches. An engine that has some of them is ahead of a journal that has lost the round.
-      round.enginePending++;
-      this.#engine.write([appliedKey()], [mark], this, tag);
-    }
-    let from = 0;
-    for (const at of round.ranges) {
-      round.enginePending++;
-      this.#write(round, from, at, tag);
-      from = at + 1;
-      const start = round.keys[at];
-      const end = round.values[at] ?? null;
-      assert(start !== undefined && end !== null, "a range removal has both ends");
-      this.#engine.deleteRange(start, end, this, tag);
-    }
-    this.#write(round, from, round.keys.length, tag);
+    this.#feed.add(round);
+    if (this.#flusher.isRequested) this.#feed.send();
   }
 
   onRoundEnded(round: Round): void {
@@ -207,6 +200,7 @@ export class JournaledStorage implements Storage, EngineHandler, JournalListener
   }
 
   onSegmentSealed(lastSequence: number): void {
+    this.#feed.send();
     this.#flusher.onSealed(lastSequence);
   }
 
@@ -222,22 +216,10 @@ export class JournaledStorage implements Storage, EngineHandler, JournalListener
     this.#fail("journal-failed", text);
   }
 
-  /** A part of a round's batch has been applied. */
-  onEngine(tag: number, error: EngineError | null): void {
-    if (this.#hasFailed) return;
-    if (error !== null) return this.onEngineFailed("write", error);
-    const round = this.#applying[tag] ?? null;
-    assert(round !== null && round.enginePending > 0, "the engine answers each call once");
-    if (--round.enginePending > 0) return;
-    this.#applying[tag] = null;
-    this.#freeTags.push(tag);
-    this.#journal.onApplied(round);
+  onApplied(rounds: readonly Round[]): void {
+    for (const round of rounds) this.#journal.onApplied(round);
     this.#points.release();
     this.#ranges.release();
-  }
-
-  onRows(): void {
-    // Rounds are not answered by rows.
   }
 
   onEngineFlushed(sequence: number): void {
@@ -249,15 +231,6 @@ export class JournaledStorage implements Storage, EngineHandler, JournalListener
       "engine-failed",
       `${operation} in the storage engine failed (${error.code}: ${error.text}); the member stops; what it acknowledged is in its journal and is replayed when it starts again; check the disk and its free space first`,
     );
-  }
-
-  #write(round: Round, from: number, to: number, tag: number): void {
-    if (from === to) return;
-    round.enginePending++;
-    const isWhole = to - from === round.keys.length;
-    const keys = isWhole ? round.keys : round.keys.slice(from, to);
-    const values = isWhole ? round.values : round.values.slice(from, to);
-    this.#engine.write(keys, values, this, tag);
   }
 
   #fail(code: string, text: string): void {

@@ -5,7 +5,7 @@ import { DeferredWork } from "../deferred-work.fixture.ts";
 import { isMarkKey } from "./engine-marks.ts";
 import { ForgetfulFiles, KEEP_EVERYTHING } from "../memory/forgetful-files.ts";
 import type { JournaledStorage } from "./journaled-storage.ts";
-import { openJournaledStorage } from "./journaled-storage-open.ts";
+import { DEFAULT_JOURNAL_LIMITS, openJournaledStorage } from "./journaled-storage-open.ts";
 import { MemoryEngine, type MemoryRows } from "../memory/memory-engine.ts";
 import type { RecoveryReport } from "./recovery.ts";
 
@@ -32,8 +32,10 @@ class Session {
     this.engine = new MemoryEngine(this.work.defer, rows);
     const parts = { files: this.files, engine: this.engine, events, engineMayHaveGaps };
     const opened: (readonly [JournaledStorage, RecoveryReport])[] = [];
+    // So that an engine can be ahead.
+    const limits = { ...DEFAULT_JOURNAL_LIMITS, engineBatchBytes: 0 };
     openJournaledStorage(
-      { ...parts, cluster: "test", member: 7, createdBy: "test", place: "data" },
+      { ...parts, limits, cluster: "test", member: 7, createdBy: "test", place: "data" },
       {
         onStorageOpened: (storage, report) => opened.push([storage, report]),
         onStorageRefused: ({ text }) => {

@@ -18,8 +18,6 @@ export class Round implements RoundContents {
   isWritten = false;
   /** The journal has done all it was asked to do. */
   isJournalled = false;
-  /** Engine calls of this round that have not been answered. */
-  enginePending = 0;
   isApplied = false;
   readonly #handlers: StorageHandler[] = [];
   readonly #tags: number[] = [];
@@ -39,12 +37,6 @@ export class Round implements RoundContents {
     this.#syncs.push(sync);
     if (sync) this.needsSync = true;
     this.bytes += entryBytes(key, value);
-  }
-
-  /** The engine gets one row more than the journal. */
-  addForEngine(key: Bytes, value: Bytes): void {
-    this.keys.push(key);
-    this.values.push(value);
   }
 
   addRange(from: Bytes, to: Bytes, handler: StorageHandler, tag: number): void {
@@ -73,7 +65,6 @@ export class Round implements RoundContents {
     this.needsSync = false;
     this.isWritten = false;
     this.isJournalled = false;
-    this.enginePending = 0;
     this.isApplied = false;
     this.#handlers.length = 0;
     this.#tags.length = 0;

@@ -1,0 +1,42 @@
+/** The rows of a simulated engine, as checkers and faults see them. */
+import type { Bytes, JournaledStorage } from "@kvorum/core";
+import { type MemoryEngine, MemoryTable } from "@kvorum/core/memory";
+
+export type EngineRows = readonly (readonly [Bytes, Bytes])[];
+
+/** The rows when these journal rounds have been applied. */
+export function withRounds(rows: EngineRows, rounds: JournaledStorage["unapplied"]): EngineRows {
+  const table = new MemoryTable();
+  for (const [key, value] of rows) table.set(key, value);
+  for (const { keys, values, ranges } of rounds) {
+    for (const [at, key] of keys.entries()) {
+      const value = values[at] ?? null;
+      const isRange = value !== null && ranges.includes(at);
+      const removed = isRange ? [...table.rows(key, value)] : [];
+      for (const [each] of removed) table.set(each, null);
+      if (!isRange) table.set(key, value);
+    }
+  }
+  return [...table];
+}
+
+/** What remains of an engine, put together anew only when it has changed: observers and faults ask all the time. */
+export class Remains {
+  readonly #kept: number;
+  #engine: MemoryEngine | null = null;
+  #changeCount = 0;
+  #rows: EngineRows = [];
+
+  constructor(kept: number) {
+    this.#kept = kept;
+  }
+
+  of(engine: MemoryEngine): EngineRows {
+    if (engine !== this.#engine || engine.changeCount !== this.#changeCount) {
+      this.#engine = engine;
+      this.#changeCount = engine.changeCount;
+      this.#rows = engine.remains(this.#kept);
+    }
+    return this.#rows;
+  }
+}
