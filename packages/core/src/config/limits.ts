@@ -57,7 +57,7 @@ export interface Limits {
   readonly recordAgeMsMax: number;
   /** Values that expired longer ago become tombstones while a member is away. */
   readonly expiredAgeMsMax: number;
-  /** A read that is not answered by then asks the other replicas too. */
+  /** The longest delay before a slow read may ask the other replicas too (`ReadHedges`). */
   readonly readHedgeMs: number;
   readonly pingEveryMs: number;
   /** A peer that has answered nothing for this long is passed over until it answers again. */

@@ -142,6 +142,8 @@ export interface MemberCounters {
   /** Reads and writes that were served by the round of another one of their key. */
   readonly sharedReads: number;
   readonly sharedWrites: number;
+  /** Reads that asked further replicas because one was slow. */
+  readonly hedgedReads: number;
   /** Acknowledged writes that fewer than W replicas held: fallbacks held the rest, so reads may miss them for a while. */
   readonly fallbackWrites: number;
   readonly divergentReads: number;

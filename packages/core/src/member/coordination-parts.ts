@@ -8,6 +8,7 @@ import { latin1Encode } from "../base/utf8.ts";
 import type { Budget } from "../control/budget.ts";
 import type { Timers } from "../control/timers.ts";
 import type { CoordinatorParts, Counters, KeyCounts } from "../coordinator/operation/coordination.ts";
+import { ReadHedges } from "../control/read-hedges.ts";
 import { HotRequests } from "../coordinator/operation/hot-requests.ts";
 import { ReadRepairs } from "../coordinator/read/read-repairs.ts";
 import { CorruptRecordRepair } from "../coordinator/read/corrupt-record-repair.ts";
@@ -134,6 +135,7 @@ export function coordinationOf(shared: SharedParts): Coordination {
     placement,
     operations,
     counters,
+    hedges: new ReadHedges(limits.readHedgeMs),
     hotRequests: new HotRequests(timers),
     clusterHash: clusterHashOf(topology),
     lateMs,

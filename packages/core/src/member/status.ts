@@ -56,6 +56,7 @@ export function memberStatus(sources: StatusSources): MemberStatus {
       failures: Object.fromEntries(counters.failures),
       forwarded: counters.forwarded,
       secondRounds: counters.secondRounds,
+      hedgedReads: counters.hedgedReads,
       sharedReads: counters.sharedReads,
       sharedWrites: counters.sharedWrites,
       fallbackWrites: counters.fallbackWrites,

@@ -99,6 +99,7 @@ const HELP: Readonly<Record<string, string>> = {
   "counters.readRepairsFailed": "Such repairs that did not reach every replica that was behind",
   "counters.readRepairsSkipped": "Such repairs that there was no room or no background budget for",
   "counters.secondRounds": "Overwrites that had to cover what other replicas held",
+  "counters.hedgedReads": "Reads that asked further replicas because one was slow",
   "counters.sharedReads": "Reads that were answered together with another one of their key",
   "counters.sharedWrites":
     "Writes that were replaced by a later one of their key before they were stored, and acknowledged with it",

@@ -329,6 +329,7 @@ export class MemoryMember implements MemberApi {
         failures: {},
         forwarded: 0,
         secondRounds: 0,
+        hedgedReads: 0,
         sharedReads: 0,
         sharedWrites: 0,
         fallbackWrites: 0,

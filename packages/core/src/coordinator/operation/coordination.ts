@@ -2,6 +2,7 @@
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { Limits } from "../../config/limits.ts";
 import type { Budget } from "../../control/budget.ts";
+import type { ReadHedges } from "../../control/read-hedges.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { NamespaceId } from "../../model/namespace.ts";
@@ -63,6 +64,7 @@ export interface CoordinatorParts extends OperationParts {
   readonly deciding: { count: number };
   readonly placement: KeyPlacement;
   readonly counters: Counters;
+  readonly hedges: ReadHedges;
   readonly hotRequests: HotRequests;
   /** A hash of the cluster's name, for context tokens. */
   readonly clusterHash: number;
@@ -91,6 +93,8 @@ export interface Counters {
   sharedWrites: number;
   /** Acknowledged writes that fewer than W replicas held: fallbacks held the rest, so reads may miss them for a while. */
   fallbackWrites: number;
+  /** Reads that asked further replicas because one was slow. */
+  hedgedReads: number;
   divergentReads: number;
   /** Keys that were repaired after a read, that could not be at every replica, and that there was no budget for. */
   readRepairs: number;
@@ -110,6 +114,7 @@ export function newCounters(): Counters {
     sharedReads: 0,
     sharedWrites: 0,
     fallbackWrites: 0,
+    hedgedReads: 0,
     divergentReads: 0,
     readRepairs: 0,
     readRepairsFailed: 0,

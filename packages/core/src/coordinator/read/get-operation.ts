@@ -4,8 +4,9 @@
  * Replicas that are behind are repaired after the answer, or before it on request.
  */
 import { assert } from "../../base/assert.ts";
-import { type Bytes, bytesEqual, copyBytes } from "../../base/bytes.ts";
+import { type Bytes, bytesEqual } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
+import { transientCopy } from "../../base/transient-bytes.ts";
 import type { MemberId } from "../../model/member.ts";
 import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import type { Epoch, RegionId } from "../../model/topology.ts";
@@ -25,6 +26,8 @@ import type { GetRequest, GetResult, GetHandler } from "../request/request.ts";
 
 /** How often a read begins anew because a value has run out meanwhile. One that is written all the time always does. */
 const REPEATS_MAX = 2;
+/** After so many times `readHedgeMs`, or half of its time, a read asks all replicas, however many others have. */
+const OVERDUE_HEDGES = 4;
 
 export class GetOperation
   extends CoordinatorOperation
@@ -46,6 +49,7 @@ export class GetOperation
   readonly #quorum: ReadQuorum;
   /** What each replica answered: a record or head (see `isHeadOnly`), null for none. */
   readonly #answers: (Bytes | null)[];
+  readonly #startMs: number;
   readonly #deadlineMs: number;
   readonly #lww: boolean;
   /** The clock when this began: no answer is older. */
@@ -56,7 +60,11 @@ export class GetOperation
   #askedMask = 0;
   #askedWholeMask = 0;
   #corrupt = false;
+  /** Until the timer fires next. */
   #hedgeMs: number;
+  #hasWaited = false;
+  /** Replicas that were awaited when the hedge fired. */
+  #slowMask = 0;
   /** The hedge has fired: values are asked of every replica that has them, not of one. */
   #isLate = false;
   /**
@@ -69,7 +77,7 @@ export class GetOperation
   #record: Bytes | null = null;
   #divergent = false;
   /** What was last sent to each replica before the answer, and why one of them could not be brought to it. */
-  readonly #sent: (Bytes | null)[];
+  #sent: (Bytes | null)[] | null = null;
   #unrepaired: OutcomeCode = "OK";
 
   constructor(
@@ -93,13 +101,13 @@ export class GetOperation
     this.r = replicasNeeded(request.r, replicas.length, extra);
     this.#placed = parts.topology.epoch;
     this.#quorum = new ReadQuorum(replicas.length, this.r);
-    this.#answers = new Array<Bytes | null>(replicas.length).fill(null);
-    this.#sent = new Array<Bytes | null>(replicas.length).fill(null);
-    this.#deadlineMs = parts.timers.nowMs() + request.timeoutMs;
+    this.#answers = replicas.map(() => null);
+    this.#startMs = parts.timers.nowMs();
+    this.#deadlineMs = this.#startMs + request.timeoutMs;
     this.#beganMs = parts.clock.nowMs();
     this.#asked = parts.clock.reading();
     this.#lww = parts.placement.policyOf(request.namespace) === "lww";
-    this.#hedgeMs = parts.limits.readHedgeMs;
+    this.#hedgeMs = region === null ? parts.hedges.onRead() : parts.limits.readHedgeMs;
   }
 
   get answered(): readonly MemberId[] {
@@ -123,7 +131,7 @@ export class GetOperation
       return;
     }
     this.register();
-    this.parts.timers.after(this, Math.min(this.#hedgeMs, this.#request.timeoutMs));
+    this.parts.timers.at(this, Math.min(this.#startMs + this.#hedgeMs, this.#deadlineMs));
     this.#starting = true;
     for (let i = 0; i < this.r; i++) this.#ask(candidates[i] ?? 0, i === 0 && !this.#request.headOnly);
     this.#starting = false;
@@ -149,16 +157,44 @@ export class GetOperation
       return;
     }
     // A replica is slow. Ask all others, now and again later: another may become slow between head and values.
+    const { limits, timers } = this.parts;
+    const overdueMs =
+      this.#startMs + Math.min(OVERDUE_HEDGES * limits.readHedgeMs, this.#request.timeoutMs / 2);
+    if (!this.#isLate) this.#tryHedge(nowMs >= overdueMs);
     this.#hedgeMs *= 2;
-    this.parts.timers.at(this, Math.min(nowMs + this.#hedgeMs, this.#deadlineMs));
-    this.#isLate = true;
+    timers.at(this, Math.min(nowMs + this.#hedgeMs, this.#isLate ? this.#deadlineMs : overdueMs));
     for (const position of this.#candidates()) {
       if (this.#done) break;
-      const isFresh = (this.#askedMask & (1 << position)) === 0;
+      const isFresh = this.#isLate && (this.#askedMask & (1 << position)) === 0;
       if (isFresh || (this.#isLost(position) && this.#isAwaited(position)))
         this.#ask(position, this.#wantsWhole());
     }
     this.#settle();
+  }
+
+  #tryHedge(isOverdue: boolean): void {
+    const { hedges, counters } = this.parts;
+    // A read of another region is late because of the distance. One that has asked all replicas has none to add.
+    if (
+      this.#region !== null ||
+      this.#candidates().every((position) => (this.#askedMask & (1 << position)) !== 0)
+    ) {
+      this.#isLate = true;
+      return;
+    }
+    if (!this.#hasWaited) hedges.onLate();
+    this.#hasWaited = true;
+    if (!hedges.tryHedge() && !isOverdue) return;
+    this.#isLate = true;
+    counters.hedgedReads++;
+    for (let i = 0; i < this.#replicas.length; i++) if (this.#isAwaited(i)) this.#slowMask |= 1 << i;
+  }
+
+  #noteOvertaken(): void {
+    const { hedges, timers } = this.parts;
+    for (const [i, replica] of this.#replicas.entries())
+      if ((this.#slowMask & (1 << i)) !== 0 && this.#isAwaited(i))
+        hedges.onOvertaken(replica, timers.nowMs());
   }
 
   onEntry(position: number, entry: KeyEntry): void {
@@ -184,7 +220,7 @@ export class GetOperation
     }
     const sound = bytes.length === 0 || (headOnly ? isHead(bytes) : isRecord(bytes));
     if (code !== "OK" || !sound) this.#fail(position, code === "OK" ? "CORRUPT" : code);
-    else this.#answer(position, bytes.length === 0 ? null : copyBytes(bytes));
+    else this.#answer(position, bytes.length === 0 ? null : transientCopy(bytes));
     this.#settle();
   }
 
@@ -212,19 +248,26 @@ export class GetOperation
     this.#settle();
   }
 
-  /** Positions of the replicas that can be asked: this member first, then by round trip. */
+  /** Positions of the replicas that can be asked: this member first, then by round trip, slow ones last. */
   #candidates(): number[] {
     const { self, peers } = this.parts;
     const positions: number[] = [];
     for (let i = 0; i < this.#replicas.length; i++) {
       const replica = this.#replicas[i] ?? 0;
-      if (replica === self || peers.reachable(replica)) positions.push(i);
+      if (replica !== self && !peers.reachable(replica)) continue;
+      // Insertion sort: for so few, `sort` costs several times as much.
+      let at = positions.length;
+      for (; at > 0 && this.#costOf(positions[at - 1] ?? 0) > this.#costOf(i); at--)
+        positions[at] = positions[at - 1] ?? 0;
+      positions[at] = i;
     }
-    const cost = (position: number): number => {
-      const replica = this.#replicas[position] ?? 0;
-      return replica === self ? -1 : peers.roundTripMs(replica);
-    };
-    return positions.sort((a, b) => cost(a) - cost(b) || a - b);
+    return positions;
+  }
+
+  #costOf(position: number): number {
+    const { self, peers, hedges } = this.parts;
+    const replica = this.#replicas[position] ?? 0;
+    return replica === self ? -1 : peers.roundTripMs(replica) + hedges.penaltyMs(replica, this.#startMs);
   }
 
   #ask(position: number, whole: boolean): void {
@@ -304,8 +347,8 @@ export class GetOperation
 
   /** What is missing, in words. */
   #shortfall(): string {
-    const held = this.#sent.some((record) => record !== null);
-    if (!held) return `only ${this.#quorum.answered.length} of the ${this.r} replicas asked for answered`;
+    if (this.#sent === null)
+      return `only ${this.#quorum.answered.length} of the ${this.r} replicas asked for answered`;
     const why = this.#unrepaired === "OK" ? "" : ` (${this.#unrepaired})`;
     return `not all of the ${this.r} replicas asked for could be brought to what was read${why}`;
   }
@@ -343,7 +386,8 @@ export class GetOperation
         merged = divergent ? mergeRecords(merged, answer) : (answer ?? merged);
       }
     }
-    if (!this.#request.headOnly && this.#fetchMissing(merged)) return;
+    const isComplete = this.#request.headOnly || (!divergent && merged !== null);
+    if (!isComplete && this.#fetchMissing(merged)) return;
     if (this.#done || this.#quorum.state !== "reached") return;
     if (divergent && !this.#divergent) this.parts.counters.divergentReads++;
     this.#divergent ||= divergent;
@@ -367,6 +411,7 @@ export class GetOperation
     if (record === null || this.#quorum.answered.length - behind.length >= this.r) return false;
     for (const position of behind) {
       if (this.#done || this.#record !== record) break;
+      this.#sent ??= this.#replicas.map(() => null);
       if (sameRecord(this.#sent[position] ?? null, record)) continue;
       this.#sent[position] = record;
       const replica = this.#replicas[position] ?? 0;
@@ -380,7 +425,7 @@ export class GetOperation
 
   onReplicaRepaired(replica: MemberId, record: Bytes, code: OutcomeCode): void {
     const position = this.#replicas.indexOf(replica);
-    if (this.#done || this.#sent[position] !== record) return;
+    if (this.#done || this.#sent?.[position] !== record) return;
     if (code === "OK") {
       this.#answers[position] = record;
       this.#quorum.addAnswer(position);
@@ -420,10 +465,13 @@ export class GetOperation
 
   #finish(code: OutcomeCode, text: string): void {
     if (this.#done) return;
-    const isLate = this.parts.timers.nowMs() >= this.#deadlineMs;
     assert(code !== "OK" || this.#quorum.answered.length >= this.r, "a read is answered by r replicas");
-    assert(code !== "TIMEOUT" || isLate, "a read times out at its deadline, not before");
+    assert(
+      code !== "TIMEOUT" || this.parts.timers.nowMs() >= this.#deadlineMs,
+      "a read times out at its deadline, not before",
+    );
     this.#done = true;
+    if (code === "OK" && this.#slowMask !== 0) this.#noteOvertaken();
     // How far another region is says nothing of how busy this one is, and what members look for is no client's request.
     const isClients = this.#request.namespace !== SYSTEM_NAMESPACE;
     if (isClients && this.#region === null) this.close(code, this.#request.timeoutMs, this.#deadlineMs);
