@@ -2,6 +2,14 @@
 import { LiveKeys } from "../merkle/live-keys.ts";
 import type { NamespaceId } from "../model/namespace.ts";
 import { SLOTS } from "../ring/slot.ts";
+import type { Bytes } from "../base/bytes.ts";
+import { lastExpiryMs } from "../version/record.ts";
+import { recordLength } from "../version/record-layout.ts";
+
+/** Whether one record can replace the other without a change of any count. */
+export function countAlike(a: Bytes, b: Bytes): boolean {
+  return recordLength(a) === recordLength(b) && lastExpiryMs(a) === lastExpiryMs(b);
+}
 
 type KeysOfSlot = Map<NamespaceId, LiveKeys>;
 

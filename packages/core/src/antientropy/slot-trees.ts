@@ -24,16 +24,13 @@ import { partitionOfSlot } from "../ring/placement.ts";
 import { SLOTS } from "../ring/slot.ts";
 import { hashOfRecordKey, namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import type { SlotTotals } from "../storage/tree-row.ts";
-import { SlotKeys } from "./slot-keys.ts";
+import { SlotKeys, countAlike } from "./slot-keys.ts";
 import { KeyPlacement } from "../topology/key-placement.ts";
 import { listOf, staysGrouped } from "../topology/namespace-regions.ts";
 import { lastExpiryMs } from "../version/record.ts";
 import { headLength, recordLength } from "../version/record-layout.ts";
 
-/**
- * What is on disk of a slot's sums: them; a mark that they have changed since, lately or before sums were written last; or
- * a row that is not valid any more.
- */
+/** What is on disk of a slot: its sums; a mark that they have changed, lately or before the last pass; or an invalid row. */
 export const WRITTEN = 0;
 export const CHANGED = 1;
 export const AT_REST = 2;
@@ -252,19 +249,20 @@ export class SlotTrees {
     const at = rank * RANK_NUMBERS + leafOfHash(hashOfRecordKey(storageKey)) * LANES;
     const totals = this.#totalsOf(rank);
     const total = partitionOfSlot(slot, this.#partitions) * LANES;
+    const seed = hash32(storageKey, 0, storageKey.length, this.#seed);
+    // Many overwrites change no count, and the counts of a slot are rarely in the processor's cache.
+    const isCounted = before !== null && after !== null && countAlike(before, after);
     if (before !== null) {
-      const digest = this.#digestOf(storageKey, before);
+      const digest = this.#digestOf(seed, before);
       takeFrom(sums, at, digest);
       takeFrom(totals, total, digest);
-      this.#count(slot, -1, -storageKey.length - recordLength(before));
-      this.#countLive(slot, storageKey, before, -1);
+      if (!isCounted) this.#countRecord(slot, storageKey, before, -1);
     }
     if (after !== null) {
-      const digest = this.#digestOf(storageKey, after);
+      const digest = this.#digestOf(seed, after);
       addTo(sums, at, digest);
       addTo(totals, total, digest);
-      this.#count(slot, 1, storageKey.length + recordLength(after));
-      this.#countLive(slot, storageKey, after, 1);
+      if (!isCounted) this.#countRecord(slot, storageKey, after, 1);
     }
   }
 
@@ -379,20 +377,21 @@ export class SlotTrees {
     this.bytes[slot] = (this.bytes[slot] ?? 0) + bytes;
   }
 
-  #countLive(slot: number, storageKey: Bytes, record: Bytes, sign: 1 | -1): void {
+  #countRecord(slot: number, storageKey: Bytes, record: Bytes, sign: 1 | -1): void {
+    const bytes = sign * (storageKey.length + recordLength(record));
+    this.#count(slot, sign, bytes);
     const untilMs = lastExpiryMs(record);
     if (untilMs === 0) return;
     const keys = this.keys.in(slot, namespaceOfRecordKey(storageKey));
-    keys.add(untilMs, sign, sign * (storageKey.length + recordLength(record)));
+    keys.add(untilMs, sign, bytes);
     if (this.isLoaded) keys.bound();
   }
 
   /**
-   * Of a storage key and the head of its record. The head names every dot and carries a CRC of the whole, so equal heads
+   * Of the hash of a storage key and the head of its record. The head names every dot and carries a CRC of the whole, so equal heads
    * mean equal records; and a record need not be read from the disk to be taken out of a sum.
    */
-  #digestOf(storageKey: Bytes, record: Bytes): Sum {
-    const seed = hash32(storageKey, 0, storageKey.length, this.#seed);
+  #digestOf(seed: number, record: Bytes): Sum {
     digestLanes(record, headLength(record), seed, this.#digest);
     return this.#digest;
   }

@@ -106,8 +106,7 @@ export class ByteMap<V extends ByteKeyed> {
     let end = at;
     while ((this.#marks[end] ?? 0) !== 0) end++;
     if (end >= this.#marks.length - 1) this.#extend();
-    this.#marks.copyWithin(at + 1, at, end);
-    this.#values.copyWithin(at + 1, at, end);
+    for (let to = end; to > at; to--) this.#move(to - 1, to);
   }
 
   /** Moves what is not at home in the rest of a run one place back. */
@@ -117,10 +116,15 @@ export class ByteMap<V extends ByteKeyed> {
     for (let mark = this.#marks[end] ?? 0; mark !== 0 && (mark - 1) >>> shift < end;) {
       mark = this.#marks[++end] ?? 0;
     }
-    this.#marks.copyWithin(at, at + 1, end);
-    this.#values.copyWithin(at, at + 1, end);
+    for (let from = at + 1; from < end; from++) this.#move(from, from - 1);
     this.#marks[end - 1] = 0;
     this.#values[end - 1] = null;
+  }
+
+  /** Runs are short, and `copyWithin` is slow to call. */
+  #move(from: number, to: number): void {
+    this.#marks[to] = this.#marks[from] ?? 0;
+    this.#values[to] = this.#values[from] ?? null;
   }
 
   #extend(): void {

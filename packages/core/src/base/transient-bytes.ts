@@ -5,16 +5,18 @@
 import type { Bytes } from "./bytes.ts";
 
 const SLAB_BYTES = 64 * 1024;
-/** Larger ones have a buffer of their own; the smallest ones V8 keeps inside the array. */
+/**
+ * Larger ones have a buffer of their own. The smallest are pieces too: V8 would keep them on its heap, and move them out
+ * at great cost when a view is made of them or native code reads them.
+ */
 const PIECE_BYTES_MAX = 4 * 1024;
-const PIECE_BYTES_MIN = 65;
 
 let slab = new ArrayBuffer(SLAB_BYTES);
 let used = 0;
 
 /** All zero. */
 export function transientBytes(length: number): Bytes {
-  if (length < PIECE_BYTES_MIN || length > PIECE_BYTES_MAX) return new Uint8Array(length);
+  if (length > PIECE_BYTES_MAX) return new Uint8Array(length);
   if (used + length > SLAB_BYTES) {
     slab = new ArrayBuffer(SLAB_BYTES);
     used = 0;

@@ -273,7 +273,7 @@ export class Coordinator {
     // What a fallback keeps does not cross.
     const fallbacks = request.fallbacks === "allow" && !isEach ? place.fallbacks : [];
     // What is to be compared with what is held is decided by a replica: a fallback holds nothing but what it stands in for.
-    const candidates = request.onlyIfSeen ? replicas : [...replicas, ...fallbacks];
+    const candidates = request.onlyIfSeen || fallbacks.length === 0 ? replicas : replicas.concat(fallbacks);
     const here = (deadlineMs: number): void => {
       // Others were asked first, and its replicas may be others by now.
       if (parts.topology.epoch > placed) {

@@ -26,7 +26,7 @@ export class PeerTable {
   writer(peer: MemberId, lane: Lane): LinkWriter | null {
     const links = this.peers.get(peer)?.links;
     if (links === undefined) return null;
-    return (links[lane] ?? links.foreground)?.writer() ?? null;
+    return ((lane === "bulk" ? links.bulk : null) ?? links.foreground)?.writer() ?? null;
   }
 
   /** Smoothed, in ms; 0 when unknown. */

@@ -21,8 +21,10 @@ const TABLE = new Uint16Array(256).map((_, byte) => {
  * only that something counts: keys that share a tag share a slot.
  */
 export function slotOf(key: Bytes): number {
-  const open = key.indexOf(OPEN);
-  if (open >= 0) {
+  // For short keys, a call of `indexOf` costs more than the search.
+  let open = 0;
+  while (open < key.length && key[open] !== OPEN) open++;
+  if (open < key.length) {
     const close = key.indexOf(CLOSE, open + 1);
     if (close > open + 1) return crc16(key, open + 1, close) % SLOTS;
   }

@@ -8,14 +8,15 @@
  *
  * Of a value and a tombstone with the same dot the tombstone stays: the value had expired long ago (`expired.ts`).
  */
-import { type Bytes, EMPTY_BYTES, bytesEqual } from "../base/bytes.ts";
+import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { claimedOf, contextBeyond, contextDominates, contextUnion, contextWith } from "./causal-context.ts";
 import type { Dot, Version } from "./dot.ts";
 import { type SeenContext, hasSeen } from "./seen-context.ts";
-import { contextOf, encodeRecord, headOf, versionsOf } from "./record.ts";
+import { contextOf, encodeRecord, versionsOf } from "./record.ts";
 import {
   ENTRY_BYTES,
   FIXED_BYTES,
+  headLength,
   readU32,
   readU64,
   versionAt,
@@ -49,7 +50,9 @@ function atDot(record: Bytes, member: number, start: number, clock: number): num
 /** Whether two records or heads name the same dots and contexts, and so are the same record. */
 export function sameRecord(a: Bytes | null, b: Bytes | null): boolean {
   if (a === null || b === null) return a === b;
-  return bytesEqual(headOf(a), headOf(b));
+  // The first bytes say how long a head is.
+  for (let i = headLength(a) - 1; i >= 0; i--) if (a[i] !== b[i]) return false;
+  return true;
 }
 
 /** Whether some version's dot is not claimed by the context. */
@@ -70,8 +73,8 @@ function hasUnclaimed(record: Bytes, context: Bytes): boolean {
  */
 export function supersedes(incoming: Bytes, held: Bytes | null): boolean {
   if (held === null) return true;
-  if (!contextDominates(contextOf(incoming), contextOf(held))) return false;
   const context = contextOf(held);
+  if (!contextDominates(contextOf(incoming), context)) return false;
   const count = versionCount(incoming);
   for (let i = 0; i < count; i++) {
     const at = versionAt(incoming, i);

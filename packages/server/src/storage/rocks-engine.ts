@@ -2,7 +2,7 @@
  * The Engine port over RocksDB. Native calls run in a thread pool and may overtake each other, so one write batch is
  * in flight at a time. RocksDB's own log is never synced, because the journal covers it.
  */
-import { type Bytes, type Engine, type EngineError, type EngineHandler } from "@kvorum/core";
+import { type Bytes, type Engine, type EngineError, type EngineHandler, transientCopy } from "@kvorum/core";
 import type RocksDB from "rocksdb-native";
 import { lowerCompactionPriority } from "./compaction-priority.ts";
 import { DeletionCompaction } from "./deletion-compaction.ts";
@@ -200,7 +200,8 @@ export class RocksEngine implements Engine {
           deleted++;
           this.#writer.tryDelete(key);
         } else if (isRange) this.#writer.tryDeleteRange(key, value);
-        else this.#writer.tryPut(key, value);
+        // Native code would move each small key out of V8's heap, into memory of its own.
+        else this.#writer.tryPut(transientCopy(key), value);
       }
     }
     const answer = (error: EngineError | null) => {

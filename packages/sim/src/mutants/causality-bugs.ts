@@ -46,7 +46,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["resurrection", "visibility"],
-    seed: 1,
+    seed: 3,
   },
   {
     name: "merge keeps the newest",
@@ -105,7 +105,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["expiry"],
-    seed: 10,
+    seed: 21,
   },
   {
     name: "clock from the future adopted",

@@ -24,7 +24,7 @@ export const PAXOS_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["linearizability"],
-    seed: 41,
+    seed: 59,
   },
   {
     name: "base is what is committed",
@@ -37,14 +37,14 @@ export const PAXOS_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["linearizability"],
-    seed: 148,
+    seed: 193,
   },
   {
     name: "what is accepted and not committed counts as settled",
     trap: "a serial read answers without it, and the next one finds it",
     patches: [patch("coordinator/cas/promises.js", "this.#allSame && !this.#hasUnfinished", "this.#allSame")],
     checkers: ["linearizability"],
-    seed: 56,
+    seed: 95,
   },
   {
     name: "a serial read takes this replica's word",
@@ -77,7 +77,7 @@ export const PAXOS_BUGS: readonly Mutant[] = [
     trap: "an increment whose first try was accepted somewhere is made twice",
     patches: [patch("coordinator/cas/proposal-operation.js", "this.#attempts.add(attempt);", ";")],
     checkers: ["linearizability"],
-    seed: 65,
+    seed: 96,
   },
   {
     name: "answered as soon as it is accepted",

@@ -7,7 +7,7 @@ export const REPAIR_BUGS: readonly Mutant[] = [
     trap: "after a crash the tree says what was there before it, and a replica that missed the change looks level",
     patches: [patch("antientropy/hash-trees.js", "before !== CHANGED && before !== AT_REST", "false")],
     checkers: ["convergence"],
-    seed: 29,
+    seed: 37,
   },
   {
     name: "sum keeps what was replaced",
@@ -19,7 +19,7 @@ export const REPAIR_BUGS: readonly Mutant[] = [
   {
     name: "deleted keys are counted",
     trap: "a key counts when it gets a value, and still does when it has none",
-    patches: [patch("antientropy/slot-trees.js", "this.#countLive(slot, storageKey, before, -1)", "void 0")],
+    patches: [patch("antientropy/slot-trees.js", "if (untilMs === 0)", "if (untilMs === 0 || sign < 0)")],
     checkers: ["counts"],
     seed: 5,
   },

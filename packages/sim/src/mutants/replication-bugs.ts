@@ -31,7 +31,7 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: SAFETY,
-    seed: 20,
+    seed: 66,
   },
   {
     name: "unreachable replica counts as acked",

@@ -95,7 +95,7 @@ export class PutOperation
     placed = parts.topology.epoch,
   ) {
     super(parts);
-    this.#replaced = new Array<number>(replaces).fill(0);
+    this.#replaced = replaces === 0 ? [] : new Array<number>(replaces).fill(0);
     this.#request = request;
     this.#seen = seen;
     this.#place = place;
@@ -112,9 +112,9 @@ export class PutOperation
     // Its partition may have moved while it waited, or its region leaves.
     if (this.#placed < this.parts.topology.epoch) this.onTopology();
     if (this.#done) return;
-    const { reachable, asked } = this.#replication;
+    const { reachable } = this.#replication;
     if (reachable < this.#place.w) {
-      this.#refuse("QUORUM", `only ${reachable} of the ${asked} can be reached`);
+      this.#refuse("QUORUM", `only ${reachable} of the ${this.#replication.asked} can be reached`);
       return;
     }
     const room = this.#copy.room(this.#request.value.length);
@@ -432,11 +432,12 @@ export class PutOperation
   #settle(): void {
     const written = this.#written;
     if (this.#done || written === null || this.#between) return;
-    const { state, count, asked } = this.#replication;
+    const { state } = this.#replication;
     if (state === "reached") {
       if (this.#extra.length > 0) this.#nextRound();
       else this.#finish("OK", "", written);
     } else if (state === "impossible") {
+      const { count, asked } = this.#replication;
       this.#finish("UNKNOWN", `only ${count} of the ${asked} hold the write (outcome unknown)`, null);
     }
   }
@@ -495,7 +496,7 @@ export class PutOperation
     assert(written === null || this.#replication.count >= w, "an acknowledged write is held by w members");
     assert(code === "OK" || written === null, "a failure has no receipt");
     this.#done = true;
-    if (written !== null && this.#replication.replicas.length < w) {
+    if (written !== null && this.#replication.hasAskedFallbacks && this.#replication.replicas.length < w) {
       this.parts.counters.fallbackWrites++;
       this.parts.hints.tellOfFallbackWrite();
     }

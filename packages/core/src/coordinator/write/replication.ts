@@ -54,7 +54,7 @@ export class Replication {
     this.place = place;
     this.#copy = copy;
     this.#durability = durability;
-    this.#members = [...place.replicas, ...place.fallbacks];
+    this.#members = place.fallbacks.length === 0 ? place.replicas : place.replicas.concat(place.fallbacks);
     this.#quorum = this.#newQuorum();
     this.#achieved = this.#quorum;
     if (copy.target !== NO_MEMBER) this.#targets.push(copy.target);
@@ -103,6 +103,10 @@ export class Replication {
     return this.#quorum.acked
       .filter((at) => at >= replicas.length)
       .map((at) => this.#members[at] ?? NO_MEMBER);
+  }
+
+  get hasAskedFallbacks(): boolean {
+    return this.#targets.length > 0;
   }
 
   /** Of replicas and fallbacks. */

@@ -61,6 +61,7 @@ class WriteRound extends Round<PlainWrite> implements WriteHandler {
 
   onWriteEnd(end: WriteEnd): void {
     this.end();
+    if (this.asked.length === 1) return this.asked[0].handler.onWriteEnd(end);
     this.#parts.counters.sharedWrites += this.asked.length - 1;
     for (const [at, { handler }] of this.asked.entries()) {
       const written = end.replaced?.[at] ?? end.written;

@@ -366,7 +366,7 @@ export class RecordStore implements StorageHandler {
       this.#forgetCorrupt();
       return;
     }
-    this.#remembered.delete(entry);
+    if (this.#remembered.size > 0) this.#remembered.delete(entry);
     if (entry.changed) this.#settled.keep(entry);
     this.#entries.delete(entry.key, entry.hash);
   }

@@ -3,6 +3,7 @@
  * words in double quotes know `\n \r \t \b \a \xHH`, words in single quotes only `\'`, and a closing quote must be
  * followed by a space or the end of the line.
  */
+import { Buffer } from "node:buffer";
 import type { Bytes } from "@kvorum/core";
 
 const DOUBLE_QUOTE = 0x22;
@@ -14,7 +15,8 @@ export type InlineResult = "words" | "unbalanced quotes" | "too many words";
 /** Appends the words of a line to `into`, which must be empty, but no more than `wordsMax`. */
 export function splitInline(line: Bytes, into: Bytes[], wordsMax: number): InlineResult {
   // All words lie in one buffer, one after the other: a line of 32,000 words allocates one, not 32,000.
-  const words = new Uint8Array(line.length);
+  const { buffer, byteOffset } = Buffer.allocUnsafe(line.length);
+  const words = new Uint8Array(buffer, byteOffset, line.length);
   let end = 0;
   let at = 0;
   for (;;) {

@@ -129,7 +129,8 @@ export class RequestParser {
   }
 
   #begin(): void {
-    this.args.length = 0;
+    // Setting the length would free the array's memory, in a call into the runtime.
+    while (this.args.length > 0) this.args.pop();
     this.oversize = "none";
     this.#costBytes = 0;
     this.keptBytes = 0;

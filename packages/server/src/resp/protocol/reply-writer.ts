@@ -72,6 +72,7 @@ const EQUALS = 0x3d;
 const HASH = 0x23;
 
 export class ReplyWriter {
+  #lastError: { readonly text: string; readonly line: Bytes } | null = null;
   protocol: Protocol = 2;
   bytes: Bytes;
   /** Where the reply that is being written began, and where it ends so far. */
@@ -143,7 +144,15 @@ export class ReplyWriter {
 
   /** An error: its first word is the code. Line breaks become spaces, as in Redis. */
   error(text: string): void {
+    // In an overload, the same error is sent thousands of times a second.
+    const last = this.#lastError;
+    if (text === last?.text) {
+      this.#ensure(last.line.length);
+      this.#copy(last.line);
+      return;
+    }
     this.#line(MINUS, text.replaceAll(/[\r\n]/g, " "));
+    this.#lastError = { text, line: Buffer.from(this.bytes.subarray(this.end - text.length - 3, this.end)) };
   }
 
   integer(value: number): void {
