@@ -1,5 +1,6 @@
-import { mkdirSync, statSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import type { FileHandler } from "@kvorum/core";
 import { filesConformance, VITEST } from "@kvorum/core/testing";
 import { describe, expect, it } from "vitest";
 import { NodeFiles } from "./node-files.ts";
@@ -59,4 +60,25 @@ describe("files in a directory", () => {
     expect(error).toBe("ENOENT");
     files.dispose();
   });
+});
+
+it("keeps writes off the event loop for a while after a slow one", async () => {
+  const dir = temporaryDirectory();
+  // A write on the event loop reads the clock twice, one in the pool once.
+  const readings = [0, 50, 300, 500, 500];
+  const files = new NodeFiles(
+    dir,
+    () => undefined,
+    () => readings.shift() ?? Number.NaN,
+  );
+  const call = (begin: (handler: FileHandler) => void): Promise<number> =>
+    new Promise((resolve) => begin({ onFile: (_, __, result) => resolve(result), onNames: () => undefined }));
+  const file = await call((handler) => files.open("log", "create", handler, 0));
+  const left: number[] = [];
+  for (const text of ["a", "b", "c"]) {
+    await call((handler) => files.write(file, Buffer.from(text), 1, handler, 0));
+    left.push(readings.length);
+  }
+  expect([left, readFileSync(join(dir, "log"), "utf8")]).toEqual([[3, 2, 0], "abc"]);
+  files.dispose();
 });

@@ -13,12 +13,18 @@ import {
   rename,
   unlink,
   write,
+  writeSync,
 } from "node:fs";
 import { join } from "node:path";
 import type { Bytes, FileError, FileHandle, Files, FileHandler, OpenMode } from "@kvorum/core";
 
 const FILE_MODE = 0o600;
 const NAME = /^[a-z0-9.-]{1,64}$/;
+
+const INLINE_BYTES_MAX = 64 * 1024;
+/** Writes on the event loop may take this part of its time, measured over such a window. */
+const INLINE_SHARE = 0.1;
+const INLINE_WINDOW_MS = 100;
 
 const FLAGS = {
   create: constants.O_WRONLY | constants.O_APPEND | constants.O_CREAT | constants.O_EXCL,
@@ -32,9 +38,13 @@ export class NodeFiles implements Files {
   readonly #dirHandle: number;
   readonly #onAnswered: () => void;
   readonly #open = new Set<FileHandle>();
+  readonly #nowMs: () => number;
+  /** Until then all writes go to the thread pool. */
+  #inlineFromMs = -Infinity;
 
   /** `onAnswered` is called after each answer. Throws when the directory cannot be opened. */
-  constructor(dir: string, onAnswered: () => void) {
+  constructor(dir: string, onAnswered: () => void, nowMs = () => performance.now()) {
+    this.#nowMs = nowMs;
     this.#dir = dir;
     this.#dirHandle = openSync(dir, constants.O_RDONLY | constants.O_DIRECTORY);
     this.#onAnswered = onAnswered;
@@ -48,7 +58,10 @@ export class NodeFiles implements Files {
   }
 
   write(file: FileHandle, bytes: Bytes, length: number, handler: FileHandler, tag: number): void {
-    this.#writeFrom(0, file, bytes, length, handler, tag);
+    const written = this.#writeInline(file, bytes, length);
+    if (typeof written !== "number") setImmediate(() => this.#answer(handler, tag, written, 0));
+    else if (written === length) setImmediate(() => this.#answer(handler, tag, null, 0));
+    else this.#writeFrom(written, file, bytes, length, handler, tag);
   }
 
   read(file: FileHandle, at: number, into: Bytes, handler: FileHandler, tag: number): void {
@@ -95,6 +108,23 @@ export class NodeFiles implements Files {
     for (const file of this.#open) closeSync(file);
     this.#open.clear();
     closeSync(this.#dirHandle);
+  }
+
+  /**
+   * A small write only copies to the page cache, which costs less than handing it to another thread. But it can wait for
+   * the disk, so such writes get a bounded share of the event loop's time. Returns the bytes written, or the error.
+   */
+  #writeInline(file: FileHandle, bytes: Bytes, length: number): number | Error {
+    const startMs = this.#nowMs();
+    if (length > INLINE_BYTES_MAX || startMs < this.#inlineFromMs) return 0;
+    try {
+      const written = writeSync(file, bytes, 0, length);
+      const tookMs = this.#nowMs() - startMs;
+      this.#inlineFromMs = Math.max(this.#inlineFromMs, startMs - INLINE_WINDOW_MS) + tookMs / INLINE_SHARE;
+      return written;
+    } catch (error) {
+      return error instanceof Error ? error : new Error(String(error));
+    }
   }
 
   #writeFrom(
