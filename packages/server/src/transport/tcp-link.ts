@@ -1,6 +1,7 @@
 /** One TCP connection: collects the output of a turn and sends it with one write. */
 import type { Socket } from "node:net";
 import type { LinkId, LinkWriter, MemberId } from "@kvorum/core";
+import { DirectWriter } from "./direct-socket.ts";
 import type { Packing } from "./packing.ts";
 import type { SendBuffer, SendPool, SendHandler } from "./send-pool.ts";
 
@@ -27,6 +28,7 @@ export class TcpLink implements LinkWriter, SendHandler {
   first: Uint8Array | null;
   /** Why it is down, once it is. */
   reason = "closed by the other side";
+  readonly #direct: DirectWriter;
   readonly #pool: SendPool;
   #buffer: SendBuffer | null = null;
   #unsent = 0;
@@ -40,6 +42,12 @@ export class TcpLink implements LinkWriter, SendHandler {
     this.stranger = peer === 0;
     this.first = peer === 0 ? NO_BYTES : null;
     this.#pool = pool;
+    this.#direct = new DirectWriter(socket);
+  }
+
+  /** Bytes on the wire, both ways. */
+  get carried(): number {
+    return this.socket.bytesRead + this.socket.bytesWritten + this.#direct.bytesWritten;
   }
 
   /** What is written and what the socket has not taken yet. */
@@ -69,15 +77,17 @@ export class TcpLink implements LinkWriter, SendHandler {
   /** Sends what is written since the last time, if the socket still takes anything. */
   flush(nowMs: number): void {
     const count = this.end;
-    if (count === 0 || !this.socket.writable) {
+    const written = count > 0 && this.packing === null ? this.#direct.write(this.bytes, count) : 0;
+    if (written === count || !this.socket.writable) {
       this.discard();
       return;
     }
     const buffer = this.#release();
     if (buffer === null) return;
     if (this.#unsent === 0) this.#progressMs = nowMs;
-    this.#unsent += count;
-    buffer.send(this.packing?.output ?? this.socket, count, this);
+    if (written > 0) buffer.bytes.copyWithin(0, written, count);
+    this.#unsent += count - written;
+    buffer.send(this.packing?.output ?? this.socket, count - written, this);
   }
 
   /** What was written still goes out. */

@@ -15,6 +15,7 @@ import {
   type Transport,
 } from "@kvorum/core";
 import type { Certificates } from "../tls/certificates.ts";
+import { READ_BYTES, readDirectly } from "./direct-socket.ts";
 import { Entrance } from "./entrance.ts";
 import { NameLookup } from "./name-lookup.ts";
 import { Packing } from "./packing.ts";
@@ -45,7 +46,6 @@ const TCP_LIMITS: TcpLimits = {
   stuckMsMax: 30_000,
 };
 
-const READ_BYTES = 64 * 1024;
 const KEEP_ALIVE_MS = 10_000;
 const SWEEP_MS = 1_000;
 
@@ -138,8 +138,8 @@ export class TcpTransport implements Transport {
   /** Bytes on the wire since the start, both ways, of links that this member has called: by whom it called. */
   carried(): ReadonlyMap<MemberId, number> {
     const all = new Map(this.#carried);
-    for (const { peer, socket } of this.#links.values())
-      if (peer !== 0) all.set(peer, (all.get(peer) ?? 0) + bytesOf(socket));
+    for (const { peer, carried } of this.#links.values())
+      if (peer !== 0) all.set(peer, (all.get(peer) ?? 0) + carried);
     return all;
   }
 
@@ -317,6 +317,7 @@ export class TcpTransport implements Transport {
   }
 
   #read(link: TcpLink): void {
+    if (readDirectly(link.socket, (chunk) => this.#taken(link, chunk))) return;
     link.socket.on("data", (chunk: Buffer) => {
       this.#taken(link, new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length));
     });
@@ -347,7 +348,7 @@ export class TcpTransport implements Transport {
     });
     socket.once("close", () => {
       this.#links.delete(link.id);
-      if (peer !== 0) this.#carried.set(peer, (this.#carried.get(peer) ?? 0) + bytesOf(socket));
+      if (peer !== 0) this.#carried.set(peer, (this.#carried.get(peer) ?? 0) + link.carried);
       if (isPacked && socket.bytesRead === before) this.#unpacked.add(peer);
       else this.#unpacked.delete(peer);
       this.#strangers.delete(link);
@@ -393,8 +394,4 @@ export class TcpTransport implements Transport {
       link.socket.destroy();
     }
   }
-}
-
-function bytesOf({ bytesRead, bytesWritten }: Socket): number {
-  return bytesRead + bytesWritten;
 }
