@@ -1,3 +1,4 @@
+export { Abusers } from "./abusers.ts";
 export { corruptBlock } from "./corrupt-block.ts";
 export { LocalCluster, type ControlReply, type LocalClusterOptions, type Verb } from "./local-cluster.ts";
 export { claimPorts, type PortBlock } from "./ports.ts";

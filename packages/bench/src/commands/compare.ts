@@ -11,6 +11,7 @@ const QUICK = { rounds: 3, seconds: 1.5 };
 const FULL = { rounds: 3, seconds: 5 };
 
 interface CompareFlags extends CommonFlags {
+  readonly baseline?: string;
   readonly etcd: string;
   readonly etcdctl: string;
   readonly etcdBenchmark: string;
@@ -24,6 +25,7 @@ export function addCompare(program: Command, done: (code: ExitCode) => void): vo
       "only rows or stores whose name contains this, and the control; may be repeated",
       another,
     )
+    .option("--baseline <dir>", "a built checkout of another commit, to compare the CPU per request with")
     .option("--etcd <path>", "etcd's server", "etcd")
     .option("--etcdctl <path>", "etcd's command line", "etcdctl")
     .option(
@@ -37,15 +39,18 @@ export function addCompare(program: Command, done: (code: ExitCode) => void): vo
 async function compare(flags: CompareFlags): Promise<ExitCode> {
   const sizes = flags.quick === true ? QUICK : FULL;
   const run = await onGround(flags, (ground) =>
-    runComparison(ground, {
-      rounds: flags.rounds ?? sizes.rounds,
-      windowSeconds: flags.seconds ?? sizes.seconds,
-      isQuick: flags.quick === true,
-      only: flags.only ?? [],
-      etcd: { etcd: flags.etcd, etcdctl: flags.etcdctl },
-      etcdBenchmark: flags.etcdBenchmark,
-      onProgress: progress,
-    }),
+    runComparison(
+      { ...ground, baseline: flags.baseline },
+      {
+        rounds: flags.rounds ?? sizes.rounds,
+        windowSeconds: flags.seconds ?? sizes.seconds,
+        isQuick: flags.quick === true,
+        only: flags.only ?? [],
+        etcd: { etcd: flags.etcd, etcdctl: flags.etcdctl },
+        etcdBenchmark: flags.etcdBenchmark,
+        onProgress: progress,
+      },
+    ),
   );
   const comparison = makeComparison(run);
   const code = deliver(comparison, comparisonText(comparison), "comparison", flags);

@@ -12,6 +12,9 @@
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import RocksDB from "rocksdb-native";
+import { pause } from "../processes/pause.ts";
+
+const COMPACT_MS_MIN = 50;
 
 let delayMs = 0;
 let delayed = 0;
@@ -51,7 +54,8 @@ watchOpening();
 async function compact(): Promise<void> {
   let count = 0;
   while (isCompacting) {
-    await Promise.all(databases.map((database) => database.compactRange()));
+    // With nothing new to compact it returns at once, and this loop would keep the member busy.
+    await Promise.all([...databases.map((database) => database.compactRange()), pause(COMPACT_MS_MIN)]);
     count += databases.length;
   }
   process.send?.({ kind: "compacted", count });

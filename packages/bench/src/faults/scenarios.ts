@@ -17,6 +17,14 @@ export interface Stage {
    * refuse the surplus, the phase `REFUSING` begins.
    */
   readonly flood: () => Promise<void>;
+  /** Finds out what the cluster takes now; `flood` goes by it. */
+  readonly saturate: () => Promise<void>;
+  /** For the time of a phase, other clients send `CROWD_SHARE` of the load. */
+  readonly crowd: (keys: "uniform" | "hot") => Promise<void>;
+  /** Measures the throughput of one key beside that of all keys. */
+  readonly compareHotKey: () => Promise<void>;
+  /** Idle and abusive clients connect to a member, and stay for the time of a phase. */
+  readonly abuse: (index: number) => Promise<void>;
   /** A member was level so many seconds after it was started again. */
   readonly levelled: (seconds: number) => void;
 }
@@ -32,6 +40,12 @@ export interface Scenario {
   readonly name: string;
   /** For people: what is done while the phase "during" lasts. */
   readonly what: string;
+  /** The part of the load whose latencies are measured, if not all. */
+  readonly share?: number;
+  /** Before the load begins. */
+  readonly prepare?: (stage: Stage) => Promise<void>;
+  /** Beside the phase "before". */
+  readonly before?: (stage: Stage) => Promise<void>;
   /** The phase lasts until this has ended, and for its usual time at least. */
   readonly strike: (stage: Stage) => Promise<void>;
   /** The phase "after" begins with it. */
@@ -46,6 +60,7 @@ export interface Scenario {
 const STRUCK = 2;
 const SYNC_DELAY_MS = 100;
 export const REFUSING = "refusing";
+export const CROWD_SHARE = 0.8;
 const MISSED_KEYS = 100_000;
 
 async function nothing(): Promise<void> {
@@ -71,7 +86,7 @@ export const SCENARIOS: readonly Scenario[] = [
     what: "one of three members is killed (-9); it is started again in the phase after",
     strike: ({ cluster }) => cluster.member(STRUCK).kill(),
     mend: ({ cluster }) => cluster.startAgain(STRUCK),
-    goal: { must: 10, aim: 2, phase: "during" },
+    goal: { must: 2, aim: 1.3, phase: "during" },
   },
   {
     name: "return",
@@ -136,6 +151,23 @@ export const SCENARIOS: readonly Scenario[] = [
     goal: { must: 2, aim: 1.3, phase: "during" },
   },
   {
+    name: "abusive clients",
+    what: "one member gets 1,000 idle clients and 200 that flood it with pipelines, large replies that they never read, and garbage",
+    strike: ({ abuse }) => abuse(STRUCK),
+    mend: nothing,
+    goal: { must: 2, aim: 1.3, phase: "during" },
+  },
+  {
+    name: "hot key",
+    what: "80 % of the load go to one key instead of all; the latencies are those of the other 20 %",
+    share: 1 - CROWD_SHARE,
+    before: ({ crowd }) => crowd("uniform"),
+    strike: ({ crowd }) => crowd("hot"),
+    mend: ({ crowd }) => crowd("uniform"),
+    check: ({ compareHotKey }) => compareHotKey(),
+    goal: { must: 1.5, aim: 1, phase: "during" },
+  },
+  {
     name: "mass load",
     what: "another client writes keys as fast as it can, 1,024 at a time",
     strike: ({ loadKeys }) => loadKeys(),
@@ -144,6 +176,7 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     name: "overload",
     what: "other clients ask for as much that all together ask for twice what the cluster takes; members refuse the surplus (`clients.surplusMsMax: 500`)",
+    prepare: ({ saturate }) => saturate(),
     strike: ({ flood }) => flood(),
     mend: nothing,
     goal: { must: 2, aim: 1.3, phase: "after" },

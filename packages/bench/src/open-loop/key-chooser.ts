@@ -3,7 +3,8 @@ import type { Random } from "@kvorum/core";
 
 export const DISTRIBUTIONS = ["uniform", "zipfian"] as const;
 
-export type Distribution = (typeof DISTRIBUTIONS)[number];
+/** `hot`: always the same key, which is none of the others. */
+export type Distribution = (typeof DISTRIBUTIONS)[number] | "hot";
 
 /** YCSB's: the first of a million keys gets 1 request in 15. */
 export const ZIPF_SKEW = 0.99;
@@ -11,7 +12,7 @@ export const ZIPF_SKEW = 0.99;
 const TWO_32 = 2 ** 32;
 
 export interface KeyChooser {
-  /** 0 .. count − 1. */
+  /** 0 .. count − 1; the hot key is `count`. */
   next(): number;
 }
 
@@ -81,6 +82,7 @@ function greatestDivisor(a: number, b: number): number {
 }
 
 export function keyChooser(distribution: Distribution, count: number, random: Random): KeyChooser {
+  if (distribution === "hot") return { next: () => count };
   return distribution === "uniform" ? new Uniform(count, random) : new Zipfian(count, random);
 }
 

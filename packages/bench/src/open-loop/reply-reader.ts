@@ -14,7 +14,7 @@ export class ReplyReader {
     this.#onReply = onReply;
   }
 
-  /** Simple strings, errors, integers and bulk strings, split anywhere. */
+  /** Simple strings, errors, integers and bulk strings, split anywhere. The chunk is only lent. */
   push(chunk: Buffer): void {
     const bytes = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk]);
     let at = 0;
@@ -28,7 +28,7 @@ export class ReplyReader {
       this.#onReply(kind === MINUS ? firstWord(bytes.toString("latin1", at + 1, lineEnd)) : null);
       at = end;
     }
-    this.#rest = at === bytes.length ? NOTHING : bytes.subarray(at);
+    this.#rest = at === bytes.length ? NOTHING : Buffer.from(bytes.subarray(at));
   }
 }
 

@@ -8,6 +8,8 @@ import { keyName } from "./key-chooser.ts";
 import { ReplyReader } from "./reply-reader.ts";
 
 const DIAL_AGAIN_MS = 200;
+/** One for all channels: the CPU that the driver takes is missing at the servers. */
+const READ_BUFFER = Buffer.alloc(64 * 1024);
 const PING = "*1\r\n$4\r\nPING\r\n";
 
 export interface ChannelOptions {
@@ -79,15 +81,21 @@ export class RespChannel implements Channel {
   #dial(): void {
     if (this.#isClosed) return;
     const { port, nowMs, onInput } = this.#options;
-    const socket = connect({ port, host: "127.0.0.1", noDelay: true });
+    const reader = new ReplyReader((error) => this.#onReply(error));
+    const callback = (count: number): boolean => {
+      reader.push(READ_BUFFER.subarray(0, count));
+      onInput();
+      return true;
+    };
+    const socket = connect({
+      port,
+      host: "127.0.0.1",
+      noDelay: true,
+      onread: { buffer: READ_BUFFER, callback },
+    });
     this.#socket = socket;
     this.#pingedMs = nowMs();
-    const reader = new ReplyReader((error) => this.#onReply(error));
     socket.on("connect", () => socket.write(PING));
-    socket.on("data", (chunk: Buffer) => {
-      reader.push(chunk);
-      onInput();
-    });
     socket.on("error", () => undefined);
     socket.once("close", () => {
       if (this.#socket !== socket) return;

@@ -1,6 +1,7 @@
 /** Runs with faults, for tables of tests. */
 import type { DriverReport, PhaseReport } from "../open-loop/recorder.ts";
 import { A_MACHINE } from "../rounds/machine.fixture.ts";
+import { noFindings } from "../runs/fault-stage.ts";
 import type { Faults } from "../runs/run-faults.ts";
 
 export function phase(
@@ -27,10 +28,8 @@ export function faults(rows: Faults["rows"], levelSeconds: readonly number[] = [
     massKeys: 0,
     void: null,
     rows,
-    massLoads: [],
-    levelSeconds,
-    capacity: 24_000,
-    floods: [],
+    ...noFindings(),
+    levelSeconds: [...levelSeconds],
     residentBytes: [],
   };
 }

@@ -15,6 +15,7 @@ it("takes medians phase by phase, and sets them against the phase before", () =>
     phase: "during",
     p50Ms: 1,
     p99Ms: 40,
+    p99Range: "20.0 to 50.0",
     p999Ms: 80,
     errorsPerSecond: 2,
     timesBefore: 8,
@@ -40,7 +41,22 @@ it("adds up what all clients got in an overload", () => {
   const flood = { ...phase("refusing", 30, 3_000, { OVERLOADED: 3_000 }), count: 3_000, refusedP99Ms: 40 };
   const reports = [report(phase("before", 4), steady, phase("after", 4))];
   const rows = [{ name: "overload", what: "too much", goal: null, reports }];
-  const text = faultsText({ ...faults(rows), capacity: 500, floods: [report(flood)] });
+  const text = faultsText({ ...faults(rows), capacities: [500], floods: [report(flood)] });
   expect(text).toContain("400 requests a second were answered, 80 % of what clients get");
   expect(text).toContain("340 were refused, 99 % of them within 40 ms. 10 failed otherwise.");
+});
+
+it("says when latencies were normal again after an overload", () => {
+  const seconds = [4, 90, 9, 8].map((p99Ms, i) => ({
+    second: 19 + i,
+    answered: 1,
+    errors: 0,
+    p99Ms,
+    maxMs: 99,
+  }));
+  const steady = { ...report(phase("before", 4), phase("refusing", 90), phase("after", 9)), seconds };
+  const rows = [{ name: "overload", what: "", goal: null, reports: [steady] }];
+  expect(faultsText({ ...faults(rows), capacities: [1], floods: [report()] })).toContain(
+    "began 2.0 s after it",
+  );
 });

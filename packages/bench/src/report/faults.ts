@@ -17,6 +17,8 @@ export interface PhaseSummary {
   readonly p99Ms: number;
   readonly p999Ms: number;
   readonly errorsPerSecond: number;
+  /** The lowest and the highest p99 of a round. */
+  readonly p99Range: string;
   /** p99 ÷ that of the phase before. */
   readonly timesBefore: number;
   /** Of all rounds. */
@@ -25,19 +27,20 @@ export interface PhaseSummary {
 
 export function summarisePhases({ name, reports }: ScenarioRow): PhaseSummary[] {
   const names = reports[0]?.phases.map((phase) => phase.name) ?? [];
+  const all = (phase: string): PhaseReport[] =>
+    reports.flatMap(({ phases }) => phases.filter((one) => one.name === phase));
   const of = (phase: string, figure: (report: PhaseReport) => number): number =>
-    median(reports.flatMap(({ phases }) => phases.filter((one) => one.name === phase).map(figure)));
+    median(all(phase).map(figure));
   return names.map((phase) => {
     const p99Ms = of(phase, (report) => report.p99Ms);
     const before = of(names[0] ?? phase, (report) => report.p99Ms);
-    const codes = reports.flatMap(({ phases }) =>
-      phases.filter((one) => one.name === phase).flatMap((one) => Object.keys(one.codes)),
-    );
+    const codes = all(phase).flatMap((one) => Object.keys(one.codes));
     return {
       scenario: name,
       phase,
       p50Ms: of(phase, (report) => report.p50Ms),
       p99Ms,
+      p99Range: rangeText(all(phase).map((report) => report.p99Ms)),
       p999Ms: of(phase, (report) => report.p999Ms),
       errorsPerSecond: of(phase, ({ errors, seconds }) => (seconds === 0 ? 0 : errors / seconds)),
       timesBefore: before === 0 ? 0 : p99Ms / before,
@@ -58,7 +61,7 @@ function massLoadText({ answered, errors, firstError, seconds }: ClosedReport): 
 }
 
 /** What both kinds of clients got together. */
-function floodText(flood: DriverReport, { rows, capacity }: Faults, round: number): string {
+function floodText(flood: DriverReport, { rows, capacities }: Faults, round: number): string {
   const steady = rows.find(({ name }) => name === "overload")?.reports[round];
   const phases = [...flood.phases, ...(steady?.phases ?? [])].filter(({ name }) => name === REFUSING);
   const perSecond = (of: (phase: PhaseReport) => number): number =>
@@ -67,7 +70,31 @@ function floodText(flood: DriverReport, { rows, capacity }: Faults, round: numbe
   const refused = perSecond(({ codes }) => codes["OVERLOADED"] ?? 0);
   const lost = perSecond(({ errors }) => errors) - refused;
   const refusedMs = Math.max(...phases.map(({ refusedP99Ms }) => refusedP99Ms));
-  return `In the overload ${grouped(answered)} requests a second were answered, ${percent(answered / capacity)} of what clients get that wait for answers. ${grouped(refused)} were refused, 99 % of them within ${refusedMs.toFixed(0)} ms. ${grouped(lost)} failed otherwise.`;
+  return `In the overload ${grouped(answered)} requests a second were answered, ${percent(answered / (capacities[round] ?? 0))} of what clients get that wait for answers. ${grouped(refused)} were refused, 99 % of them within ${refusedMs.toFixed(0)} ms. ${grouped(lost)} failed otherwise. ${recoveryText(steady)}`;
+}
+
+/** Normal is a second without errors whose p99 is at most twice that of the phase before. */
+function recoveryText(steady: DriverReport | undefined): string {
+  const { phases = [], seconds = [] } = steady ?? {};
+  const endedAt = phases.slice(0, -1).reduce((sum, phase) => sum + phase.seconds, 0);
+  const p99MsMax = 2 * (phases[0]?.p99Ms ?? 0);
+  const normal = seconds.find(
+    ({ second, errors, p99Ms }) => second >= endedAt && errors === 0 && p99Ms <= p99MsMax,
+  );
+  return normal === undefined
+    ? "No second after it was normal."
+    : `The first normal second began ${(normal.second - endedAt).toFixed(1)} s after it.`;
+}
+
+function hotKeyText({ hotLoads, hotKeyRatios }: Faults): string {
+  const phases = hotLoads.flatMap((report) => report.phases);
+  const errors = phases.reduce((sum, phase) => sum + phase.errors, 0);
+  const p99Ms = median(phases.map((phase) => phase.p99Ms));
+  return `Requests for the hot key had a p99 of ${p99Ms.toFixed(1)} ms, and ${grouped(errors)} failed. In a closed loop, one key served ${median(hotKeyRatios).toFixed(2)} times as many requests as all keys (${rangeText(hotKeyRatios)}); 0.5 must hold.`;
+}
+
+function rangeText(values: readonly number[]): string {
+  return `${Math.min(...values).toFixed(1)} to ${Math.max(...values).toFixed(1)}`;
 }
 
 function levelText(seconds: readonly number[]): string {
@@ -80,8 +107,8 @@ export function faultsText(run: Faults): string {
     run;
   const memory = residentBytes.map((bytes) => grouped(bytes / MIB)).join(", ");
   const table = markdownTable(
-    ["what happens", "phase", "p50 ms", "p99 ms", "p99.9 ms", "p99 ÷ before", "errors/s", "codes"],
-    ["left", "left", "right", "right", "right", "right", "right", "left"],
+    ["what happens", "phase", "p50 ms", "p99 ms", "range", "p99.9 ms", "p99 ÷ before", "errors/s", "codes"],
+    ["left", "left", "right", "right", "right", "right", "right", "right", "left"],
     rows
       .flatMap(summarisePhases)
       .map((row) => [
@@ -89,6 +116,7 @@ export function faultsText(run: Faults): string {
         row.phase,
         row.p50Ms.toFixed(2),
         row.p99Ms.toFixed(2),
+        row.p99Range,
         row.p999Ms.toFixed(2),
         row.timesBefore.toFixed(1),
         row.errorsPerSecond.toFixed(1),
@@ -96,10 +124,11 @@ export function faultsText(run: Faults): string {
       ]),
   );
   const blocks = [
-    `${at.slice(0, 10)}; ${machineLine(machine)}. Three members, ${grouped(perSecond)} requests a second (half load), half of them writes, zipfian over ${grouped(keys)} keys; the mass load writes ${grouped(massKeys)}. Latency from the intended start; medians of the rounds. Memory of the members at the end: ${memory} MiB.`,
+    `${at.slice(0, 10)}; ${machineLine(machine)}. Three members, ${grouped(perSecond)} requests a second (half load), half of them writes, zipfian over ${grouped(keys)} keys; the mass load writes ${grouped(massKeys)}. Latency from the intended start; medians of ${rows[0]?.reports.length ?? 0} rounds. Memory of the members at the end: ${memory} MiB.`,
     table,
     rows.map(({ name, what, goal }) => `- _${name}_: ${what}.${goalText(goal)}`).join("\n"),
     ...massLoads.map(massLoadText),
+    ...(run.hotLoads.length === 0 ? [] : [hotKeyText(run)]),
     ...floods.map((flood, round) => floodText(flood, run, round)),
     ...(levelSeconds.length === 0 ? [] : [levelText(levelSeconds)]),
     ...(run.void === null ? [] : [`**Void:** ${run.void}.`]),

@@ -5,6 +5,8 @@ export interface RatioGoal {
   readonly name: string;
   readonly over: string;
   readonly under: string;
+  /** What is compared, if not the throughput. */
+  readonly of?: "cpuUsPerOperation";
   /** Below this something is wrong. A ratio without goals is only shown. */
   readonly must?: number;
   readonly aim?: number;
@@ -61,6 +63,42 @@ export const RATIO_GOALS: readonly RatioGoal[] = [
     over: "kvorum/set-if/256/1/spread",
     under: "cassandra/set-if/256/1/spread",
   },
+  {
+    name: "SET in pipelines of 16 ÷ one at a time",
+    over: "kvorum/set/256/16/spread",
+    under: "kvorum/set/256/1/spread",
+    must: 3,
+  },
+  {
+    name: "GET in pipelines of 16 ÷ one at a time",
+    over: "kvorum/get/256/16/spread",
+    under: "kvorum/get/256/1/spread",
+    must: 3,
+  },
+  {
+    name: "CPU of SET os ÷ fsynced SET",
+    over: "kvorum/set-os/256/1/spread",
+    under: "kvorum/set/256/1/spread",
+    of: "cpuUsPerOperation",
+  },
+  {
+    name: "CPU of SET ÷ the baseline's",
+    over: "kvorum/set/256/1/spread",
+    under: "baseline/set/256/1/spread",
+    of: "cpuUsPerOperation",
+  },
+  {
+    name: "CPU of SET by slot ÷ the baseline's",
+    over: "kvorum/set/256/1/slots",
+    under: "baseline/set/256/1/slots",
+    of: "cpuUsPerOperation",
+  },
+  {
+    name: "CPU of GET ÷ the baseline's",
+    over: "kvorum/get/256/1/spread",
+    under: "baseline/get/256/1/spread",
+    of: "cpuUsPerOperation",
+  },
 ];
 
 export interface Ratio extends RatioGoal {
@@ -69,10 +107,10 @@ export interface Ratio extends RatioGoal {
 
 /** Those whose two rows were measured. */
 export function ratiosOf(rows: readonly RowSummary[]): Ratio[] {
-  const speeds = new Map(rows.map(({ id, perSecond }) => [id, perSecond]));
+  const byId = new Map(rows.map((row) => [row.id, row]));
   return RATIO_GOALS.flatMap((goal) => {
-    const over = speeds.get(goal.over);
-    const under = speeds.get(goal.under);
+    const over = byId.get(goal.over)?.[goal.of ?? "perSecond"];
+    const under = byId.get(goal.under)?.[goal.of ?? "perSecond"];
     return over === undefined || under === undefined ? [] : [{ ...goal, value: over / under }];
   });
 }

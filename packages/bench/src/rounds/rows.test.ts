@@ -15,10 +15,12 @@ it("every row says what an answer promises", () => {
   expect(rows.filter(({ promise }) => promise === "")).toEqual([]);
 });
 
-it("a quick run has every system but Cassandra", () => {
+it("a quick run has every system but Cassandra and the baseline", () => {
   const quick = chosenRows(allRows(QUICK_SIZES), [], true);
   expect(new Set(quick.map(({ system }) => system))).toEqual(
-    new Set(rows.map(({ system }) => system).filter((system) => system !== "cassandra")),
+    new Set(
+      rows.map(({ system }) => system).filter((system) => system !== "cassandra" && system !== "baseline"),
+    ),
   );
   expect(quick.length).toBeLessThan(rows.length);
 });

@@ -53,6 +53,7 @@ const PROMISES: Readonly<Record<SystemName, Promises>> = {
     "get-serial": "2 of 3 read, linearizable",
     incr: "2 of 3, fsynced, one key, conditional",
   },
+  baseline: { set: "2 of 3, fsynced", get: "2 of 3 read" },
   "kvorum-tls": { set: "2 of 3, fsynced", get: "2 of 3 read" },
   "redis-cluster": { set: "1 in memory, synced every second", get: "1 read" },
   etcd: { put: "majority of 3, fsynced, linearizable" },
@@ -83,6 +84,11 @@ const RESP_ROWS: Readonly<Partial<Record<SystemName, readonly Shape[]>>> = {
     ["get", SHORT, 1, "slots"],
     ["get", SHORT, DEEP, "spread"],
     ["get-serial", SHORT, 1, "spread"],
+  ],
+  baseline: [
+    ["set", SHORT, 1, "spread"],
+    ["set", SHORT, 1, "slots"],
+    ["get", SHORT, 1, "spread"],
   ],
   "kvorum-tls": [
     ["set", SHORT, 1, "spread"],

@@ -38,7 +38,9 @@ export interface ComparisonRun {
 export async function runComparison(ground: Ground, options: ComparisonOptions): Promise<ComparisonRun> {
   const { rounds, windowSeconds, isQuick, only, etcd, etcdBenchmark, onProgress } = options;
   const sizes = isQuick ? QUICK_SIZES : DEFAULT_SIZES;
-  const rows = chosenRows(allRows(sizes), only, isQuick);
+  const rows = chosenRows(allRows(sizes), only, isQuick).filter(
+    ({ system }) => system !== "baseline" || ground.baseline !== undefined,
+  );
   if (firstLineOf("redis-benchmark", ["--version"]) === null)
     throw new BenchFailure("MISSING", "redis-benchmark not found; apt-get install redis-tools");
   // Other programs have that name too.

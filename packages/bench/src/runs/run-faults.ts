@@ -3,11 +3,9 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { startEcho } from "../systems/echo.ts";
 import { KvorumCluster, type KvorumOptions } from "../systems/kvorum.ts";
 import type { Ground } from "../systems/system.ts";
-import { REFUSING, SCENARIOS, type FaultGoal, type Scenario, type Stage } from "../faults/scenarios.ts";
-import { SilentConnections } from "../faults/silent-connections.ts";
-import type { ClosedReport } from "../open-loop/closed-driver.ts";
+import { SCENARIOS, type FaultGoal, type Scenario, type Stage } from "../faults/scenarios.ts";
 import { DriverProcess, targetOf } from "../open-loop/driver-process.ts";
-import type { DriverLoad, DriverTarget } from "../open-loop/plan.ts";
+import type { DriverLoad } from "../open-loop/plan.ts";
 import type { DriverReport } from "../open-loop/recorder.ts";
 import { cpuUsOf, residentBytesOf } from "../processes/cpu-time.ts";
 import { pause } from "../processes/pause.ts";
@@ -15,6 +13,7 @@ import { untilAtRest } from "../processes/rest.ts";
 import { describeMachine, type Run } from "../rounds/machine.ts";
 import { isChosen } from "../rounds/chosen.ts";
 import { voidReason } from "../rounds/void-rule.ts";
+import { noFindings, stageOf, type Findings, type StageParts } from "./fault-stage.ts";
 
 export interface FaultsOptions {
   readonly rounds: number;
@@ -44,20 +43,12 @@ export interface ScenarioRow {
   readonly reports: readonly DriverReport[];
 }
 
-export interface Faults extends Run {
+export interface Faults extends Run, Findings {
   readonly kind: "faults";
   readonly perSecond: number;
   readonly keys: number;
   readonly massKeys: number;
   readonly rows: readonly ScenarioRow[];
-  /** How the mass loads went, one for each round. */
-  readonly massLoads: readonly ClosedReport[];
-  /** After how many seconds a member that came back was level, one for each round. */
-  readonly levelSeconds: readonly number[];
-  /** Requests a second that the cluster answered before to a client that kept `SATURATING` of them under way. */
-  readonly capacity: number;
-  /** What became of the requests of the other clients, one for each round with an overload. */
-  readonly floods: readonly DriverReport[];
   /** Of each member at the end, in bytes. */
   readonly residentBytes: readonly number[];
 }
@@ -67,32 +58,18 @@ const WARM_UP_SECONDS = 5;
 /** Between the end of the phase before and the strike, so that few requests belong to the one and end in the other. */
 const GAP_MS = 250;
 const CONTROL_SECONDS = 2;
-/** Requests under way at a time that show the most that the cluster can do. */
-const SATURATING = 1_024;
 /** As is advised for websites. */
 const SURPLUS_MS_MAX = 500;
-/** Until all members refuse what is too much. */
-const WAITING_SECONDS = 3;
 /** Longer than any scenario; each is ended by hand. */
 const RUN_SECONDS_MAX = 3600;
 
 const hooks = pathToFileURL(fileURLToPath(new URL("../faults/member-hooks.js", import.meta.url))).href;
 
-interface Parts {
-  readonly stage: Stage;
-  readonly driver: DriverProcess;
-  readonly target: DriverTarget;
-  readonly load: DriverLoad;
-  readonly perSecond: number;
-}
-
 /** The data is in `ground`, which the caller removes. */
 export async function runFaults(ground: Ground, options: FaultsOptions): Promise<Faults> {
   const { onProgress, massKeys, only, rounds } = options;
   const stops: (() => Promise<void>)[] = [];
-  const massLoads: ClosedReport[] = [];
-  const levelSeconds: number[] = [];
-  const floods: DriverReport[] = [];
+  const found = noFindings();
   try {
     const echo = await startEcho(ground);
     stops.push(() => echo.stop());
@@ -111,13 +88,13 @@ export async function runFaults(ground: Ground, options: FaultsOptions): Promise
     const load: DriverLoad = { ...LOAD, keys: options.keys };
     onProgress(`fill: ${load.keys} keys`);
     await driver.fill(target, load);
+    // The first time, members still compile their code.
+    await driver.capacity(target, load, WARM_UP_SECONDS);
     const capacity = await driver.capacity(target, load, WARM_UP_SECONDS);
     const perSecond = options.perSecond ?? Math.max(1, Math.round(capacity * options.share));
     onProgress(`${perSecond} requests a second`);
-    const most = await driver.capacity(target, load, WARM_UP_SECONDS, SATURATING);
-    const flood = { load, perSecond: Math.max(1, Math.round(2 * most - perSecond)), floods };
-    const stage = stageOf({ cluster, driver, loader, target, massLoads, levelSeconds, flood, ...options });
-    const parts: Parts = { stage, driver, target, load, perSecond };
+    const parts = { ...options, work: ground.work, cluster, driver, loader, target, load, perSecond };
+    const stage = stageOf(parts, found);
     const rows = SCENARIOS.filter(({ name }) => isChosen(name, only)).map((scenario) => ({
       scenario,
       reports: new Array<DriverReport>(),
@@ -132,7 +109,7 @@ export async function runFaults(ground: Ground, options: FaultsOptions): Promise
       for (const { scenario, reports } of rows) {
         onProgress(`round ${round} of ${rounds}: ${scenario.name}: ${scenario.what}`);
         await measureControl();
-        reports.push(await play(scenario, parts, options));
+        reports.push(await play(scenario, stage, parts));
         await cluster.isWhole();
       }
     }
@@ -146,10 +123,7 @@ export async function runFaults(ground: Ground, options: FaultsOptions): Promise
       massKeys,
       void: voidReason(controls),
       rows: rows.map(({ scenario: { name, what, goal = null }, reports }) => ({ name, what, goal, reports })),
-      massLoads,
-      levelSeconds,
-      capacity: most,
-      floods,
+      ...found,
       residentBytes: cluster.processes.map(({ pid }) => residentBytesOf(pid)),
     };
   } finally {
@@ -157,60 +131,24 @@ export async function runFaults(ground: Ground, options: FaultsOptions): Promise
   }
 }
 
-interface StageParts extends Pick<FaultsOptions, "massKeys" | "phaseSeconds" | "onProgress"> {
-  readonly cluster: KvorumCluster;
-  readonly driver: DriverProcess;
-  readonly loader: DriverProcess;
-  readonly target: DriverTarget;
-  readonly massLoads: ClosedReport[];
-  readonly levelSeconds: number[];
-  readonly flood: Pick<Parts, "load" | "perSecond"> & { readonly floods: DriverReport[] };
-}
-
-function stageOf({ cluster, driver, loader, target, flood, ...rest }: StageParts): Stage {
-  return {
-    cluster,
-    flood: async () => {
-      const { load, perSecond, floods } = flood;
-      const seconds = WAITING_SECONDS + rest.phaseSeconds;
-      const report = loader.open(target, load, { kind: "open", perSecond, seconds, phase: "waiting" });
-      // It is waited for below.
-      report.catch(() => undefined);
-      await pause(WAITING_SECONDS * 1000);
-      driver.mark(REFUSING);
-      loader.mark(REFUSING);
-      floods.push(await report);
-    },
-    silent: new SilentConnections(),
-    loadKeys: async () => {
-      rest.massLoads.push(await loader.load(target, { ...LOAD, keys: rest.massKeys }));
-    },
-    writePast: async (index, keys) => {
-      await loader.fill(withoutPort(target, index), { ...LOAD, keys });
-    },
-    levelled: (seconds) => {
-      rest.levelSeconds.push(seconds);
-      rest.onProgress(`level after ${seconds.toFixed(1)} s`);
-    },
-  };
-}
-
-function withoutPort(target: DriverTarget, index: number): DriverTarget {
-  return { ...target, ports: target.ports.filter((_, i) => i !== index) };
-}
-
 /** Before, during, after. */
 async function play(
-  { strike, mend, check }: Scenario,
-  { stage, driver, target, load, perSecond }: Parts,
-  { phaseSeconds }: FaultsOptions,
+  { prepare, before, strike, mend, check, share = 1 }: Scenario,
+  stage: Stage,
+  { driver, target, load, perSecond, phaseSeconds }: StageParts,
 ): Promise<DriverReport> {
+  await prepare?.(stage);
   const phaseMs = phaseSeconds * 1000;
-  const mode = { kind: "open", perSecond, seconds: RUN_SECONDS_MAX, phase: "before" } as const;
+  const mode = {
+    kind: "open",
+    perSecond: share * perSecond,
+    seconds: RUN_SECONDS_MAX,
+    phase: "before",
+  } as const;
   const report = driver.open(target, load, mode);
   // If the scenario fails, the driver's result is not needed.
   report.catch(() => undefined);
-  await pause(phaseMs);
+  await Promise.all([before?.(stage), pause(phaseMs)]);
   driver.mark("during");
   await pause(GAP_MS);
   await Promise.all([strike(stage), pause(phaseMs)]);

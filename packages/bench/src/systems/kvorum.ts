@@ -1,12 +1,13 @@
 /** Three members of kvorum, by the script that runs members in production. */
 import { writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { joiningMember, memberEntry } from "@kvorum/server";
 import { ADMIN_ANSWERS } from "@kvorum/server/admin-answers";
 import { makeCertificateFiles } from "@kvorum/server/certificate-files";
 import { renderConfig, type ConfigInput } from "@kvorum/server/config-text";
 import { BenchFailure } from "../processes/failure.ts";
 import { yieldCpu } from "../processes/yield-cpu.ts";
+import { firstLineOf } from "../processes/run-program.ts";
 import { pause } from "../processes/pause.ts";
 import type { ServerProcess } from "../processes/server-process.ts";
 import { nodeProcess } from "./node-process.ts";
@@ -28,38 +29,50 @@ export interface KvorumOptions {
   readonly clients?: NonNullable<ConfigInput["clients"]>;
   /** Members and clients speak TLS; those without it are served too, so that `askJson` can look. */
   readonly isSecure?: boolean;
+  /** Members run the code of this built checkout. */
+  readonly checkout?: string | undefined;
 }
 
 /** A cluster whose members can be ended and started again, one by one. */
 export class KvorumCluster implements System {
-  readonly name: "kvorum" | "kvorum-tls";
+  readonly name: "kvorum" | "baseline" | "kvorum-tls";
   readonly connectWords: readonly string[];
-  readonly version: string = `Node ${process.versions.node}`;
+  readonly version: string;
   readonly ports: number[];
   readonly #allPorts: readonly number[];
   readonly #ground: Ground;
+  readonly #entry: string;
   readonly #flags: readonly string[];
   readonly #processes: ServerProcess[];
   /** Members that ever came to the first. */
   #joined = 0;
 
-  static async start(
-    ground: Ground,
-    { flags = [], limits = {}, clients = {}, isSecure = false }: KvorumOptions = {},
-  ): Promise<KvorumCluster> {
+  static async start(ground: Ground, options: KvorumOptions = {}): Promise<KvorumCluster> {
+    const { limits = {}, clients = {}, isSecure = false } = options;
     const ports = await ground.ports.take(PORTS * MEMBERS);
     const members = membersOn(ports, 0);
     const tls = isSecure
       ? { tls: { mode: "prefer" as const, dir: await certificates(ground, members) } }
       : {};
     members.forEach((_, index) => writeConfig(ground, index, members, { limits, clients, ...tls }));
-    const cluster = new KvorumCluster(ground, ports, flags, isSecure);
+    const cluster = new KvorumCluster(ground, ports, options);
     await readyOrStopped(cluster.processes, () => cluster.isWhole());
     return cluster;
   }
 
-  private constructor(ground: Ground, ports: readonly number[], flags: readonly string[], isSecure: boolean) {
+  private constructor(
+    ground: Ground,
+    ports: readonly number[],
+    { flags = [], isSecure = false, checkout }: KvorumOptions,
+  ) {
     this.name = isSecure ? "kvorum-tls" : "kvorum";
+    this.version = `Node ${process.versions.node}`;
+    this.#entry = memberEntry;
+    if (checkout !== undefined) {
+      this.name = "baseline";
+      this.version = `commit ${firstLineOf("git", ["-C", checkout, "rev-parse", "--short", "HEAD"]) ?? "unknown"}`;
+      this.#entry = resolve(checkout, "packages/server/dist/main.js");
+    }
     this.connectWords = isSecure ? ["--tls", "--cacert", join(certificateDir(ground), "ca.pem")] : [];
     this.#allPorts = ports;
     this.ports = ports.filter((_, i) => i % PORTS === 0);
@@ -148,7 +161,7 @@ export class KvorumCluster implements System {
   }
 
   #begin(index: number): ServerProcess {
-    const words = [memberEntry, "--config", configFile(this.#ground, index)];
+    const words = [this.#entry, "--config", configFile(this.#ground, index)];
     return nodeProcess(this.#ground.work, nameOf(index), words, this.#flags);
   }
 }

@@ -19,6 +19,11 @@ function start(name: SystemName, ground: Ground, etcd: EtcdPrograms): Promise<Sy
       return startEcho(ground);
     case "kvorum":
       return KvorumCluster.start(ground);
+    case "baseline":
+      return KvorumCluster.start(
+        { ...ground, work: new WorkDirectory(ground.work.make(name)) },
+        { checkout: ground.baseline },
+      );
     case "kvorum-tls":
       return KvorumCluster.start(
         { ...ground, work: new WorkDirectory(ground.work.make(name)) },

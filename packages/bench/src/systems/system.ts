@@ -8,6 +8,7 @@ import type { WorkDirectory } from "../processes/work-directory.ts";
 export const SYSTEM_NAMES = [
   "echo",
   "kvorum",
+  "baseline",
   "kvorum-tls",
   "redis-cluster",
   "etcd",
@@ -21,6 +22,8 @@ export type SystemName = (typeof SYSTEM_NAMES)[number];
 export interface Ground {
   readonly work: WorkDirectory;
   readonly ports: FreePorts;
+  /** A built checkout of another commit. */
+  readonly baseline?: string | undefined;
 }
 
 export interface System {
@@ -54,7 +57,8 @@ export function isMissing(found: System | Missing): found is Missing {
 export const DESCRIPTIONS: Readonly<Record<SystemName, string>> = {
   echo: "one process that parses commands and answers +OK: the control of a run",
   kvorum: "three members; R = W = 2 of 3 replicas; concurrent writes are kept",
-  "kvorum-tls": "the same; members and clients speak TLS 1.3",
+  baseline: "the same, from another checkout (`--baseline`)",
+  "kvorum-tls": "kvorum; members and clients speak TLS 1.3",
   "redis-cluster": "three masters with a replica each; replicated after the answer, append-only file",
   etcd: "three members; a Raft log, all writes through one leader",
   cassandra: "three nodes; QUORUM of 3 replicas, batch commit log, Paxos v2",

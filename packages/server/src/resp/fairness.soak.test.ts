@@ -5,7 +5,7 @@
  */
 import { setTimeout as later } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
-import { Abusers } from "./abusers.fixture.ts";
+import { Abusers } from "@kvorum/testkit";
 import { LoneMember } from "./lone-member.fixture.ts";
 import { Pace, type Window } from "./pace.fixture.ts";
 

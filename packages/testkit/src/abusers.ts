@@ -2,10 +2,13 @@
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { setTimeout as later } from "node:timers/promises";
-import { request } from "./resp-server.fixture.ts";
 
 const FEED_MS = 20;
 const WAITING_MAX = 256 * 1024;
+
+function request(...words: readonly string[]): string {
+  return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join("")}`;
+}
 
 /** What is sent again and again, and whether the answers are read. A connection that was closed is made anew. */
 const HARM: readonly (readonly [bytes: string, reads: boolean])[] = [
@@ -13,9 +16,9 @@ const HARM: readonly (readonly [bytes: string, reads: boolean])[] = [
   ["HELLO 3\r\nAUTH x y\r\nCLUSTER SLOTS\r\nHELLO 2\r\n".repeat(100), true],
   ["GET large\r\n".repeat(500), false],
   [`*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1000000\r\n${"x".repeat(5_000)}*1\r\nbroken\r\n`.repeat(3), true],
-  [request("MGET", ...new Array<string>(1_000).fill("k")).toString("latin1"), true],
+  [request("MGET", ...new Array<string>(1_000).fill("k")), true],
   ["\0garbage without end ".repeat(500), true],
-  [request("SET", "abuse", "v".repeat(1_000)).toString("latin1").repeat(100), true],
+  [request("SET", "abuse", "v".repeat(1_000)).repeat(100), true],
   ["*", true],
 ];
 
