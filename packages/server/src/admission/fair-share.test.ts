@@ -86,7 +86,7 @@ describe("while the process is busy", () => {
     first?.begin();
     expect(fairShare.share(1024, false)).toBe(Math.floor(most / 2));
     adapt(fairShare, IDLE);
-    expect([fairShare.share(1024, false), fairShare.isBusy]).toEqual([most === 100 ? 50 : 1024, false]);
+    expect(fairShare.share(1024, false)).toBe(most === 100 ? 50 : 1024);
   });
 
   test("many connections have a few each, until too many are under way after all", () => {
@@ -95,13 +95,6 @@ describe("while the process is busy", () => {
     expect(fairShare.share(1024, false)).toBe(4);
     places[0]?.begin();
     expect(fairShare.share(1024, false)).toBe(1);
-  });
-
-  test("it is still called busy until the bounds are back", () => {
-    const { fairShare } = fairShareOf(1, 1);
-    adapt(fairShare, { isBusy: true, perMs: 1 });
-    fairShare.adapt(IDLE);
-    expect(fairShare.isBusy).toBe(true);
   });
 });
 

@@ -28,8 +28,8 @@ export class FairShare {
   readonly openLoops = { underWay: 0, busy: 0 };
   /** Modest clients are about. */
   isPressed = false;
-  /** The process is asked for more than it can do, or was a moment ago. */
-  isBusy = false;
+  /** Nothing was answered lately: requests wait for a fault to end, not because of the load. */
+  isStalled = false;
   /** As many as are answered in `QUEUE_MS`. */
   #soon: number;
   #greedyMost: number;
@@ -44,7 +44,7 @@ export class FairShare {
 
   onTurnEnd(nowMs: number, isPressed: boolean): void {
     this.isPressed = isPressed;
-    const load = this.load.look(nowMs);
+    const load = this.load.look(nowMs, this.openLoops.busy > 0);
     if (load !== null) this.adapt(load);
   }
 
@@ -60,7 +60,7 @@ export class FairShare {
     this.#soon = isBusy ? fewer(this.#soon, Math.max(LEAST, QUEUE_MS * perMs)) : more(this.#soon);
     const wantsMore = !isBusy && this.greedy > 0;
     this.#greedyMost = wantsMore ? more(this.#greedyMost) : fewer(this.#greedyMost, fairShareGreedyMax);
-    this.isBusy = isBusy || this.#soon < fairShareMax;
+    this.isStalled = perMs === 0;
   }
 
   /** How many requests one connection, or one command on several keys, may have under way, at most `most`. */

@@ -16,7 +16,7 @@ class Talk {
   /** Sends `count` requests in one chunk. */
   send(count: number, bytes = GET.repeat(count), isDrained = true): void {
     const oldestMs = this.#startedMs[this.#answered] ?? this.nowMs;
-    const backlog = { isDrained, begun: this.#begun, answered: this.#answered, oldestMs };
+    const backlog = { isDrained, begun: this.#begun, answered: this.#answered, oldestMs, isStalled: false };
     this.pattern.onRead(this.nowMs, Buffer.from(bytes), backlog);
     for (let i = 0; i < count; i++) this.#startedMs.push(this.nowMs);
     this.#begun += count;
@@ -52,12 +52,13 @@ describe("an open loop", () => {
     expect(talk(sent, answered).pattern.isOpenLoop).toBe(true);
   });
 
-  test("is none any more when nothing has been refused for a second, and the load has gone", () => {
+  test("is none any more when nothing has been refused for `surplusMsMax`", () => {
     const { pattern, nowMs } = talk(2, 1);
+    const none = { isDrained: true, begun: 0, answered: 0, oldestMs: nowMs, isStalled: false };
     pattern.onRefused(nowMs);
-    pattern.onRead(nowMs + 1_000, Buffer.from(GET), null);
+    pattern.onRead(nowMs + SURPLUS_MS_MAX, Buffer.from(GET), none);
     expect(pattern.isOpenLoop).toBe(true);
-    pattern.onRead(nowMs + 1_001, Buffer.from(GET), null);
+    pattern.onRead(nowMs + SURPLUS_MS_MAX + 1, Buffer.from(GET), none);
     expect(pattern.isOpenLoop).toBe(false);
   });
 });
@@ -97,19 +98,13 @@ describe("no open loop", () => {
   });
 });
 
-test("a connection that is not read is looked at every 50 ms, and its bytes may have waited for so long", () => {
+test("an open loop is found out if its commands wait from one read to the next", () => {
   const one = new Talk();
-  one.send(1);
-  one.pattern.onPause(1_000);
-  expect([one.pattern.isLookDue(1_049), one.pattern.isLookDue(1_050)]).toEqual([false, true]);
-  one.nowMs = 1_045;
-  for (let count = 1; count < 10_000; count *= 2) {
-    one.pattern.onPause(one.nowMs);
-    one.nowMs += 45;
-    one.pattern.onReadAgain(one.nowMs);
-    // The oldest request has just begun, but what comes now has waited in the socket.
-    one.answer(one.unanswered - 1);
-    one.send(count);
+  one.send(10);
+  for (let i = 0; i < 100; i++) {
+    one.nowMs += 10;
+    one.answer(5);
+    one.send(10, GET.repeat(10), false);
   }
   expect(one.pattern.isOpenLoop).toBe(true);
 });

@@ -16,14 +16,11 @@ const LEARN_MS = 100;
  */
 const GROWTH = 3;
 const FEW = 2;
-/** An open loop of which nothing was refused for so long is served like any other client, if the load has gone. */
-const CALM_MS = 1_000;
+/** So long after its last refusal, an open loop that has to wait again is known at once. */
+const RELAPSE_MS = 3_000;
 
 const STAR = 0x2a;
 const NEXT_REQUEST = "\r\n*";
-
-/** How often a connection is read that has to wait. */
-const LOOK_MS = 50;
 
 /** What is known of a connection when bytes come in. */
 export interface Backlog {
@@ -34,21 +31,22 @@ export interface Backlog {
   readonly answered: number;
   /** When the oldest without an answer began; now, if there is none. */
   readonly oldestMs: number;
+  /** The member answers nothing, so a backlog says nothing about the load. */
+  readonly isStalled: boolean;
 }
 
 export class SendPattern {
   /** It sends more than is answered, whether or not it is answered. */
   isOpenLoop = false;
-  #refusedMs = 0;
+  #refusedMs = -Infinity;
   /** Since when it has to wait; `Infinity`: it does not. */
   #lateMs = Infinity;
   /** The most that it had unanswered until `LEARN_MS` after that. */
   #usual = 0;
   /** Requests that have come in since the connection was opened; `NaN`: they were not counted. */
   #sent = NaN;
-  #pausedMs = 0;
-  /** For how long the connection was not read before what comes in next. */
-  #heldMs = 0;
+  /** When bytes last came in behind no others. */
+  #drainedMs = 0;
   readonly #surplusMsMax: number;
 
   /** `surplusMsMax`: for how long a client may send more than is answered before it is an open loop. */
@@ -56,23 +54,23 @@ export class SendPattern {
     this.#surplusMsMax = surplusMsMax;
   }
 
-  /** Bytes came in. `backlog` is null while the member is not busy: whatever waits does not wait because of the load. */
+  /** Bytes came in. `backlog` is null for a client that always waits. */
   onRead(nowMs: number, chunk: Buffer, backlog: Backlog | null): void {
-    const heldMs = this.#heldMs;
-    this.#heldMs = 0;
-    if (nowMs - this.#refusedMs > (backlog === null ? CALM_MS : this.#surplusMsMax)) this.isOpenLoop = false;
-    if (backlog === null || isPrompt(backlog, nowMs + heldMs)) {
+    if (backlog === null || nowMs - this.#refusedMs > this.#surplusMsMax) this.isOpenLoop = false;
+    if (backlog?.isDrained === true) {
+      this.#drainedMs = nowMs;
+      this.#sent = backlog.begun;
+    }
+    // Also while the client is served at once: by the next read, commands of this chunk may be waiting.
+    this.#sent = backlog === null ? NaN : this.#sent + requestsIn(chunk);
+    if (backlog === null || Number.isNaN(this.#sent) || isPrompt(backlog, nowMs)) {
       this.#lateMs = Infinity;
       this.#usual = 0;
-      this.#sent = NaN;
       return;
     }
-    const { isDrained, begun, answered } = backlog;
-    if (isDrained) this.#sent = begun;
-    if (Number.isNaN(this.#sent)) return;
-    this.#sent += requestsIn(chunk);
-    const unanswered = this.#sent - answered;
-    this.#lateMs = Math.min(this.#lateMs, nowMs);
+    if (nowMs - this.#refusedMs < RELAPSE_MS) this.isOpenLoop = true;
+    const unanswered = this.#sent - backlog.answered;
+    this.#lateMs = backlog.isStalled ? nowMs : Math.min(this.#lateMs, nowMs);
     const lateMs = nowMs - this.#lateMs;
     if (lateMs < LEARN_MS) this.#usual = Math.max(this.#usual, unanswered);
     else if (!this.isOpenLoop && lateMs >= this.#surplusMsMax && unanswered > GROWTH * this.#usual + FEW) {
@@ -81,22 +79,13 @@ export class SendPattern {
     }
   }
 
+  /** Whether commands have been waiting to begin for long. */
+  isBehind(nowMs: number): boolean {
+    return nowMs - this.#drainedMs > LATE_MS / 2;
+  }
+
   onRefused(nowMs: number): void {
     this.#refusedMs = nowMs;
-  }
-
-  /** The connection is not read any more. */
-  onPause(nowMs: number): void {
-    this.#pausedMs = nowMs;
-  }
-
-  onReadAgain(nowMs: number): void {
-    this.#heldMs = nowMs - this.#pausedMs;
-  }
-
-  /** Whether a connection that is not read should be, to see how much has come in. */
-  isLookDue(nowMs: number): boolean {
-    return nowMs - this.#pausedMs >= LOOK_MS;
   }
 }
 

@@ -13,5 +13,6 @@ export interface Flushable {
 export interface TurnEnd {
   /** Monotonic. */
   nowMs(): number;
-  later(waiting: Resumable): void;
+  /** `isLight`: it has little to do, and goes first. */
+  later(waiting: Resumable, isLight?: boolean): void;
 }

@@ -10,6 +10,8 @@ const LOOK_EVERY = 16;
 /** Who was modest so long ago is not about any more. */
 const ABOUT_MS = 50;
 
+const GREEDY_TURNS_MIN = 3;
+
 type Bounds = Pick<RespLimits, "turnMsMax" | "turnModestMsMax" | "turnShareMax" | "turnShareMsMax">;
 
 export class TurnShares {
@@ -69,6 +71,8 @@ export class TurnShare {
   #wasGreedy = false;
   #isDue = false;
   #isGreedy = false;
+  /** Turns in a row in which it ran commands and had more than its share. */
+  #greedyTurns = 0;
 
   /** The connection begins to be served. `isDue`: it has queued, and gets a share whatever it had before. */
   enter(shares: TurnShares, isDue = false): void {
@@ -77,6 +81,7 @@ export class TurnShare {
     if (this.#turn === shares.turn) return;
     this.#isDue = isDue;
     this.#turn = shares.turn;
+    if (this.#commands > 0) this.#greedyTurns = this.#isGreedy ? this.#greedyTurns + 1 : 0;
     this.#commands = 0;
     this.#spentMs = 0;
     this.#wasGreedy = this.#isGreedy;
@@ -106,6 +111,11 @@ export class TurnShare {
     this.#spentMs += nowMs - this.#enteredMs;
     if (isHeldBack || this.#spentMs >= shares.limits.turnShareMsMax) this.#isGreedy = true;
     if (this.#commands > 0 && !this.isGreedy) shares.modestMs = nowMs;
+  }
+
+  /** It rarely has more than its share. Any connection has now and then: a pause of the process counts as its time. */
+  get isLight(): boolean {
+    return this.#greedyTurns < GREEDY_TURNS_MIN;
   }
 
   /** Whether it had more than its share in this turn, or when it was served before. */

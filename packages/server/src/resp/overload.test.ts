@@ -26,10 +26,16 @@ function batches(size: number): Pattern {
 }
 
 describe("clients that do not wait for answers", () => {
-  test.each([3, 20, 200])(
-    "over %d connections: twice the load is refused within 50 ms, and costs no throughput",
-    (count) => {
+  test.each([
+    [3, 0],
+    [20, 0],
+    [200, 0],
+    [20, 0.2],
+  ])(
+    "over %d connections, idle for %d of the time: twice the load is refused within 50 ms, and costs no throughput",
+    (count, idleShare) => {
       const load = new VirtualLoad(PER_MS, { surplusMsMax: 500 });
+      load.idleShare = idleShare;
       let share = 0.5;
       load.connect(count, (index) => openLoop(() => (share * PER_MS) / count, index / count));
       const before = load.run(SECOND);
@@ -46,6 +52,15 @@ describe("clients that do not wait for answers", () => {
       expect([after.refused.length, after.p99Ms < 5]).toEqual([0, true]);
     },
   );
+
+  test("are refused too if the limit is a disk, and the event loop has little to do", () => {
+    const load = new VirtualLoad(PER_MS, { surplusMsMax: 500 });
+    load.idleShare = 0.9;
+    load.connect(20, (index) => openLoop(() => (2 * PER_MS) / 20, index / 20));
+    load.run(2 * SECOND);
+    const { answered, p99Ms } = load.run(SECOND);
+    expect([answered.length > 0.9 * PER_MS * SECOND, p99Ms < 500]).toEqual([true, true]);
+  });
 
   test("may send twice what is answered for ten seconds, if they wait for it then", () => {
     const load = new VirtualLoad(PER_MS, { surplusMsMax: 10_000 });

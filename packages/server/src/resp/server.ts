@@ -4,6 +4,7 @@
  */
 import { createServer, type AddressInfo, type Server, type Socket } from "node:net";
 import { assert, localMembers, type Events, type MemberApi } from "@kvorum/core";
+import { systemClock } from "../environment/system-clock.ts";
 import type { HostStatus } from "../observability/host-status.ts";
 import { AccessLog } from "../access/access-log.ts";
 import { Catalogue } from "../access/catalogue.ts";
@@ -33,6 +34,7 @@ import { SentScripts } from "./session/sent-scripts.ts";
 import { SharedCounts } from "./session/shared-counts.ts";
 import { Statistics } from "./session/statistics.ts";
 import type { DoorMaker } from "../tls/client-door.ts";
+import { ResumeQueue } from "../admission/resume-queue.ts";
 import { TurnShares } from "../admission/turn-shares.ts";
 import { WalkQueue } from "../admission/walk-queue.ts";
 
@@ -118,7 +120,7 @@ export class RespServer implements CommandContext {
   #turnedAway = 0;
   #sweeper: NodeJS.Timeout | null = null;
   #dirty: Flushable[] = [];
-  #waiting: Resumable[] = [];
+  readonly #waiting: ResumeQueue;
 
   constructor(options: RespServerOptions) {
     this.member = options.member;
@@ -128,9 +130,10 @@ export class RespServer implements CommandContext {
     const catalogue = new Catalogue(COMMANDS.commands);
     this.users = new Users({ member, events, catalogue, firstPassword, file });
     this.logins = new Logins({ users: this.users, events, log: this.accessLog });
-    this.nowMs = options.nowMs ?? (() => performance.now());
+    this.nowMs = options.nowMs ?? (() => systemClock.monoMs());
     this.fairShare = new FairShare(this.limits, options.idleMs);
     this.shares = new TurnShares(this.limits, this.nowMs);
+    this.#waiting = new ResumeQueue(this.shares);
     const { unfinishedTotalBytesMax, inFlightTotalBytesMax, outputTotalBytesMax } = this.limits;
     this.budgets = {
       unfinished: new Budget(unfinishedTotalBytesMax),
@@ -226,14 +229,15 @@ export class RespServer implements CommandContext {
     this.#relieve();
     this.shares.end();
     this.reads.endTurn();
-    this.fairShare.onTurnEnd(this.nowMs(), this.shares.isModestAbout(this.nowMs()));
+    const nowMs = this.nowMs();
+    this.fairShare.onTurnEnd(nowMs, this.shares.isModestAbout(nowMs));
     // Who has his answer need not wait until others have been given their turns.
     this.#send();
-    if (this.#waiting.length > 0) {
-      this.#resumeSome();
-      this.meter.clock.forget();
-      this.#send();
-    } else this.shares.isCrowded = false;
+    if (!this.#waiting.resumeSome()) return;
+    // What they asked of the member begins in the next turn.
+    this.#turn.arm();
+    this.meter.clock.forget();
+    this.#send();
   }
 
   #send(): void {
@@ -247,25 +251,12 @@ export class RespServer implements CommandContext {
     return this.#connections;
   }
 
-  /** In the order in which they came, until the turn is long; the others come first next time. */
-  #resumeSome(): void {
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    this.shares.isCrowded = waiting.length > 1;
-    let resumed = 0;
-    do waiting[resumed++]?.resume();
-    while (resumed < waiting.length && !this.shares.isLong());
-    if (resumed < waiting.length) this.#waiting = [...waiting.slice(resumed), ...this.#waiting];
-    // What they asked of the member begins in the next turn.
-    this.#turn.arm();
-  }
-
   arm(): void {
     this.#turn.arm();
   }
 
-  later(waiting: Resumable): void {
-    this.#waiting.push(waiting);
+  later(waiting: Resumable, isLight = false): void {
+    this.#waiting.add(waiting, isLight);
     this.#turn.arm();
   }
 
@@ -318,8 +309,8 @@ export class RespServer implements CommandContext {
           "none of them was run; send fewer before you read replies",
       );
     }
-    const nowMs = this.nowMs();
     while (output.isOver || this.reads.isStarved) {
+      const nowMs = this.nowMs();
       let greediest = this.#greediest(unreadSince(nowMs - DEAF_MS));
       if (output.isOver) greediest ??= this.#greediest(unreadSince(nowMs));
       if (greediest === null) break;

@@ -110,6 +110,8 @@ function p99(values: readonly number[]): number {
 export class VirtualLoad {
   /** The member waits for something, and answers nothing. */
   isStuck = false;
+  /** For so much of its time the event loop waits for others, however much there is to do. */
+  idleShare = 0;
   /** What Node reads from a socket at a time. */
   chunkBytes = 65_536;
   readonly #member: MemoryMember;
@@ -172,6 +174,7 @@ export class VirtualLoad {
   }
 
   #answer(): void {
+    this.#idleMs += this.idleShare;
     this.#credit += this.#perMs;
     for (; this.#member.held > 0 && this.#credit >= 1; this.#credit--) this.#member.release();
     if (this.#member.held > 0 || this.#credit <= 0) return;

@@ -2,6 +2,7 @@
  * One client connection: parses commands, runs them, and sends replies in order. A connection with too much in flight
  * or unsent is not read until that has drained (back-pressure), unless its client sends before it reads (`ReadAhead`).
  */
+import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
 import { type Address, type Bytes, type NamespaceId, PAUSED, RequestAge } from "@kvorum/core";
 import { Accounts } from "../../admission/budget.ts";
@@ -40,9 +41,7 @@ import type { Flushable, Resumable } from "../../admission/turn-end.ts";
 import { destroyAfter } from "./destroy-after.ts";
 import { type Backlog, SendPattern } from "../../admission/send-pattern.ts";
 import { TurnShare } from "../../admission/turn-shares.ts";
-
-/** What Node reads from a socket at a time. */
-const CHUNK_BYTES = 65_536;
+import { DirectWriter, READ_BYTES, readDirectly } from "../../transport/direct-socket.ts";
 
 /** No more is read of a client that has to wait, to see how much it sends. */
 const WATCHED_BYTES = 1024 * 1024;
@@ -141,6 +140,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
       socket,
       () => frontend.nowMs(),
       () => this.#onTaken(),
+      new DirectWriter(socket),
     );
     this.#line = new ReplyLine(frontend.writer, frontend.slots, this.#output);
     this.#ring = this.#line.ring;
@@ -152,7 +152,8 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     // The record around a value counts too when a lane is chosen.
     this.#bulkyBytes = frontend.member.limits.bulkBytesMin / 2;
     this.become(this.user);
-    socket.on("data", (chunk: Buffer) => this.#onData(chunk));
+    if (!readDirectly(socket, (lent) => this.#onData(ownCopy(lent))))
+      socket.on("data", (chunk: Buffer) => this.#onData(chunk));
     socket.on("end", () => this.#onInputEnd());
     socket.on("close", () => this.destroy());
     // What follows an error is a close; a disconnect is no error.
@@ -238,7 +239,10 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   wake(): void {
     if (!this.#waiting || this.#awaited) return;
     this.#awaited = true;
-    this.frontend.later(this);
+    this.frontend.later(
+      this,
+      !this.#isMoreUnread && this.#parser.unreadBytes <= BACKLOG_BYTES && this.#share.isLight,
+    );
   }
 
   /** The command that waits to read finds no room. */
@@ -278,7 +282,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.#pump(true);
     this.#accounts.unfinished.set(this.#parser.heldBytes);
     if (this.#waiting) {
-      if (this.#isWatched && this.#pattern.isLookDue(this.frontend.nowMs())) this.readOn();
+      if (this.#isWatched) this.readOn();
       return;
     }
     this.#timeouts.onReadAgain(this.frontend.nowMs());
@@ -289,7 +293,6 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   readOn(): void {
     if (!this.#paused) return;
     this.#paused = false;
-    this.#pattern.onReadAgain(this.frontend.nowMs());
     this.frontend.readAhead.forget(this);
     this.#socket.resume();
   }
@@ -367,15 +370,14 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     const isDrained = !this.#isMoreUnread && !this.#held && this.#parser.unreadBytes === 0;
     this.#age.onRead(nowMs, this.frontend.member.lateMs(), isDrained);
     this.#pattern.onRead(nowMs, chunk, this.#backlog(isDrained));
-    this.#isMoreUnread = chunk.length >= CHUNK_BYTES;
+    this.#isMoreUnread = chunk.length >= READ_BYTES;
     this.#isAlone = isDrained;
     this.#parser.push(chunk);
     if (!this.#waiting) this.#pump();
-    this.#timeouts.onInput(this.frontend.nowMs(), this.#parser.begun);
+    this.#timeouts.onInput(nowMs, this.#parser.begun);
     this.#accounts.unfinished.set(this.#parser.heldBytes);
     if (this.#waiting && !this.#paused && !this.#isReadOn) {
       this.#paused = true;
-      this.#pattern.onPause(nowMs);
       this.#socket.pause();
       this.frontend.readAhead.watch(this);
     }
@@ -384,24 +386,29 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
 
   /** It is read although its commands must wait. */
   get #isReadOn(): boolean {
-    return (this.#isMoreUnread && this.#isWatched) || this.frontend.readAhead.admits(this);
+    return this.#isWatched || this.frontend.readAhead.admits(this);
   }
 
-  /** Its client has to wait for its share: how much it sends shows whether it waits for answers. */
+  /** Its client has to wait for the member: how much it sends shows whether it waits for answers. */
   get #isWatched(): boolean {
-    const { fairShare, budgets, limits } = this.frontend;
-    if (limits.surplusMsMax === 0 || !this.#isHeldBack) return false;
-    if (!fairShare.isBusy || budgets.unfinished.isTight) return false;
+    const { budgets, limits } = this.frontend;
+    if (
+      limits.surplusMsMax === 0 ||
+      this.#line.unsent > limits.outputPauseBytes ||
+      budgets.unfinished.isTight
+    )
+      return false;
     return this.#parser.unreadBytes < WATCHED_BYTES;
   }
 
   /** What waits because of the load. A client that has said that it has more time than usual may wait. */
   #backlog(isDrained: boolean): Backlog | null {
     const { fairShare, member, meter, limits } = this.frontend;
-    if (limits.surplusMsMax === 0 || !fairShare.isBusy) return null;
+    if (limits.surplusMsMax === 0) return null;
     if (this.defaults.timeoutMs > member.limits.timeoutMsDefault) return null;
     const { begun, answered } = this.#ring;
-    return { isDrained, begun, answered, oldestMs: this.#ring.first()?.startedMs ?? meter.clock.nowMs() };
+    const oldestMs = this.#ring.first()?.startedMs ?? meter.clock.nowMs();
+    return { isDrained, begun, answered, oldestMs, isStalled: fairShare.isStalled };
   }
 
   #onInputEnd(): void {
@@ -446,7 +453,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     const { limits } = this.frontend;
     const { fairShare } = this.frontend;
     // What an open loop sends beyond its share is refused, and does not wait.
-    const inFlightMax = this.#isShed
+    const inFlightMax = this.#pattern.isOpenLoop
       ? limits.inFlightMax
       : fairShare.share(limits.inFlightMax, this.#share.isGreedy);
     this.#isHeldBack = this.#ring.length >= inFlightMax;
@@ -477,14 +484,14 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.#isAlone = false;
     // Our own commands go to any member: no client knows where their keys are.
     if (key !== null && found.group !== "kvorum") {
-      const moved = this.#redirect.moved(key, isAlone, this.frontend.nowMs());
+      const moved = this.#redirect.moved(key, isAlone, this.frontend.meter.clock.nowMs());
       if (moved !== "") {
         this.#refuse(moved, found.row);
         return true;
       }
     }
-    if (this.#isSurplus(found)) return true;
     const slow = isSlow(found, args, this.#bulkyBytes);
+    if (this.#isSurplus(found, key, slow)) return true;
     const values = valuesOf(found, keys);
     if (found.effect !== "none") {
       if (this.#ring.mustWait(found.effect, key, slow)) return false;
@@ -529,17 +536,16 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.defaults = defaults;
   }
 
-  get #isShed(): boolean {
-    return this.#pattern.isOpenLoop && this.frontend.fairShare.isBusy;
-  }
-
-  /** Refuses a command of an open loop that has its share under way. */
-  #isSurplus(found: Command): boolean {
+  /** Refuses a command of an open loop if it is beyond its share, has waited, or would hold up the commands behind it. */
+  #isSurplus({ effect, row }: Command, key: Bytes | null, slow: boolean): boolean {
     const { stats, meter } = this.frontend;
-    if (found.effect === "none" || !this.#isShed || !this.#place.isFull) return false;
-    this.#pattern.onRefused(meter.clock.nowMs());
+    if (effect === "none" || !this.#pattern.isOpenLoop) return false;
+    const nowMs = meter.clock.nowMs();
+    // Commands wait for their keys at any load, so that does not show that the overload lasts.
+    if (this.#place.isFull || this.#pattern.isBehind(nowMs)) this.#pattern.onRefused(nowMs);
+    else if (!this.#ring.mustWait(effect, key, slow)) return false;
     stats.commandsShed++;
-    this.#refuse(SURPLUS, found.row);
+    this.#refuse(SURPLUS, row);
     return true;
   }
 
@@ -586,4 +592,11 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.readOn();
     destroyAfter(this.#socket, this.frontend.limits.lingerMs);
   }
+}
+
+/** Arguments are views into what was read, and outlive the read. Small copies come from Node's pool. */
+function ownCopy(lent: Uint8Array): Buffer {
+  const copy = Buffer.allocUnsafe(lent.length);
+  copy.set(lent);
+  return copy;
 }

@@ -150,3 +150,17 @@ test("a connection that is gone gives its blocks back", () => {
   const block = pool.take();
   expect(block.subarray(0, 10).toString()).toBe("never sent");
 });
+
+test.each([0, 3, 5])("the socket gets the rest when %d bytes were written past it", (taken) => {
+  const sink = new SlowSink();
+  const output = new Output(
+    new BlockPool(),
+    sink,
+    () => 0,
+    () => undefined,
+    { write: () => taken },
+  );
+  output.append(Buffer.from("+OK\r\n"), 0, 5);
+  output.flush();
+  expect([sink.text, output.unsent]).toEqual(["+OK\r\n".slice(taken), 5 - taken]);
+});

@@ -5,6 +5,7 @@
  */
 import type { Bytes } from "@kvorum/core";
 import { BLOCK_BYTES, type BlockPool } from "../../admission/block-pool.ts";
+import type { DirectWriter } from "../../transport/direct-socket.ts";
 
 /** The part of a socket that output needs. */
 export interface Sink {
@@ -12,6 +13,9 @@ export interface Sink {
   uncork(): void;
   write(bytes: Bytes, written: () => void): boolean;
 }
+
+/** Writes past the sink what the operating system takes at once, and says how much that was. */
+type Shortcut = Pick<DirectWriter, "write">;
 
 /** Bytes on their way; `block` goes back to the pool afterwards. */
 interface Segment {
@@ -30,6 +34,7 @@ export class Output {
   takenMs = 0;
   readonly #pool: BlockPool;
   readonly #sink: Sink;
+  readonly #shortcut: Shortcut | null;
   readonly #nowMs: () => number;
   readonly #onTaken: () => void;
   #segments: Segment[] = [];
@@ -50,7 +55,14 @@ export class Output {
   };
 
   /** `onTaken` hears each time when the socket has taken all that it was handed. */
-  constructor(pool: BlockPool, sink: Sink, nowMs: () => number, onTaken: () => void) {
+  constructor(
+    pool: BlockPool,
+    sink: Sink,
+    nowMs: () => number,
+    onTaken: () => void,
+    shortcut: Shortcut | null = null,
+  ) {
+    this.#shortcut = shortcut;
     this.#pool = pool;
     this.#sink = sink;
     this.#nowMs = nowMs;
@@ -82,7 +94,19 @@ export class Output {
 
   /** Everything goes to the socket, in one system call where it takes it; or waits, and goes on filling blocks. */
   flush(): void {
-    if (this.#writing.length === 0) this.#bite();
+    if (this.#writing.length > 0) return;
+    const block = this.#segments.length === 0 ? this.#block : null;
+    const written = block === null ? 0 : (this.#shortcut?.write(block, this.#end) ?? 0);
+    if (block === null || written === 0) return this.#bite();
+    this.unsent -= written;
+    this.#end -= written;
+    if (this.#end > 0) {
+      block.copyWithin(0, written, written + this.#end);
+      return this.#bite();
+    }
+    this.#block = null;
+    this.#pool.give(block);
+    this.#onTaken();
   }
 
   /** Whether the socket has been handed everything. */
