@@ -47,7 +47,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: [...SAFETY, "invented", "stops", "assertion"],
-    seed: 22,
+    seed: 31,
   },
   {
     name: "tail is not replayed",

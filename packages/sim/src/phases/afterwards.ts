@@ -2,20 +2,14 @@
  * The last phase: everything heals whose disk is not lost. Then every key is read from all replicas at every member,
  * written, and read again. Members whose clock was an hour ahead sleep until time has caught up.
  */
-import {
-  type MemberId,
-  type Prng,
-  decodeClockMemory,
-  isClockMemoryKey,
-  isRecord,
-  isRecordKey,
-} from "@kvorum/core";
+import { type MemberId, type Prng, isRecord, isRecordKey } from "@kvorum/core";
 import { checkCaughtUp } from "../checkers/caught-up.ts";
 import { checkConvergence } from "../checkers/convergence.ts";
 import { isAnythingCorrupt } from "../faults/corruption.ts";
 import { between } from "../world/draws.ts";
 import { MOVES, TAKEOVERS, exchanges, scrubs } from "../world/options.ts";
-import type { DiskCopy, SimDisk } from "../world/disk.ts";
+import type { DiskCopy } from "../world/disk.ts";
+import { hasMet } from "../world/engine-rows.ts";
 import type { World } from "../world/world.ts";
 import { type Operation, type Violation, violation } from "../history/history.ts";
 import { FAMILIES } from "../workloads/client.ts";
@@ -224,7 +218,8 @@ export class Afterwards {
     const { id, disk } = machine;
     this.#compareRegions();
     // A peer that lost power soon after they met may have forgotten the member.
-    if (!world.lasting.some((other) => other !== id && hasMet(world.member(other).disk, id))) return [];
+    if (!world.lasting.some((other) => other !== id && hasMet(world.member(other).disk.rows(), id)))
+      return [];
     const copy = copies.get(id);
     machine.kill();
     const manner = between(this.#random, 0, 3);
@@ -338,10 +333,4 @@ export class Afterwards {
   #finish(): void {
     this.#world.passUntil(2 * TIMEOUT_MS, () => this.#recorder.running === 0 && this.#waiting === 0);
   }
-}
-
-/** Whether the directory of this member is written down on a disk. */
-function hasMet(disk: SimDisk, id: MemberId): boolean {
-  const row = disk.rows().find(([key]) => isClockMemoryKey(key));
-  return row !== undefined && decodeClockMemory(row[1])?.directoryIds.has(id) === true;
 }

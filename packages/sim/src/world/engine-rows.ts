@@ -1,8 +1,20 @@
 /** The rows of a simulated engine, as checkers and faults see them. */
-import type { Bytes, JournaledStorage } from "@kvorum/core";
+import {
+  type Bytes,
+  type JournaledStorage,
+  type MemberId,
+  decodeClockMemory,
+  isClockMemoryKey,
+} from "@kvorum/core";
 import { type MemoryEngine, MemoryTable } from "@kvorum/core/memory";
 
 export type EngineRows = readonly (readonly [Bytes, Bytes])[];
+
+/** Whether the directory of this member is written down in the rows. */
+export function hasMet(rows: EngineRows, id: MemberId): boolean {
+  const row = rows.find(([key]) => isClockMemoryKey(key));
+  return row !== undefined && decodeClockMemory(row[1])?.directoryIds.has(id) === true;
+}
 
 /** The rows when these journal rounds have been applied. */
 export function withRounds(rows: EngineRows, rounds: JournaledStorage["unapplied"]): EngineRows {
