@@ -15,6 +15,8 @@ const LEAST = 32;
 /** The bounds move by so much at a time. */
 const SHRINK = 0.8;
 const GROW = 1.5;
+/** What is left of the best rate after each look: half after seven seconds. */
+const FADE = 0.99;
 
 export class FairShare {
   readonly load: LoadWatch;
@@ -32,6 +34,8 @@ export class FairShare {
   isStalled = false;
   /** As many as are answered in `QUEUE_MS`. */
   #soon: number;
+  /** Answers in a millisecond; with open loops, the most lately. */
+  #perMs = 0;
   #greedyMost: number;
 
   /** `idleMs`: see `LoadWatch`. */
@@ -57,7 +61,9 @@ export class FairShare {
     const more = (bound: number): number => Math.min(fairShareMax, GROW * bound);
     const fewer = (bound: number, least: number): number =>
       Math.min(fairShareMax, Math.max(least, SHRINK * bound));
-    this.#soon = isBusy ? fewer(this.#soon, Math.max(LEAST, QUEUE_MS * perMs)) : more(this.#soon);
+    // Refusals lower the rate. A bound that followed it would cause more of them, and so on.
+    this.#perMs = this.openLoops.busy > 0 ? Math.max(perMs, FADE * this.#perMs) : perMs;
+    this.#soon = isBusy ? fewer(this.#soon, Math.max(LEAST, QUEUE_MS * this.#perMs)) : more(this.#soon);
     const wantsMore = !isBusy && this.greedy > 0;
     this.#greedyMost = wantsMore ? more(this.#greedyMost) : fewer(this.#greedyMost, fairShareGreedyMax);
     this.isStalled = perMs === 0;

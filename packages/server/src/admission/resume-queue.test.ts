@@ -17,17 +17,17 @@ test("light work goes first, and heavy work gets on in every turn", () => {
   expect(order).toBe("abA cdB C ");
 });
 
-test("a connection stays light after one slow turn, not after several", () => {
+test("eight modest turns excuse two greedy ones", () => {
   let nowMs = 0;
   const shares = new TurnShares(LIMITS, () => nowMs);
   const share = new TurnShare();
-  const light = [5, 0, 5, 5, 5, 0, 0].map((ms) => {
+  const greedy = [0, 0, 0, 0, 0, 0, 0, 0, 5, 5, 5].map((ms) => {
     share.enter(shares, true);
     share.take(shares);
     nowMs += ms;
     share.leave(shares);
     shares.end();
-    return share.isLight;
+    return share.isGreedy;
   });
-  expect(light).toEqual([true, true, true, true, true, false, true]);
+  expect(greedy.indexOf(true)).toBe(10);
 });

@@ -52,14 +52,16 @@ describe("an open loop", () => {
     expect(talk(sent, answered).pattern.isOpenLoop).toBe(true);
   });
 
-  test("is none any more when nothing has been refused for `surplusMsMax`", () => {
+  test("is none any more when nothing has been refused for half a second, and one again as soon as it has to wait", () => {
     const { pattern, nowMs } = talk(2, 1);
     const none = { isDrained: true, begun: 0, answered: 0, oldestMs: nowMs, isStalled: false };
     pattern.onRefused(nowMs);
-    pattern.onRead(nowMs + SURPLUS_MS_MAX, Buffer.from(GET), none);
+    pattern.onRead(nowMs + 500, Buffer.from(GET), none);
     expect(pattern.isOpenLoop).toBe(true);
-    pattern.onRead(nowMs + SURPLUS_MS_MAX + 1, Buffer.from(GET), none);
+    pattern.onRead(nowMs + 501, Buffer.from(GET), none);
     expect(pattern.isOpenLoop).toBe(false);
+    pattern.onRead(nowMs + 502, Buffer.from(GET), { ...none, begun: 1 });
+    expect(pattern.isOpenLoop).toBe(true);
   });
 });
 

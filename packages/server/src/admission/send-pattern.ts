@@ -16,6 +16,8 @@ const LEARN_MS = 100;
  */
 const GROWTH = 3;
 const FEW = 2;
+/** An open loop of which nothing was refused for so long is served like any other client. */
+const CALM_MS = 500;
 /** So long after its last refusal, an open loop that has to wait again is known at once. */
 const RELAPSE_MS = 3_000;
 
@@ -56,7 +58,7 @@ export class SendPattern {
 
   /** Bytes came in. `backlog` is null for a client that always waits. */
   onRead(nowMs: number, chunk: Buffer, backlog: Backlog | null): void {
-    if (backlog === null || nowMs - this.#refusedMs > this.#surplusMsMax) this.isOpenLoop = false;
+    if (backlog === null || nowMs - this.#refusedMs > CALM_MS) this.isOpenLoop = false;
     if (backlog?.isDrained === true) {
       this.#drainedMs = nowMs;
       this.#sent = backlog.begun;

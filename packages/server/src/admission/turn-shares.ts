@@ -10,7 +10,12 @@ const LOOK_EVERY = 16;
 /** Who was modest so long ago is not about any more. */
 const ABOUT_MS = 50;
 
-const GREEDY_TURNS_MIN = 3;
+/**
+ * So many modest turns excuse one greedy turn, up to a limit. After a pause of the process, any connection has a backlog.
+ * With the small share of a greedy one it would never catch up.
+ */
+const EXCUSE_TURNS = 4;
+const CREDIT_MAX = 32 * EXCUSE_TURNS;
 
 type Bounds = Pick<RespLimits, "turnMsMax" | "turnModestMsMax" | "turnShareMax" | "turnShareMsMax">;
 
@@ -71,8 +76,8 @@ export class TurnShare {
   #wasGreedy = false;
   #isDue = false;
   #isGreedy = false;
-  /** Turns in a row in which it ran commands and had more than its share. */
-  #greedyTurns = 0;
+  /** Modest turns that have not excused a greedy one. */
+  #credit = 0;
 
   /** The connection begins to be served. `isDue`: it has queued, and gets a share whatever it had before. */
   enter(shares: TurnShares, isDue = false): void {
@@ -81,10 +86,11 @@ export class TurnShare {
     if (this.#turn === shares.turn) return;
     this.#isDue = isDue;
     this.#turn = shares.turn;
-    if (this.#commands > 0) this.#greedyTurns = this.#isGreedy ? this.#greedyTurns + 1 : 0;
+    const earned = this.#isGreedy ? -EXCUSE_TURNS : 1;
+    if (this.#commands > 0) this.#credit = Math.max(0, Math.min(CREDIT_MAX, this.#credit + earned));
     this.#commands = 0;
     this.#spentMs = 0;
-    this.#wasGreedy = this.#isGreedy;
+    this.#wasGreedy = this.#isGreedy && this.#credit < EXCUSE_TURNS;
     this.#isGreedy = false;
   }
 
@@ -113,13 +119,8 @@ export class TurnShare {
     if (this.#commands > 0 && !this.isGreedy) shares.modestMs = nowMs;
   }
 
-  /** It rarely has more than its share. Any connection has now and then: a pause of the process counts as its time. */
-  get isLight(): boolean {
-    return this.#greedyTurns < GREEDY_TURNS_MIN;
-  }
-
-  /** Whether it had more than its share in this turn, or when it was served before. */
+  /** Whether it had more than its share in this turn, or when it was served before, and is not excused. */
   get isGreedy(): boolean {
-    return this.#isGreedy || this.#wasGreedy;
+    return (this.#isGreedy && this.#credit < EXCUSE_TURNS) || this.#wasGreedy;
   }
 }

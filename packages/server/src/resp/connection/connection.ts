@@ -152,7 +152,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     // The record around a value counts too when a lane is chosen.
     this.#bulkyBytes = frontend.member.limits.bulkBytesMin / 2;
     this.become(this.user);
-    if (!readDirectly(socket, (lent) => this.#onData(ownCopy(lent))))
+    if (!readDirectly(socket, (lent) => this.#onData(this.#copyOf(lent))))
       socket.on("data", (chunk: Buffer) => this.#onData(chunk));
     socket.on("end", () => this.#onInputEnd());
     socket.on("close", () => this.destroy());
@@ -239,10 +239,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   wake(): void {
     if (!this.#waiting || this.#awaited) return;
     this.#awaited = true;
-    this.frontend.later(
-      this,
-      !this.#isMoreUnread && this.#parser.unreadBytes <= BACKLOG_BYTES && this.#share.isLight,
-    );
+    this.frontend.later(this, !this.#share.isGreedy);
   }
 
   /** The command that waits to read finds no room. */
@@ -356,6 +353,17 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
 
   delayed(slot: ReplySlot): void {
     if (!this.closed) this.#ring.delayed(slot);
+  }
+
+  /**
+   * Arguments are views into what was read, and outlive the read. A piece of Node's pool keeps the whole pool alive, which
+   * no budget counts. So chunks that can pile up behind others get memory of their own.
+   */
+  #copyOf(lent: Uint8Array): Buffer {
+    const isFirst = !this.#parser.unfinished && this.#parser.unreadBytes === 0;
+    const copy = isFirst ? Buffer.allocUnsafe(lent.length) : Buffer.allocUnsafeSlow(lent.length);
+    copy.set(lent);
+    return copy;
   }
 
   #onData(chunk: Buffer): void {
@@ -592,11 +600,4 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.readOn();
     destroyAfter(this.#socket, this.frontend.limits.lingerMs);
   }
-}
-
-/** Arguments are views into what was read, and outlive the read. Small copies come from Node's pool. */
-function ownCopy(lent: Uint8Array): Buffer {
-  const copy = Buffer.allocUnsafe(lent.length);
-  copy.set(lent);
-  return copy;
 }
