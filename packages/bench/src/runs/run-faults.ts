@@ -110,7 +110,6 @@ export async function runFaults(ground: Ground, options: FaultsOptions): Promise
         onProgress(`round ${round} of ${rounds}: ${scenario.name}: ${scenario.what}`);
         await measureControl();
         reports.push(await play(scenario, stage, parts));
-        await cluster.isWhole();
       }
     }
     await measureControl();
@@ -135,8 +134,9 @@ export async function runFaults(ground: Ground, options: FaultsOptions): Promise
 async function play(
   { prepare, before, strike, mend, check, share = 1 }: Scenario,
   stage: Stage,
-  { driver, target, load, perSecond, phaseSeconds }: StageParts,
+  { cluster, driver, target, load, perSecond, phaseSeconds }: StageParts,
 ): Promise<DriverReport> {
+  const members = [...cluster.processes];
   await prepare?.(stage);
   const phaseMs = phaseSeconds * 1000;
   const mode = {
@@ -158,5 +158,9 @@ async function play(
   driver.finish();
   await report;
   await check?.(stage, mendedMs);
+  await cluster.isWhole();
+  // A member that still compiles its code would raise the p99 with which the next scenario is compared.
+  if (cluster.processes.some((member) => !members.includes(member)))
+    await driver.capacity(target, load, 2 * WARM_UP_SECONDS);
   return report;
 }
