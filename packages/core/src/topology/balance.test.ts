@@ -89,3 +89,15 @@ test("keys get as many replicas as their namespace says once there are the hosts
   }
   expect(topology.preferenceLists.flatMap(({ replicas }) => replicas)).toHaveLength(64 * 3);
 });
+
+test("a member that takes over the planning does not move partitions back to where they once were", () => {
+  const members = row(6, 3);
+  const first = topologyOf(members, 64, 3, 3);
+  const successor = { ...options, goals: new Goals(3) };
+  expect(balanced(first, successor)).toBeNull();
+  const heavier = members.map((member) => ({ ...member, weight: member.id === 5 ? 5 : member.weight }));
+  const between = settled(followedBy(first, { members: heavier })).topology;
+  const last = settled(followedBy(between, { members })).topology;
+  expect(movePlan(last, () => successor.goals, isReachable, 0).replicas).toBe(0);
+  expect(balanced(last, successor)).toBeNull();
+});

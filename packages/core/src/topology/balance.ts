@@ -8,10 +8,15 @@ import { fromAll, localMembers, otherRegions } from "../ring/regions.ts";
 import { awaitedHere, takenOver } from "./handovers.ts";
 import { followedBy, isGone } from "./succession.ts";
 
-/** Where partitions should be. Remembered while members and partitions stay the same: planned anew from halfway, more would move. */
+/**
+ * Where partitions should be. A plan is kept while the members stay the same and partitions follow it: planned anew from
+ * halfway, more would move.
+ */
 export class Goals {
   readonly #fallbacksMax: number;
   #members = "";
+  /** The lists when the plan was last used. */
+  #from: readonly PreferenceList[] = [];
   #lists: readonly PreferenceList[] = [];
 
   constructor(fallbacksMax: number) {
@@ -24,12 +29,21 @@ export class Goals {
     // Members of a region that leaves may be given up without others in their place.
     if (new Set(candidates.map(({ host }) => host)).size < topology.replicas) return lists;
     const key = JSON.stringify([lists.length, topology.replicas, candidates]);
-    if (this.#members !== key) {
+    if (this.#members !== key || !this.#isFollowedBy(lists)) {
       this.#members = key;
       const [copies, fallbacksMax] = [topology.replicas, this.#fallbacksMax];
       this.#lists = rebalance({ members: candidates, lists, copies, fallbacksMax });
     }
+    this.#from = lists;
     return this.#lists;
+  }
+
+  /** False when partitions have moved by another member's plan. This plan would then move them a second time. */
+  #isFollowedBy(lists: readonly PreferenceList[]): boolean {
+    const known = [this.#from, this.#lists];
+    return lists.every(({ replicas }, partition) =>
+      replicas.every((id) => known.some((each) => each[partition]?.replicas.includes(id) === true)),
+    );
   }
 }
 
