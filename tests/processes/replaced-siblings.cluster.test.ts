@@ -29,7 +29,8 @@ test.each([
   const { context = "" } = await ask("KV.PUT", key, "first");
   if (typeof context !== "string") throw new Error("a receipt has no context");
   for (const value of ["one", "two"]) await ask("KV.PUT", key, value, "CONTEXT", context);
-  await connection.ask(request(words.split(" ").map((word) => (word === "k" ? key : word))));
+  const reply = await connection.ask(request(words.split(" ").map((word) => (word === "k" ? key : word))));
+  expect(reply).not.toMatch(/^-/);
   const { conflicts } = await ask("KV.CONFLICTS", "KEY", key);
   // Each replica may have an entry of its own.
   const values = new Set((conflicts as readonly Fields[]).map(({ value }) => value));

@@ -59,10 +59,14 @@ const TRIM_MAX = 1_000;
 const TRIM_AGAIN_MS = 10;
 /** How far back it is looked whether a dot has just been noted. */
 const RECENT = 256;
+/** The tag of a removal. That of an entry is its number. */
+const REMOVAL = -1;
 
 export class ConflictLedger extends Timer implements Reducer, StorageHandler {
   readonly #parts: LedgerParts;
   readonly #index = new ConflictIndex();
+  /** Rows whose append has not completed, by their number. */
+  readonly #unstored = new Map<number, Bytes>();
   /** Pages that are being read. */
   readers = 0;
   #counted = false;
@@ -106,6 +110,11 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
     return this.#index;
   }
 
+  /** An entry that the storage may not show yet. Other replicas can acknowledge a write before this member has stored it. */
+  unstoredRow({ number }: ConflictPlace): Bytes | null {
+    return this.#unstored.get(number) ?? null;
+  }
+
   /** Under `lww` a record goes into the store with its winner alone, and its losers into the ledger. */
   reduce(storageKey: Bytes, record: Bytes): Bytes {
     if (versionCount(record) < 2) return record;
@@ -139,7 +148,7 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
   /** An entry that is not to be kept here any longer. */
   remove(place: ConflictPlace): void {
     this.#index.remove(place);
-    this.#parts.storage.append(conflictKey(place), null, "os", this, 0);
+    this.#parts.storage.append(conflictKey(place), null, "os", this, REMOVAL);
   }
 
   status(): ConflictStatus {
@@ -159,8 +168,9 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
     if (this.#counted) this.#trim();
   }
 
-  onStored(_tag: number, error: StorageError | null): void {
+  onStored(tag: number, error: StorageError | null): void {
     assert(error === null, "a failed append stops the member before it is answered");
+    this.#unstored.delete(tag);
   }
 
   onRows(): void {
@@ -196,7 +206,8 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
       beatenBy: kind === "concurrent" ? winner.clock : 0,
     });
     this.#noted++;
-    storage.append(key, row, durability, this, 0);
+    this.#unstored.set(place.number, row);
+    storage.append(key, row, durability, this, place.number);
     if (this.#counted) this.#trim();
   }
 
@@ -217,7 +228,7 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
       }
       if (!isOld) this.#overflowed++;
       this.#index.removeOldest();
-      storage.append(conflictKey(oldest), null, "os", this, 0);
+      storage.append(conflictKey(oldest), null, "os", this, REMOVAL);
     }
     this.#alarm();
   }

@@ -77,9 +77,13 @@ export class ConflictPage implements StorageHandler {
     const isAll = found.length < asked && fitting.length === found.length;
     if (!isAll && last !== undefined)
       this.#through = { instant: last.instant, member: self, number: last.number };
-    this.#open = fitting.length;
-    if (fitting.length === 0) this.#answer();
-    for (const [at, item] of fitting.entries()) storage.get(conflictKey(item), this, at);
+    for (const [at, item] of fitting.entries()) {
+      const row = ledger.unstoredRow(item);
+      if (row === null) storage.get(conflictKey(item), this, at);
+      else this.#rows.set(at, row);
+    }
+    this.#open = fitting.length - this.#rows.size;
+    if (this.#open === 0) this.#answer();
   }
 
   #answer(): void {

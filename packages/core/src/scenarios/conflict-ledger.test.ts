@@ -4,7 +4,7 @@ import type { Limits } from "../config/limits.ts";
 import type { ConflictStatus } from "../ledger/conflict-ledger.ts";
 import { placeOfConflictKey } from "../storage/keyspace.ts";
 import { flipped } from "../storage/held-storage.fixture.ts";
-import { TestCluster } from "./cluster.fixture.ts";
+import { TestCluster, keyAt } from "./cluster.fixture.ts";
 
 /** A cluster of one, where `count` writes of one key with the token of an absent key lose, one to the next. */
 function conflicting(count: number, limits: Partial<Limits> = {}): TestCluster {
@@ -101,4 +101,15 @@ test("of a value that is too large there are its length and its digest", () => {
   const [entry] = cluster.conflicts(1).entries;
   expect(entry).toMatchObject({ value: null, valueBytes: 2, versionKind: "value", kind: "concurrent" });
   expect(entry?.digest).toHaveLength(16);
+});
+
+test("replaced siblings are listed as soon as the write is acknowledged, though the coordinator's disk lags", () => {
+  const cluster = new TestCluster(3);
+  const key = keyAt(cluster, 1);
+  const context = cluster.get(1, key).token();
+  for (const value of ["one", "two"]) cluster.set(1, key, value, { context });
+  cluster.at(1).storage.held = true;
+  expect(cluster.set(1, key, "new").code).toBe("OK");
+  expect(rows(cluster)).toEqual([]);
+  expect(values(cluster)).toEqual(["two", "one"]);
 });

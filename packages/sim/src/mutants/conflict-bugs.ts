@@ -21,8 +21,8 @@ export const CONFLICT_BUGS: readonly Mutant[] = [
     patches: [
       patch(
         "ledger/conflict-ledger.js",
-        "storage.append(key, row, durability, this, 0);",
-        "this.#parts.timers.after(Object.assign(new Timer(), { onTimer: () => storage.append(key, row, durability, this, 0) }), 500);",
+        "storage.append(key, row, durability, this, place.number);",
+        "this.#parts.timers.after(Object.assign(new Timer(), { onTimer: () => storage.append(key, row, durability, this, place.number) }), 500);",
       ),
     ],
     checkers: ["durability"],
