@@ -68,7 +68,7 @@ export async function runRounds(
   await prepareCql(running, options);
   await fillAll(running, options);
   for (const one of running) await warmUp(one, options);
-  const watch = new MachineWatch([...systems.values()].flatMap(pidsOf));
+  const watch = new MachineWatch(() => [...systems.values()].flatMap(pidsOf));
   for (let round = 1; round <= options.rounds; round++) {
     for (const one of running) {
       if (one.failure !== null) continue;

@@ -18,7 +18,7 @@ it("what neither we nor the servers used is of others", () => {
 
 it("watches this machine, and does not mind when a server ends", async () => {
   const child = spawn("cat", { stdio: ["pipe", "ignore", "ignore"] });
-  const watch = new MachineWatch([process.pid, child.pid ?? 0]);
+  const watch = new MachineWatch(() => [process.pid, child.pid ?? 0]);
   child.stdin.end();
   await once(child, "exit");
   expect(watch.othersShare()).toBeGreaterThanOrEqual(0);

@@ -47,18 +47,21 @@ export function othersShare(from: MachineUse, to: MachineUse, serversUs: number,
 /** Watches the machine from when it is made. */
 export class MachineWatch {
   readonly #from = machineUse();
-  /** By process: what it had used then. */
-  readonly #servers: ReadonlyMap<number, number>;
+  readonly #pids: () => readonly number[];
+  readonly #serversUs: number;
 
-  constructor(pids: readonly number[]) {
-    this.#servers = new Map(pids.map((pid) => [pid, cpuUsOf([pid])]));
+  /** `pids`: children of this process. When one has ended, all its CPU time counts as that of this process. */
+  constructor(pids: () => readonly number[]) {
+    this.#pids = pids;
+    this.#serversUs = this.#livingUs();
   }
 
-  /** The part of the machine that others have used since. What a server used that has ended since counts as theirs. */
+  /** The part of the machine that others have used since. */
   othersShare(): number {
-    let serversUs = 0;
-    for (const [pid, startUs] of this.#servers)
-      if (existsSync(`/proc/${pid}`)) serversUs += cpuUsOf([pid]) - startUs;
-    return othersShare(this.#from, machineUse(), serversUs, cpus().length);
+    return othersShare(this.#from, machineUse(), this.#livingUs() - this.#serversUs, cpus().length);
+  }
+
+  #livingUs(): number {
+    return cpuUsOf(this.#pids().filter((pid) => existsSync(`/proc/${pid}`)));
   }
 }

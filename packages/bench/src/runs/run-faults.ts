@@ -2,7 +2,7 @@
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { startEcho } from "../systems/echo.ts";
 import { KvorumCluster, type KvorumOptions } from "../systems/kvorum.ts";
-import type { Ground } from "../systems/system.ts";
+import { pidsOf, type Ground } from "../systems/system.ts";
 import { SCENARIOS, type FaultGoal, type Scenario, type Stage } from "../faults/scenarios.ts";
 import { DriverProcess, targetOf } from "../open-loop/driver-process.ts";
 import type { DriverLoad } from "../open-loop/plan.ts";
@@ -12,7 +12,8 @@ import { pause } from "../processes/pause.ts";
 import { untilAtRest } from "../processes/rest.ts";
 import { describeMachine, type Run } from "../rounds/machine.ts";
 import { isChosen } from "../rounds/chosen.ts";
-import { voidReason } from "../rounds/void-rule.ts";
+import { MachineWatch } from "../rounds/machine-load.ts";
+import { othersFault, voidReason } from "../rounds/void-rule.ts";
 import { noFindings, stageOf, type Findings, type StageParts } from "./fault-stage.ts";
 
 export interface FaultsOptions {
@@ -102,9 +103,10 @@ export async function runFaults(ground: Ground, options: FaultsOptions): Promise
     const control = await targetOf(echo);
     const controls: number[] = [];
     const measureControl = async (): Promise<void> => {
-      await untilAtRest(() => cpuUsOf(cluster.processes.map(({ pid }) => pid)));
+      await untilAtRest(() => cpuUsOf(pidsOf(cluster)));
       controls.push(await driver.capacity(control, load, CONTROL_SECONDS));
     };
+    const watch = new MachineWatch(() => [...pidsOf(cluster), ...pidsOf(echo), driver.pid, loader.pid]);
     for (let round = 1; round <= rounds; round++) {
       for (const { scenario, reports } of rows) {
         onProgress(`round ${round} of ${rounds}: ${scenario.name}: ${scenario.what}`);
@@ -120,7 +122,7 @@ export async function runFaults(ground: Ground, options: FaultsOptions): Promise
       perSecond,
       keys: load.keys,
       massKeys,
-      void: voidReason(controls),
+      void: othersFault(watch.othersShare()) ?? voidReason(controls),
       rows: rows.map(({ scenario: { name, what, goal = null }, reports }) => ({ name, what, goal, reports })),
       ...found,
       residentBytes: cluster.processes.map(({ pid }) => residentBytesOf(pid)),

@@ -68,7 +68,7 @@ export function runOpenLoop(ground: Ground, options: OpenLoopOptions): Promise<O
     const driver = await DriverProcess.start(ground.work);
     try {
       const trials = await prepare(driver, systems, options);
-      const watch = new MachineWatch([driver.pid, ...[...systems.values()].flatMap(pidsOf)]);
+      const watch = new MachineWatch(() => [driver.pid, ...[...systems.values()].flatMap(pidsOf)]);
       const controls = await runTrials(driver, trials, systems, options);
       const othersShare = watch.othersShare();
       return {
