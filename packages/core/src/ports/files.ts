@@ -33,7 +33,10 @@ export interface FileHandler {
   onNames(tag: number, error: FileError | null, names: readonly string[]): void;
 }
 
-/** `overwrite`: writes begin at the file's beginning. Over blocks that were written before, a datasync has less to do. */
+/**
+ * `overwrite`: writes begin at the file's beginning. Over blocks that were written before, a datasync has less to do. Less
+ * than 4 KiB behind the last write may become zeros, also beyond the end of the file.
+ */
 export type OpenMode = "create" | "append" | "overwrite" | "read";
 
 export interface Files {

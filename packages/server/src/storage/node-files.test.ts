@@ -62,6 +62,30 @@ describe("files in a directory", () => {
   });
 });
 
+function call(begin: (handler: FileHandler) => void): Promise<number> {
+  return new Promise((resolve) =>
+    begin({ onFile: (_, __, result) => resolve(result), onNames: () => undefined }),
+  );
+}
+
+it.each([
+  [[10], 4_096],
+  [[4_096], 4_096],
+  [[4_096, 1], 8_192],
+  [[10, 4_090, 10], 8_192],
+  [[10, 100_000], 102_400],
+])("overwrites whole blocks, so that none is read first: writes of %j bytes", async (lengths, end) => {
+  const dir = temporaryDirectory();
+  writeFileSync(join(dir, "log"), "o".repeat(110_000));
+  const files = new NodeFiles(dir, () => undefined);
+  const file = await call((handler) => files.open("log", "overwrite", handler, 0));
+  for (const length of lengths)
+    await call((handler) => files.write(file, Buffer.alloc(length + 1, "n"), length, handler, 0));
+  const written = "n".repeat(lengths.reduce((sum, length) => sum + length));
+  expect(readFileSync(join(dir, "log"), "latin1")).toBe(written.padEnd(end, "\0").padEnd(110_000, "o"));
+  files.dispose();
+});
+
 it("keeps writes off the event loop for a while after a slow one", async () => {
   const dir = temporaryDirectory();
   // A write on the event loop reads the clock twice, one in the pool once.
@@ -71,8 +95,6 @@ it("keeps writes off the event loop for a while after a slow one", async () => {
     () => undefined,
     () => readings.shift() ?? Number.NaN,
   );
-  const call = (begin: (handler: FileHandler) => void): Promise<number> =>
-    new Promise((resolve) => begin({ onFile: (_, __, result) => resolve(result), onNames: () => undefined }));
   const file = await call((handler) => files.open("log", "create", handler, 0));
   const left: number[] = [];
   for (const text of ["a", "b", "c"]) {

@@ -12,8 +12,8 @@ import {
   readdir,
   rename,
   unlink,
-  write,
-  writeSync,
+  writev,
+  writevSync,
 } from "node:fs";
 import { join } from "node:path";
 import type { Bytes, FileError, FileHandle, Files, FileHandler, OpenMode } from "@kvorum/core";
@@ -26,6 +26,19 @@ const INLINE_BYTES_MAX = 64 * 1024;
 const INLINE_SHARE = 0.1;
 const INLINE_WINDOW_MS = 100;
 
+/** Of the common file systems. */
+const BLOCK_BYTES = 4096;
+const ZEROS = new Uint8Array(BLOCK_BYTES);
+
+interface Write {
+  readonly file: FileHandle;
+  readonly bytes: Bytes;
+  /** Zeros that follow the bytes; the next write goes over them. */
+  readonly padding: Bytes;
+  /** Null: at the end of the file. */
+  readonly at: number | null;
+}
+
 const FLAGS = {
   create: constants.O_WRONLY | constants.O_APPEND | constants.O_CREAT | constants.O_EXCL,
   append: constants.O_WRONLY | constants.O_APPEND,
@@ -37,7 +50,8 @@ export class NodeFiles implements Files {
   readonly #dir: string;
   readonly #dirHandle: number;
   readonly #onAnswered: () => void;
-  readonly #open = new Set<FileHandle>();
+  /** Open files, and where the next write begins; null: at the end. */
+  readonly #open = new Map<FileHandle, number | null>();
   readonly #nowMs: () => number;
   /** Until then all writes go to the thread pool. */
   #inlineFromMs = -Infinity;
@@ -52,16 +66,20 @@ export class NodeFiles implements Files {
 
   open(name: string, mode: OpenMode, handler: FileHandler, tag: number): void {
     open(join(this.#dir, name), FLAGS[mode], FILE_MODE, (error, file) => {
-      if (error === null) this.#open.add(file);
+      if (error === null) this.#open.set(file, mode === "overwrite" ? 0 : null);
       this.#answer(handler, tag, error, file);
     });
   }
 
   write(file: FileHandle, bytes: Bytes, length: number, handler: FileHandler, tag: number): void {
-    const written = this.#writeInline(file, bytes, length);
+    const at = this.#open.get(file) ?? null;
+    if (at !== null) this.#open.set(file, at + length);
+    const padding = ZEROS.subarray(0, at === null ? 0 : paddingOf(at, at + length));
+    const write = { file, bytes: bytes.subarray(0, length), padding, at };
+    const written = this.#writeInline(write);
     if (typeof written !== "number") setImmediate(() => this.#answer(handler, tag, written, 0));
-    else if (written === length) setImmediate(() => this.#answer(handler, tag, null, 0));
-    else this.#writeFrom(written, file, bytes, length, handler, tag);
+    else if (written >= length) setImmediate(() => this.#answer(handler, tag, null, 0));
+    else this.#writeFrom(written, write, handler, tag);
   }
 
   read(file: FileHandle, at: number, into: Bytes, handler: FileHandler, tag: number): void {
@@ -105,7 +123,7 @@ export class NodeFiles implements Files {
 
   /** Lets go of the directory and of every file that is still open. Nothing may be under way. */
   dispose(): void {
-    for (const file of this.#open) closeSync(file);
+    for (const file of this.#open.keys()) closeSync(file);
     this.#open.clear();
     closeSync(this.#dirHandle);
   }
@@ -114,11 +132,11 @@ export class NodeFiles implements Files {
    * A small write only copies to the page cache, which costs less than handing it to another thread. But it can wait for
    * the disk, so such writes get a bounded share of the event loop's time. Returns the bytes written, or the error.
    */
-  #writeInline(file: FileHandle, bytes: Bytes, length: number): number | Error {
+  #writeInline({ file, bytes, padding, at }: Write): number | Error {
     const startMs = this.#nowMs();
-    if (length > INLINE_BYTES_MAX || startMs < this.#inlineFromMs) return 0;
+    if (bytes.length > INLINE_BYTES_MAX || startMs < this.#inlineFromMs) return 0;
     try {
-      const written = writeSync(file, bytes, 0, length);
+      const written = writevSync(file, [bytes, padding], at ?? undefined);
       const tookMs = this.#nowMs() - startMs;
       this.#inlineFromMs = Math.max(this.#inlineFromMs, startMs - INLINE_WINDOW_MS) + tookMs / INLINE_SHARE;
       return written;
@@ -127,18 +145,12 @@ export class NodeFiles implements Files {
     }
   }
 
-  #writeFrom(
-    from: number,
-    file: FileHandle,
-    bytes: Bytes,
-    length: number,
-    handler: FileHandler,
-    tag: number,
-  ): void {
-    write(file, bytes, from, length - from, null, (error, written) => {
-      if (error === null && from + written < length) {
-        this.#writeFrom(from + written, file, bytes, length, handler, tag);
-      } else this.#answer(handler, tag, error, 0);
+  #writeFrom(from: number, write: Write, handler: FileHandler, tag: number): void {
+    const { file, bytes, padding, at } = write;
+    writev(file, [bytes.subarray(from), padding], at === null ? null : at + from, (error, written) => {
+      if (error === null && from + written < bytes.length)
+        this.#writeFrom(from + written, write, handler, tag);
+      else this.#answer(handler, tag, error, 0);
     });
   }
 
@@ -161,6 +173,15 @@ export class NodeFiles implements Files {
     handler.onFile(tag, fileError(error), error === null ? result : -1);
     this.#onAnswered();
   }
+}
+
+/**
+ * How many zeros complete the last block of a write, if it is the first write to that block. To change a part of a block
+ * that is not in the page cache, the kernel first reads it from the disk, and the event loop would wait for that.
+ */
+function paddingOf(from: number, to: number): number {
+  const end = Math.ceil(to / BLOCK_BYTES) * BLOCK_BYTES;
+  return from <= end - BLOCK_BYTES ? end - to : 0;
 }
 
 function fileError(error: NodeJS.ErrnoException | null): FileError | null {
