@@ -1,17 +1,19 @@
 /**
- * Checks passwords. A wrong one costs its sender time, more with each, and costs others nothing: few are worked out at a
- * time, and one that was right is recognized again at once, so that clients come back quickly after a restart.
+ * Checks passwords. A check takes tens of milliseconds of CPU, so few are made: equal attempts share one, and its result is
+ * remembered. Hosts that have sent a wrong password share a tenth of a core, and wait longer for each refusal.
  */
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import type { Events } from "@kvorum/core";
 import { Rarely } from "../observability/rarely.ts";
 import type { AccessLog } from "./access-log.ts";
+import { CheckQueue } from "./check-queue.ts";
 import { isPassword, protect } from "./password.ts";
 import type { User, Users } from "./users.ts";
 
 /** Each takes a thread of the pool that reads and fsyncs need. */
-const CHECKS_MAX = 2;
-const WAITING_MAX = 1_024;
+const CHECKS = { runningMax: 2, waitingMax: 1_024, restFactor: 0 };
+const SUSPECT_CHECKS = { runningMax: 1, waitingMax: 16, restFactor: 9 };
+const ATTEMPTS_MAX = 2_048;
 const FIRST_DELAY_MS = 100;
 const DELAY_MS_MAX = 5_000;
 const ADDRESSES_MAX = 1_000;
@@ -20,10 +22,15 @@ const WRONG_PASSWORD = "WRONGPASS invalid username-password pair or user is disa
 const TOO_MANY = "OVERLOADED too many passwords are being checked; try again after a second";
 
 interface LoginsParts {
-  readonly users: Users;
+  readonly users: Pick<Users, "find" | "all">;
   readonly events: Events;
   readonly log: AccessLog;
+  /** For tests that count checks. */
+  readonly isPassword?: typeof isPassword;
 }
+
+/** The kept form of the password that fits; null: none does; `full`: it was not checked. */
+type Verdict = { readonly right: string | null } | "full";
 
 export class Logins {
   readonly #parts: LoginsParts;
@@ -34,8 +41,10 @@ export class Logins {
   /** Wrong ones in a row, by host. */
   readonly #wrong = new Map<string, number>();
   readonly #rarely = new Rarely();
-  readonly #waiting: (() => void)[] = [];
-  #checking = 0;
+  /** Recent checks, by a keyed hash of all that their result depends on. */
+  readonly #attempts = new Map<string, Promise<Verdict>>();
+  readonly #checks = new CheckQueue(CHECKS);
+  readonly #suspectChecks = new CheckQueue(SUSPECT_CHECKS);
   /** Takes as long as the password of a user that exists. */
   #decoy: Promise<string> | null = null;
 
@@ -56,32 +65,45 @@ export class Logins {
     });
     const host = address.slice(0, address.lastIndexOf(":"));
     if (!isKnown) {
-      if (this.#waiting.length >= WAITING_MAX) return TOO_MANY;
-      const right = await this.#inTurn(() => this.#find(kept, password));
-      if (right === null) return this.#refuse(user === null ? null : name, host, address);
+      const verdict = await this.#attempt(name, kept, password, host);
+      if (verdict === "full") return TOO_MANY;
+      const { right } = verdict;
+      // The password may have been taken away during the wait.
+      const now = this.#parts.users.find(name)?.account;
+      if (right === null || now?.isOn !== true || !now.passwords.includes(right))
+        return this.#refuse(user === null ? null : name, host, address);
       this.#remember(right, made);
     }
     this.#wrong.delete(host);
     return user ?? WRONG_PASSWORD;
   }
 
-  async #find(kept: readonly string[], password: string): Promise<string | null> {
-    this.#decoy ??= protect(randomBytes(16).toString("hex"));
-    if (kept.length === 0) await isPassword(password, await this.#decoy);
-    for (const each of kept) if (await isPassword(password, each)) return each;
-    return null;
+  #attempt(name: string, kept: readonly string[], password: string, host: string): Promise<Verdict> {
+    const id = createHmac("sha256", this.#secret)
+      .update(JSON.stringify([name, kept, password]))
+      .digest("base64");
+    const known = this.#attempts.get(id);
+    if (known !== undefined) return known;
+    const verdict = this.#queue(host, async () => ({ right: await this.#find(kept, password) }));
+    keepNewest(this.#attempts, id, verdict, ATTEMPTS_MAX);
+    const forget = (): void => void this.#attempts.delete(id);
+    verdict.then((result) => (result === "full" ? forget() : undefined), forget);
+    return verdict;
   }
 
-  async #inTurn<T>(run: () => Promise<T>): Promise<T> {
-    if (this.#checking >= CHECKS_MAX) await new Promise<void>((resolve) => this.#waiting.push(resolve));
-    else this.#checking++;
-    try {
-      return await run();
-    } finally {
-      const next = this.#waiting.shift();
-      if (next === undefined) this.#checking--;
-      else next();
-    }
+  /** A host can become a suspect while its check waits. */
+  async #queue(host: string, check: () => Promise<Verdict>): Promise<Verdict> {
+    const unlessSuspect = async (): Promise<Verdict | null> => (this.#wrong.has(host) ? null : check());
+    const verdict = this.#wrong.has(host) ? null : await this.#checks.run(unlessSuspect);
+    return verdict ?? this.#suspectChecks.run(check);
+  }
+
+  async #find(kept: readonly string[], password: string): Promise<string | null> {
+    const fits = this.#parts.isPassword ?? isPassword;
+    this.#decoy ??= protect(randomBytes(16).toString("hex"));
+    if (kept.length === 0) await fits(password, await this.#decoy);
+    for (const each of kept) if (await fits(password, each)) return each;
+    return null;
   }
 
   #remember(kept: string, made: Buffer): void {
@@ -94,10 +116,7 @@ export class Logins {
   async #refuse(name: string | null, host: string, address: string): Promise<string> {
     const { events, log } = this.#parts;
     const times = (this.#wrong.get(host) ?? 0) + 1;
-    this.#wrong.delete(host);
-    this.#wrong.set(host, times);
-    const [oldest] = this.#wrong.keys();
-    if (this.#wrong.size > ADDRESSES_MAX && oldest !== undefined) this.#wrong.delete(oldest);
+    keepNewest(this.#wrong, host, times, ADDRESSES_MAX);
     const username = name ?? "(unknown)";
     log.add({ reason: "auth", object: "AUTH", username, address });
     const others = this.#rarely.admit(performance.now());
@@ -109,4 +128,11 @@ export class Logins {
     await new Promise((resolve) => setTimeout(resolve, delayMs));
     return WRONG_PASSWORD;
   }
+}
+
+function keepNewest<T>(map: Map<string, T>, key: string, value: T, sizeMax: number): void {
+  map.delete(key);
+  map.set(key, value);
+  const [oldest] = map.keys();
+  if (map.size > sizeMax && oldest !== undefined) map.delete(oldest);
 }

@@ -1,0 +1,84 @@
+/** In virtual time, with checks of 50 ms. A password is kept as itself. */
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { AccessLog } from "./access-log.ts";
+import { OPEN_ACCOUNT } from "./account.ts";
+import { Logins } from "./logins.ts";
+
+const CHECK_MS = 50;
+
+beforeEach(() => void vi.useFakeTimers());
+afterEach(() => void vi.useRealTimers());
+
+function makeLogins() {
+  const account = { ...OPEN_ACCOUNT, needsNoPassword: false, passwords: ["right"] };
+  const user = { name: "ann", account, rights: null };
+  const checked: string[] = [];
+  const answers: string[] = [];
+  const logins = new Logins({
+    users: { find: () => user, all: () => [user] },
+    events: { event: () => undefined, fatal: () => undefined },
+    log: new AccessLog(),
+    isPassword: (password, kept) => {
+      checked.push(password);
+      return new Promise((resolve) => setTimeout(() => resolve(password === kept), CHECK_MS));
+    },
+  });
+  const logIn = async (password: string, host = "10.0.0.1"): Promise<void> => {
+    const answer = await logins.check("ann", password, `${host}:1234`);
+    answers.push(typeof answer === "string" ? (answer.split(" ")[0] ?? "") : "OK");
+  };
+  const setPasswords = (...passwords: string[]): void => void (user.account = { ...account, passwords });
+  return { logIn, setPasswords, checked, answers };
+}
+
+test.each([
+  ["right", "OK"],
+  ["outdated", "WRONGPASS"],
+])(
+  "2,000 clients with the %s password cost one check, and no more when they return",
+  async (password, answer) => {
+    const { logIn, checked, answers } = makeLogins();
+    for (let round = 0; round < 2; round++) {
+      for (let client = 0; client < 2_000; client++) void logIn(password);
+      await vi.runAllTimersAsync();
+    }
+    expect([checked, answers.length, new Set(answers)]).toEqual([[password], 4_000, new Set([answer])]);
+  },
+);
+
+test("a host that guesses gets a tenth of a core, and delays no other host", async () => {
+  const { logIn, checked, answers } = makeLogins();
+  for (let guess = 0; guess < 100; guess++) void logIn(`guess-${guess}`);
+  await vi.advanceTimersByTimeAsync(5_000);
+  // Two began before the first was found wrong.
+  expect(checked.length).toBe(2 + (0.1 * 5_000) / CHECK_MS);
+  void logIn("right", "10.0.0.2");
+  await vi.advanceTimersByTimeAsync(CHECK_MS);
+  expect(new Set(answers)).toEqual(new Set(["OVERLOADED", "WRONGPASS", "OK"]));
+});
+
+test("a password that found the queue full is checked at the next attempt", async () => {
+  const { logIn, answers } = makeLogins();
+  for (let guess = 0; guess < 100; guess++) void logIn(`guess-${guess}`);
+  void logIn("right");
+  await vi.runAllTimersAsync();
+  expect(answers).not.toContain("OK");
+  await Promise.all([logIn("right"), vi.runAllTimersAsync()]);
+  expect(answers.at(-1)).toBe("OK");
+});
+
+test("a password that was wrong fits once the user has it", async () => {
+  const { logIn, setPasswords, answers } = makeLogins();
+  await Promise.all([logIn("next"), vi.runAllTimersAsync()]);
+  setPasswords("right", "next");
+  await Promise.all([logIn("next"), vi.runAllTimersAsync()]);
+  expect(answers).toEqual(["WRONGPASS", "OK"]);
+});
+
+test("a password that is removed during its check does not log in", async () => {
+  const { logIn, setPasswords, answers } = makeLogins();
+  void logIn("right");
+  setPasswords("next");
+  await vi.runAllTimersAsync();
+  expect(answers).toEqual(["WRONGPASS"]);
+});
