@@ -92,7 +92,7 @@ describe("while the process is busy", () => {
   test("beside an open loop, the bound does not follow a rate that has just fallen", () => {
     const { fairShare, places } = fairShareOf(1, 40);
     for (const place of places) place.isOpenLoop = true;
-    adapt(fairShare, { isBusy: true, perMs: 3 });
+    adapt(fairShare, { isBusy: true, perMs: 6 });
     for (let look = 0; look < 10; look++) fairShare.adapt({ isBusy: true, perMs: 1 });
     expect(fairShare.isFull(40)).toBe(false);
     for (let look = 0; look < 100; look++) fairShare.adapt({ isBusy: true, perMs: 1 });

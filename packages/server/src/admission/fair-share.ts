@@ -10,6 +10,8 @@ type Bounds = Pick<RespLimits, "fairShareMax" | "fairShareMin" | "fairShareGreed
 
 /** While the process is busy, requests should not wait in the member for longer than this. */
 const QUEUE_MS = 25;
+/** The same beside open loops: replies keep their order, so a refusal waits for the requests before it. */
+const OPEN_LOOP_QUEUE_MS = 12;
 /** With fewer under way, too little would be done in a turn. */
 const LEAST = 32;
 /** The bounds move by so much at a time. */
@@ -63,7 +65,8 @@ export class FairShare {
       Math.min(fairShareMax, Math.max(least, SHRINK * bound));
     // Refusals lower the rate. A bound that followed it would cause more of them, and so on.
     this.#perMs = this.openLoops.busy > 0 ? Math.max(perMs, FADE * this.#perMs) : perMs;
-    this.#soon = isBusy ? fewer(this.#soon, Math.max(LEAST, QUEUE_MS * this.#perMs)) : more(this.#soon);
+    const queueMs = this.openLoops.busy > 0 ? OPEN_LOOP_QUEUE_MS : QUEUE_MS;
+    this.#soon = isBusy ? fewer(this.#soon, Math.max(LEAST, queueMs * this.#perMs)) : more(this.#soon);
     const wantsMore = !isBusy && this.greedy > 0;
     this.#greedyMost = wantsMore ? more(this.#greedyMost) : fewer(this.#greedyMost, fairShareGreedyMax);
     this.isStalled = perMs === 0;
