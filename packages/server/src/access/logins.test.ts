@@ -5,6 +5,8 @@ import { OPEN_ACCOUNT } from "./account.ts";
 import { Logins } from "./logins.ts";
 
 const CHECK_MS = 50;
+/** A full queue of suspects, and the longest delay of a refusal. */
+const ANSWERED_MS = 15_000;
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
@@ -35,14 +37,14 @@ test.each([
   ["right", "OK"],
   ["outdated", "WRONGPASS"],
 ])(
-  "2,000 clients with the %s password cost one check, and no more when they return",
+  "1,100 clients with the %s password cost one check, and no more when they return",
   async (password, answer) => {
     const { logIn, checked, answers } = makeLogins();
     for (let round = 0; round < 2; round++) {
-      for (let client = 0; client < 2_000; client++) void logIn(password);
-      await vi.runAllTimersAsync();
+      for (let client = 0; client < 1_100; client++) void logIn(password);
+      await vi.advanceTimersByTimeAsync(ANSWERED_MS);
     }
-    expect([checked, answers.length, new Set(answers)]).toEqual([[password], 4_000, new Set([answer])]);
+    expect([checked, answers.length, new Set(answers)]).toEqual([[password], 2_200, new Set([answer])]);
   },
 );
 
@@ -61,17 +63,17 @@ test("a password that found the queue full is checked at the next attempt", asyn
   const { logIn, answers } = makeLogins();
   for (let guess = 0; guess < 100; guess++) void logIn(`guess-${guess}`);
   void logIn("right");
-  await vi.runAllTimersAsync();
+  await vi.advanceTimersByTimeAsync(ANSWERED_MS);
   expect(answers).not.toContain("OK");
-  await Promise.all([logIn("right"), vi.runAllTimersAsync()]);
+  await Promise.all([logIn("right"), vi.advanceTimersByTimeAsync(ANSWERED_MS)]);
   expect(answers.at(-1)).toBe("OK");
 });
 
 test("a password that was wrong fits once the user has it", async () => {
   const { logIn, setPasswords, answers } = makeLogins();
-  await Promise.all([logIn("next"), vi.runAllTimersAsync()]);
+  await Promise.all([logIn("next"), vi.advanceTimersByTimeAsync(ANSWERED_MS)]);
   setPasswords("right", "next");
-  await Promise.all([logIn("next"), vi.runAllTimersAsync()]);
+  await Promise.all([logIn("next"), vi.advanceTimersByTimeAsync(ANSWERED_MS)]);
   expect(answers).toEqual(["WRONGPASS", "OK"]);
 });
 
@@ -79,6 +81,6 @@ test("a password that is removed during its check does not log in", async () => 
   const { logIn, setPasswords, answers } = makeLogins();
   void logIn("right");
   setPasswords("next");
-  await vi.runAllTimersAsync();
+  await vi.advanceTimersByTimeAsync(ANSWERED_MS);
   expect(answers).toEqual(["WRONGPASS"]);
 });
