@@ -8,7 +8,9 @@ import { runComparison } from "../runs/run-comparison.ts";
 import { another, deliver, onGround, progress, type CommonFlags } from "./common-flags.ts";
 
 const QUICK = { rounds: 3, seconds: 1.5 };
-const FULL = { rounds: 3, seconds: 5 };
+const FULL = { rounds: 5, seconds: 3 };
+/** The speed of a shared machine changes within seconds, so pairs need many short windows. */
+const PAIRED = { rounds: 15, seconds: 1 };
 
 interface CompareFlags extends CommonFlags {
   readonly baseline?: string;
@@ -25,7 +27,7 @@ export function addCompare(program: Command, done: (code: ExitCode) => void): vo
       "only rows or stores whose name contains this, and the control; may be repeated",
       another,
     )
-    .option("--baseline <dir>", "a built checkout of another commit, to compare the CPU per request with")
+    .option("--baseline <dir>", "compare with this built checkout of another commit, not with other stores")
     .option("--etcd <path>", "etcd's server", "etcd")
     .option("--etcdctl <path>", "etcd's command line", "etcdctl")
     .option(
@@ -37,7 +39,9 @@ export function addCompare(program: Command, done: (code: ExitCode) => void): vo
 }
 
 async function compare(flags: CompareFlags): Promise<ExitCode> {
-  const sizes = flags.quick === true ? QUICK : FULL;
+  const isPaired = flags.baseline !== undefined;
+  const full = isPaired ? PAIRED : FULL;
+  const sizes = flags.quick === true ? QUICK : full;
   const run = await onGround(flags, (ground) =>
     runComparison(
       { ...ground, baseline: flags.baseline },
@@ -53,9 +57,9 @@ async function compare(flags: CompareFlags): Promise<ExitCode> {
     ),
   );
   const comparison = makeComparison(run);
-  const code = deliver(comparison, comparisonText(comparison), "comparison", flags);
+  const code = deliver(comparison, comparisonText(comparison), isPaired ? "baseline" : "comparison", flags);
   // The README shows whole runs only.
-  if (flags.write === true && flags.quick !== true && flags.only === undefined)
+  if (flags.write === true && flags.quick !== true && flags.only === undefined && !isPaired)
     writeTable("overview", overviewText(comparison));
   return code;
 }

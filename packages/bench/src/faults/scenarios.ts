@@ -25,6 +25,8 @@ export interface Stage {
   readonly compareHotKey: () => Promise<void>;
   /** Idle and abusive clients connect to a member, and stay for the time of a phase. */
   readonly abuse: (index: number) => Promise<void>;
+  /** For the time of a phase, another process keeps one core busy. */
+  readonly spin: () => Promise<void>;
   /** A member was level so many seconds after it was started again. */
   readonly levelled: (seconds: number) => void;
 }
@@ -79,8 +81,29 @@ async function undo(
     throw new BenchFailure("FAULT", `${member.name}: nothing was ${answerKind} while it should have been`);
 }
 
+function compaction(name: string, what: string, members: readonly number[]): Scenario {
+  return {
+    name,
+    what,
+    strike: async ({ cluster }) => {
+      for (const index of members) cluster.member(index).notify({ kind: "compact", isOn: true });
+    },
+    mend: async ({ cluster }) => {
+      const message = { kind: "compact", isOn: false };
+      await Promise.all(members.map((index) => undo(cluster.member(index), message, "compacted")));
+    },
+    goal: { must: 2, aim: 1.3, phase: "during" },
+  };
+}
+
 export const SCENARIOS: readonly Scenario[] = [
   { name: "nothing", what: "nothing is done", strike: nothing, mend: nothing },
+  {
+    name: "busy core",
+    what: "nothing is done to the cluster, but another process keeps one core busy",
+    strike: ({ spin }) => spin(),
+    mend: nothing,
+  },
   {
     name: "kill",
     what: "one of three members is killed (-9); it is started again in the phase after",
@@ -124,18 +147,8 @@ export const SCENARIOS: readonly Scenario[] = [
     strike: async ({ cluster }) => cluster.member(STRUCK).notify({ kind: "sync-delay", ms: SYNC_DELAY_MS }),
     mend: ({ cluster }) => undo(cluster.member(STRUCK), { kind: "sync-delay", ms: 0 }, "synced"),
   },
-  {
-    name: "compaction",
-    what: "the engines of all members compact everything, again and again",
-    strike: async ({ cluster }) => {
-      for (const member of cluster.processes) member.notify({ kind: "compact", isOn: true });
-    },
-    mend: async ({ cluster }) => {
-      const message = { kind: "compact", isOn: false };
-      await Promise.all(cluster.processes.map((member) => undo(member, message, "compacted")));
-    },
-    goal: { must: 2, aim: 1.3, phase: "during" },
-  },
+  compaction("compaction of one", "one member compacts all its data, again and again", [STRUCK]),
+  compaction("compaction of all", "all members compact all their data, again and again", [0, 1, STRUCK]),
   {
     name: "join",
     what: "a fourth member joins, and the phase lasts until it has its partitions; in the phase after it is removed again",

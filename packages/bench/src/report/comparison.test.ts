@@ -52,9 +52,18 @@ it("takes medians, and ratios where both rows are there", () => {
     ["fsynced SET ÷ etcd put", 0.5],
   ]);
   const text = comparisonText(comparison);
+  expect(text).toMatch(/etcd put +\| +0\.50 \| 0\.48 to 0\.65 \| ≥ 1\.5 \|/);
   expect(text).toMatch(/\| kvorum\/set\/256\/1\/spread \| 2 of 3, fsynced +\| +15,500 \| +32 % \|/);
   expect(text).toContain("- Left out: etcd/put/256/1/spread: etcd not found");
   expect(text).not.toContain("Void");
+});
+
+it("a ratio compares windows of the same round", () => {
+  const { ratios } = compare(
+    measured("kvorum/set/256/1/spread", 200, 400, 300),
+    measured("etcd/put/256/1/spread", 100, 200, 300),
+  );
+  expect(ratios).toMatchObject([{ value: 2, rounds: [2, 2, 1] }]);
 });
 
 it("a busy machine makes a run void, though the control is steady", () => {

@@ -5,7 +5,7 @@ import type { ComparisonRun } from "../runs/run-comparison.ts";
 import { CONTROL_ROW } from "../rounds/rows.ts";
 import { othersFault, voidReason } from "../rounds/void-rule.ts";
 import { machineLine, type Run } from "../rounds/machine.ts";
-import { grouped, markdownTable, percent } from "./markdown.ts";
+import { grouped, markdownTable, percent, rangeText } from "./markdown.ts";
 import { ratiosOf, type Ratio } from "./ratios.ts";
 import { summarise, type RowSummary } from "./summary.ts";
 
@@ -35,7 +35,7 @@ export function makeComparison({ at, measured, ...parts }: ComparisonRun): Compa
     ...parts,
     void: othersFault(parts.othersShare) ?? voidReason(controls),
     rows,
-    ratios: ratiosOf(rows),
+    ratios: ratiosOf(measured),
     windows: measured,
   };
 }
@@ -59,12 +59,13 @@ function rowTable({ rows }: Comparison): string {
 
 function ratioTable({ ratios }: Comparison): string {
   return markdownTable(
-    ["ratio", "measured", "must", "aim"],
-    ["left", "right", "right", "right"],
-    ratios.map(({ name, value, must, aim }) => [
+    ["ratio", "median", "range", "must", "aim"],
+    ["left", "right", "right", "right", "right"],
+    ratios.map(({ name, value, rounds, of, must, aim }) => [
       name,
       value.toFixed(2),
-      String(must ?? ""),
+      rangeText(rounds, 2),
+      must === undefined ? "" : `${of === undefined ? "≥" : "≤"} ${must}`,
       String(aim ?? ""),
     ]),
   );

@@ -42,8 +42,10 @@ it("adds up what all clients got in an overload", () => {
   const reports = [report(phase("before", 4), steady, phase("after", 4))];
   const rows = [{ name: "overload", what: "too much", goal: null, reports }];
   const text = faultsText({ ...faults(rows), capacities: [500], floods: [report(flood)] });
-  expect(text).toContain("400 requests a second were answered, 80 % of what clients get");
-  expect(text).toContain("340 were refused, 99 % of them within 40 ms. 10 failed otherwise.");
+  expect(text).toMatch(/answered, per second +\| +400 \|[^]*best throughput +\| +80 \|/);
+  expect(text).toMatch(
+    /refused, per second +\| +340 \|[^]*refusals, ms +\| +40 \|[^]*errors, per second +\| +10 \|/,
+  );
 });
 
 it("says when latencies were normal again after an overload", () => {
@@ -56,7 +58,7 @@ it("says when latencies were normal again after an overload", () => {
   }));
   const steady = { ...report(phase("before", 4), phase("refusing", 90), phase("after", 9)), seconds };
   const rows = [{ name: "overload", what: "", goal: null, reports: [steady] }];
-  expect(faultsText({ ...faults(rows), capacities: [1], floods: [report()] })).toContain(
-    "began 2.0 s after it",
+  expect(faultsText({ ...faults(rows), capacities: [1], floods: [report()] })).toMatch(
+    /normal again +\| +2\.0 \|/,
   );
 });

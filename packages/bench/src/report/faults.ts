@@ -5,7 +5,7 @@ import { REFUSING, type FaultGoal } from "../faults/scenarios.ts";
 import type { Faults, ScenarioRow } from "../runs/run-faults.ts";
 import { median } from "../rounds/statistics.ts";
 import { machineLine } from "../rounds/machine.ts";
-import { grouped, markdownTable, percent } from "./markdown.ts";
+import { grouped, markdownTable, rangeText } from "./markdown.ts";
 
 const MIB = 1024 ** 2;
 
@@ -60,30 +60,53 @@ function massLoadText({ answered, errors, firstError, seconds }: ClosedReport): 
   return `The mass load wrote ${grouped(answered / seconds)} keys a second for ${seconds.toFixed(0)} s; ${failed}.`;
 }
 
-/** What both kinds of clients got together. */
-function floodText(flood: DriverReport, { rows, capacities }: Faults, round: number): string {
-  const steady = rows.find(({ name }) => name === "overload")?.reports[round];
+/** What both kinds of clients got together in one round. */
+function floodFigures(flood: DriverReport, steady: DriverReport | undefined, capacity: number) {
   const phases = [...flood.phases, ...(steady?.phases ?? [])].filter(({ name }) => name === REFUSING);
   const perSecond = (of: (phase: PhaseReport) => number): number =>
     phases.reduce((sum, phase) => sum + of(phase) / phase.seconds, 0);
   const answered = perSecond(({ count }) => count);
   const refused = perSecond(({ codes }) => codes["OVERLOADED"] ?? 0);
-  const lost = perSecond(({ errors }) => errors) - refused;
-  const refusedMs = Math.max(...phases.map(({ refusedP99Ms }) => refusedP99Ms));
-  return `In the overload ${grouped(answered)} requests a second were answered, ${percent(answered / (capacities[round] ?? 0))} of what clients get that wait for answers. ${grouped(refused)} were refused, 99 % of them within ${refusedMs.toFixed(0)} ms. ${grouped(lost)} failed otherwise. ${recoveryText(steady)}`;
+  return {
+    answered,
+    share: (100 * answered) / capacity,
+    refused,
+    lost: perSecond(({ errors }) => errors) - refused,
+    refusedMs: Math.max(...phases.map(({ refusedP99Ms }) => refusedP99Ms)),
+    recoverySeconds: recoverySeconds(steady),
+  };
 }
 
-/** Normal is a second without errors whose p99 is at most twice that of the phase before. */
-function recoveryText(steady: DriverReport | undefined): string {
+function floodText({ floods, rows, capacities }: Faults): string {
+  const steady = rows.find(({ name }) => name === "overload")?.reports ?? [];
+  const rounds = floods.map((flood, round) => floodFigures(flood, steady[round], capacities[round] ?? 0));
+  const lines = [
+    ["answered, per second", "answered", 0, ""],
+    ["in % of the best throughput", "share", 0, "≥ 90"],
+    ["refused, per second", "refused", 0, ""],
+    ["p99 of refusals, ms", "refusedMs", 0, "≤ 50"],
+    ["other errors, per second", "lost", 0, "0"],
+    ["seconds until p99 is normal again", "recoverySeconds", 1, "≤ 5"],
+  ] as const;
+  return markdownTable(
+    ["in the overload", "median", "range", "must"],
+    ["left", "right", "right", "right"],
+    lines.map(([name, figure, digits, must]) => {
+      const values = rounds.map((round) => round[figure]);
+      return [name, median(values).toFixed(digits), rangeText(values, digits), must];
+    }),
+  );
+}
+
+/** Normal is a second without errors whose p99 is at most twice that of the phase before. `Infinity`: none was. */
+function recoverySeconds(steady: DriverReport | undefined): number {
   const { phases = [], seconds = [] } = steady ?? {};
   const endedAt = phases.slice(0, -1).reduce((sum, phase) => sum + phase.seconds, 0);
   const p99MsMax = 2 * (phases[0]?.p99Ms ?? 0);
   const normal = seconds.find(
     ({ second, errors, p99Ms }) => second >= endedAt && errors === 0 && p99Ms <= p99MsMax,
   );
-  return normal === undefined
-    ? "No second after it was normal."
-    : `The first normal second began ${(normal.second - endedAt).toFixed(1)} s after it.`;
+  return (normal?.second ?? Infinity) - endedAt;
 }
 
 function hotKeyText({ hotLoads, hotKeyRatios }: Faults): string {
@@ -93,18 +116,13 @@ function hotKeyText({ hotLoads, hotKeyRatios }: Faults): string {
   return `Requests for the hot key had a p99 of ${p99Ms.toFixed(1)} ms, and ${grouped(errors)} failed. In a closed loop, one key served ${median(hotKeyRatios).toFixed(2)} times as many requests as all keys (${rangeText(hotKeyRatios)}); 0.5 must hold.`;
 }
 
-function rangeText(values: readonly number[]): string {
-  return `${Math.min(...values).toFixed(1)} to ${Math.max(...values).toFixed(1)}`;
-}
-
 function levelText(seconds: readonly number[]): string {
   const all = seconds.map((each) => each.toFixed(1)).join(", ");
   return `The member that came back was level after ${all} s, from its start; 120 are allowed.`;
 }
 
 export function faultsText(run: Faults): string {
-  const { at, machine, perSecond, keys, massKeys, rows, massLoads, levelSeconds, floods, residentBytes } =
-    run;
+  const { at, machine, perSecond, keys, rows, massLoads, levelSeconds, floods, residentBytes } = run;
   const memory = residentBytes.map((bytes) => grouped(bytes / MIB)).join(", ");
   const table = markdownTable(
     ["what happens", "phase", "p50 ms", "p99 ms", "range", "p99.9 ms", "p99 ÷ before", "errors/s", "codes"],
@@ -124,12 +142,12 @@ export function faultsText(run: Faults): string {
       ]),
   );
   const blocks = [
-    `${at.slice(0, 10)}; ${machineLine(machine)}. Three members, ${grouped(perSecond)} requests a second (half load), half of them writes, zipfian over ${grouped(keys)} keys; the mass load writes ${grouped(massKeys)}. Latency from the intended start; medians of ${rows[0]?.reports.length ?? 0} rounds. Memory of the members at the end: ${memory} MiB.`,
+    `${at.slice(0, 10)}; ${machineLine(machine)}. Three members, ${grouped(perSecond)} requests a second (half load), half of them writes, zipfian over ${grouped(keys)} keys. Latency from the intended start; medians of ${rows[0]?.reports.length ?? 0} rounds. Memory of the members at the end: ${memory} MiB.`,
     table,
     rows.map(({ name, what, goal }) => `- _${name}_: ${what}.${goalText(goal)}`).join("\n"),
     ...massLoads.map(massLoadText),
     ...(run.hotLoads.length === 0 ? [] : [hotKeyText(run)]),
-    ...floods.map((flood, round) => floodText(flood, run, round)),
+    ...(floods.length === 0 ? [] : [floodText(run)]),
     ...(levelSeconds.length === 0 ? [] : [levelText(levelSeconds)]),
     ...(run.void === null ? [] : [`**Void:** ${run.void}.`]),
   ];

@@ -31,3 +31,8 @@ export function grouped(number: number): string {
 export function percent(part: number): string {
   return `${(100 * part).toFixed(0)} %`;
 }
+
+/** The lowest and the highest. */
+export function rangeText(values: readonly number[], digits = 1): string {
+  return `${Math.min(...values).toFixed(digits)} to ${Math.max(...values).toFixed(digits)}`;
+}

@@ -9,6 +9,7 @@ const README = fileURLToPath(new URL("../../../../README.md", import.meta.url));
 export type TableName =
   | "comparison"
   | "overview"
+  | "baseline"
   | "open-loop"
   | "faults"
   | "background"

@@ -1,5 +1,6 @@
 /** The figures that a release is held to: ratios of two rows of one run, never absolute numbers. */
-import type { RowSummary } from "./summary.ts";
+import type { Measured } from "../rounds/interleave.ts";
+import { median } from "../rounds/statistics.ts";
 
 export interface RatioGoal {
   readonly name: string;
@@ -7,7 +8,7 @@ export interface RatioGoal {
   readonly under: string;
   /** What is compared, if not the throughput. */
   readonly of?: "cpuUsPerOperation";
-  /** Below this something is wrong. A ratio without goals is only shown. */
+  /** Below this something is wrong; with CPU, above it. A ratio without goals is only shown. */
   readonly must?: number;
   readonly aim?: number;
 }
@@ -80,37 +81,47 @@ export const RATIO_GOALS: readonly RatioGoal[] = [
     over: "kvorum/set-os/256/1/spread",
     under: "kvorum/set/256/1/spread",
     of: "cpuUsPerOperation",
+    must: 0.6,
   },
   {
     name: "CPU of SET ÷ the baseline's",
     over: "kvorum/set/256/1/spread",
     under: "baseline/set/256/1/spread",
     of: "cpuUsPerOperation",
+    must: 0.7,
   },
   {
     name: "CPU of SET by slot ÷ the baseline's",
     over: "kvorum/set/256/1/slots",
     under: "baseline/set/256/1/slots",
     of: "cpuUsPerOperation",
+    must: 0.8,
   },
   {
     name: "CPU of GET ÷ the baseline's",
     over: "kvorum/get/256/1/spread",
     under: "baseline/get/256/1/spread",
     of: "cpuUsPerOperation",
+    must: 0.8,
   },
 ];
 
 export interface Ratio extends RatioGoal {
+  /** The median of `rounds`. */
   readonly value: number;
+  /** Each compares two windows of one round, so that drift of the machine between rounds cancels out. */
+  readonly rounds: readonly number[];
 }
 
 /** Those whose two rows were measured. */
-export function ratiosOf(rows: readonly RowSummary[]): Ratio[] {
-  const byId = new Map(rows.map((row) => [row.id, row]));
+export function ratiosOf(measured: readonly Measured[]): Ratio[] {
+  const byId = new Map(measured.map(({ row, windows }) => [row.id, windows]));
   return RATIO_GOALS.flatMap((goal) => {
-    const over = byId.get(goal.over)?.[goal.of ?? "perSecond"];
-    const under = byId.get(goal.under)?.[goal.of ?? "perSecond"];
-    return over === undefined || under === undefined ? [] : [{ ...goal, value: over / under }];
+    const figure = goal.of ?? "perSecond";
+    const rounds = (byId.get(goal.over) ?? []).flatMap((over, round) => {
+      const under = byId.get(goal.under)?.[round];
+      return under === undefined ? [] : [over[figure] / under[figure]];
+    });
+    return rounds.length === 0 ? [] : [{ ...goal, value: median(rounds), rounds }];
   });
 }

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { RATIO_GOALS } from "../report/ratios.ts";
-import { allRows, chosenRows, CONTROL_ROW, DEFAULT_SIZES, QUICK_SIZES } from "./rows.ts";
+import { allRows, chosenRows, CONTROL_ROW, DEFAULT_SIZES, pairedRows, QUICK_SIZES } from "./rows.ts";
 
 const rows = allRows(DEFAULT_SIZES);
 const ids = rows.map(({ id }) => id);
@@ -23,6 +23,14 @@ it("a quick run has every system but Cassandra and the baseline", () => {
     ),
   );
   expect(quick.length).toBeLessThan(rows.length);
+});
+
+it("each row of the baseline follows the same row of kvorum", () => {
+  const baseline = ids.filter((id) => id.startsWith("baseline/"));
+  expect(pairedRows(rows).map(({ id }) => id)).toEqual([
+    CONTROL_ROW,
+    ...baseline.flatMap((id) => [id.replace("baseline", "kvorum"), id]),
+  ]);
 });
 
 it("whoever names rows gets them, quick or not, and the control", () => {

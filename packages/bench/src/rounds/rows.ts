@@ -53,7 +53,7 @@ const PROMISES: Readonly<Record<SystemName, Promises>> = {
     "get-serial": "2 of 3 read, linearizable",
     incr: "2 of 3, fsynced, one key, conditional",
   },
-  baseline: { set: "2 of 3, fsynced", get: "2 of 3 read" },
+  baseline: { set: "2 of 3, fsynced", "set-os": "2 of 3, not synced", get: "2 of 3 read" },
   "kvorum-tls": { set: "2 of 3, fsynced", get: "2 of 3 read" },
   "redis-cluster": { set: "1 in memory, synced every second", get: "1 read" },
   etcd: { put: "majority of 3, fsynced, linearizable" },
@@ -86,9 +86,12 @@ const RESP_ROWS: Readonly<Partial<Record<SystemName, readonly Shape[]>>> = {
     ["get-serial", SHORT, 1, "spread"],
   ],
   baseline: [
-    ["set", SHORT, 1, "spread"],
     ["set", SHORT, 1, "slots"],
+    ["set-os", SHORT, 1, "spread"],
+    ["set", SHORT, 1, "spread"],
+    ["set", SHORT, DEEP, "spread"],
     ["get", SHORT, 1, "spread"],
+    ["get", SHORT, DEEP, "spread"],
   ],
   "kvorum-tls": [
     ["set", SHORT, 1, "spread"],
@@ -155,6 +158,18 @@ export function allRows({ connections, keys }: RowSizes): Row[] {
       }),
     );
   });
+}
+
+/**
+ * The control, and each row of the baseline right behind the same row of kvorum. So both clusters have the same history, and
+ * the machine has little time to change between them.
+ */
+export function pairedRows(rows: readonly Row[]): Row[] {
+  const withId = (wanted: string): Row[] => rows.filter(({ id }) => id === wanted);
+  const pairs = rows
+    .filter(({ system }) => system === "baseline")
+    .flatMap((row) => withId(row.id.replace("baseline", "kvorum")).concat(row));
+  return [...withId(CONTROL_ROW), ...pairs];
 }
 
 /** Those whose ids contain one of the words, and the control; all of them when there are no words. */

@@ -2,7 +2,7 @@
 import { CHECK_PERF_SECONDS, runCheckPerf, runEtcdBenchmark } from "../closed-loop/etcd-load.ts";
 import { runRespLoad, type Throughput } from "../closed-loop/redis-benchmark.ts";
 import { BenchFailure } from "../processes/failure.ts";
-import { cqlOf, pidsOf, type System, type SystemName } from "../systems/system.ts";
+import { cqlOf, pidsOf, type System } from "../systems/system.ts";
 import { cpuUsOf } from "../processes/cpu-time.ts";
 import type { Row, RowLoad } from "./rows.ts";
 
@@ -20,10 +20,8 @@ export interface LoadTools {
   readonly etcdctl: string;
 }
 
-/** How each of them is asked for a write that waits for no disk. */
-const OS_WORDS: Readonly<Partial<Record<SystemName, readonly string[]>>> = {
-  kvorum: ["KV.PUT", "KEY", "VALUE", "DURABILITY", "os"],
-};
+/** A write of kvorum that waits for no disk. */
+const OS_WORDS = ["KV.PUT", "KEY", "VALUE", "DURABILITY", "os"];
 
 /** Runs about so many operations of the row against its system. */
 export async function measure(
@@ -54,10 +52,10 @@ export function secondsMin({ load }: Row, { etcdBenchmark }: LoadTools): number 
 }
 
 function run(load: RowLoad, system: System, operations: number, tools: LoadTools): Promise<Throughput> {
-  const { name, ports, connectWords = [] } = system;
+  const { ports, connectWords = [] } = system;
   switch (load.kind) {
     case "resp":
-      return runRespLoad(load, ports, operations, { connectWords, osWords: OS_WORDS[name] ?? [] });
+      return runRespLoad(load, ports, operations, { connectWords, osWords: OS_WORDS });
     case "cql":
       return cqlOf(system).run(load, operations);
     case "etcd":

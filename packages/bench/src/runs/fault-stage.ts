@@ -76,12 +76,22 @@ export function stageOf(parts: StageParts, found: Findings): Stage {
       found.hotKeyRatios.push(one / all);
     },
     abuse: (index) => abuse(parts, index),
+    spin: async () => {
+      const spinner = nodeProcess(parts.work, "spinner", ["--eval", spinning(phaseSeconds)]);
+      await pause(phaseSeconds * 1000);
+      await spinner.stop();
+    },
     loadKeys: async () => {
       found.massLoads.push(await loader.load(target, { ...load, keys: parts.massKeys }));
     },
     writePast: (index, keys) => loader.fill(withoutPort(target, index), { ...load, keys }),
     levelled: (seconds) => void found.levelSeconds.push(seconds),
   };
+}
+
+/** A script that ends by itself, also if the benchmark is killed. */
+function spinning(seconds: number): string {
+  return `while (performance.now() < ${seconds * 1000});`;
 }
 
 function withoutPort(target: DriverTarget, index: number): DriverTarget {

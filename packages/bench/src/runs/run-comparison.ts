@@ -6,7 +6,7 @@ import { versionsOf, withSystems } from "../systems/start.ts";
 import { firstLineOf } from "../processes/run-program.ts";
 import { describeMachine, type Machine } from "../rounds/machine.ts";
 import { runRounds, type LeftOut, type Measured } from "../rounds/interleave.ts";
-import { allRows, chosenRows, DEFAULT_SIZES, QUICK_SIZES } from "../rounds/rows.ts";
+import { allRows, chosenRows, DEFAULT_SIZES, pairedRows, QUICK_SIZES } from "../rounds/rows.ts";
 
 export interface ComparisonOptions {
   readonly rounds: number;
@@ -38,9 +38,11 @@ export interface ComparisonRun {
 export async function runComparison(ground: Ground, options: ComparisonOptions): Promise<ComparisonRun> {
   const { rounds, windowSeconds, isQuick, only, etcd, etcdBenchmark, onProgress } = options;
   const sizes = isQuick ? QUICK_SIZES : DEFAULT_SIZES;
-  const rows = chosenRows(allRows(sizes), only, isQuick).filter(
-    ({ system }) => system !== "baseline" || ground.baseline !== undefined,
-  );
+  const all = allRows(sizes);
+  const rows =
+    ground.baseline === undefined
+      ? chosenRows(all, only, isQuick).filter(({ system }) => system !== "baseline")
+      : chosenRows(pairedRows(all), only, false);
   if (firstLineOf("redis-benchmark", ["--version"]) === null)
     throw new BenchFailure("MISSING", "redis-benchmark not found; apt-get install redis-tools");
   // Other programs have that name too.
