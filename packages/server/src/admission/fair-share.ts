@@ -34,7 +34,7 @@ export class FairShare {
   isPressed = false;
   /** Nothing was answered lately: requests wait for a fault to end, not because of the load. */
   isStalled = false;
-  /** As many as are answered in `QUEUE_MS`. */
+  /** As many as are answered in the time that requests may wait. */
   #soon: number;
   /** Answers in a millisecond; with open loops, the most lately. */
   #perMs = 0;

@@ -249,3 +249,15 @@ describe("a storage directory", () => {
     expect(logs.length).toBeLessThanOrEqual(3);
   });
 });
+
+it("members that get the same writes fill their write buffers at different times", async () => {
+  const mebibytes: number[] = [];
+  for (const memberId of [1, 2, 3]) {
+    const dir = temporaryDirectory();
+    await (await opened(optionsFor(dir, { memberId }))).close();
+    const [, bytes] =
+      /Options\.write_buffer_size: (\d+)/.exec(readFileSync(join(dir, "engine/LOG"), "utf8")) ?? [];
+    mebibytes.push(Math.floor(Number(bytes) / 2 ** 20));
+  }
+  expect(mebibytes).toEqual([13, 15, 12]);
+});

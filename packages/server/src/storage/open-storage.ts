@@ -12,6 +12,7 @@ import { existsSync, mkdirSync, readdirSync, realpathSync, rmSync } from "node:f
 import { unlink } from "node:fs/promises";
 import { join } from "node:path";
 import {
+  DEFAULT_JOURNAL_LIMITS,
   type Doubt,
   type Events,
   type Files,
@@ -27,6 +28,7 @@ import type { EngineRefusal } from "./engine-refusal.ts";
 import { NodeFiles } from "./node-files.ts";
 import { JOINED_FILE, PLACE_FILE, USERS_FILE, doubtAbout, noteLoss, writeDurably } from "./own-place.ts";
 import { openRocksEngine, type RocksEngine } from "./rocks-engine.ts";
+import { staggerOf } from "./stagger.ts";
 
 const DIR_MODE = 0o700;
 const GAPS_FILE = "engine-gaps";
@@ -106,7 +108,8 @@ async function tryOpen(options: OpenStorageOptions): Promise<OpenedStorage | Ref
     isCorrupt = true;
     noteCorruption(place, text);
   };
-  const engine = await openRocksEngine({ path, createIfMissing, onAnswered: onInput, onCorruption });
+  const stagger = staggerOf(options.memberId);
+  const engine = await openRocksEngine({ path, createIfMissing, stagger, onAnswered: onInput, onCorruption });
   if ("code" in engine) return { kind: "refused", ...engine };
   await removeOldLogs(path);
   const files = new NodeFiles(place, onInput);
@@ -174,11 +177,13 @@ function openJournal(
   engine: RocksEngine,
   engineMayHaveGaps: boolean,
 ): Promise<JournalOpened | RefusedStorage> {
-  const { cluster, memberId, createdBy, events, limits } = options;
+  const { cluster, memberId, createdBy, events } = options;
+  const segmentBytesMax = Math.round(staggerOf(memberId) * DEFAULT_JOURNAL_LIMITS.segmentBytesMax);
+  const limits = options.limits ?? { ...DEFAULT_JOURNAL_LIMITS, segmentBytesMax };
   const owner = { cluster, member: memberId, createdBy };
-  const parts = { files, engine, events, ...owner, place, engineMayHaveGaps };
+  const parts = { files, engine, events, ...owner, place, engineMayHaveGaps, limits };
   return new Promise((resolve) => {
-    openJournaledStorage(limits === undefined ? parts : { ...parts, limits }, {
+    openJournaledStorage(parts, {
       onStorageOpened: (storage, report) => resolve({ kind: "opened", storage, report }),
       onStorageRefused: (refusal) => resolve({ kind: "refused", ...refusal }),
     });

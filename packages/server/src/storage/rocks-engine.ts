@@ -27,6 +27,8 @@ export interface RocksOptions {
   readonly path: string;
   /** False: a directory that is not there is refused. */
   readonly createIfMissing: boolean;
+  /** Scales the write buffers (`staggerOf`); 1 by default. */
+  readonly stagger?: number;
   /** Called after answers have been handed over. */
   readonly onAnswered: () => void;
   /** A block fails its checksum; `text` is what RocksDB says. Called before the request is answered. */
@@ -57,7 +59,7 @@ export async function openRocksEngine(options: RocksOptions): Promise<RocksEngin
     maxBackgroundJobs: 2,
     maxOpenFiles: 512,
     skipStatsUpdateOnOpen: true,
-    writeBufferSize: WRITE_BUFFER_BYTES,
+    writeBufferSize: Math.round((options.stagger ?? 1) * WRITE_BUFFER_BYTES),
     maxWriteBufferNumber: 2,
   });
   try {
