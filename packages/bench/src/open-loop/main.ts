@@ -32,13 +32,13 @@ class Channels {
   readonly #all: readonly RespChannel[];
   readonly #bySlot: readonly (readonly RespChannel[])[];
 
-  constructor({ target, load, timeoutMs }: DriverPlan) {
+  constructor({ target, load, mode, timeoutMs }: DriverPlan) {
     const value = randomBytes(load.valueBytes).toString("base64").slice(0, load.valueBytes);
     const onInput = () => this.onInput();
     const make = (port: number) =>
       Array.from(
         { length: target.connectionsOfEach },
-        () => new RespChannel({ port, value, timeoutMs, nowMs, onInput }),
+        () => new RespChannel({ port, value, timeoutMs, isPatient: mode.kind !== "open", nowMs, onInput }),
       );
     this.#byPort = new Map(target.ports.map((port) => [port, make(port)]));
     this.#all = interleaved([...this.#byPort.values()]);

@@ -11,11 +11,15 @@ const DIAL_AGAIN_MS = 200;
 /** One for all channels: the CPU that the driver takes is missing at the servers. */
 const READ_BUFFER = Buffer.alloc(64 * 1024);
 const PING = "*1\r\n$4\r\nPING\r\n";
+/** Tells kvorum to let requests wait rather than refuse them. The error of another store serves as an answer too. */
+const PATIENCE = "*3\r\n$11\r\nKV.DEFAULTS\r\n$7\r\nTIMEOUT\r\n$5\r\n30000\r\n";
 
 export interface ChannelOptions {
   readonly port: number;
   readonly value: string;
   readonly timeoutMs: number;
+  /** It belongs to a bulk load, and begins with `PATIENCE` instead of a PING. */
+  readonly isPatient: boolean;
   readonly nowMs: () => number;
   /** Called after replies have been handed over. */
   readonly onInput: () => void;
@@ -80,7 +84,7 @@ export class RespChannel implements Channel {
 
   #dial(): void {
     if (this.#isClosed) return;
-    const { port, nowMs, onInput } = this.#options;
+    const { port, isPatient, nowMs, onInput } = this.#options;
     const reader = new ReplyReader((error) => this.#onReply(error));
     const callback = (count: number): boolean => {
       reader.push(READ_BUFFER.subarray(0, count));
@@ -95,7 +99,7 @@ export class RespChannel implements Channel {
     });
     this.#socket = socket;
     this.#pingedMs = nowMs();
-    socket.on("connect", () => socket.write(PING));
+    socket.on("connect", () => socket.write(isPatient ? PATIENCE : PING));
     socket.on("error", () => undefined);
     socket.once("close", () => {
       if (this.#socket !== socket) return;
