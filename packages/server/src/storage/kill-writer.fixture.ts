@@ -10,7 +10,7 @@ const script = `
   import { writeSync } from "node:fs";
   const { openStorage } = await import("${server}/open-storage.js");
   const { VolatileFiles } = await import("${server}/volatile-files.js");
-  const [dir, first, durability, isVolatile] = process.argv.slice(1);
+  const [dir, first, durability, isVolatile, diesAt] = process.argv.slice(1);
   let storage = null;
   let armed = false;
   const arm = () => {
@@ -29,7 +29,11 @@ const script = `
   const bytes = (text) => new TextEncoder().encode(text);
   let next = Number(first);
   const user = {
-    onStored(tag) { writeSync(1, tag + "\\n"); issue(); },
+    onStored(tag) {
+      writeSync(1, tag + "\\n");
+      if (tag === Number(diesAt)) process.kill(process.pid, "SIGKILL");
+      issue();
+    },
     onRows() {},
   };
   function issue() {
@@ -50,6 +54,8 @@ export interface Writing {
   readonly isVolatile: boolean;
   /** So many acknowledgements come before the kill, at least. */
   readonly writes: number;
+  /** The process kills itself when the write with this number is acknowledged. */
+  readonly diesAt?: number;
 }
 
 /** The numbers of the writes that were acknowledged before the process was killed. */
@@ -59,10 +65,20 @@ export async function writeUntilKilled({
   durability,
   isVolatile,
   writes,
+  diesAt = -1,
 }: Writing): Promise<number[]> {
   const child = spawn(
     process.execPath,
-    ["--input-type=module", "-e", script, dir, String(first), durability, isVolatile ? "yes" : "no"],
+    [
+      "--input-type=module",
+      "-e",
+      script,
+      dir,
+      String(first),
+      durability,
+      isVolatile ? "yes" : "no",
+      String(diesAt),
+    ],
     { stdio: ["ignore", "pipe", "pipe"] },
   );
   let output = "";

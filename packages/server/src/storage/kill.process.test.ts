@@ -3,7 +3,7 @@ import { readdirSync, unlinkSync } from "node:fs";
 import { join } from "node:path";
 import { autoTurn, StorageAsker } from "@kvorum/core/testing";
 import { describe, expect, it } from "vitest";
-import { writeUntilKilled } from "./kill-writer.fixture.ts";
+import { type Writing, writeUntilKilled } from "./kill-writer.fixture.ts";
 import { openStorage } from "./open-storage.ts";
 import { temporaryDirectory } from "./temporary-directory.fixture.ts";
 
@@ -43,7 +43,7 @@ function removeEngineLog(dir: string): void {
   for (const name of readdirSync(engine)) if (/^\d+\.log$/.test(name)) unlinkSync(join(engine, name));
 }
 
-interface Killing {
+interface Killing extends Pick<Writing, "diesAt"> {
   readonly durability: "fsync" | "os";
   /** Whether each kill takes what was not synced, too. */
   readonly isPowerCut: boolean;
@@ -51,14 +51,14 @@ interface Killing {
 }
 
 /** The acknowledged writes that are gone after so many kills on one directory. */
-async function lostWrites({ durability, isPowerCut, rounds }: Killing): Promise<string[]> {
+async function lostWrites({ durability, isPowerCut, rounds, diesAt = -1 }: Killing): Promise<string[]> {
   const dir = temporaryDirectory();
   /** By key, the last write that was acknowledged. */
   const ledger = new Array<number>(KEYS).fill(-1);
   const lost: string[] = [];
   let first = 0;
   for (let round = 0; round < rounds; round++) {
-    const writing = { dir, first, durability, isVolatile: isPowerCut, writes: 3000 + 700 * round };
+    const writing = { dir, first, durability, isVolatile: isPowerCut, writes: 3000 + 700 * round, diesAt };
     const acknowledged = await writeUntilKilled(writing);
     for (const number of acknowledged) ledger[number % KEYS] = Math.max(ledger[number % KEYS] ?? -1, number);
     // What was under way and not acknowledged keeps its numbers to itself.
@@ -82,7 +82,8 @@ describe("a real process on a real disk", () => {
   });
 
   it("a power cut does take others, so this test can tell", async () => {
-    expect(await lostWrites({ durability: "os", isPowerCut: true, rounds: 1 })).not.toEqual([]);
+    // Within the first segment: a kill from outside can come just after a full one was synced, and then nothing is lost.
+    expect(await lostWrites({ durability: "os", isPowerCut: true, rounds: 1, diesAt: 99 })).toHaveLength(100);
   });
 
   it("a killed process leaves its directory free at once", async () => {
