@@ -11,6 +11,7 @@ import { addExchanges } from "./commands/exchanges.ts";
 import { addExplain } from "./commands/explain.ts";
 import { addHints } from "./commands/hints.ts";
 import { addHotKeys } from "./commands/hotkeys.ts";
+import { addInit } from "./commands/init.ts";
 import { addMember } from "./commands/member.ts";
 import { addMembers } from "./commands/members.ts";
 import { addMoves } from "./commands/moves.ts";
@@ -78,6 +79,7 @@ function build(terminal: Terminal, done: (code: ExitCode) => void): Command {
   program.commandsGroup("Members:");
   addDev(program, terminal, done);
   addStart(program, terminal, done);
+  addInit(program, terminal);
   addConfig(program, terminal, done);
   addCerts(program, terminal);
   program.commandsGroup("Keys:");

@@ -154,7 +154,9 @@ async function assemble(parts: StartParts): Promise<RunningMember> {
     certificates?.watch(log);
     booted.start();
     turn.arm();
-    await untilTrue(MEET_MS, () => missing().length === 0 || isStopAsked());
+    // A member that waits for `kvorum init` has to take that command at once.
+    const awaitsInit = !booted.status().isFounded && booted.topology.epoch === 1;
+    await untilTrue(MEET_MS, () => awaitsInit || missing().length === 0 || isStopAsked());
     await frontends.listenResp(listen);
     if (config.insecure) tellInsecure(config.listen, log);
   } catch (error) {

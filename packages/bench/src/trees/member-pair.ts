@@ -113,6 +113,8 @@ export class MemberPair {
   /** Time passes, and all that follows from it happens. */
   tick(): void {
     this.#nowMs += TICK_MS;
+    // Founds the cluster as soon as the two have met, and does nothing from then on.
+    this.sides[0].member?.found();
     for (const side of this.sides) {
       if (side.alarmMs > this.#nowMs) continue;
       side.alarmMs = Infinity;

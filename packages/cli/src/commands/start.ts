@@ -36,6 +36,7 @@ export function addStart(program: Command, terminal: Terminal, done: (code: Exit
         "    - { id: 1, name: apple, host: rack-1, zone: north, peer: 127.0.0.1:7601, resp: 127.0.0.1:7401, http: 127.0.0.1:7501 }",
         "  namespaces: [{ name: carts, policy: siblings, n: 3 }]",
         "Check it with: kvorum config check kvorum.yaml",
+        "When all members of a new cluster run, found it once with: kvorum init",
         "",
         "The member logs to stderr as JSON lines and says on stdout when it is ready. INT, TERM and HUP stop it.",
         "Exit codes: 0 stopped; 2 the configuration cannot be used; 4 it may not start (data or port in use, another",

@@ -4,12 +4,13 @@
  */
 import type { Server } from "node:net";
 import { joinCluster } from "../client/join.ts";
+import { wordsOf } from "../shell/failure.ts";
 import type { ControlAnswer, ControlRequest, LinkRequest, MemberRequest } from "./control.ts";
 import type { DevDirectory } from "./dev-directory.ts";
 import { removeDevFile, writeDevFile } from "./dev-file.ts";
 import { Guard } from "./guard.ts";
 import { MemberChild, type ChildHandler, type Verdict } from "./member-child.ts";
-import { untilMet } from "./meet.ts";
+import { foundIfNew, untilMet } from "./meet.ts";
 import { MemberLinks, type LinksHandler } from "./member-links.ts";
 import { planMembers, portsOf, writeConfig, type MemberPlan } from "./member-plan.ts";
 import type { ProxyAddress } from "./link-proxy.ts";
@@ -62,6 +63,11 @@ export class Supervisor implements ChildHandler, LinksHandler {
     const failed = verdicts.filter(({ ok }, i) => !ok && this.#children[i]?.isRemoved !== true);
     if (failed.length > 0) return failed.map(({ text }) => text).join("\n");
     const servers = this.#children.filter(({ isRemoved }) => !isRemoved).map(({ plan }) => respOf(plan));
+    try {
+      await foundIfNew(servers);
+    } catch (error) {
+      return wordsOf(error);
+    }
     await untilMet(servers, () => this.#stopping);
     return null;
   }
@@ -150,7 +156,7 @@ export class Supervisor implements ChildHandler, LinksHandler {
     return answerOf({ ok, text: ok ? `${text}; ${next}` : text });
   }
 
-  /** A member that was added would else start as a cluster of its own, also when it has lost its directory. */
+  /** A member that was added learns its id from the others, also when it has lost its directory. */
   async #join({ name }: MemberPlan): Promise<void> {
     const others = this.#children.filter(({ plan }) => plan.name !== name);
     const up = others.filter(({ state }) => state === "up");

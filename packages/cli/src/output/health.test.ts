@@ -15,6 +15,7 @@ function peer(id: number, change: Partial<PeerRow> = {}): PeerRow {
 const whole: StatusRow = {
   state: "serving",
   cluster: "orchard",
+  isFounded: true,
   epoch: 1,
   topologyDigest: "aa",
   peers: [],

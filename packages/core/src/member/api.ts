@@ -64,6 +64,11 @@ export interface MemberApi {
   leave(): void;
   /** After `leave`: nothing is under way that a request waits for, and no peer asks anything more. */
   readonly hasLeft: boolean;
+  /**
+   * Founds the cluster: to be called once, at one member, when all members of the configuration run with empty directories. Returns
+   * why that cannot be done now; empty when the cluster is founded, by this call or before. Members serve a moment later.
+   */
+  found(): string;
   /** `ended`: once, within `timeoutMs`; then it is in the topology in force, and partitions move while requests go on. */
   changeMembers(change: MemberChange, timeoutMs: number, ended: ChangeEnded): void;
   /** What is to move: as things are, or (`change`) if that were done. A text says why it cannot be. */
@@ -86,6 +91,8 @@ export interface MemberStatus {
   /** Why it is recovering, and what it waits for; else empty. */
   readonly recovery: string;
   readonly cluster: string;
+  /** False: its directory is empty, and waits for `found` or for a member of a founded cluster. */
+  readonly isFounded: boolean;
   readonly epoch: number;
   /** The topology's digest in hex: equal on members that agree. */
   readonly topologyDigest: string;

@@ -62,6 +62,10 @@ class Boot implements StorageHandler {
   /** What this boot appends is in later rounds. */
   readonly #startRound: number;
   #memory: ClockMemory | null = null;
+  /** The text of the topology that the directory was configured with; null: none. Undefined: not read yet. */
+  #placedBy: string | null | undefined;
+  /** The text of the latest topology that the member has adopted since, likewise. */
+  #latest: string | null | undefined;
   #isPlaced = false;
   /** That of the configuration, or one that members have decided since. Null: not known yet. */
   #topology: Topology | null = null;
@@ -84,9 +88,14 @@ class Boot implements StorageHandler {
   ): void {
     const stored = values[0] ?? null;
     if (tag === CLOCKS) this.#onClocks(error, stored);
-    else if (tag === TOPOLOGY) this.#onTopology(error, stored);
     else if (tag === ADDRESSES) this.#addresses = stored;
-    else this.#onLatest(error, stored);
+    else if (error !== null)
+      this.#parts.events.fatal(
+        "topology-unreadable",
+        `the topology of this directory cannot be read: ${error.text}`,
+      );
+    else if (tag === TOPOLOGY) this.#placedBy = stored === null ? null : utf8Decode(stored);
+    else this.#latest = stored === null ? null : utf8Decode(stored);
     this.#finish();
   }
 
@@ -100,8 +109,11 @@ class Boot implements StorageHandler {
   }
 
   #finish(): void {
-    if (this.#memory === null || !this.#isBorn || !this.#isPlaced) return;
-    if (this.#topology === null || this.#addresses === undefined) return;
+    if (this.#memory === null || this.#placedBy === undefined || this.#latest === undefined) return;
+    // Until the cluster is founded nothing is placed, so a mistake in the list of members can still be corrected.
+    const isOpen = this.#memory.clusterId === 0 && this.#latest === null;
+    if (!this.#isPlaced) this.#place(isOpen ? null : this.#placedBy, this.#latest);
+    if (!this.#isBorn || this.#topology === null || this.#addresses === undefined) return;
     const topology = new LiveTopology(this.#topology, this.#parts.self);
     const startRound = this.#startRound;
     const known = { topology, memory: this.#memory, addresses: this.#addresses, startRound };
@@ -123,55 +135,47 @@ class Boot implements StorageHandler {
 
   #remember(memory: ClockMemory): void {
     const { random, storage, doubt } = this.#parts;
-    const isRecovering = memory.isRecovering || doubt !== null;
     const { directoryId, formerDirectoryIds } = memory;
+    // A directory that belongs to no cluster holds no data, also if it is a copy.
+    const isUnfounded = memory.clusterId === 0;
+    const isRecovering = !isUnfounded && (memory.isRecovering || doubt !== null);
     // What a member in recovery has acknowledged counts no more when it starts again: its directory may be older than that.
-    const isNew = directoryId === 0 || isRecovering;
+    const isNew = directoryId === 0 || isRecovering || doubt !== null;
     this.#memory = {
       ...memory,
       directoryId: isNew ? drawNumber(random) : directoryId,
-      formerDirectoryIds:
-        isNew && directoryId !== 0 ? withDirectoryId(formerDirectoryIds, directoryId) : formerDirectoryIds,
+      formerDirectoryIds: isRecovering
+        ? withDirectoryId(formerDirectoryIds, directoryId)
+        : formerDirectoryIds,
       lives: memory.lives + 1,
       isRecovering,
-      isUnsure: !isRecovering && (directoryId === 0 || memory.isUnsure),
+      isEmpty: isUnfounded || (memory.isEmpty && !isRecovering),
     };
     saveClockMemory(storage, this.#memory, this, CLOCKS);
   }
 
-  #onTopology(error: StorageError | null, stored: Bytes | null): void {
-    const { topology, storage, events } = this.#parts;
+  /** Sets the topology to start with, or reports as fatal why there is none. */
+  #place(placedBy: string | null, latest: string | null): void {
+    const { self, topology, storage, events } = this.#parts;
     const configured = topologyText(topology);
-    if (error !== null) {
-      events.fatal("topology-unreadable", `what this directory was placed by cannot be read: ${error.text}`);
-      return;
-    }
-    const remembered = stored === null ? null : utf8Decode(stored);
-    if (remembered === null) saveTopologyText(storage, configured, this, TOPOLOGY);
-    else if (remembered !== configured) {
-      const differences = describeDifference(configured, remembered).join("; ");
+    this.#isPlaced = true;
+    if (placedBy === null) saveTopologyText(storage, configured, this, TOPOLOGY);
+    else if (placedBy !== configured) {
+      const differences = describeDifference(configured, placedBy).join("; ");
       events.fatal(
         "topology-changed",
         `the configuration (here) differs from the one this directory's data was placed by (there): ${differences}; configure it as it was, and change the running cluster with kvorum member, kvorum namespace or kvorum start --join`,
       );
       return;
     }
-    this.#isPlaced = true;
-  }
-
-  #onLatest(error: StorageError | null, stored: Bytes | null): void {
-    const { self, topology, events } = this.#parts;
-    if (error === null && stored === null) {
-      this.#topology = topology;
-      return;
-    }
-    const relation = stored === null ? null : relationOf(topology, utf8Decode(stored));
-    if (relation?.kind === "newer") {
+    const relation = latest === null ? null : relationOf(topology, latest);
+    if (relation === null) this.#topology = topology;
+    else if (relation.kind === "newer") {
       if (isGone(relation.topology, self)) events.fatal("removed", REMOVED);
       this.#topology = relation.topology;
-      return;
+    } else {
+      const why = "it does not follow that of the configuration";
+      events.fatal("topology-unreadable", `the latest topology of this directory cannot be used: ${why}`);
     }
-    const why = error === null ? "it does not follow that of the configuration" : error.text;
-    events.fatal("topology-unreadable", `the latest topology of this directory cannot be used: ${why}`);
   }
 }

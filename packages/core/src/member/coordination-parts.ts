@@ -46,6 +46,8 @@ export interface SharedParts {
   readonly admission: Admission;
   readonly lateMs: () => number;
   readonly isRecovering: () => boolean;
+  /** The directory is empty, and may store nothing yet. See `founding.ts`. */
+  readonly isEmpty: () => boolean;
   readonly maintenance: () => Pick<Maintenance, "forgotten" | "mayRemoveAll">;
 }
 
@@ -53,7 +55,7 @@ export interface Coordination extends CoordinatorParts {
   readonly hints: Hints;
   readonly regions: RegionBacklog;
   readonly acceptors: AcceptorStore;
-  /** This is the first start in this directory, and nothing speaks against it. */
+  /** The directory was empty when this member started. */
   readonly isNewDirectory: boolean;
 }
 
@@ -85,7 +87,7 @@ export function coordinationOf(shared: SharedParts): Coordination {
   const { admission, keyCounts, lateMs, isRecovering, maintenance } = shared;
   const repairer = new CorruptRecordRepair(() => parts);
   const storable = (): OutcomeCode =>
-    isRecovering() && maintenance().mayRemoveAll() ? "LOADING" : admission.storable();
+    isRecovering() && (shared.isEmpty() || maintenance().mayRemoveAll()) ? "LOADING" : admission.storable();
   const shipping = { limits, random, timers, clock, storage, peers: links, operations, placement, budget };
   const records = { store, repairer };
   const hints = new Hints({ ...shipping, self, events, storable, records, isRecovering });
@@ -144,7 +146,7 @@ export function coordinationOf(shared: SharedParts): Coordination {
     writable: () => admission.writable(),
     storable,
   };
-  const isNewDirectory = memory.lives === 1 && !memory.isRecovering;
+  const isNewDirectory = memory.isEmpty;
   return { ...parts, hints, regions, acceptors, isNewDirectory };
 }
 

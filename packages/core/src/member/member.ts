@@ -140,6 +140,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       admission: this.#admission,
       lateMs: () => this.#lateMs(),
       isRecovering: () => this.#recovery.isActive,
+      isEmpty: () => this.#recovery.isEmpty,
       maintenance: () => this.#maintenance,
     });
     this.hotRequests = coordination.hotRequests;
@@ -153,7 +154,8 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     const isEmptied = (partition: number): boolean => this.#moves.isEmptied(partition);
     const changes = this.#changes;
     this.#moves = new Moves({ ...coordination, links, hashTrees, maintenance, changes, isEmptied });
-    const isBehind = (): boolean => this.#recovery.isActive || this.#moves.isActive;
+    const isBehind = (): boolean =>
+      (this.#recovery.isActive && !this.#recovery.isEmpty) || this.#moves.isActive;
     this.#maintenance = new Maintenance({ ...coordination, isBehind, isEmptied }, hashTrees);
   }
 
@@ -262,8 +264,13 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#changes.createNamespace(request, handler, tag);
   }
 
+  found(): string {
+    return this.#recovery.found();
+  }
+
   changeMembers(change: MemberChange, timeoutMs: number, ended: ChangeEnded): void {
-    this.#changes.changeMembers(change, timeoutMs, ended);
+    if (this.#recovery.isEmpty) ended("LOADING", `this member does not serve yet: ${this.#recovery.text}`);
+    else this.#changes.changeMembers(change, timeoutMs, ended);
   }
 
   planMoves(change: MemberChange | null): MovePlan | string {

@@ -8,12 +8,12 @@
  *    because the member may have promised any of them.
  * 3. Exchanges that began after step 1 make every partition equal to each other replica.
  *
- * A new directory does not show whether there was an earlier one. Peers that remember one say so when they are linked. All members
- * of a region may have lost their data, and remember nothing. So the member waits until it has met the other regions.
+ * An empty directory does not show whether there was an earlier one. The member serves nothing until `founding.ts` has decided that.
  *
  * Exchanges also run during step 1, to leave little for step 3, but do not count: a vote from before may still
  * complete a write. An old directory shares nothing before all others have said what they have forgotten (`Exchanges`).
  */
+import { assert } from "../base/assert.ts";
 import { Timer } from "../base/timer-wheel.ts";
 import type { Limits } from "../config/limits.ts";
 import type { Timers } from "../control/timers.ts";
@@ -21,10 +21,10 @@ import type { PeerLinks } from "../peers/links.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Events } from "../ports/events.ts";
 import type { Topology } from "../model/topology.ts";
-import { holdsForMost, otherRegions } from "../ring/regions.ts";
 import type { MintWaiter, Minter } from "../replica/minter.ts";
 import type { AcceptorStore } from "../storage/acceptor-store.ts";
 import type { HybridClock } from "../version/hlc.ts";
+import { clusterIdOf, judgeEmptyDirectory } from "./founding.ts";
 
 export interface RecoveryParts {
   readonly self: MemberId;
@@ -46,9 +46,16 @@ export interface RecoveryParts {
   readonly onRecovered: () => void;
 }
 
-type Phase = "none" | "asking" | "meeting" | "comparing" | "ending";
+/** `empty`: it is not known yet whether the directory replaces a lost one. `accepting`: it does not, and that is being saved. */
+type Phase = "none" | "empty" | "accepting" | "meeting" | "comparing" | "ending";
 
 const LOOK_EVERY_MS = 50;
+
+/**
+ * If no member that this one knows has kept its data, its topology may be outdated too: the copy of a cluster's first member
+ * lists that member alone. Members that joined later call it once in `redialMsMax`, so it waits for so many of these periods.
+ */
+const CALLS_AWAITED = 5;
 
 export class Recovery extends Timer implements MintWaiter {
   readonly #parts: RecoveryParts;
@@ -66,17 +73,20 @@ export class Recovery extends Timer implements MintWaiter {
     return this.#phase !== "none";
   }
 
+  /** The directory is empty, and stays so until it is known which cluster it belongs to and whether it has to recover. */
+  get isEmpty(): boolean {
+    return this.#phase === "empty" || this.#phase === "accepting";
+  }
+
   /** Why the member does not count, and what it waits for; empty when it does. */
   get text(): string {
     if (!this.isActive) return "";
-    if (this.#phase === "asking")
-      return `this member's data directory is new; it waits for most members of region ${this.#unmetRegions().join(" and ")}, which know whether there was an earlier one with data`;
-    const { members } = this.#parts.topology;
-    const left = this.#waitsFor().map((id) => members.find((member) => member.id === id)?.name ?? id);
+    if (this.isEmpty) return this.#emptyText();
+    const left = this.#namesOf(this.#waitsFor());
     const waits =
       left.length === 0
         ? ""
-        : `; still to be compared with ${left.join(", ")}; start each that is down as it is, or with an empty directory if its data is lost`;
+        : `; still to be compared with ${left}; start each that is down as it is, or with an empty directory if its data is lost`;
     return `${this.#why}; this member recovers its data from the other replicas and counts towards no quorum until then${waits}`;
   }
 
@@ -94,18 +104,32 @@ export class Recovery extends Timer implements MintWaiter {
   /** At the start of a member that is not recovering. */
   checkDirectory(): void {
     const { links, timers, events } = this.#parts;
-    if (this.#unmetRegions().length === 0) {
-      links.endDoubt();
-      return;
-    }
-    this.#phase = "asking";
+    if (!links.remembered().isEmpty) return;
+    this.#phase = "empty";
     timers.after(this, LOOK_EVERY_MS);
-    events.event("info", "asking-regions", this.text, {});
+    events.event("info", "directory-empty", this.text, {});
+  }
+
+  /** Founds the cluster, unless this member belongs to one already. Returns why it cannot be founded now; empty: it is. */
+  found(): string {
+    const { self, topology, links, events } = this.#parts;
+    if (links.remembered().clusterId !== 0) return "";
+    if (topology.epoch > 1)
+      return "the cluster is founded already, and this member waits to meet one of its members";
+    const missing = topology.members.filter(({ id }) => id !== self && !links.linked(id));
+    if (missing.length > 0) {
+      const reasons = missing.map(({ id, name }) => `${name} (${links.reason(id)})`);
+      return `every member of the configuration has to run, and these do not answer: ${reasons.join(", ")}`;
+    }
+    links.found(clusterIdOf(topology, self, links.remembered()));
+    events.event("warn", "founded", `the cluster ${topology.cluster} is founded`, {});
+    this.#judgeEmpty();
+    return "";
   }
 
   /** While the member runs. */
   begin(why: string): void {
-    if (this.isActive && this.#phase !== "asking") return;
+    if (this.isActive && !this.isEmpty) return;
     const { links, minter } = this.#parts;
     links.beginRecovery();
     // Nothing waits for that: a member that is killed before it is on disk finds out once more.
@@ -114,20 +138,14 @@ export class Recovery extends Timer implements MintWaiter {
   }
 
   override onTimer(nowMs: number): void {
-    const { timers, links, onRecovered } = this.#parts;
-    if (this.#phase !== "asking") this.#look(nowMs);
-    else if (this.#unmetRegions().length === 0) {
-      this.#phase = "none";
-      links.endDoubt();
-      onRecovered();
-    }
-    if (this.isActive && this.#phase !== "ending") timers.after(this, LOOK_EVERY_MS);
+    if (this.#phase === "empty") this.#judgeEmpty();
+    else if (this.#phase === "meeting" || this.#phase === "comparing") this.#look(nowMs);
+    if (this.isActive && this.#phase !== "ending") this.#parts.timers.after(this, LOOK_EVERY_MS);
   }
 
   /** The end is on disk. */
   onMintable(): void {
-    const { links, minter, events, onRecovered } = this.#parts;
-    this.#phase = "none";
+    const { links, minter, events } = this.#parts;
     minter.beginActor();
     links.reconnect("this member has recovered its data");
     events.event(
@@ -136,27 +154,55 @@ export class Recovery extends Timer implements MintWaiter {
       "this member has recovered its data from the other replicas and counts again",
       {},
     );
+    this.#end();
+  }
+
+  #end(): void {
+    const { links, onRecovered } = this.#parts;
+    assert(links.remembered().clusterId !== 0, "a member serves only in a cluster that was founded");
+    this.#phase = "none";
     onRecovered();
   }
 
-  /** Other regions that may remember an earlier directory with data, while this one is new. */
-  #unmetRegions(): readonly string[] {
+  #judgeEmpty(): void {
+    const { self, topology, links, minter } = this.#parts;
+    const verdict = judgeEmptyDirectory(topology, self, links.remembered());
+    if (verdict === "lost")
+      this.begin("this member's data directory is empty, though the cluster counts on its data");
+    if (verdict !== "new") return;
+    this.#phase = "accepting";
+    links.acceptEmpty();
+    minter.saveNow({
+      onMintable: () => {
+        // A peer may have remembered an earlier directory meanwhile.
+        if (this.#phase !== "accepting") return;
+        links.reconnect("this member has had no other data directory");
+        this.#end();
+      },
+    });
+  }
+
+  #emptyText(): string {
     const { self, topology, links } = this.#parts;
-    const { isUnsure, directoryIds } = links.remembered();
-    const isReplica = topology.preferenceLists.some(({ replicas }) => replicas.includes(self));
-    if (!isUnsure || !isReplica) return [];
-    return otherRegions(topology)
-      .filter(
-        ({ change, name }) =>
-          change === undefined && !holdsForMost(topology, name, (id) => directoryIds.has(id)),
-      )
-      .map(({ name }) => name);
+    const { clusterId, directoryIds } = links.remembered();
+    if (clusterId === 0 && topology.epoch === 1)
+      return "its data directory is empty, and no member of a founded cluster has met it; if the cluster is new, found it once with: kvorum init; if it has had data, do not: start its other members";
+    const unmet = topology.members.map(({ id }) => id).filter((id) => id !== self && !directoryIds.has(id));
+    const waits = unmet.length === 0 ? "" : `; it waits to meet ${this.#namesOf(unmet)}`;
+    return `its data directory is empty, and may replace one that had data${waits}`;
+  }
+
+  #namesOf(ids: readonly MemberId[]): string {
+    const { members } = this.#parts.topology;
+    return ids.map((id) => members.find((member) => member.id === id)?.name ?? id).join(", ");
   }
 
   #look(nowMs: number): void {
-    const { links, minter, acceptors, clock, exchange } = this.#parts;
+    const { topology, limits, links, minter, acceptors, clock, exchange } = this.#parts;
     if (this.#waitsFor().length > 0) return;
     if (this.#phase === "meeting") {
+      const isAlone = !topology.members.some(({ id }) => links.reachable(id));
+      if (isAlone && nowMs - this.#beganMs < CALLS_AWAITED * limits.redialMsMax) return;
       this.#phase = "comparing";
       this.#comparingMs = nowMs;
       exchange(true);

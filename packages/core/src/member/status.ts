@@ -41,6 +41,7 @@ export function memberStatus(sources: StatusSources): MemberStatus {
     state,
     recovery: sources.recovery,
     cluster: topology.cluster,
+    isFounded: links.remembered().clusterId !== 0,
     epoch: topology.epoch,
     topologyDigest: hex(topology.digest),
     peers: topology.members

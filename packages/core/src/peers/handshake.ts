@@ -11,11 +11,13 @@ import type { Timers } from "../control/timers.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Topology } from "../model/topology.ts";
 import { describeDifference, topologyText } from "../ring/topology-text.ts";
+import { relationOf } from "../topology/succession.ts";
 import { encodeHello, encodeRefuse, encodeTopology } from "../wire/encode-link.ts";
 import { type Hello, TOPOLOGY_TEXT_BYTES_MAX } from "../wire/messages.ts";
 import type { HelloCheck, RefuseCode } from "./hello-check.ts";
 import type { LinkGreeter, PeerLink } from "./link.ts";
 import type { PeerEvents } from "./links-parts.ts";
+import type { Memory } from "./memory.ts";
 import type { Notices } from "./notices.ts";
 import type { Peer } from "./peer.ts";
 
@@ -47,6 +49,7 @@ export interface HandshakeParts {
   readonly limits: Limits;
   readonly timers: Timers;
   readonly check: HelloCheck;
+  readonly memory: Memory;
   readonly notices: Notices;
   readonly peers: ReadonlyMap<MemberId, Peer>;
   readonly peerEvents: PeerEvents;
@@ -95,6 +98,7 @@ export class Handshake implements LinkGreeter {
       link.peer = peers.has(hello.member) ? hello.member : 0;
       link.lane = hello.lane;
     }
+    link.clusterId = hello.clusterId;
     switch (verdict.outcome) {
       case "behind":
         peerEvents.onBehind(verdict.text);
@@ -118,13 +122,15 @@ export class Handshake implements LinkGreeter {
   }
 
   onTopology(link: PeerLink, bytes: Bytes): void {
-    const { handler, peerEvents, peers } = this.#parts;
+    const { handler, peerEvents, peers, memory, topology } = this.#parts;
     const text = utf8Decode(bytes);
     if (link.phase !== "naming" && link.phase !== "up") {
       handler.violation(link, "a topology that was not asked for");
       return;
     }
-    const relation = peerEvents.onTopology(text);
+    // A peer that belongs to no cluster yet may have heard its topology from another cluster of this name.
+    const isTrusted = link.up || link.clusterId !== 0 || memory.clusterId === 0;
+    const relation = isTrusted ? peerEvents.onTopology(text) : relationOf(topology, text).kind;
     // The same text, though the HELLOs were of two epochs: one side has adopted it meanwhile.
     if (relation === "other" || (relation === "same" && link.phase === "naming" && link.isAtOdds)) {
       const differences = describeDifference(topologyText(this.#parts.topology), text);

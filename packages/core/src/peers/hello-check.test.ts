@@ -31,7 +31,9 @@ function memoryOf2(directoryIdOf1: number, isRecovering = false): PeerMemory {
     directoryIds: new Map(directoryIdOf1 === 0 ? [] : [[1, directoryIdOf1]]),
     rounds: new Map([[1, { session: 8, round: 70 }]]),
     isRecovering,
-    isUnsure: false,
+    isEmpty: false,
+    clusterId: 1,
+    recoveredLastId: 2,
     acceptorFloor: 0,
   });
 }
@@ -56,6 +58,7 @@ function helloOf1(fields: Partial<Hello>): Hello {
     protocolMin: 1,
     protocolMax: 1,
     cluster: "test",
+    clusterId: 1,
     member: 1,
     lane: "foreground",
     epoch: 1,
@@ -102,6 +105,8 @@ describe("what a HELLO says of ourselves", () => {
     ["a clock and a round of that directory", 0, { ...LATER, known: FORMER }, "agreed"],
     ["one from a directory with all that ours has met", OTHER, { formerDirectoryIds: [OTHER] }, "agreed"],
     ["it knows us by another directory", OTHER, { formerDirectoryIds: [OTHER], known: 8 }, "behind"],
+    ["one of another cluster of this name", 0, { clusterId: 2 }, "refused"],
+    ["one of no cluster yet, whatever it remembers", 0, { clusterId: 0, known: OTHER }, "agreed"],
     ["a journal round of this process", 0, { heardSession: 9, heardRound: START_ROUND + 1 }, "agreed"],
     ["another directory, of one that recovers itself", 0, { known: OTHER, isRecovering: true }, "behind"],
   ] satisfies [string, number, Partial<Hello>, string][])("%s", (_title, knows1As, fields, expected) => {

@@ -54,6 +54,7 @@ export class HelloCheck {
       protocolMin: PROTOCOL_MIN,
       protocolMax: PROTOCOL_MAX,
       cluster: topology.cluster,
+      clusterId: memory.clusterId,
       member: self,
       lane,
       epoch: topology.epoch,
@@ -65,7 +66,7 @@ export class HelloCheck {
       known: memory.directoryIds.get(peer) ?? 0,
       heardRound: memory.rounds.get(peer)?.round ?? 0,
       heardSession: memory.rounds.get(peer)?.session ?? 0,
-      isRecovering: memory.isRecovering || memory.isUnsure,
+      isRecovering: memory.isRecovering || memory.isEmpty,
       addresses: addresses(),
     };
   }
@@ -82,7 +83,7 @@ export class HelloCheck {
     certified: string | null = null,
     told = this.#parts.topology.digest,
   ): Verdict {
-    const { self, topology } = this.#parts;
+    const { self, topology, memory } = this.#parts;
     if (hello.cluster !== topology.cluster) {
       return refused(
         "CLUSTER",
@@ -102,6 +103,8 @@ export class HelloCheck {
         `the certificate of member ${JSON.stringify(certified)} cannot speak for member ${JSON.stringify(name)}`,
       );
     }
+    if (hello.clusterId !== 0 && memory.clusterId !== 0 && hello.clusterId !== memory.clusterId)
+      return refused("CLUSTER", twoClusters(self, hello.member));
     if (hello.member === self) {
       return refused(
         "SAMEID",
@@ -113,6 +116,10 @@ export class HelloCheck {
     if (!bytesEqual(hello.digest, told)) return { outcome: "differs" };
     const wrong = this.#judgeIdentity(hello, dialled, lane);
     if (wrong !== null) return wrong;
+    // A member that belongs to no cluster has met empty directories only, so what it remembers of them proves nothing.
+    if (hello.clusterId === 0) return { outcome: "agreed" };
+    // Only now that the topologies are equal: the topology decides whether an empty directory has to recover.
+    memory.clusterId = hello.clusterId;
     return this.#judgeDirectory(hello) ?? this.#judgeMemory(hello);
   }
 
@@ -132,9 +139,9 @@ export class HelloCheck {
   }
 
   /**
-   * A peer that knows us by a directory of which this one has nothing has met a self that this one has forgotten. If we
-   * know the peer by such a directory too, neither can tell which of us is wrong, and the two do not talk: otherwise one
-   * member with the directory of another cluster of this name would bring back what that held.
+   * A peer that knows this member by a directory of which this one has nothing has met a state that is lost here. If this member
+   * knows the peer by such a directory too, their histories have forked, as when a second cluster was started from copies of the
+   * first. They have the same cluster id then, and still must not merge.
    */
   #judgeDirectory({ member, directoryId, formerDirectoryIds, known, heard }: Hello): Verdict | null {
     const { self, memory, hlc } = this.#parts;
@@ -142,7 +149,9 @@ export class HelloCheck {
     if (memory.formerDirectoryIds.includes(known)) {
       // What an earlier self has minted must not be minted again.
       hlc.observe(heard);
-      return { outcome: "agreed" };
+      if (memory.isRecovering || member <= memory.recoveredLastId) return { outcome: "agreed" };
+      const text = `member ${self} recovered from a copy that is older than member ${member}, and so without that member's data`;
+      return { outcome: "behind", text };
     }
     const knownAs = memory.directoryIds.get(member) ?? 0;
     if (knownAs !== 0 && knownAs !== directoryId && !formerDirectoryIds.includes(knownAs)) {
@@ -184,6 +193,14 @@ export class HelloCheck {
       `${held}: it was wiped, or copied back from an older state`;
     return { outcome: "behind", text };
   }
+}
+
+function twoClusters(one: MemberId, other: MemberId): string {
+  const [low, high] = [Math.min(one, other), Math.max(one, other)];
+  return (
+    `members ${low} and ${high} belong to two clusters of the same name, each founded by its own kvorum init; their data is ` +
+    `never merged. Stop the member that is in the wrong one, move its data directory away, and start it again without kvorum init`
+  );
 }
 
 function refused(code: RefuseCode, text: string): Verdict {

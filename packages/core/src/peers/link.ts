@@ -70,6 +70,8 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
   certified: string | null = null;
   /** Names the process at the other end, as it said. */
   session = 0;
+  /** Of the cluster that the peer belongs to, as it said; 0: none yet. */
+  clusterId = 0;
   /** Of the directory that it speaks from, as it said. */
   directoryId = 0;
   /** By which directory we said that we know the other side; 0: by none. */

@@ -10,7 +10,7 @@ import type { Epoch } from "../model/topology.ts";
 import type { EventLevel } from "../ports/events.ts";
 import type { Lane, LinkId, LinkInputs } from "../ports/transport.ts";
 import { HLC_TICKS } from "../version/hlc.ts";
-import { topologyText } from "../ring/topology-text.ts";
+import { lastIdOf, topologyText } from "../ring/topology-text.ts";
 import {
   encodeAddresses,
   encodeLeave,
@@ -81,6 +81,7 @@ export class PeerLinks
         startRound: parts.startRound,
         memory: this.#memory,
       }),
+      memory: this.#memory,
       notices: this.#notices,
       peers: this.peers,
       peerEvents: parts.peerEvents,
@@ -148,13 +149,17 @@ export class PeerLinks
 
   /** It has recovered that. Peers hear so when it reconnects, and that is when this is on disk. */
   endRecovery(acceptorFloor: number): void {
-    this.#memory.endRecovery(acceptorFloor);
+    this.#memory.endRecovery(acceptorFloor, lastIdOf(this.#parts.topology));
   }
 
-  /** This member has had no data before. Peers hear of it on new links. */
-  endDoubt(): void {
-    this.#memory.isUnsure = false;
-    this.reconnect("this member has had no other data directory");
+  /** This member founds the cluster. Peers hear the id when it reconnects. */
+  found(clusterId: number): void {
+    this.#memory.clusterId = clusterId;
+  }
+
+  /** The empty directory replaces none that had data. Peers hear so when this member reconnects. */
+  acceptEmpty(): void {
+    this.#memory.isEmpty = false;
   }
 
   /** Ends all links; the members that are ours to call are called again. */
@@ -394,6 +399,9 @@ export class PeerLinks
     peer.links[lane] = link;
     link.answeredMs = this.#nowMs();
     peer.dialers[lane]?.connected(this.#nowMs());
+    // A link to or from a member that does not count yet ends on purpose when it does, which is no reason to back off.
+    if (link.isRecovering || this.#memory.isRecovering || this.#memory.isEmpty)
+      peer.dialers[lane]?.onAnswered();
     // The caller's first ping tells the other side that it agrees. In a frame of its own: until then the other side
     // takes no frame that is longer than a handshake.
     this.ping(link);

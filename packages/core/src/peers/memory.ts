@@ -6,6 +6,8 @@ import { FORMER_DIRECTORIES_MAX } from "../wire/messages.ts";
 export interface Memory {
   /** Of our clock, as the storage held it when this process started. */
   readonly ceiling: number;
+  /** Tells this cluster from others of the same name; 0: this member belongs to none yet. See `member/founding.ts`. */
+  readonly clusterId: number;
   /** Of our data directory: chosen by chance when it was first used, and anew with each recovery. */
   readonly directoryId: number;
   /** Of directories whose data this one has recovered, or recovers now. The newest is last. */
@@ -14,8 +16,10 @@ export interface Memory {
   readonly rounds: ReadonlyMap<MemberId, HeardRound>;
   /** This member may have forgotten what it acknowledged, and recovers that. */
   readonly isRecovering: boolean;
-  /** Another region may know whether this member had data in an earlier directory. Peers do not count it until then. */
-  readonly isUnsure: boolean;
+  /** The directory is empty, and may replace one that had data. Peers do not count this member until that is known. */
+  readonly isEmpty: boolean;
+  /** The highest member id of the topology in which the last recovery ended; 0: there was none. */
+  readonly recoveredLastId: MemberId;
   readonly acceptorFloor: number;
   /** The highest clock that each peer is known to have minted. */
   readonly heard: ReadonlyMap<MemberId, number>;
@@ -30,10 +34,12 @@ export function withDirectoryId(directoryIds: readonly number[], directoryId: nu
 
 export class PeerMemory implements Memory {
   readonly ceiling: number;
+  clusterId: number;
   directoryId: number;
   formerDirectoryIds: readonly number[];
   isRecovering: boolean;
-  isUnsure: boolean;
+  isEmpty: boolean;
+  recoveredLastId: MemberId;
   acceptorFloor: number;
   readonly rounds: Map<MemberId, HeardRound>;
   readonly heard: Map<MemberId, number>;
@@ -44,7 +50,9 @@ export class PeerMemory implements Memory {
     this.directoryId = stored.directoryId;
     this.formerDirectoryIds = stored.formerDirectoryIds;
     this.isRecovering = stored.isRecovering;
-    this.isUnsure = stored.isUnsure;
+    this.isEmpty = stored.isEmpty;
+    this.recoveredLastId = stored.recoveredLastId;
+    this.clusterId = stored.clusterId;
     this.acceptorFloor = stored.acceptorFloor;
     this.rounds = new Map(stored.rounds);
     this.heard = new Map(stored.heard);
@@ -56,14 +64,15 @@ export class PeerMemory implements Memory {
     this.noteFormer(this.directoryId);
     this.directoryId = directoryId;
     this.isRecovering = true;
-    this.isUnsure = false;
+    this.isEmpty = false;
   }
 
   noteFormer(directoryId: number): void {
     this.formerDirectoryIds = withDirectoryId(this.formerDirectoryIds, directoryId);
   }
 
-  endRecovery(acceptorFloor: number): void {
+  endRecovery(acceptorFloor: number, lastId: MemberId): void {
+    this.recoveredLastId = lastId;
     this.isRecovering = false;
     this.acceptorFloor = acceptorFloor;
   }

@@ -57,6 +57,7 @@ export class Stranger {
       heardSession: 0,
       isRecovering: false,
       formerDirectoryIds: [],
+      clusterId: 1,
       addresses: EMPTY_BYTES,
       ...fields,
     };

@@ -3,7 +3,6 @@ import { describe, expect, it } from "vitest";
 import { latin1Decode } from "../base/utf8.ts";
 import { metadataKey } from "../storage/keyspace.ts";
 import { decodeClockMemory } from "../storage/metadata-store.ts";
-import { unhex } from "../wire/hex.fixture.ts";
 import { TestCluster, type TestMember } from "./cluster.fixture.ts";
 
 const CLOCK = latin1Decode(metadataKey("clock"));
@@ -48,6 +47,7 @@ describe("a directory's id", () => {
     late.crash();
     late.boot();
     cluster.run(3_000);
+    cluster.found();
     expect(directoryIdOf(late)).toBeGreaterThan(0);
     expect(cluster.at(1).member?.reachable(3)).toBe(true);
     expect(memoryOf(cluster.at(1))?.directoryIds.get(3)).toBe(directoryIdOf(late));
@@ -69,23 +69,9 @@ describe("a directory's id", () => {
     member.storage.pump();
     expect(directoryIdOf(member)).toBe(directoryId);
   });
-
-  it("is given to a directory of an earlier release, and what that remembered is kept", () => {
-    const cluster = new TestCluster(3);
-    const member = cluster.at(3);
-    member.crash();
-    for (const id of [1, 2]) cluster.at(id).crash();
-    for (const { storage } of cluster.members) storage.rows.clear();
-    member.storage.rows.set(CLOCK, unhex("0100000000000000070001000000020000000000000063"));
-    for (const each of cluster.members) each.boot();
-    cluster.run(3_000);
-    expect(directoryIdOf(member)).toBeGreaterThan(0);
-    expect(memoryOf(member)?.heard.get(2)).toBeGreaterThanOrEqual(99);
-    expect(cluster.at(1).member?.reachable(3)).toBe(true);
-  });
 });
 
-it("a member that was wiped, and has served alone since, gets all from the others before it serves again", () => {
+it("a member that was wiped, serves nothing while it is alone, and gets all from the others before it serves again", () => {
   const cluster = new TestCluster(3);
   const member = cluster.at(1);
   const keys = Array.from({ length: 40 }, (_, i) => `key-${i}`);
@@ -96,11 +82,11 @@ it("a member that was wiped, and has served alone since, gets all from the other
   cluster.isolate(1);
   member.boot();
   cluster.run(3_000);
-  expect(member.member?.status().state).toBe("serving");
+  expect(cluster.get(1, "key-0").code).toBe("LOADING");
   member.crash();
   cluster.heal();
   member.boot();
-  while (member.member?.status().state !== "recovering") cluster.run(10);
+  while (member.member?.status().isFounded !== true) cluster.run(10);
   expect(member.member.status().recovery).toContain(" member 1 by another data directory");
   expect(cluster.get(1, "key-0").code).toBe("LOADING");
   for (const id of [2, 3]) expect(cluster.at(id).member?.reachable(1)).toBe(false);

@@ -159,6 +159,13 @@ export class TestCluster {
     this.topology = formed.topology;
     this.members = Array.from({ length: count }, (_, i) => new TestMember(i + 1, this));
     for (const member of this.members) member.boot();
+    this.found();
+  }
+
+  /** As `kvorum init` does; then all members serve and have met. */
+  found(): void {
+    do this.run(10);
+    while (this.at(1).member?.found() !== "");
     this.run(500);
   }
 

@@ -90,7 +90,8 @@ describe("an exchange", () => {
     expect(status().map(({ peer }) => peer)).toEqual([1, 3]);
     const never = new TestCluster(3).at(2).member?.status().maintenance.exchanges ?? [];
     // Since the start, nothing is known.
-    expect(never[0]).toMatchObject({ name: "member-1", inSync: 0, verifiedAgeMs: 500, lastCode: "" });
+    expect(never[0]).toMatchObject({ name: "member-1", inSync: 0, lastCode: "" });
+    expect(never[0]?.verifiedAgeMs).toBeGreaterThanOrEqual(500);
     cluster.run(5_000);
     for (const { partitions, inSync, verifiedAgeMs, lastCode } of status()) {
       expect([partitions, inSync, lastCode]).toEqual([16, 16, "OK"]);

@@ -2,7 +2,6 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Bytes } from "../base/bytes.ts";
 import { hex } from "../base/utf8.ts";
-import { unhex } from "../wire/hex.fixture.ts";
 import { metadataKey } from "./keyspace.ts";
 import { ManualStorage } from "./manual-storage.fixture.ts";
 import {
@@ -42,11 +41,13 @@ const rounds = fc
     maxLength: 6,
   })
   .map((entries) => new Map(entries));
-const sound = { isRecovering: false, isUnsure: false };
-const states = [sound, { ...sound, isRecovering: true }, { ...sound, isUnsure: true }];
+const sound = { isRecovering: false, isEmpty: false };
+const states = [sound, { ...sound, isRecovering: true }, { ...sound, isEmpty: true }];
 const memories: fc.Arbitrary<ClockMemory> = fc
   .record({
     ceiling: clocks,
+    clusterId: clocks,
+    recoveredLastId: fc.nat(),
     directoryId: clocks,
     formerDirectoryIds: fc.array(clocks, { maxLength: 32 }),
     lives: fc.nat(),
@@ -98,6 +99,8 @@ describe("the memory of clocks", () => {
     const directoryIds = new Map([[3, 0x0102_0304_0506]]);
     const memory = {
       ceiling: CEILING,
+      clusterId: 0x0708,
+      recoveredLastId: 9,
       directoryId: 0xa1b2_c3d4_e5f6,
       formerDirectoryIds: [0x11, 0x12],
       lives: 258,
@@ -105,38 +108,13 @@ describe("the memory of clocks", () => {
       directoryIds,
       rounds: new Map([[2, { session: 0x0a0b, round: 0x0c0d }]]),
       isRecovering: true,
-      isUnsure: false,
+      isEmpty: false,
       acceptorFloor: 0x0e0f,
     };
     expect(hex(bytesOf(memory))).toBe(
-      "050002c1873c0000000000a1b2c3d4e5f60002000000020002c1873c000001000000030002c1873c0000020001000000030000010203040506000001020001000000020000000000000a0b" +
-        "0001000000020000000000000c0d010000000000000e0f0200000000000000110000000000000012",
+      "060002c1873c00000000000000000007080000a1b2c3d4e5f60002000000020002c1873c000001000000030002c1873c0000020001000000030000010203040506000001020001000000020000000000000a0b" +
+        "0001000000020000000000000c0d01000000090000000000000e0f0200000000000000110000000000000012",
     );
-  });
-
-  it.each([
-    [
-      "4, which knew no former directoryIds",
-      "040002c1873c0000000000a1b2c3d4e5f600000000000001020000000001000000000000000e",
-      { directoryId: 0xa1b2_c3d4_e5f6, lives: 258, isRecovering: true, acceptorFloor: 14 },
-    ],
-    [
-      "3, which knew no journal rounds",
-      "030002c1873c0000000000a1b2c3d4e5f60000000000000102",
-      { directoryId: 0xa1b2_c3d4_e5f6, lives: 258 },
-    ],
-    [
-      "2, which counted no lives",
-      "020002c1873c0000000000a1b2c3d4e5f600000000",
-      { directoryId: 0xa1b2_c3d4_e5f6 },
-    ],
-    [
-      "1, which knew no directory ids",
-      "010002c1873c0000000002000000020002c1873c000001000000030002c1873c000002",
-      { heard: HEARD },
-    ],
-  ])("of format %s, is read without them", (_format, bytes, known) => {
-    expect(decodeClockMemory(unhex(bytes))).toEqual({ ...NO_CLOCK_MEMORY, ceiling: CEILING, ...known });
   });
 });
 
@@ -150,7 +128,7 @@ describe("bytes that are none", () => {
         }
         expect(decodeClockMemory(new Uint8Array([...bytes, 0]))).toBeNull();
         bytes[0] = format;
-        expect(decodeClockMemory(bytes) === null).toBe(format !== 5);
+        expect(decodeClockMemory(bytes) === null).toBe(format !== 6);
       }),
       { numRuns: 300 },
     );
@@ -166,7 +144,7 @@ describe("bytes that are none", () => {
       directoryIds: new Map([[1, Number.MAX_SAFE_INTEGER]]),
     });
     expect(decodeClockMemory(bytes)).not.toBeNull();
-    for (const at of [2, 10, 24, 38]) {
+    for (const at of [2, 18, 32, 46]) {
       const beyond = bytes.slice();
       beyond[at] = 0x20;
       expect(decodeClockMemory(beyond)).toBeNull();
@@ -175,13 +153,12 @@ describe("bytes that are none", () => {
 
   it("at random never make it throw", () => {
     const hostile = fc
-      .tuple(fc.constantFrom([], [1], [2], [1, 0, 0], [2, 0, 0]), fc.uint8Array({ maxLength: 40 }))
+      .tuple(fc.constantFrom([], [6], [6, 0, 0]), fc.uint8Array({ maxLength: 80 }))
       .map(([start, rest]) => new Uint8Array([...start, ...rest]));
     fc.assert(
       fc.property(hostile, (bytes) => {
         const memory = decodeClockMemory(bytes);
         if (memory === null) return;
-        expect([1, 2]).toContain(bytes[0]);
         const { ceiling, directoryId, heard, directoryIds } = memory;
         expect(
           [ceiling, directoryId, ...heard.values(), ...directoryIds.values()].every(Number.isSafeInteger),

@@ -11,12 +11,11 @@ import type { Storage, StorageHandler } from "../ports/storage.ts";
 import { utf8Encode } from "../base/utf8.ts";
 import { metadataKey } from "./keyspace.ts";
 
-/** Format 1 had no directory ids, 2 no count of lives, 3 no journal rounds, 4 no former directoryIds. */
-const FORMAT = 5;
-/** States of a directory. A release that does not know a state takes it for the first. */
+const FORMAT = 6;
+/** States of a directory. */
 const SOUND = 0;
 const RECOVERING = 1;
-const UNSURE = 2;
+const EMPTY = 2;
 const CLOCK_KEY = metadataKey("clock");
 const TOPOLOGY_KEY = metadataKey("topology");
 const LATEST_TOPOLOGY_KEY = metadataKey("latest-topology");
@@ -25,6 +24,8 @@ const ADDRESSES_KEY = metadataKey("addresses");
 export interface ClockMemory {
   /** Nothing was ever minted above it; 0 for a member that never minted. */
   readonly ceiling: number;
+  /** Tells this cluster from others of the same name; 0: the directory belongs to none yet. */
+  readonly clusterId: number;
   /** Chosen by chance when a member first uses its directory; 0: not yet. */
   readonly directoryId: number;
   /** Ids of directories whose data this one has recovered, its own earlier ones among them. The newest is last. */
@@ -39,14 +40,17 @@ export interface ClockMemory {
   readonly rounds: ReadonlyMap<MemberId, HeardRound>;
   /** The directory may lack what its member has acknowledged, and has not caught up yet. */
   readonly isRecovering: boolean;
-  /** It is not known yet whether this member had data in an earlier directory. */
-  readonly isUnsure: boolean;
+  /** The directory is empty, and it is not known yet whether this member had data in an earlier one. */
+  readonly isEmpty: boolean;
+  /** The highest member id of the topology in which the last recovery ended; 0: there was none. */
+  readonly recoveredLastId: MemberId;
   /** An acceptor without a row may have promised all ballots up to this clock; 0: it has promised nothing. */
   readonly acceptorFloor: number;
 }
 
 export const NO_CLOCK_MEMORY: ClockMemory = {
   ceiling: 0,
+  clusterId: 0,
   directoryId: 0,
   formerDirectoryIds: [],
   lives: 0,
@@ -54,7 +58,8 @@ export const NO_CLOCK_MEMORY: ClockMemory = {
   directoryIds: new Map(),
   rounds: new Map(),
   isRecovering: false,
-  isUnsure: false,
+  isEmpty: false,
+  recoveredLastId: 0,
   acceptorFloor: 0,
 };
 
@@ -71,23 +76,25 @@ export function isClockMemoryKey(storageKey: Bytes): boolean {
 /** Null when the bytes are not a memory of a format that this release reads. */
 export function decodeClockMemory(bytes: Bytes): ClockMemory | null {
   const reader = new ByteReader(bytes, 0, bytes.length);
-  const format = reader.u8();
-  if (format < 1 || format > FORMAT) return null;
+  if (reader.u8() !== FORMAT) return null;
   const ceiling = reader.u64();
-  const directoryId = format === 1 ? 0 : reader.u64();
+  const clusterId = reader.u64();
+  const directoryId = reader.u64();
   const heard = readNumbers(reader);
-  const directoryIds = format === 1 ? new Map<MemberId, number>() : readNumbers(reader);
-  const lives = format < 3 ? 0 : reader.u32();
-  const sessions = format < 4 ? new Map<MemberId, number>() : readNumbers(reader);
-  const numbers = format < 4 ? new Map<MemberId, number>() : readNumbers(reader);
-  const state = format < 4 ? SOUND : reader.u8();
-  const acceptorFloor = format < 4 ? 0 : reader.u64();
-  const formerDirectoryIds = Array.from({ length: format < 5 ? 0 : reader.u8() }, () => reader.u64());
+  const directoryIds = readNumbers(reader);
+  const lives = reader.u32();
+  const sessions = readNumbers(reader);
+  const numbers = readNumbers(reader);
+  const state = reader.u8();
+  const recoveredLastId = reader.u32();
+  const acceptorFloor = reader.u64();
+  const formerDirectoryIds = Array.from({ length: reader.u8() }, () => reader.u64());
   if (!reader.complete) return null;
   const rounds = new Map<MemberId, HeardRound>();
   for (const [member, session] of sessions) rounds.set(member, { session, round: numbers.get(member) ?? 0 });
   return {
     ceiling,
+    clusterId,
     directoryId,
     formerDirectoryIds,
     lives,
@@ -95,15 +102,16 @@ export function decodeClockMemory(bytes: Bytes): ClockMemory | null {
     directoryIds,
     rounds,
     isRecovering: state === RECOVERING,
-    isUnsure: state === UNSURE,
+    isEmpty: state === EMPTY,
+    recoveredLastId,
     acceptorFloor,
   };
 }
 
 /**
- * Appends the memory, fsynced; `onStored` follows. Format u8, ceiling u64, directory id u64, clocks heard, directory ids (these two
- * each as count u16 and as often member u32, number u64), lives u32, sessions and rounds heard (as clocks), state
- * u8, acceptors' floor u64, former directories (count u8, as often u64).
+ * Appends the memory, fsynced; `onStored` follows. Format u8, ceiling u64, cluster id u64, directory id u64, clocks heard,
+ * directory ids (these two each as count u16 and as often member u32, number u64), lives u32, sessions and rounds heard
+ * (as clocks), state u8, last member id at the last recovery u32, acceptors' floor u64, former directories (count u8, as often u64).
  */
 export function saveClockMemory(
   storage: Storage,
@@ -111,32 +119,23 @@ export function saveClockMemory(
   handler: StorageHandler,
   tag: number,
 ): void {
-  const {
-    ceiling,
-    directoryId,
-    formerDirectoryIds,
-    lives,
-    heard,
-    directoryIds,
-    rounds,
-    isRecovering,
-    isUnsure,
-    acceptorFloor,
-  } = memory;
+  const { formerDirectoryIds, heard, directoryIds, rounds } = memory;
   const writer = new ByteWriter(
-    42 + 8 * formerDirectoryIds.length + (heard.size + directoryIds.size + 2 * rounds.size) * 12,
+    54 + 8 * formerDirectoryIds.length + (heard.size + directoryIds.size + 2 * rounds.size) * 12,
   );
   writer.u8(FORMAT);
-  writer.u64(ceiling);
-  writer.u64(directoryId);
+  writer.u64(memory.ceiling);
+  writer.u64(memory.clusterId);
+  writer.u64(memory.directoryId);
   writeNumbers(writer, heard);
   writeNumbers(writer, directoryIds);
-  writer.u32(lives);
+  writer.u32(memory.lives);
   writeNumbers(writer, new Map([...rounds].map(([member, { session }]) => [member, session])));
   writeNumbers(writer, new Map([...rounds].map(([member, { round }]) => [member, round])));
-  const unsure = isUnsure ? UNSURE : SOUND;
-  writer.u8(isRecovering ? RECOVERING : unsure);
-  writer.u64(acceptorFloor);
+  const notRecovering = memory.isEmpty ? EMPTY : SOUND;
+  writer.u8(memory.isRecovering ? RECOVERING : notRecovering);
+  writer.u32(memory.recoveredLastId);
+  writer.u64(memory.acceptorFloor);
   writer.u8(formerDirectoryIds.length);
   for (const former of formerDirectoryIds) writer.u64(former);
   storage.append(CLOCK_KEY, writer.copy(), "fsync", handler, tag);

@@ -38,12 +38,13 @@ export function encodeHello(writer: LinkWriter, hello: Hello): void {
   beginMessage(
     writer,
     HELLO,
-    82 + cluster.length + 8 * hello.formerDirectoryIds.length + hello.addresses.length,
+    90 + cluster.length + 8 * hello.formerDirectoryIds.length + hello.addresses.length,
   );
   putU16(writer, hello.protocolMin);
   putU16(writer, hello.protocolMax);
   putU8(writer, cluster.length);
   putBytes(writer, cluster);
+  putU64(writer, hello.clusterId);
   putU32(writer, hello.member);
   putU8(writer, hello.lane === "foreground" ? 0 : 1);
   putU32(writer, hello.epoch);

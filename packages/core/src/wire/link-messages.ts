@@ -50,6 +50,7 @@ function hello(reader: ByteReader, link: LinkHandler): boolean {
   const protocolMax = reader.u16();
   const clusterLength = reader.u8();
   const cluster = latin1Decode(reader.bytes(clusterLength));
+  const clusterId = reader.u64();
   const member = reader.u32();
   const lane = reader.u8();
   const epoch = reader.u32();
@@ -79,6 +80,7 @@ function hello(reader: ByteReader, link: LinkHandler): boolean {
     protocolMin,
     protocolMax,
     cluster,
+    clusterId,
     member,
     lane: lane === 0 ? "foreground" : "bulk",
     epoch,

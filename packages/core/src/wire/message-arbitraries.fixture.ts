@@ -35,6 +35,7 @@ const hello = fc
     heardRound: u64,
     heardSession: u64,
     isRecovering: fc.boolean(),
+    clusterId: u64,
     formerDirectoryIds: fc.array(u64, { maxLength: 32 }),
     addresses: bytes,
   })

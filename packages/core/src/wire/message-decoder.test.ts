@@ -115,7 +115,14 @@ test("a HELLO from no directory is refused", () => {
   const writer = new TestWriter();
   const hello = { cluster: "c", member: 1, lane: "bulk", epoch: 1, digest: new Uint8Array(16) } as const;
   const heard = { heard: 0, heardRound: 0, heardSession: 0 };
-  const life = { session: 1, directoryId: 1, known: 0, isRecovering: false, formerDirectoryIds: [] };
+  const life = {
+    clusterId: 1,
+    session: 1,
+    directoryId: 1,
+    known: 0,
+    isRecovering: false,
+    formerDirectoryIds: [],
+  };
   const addresses = new Uint8Array(0);
   encodeHello(writer, { ...hello, protocolMin: 1, protocolMax: 1, ...heard, ...life, addresses });
   expect(decode(writer)).toBe("");

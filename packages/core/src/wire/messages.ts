@@ -87,6 +87,8 @@ export interface Hello {
   readonly protocolMin: number;
   readonly protocolMax: number;
   readonly cluster: string;
+  /** Tells clusters of the same name apart; 0: the sender's directory is empty, and belongs to none yet. */
+  readonly clusterId: number;
   readonly member: MemberId;
   readonly lane: Lane;
   readonly epoch: number;

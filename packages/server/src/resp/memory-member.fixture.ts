@@ -252,6 +252,10 @@ export class MemoryMember implements MemberApi {
     this.#answer(() => handler.onConflicts(tag, this.conflictsPage));
   }
 
+  found(): string {
+    return "";
+  }
+
   changeMembers(change: MemberChange, _timeoutMs: number, ended: (code: "OK", text: string) => void): void {
     this.asked.push(JSON.stringify(change));
     ended("OK", "");
@@ -315,6 +319,7 @@ export class MemoryMember implements MemberApi {
       name: `member-${this.id}`,
       state: "serving",
       recovery: "",
+      isFounded: true,
       cluster: this.topology.cluster,
       epoch: this.topology.epoch,
       topologyDigest: "00".repeat(16),

@@ -5,7 +5,6 @@
 import type { MemberChange, MemberId, Prng } from "@kvorum/core";
 import { between, exponential, oneIn, pick } from "../world/draws.ts";
 import type { FileCall } from "../world/disk-ports.ts";
-import { hasMet } from "../world/engine-rows.ts";
 import { CLOCK_SPREAD_MS, type FaultClass } from "../world/options.ts";
 import type { Target } from "../world/scheduler.ts";
 import type { World } from "../world/world.ts";
@@ -285,19 +284,11 @@ class Striker implements Target {
     const isAlone = world.options.replicas < 2;
     if (isAlone || world.lasting.length < world.ids.length || isAnythingCorrupt(world)) return false;
     const machine = world.member(this.#anyone());
-    if (this.#isNeededForFirstStart(machine.id)) return false;
     machine.loseDisk();
     machine.move();
     if (oneIn(this.#random, 2))
       this.#later(between(this.#random, 10_000, this.#mendUsMax), () => machine.bootWhatIsThere());
     return true;
-  }
-
-  /** The first start needs most members of every region (docs/regions.md): both of two, until all others have that on disk. */
-  #isNeededForFirstStart(id: MemberId): boolean {
-    const region = this.#world.regionOf(id);
-    const others = this.#world.members.filter((other) => !region.includes(other.id));
-    return region.length <= 2 && others.some(({ disk }) => !hasMet(disk.durableRows(), id));
   }
 
   #clockStep(): void {

@@ -24,11 +24,11 @@ function lock(script: Script, member: number, key: string): boolean {
 
 /** Member 3 starts with a clock that is wrong by so much, and a client at each member asks for the lock. Returns the faults. */
 function heldTooShort(code: CoreCode, offsetMs: number, replicas: readonly number[]): string[] {
-  const machines = [0, 0, offsetMs].map((clockOffsetMs) => ({ clockOffsetMs, clockDriftPpm: 0 }));
-  const script = new Script({ members: 3, code, change: { machines } });
+  const script = new Script({ members: 3, code });
   const { world } = script;
-  for (const member of [1, 2]) world.member(member).boot();
-  world.passUntil(60_000, () => world.isWhole([1, 2]));
+  script.form();
+  world.member(3).kill();
+  world.member(3).stepClock(offsetMs);
   const key = script.keyAt(...replicas);
   const beganUs = world.scheduler.nowUs;
   if (!lock(script, 1, key)) return ["no client could take the lock"];

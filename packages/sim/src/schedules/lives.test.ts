@@ -32,10 +32,9 @@ function liveAlone(script: Script): void {
   isolate(script);
   member.bootWhatIsThere();
   script.world.pass(10_000);
-  expect(member.process?.api?.status().state).toBe("serving");
-  // It serves what needs nobody else, and reserves clocks above all that was heard of its earlier life.
-  const key = script.keyAt(1, 2, 3);
-  script.ok(script.put(1, key, { replicas: 1 }));
+  // With its own disk the member serves what needs nobody else. With an empty one it serves nothing.
+  const { code } = script.ended(script.put(1, script.keyAt(1, 2, 3), { replicas: 1 }));
+  expect(code).toBe(member.diskLostUs === Infinity ? "OK" : "LOADING");
   member.kill();
 }
 

@@ -148,7 +148,10 @@ testPlanted([
   },
   {
     bug: "a member with a new directory believes that it never had another one",
-    patches: [patch("member/recovery.js", "if (!isUnsure || !isReplica)", "if (true)")],
+    patches: [
+      patch("member/founding.js", 'return "unfounded";', 'return "new";'),
+      patch("member/recovery.js", "assert(links.remembered().clusterId !== 0,", "assert(true,"),
+    ],
     run: lockAgain,
   },
   {

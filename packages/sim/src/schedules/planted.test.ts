@@ -15,7 +15,7 @@ function cutOff(script: Script, a: number, b: number): void {
   world.passUntil(5_000, () => world.member(b).process?.api?.reachable(a) === false);
 }
 
-const ignoresDoubt = patch("member/boot.js", "memory.isRecovering || doubt !== null", "false");
+const ignoresDoubt = patch("member/boot.js", "(memory.isRecovering || doubt !== null)", "false");
 
 interface Loss {
   /** Before a write that members 1 and 3 acknowledge, and after it, when all have been killed. */

@@ -381,6 +381,7 @@ test.each(["moved", "copied"])(
     // Other directory ids than those of the first start.
     for (const member of other.world.members) member.kill();
     for (const member of other.world.members) member.disk.lose();
+    other.world.found();
     other.script.form();
     other.script.ok(other.script.put(1, other.key, { replicas: 3 }));
     other.world.pass(5_000);

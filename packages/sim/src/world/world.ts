@@ -24,6 +24,7 @@ export class World {
   readonly #surroundings: Surroundings;
   /** Of the wall clocks, at the beginning. */
   readonly #offsetsMs: readonly number[];
+  #isFounding = false;
 
   constructor(options: WorldOptions, root: Prng, compose: Compose, tracer: Tracer | null) {
     this.options = options;
@@ -75,8 +76,19 @@ export class World {
     return member;
   }
 
+  /** Starts all machines. The first time, the operator also founds the cluster. */
   boot(): void {
     for (const member of this.members) member.boot();
+    if (!this.#isFounding) this.found();
+  }
+
+  /** As `kvorum init` at member 1: asks again until all members have met. */
+  found(): void {
+    this.#isFounding = true;
+    const { process } = this.member(1);
+    const isAsked = process !== null && process.admits({ onDue: () => undefined }, 0);
+    if (!isAsked || process.api?.found() !== "")
+      this.scheduler.after(20_000, { onDue: () => this.found() }, 0);
   }
 
   /** Lets virtual time pass. */

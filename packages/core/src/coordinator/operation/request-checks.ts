@@ -33,7 +33,7 @@ export const PAUSED: Refusal = {
 
 const RECOVERING: Refusal = {
   code: "LOADING",
-  text: "this member recovers lost data from the other replicas and does not serve yet; nothing was written; ask another member",
+  text: "this member does not serve yet: it recovers lost data from the other replicas, or waits for kvorum init; nothing was written; ask another member, and see kvorum status",
 };
 
 export class RequestChecks {

@@ -71,6 +71,7 @@ interface Verb {
 
 const VERBS: ReadonlyMap<string, Verb> = new Map<string, Verb>([
   ["STATUS", { word: "never", run: ({ frontend }, slot) => replyAnswer(slot, "STATUS", statusOf(frontend)) }],
+  ["INIT", { word: "never", run: init }],
   [
     "MEMBERS",
     { word: "never", run: ({ frontend }, slot) => replyAnswer(slot, "MEMBERS", membersOf(frontend.member)) },
@@ -186,6 +187,12 @@ function admin(session: Session, slot: ReplySlot, args: readonly Bytes[]): void 
   } else {
     verb.run(session, slot, word, []);
   }
+}
+
+function init(session: Session, slot: ReplySlot): void {
+  const refusal = session.frontend.member.found();
+  if (refusal === "") audit(session, "KV.ADMIN INIT");
+  replyAnswer(slot, "INIT", { refusal });
 }
 
 /** `KV.ADMIN BUDGET` answers the budget as it is in the status. */

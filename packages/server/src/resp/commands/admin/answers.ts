@@ -141,6 +141,7 @@ const status = z.object({
   state: text,
   recovery: text,
   cluster: text,
+  isFounded: z.boolean(),
   epoch: number,
   topologyDigest: text,
   peers: list(peer),
@@ -251,6 +252,8 @@ export const ADMIN_ANSWERS = {
   EXCHANGES: maintenance.extend({ id: number, name: text }),
   EXPLAIN: place.extend({ equal: z.boolean(), views: list(view) }),
   HINTS: z.object({ id: number, name: text, hints: list(hint) }),
+  /** `refusal`: why the cluster cannot be founded now; empty: it is founded. */
+  INIT: z.object({ refusal: text }),
   "KEEP-MEMBER": moves,
   MEMBERS: list(member),
   MOVES: moves,

@@ -1,0 +1,44 @@
+/** Founds a cluster, for `kvorum init` and `kvorum dev`. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { EXIT, Failure } from "../shell/failure.ts";
+import { askAdmin } from "./ask.ts";
+import { ADMIN_MS } from "./each-member.ts";
+
+export interface Founded {
+  readonly cluster: string;
+  /** False: the cluster was founded before, and nothing was changed. */
+  readonly isNew: boolean;
+}
+
+const ASK_AGAIN_MS = 50;
+
+/**
+ * Resolves when the cluster is founded; if by this call, when the asked member serves and reaches all others. Waits up to
+ * `patienceMs` for members that are starting, then throws `Failure`. A member whose configuration lists no other is asked only
+ * when it has run for `loneUptimeMs`.
+ */
+export async function foundCluster(
+  servers: readonly string[],
+  patienceMs: number,
+  loneUptimeMs: number,
+): Promise<Founded> {
+  const untilMs = performance.now() + patienceMs;
+  for (let isNew = false; ; await sleep(ASK_AGAIN_MS)) {
+    const isLate = performance.now() >= untilMs;
+    try {
+      const { server, value: status } = await askAdmin(servers, ADMIN_MS, "STATUS");
+      const { cluster, isFounded, state, peers } = status;
+      const isWhole = state === "serving" && peers.every((peer) => peer.state === "up");
+      if (isFounded && (!isNew || isWhole || isLate)) return { cluster, isNew };
+      if (isFounded || (peers.length === 0 && status.process.uptimeMs < loneUptimeMs)) continue;
+      const { refusal } = (await askAdmin([server], ADMIN_MS, "INIT")).value;
+      isNew = refusal === "";
+      if (!isNew && isLate) {
+        const next = "start the members that are missing, then say kvorum init again";
+        throw new Failure(EXIT.refused, "INIT", `nothing was changed: ${refusal}`, next);
+      }
+    } catch (error) {
+      if (isLate || !(error instanceof Failure) || error.exitCode !== EXIT.unreachable) throw error;
+    }
+  }
+}
