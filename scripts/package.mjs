@@ -44,27 +44,53 @@ function copy(from, to) {
   cpSync(from, to, { recursive: true, filter: (path) => path === from || isUsed(path) });
 }
 
-/** Every package that the command needs, at the place where Node finds it from there. @param {string} stage */
+/**
+ * Copies every package that the command needs to the place where Node finds it from there.
+ * @param {string} stage @returns {string[]} those places, relative to the stage
+ */
 function copyPackages(stage) {
   const words = ["ls", "--omit=dev", "--all", "--parseable", "--workspace", "kvorum"];
   const [, ...paths] = execFileSync("npm", words, { cwd: root, encoding: "utf8" }).trim().split("\n");
-  for (const path of paths) {
+  return paths.map((path) => {
     const place = relative(root, path)
       .replace(/^(packages\/cli|node_modules\/kvorum)(\/|$)/, "")
       .replace(/^packages\//, "node_modules/@kvorum/");
     copy(realpathSync(path), join(stage, place));
-  }
+    return place;
+  });
 }
 
-/** @param {string} stage @param {string} version */
-function writeManifest(stage, version) {
-  const path = join(stage, "package.json");
+/** @param {string} folder */
+function manifestIn(folder) {
   /** @type {unknown} */
-  const found = JSON.parse(readFileSync(path, "utf8"));
-  const { devDependencies: _, files: __, ...manifest } = /** @type {Record<string, unknown>} */ (found);
+  const found = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
+  return /** @type {Record<string, unknown>} */ (found);
+}
+
+/**
+ * The manifest names every copied package as a dependency of its own. `npm pack` bundles only what it reaches through
+ * `dependencies`, so it would leave out a package that others need as a peer.
+ * @param {string} stage @param {string} version @param {readonly string[]} places
+ */
+function writeManifest(stage, version, places) {
+  const { devDependencies: _, files: __, ...manifest } = manifestIn(stage);
+  const names = places.flatMap((place) => /^node_modules\/((?:@[^/]+\/)?[^/]+)$/.exec(place)?.[1] ?? []);
+  const dependencies = Object.fromEntries(
+    names.toSorted().map((name) => [name, manifestIn(join(stage, "node_modules", name))["version"]]),
+  );
   const platform = { os: ["linux"], cpu: ["x64", "arm64"], libc: ["glibc"] };
-  const packed = { ...manifest, version, ...platform, bundleDependencies: true };
-  writeFileSync(path, `${JSON.stringify(packed, null, 2)}\n`);
+  const packed = { ...manifest, version, ...platform, dependencies, bundleDependencies: true };
+  writeFileSync(join(stage, "package.json"), `${JSON.stringify(packed, null, 2)}\n`);
+}
+
+/** Removes the tarball and throws if it lacks one of the packages. @param {string} tarball @param {readonly string[]} places */
+function checkComplete(tarball, places) {
+  const listing = execFileSync("tar", ["-tzf", tarball], { encoding: "utf8", maxBuffer: 1 << 26 });
+  const files = new Set(listing.split("\n"));
+  const missing = places.filter((place) => !files.has(join("package", place, "package.json")));
+  if (missing.length === 0) return;
+  rmSync(tarball);
+  throw new Error(`npm pack has left out ${missing.join(", ")}; no package was made`);
 }
 
 /** The pages for users. A link to what is not packed becomes plain text. @param {string} stage */
@@ -101,13 +127,14 @@ const stage = mkdtempSync(join(tmpdir(), "kvorum-package-"));
 try {
   const launcher = join(root, "packages", "cli", "bin", "kvorum.js");
   const version = execFileSync(process.execPath, [launcher, "--version"], { encoding: "utf8" }).trim();
-  copyPackages(stage);
+  const places = copyPackages(stage);
   copyPages(stage);
   dropMapNames(stage);
-  writeManifest(stage, version);
+  writeManifest(stage, version, places);
   const words = ["pack", "--ignore-scripts", "--silent", "--pack-destination", target];
   const name = execFileSync("npm", words, { cwd: stage, encoding: "utf8" }).trim();
   const path = join(target, name);
+  checkComplete(path, places);
   console.log(`${relative(process.cwd(), path)} (${(statSync(path).size / 1e6).toFixed(1)} MB)`);
 } finally {
   rmSync(stage, { recursive: true, force: true });

@@ -6,7 +6,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { claimPorts } from "@kvorum/testkit";
+import { claimPorts, installedPackage } from "@kvorum/testkit";
 import { Cluster, Redis } from "ioredis";
 import { createCluster } from "redis";
 import { afterAll, expect, test } from "vitest";
@@ -18,7 +18,7 @@ const KEYS = 500;
 const HOST = "127.0.0.1";
 const SETTLED = "Every member has its share of the data.\n";
 
-const shop = new Workshop();
+const shop = new Workshop((await installedPackage()).launcher);
 const ports = await claimPorts();
 afterAll(() => {
   shop.dispose();

@@ -4,7 +4,7 @@
  */
 import { rmSync, writeFileSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
-import { claimPorts, eventually, until } from "@kvorum/testkit";
+import { claimPorts, eventually, installedPackage, until } from "@kvorum/testkit";
 import { Cluster, Redis } from "ioredis";
 import { afterAll, expect, test } from "vitest";
 import { type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
@@ -13,7 +13,7 @@ import { ioredisLoad } from "./client-load.fixture.ts";
 const IDS = [1, 2, 3];
 const HOST = "127.0.0.1";
 
-const shop = new Workshop();
+const shop = new Workshop((await installedPackage()).launcher);
 const ports = await claimPorts();
 afterAll(() => {
   shop.dispose();

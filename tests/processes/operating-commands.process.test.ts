@@ -5,8 +5,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import { fileURLToPath } from "node:url";
-import { claimPorts } from "@kvorum/testkit";
+import { claimPorts, installedPackage } from "@kvorum/testkit";
 import { Cluster } from "ioredis";
 import { afterAll, expect, test } from "vitest";
 import { Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
@@ -15,9 +14,8 @@ import { ioredisLoad } from "./client-load.fixture.ts";
 const HOST = "127.0.0.1";
 const MACHINES = ["apple", "pear", "quince", "kiwi", "mango", "plum"];
 const page = readFileSync(new URL("../../docs/operating.md", import.meta.url), "utf8");
-const launcher = fileURLToPath(new URL("../../packages/cli/bin/kvorum.js", import.meta.url));
 
-const shop = new Workshop();
+const shop = new Workshop((await installedPackage()).launcher);
 const ports = await claimPorts();
 afterAll(() => {
   shop.dispose();
@@ -72,7 +70,7 @@ async function run(heading: string): Promise<void> {
 
 async function runShell(text: string): Promise<void> {
   const servers = MACHINES.map(respOf).join(",");
-  const env = { ...process.env, ROOT: shop.root, NODE: process.execPath, LAUNCHER: launcher };
+  const env = { ...process.env, ROOT: shop.root, NODE: process.execPath, LAUNCHER: shop.launcher };
   const child = spawn("/bin/sh", ["-c", `${SHELL}${text}`], {
     env: { ...env, KVORUM_SERVER: servers },
     stdio: ["ignore", "pipe", "pipe"],

@@ -1,6 +1,6 @@
 /** The commands of the page about regions: one comes and one goes, while a client writes and reads. */
 import { readFileSync, writeFileSync } from "node:fs";
-import { claimPorts } from "@kvorum/testkit";
+import { claimPorts, installedPackage } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { afterAll, expect, test } from "vitest";
 import { type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
@@ -10,7 +10,7 @@ const KEYS = 300;
 const NEWCOMERS = ["lotus", "maple", "bamboo"];
 const page = readFileSync(new URL("../../docs/regions.md", import.meta.url), "utf8");
 
-const shop = new Workshop();
+const shop = new Workshop((await installedPackage()).launcher);
 const ports = await claimPorts();
 afterAll(() => {
   shop.dispose();

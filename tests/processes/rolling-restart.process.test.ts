@@ -2,7 +2,7 @@
  * Members are stopped on purpose and started again, one after the other, while the clients that people use write and read
  * with their defaults. Nobody notices: no request fails, and no acknowledged one is lost.
  */
-import { LocalCluster } from "@kvorum/testkit";
+import { installedPackage, LocalCluster } from "@kvorum/testkit";
 import { Cluster, Redis } from "ioredis";
 import { createClient, createCluster } from "redis";
 import { expect, test } from "vitest";
@@ -29,7 +29,7 @@ async function loadsOn(ports: readonly number[]): Promise<Load[]> {
 }
 
 test("no client notices when members are stopped and started in turn", async () => {
-  const cluster = await LocalCluster.start();
+  const cluster = await LocalCluster.start({ launcher: (await installedPackage()).launcher });
   try {
     const loads = await loadsOn(cluster.members.map((member) => cluster.port(member)));
     const allGoOn = () => Promise.all(loads.map((load) => load.goesOn()));

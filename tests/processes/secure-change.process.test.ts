@@ -3,7 +3,7 @@
  * read, first as they are, then with TLS and a password. No request fails.
  */
 import { readFileSync, writeFileSync } from "node:fs";
-import { claimPorts, eventually, until } from "@kvorum/testkit";
+import { claimPorts, eventually, installedPackage, until } from "@kvorum/testkit";
 import { Cluster, Redis } from "ioredis";
 import { createCluster } from "redis";
 import { afterAll, expect, test } from "vitest";
@@ -13,7 +13,7 @@ import { ioredisLoad, nodeRedisLoad } from "./client-load.fixture.ts";
 const IDS = [1, 2, 3];
 const HOST = "127.0.0.1";
 
-const shop = new Workshop();
+const shop = new Workshop((await installedPackage()).launcher);
 const ports = await claimPorts();
 afterAll(() => {
   shop.dispose();

@@ -7,7 +7,7 @@ import { spawn, type ChildProcess } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
-import { eventually, until } from "@kvorum/testkit";
+import { eventually, installedPackage, until } from "@kvorum/testkit";
 import { afterAll, expect, test } from "vitest";
 import { type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
 import { NetworkLab, whyNoNetworks } from "../../packages/cli/src/network-lab.fixture.ts";
@@ -19,7 +19,7 @@ const PASSWORD = "the first password";
 /** What a stranger may make a member hold. */
 const MEMORY_BYTES_MAX = 64 * 1024 * 1024;
 
-const shop = new Workshop();
+const shop = new Workshop((await installedPackage()).launcher);
 const children: ChildProcess[] = [];
 afterAll(() => {
   for (const child of children) child.kill("SIGKILL");

@@ -1,13 +1,17 @@
 /** Runs the built `kvorum` as people do, and makes sure that nothing of it is left behind. */
-import { claimPorts, commandLineOf, eventually, killNow, processesOf } from "@kvorum/testkit";
+import {
+  CHECKOUT_LAUNCHER,
+  claimPorts,
+  commandLineOf,
+  eventually,
+  killNow,
+  processesOf,
+} from "@kvorum/testkit";
 import { spawn, type ChildProcess } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll } from "vitest";
-
-const launcher = fileURLToPath(new URL("../bin/kvorum.js", import.meta.url));
 
 export interface Ended {
   readonly code: number | null;
@@ -70,12 +74,12 @@ export interface DevJson {
 /** A directory of its own for one test file, and every process that has to do with it. */
 export class Workshop {
   readonly root = mkdtempSync(join(tmpdir(), "kvorum-process-"));
-  readonly #launcher: string;
+  readonly launcher: string;
   readonly #children: ChildProcess[] = [];
 
-  /** `installed` is where in the directory another `kvorum` will be than that of this repository. */
-  constructor(installed?: string) {
-    this.#launcher = installed === undefined ? launcher : join(this.root, installed);
+  /** `launcher` is the `kvorum` to run. Tests that follow the documents give that of `installedPackage`. */
+  constructor(launcher = CHECKOUT_LAUNCHER) {
+    this.launcher = launcher;
   }
 
   path(...names: string[]): string {
@@ -90,7 +94,7 @@ export class Workshop {
     words: readonly string[],
     options: { shell?: string; through?: readonly string[]; ownGroup?: boolean } = {},
   ): Running {
-    const command = [process.execPath, this.#launcher, ...words];
+    const command = [process.execPath, this.launcher, ...words];
     const shell = options.shell === undefined ? [] : ["/bin/sh", "-c", `${options.shell}; exec "$@"`, "sh"];
     const [file = "", ...rest] = [...(options.through ?? []), ...shell, ...command];
     const child = spawn(file, rest, {

@@ -1,16 +1,17 @@
 /** What `npm run package` makes can be installed and used without the repository, a registry and a compiler. */
 import { execFile } from "node:child_process";
-import { mkdirSync, readdirSync } from "node:fs";
-import { fileURLToPath } from "node:url";
+import { readdirSync } from "node:fs";
+import { basename, join } from "node:path";
 import { promisify } from "node:util";
-import { claimPorts } from "@kvorum/testkit";
+import { claimPorts, installedPackage } from "@kvorum/testkit";
 import { afterAll, expect, test } from "vitest";
 import { Workshop } from "./kvorum-process.fixture.ts";
 
 const run = promisify(execFile);
-const script = fileURLToPath(new URL("../../../scripts/package.mjs", import.meta.url));
 
-const shop = new Workshop("prefix/bin/kvorum");
+const { launcher, folder, tarball } = await installedPackage();
+const files = readdirSync(folder, { recursive: true, encoding: "utf8" });
+const shop = new Workshop(launcher);
 const ports = await claimPorts();
 afterAll(() => {
   shop.dispose();
@@ -18,24 +19,9 @@ afterAll(() => {
 });
 
 test("the package installs offline, and its cluster takes writes", async () => {
-  mkdirSync(shop.path("packed"));
-  await run(process.execPath, [script, shop.path("packed")]);
-  const [file = "", ...others] = readdirSync(shop.path("packed"));
-  expect(others).toEqual([]);
-
-  // An empty cache, no network and no scripts: nothing can be fetched or compiled.
-  const places = ["--prefix", shop.path("prefix"), "--cache", shop.path("cache")];
-  await run("npm", [
-    "install",
-    "--global",
-    "--offline",
-    "--ignore-scripts",
-    ...places,
-    shop.path("packed", file),
-  ]);
   const { out } = await shop.run("--version");
   expect(out).toMatch(/^[1-9]?\d+\.\d+\.\d+\n$/);
-  expect(file).toBe(`kvorum-${out.trim()}.tgz`);
+  expect(basename(tarball)).toBe(`kvorum-${out.trim()}.tgz`);
 
   const dev = await shop.dev("--port-base", String(ports.base));
   const redis = async (member: number, ...words: string[]): Promise<string> =>
@@ -47,11 +33,29 @@ test("the package installs offline, and its cluster takes writes", async () => {
   await shop.expectNothingLeft();
 });
 
+test("it makes certificates: a local cluster with TLS and a password takes writes", async () => {
+  const dev = await shop.dev("--secure", "--dir", "secure", "--port-base", String(ports.base));
+  expect(await shop.run("put", "greeting", "hello", "--dir", "secure")).toMatchObject({ code: 0 });
+  expect((await dev.stop("SIGTERM")).code).toBe(0);
+  await shop.expectNothingLeft();
+});
+
+// Commands load many modules only when they need them, so a missing dependency could hide behind a rare command.
+test("every module of kvorum finds what it imports", async () => {
+  const modules = files.filter((name) => /^(node_modules\/@kvorum\/\w+\/)?dist\/.*\.js$/.test(name));
+  expect(modules).toContain("node_modules/@kvorum/server/dist/tls/authority.js");
+  // Importing the server's main.js would run a member.
+  const paths = modules
+    .filter((name) => !name.endsWith("server/dist/main.js"))
+    .map((name) => join(folder, name));
+  const script = "for (const path of process.argv.slice(1)) await import(path); console.log('imported');";
+  const { stdout } = await run(process.execPath, ["--input-type=module", "--eval", script, ...paths]);
+  expect(stdout).toBe("imported\n");
+});
+
 test("it has the pages for users, and nothing for tests", () => {
-  const installed = shop.path("prefix", "lib", "node_modules", "kvorum");
-  const files = readdirSync(installed, { recursive: true, encoding: "utf8" });
   const own = ["LICENSE", "README.md", "bin", "dist", "docs", "node_modules", "package.json"];
-  expect(readdirSync(installed).toSorted()).toEqual(own);
+  expect(readdirSync(folder).toSorted()).toEqual(own);
   expect(files).toContain("docs/examples/kvorum.service");
   expect(files.filter((name) => /\.(ts|map|test\.js|fixture\.js)$/.test(name))).toEqual([]);
 });

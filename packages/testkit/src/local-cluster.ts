@@ -8,13 +8,12 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createConnection } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { Redis } from "ioredis";
+import { CHECKOUT_LAUNCHER } from "./launchers.ts";
 import { claimPorts, type PortBlock } from "./ports.ts";
 import { killNow, processesOf } from "./processes.ts";
 import { orHang, until } from "./waiting.ts";
 
-const launcher = fileURLToPath(new URL("../../cli/bin/kvorum.js", import.meta.url));
 const ADDED = "# added\n";
 
 /**
@@ -36,6 +35,8 @@ export interface LocalClusterOptions {
   readonly regions?: number;
   /** Further options of `kvorum dev`. */
   readonly options?: readonly string[];
+  /** The `kvorum` to run, such as that of `installedPackage`; else that of the checkout. */
+  readonly launcher?: string;
 }
 
 export interface ControlReply {
@@ -62,12 +63,8 @@ export class LocalCluster {
   #said = "";
 
   /** Resolves when all members serve and have met. */
-  static async start({
-    members = 3,
-    regions = 1,
-    options = [],
-  }: LocalClusterOptions = {}): Promise<LocalCluster> {
-    const cluster = new LocalCluster(await claimPorts(), members, regions, options);
+  static async start(options: LocalClusterOptions = {}): Promise<LocalCluster> {
+    const cluster = new LocalCluster(await claimPorts(), options);
     try {
       await cluster.#up();
     } catch (error) {
@@ -77,7 +74,8 @@ export class LocalCluster {
     return cluster;
   }
 
-  private constructor(ports: PortBlock, size: number, regions: number, options: readonly string[]) {
+  private constructor(ports: PortBlock, wish: LocalClusterOptions) {
+    const { members: size = 3, regions = 1, options = [], launcher = CHECKOUT_LAUNCHER } = wish;
     this.#ports = ports;
     this.members = Array.from({ length: size * regions }, (_, index) => index + 1);
     const place = ["--dir", this.root, "--port-base", String(ports.base)];
