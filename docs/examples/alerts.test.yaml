@@ -160,6 +160,21 @@ tests:
           - { labels: '{alertname="KvorumPauses"}', value: 1 }
           - { labels: '{alertname="KvorumSlow"}', value: 1 }
           - { labels: '{alertname="KvorumUnknownOutcomes"}', value: 1 }
+  - name: "a certificate enters its last 14 days, and its renewal cannot be used"
+    interval: 1m
+    input_series:
+      # 14 days and 70 minutes after the test begins.
+      - { series: kvorum_certificate_ends_seconds, values: "1213800x120" }
+      - { series: kvorum_certificate_unusable, values: "0x60 1x60" }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 60m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 85m
+        exp_samples:
+          - { labels: '{alertname="KvorumCertificateEnds"}', value: 1 }
+          - { labels: '{alertname="KvorumCertificateUnusable"}', value: 1 }
   - name: "the conflict ledger is full, the last scrub ended 30 days ago, and a member is away for longer than a day"
     interval: 1m
     input_series:

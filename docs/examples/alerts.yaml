@@ -39,6 +39,15 @@ groups:
         for: 5m
         annotations:
           summary: "{{ $labels.instance }} refuses writes when diskReserveBytes is reached: add space"
+      - alert: KvorumCertificateUnusable
+        expr: kvorum_certificate_unusable == 1
+        for: 5m
+        annotations:
+          summary: "{{ $labels.instance }} could not restart with its certificate files: kvorum status says why"
+      - alert: KvorumCertificateEnds
+        expr: kvorum_certificate_ends_seconds - time() < 14 * 86400
+        annotations:
+          summary: "the certificate of {{ $labels.instance }} or its authority ends within 14 days: renew it"
       - alert: KvorumCorruptRecords
         expr: rate(kvorum_corrupt_records_total[1h]) > 0
         annotations:

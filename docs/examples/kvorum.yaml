@@ -10,7 +10,8 @@ cluster: orchard
 # Each machine needs ca.pem and the two files of its own member.
 tls:
   dir: /etc/kvorum/certs
-# The password of the user "default", until there are others: openssl rand -hex 16 > password
+# The password of the user "default", until there are others. Make it once, for all machines:
+#   openssl rand -hex 16 > password
 passwordFile: /etc/kvorum/password
 
 listen:

@@ -43,8 +43,10 @@ test("a member has every metric and every label that they name", async () => {
   for (const path of [...files, "docs/operating.md"]) {
     const wanted = selected(read(path));
     expect(wanted.length).toBeGreaterThan(15);
-    // Where there is one region, none is behind.
-    const missing = wanted.filter((name) => !offered.has(name) && !name.startsWith("kvorum_region_"));
+    // Where there is one region, none is behind. Metrics of certificates are read in secure-advice.process.test.ts.
+    const missing = wanted.filter(
+      (name) => !offered.has(name) && !/^kvorum_(region|certificate)_/.test(name),
+    );
     expect({ path, missing }).toEqual({ path, missing: [] });
   }
 });

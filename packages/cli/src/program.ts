@@ -1,5 +1,5 @@
 /** The `kvorum` command with its subcommands and exit codes. */
-import { RELEASE } from "@kvorum/server";
+import { clientSettings, RELEASE } from "@kvorum/server";
 import { Command, CommanderError } from "commander";
 import { addBudget } from "./commands/budget.ts";
 import { addCerts } from "./commands/certs.ts";
@@ -13,6 +13,7 @@ import { addHints } from "./commands/hints.ts";
 import { addHotKeys } from "./commands/hotkeys.ts";
 import { addInit } from "./commands/init.ts";
 import { addMember } from "./commands/member.ts";
+import { choiceOf } from "./commands/member-choice.ts";
 import { addMembers } from "./commands/members.ts";
 import { addMoves } from "./commands/moves.ts";
 import { addNamespaces } from "./commands/namespaces.ts";
@@ -25,8 +26,8 @@ import { addStatus } from "./commands/status.ts";
 import { addValues } from "./commands/values.ts";
 import { addVerify } from "./commands/verify.ts";
 import { accessOf, useAccess } from "./client/access.ts";
-import { EXIT, Failure, type ExitCode } from "./shell/failure.ts";
-import type { AccessOptions } from "./shell/options.ts";
+import { EXIT, Failure, type ExitCode, withConfigErrors } from "./shell/failure.ts";
+import type { CommonOptions } from "./shell/options.ts";
 import { explainErrors } from "./shell/suggestions.ts";
 import { printJson, type Terminal } from "./shell/terminal.ts";
 import { WaitingNotice } from "./shell/waiting-notice.ts";
@@ -37,8 +38,9 @@ Try:
   kvorum put greeting hello   then get, explain, delete
   kvorum status               what is wrong, and how each member does
 
-Which members are asked: --server HOST:PORT or KVORUM_SERVER; else those of the
-cluster in ./.kvorum (or --dir), then 127.0.0.1:7401 and 127.0.0.1:7400.
+Which members are asked: --server HOST:PORT, those of --config FILE, or
+KVORUM_SERVER; else those of the cluster in ./.kvorum (or --dir), then
+127.0.0.1:7401 and 127.0.0.1:7400.
 
 Exit codes: 0 yes; 1 no (absent, differs, a condition does not hold); 2 usage or
 configuration; 3 no member could be reached; 4 refused, or a limit; 5 the
@@ -49,8 +51,8 @@ export async function run(argv: readonly string[], terminal: Terminal): Promise<
   let code: ExitCode = EXIT.yes;
   const notice = new WaitingNotice(terminal);
   const program = build(notice.terminal, (ended) => (code = ended));
-  program.hook("preAction", (_, command) => {
-    useAccess(accessOf(command.opts<AccessOptions>(), terminal.env));
+  program.hook("preAction", async (_, command) => {
+    await withConfigErrors(() => chooseAccess(command, terminal.env));
     notice.begin(awaitedBy(command));
   });
   try {
@@ -65,6 +67,24 @@ export async function run(argv: readonly string[], terminal: Terminal): Promise<
   } finally {
     notice.end();
   }
+}
+
+/** With `--config`, a command that asks a cluster takes from that file what options and variables do not say. */
+async function chooseAccess(command: Command, env: Terminal["env"]): Promise<void> {
+  const options = command.opts<CommonOptions>();
+  const { config, server } = options;
+  const settings =
+    config !== undefined && asksCluster(command)
+      ? await clientSettings(choiceOf(config, {}, env))
+      : undefined;
+  useAccess(accessOf(options, env, settings));
+  // The members of the file come before KVORUM_SERVER, which may be set for another cluster.
+  if (settings !== undefined && server === undefined)
+    command.setOptionValue("server", settings.servers.join(","));
+}
+
+function asksCluster(command: Command): boolean {
+  return command.options.some(({ long }) => long === "--server");
 }
 
 function build(terminal: Terminal, done: (code: ExitCode) => void): Command {
@@ -120,7 +140,7 @@ function termOf(command: Command): string {
 function awaitedBy(command: Command): string | null {
   const name = command.name();
   if (command.parent?.name() === "dev") return `the local cluster to ${[name, ...command.args].join(" ")}`;
-  if (!command.options.some(({ long }) => long === "--server")) return null;
+  if (!asksCluster(command)) return null;
   const { server } = command.opts<{ server?: string }>();
   const answer = server === undefined ? "the cluster to answer" : `${server} to answer`;
   const piped = name === "put" && [undefined, "-"].includes(command.args[1]);

@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs";
 import { readClusterSecret } from "./config/cluster-secret.ts";
 import type { MemberConfig } from "./config/member-config.ts";
+import { unreadableFile } from "./config/unreadable-file.ts";
 import { StartRefusal } from "./start-refusal.ts";
 import { Certificates } from "./tls/certificates.ts";
 
@@ -14,44 +15,43 @@ export interface Credentials {
   readonly firstPassword: string | null;
 }
 
-/** Throws `StartRefusal`. */
-export function credentialsOf({ secretFile, tls, topology, self, firstPassword }: MemberConfig): Credentials {
+/** Rejects with `StartRefusal`. */
+export async function credentialsOf(config: MemberConfig): Promise<Credentials> {
+  const { secretFile, tls, topology, self, firstPassword } = config;
   const { cluster, members } = topology;
   const member = members.find(({ id }) => id === self)?.name ?? "";
   return {
-    secret: tls?.mode === "require" ? null : orRefuse("SECRET", () => readClusterSecret(secretFile)),
-    firstPassword: firstPassword === null ? null : orRefuse("PASSWORD", () => passwordOf(firstPassword)),
+    secret: tls?.mode === "require" ? null : await orRefuse("SECRET", () => readClusterSecret(secretFile)),
+    firstPassword:
+      firstPassword === null ? null : await orRefuse("PASSWORD", () => passwordOf(firstPassword)),
     certificates:
-      tls === null ? null : orRefuse("CERTIFICATE", () => new Certificates(tls, { cluster, member })),
+      tls === null ? null : await orRefuse("CERTIFICATE", () => Certificates.open(tls, { cluster, member })),
   };
 }
 
 const PASSWORD_CHARS_MIN = 8;
+const SAME_PASSWORD =
+  "all members need the same password, so copy it from another member; only for the first member of a new cluster make one with: openssl rand -hex 16";
 
-function passwordOf(given: NonNullable<MemberConfig["firstPassword"]>): string {
+/** Throws an `Error` whose text says what to do. */
+export function passwordOf(given: NonNullable<MemberConfig["firstPassword"]>): string {
   const where = "file" in given ? given.file : "KVORUM_FIRST_PASSWORD";
   let text: string;
   try {
     text = "file" in given ? readFileSync(given.file, "utf8") : given.text;
   } catch (error) {
-    const code = error instanceof Error && "code" in error ? String(error.code) : String(error);
-    throw new Error(
-      `the first password in ${where} cannot be read (${code}); make one with: openssl rand -hex 16`,
-      {
-        cause: error,
-      },
-    );
+    throw new Error(unreadableFile(where, error, `${SAME_PASSWORD} > ${where}`), { cause: error });
   }
   const password = text.replace(/\r?\n$/, "");
   if (password.length >= PASSWORD_CHARS_MIN) return password;
   throw new Error(
-    `the first password in ${where} has ${password.length} characters, and ${PASSWORD_CHARS_MIN} is the least; make one with: openssl rand -hex 16`,
+    `the first password in ${where} has ${password.length} characters, and ${PASSWORD_CHARS_MIN} is the least; ${SAME_PASSWORD}`,
   );
 }
 
-function orRefuse<T>(code: string, read: () => T): T {
+async function orRefuse<T>(code: string, read: () => T | Promise<T>): Promise<T> {
   try {
-    return read();
+    return await read();
   } catch (error) {
     throw new StartRefusal(code, error instanceof Error ? error.message : String(error));
   }

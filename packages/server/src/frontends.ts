@@ -43,7 +43,7 @@ export class Frontends {
     const data = new DataSize(config.dir);
     const loop = new LoopWatch(log);
     const { slowRequestMs, allowFlush, clients: limits, insecure } = config;
-    const host = (): HostStatus => hostStatus({ release: RELEASE, disk, data, loop, insecure });
+    const host = (): HostStatus => hostStatus({ release: RELEASE, disk, data, loop, insecure, certificates });
     const doorOf = (listener: "redis" | "http"): DoorMaker | null =>
       certificates === null || config.tls === null
         ? null
@@ -68,7 +68,7 @@ export class Frontends {
     this.#loop = loop;
     this.#resp = resp;
     const access = new HttpAccess(resp.users, resp.logins);
-    this.#http = new HttpServer({ member, events: log, metrics, access, door: doorOf("http") });
+    this.#http = new HttpServer({ member, events: log, metrics, access, certificates, door: doorOf("http") });
   }
 
   /** Probes and metrics, from the start. */

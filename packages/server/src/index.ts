@@ -1,8 +1,10 @@
 /** API for the command line. */
+import type { ClientSettings } from "./client-settings.ts";
 import type { Joining } from "./joined.ts";
 import type { ConfigCheck, ConfigChoice } from "./config/load-config.ts";
 import type { CertificateNeeds } from "./config/parse-config.ts";
 
+export type { ClientSettings } from "./client-settings.ts";
 export { parseAddress } from "./config/address.ts";
 export { ConfigError } from "./config/member-config.ts";
 export { memberEntry } from "./member-entry.ts";
@@ -26,6 +28,12 @@ export async function joiningMember(
 ): Promise<Joining | null> {
   const { joiningMember: join } = await import("./joined.ts");
   return join(choice, servers);
+}
+
+/** How a client reaches the cluster of a configuration. Rejects with `ConfigError`. */
+export async function clientSettings(choice: Pick<ConfigChoice, "config" | "self">): Promise<ClientSettings> {
+  const { clientSettingsOf } = await import("./client-settings.ts");
+  return clientSettingsOf(choice.config, choice.self);
 }
 
 /** Whom a configuration needs certificates for, and where. */

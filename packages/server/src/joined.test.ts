@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { loadConfig } from "./config/load-config.ts";
 import { joiningMember, withJoined } from "./joined.ts";
 
-test("a member that is to join a cluster never starts as one of its own", () => {
+test("a member that is to join a cluster never starts as one of its own", async () => {
   const dir = mkdtempSync(join(tmpdir(), "kvorum-joined-"));
   onTestFinished(() => rmSync(dir, { recursive: true }));
   const config = join(dir, "kiwi.yaml");
@@ -14,10 +14,10 @@ test("a member that is to join a cluster never starts as one of its own", () => 
   writeFileSync(config, `cluster: orchard\njoin: ["apple:7400"]\nmembers: [${member}]\n`);
   const choice = { config, dir: join(dir, "data"), self: null };
   expect(() => withJoined(config, loadConfig(choice))).toThrow(/has not joined yet; kvorum start --config/);
-  expect(() => joiningMember(choice, [])).toThrow(
+  await expect(joiningMember(choice, [])).rejects.toThrow(
     /the cluster's secret is missing; copy it .* to .*orchard.secret/,
   );
   writeFileSync(join(dir, "orchard.secret"), "x".repeat(64));
-  expect(joiningMember(choice, [])?.servers).toEqual(["apple:7400"]);
-  expect(joiningMember(choice, ["pear:7400"])?.servers).toEqual(["pear:7400"]);
+  expect((await joiningMember(choice, []))?.servers).toEqual(["apple:7400"]);
+  expect((await joiningMember(choice, ["pear:7400"]))?.servers).toEqual(["pear:7400"]);
 });

@@ -10,6 +10,8 @@ import { parseAddress } from "./config/address.ts";
 import { loadConfig, type ConfigChoice } from "./config/load-config.ts";
 import { ConfigError, type MemberConfig } from "./config/member-config.ts";
 import { LISTS_ITSELF_ALONE } from "./config/parse-config.ts";
+import { credentialsOf } from "./credentials.ts";
+import { StartRefusal } from "./start-refusal.ts";
 import { JOINED_FILE, writeDurably } from "./storage/own-place.ts";
 
 type Joined = AdminAnswers["ADD-MEMBER"];
@@ -28,7 +30,10 @@ export interface Joining {
  * Its configuration lists this member alone, with any id. `servers` come before `join` of the configuration; null: neither
  * names any, so this member joins no cluster. Throws `ConfigError`.
  */
-export function joiningMember(choice: ConfigChoice, servers: readonly string[]): Joining | null {
+export async function joiningMember(
+  choice: ConfigChoice,
+  servers: readonly string[],
+): Promise<Joining | null> {
   const config = loadConfig(choice);
   const { topology, self, dir } = config;
   const asked = servers.length > 0 ? servers : config.join.map(addressText);
@@ -48,8 +53,11 @@ export function joiningMember(choice: ConfigChoice, servers: readonly string[]):
     writeDurably(join(dir, JOINED_FILE), () => JSON.stringify(joined));
   };
   if (read(choice.config, dir) !== null) return { servers: asked, words: null, keep };
+  // Credentials and directory are checked before the cluster counts on a member that could not start.
+  await credentialsOf(config).catch((error: unknown) => {
+    throw error instanceof StartRefusal ? problem(choice.config, error.message) : error;
+  });
   try {
-    // Before the cluster counts on a member that could not start.
     mkdirSync(dir, { recursive: true, mode: 0o700 });
   } catch (error) {
     throw problem(choice.config, `the data directory ${dir} cannot be made (${String(error)})`);

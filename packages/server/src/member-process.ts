@@ -62,7 +62,7 @@ export async function startMember(
   isStopAsked: () => boolean = () => false,
 ): Promise<RunningMember> {
   const turn = new Turn((error) => log.fatal("assertion", stackOf(error)));
-  const credentials = credentialsOf(config);
+  const credentials = await credentialsOf(config);
   await loadNativeSums();
   const storage = await open(config, log, turn);
   try {

@@ -1,6 +1,7 @@
 /** How this command speaks with members: chosen once, before the first is asked. */
 import { readFileSync } from "node:fs";
 import type { ConnectionOptions } from "node:tls";
+import type { ClientSettings } from "@kvorum/server";
 import { usage, wordsOf } from "../shell/failure.ts";
 import type { AccessOptions } from "../shell/options.ts";
 
@@ -24,8 +25,11 @@ export function currentAccess(): Access {
   return chosen;
 }
 
-/** Options come before the environment. A password is in no option: those can be seen in the list of processes. */
-export function accessOf(options: AccessOptions, env: Env): Access {
+/**
+ * Options come before the environment, and that before `settings`, which are from a member's configuration. A password is in no
+ * option: those can be seen in the list of processes.
+ */
+export function accessOf(options: AccessOptions, env: Env, settings?: ClientSettings): Access {
   const file = (option: "ca" | "cert" | "key" | "passwordFile", variable: string): Buffer | undefined => {
     const path = options[option] ?? env[variable] ?? "";
     if (path === "") return undefined;
@@ -35,12 +39,15 @@ export function accessOf(options: AccessOptions, env: Env): Access {
       throw usage(`${path} cannot be read (${variable}): ${wordsOf(error)}`);
     }
   };
-  const [ca, cert, key] = [file("ca", "KVORUM_CA"), file("cert", "KVORUM_CERT"), file("key", "KVORUM_KEY")];
+  const ca = file("ca", "KVORUM_CA") ?? settings?.ca();
+  const named = { cert: file("cert", "KVORUM_CERT"), key: file("key", "KVORUM_KEY") };
+  const { cert, key } = named.cert === undefined ? (settings?.identity() ?? named) : named;
   const isSecure = options.tls === true || (env["KVORUM_TLS"] ?? "") !== "" || ca !== undefined;
   const given = file("passwordFile", "KVORUM_PASSWORD_FILE")
     ?.toString()
     .replace(/\r?\n$/, "");
-  const password = given ?? env["KVORUM_PASSWORD"] ?? "";
   const user = options.user ?? env["KVORUM_USER"] ?? "default";
+  // The password of a configuration is that of the user default, and must not be tried for another user.
+  const password = (given ?? env["KVORUM_PASSWORD"]) || (user === "default" && settings?.password()) || "";
   return { tls: isSecure ? { ca, cert, key } : null, login: password === "" ? null : { user, password } };
 }

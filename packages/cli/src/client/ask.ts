@@ -39,16 +39,35 @@ export async function ask(servers: readonly string[], question: Question): Promi
     }
     left = silent;
   }
-  const tried = [...reasons.values()];
-  const isHungUp = tried.some((reason) => /Connection is closed|ECONNRESET/.test(reason));
-  throw new Failure(
-    EXIT.unreachable,
-    "UNREACHABLE",
-    `no member answered (${tried.join("; ")})`,
-    isHungUp && currentAccess().tls === null
-      ? "if the member speaks TLS, say who signs its certificate with --ca FILE"
-      : "start a local cluster with: kvorum dev; or name a member with --server HOST:PORT",
-  );
+  const tried = [...reasons.values()].join("; ");
+  throw new Unreachable(tried);
+}
+
+/** No member has answered. `cause` lets a command give advice that fits its own options. */
+export class Unreachable extends Failure {
+  override readonly cause: keyof typeof NEXT;
+
+  /** `tried`: each server, and why it did not answer. */
+  constructor(tried: string) {
+    const cause = likelyCause(tried);
+    super(EXIT.unreachable, "UNREACHABLE", `no member answered (${tried})`, NEXT[cause]);
+    this.cause = cause;
+  }
+}
+
+const NEXT = {
+  "needs-tls":
+    "if the member speaks TLS, give --config FILE, or say who signs its certificate with --ca FILE",
+  "other-name": "call the member by a name in its certificate, which are the addresses in its configuration",
+  "other-authority": "use a copy of the ca.pem that the members have",
+  away: "start a local cluster with: kvorum dev; or name a member with --server HOST:PORT",
+};
+
+function likelyCause(tried: string): keyof typeof NEXT {
+  if (currentAccess().tls === null)
+    return /Connection is closed|ECONNRESET/.test(tried) ? "needs-tls" : "away";
+  if (tried.includes("altnames")) return "other-name";
+  return /unable to (verify|get)|self.signed|signature failure/.test(tried) ? "other-authority" : "away";
 }
 
 /** Why another member may be asked. Throws what ends the question. */

@@ -1,7 +1,9 @@
 /** Adds a member to a running cluster before its first start. */
-import { ConfigError, joiningMember, type ConfigChoice } from "@kvorum/server";
-import { EXIT, Failure } from "../shell/failure.ts";
-import { askAdmin, type AdminReply } from "./ask.ts";
+import { clientSettings, joiningMember, type ConfigChoice } from "@kvorum/server";
+import { EXIT, Failure, withConfigErrors } from "../shell/failure.ts";
+import type { Terminal } from "../shell/terminal.ts";
+import { accessOf, useAccess } from "./access.ts";
+import { askAdmin, Unreachable, type AdminReply } from "./ask.ts";
 import { ADMIN_MS } from "./each-member.ts";
 
 /** A member answers when all that it reaches know of the new one. */
@@ -12,27 +14,32 @@ export interface JoinOptions {
   readonly servers: readonly string[];
   /** The name of a lost member whose place it takes. */
   readonly replace?: string | undefined;
+  /** Its variables come before `tls` and `passwordFile` of the configuration. */
+  readonly env: Terminal["env"];
 }
 
 /** Does nothing for a member that has joined before, or joins none. */
 export async function joinCluster(choice: ConfigChoice, options: JoinOptions): Promise<void> {
-  await explained(async () => {
+  await withConfigErrors(async () => {
     const joining = await joiningMember(choice, options.servers);
     if (joining === null && options.replace !== undefined) throw joinsNone();
     if (joining === null || joining.words === null) return;
     const said = [...joining.words, ...replacing(options)];
-    joining.keep((await askAdmin(joining.servers, JOIN_MS, "ADD-MEMBER", said)).value);
+    const added = await asMember(choice, options, () =>
+      askAdmin(joining.servers, JOIN_MS, "ADD-MEMBER", said),
+    );
+    joining.keep(added.value);
   });
 }
 
 /** What would move, also as the member's own words; null: it has joined before. */
 export function joinTrial(choice: ConfigChoice, options: JoinOptions): Promise<AdminReply<"MOVES"> | null> {
-  return explained(async () => {
+  return withConfigErrors(async () => {
     const joining = await joiningMember(choice, options.servers);
     if (joining === null) throw joinsNone();
     if (joining.words === null) return null;
     const said = ["ADD-MEMBER", ...joining.words, ...replacing(options)];
-    return await askAdmin(joining.servers, ADMIN_MS, "MOVES", said);
+    return await asMember(choice, options, () => askAdmin(joining.servers, ADMIN_MS, "MOVES", said));
   });
 }
 
@@ -45,11 +52,28 @@ function replacing({ replace }: JoinOptions): readonly string[] {
   return replace === undefined ? [] : ["REPLACES", replace];
 }
 
-async function explained<T>(work: () => Promise<T>): Promise<T> {
+/** Asks the cluster with the TLS files and the password of the joining member's own configuration. */
+async function asMember<T>(choice: ConfigChoice, { env }: JoinOptions, ask: () => Promise<T>): Promise<T> {
+  useAccess(accessOf({}, env, await clientSettings(choice)));
   try {
-    return await work();
+    return await ask();
   } catch (error) {
-    if (!(error instanceof ConfigError)) throw error;
-    throw new Failure(EXIT.usage, "CONFIG", error.message);
+    if (!(error instanceof Failure)) throw error;
+    throw new Failure(error.exitCode, error.code, error.message, nextStep(error, choice.config));
   }
+}
+
+/** The usual advice names options such as `--ca`, which `kvorum start` does not have. */
+function nextStep(failure: Failure, config: string): string {
+  const asAdmin = "start once with KVORUM_USER and KVORUM_PASSWORD of a user that may run KV.ADMIN";
+  if (failure.code === "NOAUTH")
+    return `copy the password file of another member, and name it as passwordFile in ${config}`;
+  if (failure.code === "WRONGPASS")
+    return `copy the password file of another member; if ACL SETUSER has changed that password, ${asAdmin}`;
+  if (failure.code === "NOPERM") return asAdmin;
+  if (!(failure instanceof Unreachable)) return failure.next;
+  if (failure.cause === "needs-tls")
+    return `if the cluster speaks TLS, make this member's certificate where ca.key is (kvorum certs create), and add "tls: {}" to ${config}`;
+  if (failure.cause !== "away") return failure.next;
+  return `join (or --join) must name the client address of a running member, and tls in ${config} must be as in that member's file`;
 }

@@ -1,7 +1,8 @@
 /** `kvorum certs create`: an authority and certificates, for clusters that have none. */
 import type { Command } from "commander";
 import { ConfigError, certificateNeeds } from "@kvorum/server";
-import { resolve } from "node:path";
+import { existsSync } from "node:fs";
+import { join, resolve } from "node:path";
 import { EXIT, Failure, systemCodeOf, usage, wordsOf } from "../shell/failure.ts";
 import { wholeNumber } from "../shell/options.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
@@ -18,6 +19,7 @@ interface CreateOptions {
 
 const DAYS = 365;
 const DAYS_MAX = 3_650;
+const WHERE_THE_KEY_IS = "run this on the machine that has ca.key, with --dir naming its directory";
 const USER_NAME = /^[A-Za-z0-9._-]{1,64}$/;
 
 export function addCerts(program: Command, terminal: Terminal): void {
@@ -59,8 +61,13 @@ async function create(options: CreateOptions): Promise<{ dir: string; made: stri
         `${JSON.stringify(name)} is no user's name: 1 to 64 letters, digits, dots, dashes or underscores`,
       );
   try {
-    const { cluster, members, dir: configured } = await certificateNeeds(config);
+    const { cluster, members, joins, dir: configured } = await certificateNeeds(config);
     const dir = options.dir === undefined ? configured : resolve(options.dir);
+    // Certificates of a second authority would be rejected by all members of the running cluster.
+    if ((joins || renew) && !newAuthority && !existsSync(join(dir, "ca.pem"))) {
+      const text = `${dir} has no ca.pem, and a running cluster accepts only certificates of its own authority; nothing was made`;
+      throw new Failure(EXIT.refused, "FILES", text, WHERE_THE_KEY_IS);
+    }
     const { makeCertificateFiles } = await import("@kvorum/server/certificate-files");
     const certificates = [
       ...members.map((member) => ({ ...member, use: "member" as const })),
@@ -72,8 +79,11 @@ async function create(options: CreateOptions): Promise<{ dir: string; made: stri
     };
   } catch (error) {
     if (error instanceof ConfigError) throw new Failure(EXIT.usage, "CONFIG", error.message);
-    if (systemCodeOf(error) === "") throw error;
-    const next = "give --dir the directory with ca.key, or make another authority with --new-authority";
+    if (error instanceof Failure || systemCodeOf(error) === "") throw error;
+    const next =
+      systemCodeOf(error) === "ENOENT"
+        ? `${WHERE_THE_KEY_IS}; if ca.key is lost, begin another authority with --new-authority`
+        : "give --dir a directory that this user may read and write";
     throw new Failure(EXIT.refused, "FILES", wordsOf(error), next);
   }
 }

@@ -47,7 +47,7 @@ export function addStart(program: Command, terminal: Terminal, done: (code: Exit
     )
     .action(async ({ config, join, replace, dryRun, json, ...options }: StartOptions) => {
       const choice = choiceOf(config, options, terminal.env);
-      const way = { servers: join === undefined ? [] : [join], replace };
+      const way = { servers: join === undefined ? [] : [join], replace, env: terminal.env };
       if (dryRun === true) {
         const trial = await joinTrial(choice, way);
         if (trial === null)

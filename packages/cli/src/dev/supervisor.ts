@@ -161,7 +161,10 @@ export class Supervisor implements ChildHandler, LinksHandler {
     const others = this.#children.filter(({ plan }) => plan.name !== name);
     const up = others.filter(({ state }) => state === "up");
     const servers = (up.length > 0 ? up : others).map(({ plan }) => respOf(plan));
-    await joinCluster({ config: this.#directory.configFile(name), dir: null, self: null }, { servers });
+    await joinCluster(
+      { config: this.#directory.configFile(name), dir: null, self: null },
+      { servers, env: {} },
+    );
   }
 
   #answerForMember({ verb, member }: MemberRequest): Promise<ControlAnswer> {

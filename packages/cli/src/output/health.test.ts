@@ -35,6 +35,7 @@ const whole: StatusRow = {
     diskTotalBytes: 100 * GIB,
     dataBytes: 3 * GIB,
     insecure: false,
+    certificate: null,
   },
 };
 

@@ -29,6 +29,9 @@ const CLOCK_OFFSET_MS = 1_000;
 /** A member may be away for so long before deleted records that wait for it are worth a look. */
 const BLOCKED_MS_MAX = 86_400_000;
 
+/** As long before its end as the log of a member warns of a certificate. */
+const CERTIFICATE_LEFT_MS_MIN = 14 * 86_400_000;
+
 /** Regions are always a little behind each other. */
 const BEHIND_MS_MAX = 5_000;
 
@@ -64,6 +67,8 @@ function wrongWith({ member, status, error }: Seen, seen: readonly Seen[]): stri
     found.push(
       `the clock of ${member.name} is too far ahead: it coordinates no writes; check time synchronisation`,
     );
+  const problem = status.process.certificate?.problem ?? "";
+  if (problem !== "") found.push(`${member.name} cannot use its certificate files: ${problem}`);
   return found;
 }
 
@@ -73,10 +78,12 @@ function silence({ name, resp }: MemberRow, seen: readonly Seen[]): string {
   const views = seen.flatMap(({ member, status }) =>
     (status?.peers ?? [])
       .filter((peer) => peer.name === name)
-      .map(({ state }) => ({ by: member.name, state })),
+      .map(({ state, reason }) => ({ by: member.name, state, reason })),
   );
   const reachedBy = views.filter(({ state }) => state === "up").map(({ by }) => by);
   if (reachedBy.length > 0) return `${text}, but is reached by ${reachedBy.join(", ")}`;
+  const rejecting = views.find(({ reason }) => reason.includes("certificate"));
+  if (rejecting !== undefined) return `${text}; ${rejecting.by} says: ${rejecting.reason}`;
   return views.length === 0 ? text : `${text}, nor to the other members`;
 }
 
@@ -183,12 +190,21 @@ function toLookAt({ member: { name }, status }: Seen): string[] {
       `${name} keeps ${waiting} deleted records (${bytesText(waitingBytes)}) until ${awaited.join(", ")} returns; if that ` +
         "is lost, give it up with kvorum member remove NAME --lost",
     );
-  found.push(...notVerified(name, status));
+  found.push(...notVerified(name, status), ...certificateEnd(name, status));
   for (const { name: peer, state, clockOffsetMs } of peers) {
     if (state === "up" && clockOffsetMs >= CLOCK_OFFSET_MS)
       found.push(`the clock of ${peer} is ${durationText(clockOffsetMs)} ahead of that of ${name}`);
   }
   return found;
+}
+
+/** A certificate that has ended is told among what is wrong. */
+function certificateEnd(name: string, { process: { certificate } }: StatusRow): string[] {
+  const leftMs = (certificate?.endsMs ?? Infinity) - Date.now();
+  if (leftMs <= 0 || leftMs >= CERTIFICATE_LEFT_MS_MIN) return [];
+  return [
+    `the certificate of ${name} or its authority ends in ${durationText(leftMs)}; renew it where ca.key is (kvorum certs create --renew)`,
+  ];
 }
 
 /** A peer that is away is told of already. */

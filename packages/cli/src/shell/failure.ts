@@ -1,4 +1,5 @@
 /** Errors of commands: a message, the next step and an exit code. */
+import { ConfigError } from "@kvorum/server";
 
 /**
  * The exit codes of `kvorum`. 0 yes; 1 no (absent, differs); 2 usage or configuration; 3 no member could be reached;
@@ -26,6 +27,16 @@ export class Failure extends Error {
 
 export function usage(message: string, next = ""): Failure {
   return new Failure(EXIT.usage, "USAGE", message, next);
+}
+
+/** Runs work that reads a configuration; the errors of that become a `Failure`. */
+export async function withConfigErrors<T>(work: () => Promise<T>): Promise<T> {
+  try {
+    return await work();
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+    throw new Failure(EXIT.usage, "CONFIG", error.message);
+  }
 }
 
 /** What an error of unknown make says, on one line or more. */

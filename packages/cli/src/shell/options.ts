@@ -14,6 +14,7 @@ export interface AccessOptions {
 export interface CommonOptions extends AccessOptions {
   readonly json?: boolean;
   readonly server?: string;
+  readonly config?: string;
   readonly dir: string;
 }
 
@@ -21,6 +22,7 @@ export function withCommonOptions(command: Command): Command {
   return command
     .option("--json", "print JSON")
     .option("--server <host:port>", "ask this member only (also: KVORUM_SERVER)")
+    .option("--config <file>", "a member's kvorum.yaml: its members, authority and password")
     .option("--dir <dir>", "where to look for a local cluster", ".kvorum")
     .option("--tls", "speak TLS (also: KVORUM_TLS=1)")
     .option("--ca <file>", "who signs the members' certificates; means --tls (also: KVORUM_CA)")

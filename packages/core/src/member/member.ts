@@ -328,7 +328,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#links.onTurnEnd();
   }
 
-  onLinkUp(link: LinkId, peer: MemberId, lane: Lane | null, certified?: string): void {
+  onLinkUp(link: LinkId, peer: MemberId, lane: Lane | null, certified?: readonly string[]): void {
     this.#links.onLinkUp(link, peer, lane, certified);
   }
 

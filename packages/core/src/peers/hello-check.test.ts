@@ -118,9 +118,14 @@ describe("what a HELLO says of ourselves", () => {
   });
 
   it("must be what the certificate says", () => {
-    const judge = (certified: string | null): string =>
+    const judge = (certified: readonly string[] | null): string =>
       member2(0).judge(helloOf1({}), 0, "foreground", certified).outcome;
-    expect([null, "member-1", "member-2"].map(judge)).toEqual(["agreed", "agreed", "refused"]);
+    expect([null, ["member-1"], ["member-2"], ["member-3", "member-1"]].map(judge)).toEqual([
+      "agreed",
+      "agreed",
+      "refused",
+      "agreed",
+    ]);
   });
 
   it("is put in words when it stops us", () => {

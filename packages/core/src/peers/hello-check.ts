@@ -73,14 +73,14 @@ export class HelloCheck {
 
   /**
    * Judges their HELLO. `dialled`: whom we meant to call; 0 when it is they who call. `lane`: of that call. `certified`: the
-   * member whose certificate they have; null: they need none. `told`: the digest that our HELLO named, if it is sent: both sides
+   * members that their certificate names; null: they need none. `told`: the digest that our HELLO named, if it is sent: both sides
    * compare the same two, though one may use a later topology by now.
    */
   judge(
     hello: Hello,
     dialled: MemberId,
     lane: Lane,
-    certified: string | null = null,
+    certified: readonly string[] | null = null,
     told = this.#parts.topology.digest,
   ): Verdict {
     const { self, topology, memory } = this.#parts;
@@ -96,11 +96,11 @@ export class HelloCheck {
         `member ${self} speaks peer protocol ${PROTOCOL_MIN} to ${PROTOCOL_MAX}, member ${hello.member} ${hello.protocolMin} to ${hello.protocolMax}`,
       );
     }
-    const name = topology.members.find(({ id }) => id === hello.member)?.name ?? certified;
-    if (certified !== null && name !== certified) {
+    const name = topology.members.find(({ id }) => id === hello.member)?.name;
+    if (certified !== null && name !== undefined && !certified.includes(name)) {
       return refused(
         "MEMBER",
-        `the certificate of member ${JSON.stringify(certified)} cannot speak for member ${JSON.stringify(name)}`,
+        `the certificate of member ${JSON.stringify(certified.join(", "))} cannot speak for member ${JSON.stringify(name)}`,
       );
     }
     if (hello.clusterId !== 0 && memory.clusterId !== 0 && hello.clusterId !== memory.clusterId)

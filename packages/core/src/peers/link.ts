@@ -66,8 +66,8 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
   peer: MemberId;
   lane: Lane;
   phase: LinkPhase = "hello";
-  /** The member whose certificate the other end has shown; null: it needed none. */
-  certified: string | null = null;
+  /** The members named in the certificate that the other end has shown; null: it needed none. */
+  certified: readonly string[] | null = null;
   /** Names the process at the other end, as it said. */
   session = 0;
   /** Of the cluster that the peer belongs to, as it said; 0: none yet. */

@@ -254,7 +254,7 @@ export class PeerLinks
     this.#written.length = 0;
   }
 
-  onLinkUp(id: LinkId, peer: MemberId, lane: Lane | null, certified?: string): void {
+  onLinkUp(id: LinkId, peer: MemberId, lane: Lane | null, certified?: readonly string[]): void {
     if (this.#stopped) {
       this.#parts.transport.close(id);
       return;

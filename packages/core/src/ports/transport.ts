@@ -40,9 +40,9 @@ export interface Transport {
 export interface LinkInputs {
   /**
    * A dialled link is up (`peer` and `lane` as dialled), or one was accepted (`peer` 0: it must say who it is). `certified`:
-   * the name of the member whose certificate the other end has shown; missing: it needed none.
+   * the members named in the certificate that the other end has shown; missing: it needed none.
    */
-  onLinkUp(link: LinkId, peer: MemberId, lane: Lane | null, certified?: string): void;
+  onLinkUp(link: LinkId, peer: MemberId, lane: Lane | null, certified?: readonly string[]): void;
   onDialFailed(peer: MemberId, lane: Lane, reason: string): void;
   /** Split anywhere; lent until return. */
   onLinkBytes(link: LinkId, chunk: Bytes): void;

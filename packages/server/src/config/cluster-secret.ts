@@ -1,6 +1,7 @@
 /** Loads the secret that all members of a cluster share, or creates it at the first start. */
 import { randomBytes } from "node:crypto";
 import { linkSync, readFileSync, unlinkSync, writeFileSync } from "node:fs";
+import { unreadableFile } from "./unreadable-file.ts";
 
 const SECRET_BYTES = 32;
 const SECRET_CHARS_MIN = 32;
@@ -19,10 +20,7 @@ function readIfThere(path: string): string | null {
     return readFileSync(path, "utf8");
   } catch (error) {
     if (codeOf(error) === "ENOENT") return null;
-    throw new Error(
-      `the cluster's secret in ${path} cannot be read (${codeOf(error)}); give this user the right to read it, or name another file as secretFile`,
-      { cause: error },
-    );
+    throw new Error(unreadableFile(path, error, "copy it from another member"), { cause: error });
   }
 }
 

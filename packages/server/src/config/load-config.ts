@@ -6,6 +6,8 @@ import {
   type CertificateNeeds,
   certificateNeeds,
   checkConfig,
+  type ClientConfig,
+  clientConfig,
   parseConfig,
   type CheckedConfig,
   type ConfigText,
@@ -50,6 +52,11 @@ export function inspectConfig(choice: ConfigChoice): ConfigCheck {
 /** Throws `ConfigError`. */
 export function needsOf(config: string): CertificateNeeds {
   return certificateNeeds(inputOf({ config, dir: null, self: null }));
+}
+
+/** Throws `ConfigError`. */
+export function clientConfigOf(config: string, self: SelfChoice | null): ClientConfig {
+  return clientConfig(inputOf({ config, dir: null, self }));
 }
 
 function inputOf({ config, dir, self }: ConfigChoice): ConfigText {

@@ -1,13 +1,20 @@
 /** Parses `kvorum.yaml` into the configuration of one member, or into a list of all errors with their lines. */
 import { resolve } from "node:path";
-import { checkLimits, DEFAULT_LIMITS, formTopology, type Address, type Topology } from "@kvorum/core";
+import {
+  addressText,
+  checkLimits,
+  DEFAULT_LIMITS,
+  formTopology,
+  type Address,
+  type Topology,
+} from "@kvorum/core";
 import { limitProblems, respLimits } from "./limits.ts";
 import { shapeProblems } from "./issue-text.ts";
 import { listenersOf, uncallable } from "./listeners.ts";
 import { ConfigError, type ConfigProblem, type MemberConfig } from "./member-config.ts";
 import { nearest } from "./nearest.ts";
 import { configSchema, type ConfigShape } from "./schema.ts";
-import { certificatesDir, tlsConfigOf } from "./tls-config.ts";
+import { certificatesDir, type TlsConfig, tlsConfigOf } from "./tls-config.ts";
 import { readYaml } from "./yaml-source.ts";
 
 export interface ConfigText {
@@ -75,6 +82,8 @@ export interface CertificateNeeds {
   readonly cluster: string;
   /** Where they are to be. */
   readonly dir: string;
+  /** Whether its member joins a running cluster, which has an authority already. */
+  readonly joins: boolean;
   readonly members: readonly { readonly name: string; readonly hosts: readonly string[] }[];
 }
 
@@ -85,7 +94,35 @@ export function certificateNeeds(input: ConfigText): CertificateNeeds {
     name,
     hosts: [...new Set([peer, resp, http, announce].flatMap((each) => (each ? [each.host] : [])))],
   }));
-  return { cluster: shape.cluster, dir: certificatesDir(shape, input.baseDir), members };
+  return {
+    cluster: shape.cluster,
+    dir: certificatesDir(shape, input.baseDir),
+    joins: shape.join !== undefined,
+    members,
+  };
+}
+
+/** What a configuration says about reaching its cluster as a client. */
+export interface ClientConfig {
+  /** `HOST:PORT` of the members that it lists, then of those that it joins. */
+  readonly servers: readonly string[];
+  /** The files of the chosen member, or of each if none is chosen; empty without TLS. */
+  readonly tls: readonly TlsConfig[];
+  readonly firstPassword: MemberConfig["firstPassword"];
+}
+
+/** Needs neither `self` nor `dir`. Throws `ConfigError` for what cannot be read. */
+export function clientConfig(input: ConfigText): ClientConfig {
+  const read = readConfig(input);
+  const { shape } = read;
+  const self = selfOf(read);
+  const selves = "text" in self ? shape.members : [self];
+  const listed = shape.members.map(({ resp, announce }) => announce ?? resp);
+  return {
+    servers: [...listed, ...(shape.join ?? [])].map(addressText),
+    tls: selves.flatMap(({ name }) => tlsConfigOf(shape, name, input.baseDir) ?? []),
+    firstPassword: firstPasswordOf(input, shape),
+  };
 }
 
 function readConfig(input: ConfigText): ReadConfig {

@@ -3,6 +3,7 @@
  * replicates have a quorum, with it or without it?
  */
 import { isIn, regionOf, replicasOf, type MemberApi, type MemberId, type MemberState } from "@kvorum/core";
+import type { CertificateStatus } from "../tls/certificates.ts";
 
 /** `traffic`: may clients be sent here? `restart`: would everything still be served while a member is away? */
 export type ReadyFor = "traffic" | "restart";
@@ -13,7 +14,7 @@ export interface Readiness {
   readonly member: string;
   readonly state: MemberState;
   /** Why not; empty when ready. `code` is stable. */
-  readonly missing: readonly { readonly code: "state" | "quorum"; readonly text: string }[];
+  readonly missing: readonly { readonly code: "state" | "quorum" | "certificate"; readonly text: string }[];
   /** Other members that this one does not reach, whether they are missed or not. */
   readonly unreachable: readonly {
     readonly id: number;
@@ -25,8 +26,13 @@ export interface Readiness {
 
 const NAMES_SHOWN = 5;
 
-/** `stopping`: which member `restart` is about. */
-export function readiness(member: MemberApi, wanted: ReadyFor, stopping: MemberId = member.id): Readiness {
+/** `certificate`: of this member, if it has one. `stopping`: which member `restart` is about. */
+export function readiness(
+  member: MemberApi,
+  wanted: ReadyFor,
+  certificate: CertificateStatus | null = null,
+  stopping: MemberId = member.id,
+): Readiness {
   const { name, state, peers, recovery } = member.status();
   const missing: Readiness["missing"][number][] = [];
   if (state !== "serving") {
@@ -41,11 +47,25 @@ export function readiness(member: MemberApi, wanted: ReadyFor, stopping: MemberI
     missing.push({ code: "quorum", text });
   }
   const gone = wanted === "restart" ? stopping : null;
+  if (gone === member.id && certificate !== null) missing.push(...certificateObstacles(name, certificate));
   missing.push(...shortNamespaces(member, gone).map((text) => ({ code: "quorum" as const, text })));
   const unreachable = peers
     .filter(({ id }) => !member.reachable(id))
     .map(({ id, name: peer, state: link, reason }) => ({ id, name: peer, state: link, reason }));
   return { ready: missing.length === 0, for: wanted, member: name, state, missing, unreachable };
+}
+
+/** A running member keeps its old certificate when the files go bad, but a restarted one has only the files. */
+function certificateObstacles(
+  name: string,
+  { problem, isUnchecked }: CertificateStatus,
+): Readiness["missing"] {
+  if (isUnchecked)
+    return [{ code: "certificate", text: `${name} has not checked its new certificate files yet` }];
+  if (problem === "") return [];
+  return [
+    { code: "certificate", text: `${name} could not come back with its certificate files: ${problem}` },
+  ];
 }
 
 /** A member without partitions of its own serves clients only through others. */

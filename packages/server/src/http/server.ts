@@ -5,6 +5,7 @@ import { fastify, type FastifyInstance, type FastifyReply, type FastifyRequest }
 import type { Events, MemberApi } from "@kvorum/core";
 import { EXPOSITION_TYPE } from "../observability/exposition.ts";
 import { Rarely } from "../observability/rarely.ts";
+import type { Certificates } from "../tls/certificates.ts";
 import type { DoorMaker } from "../tls/client-door.ts";
 import type { HttpAccess } from "./http-access.ts";
 import { isOwnHost } from "./host-check.ts";
@@ -19,6 +20,8 @@ export interface HttpServerOptions {
   readonly metrics: () => Promise<string>;
   /** Who may read more than whether the member is well; missing: everybody. */
   readonly access?: HttpAccess;
+  /** Of this member; a restart is not safe while their files cannot be used. */
+  readonly certificates?: Pick<Certificates, "status"> | null;
   /** How clients come in; null: as they are. */
   readonly door?: DoorMaker | null;
   readonly limits?: Partial<HttpLimits>;
@@ -35,6 +38,7 @@ export class HttpServer {
   readonly #metrics: () => Promise<string>;
   readonly #limits: HttpLimits;
   readonly #access: HttpAccess | null;
+  readonly #certificates: Pick<Certificates, "status"> | null;
   readonly #door: ReturnType<DoorMaker> | null;
   readonly #app: FastifyInstance;
   readonly #rarely = new Rarely();
@@ -49,6 +53,7 @@ export class HttpServer {
     this.#metrics = options.metrics;
     this.#limits = { ...HTTP_LIMITS, ...options.limits };
     this.#access = options.access ?? null;
+    this.#certificates = options.certificates ?? null;
     this.#app = this.#compose();
     this.#door = options.door ? putBehind(options.door, this.#app.server) : null;
   }
@@ -143,7 +148,7 @@ export class HttpServer {
     const wanted = new URLSearchParams(request.url.split("?")[1] ?? "").get("for") ?? "traffic";
     if (wanted !== "traffic" && wanted !== "restart")
       return sendProblem(reply, 400, "for is traffic (the default) or restart");
-    const found = readiness(this.#member, wanted);
+    const found = readiness(this.#member, wanted, this.#certificates?.status());
     return reply
       .code(found.ready ? 200 : 503)
       .type("application/json")

@@ -45,7 +45,8 @@ export function metricsText({ member, resp, http, loop, host, carried }: MetricS
       http.refused,
     ),
     wireFamily(member, carried()),
-    readyFamily(member),
+    readyFamily(member, facts),
+    ...certificateFamilies(facts),
     releaseFamily(facts),
     single(
       ["insecure"],
@@ -82,12 +83,23 @@ function wireFamily({ topology, id }: MemberApi, carried: ReadonlyMap<MemberId, 
   return family(["peer", "wireBytes"], "counter", help, samples);
 }
 
-function readyFamily(member: MemberApi): Family {
+function readyFamily(member: MemberApi, { certificate }: HostStatus): Family {
   const samples = (["traffic", "restart"] as const).map((wanted) => ({
     labels: { for: wanted },
-    value: readiness(member, wanted).ready ? 1 : 0,
+    value: readiness(member, wanted, certificate).ready ? 1 : 0,
   }));
   return family(["ready"], "gauge", "What /readyz answers: 1 for yes", samples);
+}
+
+/** A member without TLS has none of them. */
+function certificateFamilies({ certificate }: HostStatus): Family[] {
+  if (certificate === null) return [];
+  const ends = "When the certificate in use ends, or an authority that it depends on; since 1970";
+  const unusable = "1 while the certificate files cannot be used, so that a restart would fail";
+  return [
+    single(["certificate", "endsMs"], "gauge", ends, certificate.endsMs),
+    single(["certificate", "unusable"], "gauge", unusable, certificate.problem === "" ? 0 : 1),
+  ];
 }
 
 function releaseFamily({ release, node }: HostStatus): Family {

@@ -1,6 +1,7 @@
 /** Status of the process and the machine, as plain data. */
 import type { FreeDisk } from "../environment/free-disk.ts";
 import type { DataSize } from "../environment/data-size.ts";
+import type { Certificates, CertificateStatus } from "../tls/certificates.ts";
 
 export interface HostStatus {
   readonly release: string;
@@ -24,6 +25,8 @@ export interface HostStatus {
   readonly loopStalls: number;
   /** Whether other machines can reach a listener, without TLS and passwords. */
   readonly insecure: boolean;
+  /** Null: this member speaks no TLS. */
+  readonly certificate: CertificateStatus | null;
 }
 
 export interface HostSources {
@@ -32,9 +35,10 @@ export interface HostSources {
   readonly data: Pick<DataSize, "bytes">;
   readonly loop: { readonly stalls: number };
   readonly insecure: boolean;
+  readonly certificates?: Pick<Certificates, "status"> | null;
 }
 
-export function hostStatus({ release, disk, data, loop, insecure }: HostSources): HostStatus {
+export function hostStatus({ release, disk, data, loop, insecure, certificates }: HostSources): HostStatus {
   const memory = process.memoryUsage();
   const cpu = process.cpuUsage();
   const uptimeMs = Math.round(process.uptime() * 1000);
@@ -55,5 +59,6 @@ export function hostStatus({ release, disk, data, loop, insecure }: HostSources)
     dataBytes: data.bytes,
     loopStalls: loop.stalls,
     insecure,
+    certificate: certificates?.status() ?? null,
   };
 }

@@ -26,7 +26,7 @@ interface Stand {
 async function stand(choice: Choice): Promise<Stand> {
   const authority = await TestAuthority.make(["apple"]);
   const refused: string[] = [];
-  const door = clientDoor(authority.of("apple"), choice, (reason) => void refused.push(reason));
+  const door = clientDoor(await authority.of("apple"), choice, (reason) => void refused.push(reason));
   return { authority, ca: readFileSync(authority.filesOf("apple").ca), door, refused };
 }
 

@@ -41,7 +41,7 @@ export class TestAuthority {
     return { mode: "require", clientCertificates: "none", ca, cert, key };
   }
 
-  of(member: string): Certificates {
-    return new Certificates(this.filesOf(member), { cluster: this.cluster, member });
+  of(member: string): Promise<Certificates> {
+    return Certificates.open(this.filesOf(member), { cluster: this.cluster, member });
   }
 }

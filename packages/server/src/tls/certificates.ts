@@ -1,71 +1,67 @@
 /**
  * The certificates of this member, from files that are read again when they change: connections that exist go on, and later
- * ones use the new certificates.
+ * ones use the new certificates. Files with which other members would reject this one are never taken into use.
  */
-import { X509Certificate, constants } from "node:crypto";
-import { readFileSync } from "node:fs";
-import { stat } from "node:fs/promises";
-import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
+import { statSync } from "node:fs";
+import type { SecureContext, SecureContextOptions } from "node:tls";
 import type { Events } from "@kvorum/core";
 import type { TlsConfig } from "../config/tls-config.ts";
-import { certifiedName, uriOf } from "./certified-name.ts";
+import { type Checked, checkPems, type Identity, isTrusted, readPems, RENEW } from "./certificate-check.ts";
 
 const LOOK_EVERY_MS = 1_000;
 const DAY_MS = 24 * 3600 * 1_000;
 /** From then on the log says each day that the certificate ends. */
 const LAST_DAYS = 14;
 
-/** AES-128 costs less than AES-256, which comes first by default. The last two are for clients with TLS 1.2. */
-const CIPHERS = [
-  "TLS_AES_128_GCM_SHA256",
-  "TLS_AES_256_GCM_SHA384",
-  "TLS_CHACHA20_POLY1305_SHA256",
-  "ECDHE-ECDSA-AES128-GCM-SHA256",
-  "ECDHE-RSA-AES128-GCM-SHA256",
-].join(":");
-
-export interface Identity {
-  readonly cluster: string;
-  readonly member: string;
-}
-
-interface Loaded {
-  readonly options: SecureContextOptions;
-  readonly context: SecureContext;
+export interface CertificateStatus {
+  /** When the certificate in use ends, or an authority that it depends on; ms since 1970. */
   readonly endsMs: number;
+  /** Why the files on disk cannot be used, and what to do; empty when they can. A restart would have to use them. */
+  readonly problem: string;
+  /** The files have changed, and have not been checked yet. */
+  readonly isUnchecked: boolean;
 }
 
 export class Certificates {
   readonly identity: Identity;
   readonly #files: TlsConfig;
   readonly #onChanged = new Set<() => void>();
-  #loaded: Loaded;
-  /** What the files looked like when they were read, and at the last look. */
-  #stamp = "";
+  #inUse: Checked;
+  #problem = "";
+  /** What the files looked like when they were checked, and at the last look. */
+  #stamp: string;
   #seen = "";
+  #isLooking = false;
   #warnedMs = 0;
   #timer: NodeJS.Timeout | null = null;
 
-  /** Throws an `Error` whose text says what to do. */
-  constructor(files: TlsConfig, identity: Identity) {
+  /** Rejects with an `Error` whose text says what to do. */
+  static async open(files: TlsConfig, identity: Identity): Promise<Certificates> {
+    const stamp = stampOf(files);
+    return new Certificates(files, identity, await checkPems(readPems(files), files, identity), stamp);
+  }
+
+  private constructor(files: TlsConfig, identity: Identity, checked: Checked, stamp: string) {
     this.#files = files;
     this.identity = identity;
-    this.#loaded = load(files, identity);
+    this.#inUse = checked;
+    this.#stamp = stamp;
   }
 
   /** For callers: of members. */
   get context(): SecureContext {
-    return this.#loaded.context;
+    return this.#inUse.context;
   }
 
   /** For listeners. */
   get options(): SecureContextOptions {
-    return this.#loaded.options;
+    return this.#inUse.options;
   }
 
-  /** When the certificate ends, ms since 1970. */
-  get endsMs(): number {
-    return this.#loaded.endsMs;
+  status(): CertificateStatus {
+    const { endsMs } = this.#inUse;
+    const ended = endsMs <= Date.now() ? `the certificate ${this.#files.cert} has ended; ${RENEW}` : "";
+    return { endsMs, problem: this.#problem || ended, isUnchecked: stampOf(this.#files) !== this.#stamp };
   }
 
   /** `listener` hears each time when others are in use. */
@@ -85,84 +81,76 @@ export class Certificates {
 
   async #look(events: Events): Promise<void> {
     this.#warn(events);
-    const stamp = await stampOf(this.#files);
+    const stamp = stampOf(this.#files);
     // Certificate and key are replaced one after the other: they are read when both have stayed as they are for a moment.
     const isSettled = stamp === this.#seen;
     this.#seen = stamp;
-    if (this.#stamp === "") this.#stamp = stamp;
-    if (!isSettled || stamp === this.#stamp) return;
+    if (this.#isLooking || !isSettled || stamp === this.#stamp) return;
+    this.#isLooking = true;
+    this.#problem = await this.#reload().then(
+      () => "",
+      (error: unknown) => (error instanceof Error ? error.message : String(error)),
+    );
+    this.#isLooking = false;
     this.#stamp = stamp;
-    try {
-      this.#loaded = load(this.#files, this.identity);
-    } catch (error) {
-      const text = `${error instanceof Error ? error.message : String(error)}; this member goes on with the certificates that it has`;
+    if (this.#problem === "") {
+      const ends = new Date(this.#inUse.endsMs).toISOString();
+      events.event("info", "certificates-read", `new certificates are in use until ${ends}`, { ends });
+    } else {
+      const text = `this member goes on with the certificate that it has: ${this.#problem}`;
       events.event("error", "certificates-unusable", text, {});
-      return;
     }
+  }
+
+  /**
+   * New files can be good in themselves, and still cut this member off: the other members probably have the authorities that
+   * this one has had so far, and certificates like its present one. So old and new must accept each other, unless the old
+   * certificate has ended and there is nothing to lose.
+   */
+  async #reload(): Promise<void> {
+    const files = this.#files;
+    const next = await checkPems(readPems(files), files, this.identity);
+    const { pems: old, endsMs } = this.#inUse;
+    if (endsMs > Date.now()) {
+      if (!(await isTrusted(old, next.pems.ca)))
+        throw new Error(
+          `${files.ca} lacks the authority of the certificate in use, which other members may still have too; keep both authorities in it until every member uses a certificate of the new one`,
+        );
+      if (!(await isTrusted(next.pems, old.ca))) {
+        // The added authority is safe to trust at once. Without it, this member would reject those that go first.
+        this.#use(await checkPems({ ...old, ca: next.pems.ca }, files, this.identity));
+        throw new Error(
+          `${files.cert} is signed by an authority that came with it, which other members may not trust yet; when all of them have the new ${files.ca}, run: touch ${files.cert}`,
+        );
+      }
+    }
+    this.#use(next);
+  }
+
+  #use(checked: Checked): void {
+    this.#inUse = checked;
     for (const listener of this.#onChanged) listener();
-    const ends = new Date(this.endsMs).toISOString();
-    events.event("info", "certificates-read", `new certificates are in use until ${ends}`, { ends });
   }
 
   #warn(events: Events): void {
     const nowMs = Date.now();
-    const days = Math.floor((this.endsMs - nowMs) / DAY_MS);
+    const days = Math.floor((this.#inUse.endsMs - nowMs) / DAY_MS);
     if (days >= LAST_DAYS || nowMs - this.#warnedMs < DAY_MS) return;
     this.#warnedMs = nowMs;
-    const text = `the certificate ${this.#files.cert} ends in ${days} days; renew it with: kvorum certs create --renew`;
+    const text = `the certificate ${this.#files.cert} or its authority ends in ${days} days; ${RENEW}`;
     events.event("warn", "certificate-ends", text, { days });
   }
 }
 
-function load(files: TlsConfig, { cluster, member }: Identity): Loaded {
-  const [ca, cert, key] = [files.ca, files.cert, files.key].map(read);
-  const options: SecureContextOptions = {
-    ca,
-    cert,
-    key,
-    ciphers: CIPHERS,
-    minVersion: "TLSv1.2",
-    // A resumed session would count for longer than the certificate that it began with.
-    secureOptions: constants.SSL_OP_NO_TICKET,
-  };
-  let own: X509Certificate;
-  let context: SecureContext;
-  try {
-    own = new X509Certificate(cert ?? "");
-    context = createSecureContext({ ...options, minVersion: "TLSv1.3" });
-  } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
-    throw new Error(`${files.cert} and ${files.key} are no certificate and its key in PEM (${why})`, {
-      cause: error,
-    });
-  }
-  const name = certifiedName(own.subjectAltName, cluster, "member");
-  if (name !== member) {
-    const wanted = uriOf(cluster, "member", member);
-    throw new Error(
-      `${files.cert} is not the certificate of this member: it needs the alternative name URI:${wanted}; make one with: kvorum certs create`,
-    );
-  }
-  const endsMs = Date.parse(own.validTo);
-  if (endsMs <= Date.now())
-    throw new Error(
-      `the certificate ${files.cert} has ended (${own.validTo}); renew it with: kvorum certs create --renew`,
-    );
-  return { options, context, endsMs };
-}
-
-function read(path: string): Buffer {
-  try {
-    return readFileSync(path);
-  } catch (error) {
-    const code = error instanceof Error && "code" in error ? String(error.code) : String(error);
-    throw new Error(`${path} cannot be read (${code}); make certificates with: kvorum certs create`, {
-      cause: error,
-    });
-  }
-}
-
-async function stampOf({ ca, cert, key }: TlsConfig): Promise<string> {
-  const all = await Promise.all([ca, cert, key].map((path) => stat(path).catch(() => null)));
-  return all.map((each) => (each === null ? "-" : `${each.ino} ${each.size} ${each.mtimeMs}`)).join();
+/** Differs after any change of the files. It has the ctime, so that a file is read again when only its owner was corrected. */
+function stampOf({ ca, cert, key }: TlsConfig): string {
+  const stamps = [ca, cert, key].map((path) => {
+    try {
+      const { ino, size, ctimeMs } = statSync(path);
+      return `${ino} ${size} ${ctimeMs}`;
+    } catch {
+      return "-";
+    }
+  });
+  return stamps.join();
 }

@@ -1,17 +1,18 @@
 import { expect, test } from "vitest";
-import { certifiedName } from "./certified-name.ts";
+import { certifiedNames } from "./certified-name.ts";
 
 test.each([
-  ["URI:kvorum://orchard/member/apple", "apple"],
-  ["DNS:localhost, IP Address:127.0.0.1, URI:kvorum://orchard/member/apple, DNS:a", "apple"],
-  ['URI:"a, URI:kvorum://orchard/member/apple, b"', null],
-  ['DNS:"\\", URI:kvorum://orchard/member/apple, ", URI:kvorum://orchard/member/pear', "pear"],
-  ["URI:kvorum://meadow/member/apple", null],
-  ["URI:kvorum://orchard/user/apple", null],
-  ["DNS:kvorum://orchard/member/apple", null],
-  ["", null],
-  [undefined, null],
-  ["nonsense", null],
+  ["URI:kvorum://orchard/member/apple", ["apple"]],
+  ["DNS:localhost, IP Address:127.0.0.1, URI:kvorum://orchard/member/apple, DNS:a", ["apple"]],
+  ['URI:"a, URI:kvorum://orchard/member/apple, b"', []],
+  ['DNS:"\\", URI:kvorum://orchard/member/apple, ", URI:kvorum://orchard/member/pear', ["pear"]],
+  ["URI:kvorum://meadow/member/apple", []],
+  ["URI:kvorum://orchard/user/apple", []],
+  ["DNS:kvorum://orchard/member/apple", []],
+  ["URI:kvorum://orchard/member/apple, DNS:a, URI:kvorum://orchard/member/pear", ["apple", "pear"]],
+  ["", []],
+  [undefined, []],
+  ["nonsense", []],
 ])("%s names %s", (names, expected) => {
-  expect(certifiedName(names, "orchard", "member")).toBe(expected);
+  expect(certifiedNames(names, "orchard", "member")).toEqual(expected);
 });

@@ -5,24 +5,19 @@
 export type CertificateUse = "member" | "user";
 
 /** One name with its kind; Node puts a value with special characters in quotes, as JSON. */
-const NAME = /([^:,]+):("(?:[^"\\]|\\.)*"|[^,]*)(?:, |$)/y;
+const NAME = /([^:,]+):("(?:[^"\\]|\\.)*"|[^,]*)(?:, |$)/gy;
 
 export function uriOf(cluster: string, use: CertificateUse, name: string): string {
   return `kvorum://${cluster}/${use}/${name}`;
 }
 
-/** `names`: as Node gives a certificate's alternative names. Null: it names none of that kind in the cluster. */
-export function certifiedName(
-  names: string | undefined,
-  cluster: string,
-  use: CertificateUse,
-): string | null {
+/**
+ * All members or users of the cluster that a certificate is for. One certificate may name several members, as a single
+ * Kubernetes secret for all of them does. `names`: the alternative names, as Node gives them.
+ */
+export function certifiedNames(names: string | undefined, cluster: string, use: CertificateUse): string[] {
   const start = uriOf(cluster, use, "");
-  NAME.lastIndex = 0;
-  for (let found = NAME.exec(names ?? ""); found !== null; found = NAME.exec(names ?? "")) {
-    const [all, kind, value = ""] = found;
-    if (kind === "URI" && value.startsWith(start)) return value.slice(start.length);
-    if (all === "") break;
-  }
-  return null;
+  return [...(names ?? "").matchAll(NAME)].flatMap(([, kind, value = ""]) =>
+    kind === "URI" && value.startsWith(start) ? [value.slice(start.length)] : [],
+  );
 }

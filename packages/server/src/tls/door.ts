@@ -5,6 +5,7 @@
 import type { Socket } from "node:net";
 import { createServer, type Server, type TLSSocket, type TlsOptions } from "node:tls";
 import type { Certificates } from "./certificates.ts";
+import { reasonOf, rejectionOf } from "./reasons.ts";
 
 export interface DoorParts {
   readonly certificates: Certificates;
@@ -21,6 +22,9 @@ export interface DoorParts {
 
 /** The first byte of a TLS connection: a handshake record. */
 const HANDSHAKE = 0x16;
+
+const HUNG_UP =
+  "it hung up during the TLS handshake, as a caller does that does not accept this member's certificate; its log says why";
 
 export class Door {
   readonly #parts: DoorParts;
@@ -40,7 +44,8 @@ export class Door {
       parts.onSecure(socket);
     });
     server.on("tlsClientError", (error, socket) => {
-      if (!this.#isClosed) parts.onRefused(reasonOf(error), socket.remoteAddress ?? "");
+      const reason = rejectionOf(socket) ?? (error.message === "socket hang up" ? HUNG_UP : reasonOf(error));
+      if (!this.#isClosed) parts.onRefused(reason, socket.remoteAddress ?? "");
       socket.destroy();
     });
     this.#server = server;
@@ -99,10 +104,4 @@ export class Door {
 
 function endsOf({ remoteAddress, remotePort, localAddress, localPort }: Socket): string {
   return `${remoteAddress} ${remotePort} ${localAddress} ${localPort}`;
-}
-
-/** OpenSSL's words without its numbers and places. */
-export function reasonOf(error: Error): string {
-  const [, words] = /:SSL routines:[^:]*:([^:]+):/.exec(error.message) ?? [];
-  return words ?? error.message;
 }

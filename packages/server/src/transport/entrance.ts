@@ -3,7 +3,7 @@
  * without TLS, by the cluster's secret.
  */
 import type { Socket } from "node:net";
-import { certifiedName } from "../tls/certified-name.ts";
+import { certifiedNames } from "../tls/certified-name.ts";
 import type { Certificates } from "../tls/certificates.ts";
 import { Door } from "../tls/door.ts";
 import { SecretProof } from "./secret-proof.ts";
@@ -15,8 +15,8 @@ export interface EntranceParts {
   readonly certificates: Certificates | null;
   readonly strangersMax: number;
   readonly handshakeMsMax: number;
-  /** `rest`: what has come in behind the proof. `certified`: the name in its certificate. */
-  readonly onMember: (socket: Socket, rest: Uint8Array, certified: string | undefined) => void;
+  /** `rest`: what has come in behind the proof. `certified`: the members named in its certificate. */
+  readonly onMember: (socket: Socket, rest: Uint8Array, certified: readonly string[] | undefined) => void;
   readonly onRefused: (reason: string, address: string) => void;
 }
 
@@ -59,8 +59,8 @@ export class Entrance {
       onPlain: secret === null ? null : (socket) => this.#prove(socket, secret),
       onSecure: (socket) => {
         const names = socket.getPeerCertificate().subjectaltname;
-        const certified = certifiedName(names, certificates.identity.cluster, "member");
-        if (certified !== null) {
+        const certified = certifiedNames(names, certificates.identity.cluster, "member");
+        if (certified.length > 0) {
           onMember(socket, NO_BYTES, certified);
           return;
         }

@@ -2,16 +2,16 @@
 import { connect, type TLSSocket } from "node:tls";
 import type { LookupFunction } from "node:net";
 import { addressText, type Address } from "@kvorum/core";
-import { certifiedName } from "../tls/certified-name.ts";
+import { certifiedNames } from "../tls/certified-name.ts";
 import type { Certificates } from "../tls/certificates.ts";
-import { reasonOf } from "../tls/door.ts";
+import { reasonOf, rejectionOf } from "../tls/reasons.ts";
 
 export interface SecureCall {
   readonly certificates: Certificates;
   readonly address: Address;
   readonly lookup: LookupFunction;
   readonly msMax: number;
-  readonly onUp: (socket: TLSSocket, certified: string) => void;
+  readonly onUp: (socket: TLSSocket, certified: readonly string[]) => void;
   /** Once, if it does not come up. `isPlain`: the other side has hung up as one does that does not speak TLS. */
   readonly onFailed: (reason: string, isPlain: boolean) => void;
 }
@@ -32,7 +32,7 @@ export function callSecurely(call: SecureCall): TLSSocket {
     // Members are known by the names that the cluster has given them, not by those of their machines.
     servername: "",
     checkServerIdentity: (_host, { subjectaltname }) =>
-      certifiedName(subjectaltname, cluster, "member") === null ? new Error(NO_MEMBER) : undefined,
+      certifiedNames(subjectaltname, cluster, "member").length === 0 ? new Error(NO_MEMBER) : undefined,
   });
   const timer = setTimeout(() => {
     reason = `no secure connection to ${addressText(address)} within ${msMax} ms`;
@@ -41,13 +41,16 @@ export function callSecurely(call: SecureCall): TLSSocket {
   socket.once("connect", () => (isConnected = true));
   socket.on("error", (error: NodeJS.ErrnoException) => {
     // Of a name with several addresses, each has failed in its own way.
-    reason = error instanceof AggregateError ? error.errors.map(String).join("; ") : reasonOf(error);
+    reason =
+      error instanceof AggregateError
+        ? error.errors.map(String).join("; ")
+        : (rejectionOf(socket) ?? reasonOf(error));
     isPlain = isConnected && error.code === "ECONNRESET";
   });
   socket.once("secureConnect", () => {
     isUp = true;
     clearTimeout(timer);
-    onUp(socket, certifiedName(socket.getPeerCertificate().subjectaltname, cluster, "member") ?? "");
+    onUp(socket, certifiedNames(socket.getPeerCertificate().subjectaltname, cluster, "member"));
   });
   socket.once("close", () => {
     clearTimeout(timer);

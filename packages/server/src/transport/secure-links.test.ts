@@ -35,7 +35,7 @@ async function pair(first: Security, second: Security): Promise<[TcpMember, TcpM
 
 test("members with certificates meet, and stay linked when their certificates change", async () => {
   const authority = await TestAuthority.make(NAMES);
-  const all = NAMES.map((name) => authority.of(name));
+  const all = await Promise.all(NAMES.map((name) => authority.of(name)));
   const [first, second] = all.map((certificates) => ({ certificates, secret: null }));
   const [a, b] = await pair(first ?? {}, second ?? {});
   await Promise.all([a.waitFor("up", 2), b.waitFor("up", 1)]);
@@ -57,8 +57,8 @@ test("members with certificates meet, and stay linked when their certificates ch
 
 test("a member's certificate does not speak for another member", async () => {
   const authority = await TestAuthority.make([...NAMES, "plum"]);
-  const apple = { certificates: authority.of("member-1"), secret: null };
-  const [a, b] = await pair(apple, { certificates: authority.of("plum"), secret: null });
+  const apple = { certificates: await authority.of("member-1"), secret: null };
+  const [a, b] = await pair(apple, { certificates: await authority.of("plum"), secret: null });
   await eventually(() => expect(a.links.reason(2)).toContain('"plum" cannot speak for member "member-2"'));
   expect([a.peerEvents, b.peerEvents]).toEqual([[], []]);
 });
@@ -67,8 +67,8 @@ test("while a cluster changes over, members with and without TLS meet", async ()
   const authority = await TestAuthority.make(NAMES);
   const plain = { secret: TEST_SECRET };
   for (const [first, second] of [
-    [{ ...plain, certificates: authority.of("member-1") }, plain],
-    [plain, { ...plain, certificates: authority.of("member-2") }],
+    [{ ...plain, certificates: await authority.of("member-1") }, plain],
+    [plain, { ...plain, certificates: await authority.of("member-2") }],
   ]) {
     const [a, b] = await pair(first ?? {}, second ?? {});
     await Promise.all([a.waitFor("up", 2), b.waitFor("up", 1)]);
@@ -79,8 +79,8 @@ test("while a cluster changes over, members with and without TLS meet", async ()
 test("strangers get a closed connection and nothing else", async () => {
   const authority = await TestAuthority.make(NAMES);
   const [a, b] = await pair(
-    { certificates: authority.of("member-1"), secret: null },
-    { certificates: authority.of("member-2"), secret: null },
+    { certificates: await authority.of("member-1"), secret: null },
+    { certificates: await authority.of("member-2"), secret: null },
   );
   await a.waitFor("up", 2);
   const { port } = await addressOf(b);
@@ -109,7 +109,9 @@ test("strangers get a closed connection and nothing else", async () => {
 
 test("silent connections are bounded, and members get in all the same", async () => {
   const authority = await TestAuthority.make(NAMES);
-  const security = NAMES.map((name) => ({ certificates: authority.of(name), secret: null }));
+  const security = await Promise.all(
+    NAMES.map(async (name) => ({ certificates: await authority.of(name), secret: null })),
+  );
   const [a, b] = await pair(security[0] ?? {}, security[1] ?? {});
   const { port } = await addressOf(b);
   const silent = await Promise.all(

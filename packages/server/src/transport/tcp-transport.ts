@@ -15,6 +15,7 @@ import {
   type Transport,
 } from "@kvorum/core";
 import type { Certificates } from "../tls/certificates.ts";
+import { rejectionOf } from "../tls/reasons.ts";
 import { READ_BYTES, readDirectly } from "./direct-socket.ts";
 import { Entrance } from "./entrance.ts";
 import { NameLookup } from "./name-lookup.ts";
@@ -242,6 +243,9 @@ export class TcpTransport implements Transport {
       },
       onFailed: (reason, isPlain) => {
         this.#dialling.delete(socket);
+        // Core logs no failed dials, since members are often away. A wrong certificate does not go away by itself.
+        if (rejectionOf(socket) !== null)
+          this.#parts.onRefused?.(`${addressText(address)} was called, and ${reason}`, "");
         if (isPlain && secret !== null && !this.#stopped) this.#connect(secret, peer, lane, address);
         else this.#dialFailed(peer, lane, reason);
       },
@@ -304,7 +308,7 @@ export class TcpTransport implements Transport {
   }
 
   /** The other side has proven that it belongs to the cluster; core asks it who it is. */
-  #admit(socket: Socket, rest: Uint8Array, certified: string | undefined): void {
+  #admit(socket: Socket, rest: Uint8Array, certified: readonly string[] | undefined): void {
     for (const oldest of this.#strangers) {
       if (this.#strangers.size < this.#limits.strangersMax) break;
       this.#strangers.delete(oldest);
@@ -336,7 +340,7 @@ export class TcpTransport implements Transport {
     else this.#received(link, chunk);
   }
 
-  #add(socket: Socket, peer: MemberId, lane: Lane | null, certified?: string): TcpLink {
+  #add(socket: Socket, peer: MemberId, lane: Lane | null, certified?: readonly string[]): TcpLink {
     const link = new TcpLink(++this.#lastId, peer, socket, this.#pool);
     this.#links.set(link.id, link);
     const isPacked = lane === "bulk" && this.#parts.isFar?.(peer) === true && !this.#unpacked.has(peer);

@@ -202,12 +202,12 @@ function budget(member: MemberApi, slot: ReplySlot, words: readonly Bytes[]): vo
   else replyAnswer(slot, "BUDGET", status);
 }
 
-function restartSafe({ frontend: { member } }: Session, slot: ReplySlot, word: Bytes | null): void {
+function restartSafe({ frontend: { member, host } }: Session, slot: ReplySlot, word: Bytes | null): void {
   const name = utf8(word ?? NO_BYTES);
   const stopping = member.topology.members.find((info) => info.name === name);
   if (stopping === undefined) slot.error("ERR there is no member of this name; KV.ADMIN MEMBERS lists them");
   else {
-    const { missing } = readiness(member, "restart", stopping.id);
+    const { missing } = readiness(member, "restart", host().certificate, stopping.id);
     replyAnswer(slot, "RESTART-SAFE", { missing: missing.map(({ text }) => text) });
   }
 }

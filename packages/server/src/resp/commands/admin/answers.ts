@@ -169,6 +169,8 @@ const status = z.object({
     dataBytes: number.nullable(),
     /** Whether other machines can reach a listener, without TLS and passwords. */
     insecure: z.boolean(),
+    /** Null: the member speaks no TLS. `problem`: why its certificate files cannot be used; empty when they can. */
+    certificate: z.object({ endsMs: number, problem: text }).nullable(),
   }),
 });
 

@@ -1,0 +1,39 @@
+/** Explains why a file that the configuration names cannot be read, with the next step for that cause. */
+import { accessSync, constants } from "node:fs";
+import { userInfo } from "node:os";
+import { dirname } from "node:path";
+
+/**
+ * One sentence for an operator. `path` is absolute, `error` is what reading it threw, and `ifMissing` is the next step when
+ * the file does not exist. A file that exists must not get that advice: making it anew would replace a good key or password.
+ */
+export function unreadableFile(path: string, error: unknown, ifMissing: string): string {
+  const code = error instanceof Error && "code" in error ? String(error.code) : String(error);
+  if (code === "ENOENT") return `${path} does not exist; ${ifMissing}`;
+  if (code !== "EACCES") return `${path} cannot be read (${code}); check the path in the configuration`;
+  const user = userName();
+  const closed = closedDirectory(path);
+  const command = closed === null ? `chown ${user} ${path} && chmod u+r ${path}` : `chmod a+x ${closed}`;
+  return `the user ${user} may not read ${path} (EACCES); allow it with: ${command}`;
+}
+
+/** The outermost directory above `path` that this process may not enter; null if it may enter all. */
+function closedDirectory(path: string): string | null {
+  const parent = dirname(path);
+  if (parent === path) return null;
+  try {
+    accessSync(parent, constants.X_OK);
+    return null;
+  } catch {
+    return closedDirectory(parent) ?? parent;
+  }
+}
+
+function userName(): string {
+  try {
+    return userInfo().username;
+  } catch {
+    // Containers often run under a number that has no name.
+    return String(process.getuid?.());
+  }
+}

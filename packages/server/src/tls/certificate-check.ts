@@ -1,0 +1,116 @@
+/** Reads the certificate files of a member, and checks that other members could accept them. */
+import { X509Certificate, constants } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
+import type { TlsConfig } from "../config/tls-config.ts";
+import { unreadableFile } from "../config/unreadable-file.ts";
+import { certifiedNames, uriOf } from "./certified-name.ts";
+import { type Trial, tryHandshake } from "./trial-handshake.ts";
+
+/** AES-128 costs less than AES-256, which comes first by default. The last two are for clients with TLS 1.2. */
+const CIPHERS = [
+  "TLS_AES_128_GCM_SHA256",
+  "TLS_AES_256_GCM_SHA384",
+  "TLS_CHACHA20_POLY1305_SHA256",
+  "ECDHE-ECDSA-AES128-GCM-SHA256",
+  "ECDHE-RSA-AES128-GCM-SHA256",
+].join(":");
+
+/** Certificates are made where `ca.key` is. On another machine, the same command would begin a second authority. */
+const COPY = "copy it from where the cluster's certificates are made (kvorum certs create, beside ca.key)";
+export const RENEW = "renew it where ca.key is (kvorum certs create --renew), and copy the new files here";
+
+export interface Identity {
+  readonly cluster: string;
+  readonly member: string;
+}
+
+/** The contents of the three files, in PEM. */
+export interface Pems {
+  readonly ca: Buffer;
+  readonly cert: Buffer;
+  readonly key: Buffer;
+}
+
+/** Certificates that have passed all checks. */
+export interface Checked {
+  readonly pems: Pems;
+  readonly options: SecureContextOptions;
+  readonly context: SecureContext;
+  /** When the certificate ends, or one that it depends on; ms since 1970. */
+  readonly endsMs: number;
+}
+
+/** Throws an `Error` whose text says what to do. */
+export function readPems({ ca, cert, key }: TlsConfig): Pems {
+  return { ca: read(ca), cert: read(cert), key: read(key) };
+}
+
+/** `files` are only named in errors. Rejects with an `Error` whose text says what to do. */
+export async function checkPems(
+  pems: Pems,
+  files: TlsConfig,
+  { cluster, member }: Identity,
+): Promise<Checked> {
+  const options = optionsOf(pems);
+  parse(() => new X509Certificate(pems.ca), `${files.ca} has no certificate in PEM`, COPY);
+  const [own, context] = parse(
+    () =>
+      [new X509Certificate(pems.cert), createSecureContext({ ...options, minVersion: "TLSv1.3" })] as const,
+    `${files.cert} and ${files.key} are no certificate and its key in PEM`,
+    "copy both again",
+  );
+  if (!certifiedNames(own.subjectAltName, cluster, "member").includes(member))
+    throw new Error(
+      `${files.cert} is not the certificate of this member, which has the alternative name URI:${uriOf(cluster, "member", member)}; ${COPY}`,
+    );
+  if (Date.parse(own.validTo) <= Date.now())
+    throw new Error(`the certificate ${files.cert} has ended (${own.validTo}); ${RENEW}`);
+  const trial = await tryHandshake(options);
+  if (!trial.ok) throw new Error(failureText(trial, files));
+  return { pems, options, context, endsMs: trial.endsMs };
+}
+
+/** Whether a member with the authorities `ca` accepts the certificate in `pems`. */
+export async function isTrusted(pems: Pems, ca: Buffer): Promise<boolean> {
+  return (await tryHandshake(optionsOf({ ...pems, ca }))).ok;
+}
+
+function optionsOf(pems: Pems): SecureContextOptions {
+  return {
+    ...pems,
+    ciphers: CIPHERS,
+    minVersion: "TLSv1.2",
+    // A resumed session would count for longer than the certificate that it began with.
+    secureOptions: constants.SSL_OP_NO_TICKET,
+  };
+}
+
+function failureText({ role, code }: Extract<Trial, { ok: false }>, { ca, cert }: TlsConfig): string {
+  if (code === "INVALID_PURPOSE")
+    return `${cert} may not be used by a TLS ${role} (${code}); members call each other, so get one with both extended key usages, serverAuth and clientAuth`;
+  if (code === "CERT_NOT_YET_VALID")
+    return `${cert} or its authority is not valid yet (${code}); check the clock of this machine`;
+  if (code === "CERT_HAS_EXPIRED")
+    return `an authority that has signed ${cert} has ended (${code}); get a certificate of a valid authority`;
+  if (/ISSUER|SIGNATURE|SELF_SIGNED/.test(code))
+    return `${cert} is not signed by an authority in ${ca} (${code}); put the cluster's root authority into ${ca}, and intermediate certificates into ${cert}, after the member's own`;
+  return `${cert} fails in a TLS handshake as the ${role} (${code}); get another certificate`;
+}
+
+function parse<T>(work: () => T, problem: string, next: string): T {
+  try {
+    return work();
+  } catch (error) {
+    const why = error instanceof Error ? error.message : String(error);
+    throw new Error(`${problem} (${why}); ${next}`, { cause: error });
+  }
+}
+
+function read(path: string): Buffer {
+  try {
+    return readFileSync(path);
+  } catch (error) {
+    throw new Error(unreadableFile(path, error, COPY), { cause: error });
+  }
+}

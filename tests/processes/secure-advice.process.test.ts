@@ -1,0 +1,251 @@
+/**
+ * A newcomer secures a cluster with the installed package, makes the usual mistakes, and does what each error advises. The
+ * commands and files are those of the pages; machines are directories, and `docker` is a function of the shell.
+ */
+import { execFile } from "node:child_process";
+import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { get } from "node:https";
+import { dirname, join } from "node:path";
+import { text as textOf } from "node:stream/consumers";
+import { promisify } from "node:util";
+import { claimPorts, eventually, installedPackage } from "@kvorum/testkit";
+import { Redis } from "ioredis";
+import { afterAll, expect, test } from "vitest";
+import { type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { readExposition } from "../../packages/server/src/observability/exposition.fixture.ts";
+import { AUTHORITY, forMembers, issue } from "../../packages/server/src/tls/own-authority.fixture.ts";
+
+const FOUNDERS = ["apple", "pear", "plum"];
+const { launcher, folder } = await installedPackage();
+const shop = new Workshop(launcher);
+const ports = await claimPorts();
+afterAll(() => {
+  shop.dispose();
+  ports.release();
+});
+
+/** `docker run` starts the command with each mounted path in place of its target. */
+const DOCKER = `
+docker() {
+  [ $1 = run ] || return 0
+  shift; paths=; variables=
+  while [ $1 != node:22 ]; do
+    case $1 in
+      -e) variables="$variables $2" ;;
+      -v) source=\${2%%:*}; target=\${2#*:}; paths="$paths s|^\${target%:ro}|$source|;"; echo "$source" >>mounts ;;
+    esac
+    shift
+  done
+  shift
+  env $variables $(printf '%s\\n' "$@" | sed "$paths") --dir "$PWD/$name.data" </dev/null >$name.log 2>&1 &
+}`;
+
+/** Runs commands in the shop, where `kvorum` is the installed one; rejects if one fails. */
+async function shell(commands: string): Promise<void> {
+  const bin = dirname(launcher);
+  const env = { ...process.env, PATH: `${bin}:${process.env["PATH"]}`, npm_config_prefix: dirname(bin) };
+  await promisify(execFile)("/bin/sh", ["-ec", `${DOCKER}\n${commands}`], { cwd: shop.root, env });
+}
+
+/** The first block of this language after a heading of an installed page, with the machines' addresses on this one. */
+function block(page: string, heading: string, language: string): string {
+  const text = readFileSync(join(folder, "docs", page), "utf8");
+  const [, found] = new RegExp(`# ${heading}\n[^]*?\`\`\`${language}\n([^]*?)\`\`\``).exec(text) ?? [];
+  if (found === undefined) throw new Error(`${page} has no ${language} under ${heading}`);
+  return found
+    .replaceAll("0.0.0.0", "127.0.0.1")
+    .replaceAll(
+      /db-(\d):7(\d)01/g,
+      (_, id, kind) => `127.0.0.1:${ports.base + Number(id) + 100 * (kind - 4)}`,
+    );
+}
+
+function ask(...words: string[]) {
+  return shop.run(...words, "--config", "kvorum.yaml");
+}
+
+function untilWhole(): Promise<void> {
+  return eventually(async () => expect(await ask("status")).toMatchObject({ code: 0 }));
+}
+
+function startKiwi(options: Parameters<Workshop["begin"]>[1] = {}, ...more: string[]): Running {
+  return shop.begin(
+    ["start", "--config", "kiwi/kiwi.yaml", "--dir", shop.path("kiwi.data"), ...more],
+    options,
+  );
+}
+
+/** What a start of kiwi says when it fails. */
+async function refusal(options: Parameters<Workshop["begin"]>[1] = {}): Promise<string> {
+  const { code, err } = await startKiwi(options).ended;
+  expect(code).not.toBe(0);
+  return err;
+}
+
+function access(): { ca: Buffer; password: string } {
+  return {
+    ca: readFileSync(shop.path("certs", "ca.pem")),
+    password: readFileSync(shop.path("password"), "utf8").trim(),
+  };
+}
+
+async function httpOfApple(path: string): Promise<string> {
+  const { ca, password } = access();
+  const request = { host: "127.0.0.1", port: ports.base + 101, path, ca, auth: `default:${password}` };
+  return new Promise((resolve, reject) => {
+    get(request, (response) => resolve(textOf(response))).on("error", reject);
+  });
+}
+
+/** Root may read everything, so where rights matter, the member runs as the user nobody then. */
+const NOBODY = 65_534;
+const isRoot = process.getuid?.() === 0;
+const through = isRoot ? ["setpriv", `--reuid=${NOBODY}`, `--regid=${NOBODY}`, "--clear-groups"] : [];
+
+let kiwi: Running;
+
+test("the recipe for containers makes a cluster, and gives no member a key but its own", async () => {
+  writeFileSync(shop.path("kvorum.yaml"), block("configuration.md", "Configuration", "yaml"));
+  await shell(block("configuration.md", "In containers", "sh"));
+  await untilWhole();
+  expect(await ask("put", "greeting", "hello", "--w", "all")).toMatchObject({ code: 0 });
+  const mounted = readFileSync(shop.path("mounts"), "utf8")
+    .split("\n")
+    .filter((path) => path.startsWith(shop.root));
+  const keys = mounted.map((path) =>
+    readdirSync(path, { recursive: true, encoding: "utf8" }).filter((name) => name.endsWith(".key")),
+  );
+  expect(keys).toEqual(FOUNDERS.map((name) => [`certs/${name}.key`]));
+});
+
+test("a member joins with the files that its configuration names, and each error leads one step further", async () => {
+  const whole = block("security.md", "Between members", "yaml");
+  const configure = (text: string): void => writeFileSync(shop.path("kiwi", "kiwi.yaml"), text);
+  mkdirSync(shop.path("kiwi"));
+  configure(whole.replace(/^(tls|passwordFile):.*\n/gm, ""));
+  writeFileSync(shop.path("kiwi", "orchard.secret"), "x".repeat(64));
+  expect(await refusal()).toContain('add "tls: {}" to kiwi/kiwi.yaml');
+  rmSync(shop.path("kiwi", "orchard.secret"));
+
+  configure(whole.replace(/^passwordFile:.*\n/m, ""));
+  expect(await refusal()).toContain(
+    "ca.pem does not exist; copy it from where the cluster's certificates are made",
+  );
+  const secondAuthority = await shop.run("certs", "create", "--config", "kiwi/kiwi.yaml");
+  expect(secondAuthority.err).toContain("run this on the machine that has ca.key, with --dir");
+  await shell(block("security.md", "Between members", "sh"));
+  expect(await refusal()).toContain("copy the password file of another member, and name it as passwordFile");
+
+  configure(whole);
+  rmSync(shop.path("kiwi", "password"));
+  expect(await refusal()).toContain("all members need the same password, so copy it from another member");
+  writeFileSync(shop.path("kiwi", "password"), "a password of its own\n");
+  expect(await refusal()).toMatch(/WRONGPASS[^]*copy the password file of another member/);
+  cpSync(shop.path("password"), shop.path("kiwi", "password"));
+  // None of the attempts has left a member behind that the cluster would wait for.
+  expect((await ask("members")).out).not.toContain("kiwi");
+
+  expect((await startKiwi({}, "--dry-run").ended).out).toContain("Nothing was changed");
+  kiwi = startKiwi();
+  await kiwi.says("is ready");
+  expect(await ask("moves", "--wait", "kiwi")).toMatchObject({ code: 0 });
+  expect(await shop.run("get", "greeting", "--config", "kiwi/kiwi.yaml")).toMatchObject({ code: 0 });
+});
+
+test("after a lost disk it joins again, also when the password of its file is out of date", async () => {
+  const { ca, password } = access();
+  const admin = new Redis(ports.base + 1, "127.0.0.1", { tls: { ca }, password });
+  await admin.call("ACL", "SETUSER", "root", "on", ">of-root", "~*", "allnamespaces", "+@all");
+  await admin.call("ACL", "SETUSER", "default", ">another", `<${password}`);
+  await kiwi.stop();
+  rmSync(shop.path("kiwi.data"), { recursive: true });
+  expect(await refusal()).toContain("start once with KVORUM_USER and KVORUM_PASSWORD");
+  kiwi = startKiwi({ shell: "export KVORUM_USER=root KVORUM_PASSWORD=of-root" });
+  await kiwi.says("is ready");
+  await admin.call("ACL", "SETUSER", "default", `>${password}`);
+  admin.disconnect();
+  await untilWhole();
+});
+
+test("a renewal that cannot work shows in status, restart-safe and metrics, until it is corrected", async () => {
+  const metrics = async () => readExposition(await httpOfApple("/metrics"));
+  const leftS = (await metrics()).value("kvorum_certificate_ends_seconds") - Date.now() / 1_000;
+  expect(Math.round(leftS / 86_400)).toBe(365);
+  const renew = (usages: string, days: number): void => {
+    // One certificate for all members, as one Kubernetes secret would have it.
+    const extensions = forMembers("orchard", [...FOUNDERS, "kiwi"], usages);
+    issue(shop.path("certs"), { stem: "all", by: "ca", extensions, days });
+    for (const name of [...FOUNDERS, "kiwi"])
+      for (const ending of ["pem", "key"])
+        cpSync(shop.path("certs", `all.${ending}`), shop.path(name, "certs", `${name}.${ending}`));
+  };
+  renew("serverAuth", 30);
+  expect(await ask("restart-safe", "apple")).toMatchObject({ code: 1 });
+  await eventually(async () => expect((await metrics()).value("kvorum_certificate_unusable")).toBe(1));
+  const advice = "get one with both extended key usages";
+  expect(await ask("status")).toMatchObject({
+    code: 1,
+    out: expect.stringContaining("cannot use its certificate"),
+  });
+  expect((await ask("restart-safe", "apple")).out).toContain(advice);
+  expect(await httpOfApple("/readyz?for=restart")).toContain(advice);
+  expect(readFileSync(shop.path("apple.log"), "utf8")).toContain('"certificates-unusable"');
+  await kiwi.stop();
+  expect(await refusal()).toContain(advice);
+
+  renew("serverAuth,clientAuth", 10);
+  kiwi = startKiwi();
+  await untilWhole();
+  expect((await ask("status")).out).toContain("the certificate of apple or its authority ends in");
+  expect(await ask("restart-safe", "--wait")).toMatchObject({ code: 0 });
+  await shell(block("security.md", "Renew certificates", "sh"));
+  await eventually(async () => expect((await ask("status")).out).not.toContain("certificate"));
+});
+
+test("a member with all files of another authority says so, and so do the others", async () => {
+  const certs = shop.path("kiwi", "certs");
+  await kiwi.stop();
+  issue(certs, { stem: "ca", extensions: AUTHORITY });
+  issue(certs, { stem: "kiwi", by: "ca", extensions: forMembers("orchard", ["kiwi"]) });
+  kiwi = startKiwi();
+  await eventually(() => expect(kiwi.err).toContain("does not accept its certificate"));
+  await eventually(() =>
+    expect(readFileSync(shop.path("apple.log"), "utf8")).toContain(
+      "does not accept this member's certificate",
+    ),
+  );
+  await eventually(async () =>
+    expect((await ask("status")).out).toContain("signed by an authority in the ca.pem"),
+  );
+  expect(kiwi.err).not.toContain("socket hang up");
+  await kiwi.stop();
+  await shell(block("security.md", "Between members", "sh"));
+});
+
+test("files that the member's user may not read are not to be made anew: the advised commands open them", async () => {
+  if (isRoot) await shell(`chmod a+x . && chown -R ${NOBODY} kiwi.data`);
+  for (const name of ["password", "certs/kiwi.key", "certs"]) chmodSync(shop.path("kiwi", name), 0);
+  for (const name of ["password", "certs", "kiwi.key"]) {
+    const [, command = ""] =
+      /^kvorum: .*\(EACCES\); allow it with: (.*)$/m.exec(await refusal({ through })) ?? [];
+    expect(command).toMatch(new RegExp(`/${name}$`));
+    await shell(command);
+  }
+  kiwi = startKiwi({ through });
+  await kiwi.says("is ready");
+  await kiwi.stop();
+  chmodSync(shop.path("kiwi", "certs"), 0o700);
+});
+
+test("the commands in the systemd unit install files that the member's user can read", async () => {
+  const unit = readFileSync(join(folder, "docs", "examples", "kvorum.service"), "utf8");
+  const commands = (unit.match(/(?<=^# {3})install .*$/gm) ?? [])
+    .join("\n")
+    .replaceAll("-o kvorum", `-o ${isRoot ? NOBODY : process.getuid?.()}`)
+    .replaceAll("/etc/kvorum", shop.path("etc"))
+    .replaceAll("apple", "kiwi");
+  await shell(`cd kiwi; cp kiwi.yaml kvorum.yaml\n${commands}`);
+  const words = ["start", "--config", "etc/kvorum.yaml", "--dir", shop.path("kiwi.data")];
+  await shop.begin(words, { through }).says("is ready");
+  await untilWhole();
+});
