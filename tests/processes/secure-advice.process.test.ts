@@ -215,7 +215,7 @@ test("a member with all files of another authority says so, and so do the others
     ),
   );
   await eventually(async () =>
-    expect((await ask("status")).out).toContain("signed by an authority in the ca.pem"),
+    expect((await ask("status")).out).toMatch(/does\s+not\s+accept\s+its\s+certificate/),
   );
   expect(kiwi.err).not.toContain("socket hang up");
   await kiwi.stop();

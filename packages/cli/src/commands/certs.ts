@@ -20,7 +20,7 @@ interface CreateOptions {
 const DAYS = 365;
 const DAYS_MAX = 3_650;
 const WHERE_THE_KEY_IS = "run this on the machine that has ca.key, with --dir naming its directory";
-const USER_NAME = /^[A-Za-z0-9._-]{1,64}$/;
+const USER_NAME = /^[A-Za-z0-9._:@+-]{1,64}$/;
 
 export function addCerts(program: Command, terminal: Terminal): void {
   const certs = program.command("certs").description("certificates for TLS");
@@ -58,7 +58,7 @@ async function create(options: CreateOptions): Promise<{ dir: string; made: stri
   for (const name of user)
     if (!USER_NAME.test(name))
       throw usage(
-        `${JSON.stringify(name)} is no user's name: 1 to 64 letters, digits, dots, dashes or underscores`,
+        `${JSON.stringify(name)} cannot be in a certificate: a name there has 1 to 64 letters, digits or . _ : @ + -`,
       );
   try {
     const { cluster, members, joins, dir: configured } = await certificateNeeds(config);

@@ -10,7 +10,7 @@ const account = z.strictObject({
   passwords: z.array(z.string()),
   /** In order, each with its sign; the first is `+@all` or `-@all`. */
   commands: z.array(z.string()),
-  /** Patterns of keys. */
+  /** Patterns of keys, as rules: `~pattern`, or `%R~pattern` and `%W~pattern` for reading or writing only. */
   keys: z.array(z.string()),
   /** Names of namespaces; `*`: all. */
   namespaces: z.array(z.string()),
@@ -21,6 +21,7 @@ export type Account = Readonly<z.infer<typeof account>>;
 const document = z.strictObject({ format: z.literal(1), users: z.array(account) });
 
 export const DEFAULT_USER = "default";
+export const ALL_KEYS = "~*";
 
 /** All rights, without a password. */
 export const OPEN_ACCOUNT: Account = {
@@ -29,7 +30,7 @@ export const OPEN_ACCOUNT: Account = {
   needsNoPassword: true,
   passwords: [],
   commands: ["+@all"],
-  keys: ["*"],
+  keys: [ALL_KEYS],
   namespaces: ["*"],
 };
 
@@ -44,6 +45,12 @@ export function newAccount(name: string): Account {
     keys: [],
     namespaces: ["default"],
   };
+}
+
+/** The pattern of a rule in `Account.keys`, and what the rule allows. */
+export function keyRuleOf(rule: string): { pattern: string; mayRead: boolean; mayWrite: boolean } {
+  const pattern = rule.slice(rule.indexOf("~") + 1);
+  return { pattern, mayRead: !rule.startsWith("%W"), mayWrite: !rule.startsWith("%R") };
 }
 
 export function accountsText(users: readonly Account[]): string {

@@ -25,11 +25,19 @@ const GROUPS: ReadonlyMap<string, string> = new Map([
   ["transactions", "transaction"],
 ]);
 
+/** Commands that Redis has in a category beside that of their group. */
+const ALSO: ReadonlyMap<string, string> = new Map([
+  ...["dbsize", "flushall", "flushdb"].map((name) => [name, "keyspace"] as const),
+  ...["asking", "command", "readonly", "readwrite"].map((name) => [name, "connection"] as const),
+]);
+
 export function categoriesOf({ name, flags, group, effect }: Categorized): string[] {
   const isAdmin = flags.includes("admin");
+  const also = ALSO.get(name.split("|")[0] ?? "");
   return [
     ...(effect === "none" ? [] : [effect]),
     GROUPS.get(group) ?? group,
+    ...(also === undefined ? [] : [also]),
     ...(isAdmin ? ["admin"] : []),
     ...(isAdmin || DANGEROUS.has(name) ? ["dangerous"] : []),
     flags.includes("fast") ? "fast" : "slow",

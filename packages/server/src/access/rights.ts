@@ -3,9 +3,10 @@
  * everything has none of these, and is not looked at any further.
  */
 import type { Bytes, NamespaceId, Topology } from "@kvorum/core";
-import type { Account } from "./account.ts";
+import { type Account, ALL_KEYS, keyRuleOf } from "./account.ts";
 import type { Catalogue } from "./catalogue.ts";
 import { globMatchesKey } from "./glob.ts";
+import { keyFlags } from "./key-flags.ts";
 
 /** A command as far as rights go. */
 export interface CheckedCommand {
@@ -24,13 +25,25 @@ const FOR_STRANGERS: readonly string[] = ["auth", "hello", "quit", "reset"];
 const SHOWING_ALL: ReadonlySet<string> = new Set(["kv.conflicts", "kv.hotkeys"]);
 /** Which namespaces one may use is a right of its own. */
 const FOR_USERS: readonly string[] = [...FOR_STRANGERS, "kv.use"];
+/**
+ * Commands of kvorum that do what these of Redis do. Rule lines written for Redis cannot know them, so a rule that forbids the one
+ * forbids the other too. Allowing is never implied.
+ */
+const COUNTERPARTS: readonly (readonly [ofRedis: string, ofKvorum: string])[] = [
+  ["get", "kv.get"],
+  ["get", "kv.explain"],
+  ["set", "kv.put"],
+  ["del", "kv.del"],
+  ["cluster", "kv.admin"],
+  ["config", "kv.admin"],
+];
 
 export class Rights {
   /** Whether there is a user at all. */
   readonly isKnown: boolean;
   /** By row. */
   readonly #commands: Uint8Array;
-  readonly #keys: readonly KeyPattern[] | null;
+  readonly #keys: readonly KeyRule[] | null;
   readonly #namespaces: readonly string[];
   /** Ids never change their meaning. */
   readonly #namespaceIds = new Map<NamespaceId, boolean>();
@@ -41,12 +54,13 @@ export class Rights {
     this.isKnown = account !== null;
     this.#commands = new Uint8Array(catalogue.lastRow + 1);
     for (const rule of commands) {
-      const isAllowed = rule.startsWith("+") ? 1 : 0;
-      for (const row of catalogue.rowsOf(rule.slice(1)) ?? []) this.#commands[row] = isAllowed;
+      const rows = catalogue.rowsOf(rule.slice(1)) ?? [];
+      if (rule.startsWith("+")) for (const row of rows) this.#commands[row] = 1;
+      else for (const row of [...rows, ...counterpartsOf(rows, catalogue)]) this.#commands[row] = 0;
     }
     for (const name of account === null ? FOR_STRANGERS : FOR_USERS)
       for (const row of catalogue.rowsOf(name) ?? []) this.#commands[row] = 1;
-    this.#keys = keys.includes("*") ? null : keys.map(patternOf);
+    this.#keys = keys.includes(ALL_KEYS) ? null : keys.map(keyRuleOf).map((rule) => ({ ...rule, matches: patternOf(rule.pattern) }));
     this.#namespaces = namespaces;
   }
 
@@ -69,9 +83,10 @@ export class Rights {
     // These delete all keys, or show what belongs to them whatever their names.
     if (firstKey === 0) return effect === "write" || SHOWING_ALL.has(name) ? "key" : null;
     const last = lastKey < 0 ? args.length + lastKey : lastKey;
+    const reads = keyFlags(command, args).includes("access");
     for (let at = firstKey; at <= last; at += step) {
       const key = args[at];
-      if (key !== undefined && !this.#mayTouch(key)) return "key";
+      if (key !== undefined && !this.#mayTouch(key, reads, effect === "write")) return "key";
     }
     return null;
   }
@@ -89,12 +104,28 @@ export class Rights {
     return may;
   }
 
-  #mayTouch(key: Bytes): boolean {
-    return this.#keys?.some((pattern) => pattern(key)) ?? true;
+  /** As in Redis, one rule must allow all that the command does to the key. */
+  #mayTouch(key: Bytes, reads: boolean, writes: boolean): boolean {
+    const allows = ({ mayRead, mayWrite, matches }: KeyRule): boolean =>
+      (mayRead || !reads) && (mayWrite || !writes) && matches(key);
+    return this.#keys?.some(allows) ?? true;
   }
 }
 
+function counterpartsOf(rows: readonly number[], catalogue: Catalogue): number[] {
+  return COUNTERPARTS.flatMap(([ofRedis, ofKvorum]) => {
+    const [row = 0] = catalogue.rowsOf(ofRedis) ?? [];
+    return rows.includes(row) ? (catalogue.rowsOf(ofKvorum) ?? []) : [];
+  });
+}
+
 type KeyPattern = (key: Bytes) => boolean;
+
+interface KeyRule {
+  readonly mayRead: boolean;
+  readonly mayWrite: boolean;
+  readonly matches: KeyPattern;
+}
 
 /** Most patterns are a prefix and a star. */
 function patternOf(pattern: string): KeyPattern {
@@ -110,5 +141,5 @@ function patternOf(pattern: string): KeyPattern {
 }
 
 export function mayAll({ commands, keys, namespaces }: Account): boolean {
-  return commands.every((rule) => rule === "+@all") && keys.includes("*") && namespaces.includes("*");
+  return commands.every((rule) => rule === "+@all") && keys.includes(ALL_KEYS) && namespaces.includes("*");
 }

@@ -1,56 +1,68 @@
 /** The words of `ACL SETUSER`, and users put back into such words. */
-import { type Account, newAccount } from "./account.ts";
+import { type Account, ALL_KEYS, keyRuleOf, newAccount } from "./account.ts";
 import type { Catalogue } from "./catalogue.ts";
 import { PATTERN_CHARS_MAX } from "./glob.ts";
-import { passwordId } from "./password.ts";
+import { newRecipe, passwordId, protectHash, redisHash } from "./password.ts";
+import { isRedisOnly } from "./redis-only.ts";
 
 const RULES_MAX = 256;
 const PASSWORDS_MAX = 16;
+/** Each takes a run of scrypt. So many can replace all passwords of a user. */
+const PASSWORD_WORDS_MAX = 2 * PASSWORDS_MAX;
 
-/** A user and a change of the passwords that needs time. */
-export interface Edited {
-  readonly account: Account;
-  readonly added: readonly string[];
-  readonly removed: readonly string[];
-}
+/** A word that adds or removes a password, and so must not be logged or said back. */
+export const PASSWORD_WORD = /^[><#!]/;
 
 /** Why the words cannot be used, in Redis's form. */
 export class RuleError extends Error {}
 
-export function edit(before: Account, words: readonly string[], catalogue: Catalogue): Edited {
+/** The user after all words, in order. Rejects with `RuleError`. */
+export async function edit(before: Account, words: readonly string[], catalogue: Catalogue): Promise<Account> {
+  if (words.filter((word) => PASSWORD_WORD.test(word)).length > PASSWORD_WORDS_MAX)
+    throw new RuleError(`ERR one ACL SETUSER adds or removes at most ${PASSWORD_WORDS_MAX} passwords`);
+  const recipe = before.passwords[0] ?? newRecipe();
   let account = before;
-  let added: string[] = [];
-  let removed: string[] = [];
   for (const word of words) {
-    const [first = ""] = word;
-    const rest = word.slice(1);
-    if (first === ">") {
-      if (rest === "") throw wrong(word, "a password has at least one character");
-      added.push(rest);
-      account = { ...account, needsNoPassword: false };
-    } else if (first === "<") {
-      added = added.filter((each) => each !== rest);
-      removed.push(rest);
-    } else if (word.toLowerCase() === "reset") {
-      account = newAccount(account.name);
-      added = [];
-      removed = [];
-    } else {
-      if (["nopass", "resetpass"].includes(word.toLowerCase())) added = [];
-      account = { ...account, ...changeOf(account, word, catalogue) };
-    }
+    const change = PASSWORD_WORD.test(word)
+      ? passwordChange(account, word, await keptFormOf(word, before, recipe))
+      : changeOf(account, word, catalogue);
+    account = { ...account, ...change };
   }
   const { commands, keys, namespaces, passwords } = account;
   if (commands.length + keys.length + namespaces.length > RULES_MAX)
     throw new RuleError(`ERR a user has at most ${RULES_MAX} rules; use categories and shorter patterns`);
-  if (passwords.length + added.length > PASSWORDS_MAX)
+  if (passwords.length > PASSWORDS_MAX)
     throw new RuleError(`ERR a user has at most ${PASSWORDS_MAX} passwords; remove one with <password`);
-  return { account, added, removed };
+  return account;
+}
+
+/** The password that a word names: by itself, by its SHA-256 as in Redis, or by its id in `ACL LIST`. */
+async function keptFormOf(word: string, { passwords }: Account, recipe: string): Promise<string> {
+  const rest = word.slice(1);
+  if (/^[><]/.test(word)) {
+    if (rest === "") throw wrong(word, "a password has at least one character");
+    return protectHash(redisHash(rest), recipe);
+  }
+  if (/^[0-9a-f]{64}$/.test(rest)) return protectHash(rest, recipe);
+  const kept = passwords.find((each) => passwordId(each) === rest);
+  if (kept !== undefined) return kept;
+  throw wrong(
+    word,
+    "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters, or be an id that ACL LIST shows for this user",
+  );
+}
+
+function passwordChange({ passwords }: Account, word: string, kept: string): Partial<Account> {
+  const isThere = passwords.includes(kept);
+  if (/^[>#]/.test(word)) return { needsNoPassword: false, passwords: isThere ? passwords : [...passwords, kept] };
+  if (!isThere) throw wrong(word, "The password you are trying to remove from the user does not exist");
+  return { passwords: without(passwords, kept) };
 }
 
 function changeOf(account: Account, word: string, catalogue: Catalogue): Partial<Account> {
-  const { keys, namespaces, passwords } = account;
   switch (word.toLowerCase()) {
+    case "reset":
+      return newAccount(account.name);
     case "on":
     case "off":
       return { isOn: word.toLowerCase() === "on" };
@@ -59,7 +71,7 @@ function changeOf(account: Account, word: string, catalogue: Catalogue): Partial
     case "resetpass":
       return { needsNoPassword: false, passwords: [] };
     case "allkeys":
-      return { keys: ["*"] };
+      return { keys: [ALL_KEYS] };
     case "resetkeys":
       return { keys: [] };
     case "allnamespaces":
@@ -70,36 +82,54 @@ function changeOf(account: Account, word: string, catalogue: Catalogue): Partial
       return { commands: ["+@all"] };
     case "nocommands":
       return { commands: ["-@all"] };
-    // There are no channels.
+    // There are no channels, selectors or payloads of RESTORE.
     case "allchannels":
     case "resetchannels":
     case "clearselectors":
+    case "sanitize-payload":
+    case "skip-sanitize-payload":
       return {};
   }
   if (word.startsWith("&")) return {};
-  if (word.startsWith("~")) return { keys: withPattern(keys, word) };
-  if (word.startsWith("!"))
-    return { passwords: passwords.filter((kept) => passwordId(kept) !== word.slice(1)) };
-  const [, namespace] = /^namespace:([A-Za-z0-9._-]{1,64})$/i.exec(word) ?? [];
-  if (namespace !== undefined) return { namespaces: without(namespaces, namespace, "*").concat(namespace) };
+  if (/^[~%]/.test(word)) return { keys: withPattern(account.keys, word) };
+  if (/^namespace:/i.test(word)) return { namespaces: withNamespace(account.namespaces, word) };
   if (/^[+-]/.test(word)) return { commands: withCommand(account.commands, word.toLowerCase(), catalogue) };
-  if (word.startsWith("%") || word.startsWith("("))
-    throw wrong(word, "a user reads and writes the same keys; give commands that only read: +@read");
-  if (word.startsWith("#")) throw wrong(word, "hashes of other systems are not taken; give >password");
+  if (word.startsWith("(")) throw wrong(word, "selectors are not supported; make a user for each set of rules");
   throw wrong(word, "Syntax error; a password is given as >password");
 }
 
+/** Rules with one pattern add up, as in Redis: `%R~a` and `%W~a` are `~a`. */
 function withPattern(keys: readonly string[], word: string): string[] {
-  const pattern = word.slice(1);
+  const [, letters = "RW", pattern] = /^(?:%([RW]+))?~(\S*)$/i.exec(word) ?? [];
+  if (pattern === undefined) throw wrong(word, "Syntax error; give ~pattern, %R~pattern or %W~pattern, without spaces");
   if (pattern === "" || pattern.length > PATTERN_CHARS_MAX)
     throw wrong(word, `a pattern has 1 to ${PATTERN_CHARS_MAX} characters`);
-  return pattern === "*" ? ["*"] : without(keys, pattern, "*").concat(pattern);
+  if (keys.includes(ALL_KEYS) && word !== ALL_KEYS)
+    throw wrong(
+      word,
+      "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any effect. Try 'resetkeys' to start with an empty list of patterns",
+    );
+  const former = keys.map(keyRuleOf).find((rule) => rule.pattern === pattern);
+  const mayRead = /r/i.test(letters) || former?.mayRead === true;
+  const mayWrite = /w/i.test(letters) || former?.mayWrite === true;
+  const rule = `${mayRead && mayWrite ? "" : mayRead ? "%R" : "%W"}~${pattern}`;
+  return rule === ALL_KEYS ? [rule] : [...keys.filter((each) => keyRuleOf(each).pattern !== pattern), rule];
+}
+
+function withNamespace(namespaces: readonly string[], word: string): string[] {
+  const name = word.slice("namespace:".length);
+  if (!/^[A-Za-z0-9._-]{1,64}$/.test(name))
+    throw wrong(word, "the name of a namespace has 1 to 64 letters, digits, dots, dashes or underscores");
+  if (namespaces.includes("*"))
+    throw wrong(word, "this user has all namespaces; give 'resetnamespaces' first to start with none");
+  return without(namespaces, name).concat(name);
 }
 
 function withCommand(commands: readonly string[], rule: string, catalogue: Catalogue): string[] {
   const target = rule.slice(1);
   if (target === "@all") return [rule];
-  if (catalogue.rowsOf(target) === null) throw wrong(rule, "Unknown command or category name in ACL");
+  if (catalogue.rowsOf(target) === null && !isRedisOnly(target))
+    throw wrong(rule, "Unknown command or category name in ACL");
   return without(commands, `+${target}`, `-${target}`).concat(rule);
 }
 
@@ -109,7 +139,7 @@ function without(list: readonly string[], ...words: readonly string[]): string[]
 
 function wrong(word: string, text: string): RuleError {
   // A password that lacks its sign must not come back in an error that is logged somewhere.
-  const shown = /^[+~&%#-]/.test(word) ? word.slice(0, 64) : "...";
+  const shown = /^([+~&%-]|namespace:)/.test(word) ? word.slice(0, 64) : "...";
   return new RuleError(`ERR Error in ACL SETUSER modifier '${shown}': ${text}`);
 }
 
@@ -119,7 +149,7 @@ export function wordsOf(account: Account): string[] {
   return [
     isOn ? "on" : "off",
     ...(needsNoPassword ? ["nopass"] : passwords.map((kept) => `#${passwordId(kept)}`)),
-    ...keys.map((pattern) => `~${pattern}`),
+    ...keys,
     ...(namespaces.includes("*")
       ? ["allnamespaces"]
       : ["resetnamespaces", ...namespaces.map((name) => `namespace:${name}`)]),

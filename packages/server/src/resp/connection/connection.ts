@@ -20,6 +20,7 @@ import {
   unread,
   valuesOf,
 } from "../session/dispatch.ts";
+import { KeyspaceChoice } from "../session/keyspace-choice.ts";
 import type { User } from "../../access/users.ts";
 import { BACKLOG_BYTES, type RespLimits, STRAITENED_PAUSE_BYTES } from "../../config/limits.ts";
 import { movingNotice } from "./moving-notice.ts";
@@ -60,6 +61,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   readonly guest: User;
   isLoggingIn = false;
   namespace: NamespaceId;
+  readonly choice = new KeyspaceChoice();
   defaults: RequestDefaults;
   ageMs = 0;
   readonly writer: ReplyWriter;

@@ -34,16 +34,18 @@ export function findCommand<Command extends Described<Command>>(
 
 /** Why the request cannot run, with its code word, and counts it as rejected; empty when it can. */
 export function refusal(session: Asking, found: CommandInfo | null, request: RequestParser): string {
-  const { frontend, inMulti, user } = session;
+  const { frontend, inMulti, user, choice } = session;
+  if (found?.effect === "none") choice.note(found, request.args);
   let text = refusalText(frontend, found, request);
   if (text === "" && user.rights !== null && found !== null)
     text = denial(session, user.rights, found, request.args);
   if (text === "" && inMulti && found?.duringMulti === false) text = notInMulti(found.name);
+  if (text === "" && found?.effect !== "none") text = choice.refusal;
   if (text !== "") frontend.meter.rejected(found?.row ?? NO_COMMAND_ROW);
   return text;
 }
 
-type Asking = Pick<Session, "frontend" | "inMulti" | "user" | "namespace" | "address">;
+type Asking = Pick<Session, "frontend" | "inMulti" | "user" | "namespace" | "address" | "choice">;
 
 /** What the user may not do; empty when it may. */
 function denial(
@@ -57,6 +59,15 @@ function denial(
   if (reason === "auth") return "NOAUTH Authentication required.";
   frontend.accessLog.add({ reason, object: found.name, username: user.name, address });
   return `NOPERM ${denialText(reason, user.name, found.name)}`;
+}
+
+/** The error if the user may not run the command of this name, which a script would call; else empty. */
+export function commandDenial({ frontend, user, address }: Asking, name: string): string {
+  if (user.rights === null) return "";
+  const [row = 0] = frontend.users.catalogue.rowsOf(name) ?? [];
+  if (user.rights.mayRun(row)) return "";
+  frontend.accessLog.add({ reason: "command", object: name, username: user.name, address });
+  return `NOPERM ${denialText("command", user.name, name)}`;
 }
 
 /** In Redis's words. */

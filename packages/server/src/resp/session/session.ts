@@ -13,6 +13,7 @@ import type { CommandMeter } from "./command-meter.ts";
 import type { CommandInfo } from "./command-info.ts";
 import type { CommandTable } from "./command-table.ts";
 import type { FrontendStats } from "./frontend-stats.ts";
+import type { KeyspaceChoice } from "./keyspace-choice.ts";
 import type { FairShare } from "../../admission/fair-share.ts";
 import type { RespLimits } from "../../config/limits.ts";
 import type { ReadAhead } from "../../admission/read-ahead.ts";
@@ -41,6 +42,8 @@ export interface Session {
   become(user: User): void;
   /** Whose keys its commands mean. */
   namespace: NamespaceId;
+  /** Whether its client has asked for other keys than those, in vain. */
+  readonly choice: KeyspaceChoice;
   /** While a write runs that waited unread, its timeout is shorter by that. */
   defaults: RequestDefaults;
   /** How long the command that begins may have waited unread, ms. */

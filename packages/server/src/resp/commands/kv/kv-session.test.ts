@@ -80,6 +80,7 @@ test("a connection's namespace", async () => {
     ["set k cart", OK],
     ["kv.use nosuch", "-ERR no namespace 'nosuch'; this cluster has default, carts\r\n"],
     ["kv.use a b", "-ERR wrong number of arguments for 'kv.use' command\r\n"],
+    ["kv.use carts", OK],
     ["select 0", OK],
     ["get k", bulk("cart")],
     ["expire k 10", ":1\r\n"],

@@ -87,5 +87,6 @@ function use(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
     return;
   }
   session.namespace = found.id;
+  session.choice.onChosen();
   slot.ok();
 }

@@ -12,6 +12,7 @@ import {
   RENEW_OR_ACQUIRE,
   TIME_LEFT,
   acquiring,
+  releasing,
   renewing,
   type LockOperation,
 } from "./lock-operations.ts";
@@ -54,7 +55,7 @@ const HEADS = [`if ${GET} == ARGV[1] then`, `local held = ${GET} if held == ARGV
 const TAILS = ["else return 0 end", "end return 0"];
 const ACTIONS: readonly (readonly [action: string, operation: LockOperation])[] = [
   ['redis.call("del", KEYS[1])', RELEASE],
-  ['redis.call("unlink", KEYS[1])', RELEASE],
+  ['redis.call("unlink", KEYS[1])', releasing(0, "unlink")],
   ['redis.call("pexpire", KEYS[1], ARGV[2])', RENEW],
   ['redis.call("expire", KEYS[1], ARGV[2])', renewing("ex", "expire")],
 ];

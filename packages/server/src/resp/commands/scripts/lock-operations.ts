@@ -100,6 +100,8 @@ export class LockCall {
 export interface LockOperation {
   /** How many arguments it reads. */
   readonly argv: number;
+  /** The commands that its script would call; as in Redis, the user needs the right to them. */
+  readonly calls: readonly string[];
   run(call: LockCall): void;
 }
 
@@ -109,9 +111,10 @@ export const RELEASE = releasing(0);
 /** The same, and -1 when there is none. */
 export const RELEASE_OR_ABSENT = releasing(-1);
 
-function releasing(absent: number): LockOperation {
+export function releasing(absent: number, name: "del" | "unlink" = "del"): LockOperation {
   return {
     argv: 1,
+    calls: ["get", name],
     run(call) {
       call.ifHeld(
         (asked) => (asked.change = "delete"),
@@ -125,6 +128,7 @@ function releasing(absent: number): LockOperation {
 export function renewing(unit: "px" | "ex", name: "set" | "pexpire" | "expire"): LockOperation {
   return {
     argv: 2,
+    calls: ["get", name],
     run(call) {
       const expiryMs = call.expiryAt(1, unit, name);
       if (expiryMs === null) return;
@@ -140,6 +144,7 @@ export function renewing(unit: "px" | "ex", name: "set" | "pexpire" | "expire"):
 export function acquiring(reply: (call: LockCall, held: boolean) => void): LockOperation {
   return {
     argv: 2,
+    calls: ["set"],
     run(call) {
       const expiryMs = call.expiryAt(1, "px", "set");
       if (expiryMs === null) return;
@@ -157,6 +162,7 @@ export function acquiring(reply: (call: LockCall, held: boolean) => void): LockO
 /** Renews the lock if it is the caller's, and takes it if there is none. */
 export const RENEW_OR_ACQUIRE: LockOperation = {
   argv: 2,
+  calls: ["get", "pexpire", "set"],
   run(call) {
     const expiryMs = call.expiryAt(1, "px", "pexpire");
     if (expiryMs === null) return;
@@ -192,6 +198,7 @@ export const RENEW_OR_ACQUIRE: LockOperation = {
  */
 export const EXTEND: LockOperation = {
   argv: 3,
+  calls: ["get", "pexpire"],
   run(call) {
     if (Number.isNaN(decimalOf(Buffer.from(call.text(1), "latin1")))) {
       call.error(NOT_AN_INTEGER);
@@ -230,6 +237,7 @@ export const EXTEND: LockOperation = {
 /** bsm/redislock's `Obtain`: takes the lock, also if its value begins with the caller's token, of `ARGV[2]` bytes. */
 export const OBTAIN: LockOperation = {
   argv: 3,
+  calls: ["set"],
   run(call) {
     const expiryMs = call.expiryAt(2, "px", "set");
     if (expiryMs === null) return;
@@ -265,6 +273,7 @@ export const OBTAIN: LockOperation = {
 /** bsm/redislock's `TTL`: how long the caller's lock lasts, in ms; -1: for ever; -3: it is not the caller's. */
 export const TIME_LEFT: LockOperation = {
   argv: 1,
+  calls: ["get", "pttl"],
   run(call) {
     call.ifHeld(
       (asked) => (asked.want = "record"),

@@ -3,6 +3,7 @@ import type { Bytes } from "@kvorum/core";
 import { argument, latin1 } from "../../session/arguments.ts";
 import { command, type Command } from "../../session/command.ts";
 import { isWord } from "../../session/command-table.ts";
+import { commandDenial } from "../../session/dispatch.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { SentScripts } from "../../session/sent-scripts.ts";
 import type { Session } from "../../session/session.ts";
@@ -117,5 +118,9 @@ function run(session: Session, slot: ReplySlot, args: readonly Bytes[], find: Fi
     );
   else if (args.length < 4 + operation.argv)
     slot.error(`ERR this script needs ${operation.argv} arguments after its key; nothing was written`);
-  else operation.run(new LockCall(session, slot, argument(args, 3), args.slice(4)));
+  else {
+    const denied = operation.calls.map((name) => commandDenial(session, name)).find((text) => text !== "");
+    if (denied === undefined) operation.run(new LockCall(session, slot, argument(args, 3), args.slice(4)));
+    else slot.error(denied);
+  }
 }

@@ -3,6 +3,8 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
+import { newAccount } from "../../../access/account.ts";
+import { wordsOf } from "../../../access/rules.ts";
 import { temporaryDirectory } from "../../../storage/temporary-directory.fixture.ts";
 import { array, expectConversation, NULL, OK } from "../../conversation.fixture.ts";
 import { bulk, request, startFrontend, TestClient, type TestFrontend } from "../../resp-server.fixture.ts";
@@ -142,6 +144,47 @@ test("words that are wrong are told, change nothing, and no password is said bac
     ["acl deluser default", "-ERR The 'default' user cannot be removed\r\n"],
     ["acl cat nothing", "-ERR Unknown category 'nothing'\r\n"],
   ]);
+});
+
+test("a SELECT that is refused for want of a login or a right does not leave the connection in database 0", async () => {
+  const frontend = await closed();
+  const client = await TestClient.connect(frontend.port);
+  client.send(Buffer.concat([request("select", "1"), request(...login), request("set", "a", "1")]));
+  expect(await client.until((text) => text.includes("KV.USE"))).toContain(`${NO_AUTH}${OK}-ERR this connection has asked`);
+  await expectConversation(frontend, [
+    ["select 0", NO_AUTH],
+    [login, OK],
+    ["get a", NULL],
+  ]);
+});
+
+test("forbidding a command of Redis forbids kvorum's own for the same, and scripts that call it", async () => {
+  const denied = (name: string): string => `User joe has no permissions to run the '${name}' command`;
+  const release = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end";
+  await expectConversation(await startFrontend(), [
+    ["acl setuser joe on >pw ~* +@all -acl -config -cluster -del +acl|dryrun", OK],
+    ["acl dryrun joe kv.del a", bulk(denied("kv.del"))],
+    ["acl dryrun joe kv.admin status", bulk(denied("kv.admin"))],
+    ["acl dryrun joe kv.put a 1", OK],
+    ["acl setuser joe +kv.del", OK],
+    ["acl dryrun joe kv.del a", OK],
+    ["auth joe pw", OK],
+    [["eval", release, "1", "lock", "me"], `-NOPERM ${denied("del")}\r\n`],
+  ]);
+});
+
+test("a line of ACL LIST can be given back, and a namespace after all namespaces is refused", async () => {
+  const frontend = await startFrontend();
+  await expectConversation(frontend, [["acl setuser joe on >pw %R~a* allnamespaces +@read -debug", OK]]);
+  const account = frontend.server.users.find("joe")?.account ?? newAccount("nobody");
+  await expectConversation(frontend, [
+    [["acl", "setuser", "joe", "reset", ...wordsOf(account)], OK],
+    [
+      "acl setuser joe namespace:carts",
+      "-ERR Error in ACL SETUSER modifier 'namespace:carts': this user has all namespaces; give 'resetnamespaces' first to start with none\r\n",
+    ],
+  ]);
+  expect(frontend.server.users.find("joe")?.account).toEqual(account);
 });
 
 test("passwords are in no reply and no file as they are", async () => {

@@ -3,8 +3,8 @@ import { randomBytes } from "node:crypto";
 import type { Bytes } from "@kvorum/core";
 import { DEFAULT_USER, newAccount, type Account } from "../../../access/account.ts";
 import type { LogEntry } from "../../../access/access-log.ts";
-import { isPassword, passwordId, protect } from "../../../access/password.ts";
-import { edit, RuleError, wordsOf } from "../../../access/rules.ts";
+import { passwordId } from "../../../access/password.ts";
+import { edit, PASSWORD_WORD, RuleError, wordsOf } from "../../../access/rules.ts";
 import { StoreError } from "../../../access/user-store.ts";
 import type { User } from "../../../access/users.ts";
 import { argument, latin1, wholeNumber } from "../../session/arguments.ts";
@@ -18,9 +18,9 @@ import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { Session } from "../../session/session.ts";
 import { container } from "../../session/subcommands.ts";
 
-const USER_NAME = /^[A-Za-z0-9._-]{1,64}$/;
+const USER_NAME = /^[!-~]{1,128}$/;
 const BAD_NAME =
-  "ERR a user's name has 1 to 64 letters, digits, dots, dashes or underscores; nothing was written";
+  "ERR a user's name has 1 to 128 printable ASCII characters, without spaces; nothing was written";
 const GENPASS_BITS = 256;
 const LOG_SHOWN = 10;
 const flags: readonly string[] = ["admin", "noscript", "loading", "stale"];
@@ -118,26 +118,15 @@ function setUser(session: Session, slot: ReplySlot, args: readonly Bytes[]): voi
   const { users } = session.frontend;
   const words = args.slice(3).map(latin1);
   const change = users.change(name, async (before) => {
-    const edited = edit(before ?? newAccount(name), words, users.catalogue);
-    if (users.needsPasswords && edited.account.isOn && edited.account.needsNoPassword)
+    const account = await edit(before ?? newAccount(name), words, users.catalogue);
+    if (users.needsPasswords && account.isOn && account.needsNoPassword)
       throw new RuleError(
         "ERR every user needs a password here (passwordFile); give >password in place of nopass",
       );
-    const kept = await without(edited.account.passwords, edited.removed);
-    const added = await Promise.all(edited.added.map(protect));
-    return { ...edited.account, passwords: [...kept, ...added] };
+    return account;
   });
-  const shown = words.map((word) => (/^[><#]/.test(word) ? `${word[0]}…` : word));
+  const shown = words.map((word) => (PASSWORD_WORD.test(word) ? `${word[0]}…` : word));
   answer(session, slot, change, `ACL SETUSER ${[name, ...shown].join(" ")}`, () => slot.ok());
-}
-
-async function without(passwords: readonly string[], removed: readonly string[]): Promise<string[]> {
-  const kept: string[] = [];
-  for (const password of passwords) {
-    const isRemoved = await Promise.all(removed.map((each) => isPassword(each, password)));
-    if (!isRemoved.includes(true)) kept.push(password);
-  }
-  return kept;
 }
 
 function delUser(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
@@ -147,7 +136,7 @@ function delUser(session: Session, slot: ReplySlot, args: readonly Bytes[]): voi
     slot.error("ERR The 'default' user cannot be removed");
     return;
   }
-  const known = names.filter((name) => users.find(name) !== null);
+  const known = [...new Set(names)].filter((name) => users.find(name) !== null);
   const remove = async (): Promise<void> => {
     for (const name of known) await users.change(name, async () => null);
   };
@@ -186,7 +175,7 @@ function getUser({ frontend }: Session, slot: ReplySlot, args: readonly Bytes[])
     flags: [isOn ? "on" : "off", ...(needsNoPassword ? ["nopass"] : [])],
     passwords: passwords.map(passwordId),
     commands: commands.join(" "),
-    keys: keys.map((pattern) => `~${pattern}`).join(" "),
+    keys: keys.join(" "),
     channels: "",
     selectors: [],
     namespaces: namespaces.join(" "),

@@ -1,5 +1,6 @@
 /** COMMAND GETKEYS and GETKEYSANDFLAGS: which arguments of a command are keys, and what it does to them. */
 import type { Bytes } from "@kvorum/core";
+import { keyFlags } from "../../../access/key-flags.ts";
 import type { CommandInfo } from "../../session/command-info.ts";
 import { findCommand } from "../../session/dispatch.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
@@ -13,7 +14,7 @@ export function getKeys(session: Session, slot: ReplySlot, args: readonly Bytes[
 export function getKeysAndFlags(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   const keys = keysAsked(session, slot, args);
   if (keys === null) return;
-  const flags = keyFlags(keys.found);
+  const flags = keyFlags(keys.found, args.slice(2));
   const out = slot.begin();
   out.array(keys.keys.length);
   for (const key of keys.keys) {
@@ -23,27 +24,6 @@ export function getKeysAndFlags(session: Session, slot: ReplySlot, args: readonl
     for (const flag of flags) out.simple(flag);
   }
   slot.end();
-}
-
-/** What Redis says of each of these; of our own commands, what it says of the like. */
-const KEY_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
-  ["del", ["RM", "delete"]],
-  ["exists", ["RO"]],
-  ["getex", ["RW", "access", "update"]],
-  ["kv.del", ["RM", "delete"]],
-  ["kv.put", ["OW", "update"]],
-  ["mset", ["OW", "update"]],
-  ["psetex", ["OW", "update"]],
-  ["set", ["OW", "update"]],
-  ["setex", ["OW", "update"]],
-  ["strlen", ["RO"]],
-  ["touch", ["RO"]],
-  ["type", ["RO"]],
-  ["unlink", ["RM", "delete"]],
-]);
-
-function keyFlags({ name, effect }: CommandInfo): readonly string[] {
-  return KEY_FLAGS.get(name) ?? (effect === "write" ? ["RW", "update"] : ["RO", "access"]);
 }
 
 interface AskedKeys {

@@ -19,6 +19,32 @@ test("ping, echo, select, quit", () =>
     ["quit", OK],
   ]));
 
+const NO_DATABASE =
+  "-ERR this connection has asked for a database that it did not get, so nothing was done; use database 0 (SELECT 0), or a namespace (KV.USE)\r\n";
+const NO_NAMESPACE =
+  "-ERR this connection has asked for a namespace that it did not get, so nothing was done; choose one with KV.USE\r\n";
+
+test("after a refused SELECT or KV.USE no command reaches a key, until a choice succeeds", () =>
+  expectReplies([
+    ["set k first", OK],
+    ["select 1", "-ERR DB index is out of range: there is only 0; KV.USE chooses a namespace\r\n"],
+    ...["set k second", "get k", "del k", "kv.put k v", "scan 0", "dbsize", "flushdb"].map(
+      (command) => [command, NO_DATABASE] as const,
+    ),
+    ["ping", "+PONG\r\n"],
+    ["select 0", OK],
+    ["get k", bulk("first")],
+    ["select cache", "-ERR value is not an integer or out of range\r\n"],
+    ["get k", NO_DATABASE],
+    ["reset", "+RESET\r\n"],
+    ["get k", bulk("first")],
+    ["kv.use nosuch", "-ERR no namespace 'nosuch'; this cluster has default\r\n"],
+    ["select 0", OK],
+    ["set k third", NO_NAMESPACE],
+    ["kv.use default", OK],
+    ["get k", bulk("first")],
+  ]));
+
 test("quit answers what came before, and nothing after", async () => {
   const frontend = await startFrontend();
   const client = await TestClient.connect(frontend.port);

@@ -117,10 +117,12 @@ function ping(_session: Session, slot: ReplySlot, args: readonly Bytes[]): void 
   slot.end();
 }
 
-function select(_session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
+function select(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   const index = decimalOf(argument(args, 1));
-  if (index === 0) slot.ok();
-  else if (Number.isNaN(index)) slot.error("ERR value is not an integer or out of range");
+  if (index === 0) {
+    session.choice.onSelected();
+    slot.ok();
+  } else if (Number.isNaN(index)) slot.error("ERR value is not an integer or out of range");
   else slot.error("ERR DB index is out of range: there is only 0; KV.USE chooses a namespace");
 }
 
@@ -130,6 +132,7 @@ function reset(session: Session, slot: ReplySlot): void {
   session.protocol = 2;
   session.name = "";
   session.namespace = defaultNamespace(member.topology).id;
+  session.choice.onChosen();
   session.defaults = firstDefaults(member.limits);
   session.become(session.guest);
   slot.protocol = 2;

@@ -1,0 +1,45 @@
+/**
+ * Commands and categories that Redis has and kvorum does not. Rule lines written for Redis name them (`-debug`, `+@hash`), and
+ * such a rule is harmless here. A name that Redis does not know either stays an error: `-flushal` must not answer OK.
+ */
+
+const CATEGORIES = `
+  bitmap blocking bloom cms cuckoo geo hash hyperloglog json list pubsub search set sortedset stream tdigest timeseries
+  topk`;
+
+/** Subcommands are listed only where kvorum has the command itself. */
+const COMMANDS = `
+  bgrewriteaof bgsave bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop brpop brpoplpush bzmpop
+  bzpopmax bzpopmin client|caching client|getredir client|pause client|reply client|tracking client|trackinginfo
+  client|unblock client|unpause cluster|addslots cluster|addslotsrange cluster|bumpepoch
+  cluster|count-failure-reports cluster|delslots cluster|delslotsrange cluster|failover cluster|flushslots
+  cluster|forget cluster|links cluster|meet cluster|myshardid cluster|replicas cluster|replicate cluster|reset
+  cluster|saveconfig cluster|set-config-epoch cluster|setslot cluster|slaves copy debug dump eval_ro evalsha_ro
+  failover fcall fcall_ro function geoadd geodist geohash geopos georadius georadius_ro georadiusbymember
+  georadiusbymember_ro geosearch geosearchstore getbit hdel hexists hexpire hexpireat hexpiretime hget hgetall
+  hgetdel hgetex hincrby hincrbyfloat hkeys hlen hmget hmset hpersist hpexpire hpexpireat hpexpiretime hpttl
+  hrandfield hscan hset hsetex hsetnx hstrlen httl hvals lastsave latency lcs lindex linsert llen lmove lmpop
+  lolwut lpop lpos lpush lpushx lrange lrem lset ltrim memory|doctor memory|malloc-stats memory|purge memory|stats
+  migrate module monitor move object pfadd pfcount pfdebug pfmerge pfselftest psubscribe psync publish pubsub
+  punsubscribe rename renamenx replconf replicaof restore restore-asking role rpop rpoplpush rpush rpushx sadd save
+  scard script|debug script|kill sdiff sdiffstore setbit shutdown sinter sintercard sinterstore sismember slaveof
+  slowlog smembers smismember smove sort sort_ro spop spublish srandmember srem sscan ssubscribe subscribe sunion
+  sunionstore sunsubscribe swapdb sync unsubscribe wait waitaof xack xadd xautoclaim xclaim xdel xgroup xinfo xlen
+  xpending xrange xread xreadgroup xrevrange xsetid xtrim zadd zcard zcount zdiff zdiffstore zincrby zinter
+  zintercard zinterstore zlexcount zmpop zmscore zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore
+  zrangestore zrank zrem zremrangebylex zremrangebyrank zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore
+  zrevrank zscan zscore zunion zunionstore`;
+
+const NAMES: ReadonlySet<string> = new Set([
+  ...COMMANDS.trim().split(/\s+/),
+  ...CATEGORIES.trim().split(/\s+/).map((category) => `@${category}`),
+]);
+
+/** Commands of Redis's modules, such as `json.set`. */
+const OF_A_MODULE = /^(bf|cf|cms|ft|json|tdigest|topk|ts)\.\w+$/;
+
+/** `name` is in lower case: a command, `command|subcommand` or `@category`. */
+export function isRedisOnly(name: string): boolean {
+  const [command = ""] = name.split("|");
+  return NAMES.has(name) || NAMES.has(command) || OF_A_MODULE.test(name);
+}

@@ -1,0 +1,132 @@
+/**
+ * The same rule lines given to a real redis-server and to kvorum: both take or refuse them, and then allow the same commands,
+ * keys and passwords. And clients that ask for another database never reach database 0.
+ */
+import { createHash } from "node:crypto";
+import { LocalCluster } from "@kvorum/testkit";
+import { Redis } from "ioredis";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { RedisServer, redisServerVersion } from "./redis-server.fixture.ts";
+
+const sha256 = (password: string): string => createHash("sha256").update(password).digest("hex");
+
+const PROBES = [
+  ...["r", "w", "rw", "x:1"].flatMap((key) =>
+    [
+      ...["get", "getex", "getdel", "mget", "exists", "strlen", "type", "touch", "ttl", "pttl", "incr", "del", "unlink", "persist"].map((name) => `${name} ${key}`),
+      ...["set", "setnx", "getset", "append", "mset", "msetnx", "incrby", "expire", "pexpireat"].map((name) => `${name} ${key} 1`),
+      ...["setex", "setrange", "getrange"].map((name) => `${name} ${key} 1 1`),
+      `set ${key} 1 get`,
+      `set ${key} get nx`,
+      `memory usage ${key}`,
+    ],
+  ),
+  ...["ping", "info", "dbsize", "scan 0", "config get x", "acl list", "client id", "command count", "select 0"],
+];
+
+/** Each is a series of `ACL SETUSER` for one new user, separated by semicolons. */
+const RULES = [
+  "~* +@all -flushall -debug -shutdown -keys -replicaof -client|pause -debug|sleep",
+  "~* +@all -@dangerous -@pubsub -@blocking +info",
+  "~* +@read +@hash +@list +subscribe &news:* sanitize-payload",
+  "~* +@all -@keyspace",
+  "~* +@connection +@string",
+  "~* +@all -flushal",
+  "~* +@all -@nosuch",
+  "+@all ~*; ~x:*",
+  "+@all allkeys; %R~x:*",
+  "+@all ~*; resetkeys ~x:*",
+  "+@all ~x:* ~*",
+  "+@all %R~r %W~w %RW~rw",
+  "+@all %R~r* %W~*w",
+  "+@all %r~rw; %w~rw",
+  "+@all %R~* ~x:*",
+  "+@all %X~r",
+];
+
+const PASSWORD_RULES = [
+  `>one >two; !${sha256("one")}`,
+  `#${sha256("one")} #${sha256("two")}; <two`,
+  `>one #${sha256("one")} >one; <one`,
+  `>one; >two !${sha256("three")}`,
+  ">one; >two <three",
+  ">one <one >two",
+  ">one; resetpass >two",
+  `>one; #${sha256("two").toUpperCase()}`,
+  Array.from({ length: 18 }, () => ">one ~* +@all").join("; "),
+];
+
+let cluster: LocalCluster;
+beforeAll(async () => {
+  cluster = await LocalCluster.start({ members: 1 });
+});
+afterAll(() => cluster.dispose());
+
+function isOk(client: Redis, command: string): Promise<boolean> {
+  const [name = "", ...words] = command.split(" ");
+  return client.call(name, ...words).then(
+    (reply) => reply === "OK",
+    () => false,
+  );
+}
+
+function connect(port: number, db = 0): Redis {
+  const client = new Redis(port, "127.0.0.1", { db });
+  onTestFinished(() => client.disconnect());
+  return client;
+}
+
+describe.skipIf(!redisServerVersion().startsWith("7."))("beside a real redis-server", () => {
+  let redis: RedisServer;
+  beforeAll(async () => {
+    redis = await RedisServer.start();
+  });
+  afterAll(() => redis.dispose());
+
+  /** Which of the commands answer OK, at Redis and then at kvorum. */
+  async function compare(user: string, rules: string, probes: readonly string[]): Promise<void> {
+    const commands = [...rules.split("; ").map((line) => `acl setuser ${user} on ${line}`), ...probes];
+    const [theirs, ours] = await Promise.all(
+      [redis.port, cluster.port(1)].map(async (port) => {
+        const client = connect(port);
+        await client.call("ACL", "DELUSER", user);
+        const passed: string[] = [];
+        for (const command of commands) if (await isOk(client, command)) passed.push(command);
+        return passed;
+      }),
+    );
+    expect(ours).toEqual(theirs);
+  }
+
+  test.each(RULES)("%s allows the same commands", (rules) =>
+    compare("app:cart@shop", rules, PROBES.map((probe) => `acl dryrun app:cart@shop ${probe}`)),
+  );
+
+  test.each(PASSWORD_RULES)("%s leaves the same passwords", (rules) =>
+    compare("ann", rules, ["auth ann one", "auth ann two"]),
+  );
+
+  test("every command and category of Redis can be named in a rule", async () => {
+    const there = connect(redis.port);
+    const commands = (await there.call("COMMAND", "LIST")) as string[];
+    const categories = (await there.call("ACL", "CAT")) as string[];
+    const here = connect(cluster.port(1));
+    const refused: string[] = [];
+    for (const name of [...commands, ...categories.map((category) => `@${category}`)])
+      // The wrong word at the end saves a write for each name.
+      await here.call("ACL", "SETUSER", "nobody", `-${name}`, "wrong").catch((error: unknown) => {
+        if (!String(error).includes("Syntax error")) refused.push(name);
+      });
+    expect(commands.length).toBeGreaterThan(300);
+    expect(refused).toEqual([]);
+  });
+});
+
+test("ioredis with db: 1 gets errors, and database 0 keeps its value", async () => {
+  const first = connect(cluster.port(1));
+  await first.set("shared", "of 0");
+  const second = connect(cluster.port(1), 1).on("error", () => undefined);
+  await expect(second.set("shared", "of 1")).rejects.toThrow("asked for a database that it did not get");
+  await expect(second.get("shared")).rejects.toThrow("use database 0");
+  expect(await first.get("shared")).toBe("of 0");
+});
