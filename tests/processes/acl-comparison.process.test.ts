@@ -11,17 +11,42 @@ import { RedisServer, redisServerVersion } from "./redis-server.fixture.ts";
 const sha256 = (password: string): string => createHash("sha256").update(password).digest("hex");
 
 const PROBES = [
-  ...["r", "w", "rw", "x:1"].flatMap((key) =>
-    [
-      ...["get", "getex", "getdel", "mget", "exists", "strlen", "type", "touch", "ttl", "pttl", "incr", "del", "unlink", "persist"].map((name) => `${name} ${key}`),
-      ...["set", "setnx", "getset", "append", "mset", "msetnx", "incrby", "expire", "pexpireat"].map((name) => `${name} ${key} 1`),
-      ...["setex", "setrange", "getrange"].map((name) => `${name} ${key} 1 1`),
-      `set ${key} 1 get`,
-      `set ${key} get nx`,
-      `memory usage ${key}`,
-    ],
-  ),
-  ...["ping", "info", "dbsize", "scan 0", "config get x", "acl list", "client id", "command count", "select 0"],
+  ...["r", "w", "rw", "x:1"].flatMap((key) => [
+    ...[
+      "get",
+      "getex",
+      "getdel",
+      "mget",
+      "exists",
+      "strlen",
+      "type",
+      "touch",
+      "ttl",
+      "pttl",
+      "incr",
+      "del",
+      "unlink",
+      "persist",
+    ].map((name) => `${name} ${key}`),
+    ...["set", "setnx", "getset", "append", "mset", "msetnx", "incrby", "expire", "pexpireat"].map(
+      (name) => `${name} ${key} 1`,
+    ),
+    ...["setex", "setrange", "getrange"].map((name) => `${name} ${key} 1 1`),
+    `set ${key} 1 get`,
+    `set ${key} get nx`,
+    `memory usage ${key}`,
+  ]),
+  ...[
+    "ping",
+    "info",
+    "dbsize",
+    "scan 0",
+    "config get x",
+    "acl list",
+    "client id",
+    "command count",
+    "select 0",
+  ],
 ];
 
 /** Each is a series of `ACL SETUSER` for one new user, separated by semicolons. */
@@ -99,7 +124,11 @@ describe.skipIf(!redisServerVersion().startsWith("7."))("beside a real redis-ser
   }
 
   test.each(RULES)("%s allows the same commands", (rules) =>
-    compare("app:cart@shop", rules, PROBES.map((probe) => `acl dryrun app:cart@shop ${probe}`)),
+    compare(
+      "app:cart@shop",
+      rules,
+      PROBES.map((probe) => `acl dryrun app:cart@shop ${probe}`),
+    ),
   );
 
   test.each(PASSWORD_RULES)("%s leaves the same passwords", (rules) =>

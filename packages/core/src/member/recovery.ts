@@ -81,8 +81,16 @@ export class Recovery extends Timer implements MintWaiter {
   /** Why the member does not count, and what it waits for; empty when it does. */
   get text(): string {
     if (!this.isActive) return "";
+    const { topology, links } = this.#parts;
+    // A member that is refused, as for its release, runs and has its data. It must not be emptied, nor a second cluster founded.
+    const awaited = this.isEmpty ? topology.members.map(({ id }) => id) : this.#waitsFor();
+    const refused = awaited.find((id) => links.state(id) === "refused");
+    if (refused !== undefined) {
+      const why = this.isEmpty ? "its data directory is empty" : this.#why;
+      return `${why}; this member cannot recover its data while it does not talk with member ${refused}: ${links.reason(refused)}`;
+    }
     if (this.isEmpty) return this.#emptyText();
-    const left = this.#namesOf(this.#waitsFor());
+    const left = this.#namesOf(awaited);
     const waits =
       left.length === 0
         ? ""

@@ -14,7 +14,7 @@ import { describeDifference, topologyText } from "../ring/topology-text.ts";
 import { relationOf } from "../topology/succession.ts";
 import { encodeHello, encodeRefuse, encodeTopology } from "../wire/encode-link.ts";
 import { type Hello, TOPOLOGY_TEXT_BYTES_MAX } from "../wire/messages.ts";
-import type { HelloCheck, RefuseCode } from "./hello-check.ts";
+import { type HelloCheck, otherProtocolText, type RefuseCode } from "./hello-check.ts";
 import type { LinkGreeter, PeerLink } from "./link.ts";
 import type { PeerEvents } from "./links-parts.ts";
 import type { Memory } from "./memory.ts";
@@ -119,6 +119,10 @@ export class Handshake implements LinkGreeter {
         if (verdict.outcome === "agreed") this.#agree(link);
         else handler.callBack(link, hello.addresses);
     }
+  }
+
+  onOtherProtocol(link: PeerLink, protocol: number): void {
+    this.refuse(link, "PROTOCOL", otherProtocolText(protocol));
   }
 
   onTopology(link: PeerLink, bytes: Bytes): void {

@@ -23,6 +23,12 @@ export type Verdict =
   | { readonly outcome: "refused"; readonly code: RefuseCode; readonly text: string }
   | { readonly outcome: "behind"; readonly text: string };
 
+/** Why this member and one whose newest protocol is `protocol` do not talk. Both sides show the same sentence. */
+export function otherProtocolText(protocol: number): string {
+  const [older, newer] = [Math.min(protocol, PROTOCOL_MAX), Math.max(protocol, PROTOCOL_MAX)];
+  return `their releases cannot work together (peer protocols ${older} and ${newer}): run the same release on all members, and keep every data directory as it is`;
+}
+
 export interface HelloCheckParts {
   readonly self: MemberId;
   readonly topology: Topology;
@@ -91,10 +97,7 @@ export class HelloCheck {
       );
     }
     if (hello.protocolMax < PROTOCOL_MIN || hello.protocolMin > PROTOCOL_MAX) {
-      return refused(
-        "PROTOCOL",
-        `member ${self} speaks peer protocol ${PROTOCOL_MIN} to ${PROTOCOL_MAX}, member ${hello.member} ${hello.protocolMin} to ${hello.protocolMax}`,
-      );
+      return refused("PROTOCOL", otherProtocolText(hello.protocolMax));
     }
     const name = topology.members.find(({ id }) => id === hello.member)?.name;
     if (certified !== null && name !== undefined && !certified.includes(name)) {

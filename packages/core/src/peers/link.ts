@@ -40,6 +40,7 @@ export interface LinkOwner {
 /** Who brings the two sides to agree, or not. */
 export interface LinkGreeter {
   onHello(link: PeerLink, hello: Hello): void;
+  onOtherProtocol(link: PeerLink, protocol: number): void;
   onTopology(link: PeerLink, text: Bytes): void;
   onRefuse(link: PeerLink, code: string, text: string): void;
   /** The two sides have not come to agree in time. */
@@ -196,6 +197,10 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
 
   onHello(hello: Hello): void {
     this.#parts.greeter.onHello(this, hello);
+  }
+
+  onOtherProtocol(protocol: number): void {
+    this.#parts.greeter.onOtherProtocol(this, protocol);
   }
 
   onTopology(text: Bytes): void {

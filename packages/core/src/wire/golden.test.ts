@@ -1,6 +1,6 @@
 /**
- * The wire's bytes are a promise to other releases. The vectors were made by another program in another language
- * from the written layout, so they also show that the layout is what the comments say.
+ * The wire's bytes are a promise to other releases. `protocol.test.ts` checks that every message has a vector, and that none
+ * changes without a new protocol number.
  */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
@@ -48,13 +48,6 @@ function parse(bytes: Uint8Array): { frames: GoldenFrame[]; failure: string } {
   parser.push(bytes);
   return { frames, failure: parser.failure };
 }
-
-test("there are vectors for every message", () => {
-  const types = new Set(golden.messages.map((message) => unhex(message.hex)[4]));
-  expect([...types].sort((a, b) => (a ?? 0) - (b ?? 0))).toEqual([
-    1, 2, 3, 4, 5, 6, 7, 8, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 32, 33, 40, 41, 48,
-  ]);
-});
 
 test.each(golden.messages.map((message, index) => ({ message, title: `${index} ${message.name}` })))(
   "message $title is encoded to these bytes and decoded from them",

@@ -12,6 +12,8 @@ export interface LinkHandler {
   /** False as soon as the link is being closed; the rest of a frame is then dropped. */
   readonly open: boolean;
   onHello(hello: Hello): void;
+  /** A HELLO that cannot be read, of a release whose newest protocol is this. Without this method it counts as malformed. */
+  onOtherProtocol?(protocol: number): void;
   /** The sender's canonical topology text (UTF-8), since the digests differ. */
   onTopology(text: Bytes): void;
   /** The other side will not talk, and closes. `code` is stable, `text` is for people. */

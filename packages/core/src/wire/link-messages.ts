@@ -14,6 +14,8 @@ import {
   LEAVE_REPLY,
   PING,
   PONG,
+  PROTOCOL_MAX,
+  PROTOCOL_MIN,
   REFUSE,
   REFUSE_CODE_BYTES_MAX,
   REFUSE_TEXT_BYTES_MAX,
@@ -25,7 +27,7 @@ import {
 export function decodeLinkMessage(type: number, reader: ByteReader, link: LinkHandler): boolean {
   switch (type) {
     case HELLO:
-      return hello(reader, link);
+      return anyHello(reader, link);
     case TOPOLOGY:
       return topology(reader, link);
     case REFUSE:
@@ -45,9 +47,21 @@ export function decodeLinkMessage(type: number, reader: ByteReader, link: LinkHa
   }
 }
 
-function hello(reader: ByteReader, link: LinkHandler): boolean {
+/** Every release begins its HELLO with the two protocol numbers. The rest of another protocol's HELLO may be unreadable here. */
+function anyHello(reader: ByteReader, link: LinkHandler): boolean {
   const protocolMin = reader.u16();
   const protocolMax = reader.u16();
+  const isOther =
+    !reader.failed &&
+    protocolMin <= protocolMax &&
+    (protocolMax < PROTOCOL_MIN || protocolMin > PROTOCOL_MAX);
+  if (hello(reader, link, protocolMin, protocolMax)) return true;
+  if (!isOther || link.up || link.onOtherProtocol === undefined) return false;
+  link.onOtherProtocol(protocolMax);
+  return true;
+}
+
+function hello(reader: ByteReader, link: LinkHandler, protocolMin: number, protocolMax: number): boolean {
   const clusterLength = reader.u8();
   const cluster = latin1Decode(reader.bytes(clusterLength));
   const clusterId = reader.u64();

@@ -21,8 +21,12 @@ const READING_OPTION = /^(get|ifd?(eq|ne))$/i;
 const OPTION_BYTES_MAX = 5;
 
 /** `args`: the whole command, with its name. */
-export function keyFlags(command: { readonly name: string; readonly effect: string }, args: readonly Bytes[]): readonly string[] {
-  if (command.name === "set" && args.length > 3 && args.slice(3).some(isReadingOption)) return READS_AND_WRITES;
+export function keyFlags(
+  command: { readonly name: string; readonly effect: string },
+  args: readonly Bytes[],
+): readonly string[] {
+  if (command.name === "set" && args.length > 3 && args.slice(3).some(isReadingOption))
+    return READS_AND_WRITES;
   return KEY_FLAGS.get(command.name) ?? (command.effect === "write" ? READS_AND_WRITES : READS);
 }
 

@@ -32,7 +32,9 @@ const COMMANDS = `
 
 const NAMES: ReadonlySet<string> = new Set([
   ...COMMANDS.trim().split(/\s+/),
-  ...CATEGORIES.trim().split(/\s+/).map((category) => `@${category}`),
+  ...CATEGORIES.trim()
+    .split(/\s+/)
+    .map((category) => `@${category}`),
 ]);
 
 /** Commands of Redis's modules, such as `json.set`. */

@@ -60,7 +60,9 @@ export class Rights {
     }
     for (const name of account === null ? FOR_STRANGERS : FOR_USERS)
       for (const row of catalogue.rowsOf(name) ?? []) this.#commands[row] = 1;
-    this.#keys = keys.includes(ALL_KEYS) ? null : keys.map(keyRuleOf).map((rule) => ({ ...rule, matches: patternOf(rule.pattern) }));
+    this.#keys = keys.includes(ALL_KEYS)
+      ? null
+      : keys.map(keyRuleOf).map((rule) => ({ ...rule, matches: patternOf(rule.pattern) }));
     this.#namespaces = namespaces;
   }
 

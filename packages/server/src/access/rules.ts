@@ -17,7 +17,11 @@ export const PASSWORD_WORD = /^[><#!]/;
 export class RuleError extends Error {}
 
 /** The user after all words, in order. Rejects with `RuleError`. */
-export async function edit(before: Account, words: readonly string[], catalogue: Catalogue): Promise<Account> {
+export async function edit(
+  before: Account,
+  words: readonly string[],
+  catalogue: Catalogue,
+): Promise<Account> {
   if (words.filter((word) => PASSWORD_WORD.test(word)).length > PASSWORD_WORDS_MAX)
     throw new RuleError(`ERR one ACL SETUSER adds or removes at most ${PASSWORD_WORDS_MAX} passwords`);
   const recipe = before.passwords[0] ?? newRecipe();
@@ -54,7 +58,8 @@ async function keptFormOf(word: string, { passwords }: Account, recipe: string):
 
 function passwordChange({ passwords }: Account, word: string, kept: string): Partial<Account> {
   const isThere = passwords.includes(kept);
-  if (/^[>#]/.test(word)) return { needsNoPassword: false, passwords: isThere ? passwords : [...passwords, kept] };
+  if (/^[>#]/.test(word))
+    return { needsNoPassword: false, passwords: isThere ? passwords : [...passwords, kept] };
   if (!isThere) throw wrong(word, "The password you are trying to remove from the user does not exist");
   return { passwords: without(passwords, kept) };
 }
@@ -94,14 +99,16 @@ function changeOf(account: Account, word: string, catalogue: Catalogue): Partial
   if (/^[~%]/.test(word)) return { keys: withPattern(account.keys, word) };
   if (/^namespace:/i.test(word)) return { namespaces: withNamespace(account.namespaces, word) };
   if (/^[+-]/.test(word)) return { commands: withCommand(account.commands, word.toLowerCase(), catalogue) };
-  if (word.startsWith("(")) throw wrong(word, "selectors are not supported; make a user for each set of rules");
+  if (word.startsWith("("))
+    throw wrong(word, "selectors are not supported; make a user for each set of rules");
   throw wrong(word, "Syntax error; a password is given as >password");
 }
 
 /** Rules with one pattern add up, as in Redis: `%R~a` and `%W~a` are `~a`. */
 function withPattern(keys: readonly string[], word: string): string[] {
   const [, letters = "RW", pattern] = /^(?:%([RW]+))?~(\S*)$/i.exec(word) ?? [];
-  if (pattern === undefined) throw wrong(word, "Syntax error; give ~pattern, %R~pattern or %W~pattern, without spaces");
+  if (pattern === undefined)
+    throw wrong(word, "Syntax error; give ~pattern, %R~pattern or %W~pattern, without spaces");
   if (pattern === "" || pattern.length > PATTERN_CHARS_MAX)
     throw wrong(word, `a pattern has 1 to ${PATTERN_CHARS_MAX} characters`);
   if (keys.includes(ALL_KEYS) && word !== ALL_KEYS)

@@ -150,7 +150,9 @@ test("a SELECT that is refused for want of a login or a right does not leave the
   const frontend = await closed();
   const client = await TestClient.connect(frontend.port);
   client.send(Buffer.concat([request("select", "1"), request(...login), request("set", "a", "1")]));
-  expect(await client.until((text) => text.includes("KV.USE"))).toContain(`${NO_AUTH}${OK}-ERR this connection has asked`);
+  expect(await client.until((text) => text.includes("KV.USE"))).toContain(
+    `${NO_AUTH}${OK}-ERR this connection has asked`,
+  );
   await expectConversation(frontend, [
     ["select 0", NO_AUTH],
     [login, OK],
@@ -160,7 +162,8 @@ test("a SELECT that is refused for want of a login or a right does not leave the
 
 test("forbidding a command of Redis forbids kvorum's own for the same, and scripts that call it", async () => {
   const denied = (name: string): string => `User joe has no permissions to run the '${name}' command`;
-  const release = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end";
+  const release =
+    "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end";
   await expectConversation(await startFrontend(), [
     ["acl setuser joe on >pw ~* +@all -acl -config -cluster -del +acl|dryrun", OK],
     ["acl dryrun joe kv.del a", bulk(denied("kv.del"))],
