@@ -51,7 +51,7 @@ const PROBES = [
 
 /** Each is a series of `ACL SETUSER` for one new user, separated by semicolons. */
 const RULES = [
-  "~* +@all -flushall -debug -shutdown -keys -replicaof -client|pause -debug|sleep",
+  "~* +@all -flushall -debug -shutdown -keys -replicaof -client|pause",
   "~* +@all -@dangerous -@pubsub -@blocking +info",
   "~* +@read +@hash +@list +subscribe &news:* sanitize-payload",
   "~* +@all -@keyspace",
