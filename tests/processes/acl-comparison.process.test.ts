@@ -109,7 +109,7 @@ describe.skipIf(!redisServerVersion().startsWith("7."))("beside a real redis-ser
   afterAll(() => redis.dispose());
 
   /** Which of the commands answer OK, at Redis and then at kvorum. */
-  async function compare(user: string, rules: string, probes: readonly string[]): Promise<void> {
+  async function expectSame(user: string, rules: string, probes: readonly string[]): Promise<void> {
     const commands = [...rules.split("; ").map((line) => `acl setuser ${user} on ${line}`), ...probes];
     const [theirs, ours] = await Promise.all(
       [redis.port, cluster.port(1)].map(async (port) => {
@@ -124,7 +124,7 @@ describe.skipIf(!redisServerVersion().startsWith("7."))("beside a real redis-ser
   }
 
   test.each(RULES)("%s allows the same commands", (rules) =>
-    compare(
+    expectSame(
       "app:cart@shop",
       rules,
       PROBES.map((probe) => `acl dryrun app:cart@shop ${probe}`),
@@ -132,7 +132,7 @@ describe.skipIf(!redisServerVersion().startsWith("7."))("beside a real redis-ser
   );
 
   test.each(PASSWORD_RULES)("%s leaves the same passwords", (rules) =>
-    compare("ann", rules, ["auth ann one", "auth ann two"]),
+    expectSame("ann", rules, ["auth ann one", "auth ann two"]),
   );
 
   test("every command and category of Redis can be named in a rule", async () => {

@@ -183,10 +183,9 @@ test("a renewal that cannot work shows in status, restart-safe and metrics, unti
   expect(await ask("restart-safe", "apple")).toMatchObject({ code: 1 });
   await eventually(async () => expect((await metrics()).value("kvorum_certificate_unusable")).toBe(1));
   const advice = "get one with both extended key usages";
-  expect(await ask("status")).toMatchObject({
-    code: 1,
-    out: expect.stringContaining("cannot use its certificate"),
-  });
+  const status = await ask("status");
+  expect(status.code).toBe(1);
+  expect(status.out).toContain("cannot use its certificate");
   expect((await ask("restart-safe", "apple")).out).toContain(advice);
   expect(await httpOfApple("/readyz?for=restart")).toContain(advice);
   expect(readFileSync(shop.path("apple.log"), "utf8")).toContain('"certificates-unusable"');
@@ -247,5 +246,5 @@ test("the commands in the systemd unit install files that the member's user can 
   await shell(`cd kiwi; cp kiwi.yaml kvorum.yaml\n${commands}`);
   const words = ["start", "--config", "etc/kvorum.yaml", "--dir", shop.path("kiwi.data")];
   await shop.begin(words, { through }).says("is ready");
-  await untilWhole();
+  await eventually(async () => expect(await ask("status")).toMatchObject({ code: 0 }));
 });
