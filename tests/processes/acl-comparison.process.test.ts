@@ -36,17 +36,16 @@ const PROBES = [
     `set ${key} get nx`,
     `memory usage ${key}`,
   ]),
-  ...[
-    "ping",
-    "info",
-    "dbsize",
-    "scan 0",
-    "config get x",
-    "acl list",
-    "client id",
-    "command count",
-    "select 0",
-  ],
+
+  "ping",
+  "info",
+  "dbsize",
+  "scan 0",
+  "config get x",
+  "acl list",
+  "client id",
+  "command count",
+  "select 0",
 ];
 
 /** Each is a series of `ACL SETUSER` for one new user, separated by semicolons. */

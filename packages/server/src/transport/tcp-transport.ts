@@ -60,7 +60,7 @@ export interface TcpTransportParts {
   readonly secret: Buffer | null;
   /** With them, members are called by TLS; those that do not speak it, without, if there is a secret. */
   readonly certificates?: Certificates | null;
-  /** A caller has not proven that it is a member. It may be called very often. */
+  /** A caller, or a member that was called, has not proven that it is one. It may be called very often. */
   readonly onRefused?: (reason: string, address: string) => void;
   /** Whether bulk data to a member is compressed, as it is in another region. */
   readonly isFar?: (peer: MemberId) => boolean;
@@ -243,7 +243,6 @@ export class TcpTransport implements Transport {
       },
       onFailed: (reason, isPlain) => {
         this.#dialling.delete(socket);
-        // Core logs no failed dials, since members are often away. A wrong certificate does not go away by itself.
         if (rejectionOf(socket) !== null)
           this.#parts.onRefused?.(`${addressText(address)} was called, and ${reason}`, "");
         if (isPlain && secret !== null && !this.#stopped) this.#connect(secret, peer, lane, address);
