@@ -27,6 +27,23 @@ tests:
           - { labels: '{alertname="KvorumNoQuorum"}', value: 1 }
           - { labels: '{alertname="KvorumPeerRefused"}', value: 1 }
           - { labels: '{alertname="KvorumPeerUnreachable"}', value: 1 }
+  - name: "a disk hangs for ten minutes, and later again and again for moments"
+    interval: 1m
+    input_series:
+      - { series: kvorum_disk_stalled_seconds, values: "0x9 30+60x9 0x60" }
+      - { series: kvorum_disk_stalls_total, values: "0x9 1x39 2+1x30" }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{alertname="KvorumDiskStalled"}', value: 1 }
+      - expr: *firing
+        eval_time: 25m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 60m
+        exp_samples:
+          - { labels: '{alertname="KvorumDiskStalled"}', value: 1 }
   - name: "replicas are not in sync: one pair has not been verified for 10 minutes, exchanges come every 10 s"
     interval: 1m
     input_series:

@@ -11,6 +11,10 @@ groups:
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} does not answer: read its log and start it"
+      - alert: KvorumDiskStalled
+        expr: kvorum_disk_stalled_seconds > 0 or increase(kvorum_disk_stalls_total[10m]) > 2
+        annotations:
+          summary: "the disk of {{ $labels.instance }} hangs, and the member refuses requests: check the disk"
       - alert: KvorumNoQuorum
         expr: kvorum_ready{for="traffic"} == 0
         for: 30s

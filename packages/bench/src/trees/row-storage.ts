@@ -88,6 +88,10 @@ export class RowStorage implements Storage {
     // Everything waits for the pump.
   }
 
+  pendingCalls(): ReturnType<Storage["pendingCalls"]> {
+    return { journal: 0, engineRead: 0, engineWrite: 0 };
+  }
+
   sizes(): StorageSizes {
     return NOTHING;
   }

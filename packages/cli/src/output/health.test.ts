@@ -25,6 +25,7 @@ const whole: StatusRow = {
   forgetting: { waiting: 0, waitingBytes: 0, blockedMs: 0, awaited: [] },
   clock: { suspended: false },
   recovery: "",
+  disk: { stall: "" },
   maintenance: { slotsUnknown: 0, exchangeEveryMs: 1_000, exchanges: [], regions: [] },
   release: "0.1.0",
   process: {
@@ -95,6 +96,13 @@ describe("wrong is", () => {
     ];
     expect(healthOf(cut).wrong).toEqual([
       "eu and us do not reach each other; both go on, and catch up afterwards",
+    ]);
+  });
+
+  test("a stalled disk is told once, and not as a broken link", () => {
+    const stalled = { state: "stalled", disk: { stall: "a read has not returned for 2000 ms" } };
+    expect(healthOf([seen(1, stalled), seen(2, { peers: [peer(1, { state: "stalled" })] })]).wrong).toEqual([
+      expect.stringContaining("the disk of m1 has stalled: a read has not returned for 2000 ms"),
     ]);
   });
 

@@ -60,9 +60,14 @@ function wrongWith({ member, status, error }: Seen, seen: readonly Seen[]): stri
     return [error === "" ? silence(member, seen) : `${member.name} answers: ${error}`];
   }
   const found: string[] = [];
-  const { state, recovery } = status;
+  const { state, recovery, disk } = status;
+  if (disk.stall !== "")
+    found.push(
+      `the disk of ${member.name} has stalled: ${disk.stall}; ${member.name} refuses requests and counts as absent ` +
+        "until the disk answers; check the disk",
+    );
   if (recovery !== "") found.push(`${member.name} does not serve yet: ${recovery}`);
-  else if (state !== "serving") found.push(`${member.name} is ${state}, not serving`);
+  else if (state !== "serving" && state !== "stalled") found.push(`${member.name} is ${state}, not serving`);
   if (status.clock.suspended)
     found.push(
       `the clock of ${member.name} is too far ahead: it coordinates no writes; check time synchronisation`,
@@ -108,7 +113,7 @@ function silentLinks(seen: readonly Seen[]): string[] {
   const missing = new Map<string, Set<string>>();
   for (const { member, status } of seen) {
     const silent = (status?.peers ?? []).filter(
-      ({ name, state }) => !["up", "refused", "recovering"].includes(state) && answering.has(name),
+      ({ name, state }) => !["up", "refused", "recovering", "stalled"].includes(state) && answering.has(name),
     );
     missing.set(member.name, new Set(silent.map(({ name }) => name)));
   }

@@ -74,6 +74,8 @@ export interface Limits {
   readonly contextCacheEntriesMax: number;
   /** Below this much free disk a member takes no new writes. */
   readonly diskReserveBytes: number;
+  /** A member whose disk has not answered a call for this long counts as absent until it does. */
+  readonly diskStallMs: number;
 
   /** How often the sums of slots at rest are written; what changed since is read again after a crash. */
   readonly treeWriteEveryMs: number;
@@ -178,6 +180,7 @@ export const DEFAULT_LIMITS: Limits = {
   valueCacheBytesMax: 64 * 1024 * 1024,
   contextCacheEntriesMax: 200_000,
   diskReserveBytes: 256 * 1024 * 1024,
+  diskStallMs: 2_000,
 
   treeWriteEveryMs: 60_000,
   exchangeEveryMs: 10_000,

@@ -2,6 +2,7 @@
 import type { Bytes } from "../base/bytes.ts";
 import type { Limits } from "../config/limits.ts";
 import type { BudgetStatus } from "../control/budget.ts";
+import type { DiskStatus } from "../control/disk-watch.ts";
 import type { HintTotals } from "../hints/hint-tally.ts";
 import type { PartitionStatus, MaintenanceStatus } from "./maintenance.ts";
 import type { ChangeEnded, NamespaceHandler, NamespaceRequest } from "./topology-changes.ts";
@@ -57,7 +58,7 @@ export interface MemberApi {
   nowMs(): number;
   /** By how much what comes in now may have been delayed because the process did not run, ms. To be asked at every input. */
   lateMs(): number;
-  /** Whether this member believes it can reach that one now (itself: always). */
+  /** Whether this member believes it can reach that one now (itself: unless its disk has stalled). */
   reachable(member: MemberId): boolean;
   status(): MemberStatus;
   /** Before a planned stop: other members ask it nothing new, and what is under way goes on. */
@@ -79,9 +80,9 @@ export interface MemberApi {
 
 /**
  * `recovering`: it may have lost acknowledged data, and does not serve until it has recovered. `leaving`: it is about to
- * stop, and takes no new requests of other members.
+ * stop, and takes no new requests of other members. `stalled`: its disk does not answer, and it refuses requests until it does.
  */
-export type MemberState = "starting" | "serving" | "recovering" | "leaving";
+export type MemberState = "starting" | "serving" | "recovering" | "leaving" | "stalled";
 
 /** Plain data, ready for JSON. */
 export interface MemberStatus {
@@ -98,6 +99,7 @@ export interface MemberStatus {
   readonly topologyDigest: string;
   readonly peers: readonly PeerStatus[];
   readonly storage: StorageSizes;
+  readonly disk: DiskStatus;
   readonly clock: ClockStatus;
   readonly counters: MemberCounters;
   readonly hotKey: HotKeyRates;
@@ -117,9 +119,9 @@ export interface PeerStatus {
   readonly name: string;
   /**
    * `up`; `suspect`: linked but silent; `down`: no link; `refused`: linked but of another opinion (see `reason`);
-   * `recovering`: linked, but it catches up; `leaving`: it stops.
+   * `recovering`: linked, but it catches up; `leaving`: it stops; `stalled`: linked, but its disk does not answer.
    */
-  readonly state: "up" | "suspect" | "down" | "refused" | "recovering" | "leaving";
+  readonly state: "up" | "suspect" | "down" | "refused" | "recovering" | "leaving" | "stalled";
   readonly reason: string;
   /** Smoothed round trip in ms; 0 when unknown. */
   readonly roundTripMs: number;

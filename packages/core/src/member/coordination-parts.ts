@@ -6,6 +6,7 @@ import type { OutcomeCode } from "../base/outcome.ts";
 import type { SlotTable } from "../base/slot-table.ts";
 import { latin1Encode } from "../base/utf8.ts";
 import type { Budget } from "../control/budget.ts";
+import type { DiskWatch } from "../control/disk-watch.ts";
 import type { Timers } from "../control/timers.ts";
 import type { CoordinatorParts, Counters, KeyCounts } from "../coordinator/operation/coordination.ts";
 import { ReadHedges } from "../control/read-hedges.ts";
@@ -44,6 +45,7 @@ export interface SharedParts {
   readonly counters: Counters;
   readonly keyCounts: KeyCounts;
   readonly admission: Admission;
+  readonly disk: DiskWatch;
   readonly lateMs: () => number;
   readonly isRecovering: () => boolean;
   /** The directory is empty, and may store nothing yet. See `founding.ts`. */
@@ -84,10 +86,12 @@ export function hashTreesOf(
 export function coordinationOf(shared: SharedParts): Coordination {
   const { self, topology, limits, storage, random, events, memory } = shared.parts;
   const { timers, clock, links, operations, placement, budget, store, minter, ledger, counters } = shared;
-  const { admission, keyCounts, lateMs, isRecovering, maintenance } = shared;
+  const { admission, disk, keyCounts, lateMs, isRecovering, maintenance } = shared;
   const repairer = new CorruptRecordRepair(() => parts);
   const storable = (): OutcomeCode =>
-    isRecovering() && (shared.isEmpty() || maintenance().mayRemoveAll()) ? "LOADING" : admission.storable();
+    disk.isStalled || (isRecovering() && (shared.isEmpty() || maintenance().mayRemoveAll()))
+      ? "LOADING"
+      : admission.storable();
   const shipping = { limits, random, timers, clock, storage, peers: links, operations, placement, budget };
   const records = { store, repairer };
   const hints = new Hints({ ...shipping, self, events, storable, records, isRecovering });
@@ -142,6 +146,7 @@ export function coordinationOf(shared: SharedParts): Coordination {
     clusterHash: clusterHashOf(topology),
     lateMs,
     isRecovering,
+    disk,
     forgotten: () => maintenance().forgotten,
     writable: () => admission.writable(),
     storable,

@@ -3,6 +3,7 @@ import type { Bytes } from "../base/bytes.ts";
 import { SlotTable } from "../base/slot-table.ts";
 import type { Limits } from "../config/limits.ts";
 import { Budget } from "../control/budget.ts";
+import { DiskWatch } from "../control/disk-watch.ts";
 import { StallWatch } from "../control/stall-watch.ts";
 import { Timers } from "../control/timers.ts";
 import type { ConditionalRequest, ConditionalHandler } from "../coordinator/request/conditional.ts";
@@ -77,6 +78,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   readonly #replica: Replica;
   readonly #operations = new SlotTable<AnyOperation>();
   readonly #stalls: StallWatch;
+  readonly #disk: DiskWatch;
   readonly #coordinator: Coordinator;
   readonly #maintenance: Maintenance;
   readonly #recovery: Recovery;
@@ -95,6 +97,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#clock = new HybridClock(parts.clock, limits.maxClockDriftMs, parts.memory.ceiling);
     this.#timers = new Timers(parts.clock, parts.alarm);
     this.#stalls = new StallWatch(parts.clock.monoMs());
+    this.#disk = new DiskWatch({ ...parts, onChange: (isStalled) => this.#onDisk(isStalled) });
     this.#budget = this.#newBudget();
     this.messages = routeMessages(this.#operations, () => ({
       replica: this.#replica,
@@ -138,6 +141,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       counters: this.#counters,
       keyCounts: hashTrees.counts,
       admission: this.#admission,
+      disk: this.#disk,
       lateMs: () => this.#lateMs(),
       isRecovering: () => this.#recovery.isActive,
       isEmpty: () => this.#recovery.isEmpty,
@@ -175,6 +179,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       timers: this.#timers,
       addresses: this.#addresses,
       syncedRound: () => this.#parts.storage.syncedRound,
+      disk: this.#disk,
       handler: this.messages,
       peerEvents: this,
     });
@@ -220,6 +225,11 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#moves.onTopology();
     this.#maintenance.onTopology();
     this.#operations.forEach((operation) => operation.onTopology());
+  }
+
+  #onDisk(isStalled: boolean): void {
+    this.#links.pingAll();
+    if (isStalled) this.#operations.forEach((operation) => operation.onDiskStalled());
   }
 
   #serve(): void {
@@ -291,13 +301,14 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   }
 
   reachable(member: MemberId): boolean {
-    return member === this.id || this.#links.reachable(member);
+    return member === this.id ? !this.#disk.isStalled : this.#links.reachable(member);
   }
 
   status(): MemberStatus {
     return memberStatus({
       id: this.id,
-      state: this.#state,
+      state: this.#state === "serving" && this.#disk.isStalled ? "stalled" : this.#state,
+      disk: this.#disk.status(),
       recovery: this.#recovery.text,
       topology: this.topology,
       links: this.#links,

@@ -1,6 +1,7 @@
 /** Builds the status of a member as plain data. */
 import { hex } from "../base/utf8.ts";
 import type { BudgetStatus } from "../control/budget.ts";
+import type { DiskStatus } from "../control/disk-watch.ts";
 import type { Counters } from "../coordinator/operation/coordination.ts";
 import type { HotRequests } from "../coordinator/operation/hot-requests.ts";
 import { hintTotals } from "../hints/hint-tally.ts";
@@ -21,6 +22,7 @@ export interface StatusSources {
   readonly topology: Topology;
   readonly links: PeerLinks;
   readonly storage: StorageSizes;
+  readonly disk: DiskStatus;
   readonly clock: HybridClock;
   readonly counters: Counters;
   readonly hotRequests: HotRequests;
@@ -48,6 +50,7 @@ export function memberStatus(sources: StatusSources): MemberStatus {
       .filter((member) => member.id !== id)
       .map((member) => peerStatus(links, member.id, member.name)),
     storage,
+    disk: sources.disk,
     clock: clockStatus(clock, links.clockSuspended()),
     counters: {
       gets: counters.gets,

@@ -27,7 +27,7 @@ export type LinkPhase = "hello" | "naming" | "confirming" | "up" | "closed";
 export interface LinkOwner {
   /** A frame has arrived whole; before its messages are looked at. False: it is not to be. */
   onLinkFrame(link: PeerLink, header: Readonly<FrameHeader>): boolean;
-  onLinkPing(link: PeerLink, echo: number, minted: number): void;
+  onLinkPing(link: PeerLink, echo: number, minted: number, isStalled: boolean): void;
   onLinkPong(link: PeerLink, echo: number, minted: number): void;
   onLinkLeave(link: PeerLink): void;
   onLinkAddresses(link: PeerLink, rows: Bytes): void;
@@ -215,8 +215,8 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
     this.#parts.owner.onLinkAddresses(this, rows);
   }
 
-  onPing(echo: number, minted: number): void {
-    this.#parts.owner.onLinkPing(this, echo, minted);
+  onPing(echo: number, minted: number, isStalled: boolean): void {
+    this.#parts.owner.onLinkPing(this, echo, minted, isStalled);
   }
 
   onPong(echo: number, minted: number): void {

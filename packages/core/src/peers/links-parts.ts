@@ -1,5 +1,6 @@
 /** Dependencies of the links to other members, and the events they raise. */
 import type { Limits } from "../config/limits.ts";
+import type { DiskWatch } from "../control/disk-watch.ts";
 import type { Timers } from "../control/timers.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Topology } from "../model/topology.ts";
@@ -22,7 +23,7 @@ export interface PeerEvents {
   onPeerForgot(peer: MemberId): void;
   /** Its bulk link is gone, and what was under way on it; the other one may be as it was. */
   onBulkDown(peer: MemberId): void;
-  /** It has gone silent, or speaks again. */
+  /** The peer has gone silent or says that its disk has stalled (true); or that is over (false). */
   onSuspect(peer: MemberId, suspect: boolean): void;
   /** A peer has told the text of its topology. How that is related to ours; if it follows ours, it is adopted soon. */
   onTopology(text: string): Relation["kind"];
@@ -46,6 +47,8 @@ export interface PeerLinksParts {
   /** The last journal round that the directory held at the start, and the last one that is on stable storage now. */
   readonly startRound: number;
   readonly syncedRound: () => number;
+  /** Looks at this member's disk at every heartbeat. Pings tell peers what it has found. */
+  readonly disk: Pick<DiskWatch, "isStalled" | "onBeat">;
   readonly handler: MessageHandler;
   readonly peerEvents: PeerEvents;
 }

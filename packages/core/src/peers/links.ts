@@ -220,6 +220,11 @@ export class PeerLinks
     // Also to a member that is none any more: it stops when it hears that.
     this.announceTopology();
     this.#matchPeers();
+    this.pingAll();
+  }
+
+  /** Tells all peers now what the next heartbeat would tell them. */
+  pingAll(): void {
     for (const { links } of this.peers.values()) if (links.foreground !== null) this.ping(links.foreground);
   }
 
@@ -306,11 +311,19 @@ export class PeerLinks
     return true;
   }
 
-  onLinkPing(link: PeerLink, echo: number, minted: number): void {
+  onLinkPing(link: PeerLink, echo: number, minted: number, isStalled: boolean): void {
     if (link.phase === "confirming") this.#handshake.confirm(link);
     if (!this.#noteMinted(link, minted)) return;
     const writer = link.writer();
     if (writer !== null) encodePong(writer, echo, this.#parts.hlc.minted);
+    const peer = this.peers.get(link.peer);
+    // Only the foreground link counts: a ping on the bulk link may be older than the last one here.
+    if (peer?.links.foreground !== link || peer.isStalled === isStalled) return;
+    peer.isStalled = isStalled;
+    if (isStalled)
+      this.#tell("warn", "peer-stalled", peer, `the disk of ${peer.title} has stalled, so it is passed over`);
+    else this.#tell("info", "peer-resumed", peer, `the disk of ${peer.title} answers again`);
+    this.#parts.peerEvents.onSuspect(peer.id, isStalled);
   }
 
   onLinkPong(link: PeerLink, echo: number, minted: number): void {
@@ -416,6 +429,7 @@ export class PeerLinks
     if (lane !== "foreground") return;
     peer.isRecovering = link.isRecovering;
     peer.leavingMs = Infinity;
+    peer.isStalled = false;
     peer.suspect = false;
     peer.refusal = "";
     this.#tell("info", "peer-up", peer, `${peer.title} is up`);
@@ -432,7 +446,8 @@ export class PeerLinks
 
   ping(link: PeerLink): void {
     const writer = link.writer();
-    if (writer !== null) encodePing(writer, Math.floor(this.#nowMs() * 1000), this.#parts.hlc.minted);
+    const { hlc, disk } = this.#parts;
+    if (writer !== null) encodePing(writer, Math.floor(this.#nowMs() * 1000), hlc.minted, disk.isStalled);
   }
 
   onSilent(peer: Peer): void {
@@ -442,6 +457,7 @@ export class PeerLinks
   }
 
   onBeat(nowMs: number): void {
+    this.#parts.disk.onBeat();
     for (const peer of this.peers.values()) {
       const { foreground } = peer.links;
       if (foreground !== null && nowMs - peer.leavingMs > LEAVING_MS)

@@ -7,7 +7,7 @@ import type { Peer, PeerState } from "./peer.ts";
 export class PeerTable {
   protected readonly peers = new Map<MemberId, Peer>();
 
-  /** Linked, heard from lately, holding all that it has acknowledged, and not about to stop. */
+  /** Linked, heard from lately, with a disk that answers, holding all that it has acknowledged, and not about to stop. */
   reachable(peer: MemberId): boolean {
     const known = this.peers.get(peer);
     return known !== undefined && this.linked(peer) && !known.isRecovering && known.leavingMs === Infinity;
@@ -16,7 +16,7 @@ export class PeerTable {
   /** The same, though it may be recovering that. */
   linked(peer: MemberId): boolean {
     const known = this.peers.get(peer);
-    return known !== undefined && known.links.foreground !== null && !known.suspect;
+    return known !== undefined && known.links.foreground !== null && !known.suspect && !known.isStalled;
   }
 
   /**

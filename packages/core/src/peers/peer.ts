@@ -7,9 +7,10 @@ import type { PeerLink } from "./link.ts";
 
 /**
  * `up`; `suspect`: linked but silent; `down`: no link; `refused`: it answers, but is of another opinion (or we are,
- * in its eyes); `recovering`: linked, and it catches up before it counts; `leaving`: it stops, and is asked nothing new.
+ * in its eyes); `recovering`: linked, and it catches up before it counts; `leaving`: it stops, and is asked nothing new;
+ * `stalled`: it answers pings, but its disk hangs.
  */
-export type PeerState = "up" | "suspect" | "down" | "refused" | "recovering" | "leaving";
+export type PeerState = "up" | "suspect" | "down" | "refused" | "recovering" | "leaving" | "stalled";
 
 const ROUND_TRIP_HALF_LIFE = 8;
 
@@ -24,6 +25,8 @@ export class Peer {
   readonly dialers: Record<Lane, Dialer | null> = { foreground: null, bulk: null };
   suspect = false;
   isRecovering = false;
+  /** Its last ping said that its disk does not answer. */
+  isStalled = false;
   /** When it said that it stops, a time of the monotonic clock; Infinity: it has not. */
   leavingMs = Infinity;
   /** The id of this member's directory that the peer has heard of; 0: none since the start. */
@@ -49,6 +52,7 @@ export class Peer {
     if (this.links.foreground !== null) {
       if (this.leavingMs < Infinity) return "leaving";
       if (this.suspect) return "suspect";
+      if (this.isStalled) return "stalled";
       return this.isRecovering ? "recovering" : "up";
     }
     return this.refusal === "" ? "down" : "refused";
@@ -63,6 +67,8 @@ export class Peer {
         return "linked, but silent";
       case "recovering":
         return "it recovers its data from the other replicas, and counts towards no quorum until then";
+      case "stalled":
+        return "its disk has stalled, and it counts towards no quorum until the disk answers";
       case "leaving":
         return "it stops, and takes no new requests";
       case "refused":

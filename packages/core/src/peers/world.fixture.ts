@@ -358,6 +358,7 @@ export class TestMember implements Events, PeerEvents, Clock {
       },
       startRound: 0,
       syncedRound: () => 0,
+      disk: { isStalled: false, onBeat: () => undefined },
       handler: this.recorder,
       peerEvents: this,
     });

@@ -43,6 +43,17 @@ export interface StorageSizes {
   readonly engineLag: number;
 }
 
+/**
+ * The oldest call of each kind that the disk has not answered, as a number that no later call of that kind has; 0: there
+ * is none. A number that stays the same for long means that the disk hangs.
+ */
+export interface PendingCalls {
+  readonly journal: number;
+  /** Point reads only: a range may take long on a healthy disk. */
+  readonly engineRead: number;
+  readonly engineWrite: number;
+}
+
 export interface Storage {
   /**
    * The number of the last journal round that was synced, or that was found at the start. It grows for as long as the
@@ -72,4 +83,5 @@ export interface Storage {
    */
   onTurnEnd(): void;
   sizes(): StorageSizes;
+  pendingCalls(): PendingCalls;
 }

@@ -56,6 +56,11 @@ export abstract class Operation<Parts extends OperationParts> extends Timer {
     return this.parts.clock.reading() + Math.ceil(timeoutMs) * HLC_TICKS;
   }
 
+  /** This member's disk has stalled. An operation that waits for it, and has written nothing yet, should end now. */
+  onDiskStalled(): void {
+    // Background work waits, or ends at its deadline.
+  }
+
   onReplicated(
     _peer: MemberId,
     _code: OutcomeCode,

@@ -27,6 +27,7 @@ export function autoTurn(storage: Storage): Storage {
     deleteRange: armed((...call) => storage.deleteRange(...call)),
     flush: armed((...call) => storage.flush(...call)),
     onTurnEnd: () => storage.onTurnEnd(),
+    pendingCalls: () => storage.pendingCalls(),
     sizes: () => storage.sizes(),
   };
 }

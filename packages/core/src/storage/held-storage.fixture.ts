@@ -85,6 +85,10 @@ export class HeldStorage implements Storage {
     // Everything waits for the pump.
   }
 
+  pendingCalls(): ReturnType<Storage["pendingCalls"]> {
+    return { journal: 0, engineRead: 0, engineWrite: 0 };
+  }
+
   sizes(): StorageSizes {
     return { journalBytes: 0, journalSegments: 0, queuedAppends: 0, rounds: 0, syncs: 0, engineLag: 0 };
   }

@@ -135,6 +135,10 @@ export class ManualStorage implements Storage {
     unreachable("whoever composes a member ends its turns");
   }
 
+  pendingCalls(): ReturnType<Storage["pendingCalls"]> {
+    return { journal: 0, engineRead: 0, engineWrite: 0 };
+  }
+
   sizes(): StorageSizes {
     return unreachable("nobody here asks for sizes");
   }

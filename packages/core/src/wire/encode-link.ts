@@ -85,11 +85,12 @@ export function encodeAddresses(writer: LinkWriter, rows: Bytes): void {
   putBytes(writer, rows);
 }
 
-/** Echo u64, minted u64. */
-export function encodePing(writer: LinkWriter, echo: number, minted: number): void {
-  beginMessage(writer, PING, 16);
+/** Echo u64, minted u64, stalled u8 (0 or 1). */
+export function encodePing(writer: LinkWriter, echo: number, minted: number, isStalled = false): void {
+  beginMessage(writer, PING, 17);
   putU64(writer, echo);
   putU64(writer, minted);
+  putU8(writer, isStalled ? 1 : 0);
 }
 
 /** Echo u64, minted u64. */

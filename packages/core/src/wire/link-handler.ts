@@ -20,8 +20,11 @@ export interface LinkHandler {
   onRefuse(code: string, text: string): void;
   /** Where members can be reached, as `AddressBook` writes it. */
   onAddresses(rows: Bytes): void;
-  /** `echo` comes back as it is. `minted`: the highest clock the sender has minted since it started; 0: none. */
-  onPing(echo: number, minted: number): void;
+  /**
+   * `echo` comes back as it is. `minted`: the highest clock the sender has minted since it started; 0: none.
+   * `isStalled`: the sender's disk does not answer.
+   */
+  onPing(echo: number, minted: number, isStalled: boolean): void;
   onPong(echo: number, minted: number): void;
   /** The sender is about to stop: ask it nothing new. */
   onLeave(): void;

@@ -133,8 +133,9 @@ function refuse(reader: ByteReader, link: LinkHandler): boolean {
 function ping(reader: ByteReader, link: LinkHandler): boolean {
   const echo = reader.u64();
   const minted = reader.u64();
-  if (!reader.complete) return false;
-  link.onPing(echo, minted);
+  const stalled = reader.u8();
+  if (!reader.complete || stalled > 1) return false;
+  link.onPing(echo, minted, stalled === 1);
   return true;
 }
 

@@ -48,7 +48,7 @@ test("requests and replies need a link that is up", () => {
   const recorder = newRecorder();
   recorder.up = false;
   expect(decode(writer, recorder)).toBe("a message of type 18 is malformed, unknown or out of place");
-  expect(recorder.messages).toEqual([{ name: "ping", fields: { echo: 1, minted: 2 } }]);
+  expect(recorder.messages).toEqual([{ name: "ping", fields: { echo: 1, minted: 2, isStalled: false } }]);
 });
 
 test("nothing more is dispatched once the link is being closed", () => {

@@ -85,7 +85,7 @@ type Encoder = (writer: LinkWriter, ...words: never[]) => void;
 const MESSAGES: Readonly<Record<string, readonly [Encoder, string]>> = {
   refuse: [link.encodeRefuse, "code text"],
   addresses: [link.encodeAddresses, "rows"],
-  ping: [link.encodePing, "echo minted"],
+  ping: [link.encodePing, "echo minted isStalled"],
   pong: [link.encodePong, "echo minted"],
   leave: [link.encodeLeave, ""],
   leaveReply: [link.encodeLeaveReply, ""],

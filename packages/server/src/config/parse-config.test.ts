@@ -306,6 +306,7 @@ describe("every limit holds at its bounds and not beyond", () => {
     ["valueBytesMax", 1, VALUE_BYTES_CEILING],
     ["timeoutMsDefault", 1, DEFAULT_LIMITS.timeoutMsMax],
     ["maxClockDriftMs", DEFAULT_LIMITS.clockReserveMs + 1, 3_600_000],
+    ["diskStallMs", 500, 3_600_000],
     ["diskReserveBytes", 0, 2 ** 50],
     ["valueCacheBytesMax", 1024 * 1024, 64 * 1024 * 1024 * 1024],
     ["contextCacheEntriesMax", 1000, 10_000_000],

@@ -43,6 +43,7 @@ const limits = z.strictObject({
   valueBytesMax: limit("valueBytesMax", 1, VALUE_BYTES_CEILING),
   timeoutMsDefault: limit("timeoutMsDefault", 1, DEFAULT_LIMITS.timeoutMsMax),
   maxClockDriftMs: limit("maxClockDriftMs", DEFAULT_LIMITS.clockReserveMs + 1, 3_600_000),
+  diskStallMs: limit("diskStallMs", 500, 3_600_000),
   diskReserveBytes: limit("diskReserveBytes", 0, 2 ** 50),
   valueCacheBytesMax: limit("valueCacheBytesMax", mebibyte, 65_536 * mebibyte),
   contextCacheEntriesMax: limit("contextCacheEntriesMax", 1000, 10_000_000),

@@ -14,7 +14,10 @@ export interface Readiness {
   readonly member: string;
   readonly state: MemberState;
   /** Why not; empty when ready. `code` is stable. */
-  readonly missing: readonly { readonly code: "state" | "quorum" | "certificate"; readonly text: string }[];
+  readonly missing: readonly {
+    readonly code: "state" | "disk" | "quorum" | "certificate";
+    readonly text: string;
+  }[];
   /** Other members that this one does not reach, whether they are missed or not. */
   readonly unreachable: readonly {
     readonly id: number;
@@ -33,9 +36,12 @@ export function readiness(
   certificate: CertificateStatus | null = null,
   stopping: MemberId = member.id,
 ): Readiness {
-  const { name, state, peers, recovery } = member.status();
+  const { name, state, peers, recovery, disk } = member.status();
   const missing: Readiness["missing"][number][] = [];
-  if (state !== "serving") {
+  // A stalled member is absent already, so it is no reason of its own against a restart; the quorums below count it as away.
+  if (state === "stalled") {
+    if (wanted === "traffic") missing.push({ code: "disk", text: `the disk has stalled: ${disk.stall}` });
+  } else if (state !== "serving") {
     const text = recovery === "" ? `the member is ${state}, and serves once it is "serving"` : recovery;
     missing.push({ code: "state", text });
   }

@@ -27,6 +27,7 @@ const GROWING = new Set([
   "caches.hits",
   "caches.misses",
   "clock.driftRefusals",
+  "disk.stalls",
   "forgetting.forgotten",
   "forgetting.freedBytes",
   "conflicts.noted",
@@ -103,6 +104,8 @@ const HELP: Readonly<Record<string, string>> = {
   "counters.sharedReads": "Reads that were answered together with another one of their key",
   "counters.sharedWrites":
     "Writes that were replaced by a later one of their key before they were stored, and acknowledged with it",
+  "disk.stalledMs": "For how long the disk has not answered a call, once that exceeds diskStallMs; else 0",
+  "disk.stalls": "How often the disk has stalled, so that this member refused requests",
   "forgetting.blockedMs":
     "For how long a missing member has kept deleted records from being removed; 0: none does",
   "forgetting.forgotten":
@@ -182,7 +185,7 @@ function infoFamily({ name, cluster, state, topologyDigest }: MemberStatus): Fam
   return family(["memberInfo"], "gauge", "Always 1; the labels say who this is", [{ labels, value: 1 }]);
 }
 
-const PEER_STATES = ["up", "suspect", "down", "refused"] as const;
+const PEER_STATES = ["up", "suspect", "down", "refused", "stalled"] as const;
 
 function stateFamily({ peers }: MemberStatus): Family {
   const samples = peers.flatMap(({ name, state }) =>

@@ -324,6 +324,7 @@ export class MemoryMember implements MemberApi {
       epoch: this.topology.epoch,
       topologyDigest: "00".repeat(16),
       peers: [],
+      disk: { stall: "", stalledMs: 0, stalls: 0 },
       storage: { journalBytes: 0, journalSegments: 1, queuedAppends: 0, rounds: 0, syncs: 0, engineLag: 0 },
       clock: { nowMs: this.now, aheadMs: 0, driftRefusals: 0, suspended: false },
       counters: {

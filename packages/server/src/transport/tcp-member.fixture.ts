@@ -122,6 +122,7 @@ export class TcpMember implements MessageHandler, PeerEvents {
       },
       startRound: 0,
       syncedRound: () => 0,
+      disk: { isStalled: false, onBeat: () => undefined },
       handler: this,
       peerEvents: this,
     });

@@ -4,6 +4,7 @@
  */
 import type { MemberChange, MemberId, Prng } from "@kvorum/core";
 import { between, exponential, oneIn, pick } from "../world/draws.ts";
+import type { Hang } from "../world/disk.ts";
 import type { FileCall } from "../world/disk-ports.ts";
 import { CLOCK_SPREAD_MS, type FaultClass } from "../world/options.ts";
 import type { Target } from "../world/scheduler.ts";
@@ -24,6 +25,7 @@ const RHYTHM: Readonly<Partial<Record<FaultClass, number>>> = {
   stall: 0.5,
   damage: 0.1,
   "full-disk": 2,
+  "hung-disk": 3,
   "clock-leap": 3,
   "lost-disk": 3,
   takeover: 2,
@@ -138,6 +140,8 @@ class Striker implements Target {
         return this.#slowLink();
       case "slow-disk":
         return this.#slowDisk();
+      case "hung-disk":
+        return this.#hungDisk();
       case "full-disk":
         return this.#fullDisk();
       case "failed-io":
@@ -248,6 +252,15 @@ class Striker implements Target {
     this.#later(between(this.#random, 10_000, this.#mendUsMax), () => {
       disk.slowness = 1;
     });
+  }
+
+  /** The process runs on and answers pings. Some hangs end before the member notices them. */
+  #hungDisk(): void {
+    const { disk } = this.#world.member(this.#anyone());
+    disk.hang(pick<Hang>(this.#random, ["syncs", "syncs", "reads", "all"]));
+    this.#later(between(this.#random, 100_000, 3_000 * this.#world.options.limits.diskStallMs), () =>
+      disk.hang(null),
+    );
   }
 
   #fullDisk(): void {

@@ -1,7 +1,7 @@
 /** Counts the events of a run by name, and lists those that a large run must contain. */
 import type { Operation } from "../history/history.ts";
 import type { Recorder } from "../workloads/recorder.ts";
-import { FAULT_CLASSES, MOVES, REGION_FAULTS, TAKEOVERS } from "../world/options.ts";
+import { FAULT_CLASSES, HANGS, MOVES, REGION_FAULTS, TAKEOVERS } from "../world/options.ts";
 import type { World } from "../world/world.ts";
 
 export function happenings(
@@ -48,7 +48,7 @@ function sights(operation: Operation): string[] {
 
 /** Each of these has to have happened in a thousand seeds. */
 export const SOMETIMES: readonly string[] = [
-  ...[...FAULT_CLASSES, ...REGION_FAULTS, MOVES, TAKEOVERS].map((kind) => `fault ${kind}`),
+  ...[...FAULT_CLASSES, ...REGION_FAULTS, HANGS, MOVES, TAKEOVERS].map((kind) => `fault ${kind}`),
   "put failed QUORUM",
   "put failed LIMIT",
   "put failed DISKFULL",
@@ -74,6 +74,9 @@ export const SOMETIMES: readonly string[] = [
   "event tail-merged",
   "event tail-cut",
   "event record-repaired",
+  "event disk-stalled",
+  "event disk-resumed",
+  "event peer-stalled",
   "event peer-suspect",
   "event peer-speaks",
   "event clock-drift",

@@ -10,6 +10,7 @@
  * Then the checkers judge what clients saw and what disks hold.
  */
 import { Prng } from "@kvorum/core";
+import { StallChecker } from "../checkers/stalls.ts";
 import { Nemesis } from "../faults/nemesis.ts";
 import { judge } from "./judge.ts";
 import { Afterwards } from "../phases/afterwards.ts";
@@ -87,6 +88,7 @@ class SeedRun {
   readonly recorder: Recorder;
   readonly #observer: Observer;
   readonly #counts: EarlyCounts;
+  readonly #stalls: StallChecker;
   readonly #afterwards: Afterwards;
   #nemesis: Nemesis | null = null;
   workedUs = 0;
@@ -97,6 +99,7 @@ class SeedRun {
     this.recorder = new Recorder(world);
     this.#observer = new Observer(world);
     this.#counts = new EarlyCounts(world);
+    this.#stalls = new StallChecker(world);
     this.#afterwards = new Afterwards(world, this.recorder, this.#observer, root.fork("afterwards"));
   }
 
@@ -127,7 +130,7 @@ class SeedRun {
       const text = `the code of member ${member} threw\n  ${words}`;
       violations.push(violation(checker, text));
     }
-    violations.push(...this.#counts.violations);
+    violations.push(...this.#counts.violations, ...this.#stalls.violations);
     violations.push(...judge(this.#world, this.recorder, this.#afterwards.finalReads, this.#observer));
     for (const member of this.#world.members)
       if (member.process !== null) member.keepCounters(member.process);
@@ -171,6 +174,7 @@ class SeedRun {
       world.pass(SLICE_MS);
       this.#observer.look();
       this.#counts.look();
+      this.#stalls.look();
       const spentUs = world.scheduler.nowUs - begunUs;
       this.workedUs = spentUs;
       if (spentUs >= workload.durationUsMax) break;

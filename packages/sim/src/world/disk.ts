@@ -49,6 +49,9 @@ export interface DiskCopy {
 /** What of the unsynced a power cut takes. */
 export type PowerLoss = "everything" | "drawn";
 
+/** Which calls of a disk that hangs do not return: its fsyncs, the engine's reads, or all. */
+export type Hang = "syncs" | "reads" | "all";
+
 /** The slowest call. So calls of a slow disk have ended soon after `heal`, when requests must succeed again. */
 const LATENCY_US_MAX = 2_000_000;
 
@@ -79,8 +82,9 @@ export class SimDisk implements FileCalls {
   #storage: JournaledStorage | null = null;
   /** The last result of `rows`, and what it was made of. */
   #merged: { readonly base: EngineRows; readonly through: number; readonly rows: EngineRows } | null = null;
-  #holdsSyncs = false;
-  #held: PendingFileCall[] = [];
+  #hang: Hang | null = null;
+  /** Calls that would have completed but for the hang, and since when each waits; the oldest first. */
+  #held: { readonly call: PendingFileCall | PendingEngineCall; readonly sinceUs: number }[] = [];
   /** All latencies are multiplied; 1 is usual. */
   slowness = 1;
   /** Nothing is left but what is reserved: the member is told so. */
@@ -230,8 +234,29 @@ export class SimDisk implements FileCalls {
 
   /** While held, no datasync completes. */
   holdSyncs(isHeld: boolean): void {
-    this.#holdsSyncs = isHeld;
-    if (!isHeld) for (const call of this.#held.splice(0)) this.#scheduler.after(0, call, 0);
+    this.hang(isHeld ? "syncs" : null);
+  }
+
+  /** From now on these calls do not return. Null: the disk answers again, first the calls that it has held. */
+  hang(calls: Hang | null): void {
+    this.#hang = calls;
+    if (calls === null) for (const { call } of this.#held.splice(0)) this.#scheduler.after(0, call, 0);
+  }
+
+  /** Since when an fsync of the journal or a point read has been held by a hang; Infinity: none is. */
+  get hungSinceUs(): number {
+    return (
+      this.#held.find(({ call }) => call.kind === "datasync" || call.kind === "engine-get")?.sinceUs ??
+      Infinity
+    );
+  }
+
+  /** For pending calls: whether a hang holds this one. It is due again when the hang ends. */
+  holds(call: PendingFileCall | PendingEngineCall): boolean {
+    const kind = call.kind === "datasync" ? "syncs" : call.kind === "engine-get" ? "reads" : "all";
+    if (this.#hang !== "all" && this.#hang !== kind) return false;
+    this.#held.push({ call, sinceUs: this.#scheduler.nowUs });
+    return true;
   }
 
   /** For `SimFiles`. */
@@ -249,11 +274,8 @@ export class SimDisk implements FileCalls {
   }
 
   /** For `PendingFileCall`: whether it may complete now. */
-  completes(call: PendingFileCall, kind: FileCall): boolean {
-    if (kind === "datasync" && this.#holdsSyncs) {
-      this.#held.push(call);
-      return false;
-    }
+  completes(call: PendingFileCall): boolean {
+    if (this.holds(call)) return false;
     this.#fileCalls.splice(this.#fileCalls.indexOf(call), 1);
     return true;
   }
@@ -355,7 +377,7 @@ class PendingFileCall implements Target {
   }
 
   onDue(): void {
-    if (!this.#host.admits(this, 0) || !this.#disk.completes(this, this.kind)) return;
+    if (!this.#host.admits(this, 0) || !this.#disk.completes(this)) return;
     this.#disk.note("file", this.kind, this.#bytes);
     this.#run(this.#handler);
   }
@@ -366,7 +388,7 @@ const NO_HANDLER: FileHandler = { onFile: () => undefined, onNames: () => undefi
 class PendingEngineCall implements Target {
   readonly #disk: SimDisk;
   readonly #host: Host;
-  readonly #operation: string;
+  readonly kind: string;
   readonly #bytes: number;
   readonly sinceUs: number;
   readonly deliver: () => void;
@@ -381,20 +403,20 @@ class PendingEngineCall implements Target {
   ) {
     this.#disk = disk;
     this.#host = host;
-    this.#operation = operation;
+    this.kind = operation;
     this.#bytes = bytes;
     this.sinceUs = sinceUs;
     this.deliver = deliver;
   }
 
   get isWrite(): boolean {
-    return this.#operation === "engine-write" || this.#operation === "engine-delete-range";
+    return this.kind === "engine-write" || this.kind === "engine-delete-range";
   }
 
   onDue(): void {
-    if (!this.#host.admits(this, 0)) return;
+    if (!this.#host.admits(this, 0) || this.#disk.holds(this)) return;
     this.#disk.forget(this);
-    this.#disk.note("engine", this.#operation, this.#bytes);
+    this.#disk.note("engine", this.kind, this.#bytes);
     this.deliver();
   }
 }

@@ -36,6 +36,9 @@ export const FAULT_CLASSES = [
 /** Members get other shares of the data, so partitions move. A stream of its own decides whether. */
 export const MOVES = "move";
 
+/** A disk does not answer for a while. A stream of its own decides whether. */
+export const HANGS = "hung-disk";
+
 /** A region is cut off from the others, or far from them. Only where there are several. */
 export const REGION_FAULTS = ["region-cut", "region-slow"] as const;
 
@@ -45,6 +48,7 @@ export const TAKEOVERS = "takeover";
 export type FaultClass =
   | (typeof FAULT_CLASSES)[number]
   | (typeof REGION_FAULTS)[number]
+  | typeof HANGS
   | typeof MOVES
   | typeof TAKEOVERS;
 
@@ -162,7 +166,8 @@ export function drawOptions(seed: number, root: Prng): WorldOptions {
   const { faults: drawn, faultEveryUs } = drawFaults(root.fork("options-faults"));
   const atBorders = regions === 1 ? [] : REGION_FAULTS.filter(() => oneIn(far, 2));
   const changes = drawChanges(root, drawn, { regions, membersEach, replicas });
-  const faults: readonly FaultClass[] = [...drawn, ...atBorders, ...changes];
+  const hangs: FaultClass[] = drawn.length > 0 && oneIn(root.fork("options-hangs"), 3) ? [HANGS] : [];
+  const faults: readonly FaultClass[] = [...drawn, ...atBorders, ...changes, ...hangs];
   return {
     seed,
     policy,
@@ -178,6 +183,7 @@ export function drawOptions(seed: number, root: Prng): WorldOptions {
       hintsMax: pick(hints, [0, 2, DEFAULT_LIMITS.hintsMax, DEFAULT_LIMITS.hintsMax]),
       hintsInFlightMax: pick(hints, [1, DEFAULT_LIMITS.hintsInFlightMax]),
       fallbackAfterMs: pick(hints, [20, DEFAULT_LIMITS.fallbackAfterMs]),
+      diskStallMs: pick(root.fork("options-stalls"), [1_000, DEFAULT_LIMITS.diskStallMs]),
       readRepairsMax: pick(background, [0, 2, DEFAULT_LIMITS.readRepairsMax]),
       scrubPassMs: pick(background, [0, 0, 2_000, 10_000]),
       // Slow networks and disks hold it at its least.

@@ -25,6 +25,7 @@ import { type Attempt, Attempts, answerAll, refuseAll } from "./attempts.ts";
 import { Acceptors } from "./acceptors.ts";
 import type { Decided } from "./conditional-batch.ts";
 import type { CoordinatorParts } from "../operation/coordination.ts";
+import { STALLED } from "../operation/request-checks.ts";
 import { ProposalFrame, headBytes, isSameHead } from "./proposal-frame.ts";
 import type { KeyProposer } from "./key-proposer.ts";
 import { Promises } from "./promises.ts";
@@ -109,7 +110,8 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
   }
 
   onMintable(): void {
-    if (this.#phase === "resting") this.#open();
+    // The operation may have ended while it waited for the disk.
+    if (this.#phase === "resting" && this.id !== 0) this.#open();
   }
 
   override onPrepared(peer: MemberId, code: OutcomeCode, reply: PreparedReply): void {
@@ -178,6 +180,12 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     if (this.#phase === "looking") this.#lookFurther();
   }
 
+  /** A round that has proposed something goes on, because the other replicas can decide it. The queue does not wait for it. */
+  override onDiskStalled(): void {
+    refuseAll(this.#proposer.queue.splice(0), STALLED.code, STALLED.text);
+    if (this.#attempts.isEmpty && this.#phase !== "committing") this.#refuse(STALLED.code, STALLED.text);
+  }
+
   override onTimer(): void {
     if (this.jobs.every(({ isDone }) => isDone)) {
       // All have given up waiting.
@@ -211,6 +219,10 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     const { reachable } = this;
     if (!this.isDecider) {
       this.#refuse("QUORUM", DECIDED_ELSEWHERE);
+      return;
+    }
+    if (this.parts.disk.isStalled && this.#attempts.isEmpty) {
+      this.#refuse(STALLED.code, STALLED.text);
       return;
     }
     if (reachable < this.where.w && this.#attempts.isEmpty) {

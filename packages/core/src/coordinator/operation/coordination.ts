@@ -72,6 +72,7 @@ export interface CoordinatorParts extends OperationParts {
   readonly lateMs: () => number;
   /** This member recovers lost data and does not serve. */
   readonly isRecovering: () => boolean;
+  readonly disk: { readonly isStalled: boolean };
   /** The clock of the last order to forget that this member was given. */
   readonly forgotten: () => number;
   /** `OK`, or why this member stores nothing now. */

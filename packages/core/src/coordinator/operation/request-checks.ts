@@ -31,6 +31,12 @@ export const PAUSED: Refusal = {
   text: "this member was paused and cannot tell how old the request is; nothing was written",
 };
 
+/** `LOADING`, because clients retry it and members that forwarded the request try the next replica. */
+export const STALLED: Refusal = {
+  code: "LOADING",
+  text: "the disk of this member has stalled (diskStallMs); nothing was written; ask another member",
+};
+
 const RECOVERING: Refusal = {
   code: "LOADING",
   text: "this member does not serve yet: it recovers lost data from the other replicas, or waits for kvorum init; nothing was written; ask another member, and see kvorum status",
@@ -88,7 +94,8 @@ export class RequestChecks {
 
   /** `isInternal`: no client's. */
   overload(isInternal = false): Refusal | null {
-    const { operations, store, limits, isRecovering, placement } = this.#parts;
+    const { operations, store, limits, isRecovering, placement, disk } = this.#parts;
+    if (disk.isStalled) return STALLED;
     if (isRecovering()) return RECOVERING;
     const change = isInternal ? null : placement.regionChange;
     if (change !== null) {

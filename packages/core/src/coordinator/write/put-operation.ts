@@ -26,6 +26,7 @@ import { type SeenContext, isBehind, knowsSeen, seenMaxClock } from "../../versi
 import { type SeenAt, type Written, coverAlso, seenRefusal, writeOver, writeWith } from "./build-record.ts";
 import { GetOperation } from "../read/get-operation.ts";
 import { type CoordinatorParts, CoordinatorOperation } from "../operation/coordination.ts";
+import { STALLED } from "../operation/request-checks.ts";
 import { type LocalCopy, copyOf } from "./local-copy.ts";
 import { Replication } from "./replication.ts";
 import type { WritePlace } from "./write-place.ts";
@@ -111,6 +112,7 @@ export class PutOperation
     assert(this.id === 0 && !this.#done, "a write is started once");
     // Its partition may have moved while it waited, or its region leaves.
     if (this.#placed < this.parts.topology.epoch) this.onTopology();
+    if (this.parts.disk.isStalled) this.onDiskStalled();
     if (this.#done) return;
     const { reachable } = this.#replication;
     if (reachable < this.#place.w) {
@@ -195,6 +197,11 @@ export class PutOperation
     if (this.#written === null) return;
     this.#replication.onForgotten(peer);
     this.#settle();
+  }
+
+  /** A write that has been sent goes on: the other replicas can make its quorum. */
+  override onDiskStalled(): void {
+    if (this.#written === null) this.#finish(STALLED.code, STALLED.text, null);
   }
 
   override onPeerSilent(peer: MemberId): void {

@@ -60,6 +60,12 @@ export class EngineFeed implements EngineHandler {
     return [...this.#sent.values()].flatMap(({ rounds }) => rounds).concat(this.#held);
   }
 
+  /** The first round of the oldest batch that the engine has not answered; 0: none. */
+  get oldestSent(): number {
+    const [batch] = this.#sent.values();
+    return batch?.rounds[0]?.sequence ?? 0;
+  }
+
   /** No later round changes this key. */
   lastChangeOf(key: Bytes): number {
     return Math.max(this.#lastWrites[keyHash(key) % PLACES] ?? 0, this.#lastRangeRemoval);

@@ -130,6 +130,11 @@ export class Journal implements SegmentLogHandler {
     return this.#queued;
   }
 
+  /** The round that the disk is busy with; 0: none. */
+  get sequenceInFlight(): number {
+    return this.#inFlight?.sequence ?? 0;
+  }
+
   /** The operating system has the rounds up to this one, so some of their entries have been answered. */
   get writtenSequence(): number {
     for (let at = this.#answered; at < this.#begun.length; at++) {

@@ -28,6 +28,8 @@ class PointBatch {
   readonly tags: number[] = [];
   /** Rounds up to this one must be in the engine. */
   needsSequence = 0;
+  /** Counts the engine calls, from 1. */
+  call = 0;
 
   add(key: Bytes, handler: StorageHandler, tag: number): void {
     this.keys.push(key);
@@ -56,6 +58,7 @@ export class PointReads implements EngineHandler {
   /** By tag of the engine call. */
   readonly #sent: (PointBatch | null)[] = [];
   readonly #freeTags: number[] = [];
+  #calls = 0;
   /** Lent to handlers, one answer at a time. */
   readonly #oneKey: Bytes[] = [];
   readonly #oneValue: (Bytes | null)[] = [];
@@ -65,6 +68,13 @@ export class PointReads implements EngineHandler {
     this.#engine = engine;
     this.#gate = gate;
     this.#stored = stored;
+  }
+
+  /** The number of the oldest engine call that has not been answered; 0: none. */
+  get oldestSent(): number {
+    let oldest = Infinity;
+    for (const batch of this.#sent) if (batch !== null) oldest = Math.min(oldest, batch.call);
+    return oldest === Infinity ? 0 : oldest;
   }
 
   get(key: Bytes, handler: StorageHandler, tag: number): void {
@@ -126,6 +136,7 @@ export class PointReads implements EngineHandler {
   #ask(batch: PointBatch): void {
     const tag = this.#freeTags.pop() ?? this.#sent.length;
     this.#sent[tag] = batch;
+    batch.call = ++this.#calls;
     this.#engine.getMany(batch.keys, this, tag);
   }
 

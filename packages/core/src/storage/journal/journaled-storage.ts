@@ -9,7 +9,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { Engine, EngineError } from "../../ports/engine.ts";
 import type { Events } from "../../ports/events.ts";
 import type { Files } from "../../ports/files.ts";
-import type { Durability, Storage, StorageSizes, StorageHandler } from "../../ports/storage.ts";
+import type { Durability, PendingCalls, Storage, StorageSizes, StorageHandler } from "../../ports/storage.ts";
 import { Journal, type JournalLimits, type JournalListener, type JournalStart } from "./journal.ts";
 import { Flusher, type FlushHost } from "./journaled-storage-flusher.ts";
 import { PointReads, RangeReads, type ReadGate } from "./journaled-storage-reads.ts";
@@ -161,6 +161,14 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
       rounds: this.#journal.rounds,
       syncs: this.#journal.syncs,
       engineLag: this.#feed.lag,
+    };
+  }
+
+  pendingCalls(): PendingCalls {
+    return {
+      journal: this.#journal.sequenceInFlight,
+      engineRead: this.#points.oldestSent,
+      engineWrite: this.#feed.oldestSent,
     };
   }
 

@@ -146,6 +146,8 @@ const status = z.object({
   topologyDigest: text,
   peers: list(peer),
   storage: z.object({ journalBytes: number }),
+  /** What the member's disk has not answered; empty unless it has stalled. */
+  disk: z.object({ stall: text }),
   clock: z.object({ suspended: z.boolean() }),
   counters: z.object({
     gets: number,

@@ -1,0 +1,92 @@
+/**
+ * Detects a disk that has stopped answering (docs/adr/0050-treat-a-stalled-disk-as-absent.md). The process of such a
+ * member still answers pings, so only the member itself can find out: at every heartbeat it looks whether the storage
+ * still waits for the same call as before.
+ */
+import type { Limits } from "../config/limits.ts";
+import type { Events } from "../ports/events.ts";
+import type { PendingCalls, Storage } from "../ports/storage.ts";
+
+export interface DiskWatchParts {
+  readonly storage: Pick<Storage, "pendingCalls">;
+  readonly limits: Limits;
+  readonly events: Events;
+  /** Called when the disk has stalled (true), and when it answers again (false). */
+  readonly onChange: (isStalled: boolean) => void;
+}
+
+export interface DiskStatus {
+  /** What the disk has not answered and for how long, as a clause; empty while it is not stalled. */
+  readonly stall: string;
+  /** For how long the overdue call has waited, in ms; 0 while the disk is not stalled. */
+  readonly stalledMs: number;
+  /** How often the disk has stalled since the start. */
+  readonly stalls: number;
+}
+
+/**
+ * The engine holds writes back on purpose while its compactions catch up. That is backpressure from a healthy disk, so
+ * engine writes get this many times `diskStallMs`. A disk that really hangs stops the journal too.
+ */
+const ENGINE_WRITE_PATIENCE = 10;
+
+interface Wait {
+  readonly kind: keyof PendingCalls;
+  readonly text: string;
+  readonly limitMs: number;
+  call: number;
+  waitedMs: number;
+}
+
+export class DiskWatch {
+  readonly #parts: DiskWatchParts;
+  readonly #waits: readonly Wait[];
+  #overdue: Wait | null = null;
+  #stalls = 0;
+
+  constructor(parts: DiskWatchParts) {
+    this.#parts = parts;
+    const { diskStallMs } = parts.limits;
+    const waitFor = (kind: Wait["kind"], text: string, limitMs: number): Wait => {
+      return { kind, text, limitMs, call: 0, waitedMs: 0 };
+    };
+    this.#waits = [
+      waitFor("journal", "a write or fsync of the journal", diskStallMs),
+      waitFor("engineRead", "a read of the storage engine", diskStallMs),
+      waitFor("engineWrite", "a write of the storage engine", ENGINE_WRITE_PATIENCE * diskStallMs),
+    ];
+  }
+
+  get isStalled(): boolean {
+    return this.#overdue !== null;
+  }
+
+  /**
+   * To be called every `pingEveryMs`. Time is counted in heartbeats, not by the clock: after a pause of the process, the
+   * disk's answer may just not have been read yet.
+   */
+  onBeat(): void {
+    const { storage, limits, events, onChange } = this.#parts;
+    const calls = storage.pendingCalls();
+    for (const wait of this.#waits) {
+      const call = calls[wait.kind];
+      wait.waitedMs = call !== 0 && call === wait.call ? wait.waitedMs + limits.pingEveryMs : 0;
+      wait.call = call;
+    }
+    const wasStalled = this.isStalled;
+    this.#overdue = this.#waits.find(({ waitedMs, limitMs }) => waitedMs >= limitMs) ?? null;
+    if (this.isStalled === wasStalled) return;
+    if (this.isStalled) {
+      this.#stalls++;
+      const text = `the disk has stalled: ${this.status().stall} (diskStallMs); this member refuses requests until it does; check the disk`;
+      events.event("error", "disk-stalled", text, {});
+    } else events.event("warn", "disk-resumed", "the disk answers again, and this member takes requests", {});
+    onChange(this.isStalled);
+  }
+
+  status(): DiskStatus {
+    const wait = this.#overdue;
+    const stall = wait === null ? "" : `${wait.text} has not returned for ${wait.waitedMs} ms`;
+    return { stall, stalledMs: wait?.waitedMs ?? 0, stalls: this.#stalls };
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * The disk of a key's coordinator hangs while its process runs and answers pings. Clients of the other members must see
+ * no failure, the member's own clients a definite refusal, and it must serve again when the disk does.
+ */
+import * as core from "@kvorum/core";
+import { expect, test } from "vitest";
+import { StallChecker } from "../checkers/stalls.ts";
+import type { Operation } from "../history/history.ts";
+import { patch } from "../mutants/mutant.ts";
+import { formed } from "../storms/script.ts";
+import type { CoreCode } from "../world/core-code.ts";
+import type { Hang } from "../world/disk.ts";
+import { testPlanted } from "./planted.fixture.ts";
+
+const { diskStallMs, timeoutMsDefault: timeoutMs } = core.DEFAULT_LIMITS;
+const STEP_MS = 250;
+/** Longer than a request that began before the member noticed the hang may take. */
+const HANG_MS = 2 * diskStallMs + timeoutMs;
+const ONE = new TextEncoder().encode("1");
+
+/** What went wrong, in words. */
+function hang(code: CoreCode, calls: Hang): string[] {
+  const { script, world, key } = formed(code, {
+    members: 5,
+    limits: { ...core.DEFAULT_LIMITS, scrubPassMs: 0 },
+  });
+  // Only an engine that held rows at the start is asked for keys that were never written.
+  script.ok(script.put(1, key, { replicas: 3 }));
+  world.member(1).kill();
+  world.member(1).boot();
+  script.whole();
+  const checker = new StallChecker(world);
+  const { disk, process } = world.member(1);
+  const asked: Operation[] = [];
+  const conditionals: string[] = [];
+  disk.hang(calls);
+  for (let step = 0; step < HANG_MS / STEP_MS; step++) {
+    const member = 2 + (step % 4);
+    // The hash tag gives each key the same replicas.
+    asked.push(
+      script.put(member, `{${key}}${step % 3}`, { timeoutMs }),
+      script.get(member, key, { timeoutMs }),
+    );
+    const increment = { change: "increment", value: ONE, timeoutMs } as const;
+    script.conditional(member, `{${key}}counter`, increment, ({ code: end }) => conditionals.push(end));
+    world.pass(STEP_MS);
+    checker.look();
+  }
+  const own = [script.put(1, key), script.get(1, key)].map((one) => script.ended(one).code);
+  const seenAs = world
+    .member(2)
+    .process?.api?.status()
+    .peers.find(({ id }) => id === 1)?.state;
+  const state = process?.api?.status().state;
+  world.pass(timeoutMs);
+  disk.hang(null);
+  const isBack = world.passUntil(1_000, () => world.isWhole(world.ids));
+  let count = "";
+  const read = { change: "increment", value: ONE, want: "after" } as const;
+  script.conditional(
+    1,
+    `{${key}}counter`,
+    read,
+    ({ bytes }) => (count = new TextDecoder().decode(bytes ?? undefined)),
+  );
+  world.pass(1_000);
+  return [
+    ...checker.violations.map(({ text }) => text),
+    ...asked
+      .filter(({ ending }) => ending !== "ok")
+      .map(({ kind, code: end }) => `a ${kind} ended in ${end}`),
+    ...conditionals.filter((end) => end !== "OK").map((end) => `an increment ended in ${end}`),
+    ...own.filter((end) => end !== "LOADING").map((end) => `a request at the member itself ended in ${end}`),
+    ...(state === "stalled" && seenAs === "stalled" ? [] : [`it is ${state}, and ${seenAs} for its peer`]),
+    ...(isBack ? [] : ["it does not serve again"]),
+    ...(count === String(HANG_MS / STEP_MS + 1) ? [] : [`the counter is at ${count}`]),
+  ];
+}
+
+test("no client of another member notices that all calls of a disk hang", () => {
+  expect(hang(core, "all")).toEqual([]);
+});
+
+test("a pause of the process is not taken for a stall of the disk", () => {
+  const { script, world, key } = formed(core);
+  const first = world.member(1);
+  first.disk.hang("syncs");
+  script.ok(script.put(1, key));
+  world.pass(500);
+  first.pause();
+  world.pass(5 * diskStallMs);
+  first.resume();
+  world.pass(100);
+  first.disk.hang(null);
+  script.whole();
+  expect(script.reported("disk-stalled")).toBe(0);
+});
+
+testPlanted([
+  {
+    bug: "a member does not look at its disk",
+    patches: [patch("peers/links.js", "this.#parts.disk.onBeat();", "")],
+    run: (code) => hang(code, "syncs"),
+  },
+  {
+    bug: "writes that wait for a stalled disk are left to time out",
+    patches: [patch("member/member.js", "operation.onDiskStalled()", "operation")],
+    run: (code) => hang(code, "reads"),
+  },
+]);
