@@ -118,8 +118,6 @@ export interface Limits {
   readonly hintRetryMsMax: number;
   /** A hint older than this is alarmed. */
   readonly hintAgeMsMax: number;
-  /** A replica that has not acknowledged a write by then may be replaced by a fallback. */
-  readonly fallbackAfterMs: number;
 
   /** How long an entry of the conflict ledger is kept, if there is room. */
   readonly conflictRetentionMs: number;
@@ -205,7 +203,6 @@ export const DEFAULT_LIMITS: Limits = {
   hintRetryMsMin: 100,
   hintRetryMsMax: 30_000,
   hintAgeMsMax: 3600 * 1000,
-  fallbackAfterMs: 300,
 
   conflictRetentionMs: 7 * 24 * 3600 * 1000,
   conflictBytesMax: 64 * 1024 * 1024,

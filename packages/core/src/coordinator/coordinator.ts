@@ -298,7 +298,9 @@ export class Coordinator {
     };
     const writable = parts.writable();
     if (mayForward && (replicas[0] !== parts.self || writable !== "OK")) {
-      new ForwardWrite(parts, request, candidates, here, handler).start();
+      // While all replicas serve reads, a fallback must not take a write that they refuse: reads would miss it.
+      const isAnyAway = replicas.some((replica) => replica !== parts.self && !parts.peers.reachable(replica));
+      new ForwardWrite(parts, request, isAnyAway ? candidates : replicas, here, handler).start();
     } else if (writable !== "OK") refuse(handler, { code: writable, text: "" });
     else if (!candidates.includes(parts.self)) refuse(handler, { code: "EPOCH", text: "" });
     else here(parts.timers.nowMs() + request.timeoutMs);

@@ -47,7 +47,7 @@ export class HintAlarm {
     if (nowMs < this.#fallbackWriteMs + AGAIN_MS) return;
     this.#fallbackWriteMs = nowMs;
     const text =
-      "replicas were late or absent, and fallbacks hold a write in their place; reads may miss it until it is delivered";
+      "replicas were away, and fallbacks hold a write in their place; reads may miss it until it is delivered";
     this.#parts.events.event("warn", "fallback-write", text, {});
   }
 

@@ -84,29 +84,28 @@ describe("a replica that cannot be reached", () => {
 });
 
 describe("a replica that does not answer in time", () => {
-  it("is stood in for, long before the deadline", () => {
+  it("is waited for while it answers pings", () => {
+    const cluster = sloppy(6);
+    const [a = 0, , c = 0] = placeOf(cluster).replicas;
+    cluster.at(c).storage.held = true;
+    const answer = cluster.put(a, KEY, "v", { w: 3, timeoutMs: 5_000, ...ALLOW });
+    cluster.run(1_500);
+    expect(answer.result).toBeNull();
+    cluster.at(c).storage.held = false;
+    cluster.run(100);
+    expect(answer.result?.receipt).toMatchObject({ fallbacks: [] });
+  });
+
+  it("is stood in for as soon as it is suspected, long before the deadline", () => {
     const cluster = sloppy(6);
     const { replicas, fallbacks } = placeOf(cluster);
     const [a = 0, , c = 0] = replicas;
     cluster.at(c).storage.held = true;
     const answer = cluster.put(a, KEY, "v", { w: 3, timeoutMs: 5_000, ...ALLOW });
-    cluster.run(200);
-    expect(answer.result).toBeNull();
-    cluster.run(200);
-    expect(answer.result?.receipt).toMatchObject({ fallbacks: [fallbacks[0]] });
-  });
-
-  it("counts when it answers after all", () => {
-    const cluster = sloppy(5);
-    const { replicas, fallbacks } = placeOf(cluster);
-    const [a = 0, , c = 0] = replicas;
-    for (const id of [c, ...fallbacks]) cluster.at(id).storage.held = true;
-    const answer = cluster.put(a, KEY, "v", { w: 3, timeoutMs: 5_000, ...ALLOW });
-    cluster.run(400);
-    expect(answer.result).toBeNull();
-    cluster.at(c).storage.held = false;
     cluster.run(100);
-    expect(answer.result?.receipt).toMatchObject({ fallbacks: [] });
+    cluster.isolate(c);
+    cluster.run(1_000);
+    expect(answer.result?.receipt).toMatchObject({ fallbacks: [fallbacks[0]] });
   });
 });
 

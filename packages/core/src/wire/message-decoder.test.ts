@@ -71,7 +71,7 @@ test.each([0, 9, 15, 26, 255])("type %i is unknown", (type) => {
 });
 
 test("a message of no length, or longer than its frame, is refused", () => {
-  for (const length of [0, 18, 2 ** 32 - 1]) {
+  for (const length of [0, 19, 2 ** 32 - 1]) {
     const writer = new TestWriter();
     encodePing(writer, 1, 0);
     writer.view.setUint32(0, length);

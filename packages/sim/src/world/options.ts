@@ -182,7 +182,6 @@ export function drawOptions(seed: number, root: Prng): WorldOptions {
       treeWriteEveryMs: pick(repair, [300, 5_000]),
       hintsMax: pick(hints, [0, 2, DEFAULT_LIMITS.hintsMax, DEFAULT_LIMITS.hintsMax]),
       hintsInFlightMax: pick(hints, [1, DEFAULT_LIMITS.hintsInFlightMax]),
-      fallbackAfterMs: pick(hints, [20, DEFAULT_LIMITS.fallbackAfterMs]),
       diskStallMs: pick(root.fork("options-stalls"), [1_000, DEFAULT_LIMITS.diskStallMs]),
       readRepairsMax: pick(background, [0, 2, DEFAULT_LIMITS.readRepairsMax]),
       scrubPassMs: pick(background, [0, 0, 2_000, 10_000]),

@@ -1,6 +1,6 @@
 /**
  * One write at its coordinator: mints the dot, appends the record locally, sends it to the other replicas (and to
- * fallbacks if too few answer), and acknowledges when W members hold it.
+ * fallbacks if too many are away), and acknowledges when W members hold it.
  *
  * An overwrite (without a context) replaces what the coordinator and the acknowledging replicas hold. A replica that
  * holds something the new record does not cover reports it, and a second round covers that too. So a replica that was
@@ -54,8 +54,6 @@ export class PutOperation
   /** Clocks of the writes that this one replaces before they are stored: as many as there are. */
   readonly #replaced: number[];
   #replication: Replication;
-  /** From then on silent members are stood in for; Infinity: they have been, or cannot be. */
-  #lateMs: number;
   #round = FIRST;
   /** Whether the values of what is held are needed. */
   #whole = false;
@@ -105,7 +103,6 @@ export class PutOperation
     this.#deadlineMs = deadlineMs;
     this.#copy = copyOf(parts, place);
     this.#replication = new Replication(parts, place, this.#copy, request.durability);
-    this.#lateMs = this.#replication.lateMs(deadlineMs);
   }
 
   start(): void {
@@ -125,12 +122,8 @@ export class PutOperation
       return;
     }
     this.register();
-    this.#setTimer();
+    this.parts.timers.at(this, this.#deadlineMs);
     this.#again(false);
-  }
-
-  #setTimer(): void {
-    this.parts.timers.at(this, Math.min(this.#lateMs, this.#deadlineMs));
   }
 
   onEntry(tag: number, entry: KeyEntry): void {
@@ -205,7 +198,9 @@ export class PutOperation
   }
 
   override onPeerSilent(peer: MemberId): void {
-    if (this.#written !== null && !this.#between) this.#replication.onSilent(peer);
+    if (this.#written === null || this.#between) return;
+    this.#replication.onSilent(peer);
+    this.#settle();
   }
 
   /** Acknowledgements of the replicas before count no more: others have compared themselves with these meanwhile. */
@@ -228,8 +223,6 @@ export class PutOperation
     this.#place = { ...this.#place, replicas: members, fallbacks, w, extra };
     this.#copy = copyOf(parts, this.#place);
     this.#replication = new Replication(parts, this.#place, this.#copy, this.#request.durability);
-    this.#lateMs = this.#replication.lateMs(this.#deadlineMs);
-    if (this.id !== 0) this.#setTimer();
     if (this.#written !== null && !this.#between) this.#sendAgain(this.#written);
   }
 
@@ -240,13 +233,8 @@ export class PutOperation
     this.#settle();
   }
 
-  override onTimer(nowMs: number): void {
-    if (nowMs < this.#deadlineMs) {
-      this.#lateMs = Infinity;
-      this.#setTimer();
-      this.#replication.onLate();
-      this.#settle();
-    } else this.#expire();
+  override onTimer(): void {
+    this.#expire();
   }
 
   #expire(): void {

@@ -1,6 +1,10 @@
 /**
- * Sends a record to its replicas and counts acknowledgements. Fallbacks are asked only when fewer than W members hold
- * the write or may still answer in time. Positions are indexes into the replicas, followed by the fallbacks.
+ * Sends a record to its replicas and counts acknowledgements. Positions are indexes into the replicas, followed by the
+ * fallbacks.
+ *
+ * A fallback is asked only when fewer than W members hold the write or may still answer, and only in place of a replica
+ * that is away. Reads ask the replicas that can be reached and never a fallback. So if a fallback stood in for a replica
+ * that is merely slow, or has refused the write, the next read could miss an acknowledged write (ADR 51).
  */
 import { assert } from "../../base/assert.ts";
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
@@ -42,8 +46,6 @@ export class Replication {
   #round: Round | null = null;
   /** By which it went. */
   #lane: Lane = "foreground";
-  /** Bits of those that are not waited for any more, though they may answer yet. */
-  #late = 0;
   /** Bits of replicas for which something is kept since this round began. */
   #kept = 0;
   /** No more fallbacks are asked. */
@@ -71,16 +73,13 @@ export class Replication {
     return fallbacks.length === 0 ? `${w} replicas asked for` : `${w} replicas or fallbacks asked for`;
   }
 
-  /** When silent replicas are replaced by fallbacks, by the timers' clock; Infinity: there are none. */
-  lateMs(deadlineMs: number): number {
-    if (this.place.fallbacks.length === 0) return Infinity;
-    const { timers, limits } = this.#parts;
-    const leftMs = deadlineMs - timers.nowMs();
-    return timers.nowMs() + Math.min(limits.fallbackAfterMs, leftMs / 2);
-  }
-
+  /** `impossible` also while fallbacks are left, if no replica is away for them to stand in for. */
   get state(): QuorumState {
-    return this.#quorum.state;
+    const { state } = this.#quorum;
+    if (state !== "pending") return state;
+    let open = 0;
+    for (let at = 0; this.#isAsked(at); at++) if (!this.#hasFailed(at)) open++;
+    return open < this.place.w ? "impossible" : "pending";
   }
 
   /** How many hold it. */
@@ -156,7 +155,6 @@ export class Replication {
     this.#achieved = this.#quorum;
     this.#quorum = this.#newQuorum();
     this.#kept = 0;
-    this.#late = 0;
   }
 
   /** The round before was enough after all. */
@@ -204,18 +202,10 @@ export class Replication {
     this.#fill();
   }
 
-  /** It may still answer, but a fallback is asked. */
+  /** A silent replica may still answer, but a fallback is asked too. A silent fallback gives its place to the next one. */
   onSilent(peer: MemberId): void {
-    const at = this.#members.indexOf(peer);
-    if (at >= 0) this.#late |= 1 << at;
-    this.#fill();
-  }
-
-  /** As above, of all that have said nothing. */
-  onLate(): void {
-    if (this.#round === null) return;
-    for (let at = 0; at < this.#members.length; at++) if (this.#isAsked(at)) this.#late |= 1 << at;
-    this.#fill();
+    if (this.place.replicas.includes(peer)) this.#fill();
+    else this.onFailure(peer);
   }
 
   /** The end of the write is told. A replica keeps references, so the record need not stay in memory for them. */
@@ -259,36 +249,40 @@ export class Replication {
     this.#copy.keepFor(replica, round.record, round.deadline);
   }
 
-  /** Asks fallbacks until those that hold the write, or may yet say so in time, are enough. */
+  /** Asks fallbacks until those that hold the write, or may yet say so, are enough. */
   #fill(): void {
     const round = this.#round;
     const { fallbacks } = this.place;
     while (round !== null && !this.#isTold && this.#targets.length < fallbacks.length) {
       if (this.#hoped() >= this.place.w) return;
       const target = this.#nextTarget();
-      assert(target === NO_MEMBER || !this.#targets.includes(target), "one fallback stands in for a replica");
+      if (target === NO_MEMBER) return;
+      assert(!this.#targets.includes(target), "one fallback stands in for a replica");
       this.#targets.push(target);
       this.#sendFallback(round, this.#targets.length - 1, target);
     }
   }
 
   #hoped(): number {
+    const { self, peers } = this.#parts;
     let count = 0;
-    for (let at = 0; at < this.#members.length; at++) {
-      const mayAnswer = this.#isAsked(at) && !this.#quorum.hasAnswered(at) && (this.#late & (1 << at)) === 0;
+    for (let at = 0; this.#isAsked(at); at++) {
+      const member = this.#members[at] ?? NO_MEMBER;
+      const mayAnswer = !this.#quorum.hasAnswered(at) && (member === self || peers.linked(member));
       if (mayAnswer || this.#hasAcked(at)) count++;
     }
     return count;
   }
 
-  /** The first replica that does not hold it and has no fallback. */
+  /** The first replica that is away, does not hold the write and has no fallback. */
   #nextTarget(): MemberId {
+    const { self, peers } = this.#parts;
     const isOpen = (replica: MemberId, at: number): boolean =>
-      !this.#hasAcked(at) && !this.#targets.includes(replica);
-    const given = this.place.replicas.find((replica, at) => {
-      return isOpen(replica, at) && (this.#hasFailed(at) || (this.#late & (1 << at)) !== 0);
-    });
-    return given ?? this.place.replicas.find(isOpen) ?? NO_MEMBER;
+      replica !== self &&
+      !peers.reachable(replica) &&
+      !this.#hasAcked(at) &&
+      !this.#targets.includes(replica);
+    return this.place.replicas.find(isOpen) ?? NO_MEMBER;
   }
 
   #sendReplica({ id, deadline, overwrite, record }: Round, replica: MemberId, at: number): void {

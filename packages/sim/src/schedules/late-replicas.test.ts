@@ -1,0 +1,54 @@
+/**
+ * Reads do not ask fallbacks. So while all members are up, no fallback may acknowledge a write: a read right after it would
+ * miss it at the replicas that are only slow, or that have refused it.
+ */
+import * as core from "@kvorum/core";
+import { patch } from "../mutants/mutant.ts";
+import { formed } from "../storms/script.ts";
+import type { CoreCode } from "../world/core-code.ts";
+import type { SimDisk } from "../world/disk.ts";
+import { testPlanted } from "./planted.fixture.ts";
+
+/** The disks of these replicas are impaired; a write is followed by a read at the last replica. What is wrong, in words. */
+function readAfterWrite(
+  code: CoreCode,
+  replicas: readonly number[],
+  impair: (disk: SimDisk) => void,
+): string[] {
+  const { script, world, key } = formed(code, { members: 5, limits: core.DEFAULT_LIMITS });
+  script.ok(script.put(1, key, { replicas: 3 }));
+  for (const id of replicas) impair(world.member(id).disk);
+  const write = script.put(1, key, { fallbacks: "allow", timeoutMs: 5_000 });
+  // Less than `diskStallMs`: these disks are late, not away.
+  world.passUntil(1_000, () => write.ending !== "running");
+  if (write.ending === "running") for (const id of replicas) world.member(id).disk.heal();
+  if (script.ended(write).ending !== "ok") return write.code === "TIMEOUT" ? ["the write timed out"] : [];
+  const wrong = write.standIns.map((id) => `fallback ${id} acknowledged while all replicas were up`);
+  const { values } = script.ok(script.get(3, key));
+  return values.includes(write.id) ? wrong : [...wrong, "a read missed an acknowledged write"];
+}
+
+const REPLICATION = "coordinator/write/replication.js";
+const ANY_REPLICA = patch(REPLICATION, "!peers.reachable(replica) &&", "");
+const fill = (disk: SimDisk): void => void (disk.isFull = true);
+
+testPlanted([
+  {
+    bug: "fallbacks stand in for replicas that are only late",
+    patches: [ANY_REPLICA, patch(REPLICATION, "member === self || peers.linked(member)", "member === self")],
+    run: (code) => readAfterWrite(code, [2, 3], (disk) => disk.hang("syncs")),
+  },
+  {
+    bug: "fallbacks stand in for replicas that refuse the write and still serve reads",
+    patches: [ANY_REPLICA],
+    run: (code) => readAfterWrite(code, [2, 3], fill),
+  },
+  {
+    bug: "a fallback coordinates a write that all replicas have refused",
+    patches: [
+      ANY_REPLICA,
+      patch("coordinator/coordinator.js", "isAnyAway ? candidates : replicas", "candidates"),
+    ],
+    run: (code) => readAfterWrite(code, [1, 2, 3], fill),
+  },
+]);
