@@ -1,12 +1,13 @@
 /**
  * One anti-entropy exchange with one peer, over all partitions that both replicate. It compares hash trees from the
  * root down: partitions, slots, leaves, record heads. Keys that differ are merged in both directions. Equal trees cost
- * one request; differences cost in proportion to their number. Slots in which this member has nothing are copied whole,
- * and then their partitions are compared anew.
+ * one request; differences cost in proportion to their number. Slots of which this member has less than half are
+ * copied whole, and then their partitions are compared anew.
  *
  * A partition is *in sync* when, at some moment since the exchange began, everything that both members held was equal
  * or was made equal. Concurrent writes do not prevent that.
  */
+import { ByteReader } from "../base/byte-reader.ts";
 import { type Bytes, EMPTY_BYTES, copyBytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { Budget } from "../control/budget.ts";
@@ -31,6 +32,7 @@ import {
   LEAVES_MAX,
   ROOTS,
   ROWS,
+  SLOT_KEYS_BYTES,
   SLOT_SUMS,
   type SumsRead,
   comparedPartitions,
@@ -91,7 +93,9 @@ export class Exchange extends PeerOperation<ExchangeParts> implements LeafHandle
   #level = ROOTS;
   /** Ids that differ, for the next level. */
   #differing: number[] = [];
-  /** They copy what this member has nothing of, once. */
+  /** Slots of which this member has less than half of what the peer has. */
+  readonly #sparse = new Set<number>();
+  /** They copy the slots that are sparse or empty here, once. */
   readonly #copies = new Set<RecordCopy>();
   #hasCopied = false;
   readonly #comparisons = new Set<LeafComparison>();
@@ -170,7 +174,10 @@ export class Exchange extends PeerOperation<ExchangeParts> implements LeafHandle
     else this.end("OK");
   }
 
-  /** Begins to copy the slots that differ because nothing of them is here; false: there are none. */
+  /**
+   * Begins to copy the slots that differ because little or nothing of them is here; false: there are none. A member that has
+   * lost its disk gets new writes at once, so its slots do not stay empty. A copy merges, so what is here is kept.
+   */
   #copyMissing(): boolean {
     if (this.#hasCopied) return false;
     const ranges: RowRange[] = [];
@@ -179,7 +186,7 @@ export class Exchange extends PeerOperation<ExchangeParts> implements LeafHandle
     let first = -1;
     let last = -1;
     for (const slot of this.#differing) {
-      if (!isEmpty(slot)) continue;
+      if (!isEmpty(slot) && !this.#sparse.has(slot)) continue;
       // What lies between two that differ is the same in both, so it is empty too, or else a range ends.
       let next = last + 1;
       while (next < slot && isEmpty(next)) next++;
@@ -257,14 +264,29 @@ export class Exchange extends PeerOperation<ExchangeParts> implements LeafHandle
 
   #onSums(bytes: Bytes): void {
     const count = this.#level === LEAVES ? LEAVES_PER_SLOT : 1;
-    const theirs = readSums(bytes, this.#asked.length, count);
+    const keysAt = bytes.length - (this.#level === SLOT_SUMS ? SLOT_KEYS_BYTES * this.#asked.length : 0);
+    const theirs = keysAt < 0 ? null : readSums(bytes.subarray(0, keysAt), this.#asked.length, count);
     if (theirs === null) {
       this.end("CORRUPT");
       return;
     }
     const region = regionOf(this.parts.topology, this.peer);
     for (const [i, id] of this.#asked.entries()) this.#onId(id, theirs, i, region);
+    if (this.#level === SLOT_SUMS) this.#noteSparse(new ByteReader(bytes, keysAt, bytes.length), region);
     this.#answered();
+  }
+
+  /** Deleted keys count here and not at the peer, so that a slot full of tombstones is not copied for a few new keys. */
+  #noteSparse(theirKeys: ByteReader, region: RegionId): void {
+    const { trees } = this.parts.hashTrees;
+    const nowMs = this.parts.clock.nowMs();
+    for (const slot of this.#asked) {
+      const theirs = theirKeys.u32();
+      if (theirs === 0) continue;
+      const position = this.#positionIn(this.#partitionOf(slot));
+      const own = trees.sharedKeys(slot, position, region, nowMs) + trees.deadRecords(slot, nowMs);
+      if (2 * own < theirs) this.#sparse.add(slot);
+    }
   }
 
   #onId(id: number, { known, sums }: SumsRead, index: number, region: RegionId): void {

@@ -11,7 +11,7 @@ import { Timer } from "../base/timer-wheel.ts";
 import { AcceptorFetch, type AcceptorFetchParts } from "./acceptor-fetch.ts";
 import { Exchange, type ExchangeParts, type ExchangeResult, type ExchangeHandler } from "./exchange.ts";
 import { ForgottenCheck, type ForgottenCheckParts } from "./forgotten-check.ts";
-import { comparedPartitions } from "./tree-parts.ts";
+import { comparedPartitions, sharedPartitions } from "./tree-parts.ts";
 
 /** What has come of the exchanges that this member began with one peer. */
 export interface ExchangeStatus {
@@ -129,9 +129,11 @@ export class Exchanges extends Timer implements ExchangeHandler {
     const local = localMembers(topology);
     // A member that is lost has a place in partitions until others have taken it, and will never answer.
     const members = local.filter(({ state }) => state !== "lost");
+    // Looking at all partitions for each member would stall a member of a large cluster for seconds at every epoch.
+    const own = sharedPartitions(topology, self, self);
     const partners = members.map((info) => {
       const partner = this.#partners.find(({ peer }) => peer === info.id) ?? new Partner(info);
-      partner.share(info.id === self ? [] : comparedPartitions(topology, self, info.id));
+      partner.share(info.id === self ? [] : comparedPartitions(topology, self, info.id, own));
       return partner;
     });
     this.#partners = partners.filter(({ partitions }) => partitions.size > 0);

@@ -3,7 +3,8 @@
  *
  * - Before the first change of a slot whose sums are on disk, a mark is appended ahead of the record. It says that the
  *   stored sums are out of date.
- * - Sums of slots that have not changed for a while are written periodically. That removes the mark.
+ * - Sums of slots that have not changed for a while are written periodically, and all of them at an orderly stop.
+ *   That removes the mark.
  * - After a start, stored sums are trusted, and only marked slots are read again. If the directory may have lost
  *   records, all slots are.
  *
@@ -188,6 +189,28 @@ export class HashTrees extends Timer implements RecordWatcher, StorageHandler {
     if (--this.#removals === 0) this.#written.clear();
     // What was written meanwhile is there, or is not: the disk knows.
     if (isLoaded && (unknown > 0 || this.trees.unknown > 0)) this.#scan.start();
+  }
+
+  /**
+   * Writes the sums of all slots now, also of those that change all the time, so that the next start need not read their
+   * records. It is safe at any moment: a later change marks its slot again.
+   */
+  save(): void {
+    const { changed } = this.trees;
+    for (let slot = 0; slot < SLOTS; slot++) if (changed[slot] === CHANGED) changed[slot] = AT_REST;
+    this.#next = 0;
+    for (let isDone = false; !isDone;) isDone = this.#write();
+  }
+
+  /** Bytes of the records of these slots with their storage keys; null while a slot is still being read. */
+  bytesOf({ first, last }: SlotRange): number | null {
+    const { exact, bytes } = this.trees;
+    let sum = 0;
+    for (let slot = first; slot <= last; slot++) {
+      if (exact[slot] !== 1) return null;
+      sum += bytes[slot] ?? 0;
+    }
+    return sum;
   }
 
   /** Whether all slots of a partition are exact. */

@@ -1,4 +1,4 @@
-/** Copies all records of a range of slots from one peer to a member that has none there: a newcomer, or one that lost its disk. */
+/** Copies all records of a range of slots from one peer to a member that has few there: a newcomer, or one that lost its disk. */
 import { type Bytes, bytesEqual } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { MemberId } from "../model/member.ts";

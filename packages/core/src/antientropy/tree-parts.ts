@@ -4,7 +4,7 @@
  * | level    | ids                          | reply, for each id                                                |
  * | -------- | ---------------------------- | ----------------------------------------------------------------- |
  * | `ROOTS`  | partitions, by `partitionId` | state u8 (1: not known now), sum (16 bytes)                       |
- * | `SLOTS`  | slots                        | the same                                                          |
+ * | `SLOTS`  | slots                        | the same; after all sums, for each id its live keys (u32)         |
  * | `LEAVES` | slots                        | state u8, the sums of its sixteen leaves                          |
  * | `ROWS`   | one: slot * 16 + leaf        | heads of the leaf's records from `from` on, as in `scan-rows.ts`  |
  * | `ACCEPTORS` | partitions, ascending     | rows of their acceptors from `from` on, as in `row-pages.ts`      |
@@ -73,15 +73,24 @@ function placeOf(topology: Topology, partition: number, member: MemberId): numbe
   return -1;
 }
 
-/** Those that both have. */
-export function sharedPartitions(topology: Topology, one: MemberId, other: MemberId): number[] {
-  const all = [...topology.preferenceLists.keys()];
-  return all.filter((partition) => sharedPosition(topology, partition, one, other) >= 0);
+/** Those that both have; `among`: only these are looked at. */
+export function sharedPartitions(
+  topology: Topology,
+  one: MemberId,
+  other: MemberId,
+  among: readonly number[] = [...topology.preferenceLists.keys()],
+): number[] {
+  return among.filter((partition) => sharedPosition(topology, partition, one, other) >= 0);
 }
 
 /** Those in which a member compares itself with another. One that still copies a partition does that by itself. */
-export function comparedPartitions(topology: Topology, self: MemberId, peer: MemberId): number[] {
-  return sharedPartitions(topology, self, peer).filter((partition) => {
+export function comparedPartitions(
+  topology: Topology,
+  self: MemberId,
+  peer: MemberId,
+  among?: readonly number[],
+): number[] {
+  return sharedPartitions(topology, self, peer, among).filter((partition) => {
     const guest = topology.preferenceLists[partition]?.guest;
     return guest?.member !== peer || guest.stage !== "fills";
   });
@@ -142,6 +151,9 @@ export function putSums(out: ByteWriter, sums: readonly Sum[] | null, count: num
     for (let lane = 0; lane < LANES; lane++) out.u32((sum[lane] ?? 0) >>> 0);
   }
 }
+
+/** Bytes that follow the sums of slots for each of them: how many keys with a value it has, of the namespaces that both share. */
+export const SLOT_KEYS_BYTES = 4;
 
 /** The sums of several ids, one behind the other. There may be a thousand, so they are no objects of their own. */
 export interface SumsRead {

@@ -37,6 +37,7 @@ import {
   ROOTS,
   ROWS,
   ROWS_MAX,
+  SLOT_SUMS,
   partitionOf,
   partitionOfId,
   putSums,
@@ -104,7 +105,23 @@ export class TreeServer {
       const out = new ByteWriter(ids.length * (level === LEAVES ? 257 : 17));
       const region = regionOf(this.#parts.topology, peer);
       for (const each of ids) this.#put(out, level, each, this.#position(level, each, peer), region);
+      if (level === SLOT_SUMS) this.#putKeys(out, ids, peer, region);
       reply.send("OK", EMPTY_BYTES, out.view());
+    }
+  }
+
+  /** With these counts the peer decides whether it copies a slot or compares it key by key. */
+  #putKeys(out: ByteWriter, slots: readonly number[], peer: MemberId, region: RegionId): void {
+    const nowMs = this.#parts.clock.nowMs();
+    for (const slot of slots) {
+      const keys = this.#hashTrees.trees.sharedKeys(
+        slot,
+        this.#position(SLOT_SUMS, slot, peer),
+        region,
+        nowMs,
+      );
+      // The count of a slot that is still being read is a difference, and may be negative.
+      out.u32(Math.min(Math.max(0, keys), 0xffff_ffff));
     }
   }
 

@@ -1,4 +1,5 @@
 /** Composition root of a member. Routes input to its parts and makes no decisions. */
+import type { HashTrees } from "../antientropy/hash-trees.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { SlotTable } from "../base/slot-table.ts";
 import type { Limits } from "../config/limits.ts";
@@ -85,6 +86,8 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   readonly #changes: TopologyChanges;
   readonly #moves: Moves;
   readonly #budget: Budget;
+  /** For the host: it saves the sums before an orderly stop, and compares the size of records with that of their files. */
+  readonly hashTrees: Pick<HashTrees, "save" | "bytesOf">;
   readonly #counters: Counters = newCounters();
   #state: MemberState = "starting";
 
@@ -124,6 +127,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     const onCommitted = (key: Bytes, record: Bytes): void =>
       this.#maintenance.forgetting.onCommitted(key, record);
     const hashTrees = hashTreesOf(parts, this.#timers, this.#clock, () => coordination, onCommitted);
+    this.hashTrees = hashTrees;
     this.#store = new RecordStore(storage, limits, this.#ledger, hashTrees);
     this.#admission = new Admission(limits, this.#store, this.#links, parts.freeDiskBytes);
     this.#minter = new Minter(self, this.#clock, storage, this.#timers, limits, () => this.#remembered());
