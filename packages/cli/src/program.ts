@@ -1,6 +1,7 @@
 /** The `kvorum` command with its subcommands and exit codes. */
 import { clientSettings, RELEASE } from "@kvorum/server";
 import { Command, CommanderError } from "commander";
+import { addCompact } from "./commands/compact.ts";
 import { addBudget } from "./commands/budget.ts";
 import { addCerts } from "./commands/certs.ts";
 import { addCompletion } from "./commands/completion.ts";
@@ -116,6 +117,7 @@ function build(terminal: Terminal, done: (code: ExitCode) => void): Command {
   addRing(program, terminal);
   addNamespaces(program, terminal);
   addBudget(program, terminal, done);
+  addCompact(program, terminal, done);
   addExchanges(program, terminal, done);
   addHints(program, terminal, done);
   addPartitions(program, terminal, done);

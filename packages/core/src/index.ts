@@ -139,3 +139,4 @@ export {
 export { decodeConflict, type Conflict, type ConflictKind } from "./storage/conflict-row.ts";
 export type { RecoveryReport } from "./storage/journal/recovery.ts";
 export type { StorageRefusal } from "./storage/journal/recovery-refusal.ts";
+export { slotStart } from "./storage/keyspace.ts";

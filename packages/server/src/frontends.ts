@@ -16,6 +16,7 @@ import { RELEASE } from "./release.ts";
 import { RespServer } from "./resp/server.ts";
 import { refusals } from "./observability/refusals.ts";
 import { USERS_FILE } from "./storage/own-place.ts";
+import type { Compactor } from "./storage/space-reclaimer.ts";
 import { clientDoor, type DoorMaker } from "./tls/client-door.ts";
 import type { Turn } from "./transport/turn.ts";
 
@@ -26,6 +27,7 @@ interface FrontendParts {
   readonly turn: Turn;
   readonly member: Member;
   readonly disk: FreeDisk;
+  readonly space: Compactor;
   /** Bytes on the wire by member, as `TcpTransport.carried`. */
   readonly carried: () => ReadonlyMap<MemberId, number>;
 }
@@ -38,7 +40,7 @@ export class Frontends {
   readonly #loop: LoopWatch;
 
   /** Adds the end of RESP's turn to the turn; nothing listens yet. */
-  constructor({ config, credentials, log, turn, member, disk, carried }: FrontendParts) {
+  constructor({ config, credentials, log, turn, member, disk, carried, space }: FrontendParts) {
     const { certificates, firstPassword } = credentials;
     const data = new DataSize(config.dir);
     const loop = new LoopWatch(log);
@@ -53,6 +55,7 @@ export class Frontends {
       turn,
       events: log,
       host,
+      space,
       slowRequestMs,
       allowFlush,
       limits,

@@ -25,6 +25,8 @@ import { refusals } from "./observability/refusals.ts";
 import { RELEASE } from "./release.ts";
 import { StartRefusal } from "./start-refusal.ts";
 import { openStorage, type OpenedStorage } from "./storage/open-storage.ts";
+import { engineFilesMax } from "./storage/open-files.ts";
+import { SpaceReclaimer } from "./storage/space-reclaimer.ts";
 import { NameLookup } from "./transport/name-lookup.ts";
 import { TcpTransport } from "./transport/tcp-transport.ts";
 import { Turn } from "./transport/turn.ts";
@@ -132,7 +134,8 @@ async function assemble(parts: StartParts): Promise<RunningMember> {
   member = booted;
   transport.attach(booted);
   const carried = (): ReadonlyMap<MemberId, number> => transport.carried();
-  const frontends = new Frontends({ config, credentials, log, turn, member: booted, disk, carried });
+  const space = reclaimerOf(booted, opened, log);
+  const frontends = new Frontends({ config, credentials, log, turn, member: booted, disk, carried, space });
   const leave = (): Promise<void> =>
     leaveCluster({
       opened,
@@ -140,11 +143,12 @@ async function assemble(parts: StartParts): Promise<RunningMember> {
       transport,
       booted,
       frontends,
-      end: () => [alarm, disk, certificates].forEach((each) => each?.stop()),
+      end: () => [alarm, disk, certificates, space].forEach((each) => each?.stop()),
     });
   const missing = (): string[] => readiness(booted, "traffic").missing.map(({ text }) => text);
   const stop = async (): Promise<void> => {
     await leave();
+    booted.hashTrees.save();
     await opened.close();
   };
   try {
@@ -164,6 +168,19 @@ async function assemble(parts: StartParts): Promise<RunningMember> {
     throw error;
   }
   return { missing, stop, callAt: (peer, address) => transport.callAt(peer, address) };
+}
+
+function reclaimerOf(member: Member, { engine }: OpenedStorage, events: Log): SpaceReclaimer {
+  return new SpaceReclaimer({
+    engine,
+    events,
+    filesMax: engineFilesMax(),
+    recordBytes: (slots) => member.hashTrees.bytesOf(slots),
+    otherBytes: () => {
+      const { hints, conflicts, maintenance } = member.status();
+      return maintenance.regions.reduce((sum, { bytes }) => sum + bytes, hints.bytes + conflicts.bytes);
+    },
+  });
 }
 
 /** Whether links to a member are compressed. */

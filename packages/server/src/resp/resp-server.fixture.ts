@@ -62,6 +62,10 @@ export function makeFrontend(parts: FrontendParts = {}): Omit<TestFrontend, "por
     member,
     turn,
     host: testHost,
+    space: {
+      compactAll: () => undefined,
+      status: { state: "none", bytesBefore: 0, bytesAfter: 0, error: "" },
+    },
     slowRequestMs: parts.slowRequestMs ?? 0,
     allowFlush: parts.allowFlush ?? false,
     limits: parts.resp ?? {},

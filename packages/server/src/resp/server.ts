@@ -12,6 +12,7 @@ import { certifiedUser } from "../access/certified-user.ts";
 import { Logins } from "../access/logins.ts";
 import { Users } from "../access/users.ts";
 import { BlockPool } from "../admission/block-pool.ts";
+import type { Compactor } from "../storage/space-reclaimer.ts";
 import { Budget, type Budgets } from "../admission/budget.ts";
 import { Disconnects, type CloseReason } from "../admission/disconnects.ts";
 import { ClusterView, defaultNamespace } from "./session/cluster-view.ts";
@@ -45,6 +46,7 @@ export interface RespServerOptions {
   readonly events: Events;
   /** The process and the machine, for people and tools. */
   readonly host: () => HostStatus;
+  readonly space: Compactor;
   /** A command that takes at least so long is told to the operator; 0: none is. */
   readonly slowRequestMs: number;
   /** Whether FLUSHALL and FLUSHDB delete every key. */
@@ -82,6 +84,7 @@ export class RespServer implements CommandContext {
   readonly events: Events;
   readonly release: string;
   readonly host: () => HostStatus;
+  readonly space: Compactor;
   readonly allowFlush: boolean;
   readonly writer = new ReplyWriter();
   readonly slots = new SlotPool();
@@ -124,6 +127,7 @@ export class RespServer implements CommandContext {
 
   constructor(options: RespServerOptions) {
     this.member = options.member;
+    this.space = options.space;
     this.limits = respLimits(options.member.limits, options.limits);
     this.strangerLimits = strangerLimits(this.limits);
     const { member, events, firstPassword = null, usersFile: file = null } = options;

@@ -3,7 +3,7 @@
  * by size alone. Until then, a scan walks over all of them.
  *
  * A compaction rewrites everything, so each deleted row pays for a few kilobytes. Large databases are left to RocksDB: there the
- * next compaction is never far.
+ * next compaction is never far. This is for the speed of scans; `space-reclaimer.ts` frees space.
  */
 import type RocksDB from "rocksdb-native";
 

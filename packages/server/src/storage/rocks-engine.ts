@@ -7,6 +7,7 @@ import type RocksDB from "rocksdb-native";
 import { lowerCompactionPriority } from "./compaction-priority.ts";
 import { DeletionCompaction } from "./deletion-compaction.ts";
 import { type EngineRefusal, openRefusal } from "./engine-refusal.ts";
+import { engineFilesMax } from "./open-files.ts";
 import { readPage } from "./rocks-page.ts";
 import { loadRocksLibrary } from "./rocks-library.ts";
 
@@ -57,7 +58,9 @@ export async function openRocksEngine(options: RocksOptions): Promise<RocksEngin
   const db = new Library(options.path, {
     createIfMissing: options.createIfMissing,
     maxBackgroundJobs: 2,
-    maxOpenFiles: 512,
+    maxOpenFiles: engineFilesMax(),
+    // The library's block cache has 32 MB, which indexes and filters would fill from 16 million keys on.
+    tableCacheIndexAndFilterBlocks: false,
     skipStatsUpdateOnOpen: true,
     writeBufferSize: Math.round((options.stagger ?? 1) * WRITE_BUFFER_BYTES),
     maxWriteBufferNumber: 2,
@@ -140,6 +143,16 @@ export class RocksEngine implements Engine {
       handler.onRows(tag, error === null ? null : this.#failure(error), keys, values, more);
       this.#onAnswered();
     });
+  }
+
+  /** About how many bytes of table files hold `from <= key < to`, overwritten and deleted rows included. */
+  fileBytes(from: Bytes, to: Bytes): Promise<number> {
+    return this.#db.approximateSize(from, to);
+  }
+
+  /** Rewrites the files that hold these keys, without what was overwritten or deleted. Reads and writes go on meanwhile. */
+  compact(from: Bytes, to: Bytes): Promise<void> {
+    return this.#db.compactRange(from, to);
   }
 
   /** When everything called before has been answered. */

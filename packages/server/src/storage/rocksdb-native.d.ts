@@ -12,8 +12,8 @@ declare module "rocksdb-native" {
     flush(): Promise<void>;
     /** Bytes of files, about. */
     approximateSize(from: Uint8Array, to: Uint8Array): Promise<number>;
-    /** All of it. */
-    compactRange(): Promise<void>;
+    /** All of it, unless both ends are given. */
+    compactRange(from?: Uint8Array, to?: Uint8Array): Promise<void>;
     close(): Promise<void>;
   }
 
@@ -51,6 +51,7 @@ declare module "rocksdb-native" {
       readonly maxBackgroundJobs?: number;
       readonly bytesPerSync?: number;
       readonly maxOpenFiles?: number;
+      readonly tableCacheIndexAndFilterBlocks?: boolean;
       readonly skipStatsUpdateOnOpen?: boolean;
       readonly writeBufferSize?: number;
       readonly maxWriteBufferNumber?: number;

@@ -5,6 +5,7 @@ import type { AccessLog } from "../../access/access-log.ts";
 import type { Logins } from "../../access/logins.ts";
 import type { User, Users } from "../../access/users.ts";
 import type { BlockPool } from "../../admission/block-pool.ts";
+import type { Compactor } from "../../storage/space-reclaimer.ts";
 import type { Budgets } from "../../admission/budget.ts";
 import type { CloseReason } from "../../admission/disconnects.ts";
 import type { ClusterView } from "./cluster-view.ts";
@@ -108,6 +109,7 @@ export interface ServerContext extends TurnEnd {
   readonly slots: SlotPool;
   readonly blocks: BlockPool;
   readonly budgets: Budgets;
+  readonly space: Compactor;
   readonly shares: TurnShares;
   readonly fairShare: FairShare;
   readonly walks: WalkQueues;

@@ -159,6 +159,11 @@ const VERBS: ReadonlyMap<string, Verb> = new Map<string, Verb>([
     "BUDGET",
     { word: "many", run: ({ frontend }, slot, _word, words) => budget(frontend.member, slot, words) },
   ],
+  ["COMPACT", { word: "never", run: compact }],
+  [
+    "COMPACTION",
+    { word: "never", run: ({ frontend }, slot) => replyAnswer(slot, "COMPACTION", frontend.space.status) },
+  ],
 ]);
 
 export const ADMIN_COMMAND: Command = command({
@@ -200,6 +205,13 @@ function budget(member: MemberApi, slot: ReplySlot, words: readonly Bytes[]): vo
   const { error, status } = adminBudget(member, words);
   if (status === null) slot.error(error);
   else replyAnswer(slot, "BUDGET", status);
+}
+
+/** `KV.ADMIN COMPACT` answers at once; `KV.ADMIN COMPACTION` says when the compaction has ended. */
+function compact(session: Session, slot: ReplySlot): void {
+  audit(session, "KV.ADMIN COMPACT");
+  session.frontend.space.compactAll();
+  replyAnswer(slot, "COMPACT", session.frontend.space.status);
 }
 
 function restartSafe({ frontend: { member, host } }: Session, slot: ReplySlot, word: Bytes | null): void {

@@ -136,6 +136,14 @@ const hint = z.object({
 
 const peer = z.object({ name: text, state: text, reason: text, roundTripMs: number, clockOffsetMs: number });
 
+/** The last compaction that was asked of a member since it started; bytes are those of its engine's table files. */
+const compaction = z.object({
+  state: z.enum(["none", "running", "done", "failed"]),
+  bytesBefore: number,
+  bytesAfter: number,
+  error: text,
+});
+
 /** The part of the status that the command line reads; a member answers with all of it. */
 const status = z.object({
   state: text,
@@ -284,6 +292,8 @@ export const ADMIN_ANSWERS = {
   RING: ring,
   "ABANDON-MEMBERS": moves,
   "SPLIT-PARTITIONS": moves,
+  COMPACT: compaction,
+  COMPACTION: compaction,
   STATUS: status,
   /** One stretch of a comparison of all replicas of all keys of the connection's namespace. */
   VERIFY: z.object({

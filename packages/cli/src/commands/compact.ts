@@ -1,0 +1,66 @@
+/** `kvorum compact`: rewrites the files of members without what was deleted or overwritten. */
+import type { Command } from "commander";
+import { askAdmin } from "../client/ask.ts";
+import { ADMIN_MS, type MemberRow } from "../client/each-member.ts";
+import { bytesText } from "../output/units.ts";
+import { EXIT, type ExitCode, usage, wordsOf } from "../shell/failure.ts";
+import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
+import { printJson, type Terminal } from "../shell/terminal.ts";
+import { serversToAsk } from "./servers.ts";
+
+type Compacted = { readonly member: string } & (
+  | { readonly bytesBefore: number; readonly bytesAfter: number }
+  | { readonly error: string }
+);
+
+const ASK_AGAIN_MS = 250;
+
+export function addCompact(program: Command, terminal: Terminal, done: (code: ExitCode) => void): void {
+  withCommonOptions(program.command("compact"))
+    .argument("[member]", "name or id; all members, one at a time, if there is none")
+    .summary("free the disk space of deleted data now")
+    .description(
+      "rewrites files without what was deleted or overwritten, while requests go on; exits 1 if a member fails",
+    )
+    .action(async (wanted: string | undefined, options: CommonOptions) => {
+      const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
+      const all = (await askAdmin(servers, ADMIN_MS, "MEMBERS")).value.filter(
+        ({ state }) => state !== "left" && state !== "lost",
+      );
+      const meant = all.filter(
+        ({ id, name }) => wanted === undefined || wanted === name || wanted === String(id),
+      );
+      if (meant.length === 0)
+        throw usage(`there is no member ${wanted}; there are ${all.map(({ name }) => name).join(", ")}`);
+      const results: Compacted[] = [];
+      // One at a time: a quorum does not wait for one busy disk, but it does for two.
+      for (const member of meant) {
+        const result = await compact(member);
+        results.push(result);
+        if (options.json !== true) terminal.out(lineOf(result));
+      }
+      if (options.json === true) printJson(terminal, results);
+      done(results.some((result) => "error" in result) ? EXIT.no : EXIT.yes);
+    });
+}
+
+async function compact({ name: member, resp }: MemberRow): Promise<Compacted> {
+  try {
+    let { value } = await askAdmin([resp], ADMIN_MS, "COMPACT");
+    while (value.state === "running") {
+      await new Promise((resolve) => setTimeout(resolve, ASK_AGAIN_MS));
+      ({ value } = await askAdmin([resp], ADMIN_MS, "COMPACTION"));
+    }
+    const { state, bytesBefore, bytesAfter, error } = value;
+    if (state === "done") return { member, bytesBefore, bytesAfter };
+    return { member, error: state === "none" ? "it was restarted meanwhile" : error };
+  } catch (error) {
+    return { member, error: wordsOf(error) };
+  }
+}
+
+function lineOf(result: Compacted): string {
+  return "error" in result
+    ? `${result.member} was not compacted: ${result.error}; no data is lost; try again with: kvorum compact ${result.member}\n`
+    : `${result.member}: ${bytesText(result.bytesBefore)} before, ${bytesText(result.bytesAfter)} now\n`;
+}

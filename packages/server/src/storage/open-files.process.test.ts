@@ -1,0 +1,59 @@
+import { readFileSync, readdirSync, readlinkSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { engineFilesMax, openFilesWarning } from "./open-files.ts";
+import { RocksEngine, openRocksEngine } from "./rocks-engine.ts";
+import { temporaryDirectory } from "./temporary-directory.fixture.ts";
+
+const FILES = 600;
+const GB = 1e9;
+
+function limitsOf(soft: number): string {
+  return `Max processes  5  5  processes\nMax open files            ${soft}                ${2 * soft}               files\n`;
+}
+
+test("the engine gets half of the limit of open files, and the operator is warned before that is too few", () => {
+  expect([limitsOf(65_536), limitsOf(2 ** 30), ""].map((text) => engineFilesMax(text))).toEqual([
+    32_768,
+    2 ** 20,
+    512,
+  ]);
+  expect(openFilesWarning(25 * GB, 512)).toBeNull();
+  expect(openFilesWarning(30 * GB, 512)).toMatch(
+    /about 448 files .* \(LimitNOFILE, ulimit -n\) to at least 1792/,
+  );
+});
+
+test.skipIf(engineFilesMax() < 2 * FILES)(
+  "an engine with more than 512 files opens none of them twice",
+  async () => {
+    const path = join(temporaryDirectory(), "engine");
+    const quiet = { onAnswered: () => undefined, onCorruption: () => undefined };
+    const engine = await openRocksEngine({ path, createIfMissing: true, ...quiet });
+    if (!(engine instanceof RocksEngine)) throw new Error(engine.text);
+    const ended = (call: (handler: Parameters<RocksEngine["flush"]>[0]) => void): Promise<void> =>
+      new Promise((resolve) => call({ onEngine: () => resolve(), onRows: () => resolve() }));
+    // Files whose keys do not overlap are never merged.
+    const keys = Array.from({ length: FILES }, (_, i) => Uint8Array.of(1, i >>> 8, i));
+    for (const key of keys) {
+      await ended((handler) => engine.write([key], [key], handler, 0));
+      await ended((handler) => engine.flush(handler, 0));
+    }
+    await ended((handler) => engine.getMany(keys, handler, 0));
+    const open = readdirSync("/proc/self/fd").filter(
+      (file) => targetOf(file).startsWith(path) && targetOf(file).endsWith(".sst"),
+    );
+    expect(open).toHaveLength(FILES);
+    const options = readdirSync(path).findLast((name) => name.startsWith("OPTIONS-")) ?? "";
+    expect(readFileSync(join(path, options), "utf8")).toContain("cache_index_and_filter_blocks=false");
+    await engine.close();
+  },
+);
+
+function targetOf(descriptor: string): string {
+  try {
+    return readlinkSync(`/proc/self/fd/${descriptor}`);
+  } catch {
+    return ""; // It was the descriptor of the listing itself.
+  }
+}

@@ -1,0 +1,105 @@
+import { randomBytes } from "node:crypto";
+import { join } from "node:path";
+import { type Bytes, SLOTS, slotStart } from "@kvorum/core";
+import { expect, onTestFinished, test } from "vitest";
+import { RocksEngine, openRocksEngine } from "./rocks-engine.ts";
+import { SpaceReclaimer } from "./space-reclaimer.ts";
+import { temporaryDirectory } from "./temporary-directory.fixture.ts";
+
+const MB = 1e6;
+const VALUE_BYTES = 20_000;
+const ROWS = 1_024;
+const KEYS = Array.from({ length: ROWS }, (_, i) => Uint8Array.of(...slotStart((i * SLOTS) / ROWS), 1));
+
+function ended(call: (handler: Parameters<RocksEngine["flush"]>[0]) => void): Promise<void> {
+  return new Promise((resolve) => call({ onEngine: () => resolve(), onRows: () => undefined }));
+}
+
+/** An engine with 20 MB of rows in its files. `isLive`: whether the member counts the row of a slot. Resolves after several looks. */
+async function afterLooks(
+  keys: readonly Bytes[],
+  remove: (engine: RocksEngine) => Promise<void>,
+  isLive: (slot: number) => boolean,
+) {
+  const quiet = { onAnswered: () => undefined, onCorruption: () => undefined };
+  const engine = await openRocksEngine({
+    path: join(temporaryDirectory(), "engine"),
+    createIfMissing: true,
+    ...quiet,
+  });
+  if (!(engine instanceof RocksEngine)) throw new Error(engine.text);
+  await ended((handler) =>
+    engine.write(
+      keys,
+      keys.map(() => randomBytes(VALUE_BYTES)),
+      handler,
+      0,
+    ),
+  );
+  await ended((handler) => engine.flush(handler, 0));
+  await remove(engine);
+  let compactions = 0;
+  const reclaimer = new SpaceReclaimer({
+    engine: {
+      fileBytes: (from, to) => engine.fileBytes(from, to),
+      compact: (from, to) => {
+        compactions++;
+        return engine.compact(from, to);
+      },
+    },
+    recordBytes: ({ first, last }) => (isLive(first) ? ((last - first + 1) * ROWS * VALUE_BYTES) / SLOTS : 0),
+    otherBytes: () => 0,
+    filesMax: 512,
+    events: { event: () => undefined, fatal: () => undefined },
+  });
+  onTestFinished(() => reclaimer.stop());
+  for (let look = 0; look < 6; look++) await reclaimer.look();
+  const bytes = await engine.fileBytes(Uint8Array.of(0), Uint8Array.of(0xff));
+  await engine.close();
+  return { megabytes: Math.round(bytes / MB), compactions };
+}
+
+const keep = (): Promise<void> => Promise.resolve();
+
+test("a few large values that were replaced by tombstones leave the disk", async () => {
+  const tombstones = KEYS.map(() => new Uint8Array(40));
+  const remove = (engine: RocksEngine) => ended((handler) => engine.write(KEYS, tombstones, handler, 0));
+  expect(await afterLooks(KEYS, remove, () => false)).toEqual({ megabytes: 0, compactions: 1 });
+});
+
+test("partitions that have moved away leave the disk, though most data stays", async () => {
+  const remove = (engine: RocksEngine) =>
+    ended((handler) => engine.deleteRange(slotStart(0), slotStart(SLOTS / 4), handler, 0));
+  expect(await afterLooks(KEYS, remove, (slot) => slot >= SLOTS / 4)).toEqual({
+    megabytes: 15,
+    compactions: 1,
+  });
+});
+
+test("live records are never compacted", async () => {
+  expect((await afterLooks(KEYS, keep, () => true)).compactions).toBe(0);
+});
+
+test("live rows that the member does not count are compacted once, not at every look", async () => {
+  const others = KEYS.map((key) => Uint8Array.of(0x38, ...key));
+  expect((await afterLooks(others, keep, () => false)).compactions).toBe(1);
+});
+
+test("of a terabyte, only the ranges that are dead are rewritten, each in a step of its own", async () => {
+  const rangeBytes = 4e9;
+  const compacted: number[] = [];
+  const reclaimer = new SpaceReclaimer({
+    engine: {
+      fileBytes: (from, to) =>
+        Promise.resolve(to[0] !== 0xff ? rangeBytes : from[0] === 0 ? 256 * rangeBytes : 0),
+      compact: ([, high = 0, low = 0]) => Promise.resolve(void compacted.push(256 * high + low)),
+    },
+    recordBytes: ({ first }) => (first === 640 || first === 704 ? 0 : first === 64 ? null : 0.9 * rangeBytes),
+    otherBytes: () => 0,
+    filesMax: 32_768,
+    events: { event: () => undefined, fatal: () => undefined },
+  });
+  onTestFinished(() => reclaimer.stop());
+  await reclaimer.look();
+  expect(compacted).toEqual([640, 704]);
+});
