@@ -4,7 +4,7 @@ import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 
-const flag = join(process.env.KVORUM_HANG_DIR ?? "", "hang");
+const flag = join(process.env["KVORUM_HANG_DIR"] ?? "", "hang");
 const { fdatasync } = fs;
 
 function hangs() {
@@ -15,8 +15,11 @@ function hangs() {
   }
 }
 
-fs.fdatasync = function held(file, callback) {
-  if (hangs()) setTimeout(held, 20, file, callback);
+/** @param {number} file @param {import("node:fs").NoParamCallback} callback */
+function held(file, callback) {
+  if (hangs()) setTimeout(() => held(file, callback), 20);
   else fdatasync(file, callback);
-};
+}
+
+Object.assign(fs, { fdatasync: held });
 syncBuiltinESMExports();

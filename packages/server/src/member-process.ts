@@ -175,7 +175,7 @@ function reclaimerOf(member: Member, { engine }: OpenedStorage, events: Log): Sp
     engine,
     events,
     filesMax: engineFilesMax(),
-    recordBytes: (slots) => member.hashTrees.bytesOf(slots),
+    recordBytes: (slots) => member.hashTrees.counts.bytesOf(slots),
     otherBytes: () => {
       const { hints, conflicts, maintenance } = member.status();
       return maintenance.regions.reduce((sum, { bytes }) => sum + bytes, hints.bytes + conflicts.bytes);

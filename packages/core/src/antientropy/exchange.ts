@@ -276,16 +276,11 @@ export class Exchange extends PeerOperation<ExchangeParts> implements LeafHandle
     this.#answered();
   }
 
-  /** Deleted keys count here and not at the peer, so that a slot full of tombstones is not copied for a few new keys. */
   #noteSparse(theirKeys: ByteReader, region: RegionId): void {
-    const { trees } = this.parts.hashTrees;
-    const nowMs = this.parts.clock.nowMs();
     for (const slot of this.#asked) {
-      const theirs = theirKeys.u32();
-      if (theirs === 0) continue;
       const position = this.#positionIn(this.#partitionOf(slot));
-      const own = trees.sharedKeys(slot, position, region, nowMs) + trees.deadRecords(slot, nowMs);
-      if (2 * own < theirs) this.#sparse.add(slot);
+      if (this.parts.hashTrees.counts.isSparse(slot, position, region, theirKeys.u32()))
+        this.#sparse.add(slot);
     }
   }
 

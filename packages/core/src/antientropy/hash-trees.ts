@@ -202,17 +202,6 @@ export class HashTrees extends Timer implements RecordWatcher, StorageHandler {
     for (let isDone = false; !isDone;) isDone = this.#write();
   }
 
-  /** Bytes of the records of these slots with their storage keys; null while a slot is still being read. */
-  bytesOf({ first, last }: SlotRange): number | null {
-    const { exact, bytes } = this.trees;
-    let sum = 0;
-    for (let slot = first; slot <= last; slot++) {
-      if (exact[slot] !== 1) return null;
-      sum += bytes[slot] ?? 0;
-    }
-    return sum;
-  }
-
   /** Whether all slots of a partition are exact. */
   isExact(partition: number): boolean {
     return this.trees.isPartitionExact(partition);

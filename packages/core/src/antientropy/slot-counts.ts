@@ -1,7 +1,7 @@
 /** What a member knows of its keys without reading any: how many there are, and in which slots some may be. */
 import type { NamespaceId } from "../model/namespace.ts";
-import type { Topology } from "../model/topology.ts";
-import { slotsOfPartition } from "../ring/placement.ts";
+import type { RegionId, Topology } from "../model/topology.ts";
+import { type SlotRange, slotsOfPartition } from "../ring/placement.ts";
 import type { SlotTrees } from "./slot-trees.ts";
 
 export class SlotCounts {
@@ -45,5 +45,35 @@ export class SlotCounts {
   #isKnown(slot: number): boolean {
     const { exact, flawed, pending } = this.#trees;
     return exact[slot] === 1 && flawed[slot] === 0 && pending[slot] === 0;
+  }
+
+  /** Keys of a slot that have a value, of the namespaces that `SlotTrees.sumOfSlot` adds up for this position and region. */
+  sharedKeys(slot: number, position: number, region: RegionId): number {
+    let count = 0;
+    for (const [namespace, keys] of this.#trees.keys.of(slot))
+      if (this.#trees.isShared(namespace, position, region)) count += keys.at(this.#nowMs());
+    return count;
+  }
+
+  /**
+   * Whether this member has less than half of the `theirs` shared keys that a peer has in a slot. Deleted keys count here
+   * and not at the peer, so that a slot full of tombstones is not copied for a few new keys.
+   */
+  isSparse(slot: number, position: number, region: RegionId, theirs: number): boolean {
+    if (theirs === 0) return false;
+    return (
+      2 * (this.sharedKeys(slot, position, region) + this.#trees.deadRecords(slot, this.#nowMs())) < theirs
+    );
+  }
+
+  /** Bytes of the records of these slots with their storage keys; null while a slot is still being read. */
+  bytesOf({ first, last }: SlotRange): number | null {
+    const { exact, bytes } = this.#trees;
+    let sum = 0;
+    for (let slot = first; slot <= last; slot++) {
+      if (exact[slot] !== 1) return null;
+      sum += bytes[slot] ?? 0;
+    }
+    return sum;
   }
 }

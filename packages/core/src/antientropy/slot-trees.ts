@@ -220,14 +220,6 @@ export class SlotTrees {
     return this.keys.at(slot, namespace, nowMs, this.#exact[slot] === 1);
   }
 
-  /** Keys of a slot that have a value at `nowMs`, of the namespaces that `sumOfSlot` adds up. */
-  sharedKeys(slot: number, position: number, region: RegionId, nowMs: number): number {
-    let count = 0;
-    for (const [namespace, keys] of this.keys.of(slot))
-      if (this.isShared(namespace, position, region)) count += keys.at(nowMs);
-    return count;
-  }
-
   /** Records of a slot that have no value at `nowMs`. */
   deadRecords(slot: number, nowMs: number): number {
     let dead = this.records[slot] ?? 0;

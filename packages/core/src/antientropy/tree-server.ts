@@ -112,14 +112,8 @@ export class TreeServer {
 
   /** With these counts the peer decides whether it copies a slot or compares it key by key. */
   #putKeys(out: ByteWriter, slots: readonly number[], peer: MemberId, region: RegionId): void {
-    const nowMs = this.#parts.clock.nowMs();
     for (const slot of slots) {
-      const keys = this.#hashTrees.trees.sharedKeys(
-        slot,
-        this.#position(SLOT_SUMS, slot, peer),
-        region,
-        nowMs,
-      );
+      const keys = this.#hashTrees.counts.sharedKeys(slot, this.#position(SLOT_SUMS, slot, peer), region);
       // The count of a slot that is still being read is a difference, and may be negative.
       out.u32(Math.min(Math.max(0, keys), 0xffff_ffff));
     }

@@ -47,9 +47,6 @@ export class DiskWatch {
   constructor(parts: DiskWatchParts) {
     this.#parts = parts;
     const { diskStallMs } = parts.limits;
-    const waitFor = (kind: Wait["kind"], text: string, limitMs: number): Wait => {
-      return { kind, text, limitMs, call: 0, waitedMs: 0 };
-    };
     this.#waits = [
       waitFor("journal", "a write or fsync of the journal", diskStallMs),
       waitFor("engineRead", "a read of the storage engine", diskStallMs),
@@ -89,4 +86,8 @@ export class DiskWatch {
     const stall = wait === null ? "" : `${wait.text} has not returned for ${wait.waitedMs} ms`;
     return { stall, stalledMs: wait?.waitedMs ?? 0, stalls: this.#stalls };
   }
+}
+
+function waitFor(kind: Wait["kind"], text: string, limitMs: number): Wait {
+  return { kind, text, limitMs, call: 0, waitedMs: 0 };
 }

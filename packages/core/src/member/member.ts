@@ -87,7 +87,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   readonly #moves: Moves;
   readonly #budget: Budget;
   /** For the host: it saves the sums before an orderly stop, and compares the size of records with that of their files. */
-  readonly hashTrees: Pick<HashTrees, "save" | "bytesOf">;
+  readonly hashTrees: Pick<HashTrees, "save" | "counts">;
   readonly #counters: Counters = newCounters();
   #state: MemberState = "starting";
 
@@ -116,14 +116,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     });
     this.#links = this.#newLinks();
     this.#placement = new KeyPlacement(topology);
-    this.#ledger = new ConflictLedger({
-      storage,
-      clock: this.#clock,
-      timers: this.#timers,
-      limits,
-      events: parts.events,
-      placement: this.#placement,
-    });
+    this.#ledger = this.#newLedger();
     const onCommitted = (key: Bytes, record: Bytes): void =>
       this.#maintenance.forgetting.onCommitted(key, record);
     const hashTrees = hashTreesOf(parts, this.#timers, this.#clock, () => coordination, onCommitted);
@@ -165,6 +158,19 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     const isBehind = (): boolean =>
       (this.#recovery.isActive && !this.#recovery.isEmpty) || this.#moves.isActive;
     this.#maintenance = new Maintenance({ ...coordination, isBehind, isEmptied }, hashTrees);
+  }
+
+  #newLedger(): ConflictLedger {
+    const { storage, limits, events } = this.#parts;
+    const placement = this.#placement;
+    return new ConflictLedger({
+      storage,
+      clock: this.#clock,
+      timers: this.#timers,
+      limits,
+      events,
+      placement,
+    });
   }
 
   #newBudget(): Budget {

@@ -26,12 +26,13 @@ import {
   type Survival,
 } from "@kvorum/core/memory";
 import { between, exponential, oneIn } from "./draws.ts";
+import { PendingEngineCall, PendingFileCall } from "./disk-calls.ts";
 import { type FileCall, type FileCalls, SimEngine, SimFiles } from "./disk-ports.ts";
 import type { EventLog } from "./event-log.ts";
 import type { Host } from "./host.ts";
 import { type EngineRows, Remains, withRounds } from "./engine-rows.ts";
 import { Misread } from "./misread.ts";
-import type { Scheduler, Target } from "./scheduler.ts";
+import type { Scheduler } from "./scheduler.ts";
 
 export interface DiskOptions {
   /** Mean latencies, exponentially distributed above a fifth of themselves. */
@@ -344,79 +345,5 @@ export class SimDisk implements FileCalls {
     const isTorn = !oneIn(this.#random, 4);
     const filler = () => (isTorn ? between(this.#random, 0, 255) : 0);
     return { keepsSector: keeps, keepsChange: keeps, filler };
-  }
-}
-
-class PendingFileCall implements Target {
-  readonly #disk: SimDisk;
-  readonly #host: Host;
-  readonly kind: FileCall;
-  readonly #bytes: number;
-  readonly #run: (handler: FileHandler) => void;
-  readonly #handler: FileHandler;
-
-  constructor(
-    disk: SimDisk,
-    host: Host,
-    kind: FileCall,
-    bytes: number,
-    run: (handler: FileHandler) => void,
-    handler: FileHandler,
-  ) {
-    this.#disk = disk;
-    this.#host = host;
-    this.kind = kind;
-    this.#bytes = bytes;
-    this.#run = run;
-    this.#handler = handler;
-  }
-
-  /** It was done, but the process did not live to hear of it. */
-  takeEffect(): void {
-    this.#run(NO_HANDLER);
-  }
-
-  onDue(): void {
-    if (!this.#host.admits(this, 0) || !this.#disk.completes(this)) return;
-    this.#disk.note("file", this.kind, this.#bytes);
-    this.#run(this.#handler);
-  }
-}
-
-const NO_HANDLER: FileHandler = { onFile: () => undefined, onNames: () => undefined };
-
-class PendingEngineCall implements Target {
-  readonly #disk: SimDisk;
-  readonly #host: Host;
-  readonly kind: string;
-  readonly #bytes: number;
-  readonly sinceUs: number;
-  readonly deliver: () => void;
-
-  constructor(
-    disk: SimDisk,
-    host: Host,
-    operation: string,
-    bytes: number,
-    sinceUs: number,
-    deliver: () => void,
-  ) {
-    this.#disk = disk;
-    this.#host = host;
-    this.kind = operation;
-    this.#bytes = bytes;
-    this.sinceUs = sinceUs;
-    this.deliver = deliver;
-  }
-
-  get isWrite(): boolean {
-    return this.kind === "engine-write" || this.kind === "engine-delete-range";
-  }
-
-  onDue(): void {
-    if (!this.#host.admits(this, 0) || this.#disk.holds(this)) return;
-    this.#disk.forget(this);
-    this.#disk.note("engine", this.kind, this.#bytes);
-    this.deliver();
   }
 }

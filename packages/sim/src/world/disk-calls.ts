@@ -1,0 +1,87 @@
+/** Calls to a simulated disk that are under way. Each takes effect when it is due, unless its process is dead or the disk hangs. */
+import type { FileHandler } from "@kvorum/core";
+import type { FileCall } from "./disk-ports.ts";
+import type { Host } from "./host.ts";
+import type { Target } from "./scheduler.ts";
+
+/** What a call asks of its disk; `SimDisk` explains each. */
+interface CallQueue {
+  completes(call: PendingFileCall): boolean;
+  holds(call: PendingEngineCall): boolean;
+  forget(call: PendingEngineCall): void;
+  note(kind: "file" | "engine", operation: string, bytes: number): void;
+}
+
+export class PendingFileCall implements Target {
+  readonly #disk: CallQueue;
+  readonly #host: Host;
+  readonly kind: FileCall;
+  readonly #bytes: number;
+  readonly #run: (handler: FileHandler) => void;
+  readonly #handler: FileHandler;
+
+  constructor(
+    disk: CallQueue,
+    host: Host,
+    kind: FileCall,
+    bytes: number,
+    run: (handler: FileHandler) => void,
+    handler: FileHandler,
+  ) {
+    this.#disk = disk;
+    this.#host = host;
+    this.kind = kind;
+    this.#bytes = bytes;
+    this.#run = run;
+    this.#handler = handler;
+  }
+
+  /** It was done, but the process did not live to hear of it. */
+  takeEffect(): void {
+    this.#run(NO_HANDLER);
+  }
+
+  onDue(): void {
+    if (!this.#host.admits(this, 0) || !this.#disk.completes(this)) return;
+    this.#disk.note("file", this.kind, this.#bytes);
+    this.#run(this.#handler);
+  }
+}
+
+const NO_HANDLER: FileHandler = { onFile: () => undefined, onNames: () => undefined };
+
+export class PendingEngineCall implements Target {
+  readonly #disk: CallQueue;
+  readonly #host: Host;
+  readonly kind: string;
+  readonly #bytes: number;
+  readonly sinceUs: number;
+  readonly deliver: () => void;
+
+  constructor(
+    disk: CallQueue,
+    host: Host,
+    operation: string,
+    bytes: number,
+    sinceUs: number,
+    deliver: () => void,
+  ) {
+    this.#disk = disk;
+    this.#host = host;
+    this.kind = operation;
+    this.#bytes = bytes;
+    this.sinceUs = sinceUs;
+    this.deliver = deliver;
+  }
+
+  get isWrite(): boolean {
+    return this.kind === "engine-write" || this.kind === "engine-delete-range";
+  }
+
+  onDue(): void {
+    if (!this.#host.admits(this, 0) || this.#disk.holds(this)) return;
+    this.#disk.forget(this);
+    this.#disk.note("engine", this.kind, this.#bytes);
+    this.deliver();
+  }
+}
