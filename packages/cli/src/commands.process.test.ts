@@ -316,7 +316,7 @@ describe("the cluster", () => {
     expect(status.code).toBe(1);
     expect(status.out).toMatch(/member-1 +127\.0\.0\.1:\d+1 +no answer\n/);
     expect(status.out).toMatch(
-      /: 2 of 3 members serve\n\n {2}wrong: member-1 does not answer at [^ ]+, nor to the other members\n\n/,
+      /: 2 of 3 members serve\n\n {2}wrong: member-1 does not answer at [^ ]+, nor to the other members\n {2}next: /,
     );
     const explained = await shop.run("explain", "greeting");
     expect(explained).toMatchObject({ code: 1, out: textLike("2 of 3 replicas answered.") });

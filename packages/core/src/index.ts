@@ -109,7 +109,7 @@ export type {
   ConditionalHandler,
 } from "./coordinator/request/conditional.ts";
 export { xxh3Hex } from "./base/xxh3.ts";
-export { CAS_MEMBER, addressText } from "./model/member.ts";
+export { CAS_MEMBER, addressText, unknownAddresses } from "./model/member.ts";
 export { Prng } from "./base/prng.ts";
 export { decodeAcceptorRow } from "./paxos/acceptor-row.ts";
 export type { Alarm, Clock } from "./ports/clock.ts";
@@ -119,6 +119,8 @@ export type { Random } from "./ports/random.ts";
 export type { Lane, LinkId, LinkInputs, LinkWriter, Transport } from "./ports/transport.ts";
 export { formTopology, type FormedTopology } from "./ring/form-topology.ts";
 export { readTopology } from "./ring/read-topology.ts";
+export { topologyFault } from "./ring/topology-fault.ts";
+export type { Advice } from "./member/advice.ts";
 export { topologyText } from "./ring/topology-text.ts";
 export { checkPlacement } from "./ring/placement-check.ts";
 export { decodeClockMemory, isClockMemoryKey } from "./storage/metadata-store.ts";

@@ -4,7 +4,16 @@
  */
 import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { type MemberAddresses, type MemberId, addressText, readTopology } from "@kvorum/core";
+import {
+  DEFAULT_LIMITS,
+  type MemberAddresses,
+  type MemberId,
+  type Topology,
+  addressText,
+  readTopology,
+  topologyFault,
+  unknownAddresses,
+} from "@kvorum/core";
 import { ADMIN_ANSWERS, type AdminAnswers } from "./resp/commands/admin/answers.ts";
 import { parseAddress } from "./config/address.ts";
 import { loadConfig, type ConfigChoice } from "./config/load-config.ts";
@@ -50,6 +59,9 @@ export async function joiningMember(
   const { cluster } = topology;
   const words = [cluster, name, host, zone, region, String(weight), ...[peer, resp, http].map(addressText)];
   const keep = (joined: Joined): void => {
+    const told = topologyOf(joined, own);
+    if (typeof told === "string")
+      throw problem(choice.config, `the cluster's answer cannot be used, and was not saved: ${told}`);
     writeDurably(join(dir, JOINED_FILE), () => JSON.stringify(joined));
   };
   if (read(choice.config, dir) !== null) return { servers: asked, words: null, keep };
@@ -72,16 +84,25 @@ export function withJoined(source: string, config: MemberConfig): MemberConfig {
     throw problem(source, `join: it has not joined yet; kvorum start --config ${source} does that`);
   if (joined === null) return config;
   const own = config.topology.members.find(({ id }) => id === config.self);
-  const known = new Map(joined.members.map((member) => [member.id, addressesOf(member)]));
-  const topology = readTopology(joined.topology, (id: MemberId) => {
-    const addresses = id === joined.id ? own : known.get(id);
-    if (addresses === undefined || addresses === null)
-      throw problem(source, `${join(config.dir, JOINED_FILE)} does not say where member ${id} is`);
-    return addresses;
-  });
-  if (topology === null)
-    throw problem(source, `${join(config.dir, JOINED_FILE)} is of another release, or damaged`);
+  const topology = topologyOf(joined, own);
+  if (typeof topology === "string")
+    throw problem(
+      source,
+      `${join(config.dir, JOINED_FILE)} cannot be used: ${topology}; move the data directory away and start with --join once more`,
+    );
   return { ...config, self: joined.id, topology };
+}
+
+/** The topology that a member was told, or why it cannot be used. `own`: the addresses in the member's configuration. */
+function topologyOf(joined: Joined, own: MemberAddresses | undefined): Topology | string {
+  const known = new Map(joined.members.map((member) => [member.id, addressesOf(member)]));
+  const addressesAt = (id: MemberId) => (id === joined.id ? own : known.get(id)) ?? null;
+  const topology = readTopology(joined.topology, (id) => addressesAt(id) ?? unknownAddresses(id));
+  if (topology === null) return "its topology is of another release, or damaged";
+  const unplaced = topology.members.find(({ id }) => addressesAt(id) === null);
+  if (unplaced !== undefined) return `it does not say where member ${unplaced.id} is`;
+  if (!topology.members.some(({ id }) => id === joined.id)) return `its topology has no member ${joined.id}`;
+  return topologyFault(topology, DEFAULT_LIMITS) ?? topology;
 }
 
 function read(source: string, dir: string): Joined | null {

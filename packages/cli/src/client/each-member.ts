@@ -16,21 +16,23 @@ export interface Told<T> {
   readonly error: string;
 }
 
-/** `ask` is given the address of one member. */
+/** `ask` is given the address of one member. Members that were given up are left out: their successors may have their addresses. */
 export async function tellEach<T>(
   servers: readonly string[],
   ask: (server: string) => Promise<T>,
 ): Promise<Told<T>[]> {
   const { value } = await askAdmin(servers, ADMIN_MS, "MEMBERS");
   return Promise.all(
-    value.map(async (member) => {
-      try {
-        return { member, answer: await ask(member.resp), error: "" };
-      } catch (error) {
-        const silent = error instanceof Failure && error.exitCode === EXIT.unreachable;
-        return { member, answer: null, error: silent ? "" : wordsOf(error) };
-      }
-    }),
+    value
+      .filter(({ state }) => state !== "lost")
+      .map(async (member) => {
+        try {
+          return { member, answer: await ask(member.resp), error: "" };
+        } catch (error) {
+          const silent = error instanceof Failure && error.exitCode === EXIT.unreachable;
+          return { member, answer: null, error: silent ? "" : wordsOf(error) };
+        }
+      }),
   );
 }
 

@@ -8,7 +8,13 @@ test("a script that waits is told once what holds the partitions up", async () =
   let looks = 0;
   const look = async () => ({ server: "apple:7400", value: looks++ < 2 ? held : moved, json: null });
   const told: string[] = [];
-  const last = await settled(look, pipe({ err: (text) => told.push(text) }));
+  const last = await settled(
+    look,
+    async () => [{ kind: "remove-lost", members: ["pear"] }],
+    pipe({ err: (text) => told.push(text) }),
+  );
   expect(last.value).toBe(moved);
-  expect(told).toEqual([expect.stringContaining("They wait for pear, not reached yet: start it")]);
+  expect(told).toEqual([
+    expect.stringMatching(/^They wait for pear, not reached yet.\nStart pear.*remove pear --lost\n$/),
+  ]);
 });

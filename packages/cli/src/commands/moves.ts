@@ -1,6 +1,7 @@
 /** `kvorum moves`: what moves between the members, and a pause of it. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
+import { type Advice, adviceOnMoves } from "../client/advice.ts";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
 import { isMoved, movesLine, movesText, obstacles } from "../output/moves.ts";
@@ -10,6 +11,8 @@ import { printJson, type Terminal } from "../shell/terminal.ts";
 import { serversToAsk } from "./servers.ts";
 
 const LOOK_EVERY_MS = 500;
+/** Advice costs a question to every member. */
+const ADVICE_EVERY_LOOKS = 4;
 const CHANGE_MS = 60_000;
 
 interface MovesOptions extends CommonOptions {
@@ -28,10 +31,17 @@ export function addMoves(program: Command, terminal: Terminal): void {
     .action(async (options: MovesOptions) => {
       const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
       if (typeof options.wait === "string") await joined(options.wait, servers, terminal);
-      const { value, json } =
-        options.wait === undefined ? await ask(servers) : await settled(() => ask(servers), terminal);
-      if (options.json === true) printJson(terminal, json);
-      else terminal.out(movesText(value));
+      const { value } =
+        options.wait === undefined
+          ? await ask(servers)
+          : await settled(
+              () => ask(servers),
+              () => adviceOnMoves(servers),
+              terminal,
+            );
+      const advice = await adviceOnMoves(servers);
+      if (options.json === true) printJson(terminal, { ...value, advice });
+      else terminal.out(movesText(value, advice));
     });
   for (const [name, verb, text] of [
     ["pause", "PAUSE-MOVES", "let no more partitions begin to move; those that move now arrive"],
@@ -62,18 +72,25 @@ async function joined(name: string, servers: readonly string[], terminal: Termin
   }
 }
 
-/** Shows how far it is; without a terminal only what holds it up, once. */
-export async function settled(look: () => ReturnType<typeof ask>, terminal: Terminal) {
+/** Shows how far it is, and says what holds it up whenever that changes. */
+export async function settled(
+  look: () => ReturnType<typeof ask>,
+  advise: () => Promise<readonly Advice[]>,
+  terminal: Terminal,
+) {
   let answer = await look();
   const all = answer.value.replicas;
   const progress = await progressOf(terminal, all);
   let told = "";
   try {
-    while (!isMoved(answer.value)) {
+    for (let looks = 0; !isMoved(answer.value); looks++) {
       progress.show(all - answer.value.replicas, movesLine(answer.value));
-      const text = obstacles(answer.value).join("\n");
-      if (terminal.progress === null && text !== "" && text !== told) terminal.err(`${text}\n`);
-      told = text;
+      if (looks % ADVICE_EVERY_LOOKS === 0) {
+        const text = obstacles(answer.value, await advise()).join("\n");
+        const newLine = terminal.progress === null ? "" : "\n";
+        if (text !== "" && text !== told) terminal.err(`${newLine}${text}\n`);
+        told = text;
+      }
       await sleep(LOOK_EVERY_MS);
       answer = await look();
     }

@@ -1,8 +1,10 @@
 /** `kvorum status`: problems first, then one line for each member. */
 import type { Command } from "commander";
+import { adviceOfEach, missedIn } from "../client/advice.ts";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS, noAnswer, tellEach, type MemberRow } from "../client/each-member.ts";
 import { EXIT, Failure, type ExitCode } from "../shell/failure.ts";
+import { adviceText } from "../output/advice.ts";
 import { healthOf, serves, type Health, type Seen, type StatusRow } from "../output/health.ts";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { serversToAsk } from "./servers.ts";
@@ -59,10 +61,19 @@ async function look(options: StatusOptions, terminal: Terminal): Promise<Look> {
   });
   const health = healthOf(seen);
   const answering = seen.flatMap(({ member, status }) => (status === null ? [] : [member.resp]));
-  const waits = await waitsOf(answering.slice(0, 1));
+  const [waits, advice] = await Promise.all([waitsOf(answering.slice(0, 1)), adviceOfEach(answering)]);
+  // Members that are missed have a line of their own. One that answers here is not lost, whatever the others see.
+  const isAnswering = (name: string): boolean =>
+    seen.some(({ member, status }) => member.name === name && status !== null);
+  const problems = advice.filter((each) => missedIn([each]).length === 0).map(adviceText);
+  const next = advice.filter((each) => missedIn([each]).length > 0 && !missedIn([each]).some(isAnswering));
   return {
     seen,
-    health: { wrong: [...health.wrong, ...waits.wrong], look: [...health.look, ...waits.look] },
+    health: {
+      wrong: [...health.wrong, ...waits.wrong, ...problems],
+      look: [...health.look, ...waits.look],
+      next: next.map(adviceText),
+    },
   };
 }
 
@@ -99,11 +110,12 @@ async function watch(options: StatusOptions, wide: boolean, terminal: Terminal):
   });
 }
 
-function jsonOf(seen: readonly Answered[], { wrong, look: toLookAt }: Health): object {
+function jsonOf(seen: readonly Answered[], { wrong, look: toLookAt, next = [] }: Health): object {
   return {
     healthy: wrong.length === 0,
     wrong,
     look: toLookAt,
+    next,
     members: seen.map(({ member, raw, error }) => ({
       id: member.id,
       name: member.name,
@@ -123,7 +135,7 @@ interface TextOptions {
 /** For people. */
 export function statusText(
   seen: readonly Seen[],
-  { wrong, look: toLookAt }: Health,
+  { wrong, look: toLookAt, next = [] }: Health,
   { wide = false, before = [] }: TextOptions = {},
 ): string {
   const columns = COLUMNS.filter((column) => wide || !column.wide);
@@ -134,6 +146,7 @@ export function statusText(
   });
   const findings = [
     ...wrong.map((text) => `${wrapped("  wrong: ", text)}\n`),
+    ...next.map((text) => `${wrapped("  next: ", text)}\n`),
     ...toLookAt.map((text) => `${wrapped("  look: ", text)}\n`),
   ].join("");
   const heads = columns.map(({ head }) => head);

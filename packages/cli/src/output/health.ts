@@ -18,6 +18,8 @@ export interface Health {
   readonly wrong: readonly string[];
   /** Everything is served, but needs attention. */
   readonly look: readonly string[];
+  /** What to do about members that do not answer. */
+  readonly next?: readonly string[];
 }
 
 /** Less than this share of the disk, or less than so much, is worth a look. */

@@ -24,7 +24,9 @@ test("what is to move, for how long at least, and what it waits for", () => {
     "",
   ]);
   const waiting = { ...moves, awaited: ["pear"] };
-  expect(movesText(waiting)).toContain("They wait for pear, not reached yet: start it, or give it up with");
+  expect(movesText(waiting, [{ kind: "abandon", members: ["pear", "plum"] }])).toMatch(
+    /They wait for pear, not reached yet.\nStart pear, plum.*kvorum member abandon pear plum\n$/,
+  );
   expect(movesLine(waiting)).toBe("3.0 GiB to copy; waits for pear");
   expect(movesText({ ...moves, isPaused: true })).toContain("kvorum moves resume");
 });
@@ -33,4 +35,7 @@ test("the end, and what comes just before it", () => {
   const copied = { ...moves, replicas: 0, bytes: 0, leastMs: 0 };
   expect(movesText(copied)).toContain("All is copied; former replicas hand over what is left.");
   expect(movesText({ ...copied, moving: 0 })).toBe("Every member has its share of the data.\n");
+  expect(movesText({ ...copied, moving: 0 }, [{ kind: "add-members", region: "eu", count: 2 }])).toMatch(
+    /^Nothing moves.\nRegion eu has too few hosts.*Add members on 2 other hosts/,
+  );
 });

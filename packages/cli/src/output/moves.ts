@@ -1,5 +1,7 @@
 /** What is to move between the members. */
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
+import type { Advice } from "../client/advice.ts";
+import { adviceText } from "./advice.ts";
 import { table } from "./table.ts";
 import { bytesText, durationText } from "./units.ts";
 
@@ -9,8 +11,18 @@ export function isMoved({ replicas, moving }: Moves): boolean {
   return replicas === 0 && moving === 0;
 }
 
-export function movesText(moves: Moves): string {
-  if (isMoved(moves)) return "Every member has its share of the data.\n";
+export function movesText(moves: Moves, advice: readonly Advice[] = []): string {
+  if (isMoved(moves)) {
+    // Members that are only away hold up nothing then.
+    const lacks = advice
+      .filter(({ kind }) => kind === "add-members" || kind === "step-refused")
+      .map(adviceText);
+    return [
+      lacks.length === 0 ? "Every member has its share of the data." : "Nothing moves.",
+      ...lacks,
+      "",
+    ].join("\n");
+  }
   const { replicas, bytes, leastMs, members } = moves;
   const rows = members.map(({ name, partitions, goal }) => [name, String(partitions), String(goal)]);
   const time = leastMs < 1_000 ? "" : `, in ${durationText(leastMs)} or more`;
@@ -18,19 +30,16 @@ export function movesText(moves: Moves): string {
     replicas === 0
       ? "All is copied; former replicas hand over what is left."
       : `${replicas} replicas of partitions are to be copied, about ${bytesText(bytes)}${time}.`,
-    ...obstacles(moves),
+    ...obstacles(moves, advice),
   ];
   return `${table(["member", "partitions", "will have"], rows)}${sentences.join("\n")}\n`;
 }
 
 /** Why nothing moves until an operator acts: a sentence each. */
-export function obstacles({ isPaused, awaited }: Moves): string[] {
+export function obstacles({ isPaused, awaited }: Moves, advice: readonly Advice[]): string[] {
   const found = isPaused ? ["They are paused; go on with: kvorum moves resume"] : [];
-  if (awaited.length > 0)
-    found.push(
-      `They wait for ${awaited.join(", ")}, not reached yet: start it, or give it up with kvorum member remove NAME --lost`,
-    );
-  return found;
+  if (awaited.length > 0) found.push(`They wait for ${awaited.join(", ")}, not reached yet.`);
+  return [...found, ...advice.map(adviceText)];
 }
 
 /** One line, beside a progress bar. */

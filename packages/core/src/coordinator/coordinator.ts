@@ -296,7 +296,7 @@ export class Coordinator {
         new PutOperation(parts, request, context, { ...where, crossing }, deadlineMs, crossing).start();
       } else new PutOperation(parts, request, context, where, deadlineMs, handler).start();
     };
-    const writable = parts.writable();
+    const writable = parts.writable(request.kind === "delete");
     if (mayForward && (replicas[0] !== parts.self || writable !== "OK")) {
       // While all replicas serve reads, a fallback must not take a write that they refuse: reads would miss it.
       const isAnyAway = replicas.some((replica) => replica !== parts.self && !parts.peers.reachable(replica));

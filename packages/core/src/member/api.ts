@@ -29,6 +29,7 @@ import type { ForgettingStatus } from "../antientropy/forgetting.ts";
 import type { ScrubStatus } from "../replica/scrub.ts";
 import type { MovePlan } from "../topology/balance.ts";
 import type { MemberChange } from "../topology/member-change.ts";
+import type { Advice } from "./advice.ts";
 
 export interface MemberApi {
   readonly id: MemberId;
@@ -74,6 +75,8 @@ export interface MemberApi {
   changeMembers(change: MemberChange, timeoutMs: number, ended: ChangeEnded): void;
   /** What is to move: as things are, or (`change`) if that were done. A text says why it cannot be. */
   planMoves(change: MemberChange | null): MovePlan | string;
+  /** What an operator has to do, as far as this member can see; empty: nothing. */
+  advice(): readonly Advice[];
   /** What may be done in the background per second, at most, until the next start; whole numbers from 1. */
   adjustBudget(operations: number, bytes: number): void;
 }

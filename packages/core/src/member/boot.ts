@@ -174,8 +174,12 @@ class Boot implements StorageHandler {
       if (isGone(relation.topology, self)) events.fatal("removed", REMOVED);
       this.#topology = relation.topology;
     } else {
-      const why = "it does not follow that of the configuration";
-      events.fatal("topology-unreadable", `the latest topology of this directory cannot be used: ${why}`);
+      const fault = relation.kind === "other" ? relation.fault : undefined;
+      const why = fault ?? "it does not follow that of the configuration";
+      events.fatal(
+        "topology-unreadable",
+        `the latest topology of this directory cannot be used: ${why}; move the directory away and start this member with an empty one while all others run`,
+      );
     }
   }
 }

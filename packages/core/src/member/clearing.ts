@@ -30,7 +30,6 @@ export interface ClearingParts extends ClearingPassParts {
 }
 
 const LOOK_EVERY_MS = 1_000;
-const PROPOSAL_MS = 5_000;
 /** Namespaces that have nothing here, u16 each. */
 const CLEARED_KEY = metadataKey("cleared");
 const LOADED = 0;
@@ -157,12 +156,8 @@ export class Clearing extends Timer implements StorageHandler {
     const namespace = this.#awaited().find((each) => this.#cleared?.has(each));
     if (namespace === undefined || this.#isProposing) return;
     this.#isProposing = true;
-    changes.propose(
-      (current) => {
-        const topology = withCleared(current, self, namespace);
-        return topology === null ? null : { ok: true, topology };
-      },
-      PROPOSAL_MS,
+    changes.proposeStep(
+      (current) => withCleared(current, self, namespace),
       () => (this.#isProposing = false),
     );
   }

@@ -2,7 +2,6 @@
 import { HashTrees } from "../antientropy/hash-trees.ts";
 import { hash32 } from "../base/hash.ts";
 import type { Bytes } from "../base/bytes.ts";
-import type { OutcomeCode } from "../base/outcome.ts";
 import type { SlotTable } from "../base/slot-table.ts";
 import { latin1Encode } from "../base/utf8.ts";
 import type { Budget } from "../control/budget.ts";
@@ -24,6 +23,7 @@ import type { Minter } from "../replica/minter.ts";
 import type { AnyOperation } from "../replica/operation.ts";
 import { ScanServer } from "../replica/scan-server.ts";
 import { AcceptorStore } from "../storage/acceptor-store.ts";
+import type { Storable } from "../replica/record-merge.ts";
 import { namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import type { RecordStore } from "../storage/records/record-store.ts";
 import type { HybridClock } from "../version/hlc.ts";
@@ -88,10 +88,10 @@ export function coordinationOf(shared: SharedParts): Coordination {
   const { timers, clock, links, operations, placement, budget, store, minter, ledger, counters } = shared;
   const { admission, disk, keyCounts, lateMs, isRecovering, maintenance } = shared;
   const repairer = new CorruptRecordRepair(() => parts);
-  const storable = (): OutcomeCode =>
+  const storable: Storable = (key, record, sender) =>
     disk.isStalled || (isRecovering() && (shared.isEmpty() || maintenance().mayRemoveAll()))
       ? "LOADING"
-      : admission.storable();
+      : admission.storable(key, record, sender);
   const shipping = { limits, random, timers, clock, storage, peers: links, operations, placement, budget };
   const records = { store, repairer };
   const hints = new Hints({ ...shipping, self, events, storable, records, isRecovering });
@@ -148,7 +148,7 @@ export function coordinationOf(shared: SharedParts): Coordination {
     isRecovering,
     disk,
     forgotten: () => maintenance().forgotten,
-    writable: () => admission.writable(),
+    writable: (isRelief) => admission.writable(isRelief),
     storable,
   };
   const isNewDirectory = memory.isEmpty;

@@ -44,6 +44,7 @@ import { RecordStore } from "../storage/records/record-store.ts";
 import { HybridClock } from "../version/hlc.ts";
 import type { MessageHandler } from "../wire/messages.ts";
 import { Admission } from "./admission.ts";
+import { type Advice, adviceOf } from "./advice.ts";
 import type { MemberApi, MemberState, MemberStatus } from "./api.ts";
 import { coordinationOf, hashTreesOf } from "./coordination-parts.ts";
 import { routeMessages } from "./message-router.ts";
@@ -122,7 +123,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     const hashTrees = hashTreesOf(parts, this.#timers, this.#clock, () => coordination, onCommitted);
     this.hashTrees = hashTrees;
     this.#store = new RecordStore(storage, limits, this.#ledger, hashTrees);
-    this.#admission = new Admission(limits, this.#store, this.#links, parts.freeDiskBytes);
+    this.#admission = new Admission(parts, this.#store, this.#links);
     this.#minter = new Minter(self, this.#clock, storage, this.#timers, limits, () => this.#remembered());
     const coordination = coordinationOf({
       parts,
@@ -295,6 +296,17 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
 
   planMoves(change: MemberChange | null): MovePlan | string {
     return this.#moves.planned(change);
+  }
+
+  advice(): Advice[] {
+    return adviceOf({
+      self: this.id,
+      topology: this.topology.current,
+      links: this.#links,
+      isRecovering: this.#recovery.isActive,
+      isDiskFull: this.#admission.isDiskFull,
+      refusal: this.#changes.refusal,
+    });
   }
 
   partitions(first: number, count: number): PartitionStatus[] {

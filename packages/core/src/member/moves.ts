@@ -4,7 +4,8 @@
  *
  * 1. `fills`: the newcomer copies the partition by exchanges with its replicas. It counts in no quorum.
  * 2. `joins`: it counts beside the replica that it replaces. Quorums have one member more, so they meet those of before and
- *    of after. No acknowledgement placed before this step is given any more (`PreferenceList.since`).
+ *    of after. No acknowledgement placed before this step is given any more (`PreferenceList.since`). If the replica
+ *    that it replaces is lost, quorums stay as they are (`electorateOf`).
  * 3. `leaves`: the newcomer has found itself equal to each replica since all of them refuse what was placed before. It has
  *    replaced the other one. That one hands over what only it may hold, takes no more hints, and deletes the rest.
  */
@@ -18,7 +19,7 @@ import { type SlotRange, partitionOfSlot, slotsOfPartition, withArrived } from "
 import { RangeRemoval, type RangeRemovalParts } from "../replica/range-removal.ts";
 import { Goals, type MovePlan, balanced, movePlan } from "../topology/balance.ts";
 import { type MemberChange, afterChange } from "../topology/member-change.ts";
-import { type NextTopology, afterLeaving, followedBy, isGone } from "../topology/succession.ts";
+import { afterLeaving, followedBy, isGone } from "../topology/succession.ts";
 import type { Maintenance } from "./maintenance.ts";
 import { Clearing, type ClearingParts } from "./clearing.ts";
 import { Takeovers, type TakeoversParts } from "./takeovers.ts";
@@ -31,7 +32,6 @@ export interface MovesParts extends RangeRemovalParts, TakeoversParts, ClearingP
 }
 
 const LOOK_EVERY_MS = 100;
-const PROPOSAL_MS = 5_000;
 /** One member plans for all. Another one does when that is away. */
 const PLAN_EVERY_MS = 1_000;
 
@@ -156,10 +156,10 @@ export class Moves extends Timer {
 
   /** What is to move, or would be after a change; a text says why that cannot be. */
   planned(change: MemberChange | null): MovePlan | string {
-    const { self, topology, links, limits, maintenance } = this.#parts;
+    const { self, topology, links, limits, maintenance, changes } = this.#parts;
     const bytes = maintenance().partitionBytes();
     const isReachable = (member: MemberId): boolean => member === self || links.reachable(member);
-    const next = change === null ? null : afterChange(topology, change, limits);
+    const next = change === null ? null : afterChange(changes.parts.topology.current, change, limits);
     if (next === null) return movePlan(topology, (region) => this.#goalsOf(region), isReachable, bytes);
     if (!next.ok) return next.text;
     return movePlan(next.topology, () => new Goals(limits.fallbacksMax), isReachable, bytes);
@@ -210,11 +210,7 @@ export class Moves extends Timer {
 
   #propose(change: (topology: Topology) => Topology | null): void {
     this.#isProposing = true;
-    const next = (current: Topology): NextTopology | null => {
-      const topology = change(current);
-      return topology === null ? null : { ok: true, topology };
-    };
-    this.#parts.changes.propose(next, PROPOSAL_MS, () => (this.#isProposing = false));
+    this.#parts.changes.proposeStep(change, () => (this.#isProposing = false));
   }
 
   #isReady(partition: number, step: Step, nowMs: number): boolean {

@@ -25,7 +25,6 @@ export interface TakeoversParts extends ExchangeParts {
 }
 
 const LOOK_EVERY_MS = 100;
-const PROPOSAL_MS = 5_000;
 
 /** What is to be proven. */
 interface Takeover {
@@ -128,12 +127,8 @@ export class Takeovers extends Timer implements ExchangeHandler {
   #propose({ handover: { since } }: Takeover): void {
     const { changes, self } = this.#parts;
     this.#isProposing = true;
-    changes.propose(
-      (current) => {
-        const topology = withReady(current, self, since);
-        return topology === null ? null : { ok: true, topology };
-      },
-      PROPOSAL_MS,
+    changes.proposeStep(
+      (current) => withReady(current, self, since),
       () => (this.#isProposing = false),
     );
   }

@@ -3,7 +3,7 @@
  * write under a key of that epoch, so no epoch has two. A member that learns it saves it, then uses it, and sends it to each
  * linked peer that is behind.
  */
-import type { OutcomeCode } from "../base/outcome.ts";
+import { OUTCOMES, type OutcomeCode } from "../base/outcome.ts";
 import { Timer } from "../base/timer-wheel.ts";
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { latin1Encode, utf8Decode, utf8Encode } from "../base/utf8.ts";
@@ -15,7 +15,7 @@ import type {
   ConditionalRequest,
   ConditionalResult,
 } from "../coordinator/request/conditional.ts";
-import type { MemberId, MemberInfo } from "../model/member.ts";
+import { type MemberId, type MemberInfo, addressText } from "../model/member.ts";
 import { type NamespaceInfo, SYSTEM_NAMESPACE } from "../model/namespace.ts";
 import type { Epoch, Topology } from "../model/topology.ts";
 import type { PeerLinks } from "../peers/links.ts";
@@ -28,13 +28,16 @@ import type { LiveTopology } from "../topology/live-topology.ts";
 import type { PlacedWish } from "../topology/namespace-regions.ts";
 import { type MemberChange, afterChange, withoutMajority } from "../topology/member-change.ts";
 import {
+  type MemberWish,
   type NextTopology,
   type Relation,
   isAsWished,
   isGone,
   relationOf,
+  successorFault,
   withNamespace,
 } from "../topology/succession.ts";
+import type { StepRefusal } from "./advice.ts";
 
 export interface NamespaceRequest extends PlacedWish {
   readonly timeoutMs: number;
@@ -70,8 +73,14 @@ export interface TopologyChangesParts {
 export const REMOVED =
   "this member was removed from the cluster, and its data is at others; its data directory can be deleted";
 
+const NO_MAJORITY = "too few members can be reached to decide it; nothing was changed";
+
 const LOOK_EVERY_MS = 10;
 const EMPTY_WITHIN_MS = 5_000;
+const STEP_MS = 5_000;
+
+/** A step that was refused for so long is reported. A refusal that has not been repeated for as long is over. */
+const LASTING_MS = 3_000;
 
 /** More than members that were given up can have decided meanwhile. */
 const EPOCHS_PASSED_OVER = 1_000_000;
@@ -83,6 +92,9 @@ export class TopologyChanges {
   #savedEpoch: Epoch;
   /** Its text, until it is in use: several peers send it. Null: it is in use. */
   #savedText: string | null = null;
+  /** Why the steps that this member proposes have failed since `sinceMs`; null: the last one has not. */
+  #refusal: (StepRefusal & { readonly sinceMs: number; readonly lastMs: number }) | null = null;
+  #stepsUnderWay = 0;
 
   constructor(parts: TopologyChangesParts, coordinator: Coordinator) {
     this.parts = parts;
@@ -106,8 +118,14 @@ export class TopologyChanges {
     const alive = this.parts.topology.members.filter(
       ({ id, state }) => state !== "lost" && this.#isHere(id) && givenUpBy(change).includes(id),
     );
+    const double = change.kind === "add" ? this.#runningElsewhere(change.wish) : undefined;
     // What only they have would be gone, though nothing has failed but the choice of a name.
     if (alive.length > 0) ended("INVALID", `these answer still: ${namesOf(alive)}; stop them first`);
+    else if (double !== undefined)
+      ended(
+        "INVALID",
+        `there is a member ${double.name} already, and it runs at ${addressText(double.peer)}; stop it first, or give this one another name`,
+      );
     else if (change.kind === "abandon") this.#abandon(change.members, timeoutMs, ended);
     else if (
       change.kind === "decide" &&
@@ -118,7 +136,21 @@ export class TopologyChanges {
         "INVALID",
         `most members of region ${change.region} cannot be reached from here, so it could not decide anything; nothing was changed; try again when they can`,
       );
-    else this.propose((current) => afterChange(current, change, this.parts.limits), timeoutMs, ended);
+    else
+      this.propose(
+        (current) => afterChange(current, change, this.parts.limits),
+        timeoutMs,
+        (code, text) =>
+          ended(code, code === "QUORUM" ? `${text || NO_MAJORITY}; kvorum status says what to do` : text),
+      );
+  }
+
+  /** The member of this name, if it answers at another address. */
+  #runningElsewhere({ name, peer }: MemberWish): MemberInfo | undefined {
+    return this.parts.topology.members.find(
+      (member) =>
+        member.name === name && this.#isHere(member.id) && addressText(member.peer) !== addressText(peer),
+    );
   }
 
   #isHere(member: MemberId): boolean {
@@ -131,7 +163,7 @@ export class TopologyChanges {
    * yet lives may have decided epochs of its own: those are passed over.
    */
   #abandon(lost: readonly MemberId[], timeoutMs: number, ended: ChangeEnded): void {
-    const { self, topology, limits } = this.parts;
+    const { self, topology, limits, links } = this.parts;
     const silent = topology.members.filter(
       ({ id, state }) =>
         !lost.includes(id) && !this.#isHere(id) && (state === undefined || state === "leaves"),
@@ -140,10 +172,14 @@ export class TopologyChanges {
       ended("INVALID", `these do not answer either: ${namesOf(silent)}; start them, or give them up too`);
       return;
     }
+    if (topology.members.some(({ id }) => links.epochOf(id) > topology.epoch)) {
+      ended("EPOCH", "this member has not heard of the latest change yet; nothing was changed; try again");
+      return;
+    }
     // Two members that do this at once decide two epochs, and the later one counts.
     const rank = topology.members.findIndex(({ id }) => id === self);
     const epoch = topology.epoch + EPOCHS_PASSED_OVER + rank;
-    const next = withoutMajority(topology.current, lost, limits, epoch);
+    const next = checked(topology, withoutMajority(topology.current, lost, limits, epoch));
     if (next.ok) new Proposal(this, () => null, timeoutMs, ended).decree(next.topology);
     else ended("INVALID", next.text);
   }
@@ -151,6 +187,48 @@ export class TopologyChanges {
   /** `ended`: once, at the latest after `timeoutMs`. `OK`: all linked peers use a topology that is as wanted. */
   propose(change: TopologyChange, timeoutMs: number, ended: ChangeEnded): void {
     new Proposal(this, change, timeoutMs, ended).propose();
+  }
+
+  /**
+   * Proposes the next step of a change that members carry out by themselves, such as a move. `step` returns null if the step is not
+   * due any more. No operator waits for the result, so a refusal is kept for `refusal`. The caller tries again after `ended`.
+   */
+  proposeStep(step: (topology: Topology) => Topology | null, ended: () => void): void {
+    const change = (current: Topology): NextTopology | null => {
+      const topology = step(current);
+      return topology === null ? null : { ok: true, topology };
+    };
+    this.#refusal = this.#currentRefusal();
+    this.#stepsUnderWay++;
+    this.propose(change, STEP_MS, (code, text) => {
+      this.#noteStep(code, text);
+      this.#stepsUnderWay--;
+      ended();
+    });
+  }
+
+  /** Why this member's steps have been failing for some time; null: they have not. */
+  get refusal(): StepRefusal | null {
+    const refusal = this.#currentRefusal();
+    if (refusal === null || refusal.lastMs - refusal.sinceMs < LASTING_MS) return null;
+    return { code: refusal.code, text: refusal.text };
+  }
+
+  #currentRefusal() {
+    const isRepeated = this.parts.timers.nowMs() - (this.#refusal?.lastMs ?? 0) < LASTING_MS;
+    return isRepeated || this.#stepsUnderWay > 0 ? this.#refusal : null;
+  }
+
+  #noteStep(code: OutcomeCode, text: string): void {
+    const { timers, events } = this.parts;
+    const wasLasting = this.refusal !== null;
+    const lastMs = timers.nowMs();
+    const { sinceMs = lastMs } = this.#refusal ?? {};
+    this.#refusal = code === "OK" ? null : { code, text: text || OUTCOMES[code].text, sinceMs, lastMs };
+    const { refusal } = this;
+    if (refusal === null || wasLasting) return;
+    const said = `the next step of a change of the topology is refused (${code}: ${refusal.text}); kvorum status says what to do`;
+    events.event("warn", "step-refused", said, { code });
   }
 
   /**
@@ -162,12 +240,16 @@ export class TopologyChanges {
     this.coordinator.conditional(request, { onConditional: () => undefined }, 0);
   }
 
-  /** The text of a topology that members have decided. One that follows ours is adopted soon. */
+  /** The text of a topology that members have decided. One that follows ours is adopted soon, unless it is unsound. */
   hear(text: string): Relation["kind"] {
-    const { topology } = this.parts;
+    const { topology, events } = this.parts;
     if (text === this.#savedText) return "newer";
     const relation = relationOf(topology.current, text);
     if (relation.kind === "newer") this.#adopt(relation.topology, text);
+    else if (relation.kind === "other" && relation.fault !== undefined) {
+      const said = `a later topology from another member is unsound, and was neither saved nor used: ${relation.fault}`;
+      events.event("error", "topology-unsound", said, {});
+    }
     return relation.kind;
   }
 
@@ -217,11 +299,12 @@ class Proposal extends Timer implements ConditionalHandler {
 
   propose(): void {
     const { topology, timers } = this.#changes.parts;
-    const next = this.#change(topology.current);
-    if (next === null) {
+    const wanted = this.#change(topology.current);
+    if (wanted === null) {
       this.#ended("OK", "");
       return;
     }
+    const next = checked(topology, wanted);
     if (!next.ok) {
       this.#ended("INVALID", next.text);
       return;
@@ -267,6 +350,16 @@ class Proposal extends Timer implements ConditionalHandler {
     } else if (nowMs >= this.#deadlineMs) this.#ended(this.#isDecided ? "OK" : "TIMEOUT", "");
     else timers.after(this, LOOK_EVERY_MS);
   }
+}
+
+/** An epoch is decided only once, so an unsound topology, which no member would adopt, must never be proposed. */
+function checked(topology: Topology, next: NextTopology): NextTopology {
+  const fault = next.ok ? successorFault(topology, next.topology) : null;
+  if (fault === null) return next;
+  return {
+    ok: false,
+    text: `the next topology would be unsound (${fault}); this is a bug: please report it`,
+  };
 }
 
 /** The topology of an epoch is the first value of a key of its own. */

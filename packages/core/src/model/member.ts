@@ -27,6 +27,12 @@ export interface MemberAddresses {
   readonly http: Address;
 }
 
+/** Of a member that has not said yet where it is: names that no resolver knows (RFC 2606). */
+export function unknownAddresses(member: MemberId): MemberAddresses {
+  const host = `member-${member}.invalid`;
+  return { peer: { host, port: 1 }, resp: { host, port: 2 }, http: { host, port: 3 } };
+}
+
 export type MemberFuture = "leaves" | "left" | "lost";
 
 /** What the agreed topology says of one member, and where it is now. */

@@ -11,6 +11,7 @@ import type { EventLevel } from "../ports/events.ts";
 import type { Lane, LinkId, LinkInputs } from "../ports/transport.ts";
 import { HLC_TICKS } from "../version/hlc.ts";
 import { lastIdOf, topologyText } from "../ring/topology-text.ts";
+import { lostAmong } from "../topology/lost-replicas.ts";
 import {
   encodeAddresses,
   encodeLeave,
@@ -65,6 +66,7 @@ export class PeerLinks
     this.#parts = parts;
     this.#memory = new PeerMemory(memory);
     for (const { id, name } of topology.members) if (id !== self) this.peers.set(id, new Peer(id, name));
+    this.lost = lostAmong(topology.members);
     this.#notices = new Notices(events);
     this.#clocks = new PeerClocks(parts, () => this.peers.size);
     this.#heartbeat = new Heartbeat(limits, timers, { [Symbol.iterator]: () => this.peers.values() }, this);
@@ -232,6 +234,7 @@ export class PeerLinks
   #matchPeers(): void {
     const { self, topology } = this.#parts;
     const ids = new Set(topology.members.map(({ id }) => id));
+    this.lost = lostAmong(topology.members);
     for (const { id, links, dialers } of this.peers.values()) {
       if (ids.has(id)) continue;
       for (const link of [links.foreground, links.bulk])

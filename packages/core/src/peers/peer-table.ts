@@ -6,11 +6,17 @@ import type { Peer, PeerState } from "./peer.ts";
 
 export class PeerTable {
   protected readonly peers = new Map<MemberId, Peer>();
+  /**
+   * Members that were given up. One that lives after all is told the topology and nothing else: an answer of it must count in no
+   * quorum, because the member that replaces it would not know of that write (`electorateOf`).
+   */
+  protected lost: ReadonlySet<MemberId> = new Set();
 
   /** Linked, heard from lately, with a disk that answers, holding all that it has acknowledged, and not about to stop. */
   reachable(peer: MemberId): boolean {
     const known = this.peers.get(peer);
-    return known !== undefined && this.linked(peer) && !known.isRecovering && known.leavingMs === Infinity;
+    if (known === undefined || this.lost.has(peer)) return false;
+    return this.linked(peer) && !known.isRecovering && known.leavingMs === Infinity;
   }
 
   /** The same, though it may be recovering that. */
@@ -25,7 +31,7 @@ export class PeerTable {
    */
   writer(peer: MemberId, lane: Lane): LinkWriter | null {
     const links = this.peers.get(peer)?.links;
-    if (links === undefined) return null;
+    if (links === undefined || this.lost.has(peer)) return null;
     return ((lane === "bulk" ? links.bulk : null) ?? links.foreground)?.writer() ?? null;
   }
 

@@ -22,7 +22,7 @@ import { contextOf, headOf, isHeadOnly, isRecord } from "../version/record.ts";
 import { ACCEPT_REPAIRS, ACCEPT_UNPREPARED, type PreparedReply } from "../wire/messages.ts";
 import { encodeAccepted, encodePrepared } from "../wire/encode-paxos.ts";
 import { type Peers, laneFor } from "./peers.ts";
-import type { RecordRepairer } from "./record-merge.ts";
+import type { RecordRepairer, Storable } from "./record-merge.ts";
 import { ReplyPath } from "./reply-path.ts";
 
 export interface CasAcceptorParts {
@@ -35,7 +35,7 @@ export interface CasAcceptorParts {
   readonly states: AcceptorStore;
   readonly peers: Peers;
   readonly repairer: RecordRepairer;
-  readonly storable: () => OutcomeCode;
+  readonly storable: Storable;
   /** This member may have forgotten what it promised. */
   readonly isRecovering: () => boolean;
 }
@@ -105,13 +105,13 @@ export class CasAcceptor {
 
   accept(flags: number, storageKey: Bytes, proposal: Proposal, client: AcceptorClient): void {
     const { clock } = this.#parts;
-    let refusal = this.#refusal(proposal.ballot, storageKey);
+    let refusal = this.#refusal(proposal.ballot, storageKey, proposal.record);
     if (refusal === "OK" && !clock.observe(contextMaxClock(contextOf(proposal.record)))) refusal = "CLOCK";
     if (refusal === "OK") new Acceptance(this.#parts, flags, storageKey, proposal, client).start();
     else client.onAccepted(refusal, NO_BALLOT);
   }
 
-  #refusal(ballot: Ballot, storageKey: Bytes): OutcomeCode {
+  #refusal(ballot: Ballot, storageKey: Bytes, record?: Bytes): OutcomeCode {
     const { self, clock, storable, placement, isRecovering } = this.#parts;
     if (isRecovering()) return "LOADING";
     if (!placement.holds(self, storageKey)) return "EPOCH";
@@ -119,7 +119,7 @@ export class CasAcceptor {
     if (!isBallot(ballot)) return "OK";
     const since = placement.sinceOf(slotOfRecordKey(storageKey));
     if (ballot.epoch !== since) return "EPOCH";
-    return clock.observe(ballot.clock) ? storable() : "CLOCK";
+    return clock.observe(ballot.clock) ? storable(storageKey, record) : "CLOCK";
   }
 
   /** Of rows that wait for the disk, and of those who wait for a row or a record to be read. */

@@ -24,7 +24,7 @@ export class LocalMerge extends RecordMerge {
 
   /** Nothing is stored while the disk is down to its reserve, as when a peer sends it. */
   override start(): void {
-    const storable = this.#storable();
+    const storable = this.#storable(this.key, this.record);
     if (storable === "OK") super.start();
     else this.#ended(storable);
   }

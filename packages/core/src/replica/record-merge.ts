@@ -8,6 +8,7 @@
 import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { Limits } from "../config/limits.ts";
+import type { MemberId } from "../model/member.ts";
 import type { Durability } from "../ports/storage.ts";
 import type { KeyEntry, RecordHandler } from "../storage/records/key-entry.ts";
 import type { RecordStore } from "../storage/records/record-store.ts";
@@ -25,11 +26,17 @@ export interface Resumable {
   resume(lost: number): void;
 }
 
+/**
+ * `OK`, or why this member stores nothing now, such as when its disk is down to the reserve. Some writes may use the reserve
+ * (`member/admission.ts`), so callers say what they have: the key in the storage, its record (none: only a promise is stored), and
+ * the member that sends it (none: this one).
+ */
+export type Storable = (key?: Bytes, record?: Bytes, sender?: MemberId) => OutcomeCode;
+
 export interface MergeParts {
   readonly store: RecordStore;
   readonly repairer: RecordRepairer;
-  /** `OK`, or why this member stores nothing now, such as when its disk is down to the reserve. */
-  readonly storable: () => OutcomeCode;
+  readonly storable: Storable;
   readonly clock: HybridClock;
   readonly limits: Limits;
 }
@@ -98,7 +105,7 @@ export abstract class RecordMerge implements RecordHandler, Resumable {
 
   /** The corrupt record has been replaced, or could not be. */
   resume(): void {
-    const storable = this.#parts.storable();
+    const storable = this.#parts.storable(this.key, this.record);
     if (storable !== "OK") this.onMerged(storable, this.#durability);
     else this.start();
   }

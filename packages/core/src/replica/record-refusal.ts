@@ -2,6 +2,7 @@
 import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { Limits } from "../config/limits.ts";
+import type { MemberId } from "../model/member.ts";
 import { isSoundRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import type { KeyPlacement } from "../topology/key-placement.ts";
 import { contextMaxClock } from "../version/causal-context.ts";
@@ -9,21 +10,23 @@ import type { HybridClock } from "../version/hlc.ts";
 import { contextOf, isRecord } from "../version/record.ts";
 import { contextCount, versionCount } from "../version/record-layout.ts";
 import type { Peers } from "./peers.ts";
+import type { Storable } from "./record-merge.ts";
 
 export interface RefusalParts {
   readonly limits: Limits;
   readonly clock: HybridClock;
   readonly peers: Peers;
   readonly placement: KeyPlacement;
-  readonly storable: () => OutcomeCode;
+  readonly storable: Storable;
 }
 
-/** `OK`, or why it is refused. `belongsHere`: whether this member keeps records of the key. */
+/** `OK`, or why it is refused. `belongsHere`: whether this member keeps records of the key. `sender`: see `Storable`. */
 export function refusalOfRecord(
   parts: RefusalParts,
   key: Bytes,
   record: Bytes,
   belongsHere: () => boolean,
+  sender?: MemberId,
 ): OutcomeCode {
   const { limits, clock, storable } = parts;
   if (!isSoundRecordKey(key) || !isRecord(record)) return "INVALID";
@@ -32,7 +35,7 @@ export function refusalOfRecord(
     contextCount(record) > 8 * limits.contextEntriesMax || versionCount(record) > 8 * limits.siblingsMax;
   if (isTooLong) return "INVALID";
   if (!belongsHere() || isOutdated(parts, key)) return "EPOCH";
-  const code = storable();
+  const code = storable(key, record, sender);
   if (code !== "OK") return code;
   return clock.observe(contextMaxClock(contextOf(record))) ? "OK" : "CLOCK";
 }

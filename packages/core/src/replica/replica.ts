@@ -81,7 +81,7 @@ export class Replica {
     record: Bytes,
   ): void {
     this.#notePart(key);
-    const refusal = this.#refusal(key, record, () => this.#holds(key));
+    const refusal = refusalOfRecord(this.parts, key, record, () => this.#holds(key), peer);
     if (refusal !== "OK") this.#refuse(peer, request, refusal);
     else this.#job(peer, request, deadline, fsync, overwrite, key, record).start();
   }
@@ -102,7 +102,7 @@ export class Replica {
       this.#onDelivery(peer, request, deadline, fsync, overwrite, key, record);
       return;
     }
-    const known = this.#refusal(key, record, () => placement.standsInFor(self, target, key));
+    const known = refusalOfRecord(this.parts, key, record, () => placement.standsInFor(self, target, key));
     const refusal = known === "OK" ? hints.admits(target, key, record.length) : known;
     if (refusal !== "OK") {
       this.#refuse(peer, request, refusal);
@@ -174,7 +174,7 @@ export class Replica {
   ): void {
     const { budget, limits } = this.parts;
     const isFull = budget.waiting("hints") >= WAITING_DELIVERIES * limits.hintsInFlightMax;
-    const known = this.#refusal(key, record, () => countsAsReplica(this.parts, key));
+    const known = refusalOfRecord(this.parts, key, record, () => countsAsReplica(this.parts, key));
     const refusal = known === "OK" && isFull ? "OVERLOADED" : known;
     if (refusal !== "OK") {
       this.#refuse(peer, request, refusal);
@@ -211,10 +211,6 @@ export class Replica {
 
   #holds(key: Bytes): boolean {
     return this.parts.placement.holds(this.parts.self, key);
-  }
-
-  #refusal(key: Bytes, record: Bytes, belongsHere: () => boolean): OutcomeCode {
-    return refusalOfRecord(this.parts, key, record, belongsHere);
   }
 
   #refuse(peer: MemberId, request: number, code: OutcomeCode): void {

@@ -80,3 +80,8 @@ export function candidatesOf(members: readonly MemberInfo[]): Candidate[] {
     weight,
   }));
 }
+
+/** On how many different hosts these members of one region are. */
+export function hostCount(members: readonly Pick<MemberInfo, "host">[]): number {
+  return new Set(members.map(({ host }) => host)).size;
+}

@@ -40,12 +40,24 @@ export interface Electorate {
 /**
  * For a namespace whose keys have `n`. Any q + 1 of the replicas and the guest have a quorum of the old replicas and one of the new
  * ones among them, since the two sets differ in one member.
+ *
+ * A guest that replaces a lost member does not count before it has arrived. Nothing is sent to a lost member (`PeerTable`), so each
+ * quorum of the old replicas consists of members that stay, and is a quorum of the new replicas too. A repair therefore needs no more
+ * answers than the loss did, and it does no harm if the guest dies (ADR 53).
  */
 export function electorateOf(topology: Topology, n: number, partition: number): Electorate {
   const members = replicasOf(topology, n, partition);
   const { guest } = listOf(topology, partition);
   if (guest === undefined || guest.stage !== "joins" || guest.position >= n) return { members, extra: 0 };
+  const replaced = topology.members.find(({ id }) => id === members[guest.position]);
+  if (replaced?.state === "lost") return { members, extra: 0 };
   return { members: [...members, guest.member], extra: 1 };
+}
+
+/** Those that decide epochs. Each epoch is decided by the members of the one before alone, so none that is lost has to agree. */
+export function votersOf(topology: Topology, partition: number, lost: ReadonlySet<MemberId>): Electorate {
+  const { members, extra } = electorateOf(topology, topology.replicas, partition);
+  return { members: members.filter((member) => !lost.has(member)), extra };
 }
 
 /** The replicas when a guest has arrived: in the place of another one, or as one more. */

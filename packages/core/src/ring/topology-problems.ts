@@ -104,6 +104,8 @@ function memberProblems(members: readonly MemberInfo[]): TopologyProblem[] {
       problems.push(...nameProblem(at(field), `${title}: ${field}`, member[field]));
     }
     problems.push(...numberProblem(at("weight"), `${title}: weight`, member.weight, 1, WEIGHT_MAX));
+    // A member that has stopped for good is listed for a while, and its successor may have its addresses.
+    if (member.state === "lost" || member.state === "left") continue;
     for (const [field, kind] of [
       ["peer", "peer"],
       ["resp", "RESP"],
@@ -220,6 +222,6 @@ function numberProblem(at: At, title: string, value: number, least: number, most
     : [{ at, text: `${title} is ${value}; it must be a whole number from ${least} to ${most}` }];
 }
 
-function isWhole(value: number, least: number, most: number): boolean {
+export function isWhole(value: number, least: number, most: number): boolean {
   return Number.isInteger(value) && value >= least && value <= most;
 }

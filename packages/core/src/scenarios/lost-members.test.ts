@@ -75,3 +75,19 @@ test("a member that lost its data recovers without one that was given up", () =>
   cluster.run(10_000);
   expect(member.member?.status().state).toBe("serving");
 });
+
+test("a member that was given up counts in no quorum, though it lives and has not saved the news yet", () => {
+  const cluster = new TestCluster(3);
+  const [teller, zombie] = [cluster.at(1).member, cluster.at(3).member];
+  if (teller === null || zombie === null) throw new Error("the members run");
+  zombie.onTopology = () => "newer";
+  const members = cluster.topology.members.map((info) =>
+    info.id === 3 ? { ...info, state: "lost" as const } : info,
+  );
+  teller.onTopology(topologyText(followedBy(cluster.topology, { members })));
+  cluster.run(100);
+  expect(cluster.set(1, "key", "one").code).toBe("OK");
+  cluster.isolate(2);
+  expect(cluster.set(1, "key", "two").code).toBe("QUORUM");
+  expect(cluster.values(3, "key", 1)).toEqual([]);
+});

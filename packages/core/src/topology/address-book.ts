@@ -69,12 +69,19 @@ export class AddressBook {
 
   /**
    * Where to call a peer. Every second attempt is made at the configured address, in case that is newer. Null: it has only
-   * just joined, and will say where it is.
+   * just joined, and will say where it is; or it is lost, and another member has its address now.
    */
   peerAddress(peer: MemberId, attempt: number): Address | null {
     const known = this.#located.get(peer)?.peer;
     const configured = this.#configured.get(peer);
-    return (attempt % 2 === 0 ? (known ?? configured) : (configured ?? known)) ?? null;
+    const address = attempt % 2 === 0 ? (known ?? configured) : (configured ?? known);
+    return address === undefined || this.#isTakenOver(peer, address) ? null : address;
+  }
+
+  #isTakenOver(peer: MemberId, address: Address): boolean {
+    const { members } = this.#parts.topology;
+    if (members.find(({ id }) => id === peer)?.state !== "lost") return false;
+    return members.some((each) => each.state !== "lost" && addressText(each.peer) === addressText(address));
   }
 
   #isNews(heard: Located): boolean {

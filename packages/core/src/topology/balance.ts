@@ -1,11 +1,12 @@
 /** Decides which partitions move next, so that members have their fair shares and those that leave have nothing. */
 import type { MemberId } from "../model/member.ts";
 import type { PreferenceList, RegionId, Topology } from "../model/topology.ts";
-import { candidatesOf } from "../ring/domains.ts";
+import { candidatesOf, hostCount } from "../ring/domains.ts";
 import { withArrived } from "../ring/placement.ts";
 import { rebalance } from "../ring/rebalance.ts";
 import { fromAll, localMembers, otherRegions } from "../ring/regions.ts";
 import { awaitedHere, takenOver } from "./handovers.ts";
+import { lostAmong, withLostReplaced } from "./lost-replicas.ts";
 import { followedBy, isGone } from "./succession.ts";
 
 /**
@@ -25,9 +26,14 @@ export class Goals {
 
   /** `lists`: as they are, or will be when what moves now has arrived. */
   of(topology: Topology, lists: readonly PreferenceList[]): readonly PreferenceList[] {
-    const candidates = candidatesOf(localMembers(topology).filter(({ state }) => state === undefined));
-    // Members of a region that leaves may be given up without others in their place.
-    if (new Set(candidates.map(({ host }) => host)).size < topology.replicas) return lists;
+    const members = localMembers(topology);
+    const staying = members.filter(({ state }) => state === undefined);
+    if (hostCount(staying) < topology.replicas) {
+      // Members of a region that leaves may be given up without others in their place.
+      const isLeaving = topology.regions?.find(({ id }) => id === topology.region)?.change?.kind === "leaves";
+      return isLeaving ? lists : withLostReplaced(lists, members, staying);
+    }
+    const candidates = candidatesOf(staying);
     const key = JSON.stringify([lists.length, topology.replicas, candidates]);
     if (this.#members !== key || !this.#isFollowedBy(lists)) {
       this.#members = key;
@@ -66,11 +72,12 @@ export function balanced(topology: Topology, options: BalanceOptions): Topology 
   const copies = isStill ? topology.replicas : replicasPossible(topology);
   if (copies > topology.replicas) return followedBy(topology, { replicas: copies });
   const next = isStill ? lists : nextMoves(topology, options);
-  const isReplica = (id: MemberId) => next.some(({ replicas }) => replicas.includes(id));
+  const isListed = (id: MemberId) =>
+    next.some(({ replicas, fallbacks }) => replicas.includes(id) || fallbacks.includes(id));
   const others = new Set(otherRegions(topology).map(({ name }) => name));
   const needed = members.filter(({ id, state, region }) => {
     const mayStay = state === undefined || state === "leaves" || others.has(region);
-    return mayStay || isReplica(id) || options.isReachable(id);
+    return mayStay || isListed(id) || options.isReachable(id);
   });
   const isSame = next.every((list, partition) => list === lists[partition]);
   if (isSame && needed.length === members.length) return null;
@@ -85,8 +92,7 @@ function replicasPossible(topology: Topology): number {
   const { namespaces, replicas, regions = [] } = topology;
   if (regions.some(({ change }) => change !== undefined)) return replicas;
   const hosts = fromAll(topology).map((seen) => {
-    const staying = localMembers(seen).filter(({ state }) => state === undefined);
-    return new Set(staying.map(({ host }) => host)).size;
+    return hostCount(localMembers(seen).filter(({ state }) => state === undefined));
   });
   const wanted = Math.max(...namespaces.map(({ n }) => n));
   return Math.max(replicas, Math.min(wanted, ...hosts));
@@ -97,9 +103,10 @@ function nextMoves(topology: Topology, { goals: known, atOnce }: BalanceOptions)
   const goals = known.of(topology, lists);
   // A namespace with a smaller n has the first replicas alone, so for it another order is a move.
   const mayReorder = topology.namespaces.every(({ n }) => n >= topology.replicas);
+  const lost = lostAmong(topology.members);
   const arriving = new Map<MemberId, number>();
   return lists.map((list, partition) => {
-    const next = towards(list, goals[partition] ?? list, mayReorder);
+    const next = towards(list, goals[partition] ?? list, mayReorder, lost);
     if (next.guest === undefined) return next;
     const before = arriving.get(next.guest.member) ?? 0;
     if (before >= atOnce) return list;
@@ -108,15 +115,23 @@ function nextMoves(topology: Topology, { goals: known, atOnce }: BalanceOptions)
   });
 }
 
-function towards(list: PreferenceList, goal: PreferenceList, mayReorder: boolean): PreferenceList {
+function towards(
+  list: PreferenceList,
+  goal: PreferenceList,
+  mayReorder: boolean,
+  lost: ReadonlySet<MemberId>,
+): PreferenceList {
   const { replicas } = list;
-  const member = goal.replicas.find((each) => !replicas.includes(each));
+  const missing = goal.replicas.filter((each) => !replicas.includes(each));
+  // A lost replica is replaced before any other move, which would enlarge quorums that have no replica to spare.
+  const vacant = replicas.findIndex((each) => lost.has(each) && !goal.replicas.includes(each));
+  const member = missing.find((each) => !mayReorder && each === goal.replicas[vacant]) ?? missing[0];
   const isShort = replicas.length < goal.replicas.length;
   // It takes the place of one that leaves; with that of one that stays, that one would have to be copied back.
   const place = mayReorder
     ? replicas.findIndex((each) => !goal.replicas.includes(each))
     : goal.replicas.findIndex((each) => !replicas.includes(each));
-  const position = isShort ? replicas.length : place;
+  const position = vacant >= 0 ? vacant : isShort ? replicas.length : place;
   const busy = member === undefined ? replicas : [...replicas, member];
   const fallbacks = goal.fallbacks.filter((fallback) => !busy.includes(fallback));
   if (member !== undefined) return { ...list, fallbacks, guest: { member, position, stage: "fills" } };

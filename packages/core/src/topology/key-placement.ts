@@ -9,9 +9,16 @@ import {
   SYSTEM_NAMESPACE,
 } from "../model/namespace.ts";
 import type { Epoch, RegionChange, RegionId, Topology } from "../model/topology.ts";
-import { type Electorate, electorateOf, partitionOfSlot, preferenceListOf } from "../ring/placement.ts";
+import {
+  type Electorate,
+  electorateOf,
+  partitionOfSlot,
+  preferenceListOf,
+  votersOf,
+} from "../ring/placement.ts";
 import { decisionOf, isIn, otherRegions } from "../ring/regions.ts";
 import { namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
+import { lostAmong } from "./lost-replicas.ts";
 
 const NO_ELECTORATE: Electorate = { members: [], extra: 0 };
 
@@ -42,11 +49,8 @@ export class KeyPlacement {
     const info = this.#current().get(namespace);
     if (info === undefined || !this.#isHere(info)) return NO_ELECTORATE;
     const partition = partitionOfSlot(slot, this.#topology.preferenceLists.length);
-    const electorate = electorateOf(this.#topology, info.n, partition);
-    if (namespace !== SYSTEM_NAMESPACE) return electorate;
-    // Each epoch is decided by the members of the one before alone, so none that is lost has to agree.
-    const { members, extra } = electorate;
-    return { members: members.filter((member) => !this.#lost.has(member)), extra };
+    if (namespace === SYSTEM_NAMESPACE) return votersOf(this.#topology, partition, this.#lost);
+    return electorateOf(this.#topology, info.n, partition);
   }
 
   /** The same members alone. */
@@ -206,7 +210,7 @@ export class KeyPlacement {
     if (this.#epoch === this.#topology.epoch) return this.#namespaces;
     const { epoch, members, namespaces, replicas, preferenceLists, regions = [], region } = this.#topology;
     this.#regionChange = regions.find(({ id }) => id === region)?.change ?? null;
-    this.#lost = new Set(members.filter(({ state }) => state === "lost").map(({ id }) => id));
+    this.#lost = lostAmong(members);
     const system = { id: SYSTEM_NAMESPACE, name: "", policy: "strong", n: replicas } as const;
     this.#namespaces = new Map([...namespaces, system].map((namespace) => [namespace.id, namespace]));
     this.#lastMove = preferenceLists.reduce((last, { since = 1 }) => Math.max(last, since), 1);

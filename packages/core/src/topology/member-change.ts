@@ -3,12 +3,11 @@ import type { Limits } from "../config/limits.ts";
 import type { MemberId, MemberInfo } from "../model/member.ts";
 import type { NamespaceId, NamespaceInfo } from "../model/namespace.ts";
 import type { Epoch, PreferenceList, Region, Topology } from "../model/topology.ts";
-import { candidatesOf } from "../ring/domains.ts";
-import { withArrived } from "../ring/placement.ts";
-import { rebalance } from "../ring/rebalance.ts";
+import { hostCount } from "../ring/domains.ts";
 import { type Lists, fencedIn, fromAll, listsOfAll, localMembers, seenFrom } from "../ring/regions.ts";
 import { topologyProblems } from "../ring/topology-problems.ts";
 import { decidedWithout, withDecision } from "./decisions.ts";
+import { listsAfterLoss, withoutGuest } from "./lost-replicas.ts";
 import { lackingIn } from "./namespace-regions.ts";
 import { withPlaces } from "./place-change.ts";
 import { decidedAlone, withRegion, withoutRegion } from "./region-change.ts";
@@ -37,7 +36,7 @@ export type MemberChange =
   | { readonly kind: "add-region"; readonly region: string }
   | { readonly kind: "remove-region"; readonly region: string };
 
-/** The next epoch; null: the topology is as wanted already. */
+/** The next epoch; null: the topology is as wanted already. `topology` is a plain value, not a `LiveTopology`. */
 export function afterChange(topology: Topology, change: MemberChange, limits: Limits): NextTopology | null {
   if (change.kind === "pause") {
     const { isPaused } = change;
@@ -53,7 +52,7 @@ export function afterChange(topology: Topology, change: MemberChange, limits: Li
   if (change.kind === "add") return withAdded(topology, change.wish, change.replaces, limits);
   const member = topology.members.find(({ id }) => id === change.member);
   if (change.kind === "remove")
-    return withoutMember(seenFrom(topology, member?.region ?? ""), member, change.state);
+    return withoutMember(seenFrom(topology, member?.region ?? ""), member, change.state, limits);
   if (member === undefined) return { ok: false, text: "it is no member any more" };
   return change.kind === "keep"
     ? withKept(topology, member)
@@ -66,55 +65,63 @@ function withAdded(
   replaces: MemberId | null,
   limits: Limits,
 ): NextTopology | null {
-  const added = withMember(topology, wish, limits);
-  if (replaces === null || added?.ok !== true) return added;
+  const isKnown = topology.members.some(({ name }) => name === wish.name);
+  if (replaces === null || isKnown) return withMember(topology, wish, limits);
   const lost = topology.members.find(({ id }) => id === replaces);
   if (lost?.region !== wish.region)
     return { ok: false, text: `a member is replaced in its own region, ${lost?.region ?? "none"}` };
-  const next = withoutMember(seenFrom(added.topology, wish.region), lost, "lost");
+  // The lost member is marked first, so that the new one may have its addresses.
+  const marked = { ...topology, members: replaced(topology.members, { ...lost, state: "lost" }) };
+  const added = withMember(marked, wish, limits);
+  if (added?.ok !== true) return added;
   // Both in one epoch, so that partitions move once.
-  return next?.ok === true
-    ? { ok: true, topology: followedBy(next.topology, {}, added.topology.epoch) }
-    : (next ?? added);
+  return {
+    ok: true,
+    topology: afterLoss(seenFrom(added.topology, wish.region), limits, added.topology.epoch),
+  };
 }
 
 function withoutMember(
   topology: Topology,
   member: MemberInfo | undefined,
   state: "leaves" | "lost",
+  limits: Limits,
 ): NextTopology | null {
   if (member === undefined || member.state === state || member.state === "left") return null;
-  const { members } = topology;
-  const { id } = member;
-  // A region that leaves needs no replicas any more, and must not wait for one that is lost.
-  const isLast = topology.regions?.find((each) => each.id === topology.region)?.change?.kind === "leaves";
-  const problem = isLast && state === "lost" ? null : tooFewHosts(topology, [id]);
-  if (problem !== null) return problem;
+  if (member.state === "lost") return null;
+  const members = replaced(topology.members, { ...member, state });
+  if (state === "lost") {
+    const marked = { ...topology, members };
+    if (hasSurvivor(marked)) return { ok: true, topology: afterLoss(marked, limits, topology.epoch + 1) };
+    const text = `${member.name} is the last member of its region; give up both with: kvorum member abandon ${member.name}`;
+    return { ok: false, text };
+  }
+  const hosts = hostCount(localMembers({ ...topology, members }).filter((each) => each.state === undefined));
+  if (hosts < topology.replicas) {
+    const text = `${hosts} hosts would be left, and keys have ${topology.replicas} replicas on different hosts; add a member first`;
+    return { ok: false, text };
+  }
   // What it has not copied yet it need not copy.
   const preferenceLists = topology.preferenceLists.map((list) =>
-    list.guest?.member === id && (state === "lost" || list.guest.stage === "fills")
-      ? withoutGuest(list)
-      : list,
+    list.guest?.member === member.id && list.guest.stage === "fills" ? withoutGuest(list) : list,
   );
-  return {
-    ok: true,
-    topology: followedBy(topology, { members: replaced(members, { ...member, state }), preferenceLists }),
-  };
+  return { ok: true, topology: followedBy(topology, { members, preferenceLists }) };
 }
 
-/** Null: without these members, each replica of a partition still has a host of its own in the region that this is seen from. */
-function tooFewHosts(topology: Topology, without: readonly MemberId[]): NextTopology | null {
-  const { replicas } = topology;
-  const left = localMembers(topology).filter(({ id, state }) => !without.includes(id) && state === undefined);
-  const hosts = new Set(left.map(({ host }) => host)).size;
-  if (hosts >= replicas) return null;
-  const text = `${hosts} hosts would be left, and keys have ${replicas} replicas on different hosts; add a member first`;
-  return { ok: false, text };
+/** The topology of this epoch. In `marked`, members of the region that it is seen from have just become lost. */
+function afterLoss(marked: Topology, { fallbacksMax }: Limits, epoch: Epoch): Topology {
+  const preferenceLists = listsAfterLoss(marked, localMembers(marked), fallbacksMax, epoch);
+  return followedBy(marked, { preferenceLists }, epoch);
+}
+
+/** Whether the region that the topology is seen from has a member that can hold data. */
+function hasSurvivor(topology: Topology): boolean {
+  return localMembers(topology).some(({ state }) => state === undefined || state === "leaves");
 }
 
 /**
  * A later epoch in which these members are lost. Partitions of which nothing is left begin anew, so that each has a replica
- * that can decide the epochs that follow.
+ * that can decide the epochs that follow. Too few hosts are no reason to refuse: no member could be added before this is done.
  */
 export function withoutMajority(
   topology: Topology,
@@ -122,22 +129,15 @@ export function withoutMajority(
   limits: Limits,
   epoch: Epoch,
 ): NextTopology {
-  const isLeft = (seen: Topology): boolean => localMembers(seen).some(({ id }) => !lost.includes(id));
-  const left = fromAll(topology).filter(isLeft);
-  for (const seen of left) {
-    const problem = tooFewHosts(seen, lost);
-    if (problem !== null) return problem;
-  }
   const members = topology.members.map((member) =>
     lost.includes(member.id) ? { ...member, state: "lost" as const } : member,
   );
-  const without = (seen: Topology): readonly PreferenceList[] => {
-    const those = localMembers(seen).map(({ id }) => id);
-    const local = members.filter(({ id }) => those.includes(id));
-    return isLeft(seen) ? listsWithoutLost(seen, local, limits, epoch) : [];
-  };
-  const lists = listsOfAll(topology, without);
-  const isWhole = left.length === fromAll(topology).length;
+  const marked = { ...topology, members };
+  if (!fromAll(marked).some(hasSurvivor)) return { ok: false, text: "no member with data would be left" };
+  const lists = listsOfAll(marked, (seen) =>
+    hasSurvivor(seen) ? listsAfterLoss(seen, localMembers(seen), limits.fallbacksMax, epoch) : [],
+  );
+  const isWhole = fromAll(marked).every(hasSurvivor);
   const changes = isWhole ? lists : withoutRegions(topology, lists, epoch);
   return { ok: true, topology: followedBy(topology, { members, ...changes }, epoch) };
 }
@@ -185,30 +185,6 @@ function withoutSource(
   return other === undefined
     ? rest
     : { ...rest, change: { ...change, other: other.id, since: epoch, ready: [] } };
-}
-
-function listsWithoutLost(
-  { preferenceLists: lists, replicas: copies }: Topology,
-  members: readonly MemberInfo[],
-  { fallbacksMax }: Limits,
-  epoch: Epoch,
-): readonly PreferenceList[] {
-  const isLost = (id: MemberId): boolean =>
-    members.some((member) => member.id === id && member.state === "lost");
-  const candidates = candidatesOf(members.filter(({ state }) => state === undefined));
-  const anew = rebalance({ members: candidates, lists, copies, fallbacksMax });
-  return lists.map((list, partition) => {
-    const { replicas, fallbacks, guest } = list;
-    const hasGuest = guest !== undefined && !isLost(guest.member);
-    if (!replicas.every(isLost)) return guest === undefined || hasGuest ? list : withoutGuest(list);
-    if (hasGuest) return { replicas: withArrived(replicas, guest), fallbacks, since: epoch };
-    return { ...(anew[partition] ?? list), since: epoch };
-  });
-}
-
-/** Without a newcomer that will never arrive, or a former replica that will never hand over what is left. */
-function withoutGuest({ replicas, fallbacks, since = 1 }: PreferenceList): PreferenceList {
-  return { replicas, fallbacks, since };
 }
 
 function withKept(topology: Topology, { state, ...member }: MemberInfo): NextTopology | null {

@@ -89,9 +89,9 @@ test("hosts are counted in the region of the member that leaves", () => {
 test("members that decide without a majority place what was lost in its own region", () => {
   const next = changed(seenBy(topologyOfTwo(), 5), { kind: "abandon", members: [6] });
   expect(replicasOf(seenBy(next, 1))).toEqual(replicasOf(topologyOfTwo()));
-  expect(afterChange(topologyOfTwo(), { kind: "abandon", members: [6, 7] }, DEFAULT_LIMITS)).toMatchObject({
-    ok: false,
-  });
+  // With too few hosts left, lost members keep their places until new members take them.
+  const short = changed(topologyOfTwo(), { kind: "abandon", members: [6, 7] });
+  expect(replicasOf(seenBy(short, 5))).toEqual(replicasOf(seenBy(topologyOfTwo(), 5)));
 });
 
 test("a member joins a region that is there", () => {
@@ -174,7 +174,6 @@ test("a member that is lost does not keep its region from leaving", () => {
   const three = formed([...MEMBERS.slice(0, 3), ...MEMBERS.slice(4, 7)]);
   if (!three.ok) throw new Error(three.problems[0]?.text);
   const lost = { kind: "remove", member: 5, state: "lost" } as const;
-  expect(afterChange(three.topology, lost, DEFAULT_LIMITS)).toMatchObject({ ok: false });
   const leaving = changed(three.topology, { kind: "remove-region", region: "us" });
   expect(changed(leaving, lost).members.find(({ id }) => id === 5)?.state).toBe("lost");
 });

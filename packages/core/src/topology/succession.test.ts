@@ -28,8 +28,51 @@ test("a name that another member has is refused", () => {
   const impostor = { ...place(4), name: "member-1" };
   expect(withMember(TOPOLOGY, impostor, DEFAULT_LIMITS)).toEqual({
     ok: false,
-    text: "there is a member member-1 already, at 10.0.0.1:7600; give this one another name",
+    text: expect.stringMatching(
+      /^there is a member member-1 already, with host host-1,.*another name$/,
+    ) as string,
   });
+});
+
+test("a member that comes with other addresses and nothing else changed is the same member", () => {
+  const { peer, resp, http } = place(9);
+  expect(withMember(withFour(), { ...place(4), peer, resp, http }, DEFAULT_LIMITS)).toBeNull();
+});
+
+test("a new member may have the addresses of a lost one, but not its name", () => {
+  const { peer, resp, http } = place(3);
+  const wish = { ...place(4), peer, resp, http };
+  expect(afterChange(TOPOLOGY, { kind: "add", wish, replaces: null }, DEFAULT_LIMITS)?.ok).toBe(false);
+  const replaced = changed(TOPOLOGY, { kind: "add", wish, replaces: 3 });
+  expect([replaced.epoch, ...replaced.members.map(({ state }) => state)]).toEqual([
+    2,
+    undefined,
+    undefined,
+    "lost",
+    undefined,
+  ]);
+  expect(withMember(replaced, place(3), DEFAULT_LIMITS)).toMatchObject({ ok: false });
+});
+
+test("in a partition with a lost replica, that one is replaced first", () => {
+  const five = topologyOf([1, 2, 3, 4, 5].map(place), 64, 3, 0);
+  // Member 1 is to give up nearly all its partitions at the same time.
+  const weighed = [2, 3, 4].reduce(
+    (before, member) => changed(before, { kind: "weigh", member, weight: 100 }),
+    five,
+  );
+  const options = { goals: new Goals(0), atOnce: 64, isReachable: () => true };
+  const begun = balanced(weighed, options) ?? weighed;
+  const lost = changed(begun, { kind: "remove", member: 5, state: "lost" });
+  const anew = balanced(changed(weighed, { kind: "remove", member: 5, state: "lost" }), options);
+  for (const { preferenceLists } of [lost, anew ?? five]) {
+    const repairs = preferenceLists.filter(
+      ({ replicas, guest }) => replicas.includes(5) && guest !== undefined,
+    );
+    expect(new Set(repairs.map(({ replicas, guest }) => replicas[guest?.position ?? -1]))).toEqual(
+      new Set([5]),
+    );
+  }
 });
 
 function changed(topology: Topology, change: MemberChange): Topology {

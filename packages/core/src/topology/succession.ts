@@ -1,12 +1,19 @@
 /** How a topology follows another of the same cluster: by a later epoch. */
 import { bytesEqual } from "../base/bytes.ts";
 import { hex } from "../base/utf8.ts";
-import type { Limits } from "../config/limits.ts";
-import { type MemberAddresses, type MemberId, type MemberInfo, addressText } from "../model/member.ts";
+import { DEFAULT_LIMITS, type Limits } from "../config/limits.ts";
+import {
+  type MemberAddresses,
+  type MemberId,
+  type MemberInfo,
+  addressText,
+  unknownAddresses,
+} from "../model/member.ts";
 import type { NamespaceInfo } from "../model/namespace.ts";
 import type { PreferenceList, Topology } from "../model/topology.ts";
 import { readTopology } from "../ring/read-topology.ts";
 import { type Lists, fromAll, regionNames, regionsWith, withLists } from "../ring/regions.ts";
+import { topologyFault } from "../ring/topology-fault.ts";
 import { policyNamed, topologyProblems } from "../ring/topology-problems.ts";
 import { type PlacedWish, listProblem, regionIdsOf } from "./namespace-regions.ts";
 import { lastIdOf, printable, topologyDigest, topologyText } from "../ring/topology-text.ts";
@@ -59,19 +66,19 @@ export function followedBy(topology: Topology, changes: Changes, epoch = topolog
 export type MemberWish = Omit<MemberInfo, "id" | "state">;
 
 /**
- * The next epoch, with one member more. It has no data before partitions move to it. Null: it is there already, so it can ask
- * again when it has missed the answer.
+ * The next epoch, with one member more. It has no data before partitions move to it. Null: it is a member already. It may ask again
+ * because it has missed the answer, has lost its disk, or has come to another machine with its configuration.
  */
 export function withMember(topology: Topology, wish: MemberWish, limits: Limits): NextTopology | null {
   const known = topology.members.find(({ name }) => name === wish.name);
-  const at = known === undefined ? "" : addressText(known.peer);
-  if (
-    known !== undefined &&
-    (at === addressText(wish.peer) || at === addressText(unknownAddresses(known.id).peer))
-  )
-    return null;
+  if (known?.state === "lost" || known?.state === "left") {
+    const text = `the member ${wish.name} was removed from the cluster and is still listed; give this one another name`;
+    return { ok: false, text };
+  }
   if (known !== undefined) {
-    const text = `there is a member ${wish.name} already, at ${at}; give this one another name`;
+    const isSame = known.host === wish.host && known.zone === wish.zone && known.region === wish.region;
+    if (isSame || addressText(known.peer) === addressText(wish.peer)) return null;
+    const text = `there is a member ${wish.name} already, with host ${known.host}, zone ${known.zone} and region ${known.region}; if this is that member on another machine, change only its addresses; if not, give this one another name`;
     return { ok: false, text };
   }
   const names = regionNames(topology);
@@ -164,17 +171,12 @@ function placesOf(topology: Topology, info: NamespaceInfo): string {
 
 /**
  * How a topology's text is related to this topology. `newer` and `older`: of another epoch of this cluster; `other`: of
- * another cluster, or of the same epoch and not the same text.
+ * another cluster, of the same epoch and not the same text, or of a later epoch and unsound; then `fault` says why.
  */
 export type Relation =
-  | { readonly kind: "same" | "older" | "other" }
+  | { readonly kind: "same" | "older" }
+  | { readonly kind: "other"; readonly fault?: string }
   | { readonly kind: "newer"; readonly topology: Topology };
-
-/** Of a member that has not said yet where it is: names that no resolver knows (RFC 2606). */
-function unknownAddresses(member: MemberId): MemberAddresses {
-  const host = `member-${member}.invalid`;
-  return { peer: { host, port: 1 }, resp: { host, port: 2 }, http: { host, port: 3 } };
-}
 
 /** `text` may be anything at all. */
 export function relationOf(topology: Topology, text: string): Relation {
@@ -185,7 +187,22 @@ export function relationOf(topology: Topology, text: string): Relation {
   const theirs = readTopology(text, addressesOf, before);
   if (theirs === null || originOf(theirs) !== originOf(topology) || theirs.epoch === topology.epoch)
     return { kind: "other" };
-  return theirs.epoch > topology.epoch ? { kind: "newer", topology: theirs } : { kind: "older" };
+  if (theirs.epoch < topology.epoch) return { kind: "older" };
+  const fault = successorFault(topology, theirs);
+  return fault === null ? { kind: "newer", topology: theirs } : { kind: "other", fault };
+}
+
+/**
+ * Why a member that uses `topology` must not go on with `next`; null: it may. Limits of a configuration do not count here, so that
+ * all members come to the same verdict.
+ */
+export function successorFault(topology: Topology, next: Topology): string | null {
+  const fault = topologyFault(next, DEFAULT_LIMITS);
+  if (fault !== null) return fault;
+  if (next.cluster !== topology.cluster) return `it is of the cluster ${next.cluster}`;
+  // Hash trees have sums only for the numbers of replicas that the cluster was formed with.
+  const odd = next.namespaces.find(({ n }) => !topology.namespaces.some((known) => known.n === n));
+  return odd === undefined ? null : `namespace ${odd.name} has n ${odd.n}, which no namespace had before`;
 }
 
 /** Names the cluster that was formed, whatever has become of it: another one may have its name. */

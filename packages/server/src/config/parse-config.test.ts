@@ -63,7 +63,7 @@ describe("a good configuration", () => {
   test("gives the same topology to members that differ in local things only", () => {
     const plain = parse(whole).topology;
     const local = `self: 3\nlisten: { peer: "127.0.0.1:9000" }\npeerOverrides: { member-1: "127.0.0.1:9999" }\n`;
-    const other = parse(`cluster: orchard\n${members}${local}limits: { valueBytesMax: 10 }\n`);
+    const other = parse(`cluster: orchard\n${members}${local}limits: { valueBytesMax: 1024 }\n`);
     expect(other.topology.digest).toEqual(plain.digest);
     expect(other.listen.peer.port).toBe(9000);
     expect(other.listen.resp.port).toBe(7403);
@@ -303,7 +303,7 @@ describe("one file for all members", () => {
 
 describe("every limit holds at its bounds and not beyond", () => {
   const bounds: [name: keyof typeof DEFAULT_LIMITS, min: number, max: number][] = [
-    ["valueBytesMax", 1, VALUE_BYTES_CEILING],
+    ["valueBytesMax", 1024, VALUE_BYTES_CEILING],
     ["timeoutMsDefault", 1, DEFAULT_LIMITS.timeoutMsMax],
     ["maxClockDriftMs", DEFAULT_LIMITS.clockReserveMs + 1, 3_600_000],
     ["diskStallMs", 500, 3_600_000],

@@ -40,7 +40,8 @@ const namespace = z.strictObject({
 
 /** The limits that a configuration may move, each within bounds that keep the others true. */
 const limits = z.strictObject({
-  valueBytesMax: limit("valueBytesMax", 1, VALUE_BYTES_CEILING),
+  // It bounds every argument of a command, so it must leave room for the names and addresses in `KV.ADMIN`.
+  valueBytesMax: limit("valueBytesMax", 1024, VALUE_BYTES_CEILING),
   timeoutMsDefault: limit("timeoutMsDefault", 1, DEFAULT_LIMITS.timeoutMsMax),
   maxClockDriftMs: limit("maxClockDriftMs", DEFAULT_LIMITS.clockReserveMs + 1, 3_600_000),
   diskStallMs: limit("diskStallMs", 500, 3_600_000),

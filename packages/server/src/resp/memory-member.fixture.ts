@@ -7,6 +7,7 @@ import {
   EMPTY_BYTES,
   QUORUM,
   SYSTEM_NAMESPACE,
+  type Advice,
   partitionOfSlot,
   slotCursor,
   slotOf,
@@ -259,6 +260,10 @@ export class MemoryMember implements MemberApi {
   changeMembers(change: MemberChange, _timeoutMs: number, ended: (code: "OK", text: string) => void): void {
     this.asked.push(JSON.stringify(change));
     ended("OK", "");
+  }
+
+  advice(): readonly Advice[] {
+    return [];
   }
 
   planMoves(change: MemberChange | null): MovePlan | string {

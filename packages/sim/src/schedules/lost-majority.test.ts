@@ -68,11 +68,7 @@ testPlanted([
   {
     bug: "members that are lost have to agree to the epochs that follow",
     patches: [
-      patch(
-        "topology/key-placement.js",
-        "members: members.filter((member) => !this.#lost.has(member))",
-        "members",
-      ),
+      patch("ring/placement.js", "members: members.filter((member) => !lost.has(member))", "members"),
     ],
     run,
   },

@@ -2,7 +2,8 @@
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
-import { SETTLING_MS_MAX, join, memberStorm } from "../storms/members.ts";
+import { memberStorm } from "../storms/members.ts";
+import { SETTLING_MS_MAX, join } from "../storms/operator.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import { testPlanted } from "./planted.fixture.ts";
 import { Script } from "../storms/script.ts";

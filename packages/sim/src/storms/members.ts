@@ -1,38 +1,38 @@
 /**
  * Members come, go and get other shares of the data, and partitions are split, while members are killed, lose power and are cut
- * off, and clients write. What was acknowledged is there at the end, at the replicas of today.
+ * off, and clients write. Some members are lost for ever, at any stage of a move. Then an operator who only follows the advice must
+ * end with a serving cluster. What was acknowledged is there at the end, unless all members that had it may be among the lost.
  */
-import {
-  Prng,
-  readTopology,
-  topologyText,
-  type MemberChange,
-  type MemberId,
-  type Topology,
-} from "@kvorum/core";
+import { Prng, type MemberChange } from "@kvorum/core";
 import { checkReads } from "../checkers/quorum-reads.ts";
 import type { Operation } from "../history/history.ts";
+import { followAdvice, join } from "./operator.ts";
 import { Script, batchesOf } from "./script.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import type { SimMember } from "../world/sim-member.ts";
-import { infoOf } from "../world/topology.ts";
-import type { World } from "../world/world.ts";
 
-const MACHINES = 7;
+const MACHINES = 11;
+/** The storm uses the first of them. The others are for the operator, who may have to replace each member that is lost. */
+const STORMY_MACHINES = 7;
 /** Of these as many members form the cluster, by seed. With few of them keys get more replicas when others join. */
 const FIRST = [4, 4, 1, 2];
 const KEYS = 12;
 const STEPS = 60;
 const PARTITIONS_MAX = 128;
-export const SETTLING_MS_MAX = 600_000;
+/** So many members are lost for ever in a storm at most, by seed. */
+const DEATHS = [0, 1, 1, 2, 3];
 
 class Storm {
   readonly #random: Prng;
   readonly #script: Script;
   readonly #writes: Operation[] = [];
+  #deathsLeft: number;
+  /** How many of the lost members may have held acknowledged writes; one that was the only replica counts as two. */
+  #copiesLost = 0;
 
   constructor(seed: number, code: CoreCode) {
     this.#random = new Prng(seed);
+    this.#deathsLeft = DEATHS[seed % DEATHS.length] ?? 0;
     const change = { ...batchesOf(seed), replicas: 3, spares: MACHINES - (FIRST[seed % FIRST.length] ?? 0) };
     this.#script = new Script({ members: MACHINES, code, change });
   }
@@ -47,19 +47,14 @@ class Storm {
       for (let i = this.#random.below(8); i > 0; i--) this.#read();
       world.pass(1 + this.#random.below(this.#random.below(3) === 0 ? 1_500 : 30));
       this.#strike();
+      this.#loseForEver();
     }
     world.healWays(world.ids);
     for (const member of world.members) member.boot();
-    const isOver = (): boolean => {
-      // A machine whose joining was decided without an answer starts now, as its operator would have it.
-      for (const { id } of world.latestTopology.members) start(world, world.member(id), world.latestTopology);
-      return world.isSettled(world.memberIds) && world.isWhole(world.memberIds);
-    };
-    for (let epoch = 0; epoch !== world.latestTopology.epoch;) {
-      ({ epoch } = world.latestTopology);
-      if (!world.passUntil(SETTLING_MS_MAX, isOver)) return ["partitions do not arrive"];
-      world.pass(5_000);
-    }
+    const stuck = followAdvice(world, this.#random.below(2) === 0);
+    if (stuck.length > 0) return stuck;
+    if (this.#script.reported("topology-unsound") > 0) return ["a member has refused a topology as unsound"];
+    if (this.#copiesLost >= 2) return this.#unserved();
     return [...this.#lost(), ...checkReads(this.#script.recorder).map(({ text }) => text)];
   }
 
@@ -83,7 +78,7 @@ class Storm {
     const what = this.#random.below(14);
     const change = (one: MemberChange): void => api?.changeMembers(one, 3_000, () => undefined);
     if (what < 4) change({ kind: "weigh", member: this.#anyone(), weight: 1 + this.#random.below(4) });
-    else if (what === 4) join(world, member);
+    else if (what === 4) this.#join(member);
     else if (what === 5) change({ kind: "remove", member: this.#anyone(), state: "leaves" });
     else if (what === 11) change({ kind: "keep", member: this.#anyone() });
     else if (what === 6) member.kill();
@@ -94,6 +89,40 @@ class Storm {
     } else if (what === 8) world.network.cut(this.#anyone(), this.#anyone());
     else if (what === 9) world.healWays(world.ids);
     else for (const each of world.members) each.boot();
+  }
+
+  /** Where a member is lost for ever, the new one takes its place. */
+  #join(teller: SimMember): void {
+    const { world } = this.#script;
+    const { lastId = 0, members } = world.latestTopology;
+    const lost = members.find(({ id, state }) => state !== "lost" && world.member(id).diskLostUs < Infinity);
+    if (lastId < STORMY_MACHINES) join(world, teller, lost?.id ?? null);
+  }
+
+  /** Mostly a member that is the guest of a partition, since each stage of a move lasts only a moment. */
+  #loseForEver(): void {
+    const { world } = this.#script;
+    const { members, preferenceLists: lists } = world.latestTopology;
+    const guest = lists[this.#random.below(lists.length)]?.guest;
+    if (this.#deathsLeft === 0 || this.#random.below(guest === undefined ? 40 : 6) > 0) return;
+    const victim = guest !== undefined && this.#random.below(3) > 0 ? guest.member : this.#anyone();
+    const hasSurvivor = members.some(
+      ({ id, state }) => id !== victim && state === undefined && world.member(id).hasRecovered,
+    );
+    if (!hasSurvivor || world.member(victim).diskLostUs < Infinity) return;
+    this.#deathsLeft--;
+    this.#copiesLost += lists.some(({ replicas }) => replicas.join() === String(victim)) ? 2 : 1;
+    world.member(victim).loseDisk();
+  }
+
+  /** Each key can be written and read again. */
+  #unserved(): readonly string[] {
+    const script = this.#script;
+    return Array.from({ length: KEYS }, (_, i) => `key-${i}`).flatMap((key) => {
+      const write = script.ended(script.put(this.#anyone(), key, { timeoutMs: 10_000 }));
+      const read = script.ended(script.get(this.#anyone(), key, { timeoutMs: 10_000 }));
+      return read.values.includes(write.id) ? [] : [`${key} is not served: ${write.code}, ${read.code}`];
+    });
   }
 
   /** Each key shows a write that was acknowledged last, or one that began later, at all members. */
@@ -122,24 +151,6 @@ class Storm {
     const ids = this.#script.world.memberIds;
     return ids[this.#random.below(ids.length)] ?? 1;
   }
-}
-
-/** One machine more, told by a member that has decided it. `replaces`: a member that is lost. */
-export function join(world: World, teller: SimMember, replaces: MemberId | null = null): void {
-  const machine = world.members.find((member) => member.isSpare && member.joined === null);
-  const api = teller.process?.api ?? null;
-  if (machine === undefined || api === null) return;
-  const { id: _, ...wish } = infoOf(world.options, machine.id);
-  api.changeMembers({ kind: "add", wish, replaces }, 3_000, (code) => {
-    if (code === "OK") start(world, machine, api.topology);
-  });
-}
-
-/** Gives a spare machine the topology, in words, as its operator does. */
-function start(world: World, machine: SimMember, topology: Topology): void {
-  if (!machine.isSpare || machine.joined !== null) return;
-  machine.joined = readTopology(topologyText(topology), (id) => infoOf(world.options, id));
-  machine.boot();
 }
 
 /** What is wrong, in words. */

@@ -21,6 +21,7 @@ import type {
   Topology,
   Transport,
 } from "@kvorum/core";
+import { DEFAULT_LIMITS } from "@kvorum/core";
 import type { Addresses } from "./addresses.ts";
 import { SimAlarm } from "./alarm.ts";
 import { type MachineClock, ProcessClock } from "./clock.ts";
@@ -87,6 +88,8 @@ export class SimMember {
   #boots = 0;
   /** A spare machine has no member before it joins. */
   isSpare = false;
+  /** Its free space is down to the reserve, but not gone as with `disk.isFull`. */
+  isAtReserve = false;
   joined: Topology | null = null;
   #hasPower = true;
   /** The last process died, and the world has not seen it yet. */
@@ -251,6 +254,7 @@ export class SimMember {
 const TURN = 0;
 
 const FREE_DISK_BYTES = 2 ** 40;
+const RESERVE_BYTES = DEFAULT_LIMITS.diskReserveBytes;
 
 export class SimProcess implements Host, Target, Events {
   readonly member: MemberId;
@@ -281,7 +285,8 @@ export class SimProcess implements Host, Target, Events {
     const { files, engine } = machine.disk.mount(this);
     const alarm = new SimAlarm(this, clock, scheduler, { onAlarm: () => this.#core.onAlarm() });
     surroundings.current = machine.id;
-    const freeDiskBytes = () => (machine.disk.isFull ? 0 : FREE_DISK_BYTES);
+    const freeDiskBytes = () =>
+      machine.disk.isFull ? 0 : machine.isAtReserve ? RESERVE_BYTES : FREE_DISK_BYTES;
     const ports = {
       clock,
       alarm,

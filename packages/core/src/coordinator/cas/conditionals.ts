@@ -16,7 +16,7 @@ import {
   RemoteConditionalHandler,
 } from "./conditional-job.ts";
 import type { CoordinatorParts } from "../operation/coordination.ts";
-import { ForwardConditional } from "./forward-conditional.ts";
+import { ForwardConditional, isRelief } from "./forward-conditional.ts";
 import { Proposers } from "./proposers.ts";
 import { NO_REPLICAS, PAUSED, type Refusal, type RequestChecks } from "../operation/request-checks.ts";
 import { FastSerialRead } from "./fast-serial-read.ts";
@@ -117,7 +117,7 @@ export class Conditionals {
     mayForward: boolean,
   ): void {
     const parts = this.#parts;
-    const writable = parts.writable();
+    const writable = parts.writable(isRelief(request));
     const deciders = parts.placement.decidersOfRecordKey(storageKey);
     const here = (): void => {
       // Others were asked first, and the key may have moved away from here meanwhile.

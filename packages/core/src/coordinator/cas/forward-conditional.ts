@@ -2,6 +2,7 @@
 import { copyBytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
+import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import type { LinkWriter } from "../../ports/transport.ts";
 import { encodeConditional } from "../../wire/encode-paxos.ts";
 import type { ConditionalOutcome } from "../../wire/messages.ts";
@@ -9,6 +10,11 @@ import type { CoordinatorParts } from "../operation/coordination.ts";
 import type { ConditionalRequest } from "../request/conditional.ts";
 import { ForwardOperation, type WriteHere } from "../write/forward-operation.ts";
 import type { ConditionalEndHandler } from "./conditional-job.ts";
+
+/** Whether a request may use the reserve of a disk, because it stores no new value of a client (`member/admission.ts`). */
+export function isRelief({ namespace, change }: ConditionalRequest): boolean {
+  return namespace === SYSTEM_NAMESPACE || change === "delete" || change === "none";
+}
 
 export class ForwardConditional extends ForwardOperation {
   readonly #request: ConditionalRequest;
@@ -44,6 +50,10 @@ export class ForwardConditional extends ForwardOperation {
 
   protected override get isRead(): boolean {
     return this.#request.change === "none";
+  }
+
+  protected override get isRelief(): boolean {
+    return isRelief(this.#request);
   }
 
   protected override encode(writer: LinkWriter, deadline: number): void {

@@ -19,7 +19,7 @@ import type { Minter } from "../../replica/minter.ts";
 import { Operation, type OperationParts } from "../../replica/operation.ts";
 import type { Peers } from "../../replica/peers.ts";
 import type { RegionKeeper } from "../../replica/region-keeper.ts";
-import type { RecordRepairer } from "../../replica/record-merge.ts";
+import type { RecordRepairer, Storable } from "../../replica/record-merge.ts";
 import type { ScanServer, SlotContents } from "../../replica/scan-server.ts";
 import type { RecordStore } from "../../storage/records/record-store.ts";
 
@@ -76,9 +76,9 @@ export interface CoordinatorParts extends OperationParts {
   /** The clock of the last order to forget that this member was given. */
   readonly forgotten: () => number;
   /** `OK`, or why this member stores nothing now. */
-  readonly storable: () => OutcomeCode;
+  readonly storable: Storable;
   /** `OK`, or why this member takes no writes now. */
-  readonly writable: () => OutcomeCode;
+  readonly writable: (isRelief: boolean) => OutcomeCode;
 }
 
 /** What the coordinator has done since the start. */

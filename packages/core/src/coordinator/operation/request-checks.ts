@@ -2,8 +2,9 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
-import type { NamespaceId } from "../../model/namespace.ts";
+import { type NamespaceId, SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import { elsewhereText, isIn, isServedIn, regionOf } from "../../ring/regions.ts";
+import { TEXT_LENGTH_MAX } from "../../ring/topology-text.ts";
 import { slotOf } from "../../ring/slot.ts";
 import { recordKey } from "../../storage/keyspace.ts";
 import { HLC_TICKS } from "../../version/hlc.ts";
@@ -65,6 +66,8 @@ export class RequestChecks {
     const { limits } = this.#parts;
     const absence = this.absence(namespace);
     if (absence !== null) return absence;
+    // The limits below are for clients. A topology must be stored whatever a configuration says.
+    if (namespace === SYSTEM_NAMESPACE && value.length <= TEXT_LENGTH_MAX) return null;
     if (key.length > limits.keyBytesMax) {
       return {
         code: "TOOLARGE",

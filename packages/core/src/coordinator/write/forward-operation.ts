@@ -93,6 +93,9 @@ export abstract class ForwardOperation extends CoordinatorOperation {
     return this.isRead ? "read" : "wrote (outcome unknown)";
   }
 
+  /** Whether it may use the reserve of the disk. */
+  protected abstract get isRelief(): boolean;
+
   protected abstract encode(writer: LinkWriter, deadline: number): void;
 
   /** It has ended, and no coordinator said how. */
@@ -116,7 +119,7 @@ export abstract class ForwardOperation extends CoordinatorOperation {
     while (this.#next < this.#candidates.length) {
       const member = this.#candidates[this.#next++] ?? 0;
       if (member === parts.self) {
-        const code = parts.writable();
+        const code = parts.writable(this.isRelief);
         if (code === "OK") {
           this.#end();
           this.#writeHere(this.#deadlineMs);
@@ -175,6 +178,10 @@ export class ForwardWrite extends ForwardOperation {
   ): void {
     if (!this.onAnswer(peer, code, text)) return;
     this.#handler.onWriteEnd({ code, text, existed, coordinator: peer, written });
+  }
+
+  protected override get isRelief(): boolean {
+    return this.#request.kind === "delete";
   }
 
   protected override encode(writer: LinkWriter, deadline: number): void {

@@ -9,7 +9,7 @@ import type { HintKeeper } from "../../replica/hint-keeper.ts";
 import type { Minter } from "../../replica/minter.ts";
 import type { Peers } from "../../replica/peers.ts";
 import { LocalMerge } from "../../replica/local-merge.ts";
-import type { RecordRepairer } from "../../replica/record-merge.ts";
+import type { RecordRepairer, Storable } from "../../replica/record-merge.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { hintKey } from "../../storage/keyspace.ts";
 import type { RecordStore } from "../../storage/records/record-store.ts";
@@ -39,7 +39,7 @@ export interface CopyParts {
   readonly store: RecordStore;
   readonly repairer: RecordRepairer;
   readonly hints: HintKeeper;
-  readonly storable: () => OutcomeCode;
+  readonly storable: Storable;
   readonly clock: HybridClock;
   readonly limits: Limits;
 }

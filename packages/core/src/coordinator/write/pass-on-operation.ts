@@ -129,7 +129,7 @@ export class PassOnOperation extends CoordinatorOperation implements BudgetWaite
     const { placement, isRecovering, storable } = this.parts;
     if (isRecovering()) return "LOADING";
     const isOutdated = this.#sentEpoch < placement.sinceOf(slotOfRecordKey(this.#key));
-    return isOutdated || !this.#isReplica ? "EPOCH" : storable();
+    return isOutdated || !this.#isReplica ? "EPOCH" : storable(this.#key, this.#record);
   }
 
   get #isReplica(): boolean {

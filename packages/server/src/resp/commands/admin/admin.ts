@@ -129,6 +129,10 @@ const VERBS: ReadonlyMap<string, Verb> = new Map<string, Verb>([
   ]),
   ["MOVES", { word: "many", run: ({ frontend }, slot, _, words) => moves(frontend.member, slot, words) }],
   [
+    "ADVICE",
+    { word: "never", run: ({ frontend }, slot) => replyAnswer(slot, "ADVICE", frontend.member.advice()) },
+  ],
+  [
     "RING",
     { word: "never", run: ({ frontend }, slot) => replyAnswer(slot, "RING", ringOf(frontend.member)) },
   ],

@@ -38,6 +38,14 @@ const member = z.object({
 });
 
 /** What is to move until every member has its share. */
+/** `Advice` of core says what each kind means. */
+const advice = z.discriminatedUnion("kind", [
+  z.object({ kind: z.enum(["remove-lost", "abandon", "await-repair", "resume-moves"]), members: list(text) }),
+  z.object({ kind: z.literal("add-members"), region: text, count: number }),
+  z.object({ kind: z.literal("free-disk"), member: text }),
+  z.object({ kind: z.literal("step-refused"), member: text, code: text, text }),
+]);
+
 const moves = z.object({
   /** No partition begins to move. */
   isPaused: z.boolean(),
@@ -284,6 +292,8 @@ export const ADMIN_ANSWERS = {
   "PLACE-NAMESPACE": decided,
   /** Why keys would be without a quorum, as far as the one that answers can see, if the member named were away. */
   "RESTART-SAFE": z.object({ missing: list(text) }),
+  /** What an operator has to do, as far as the member that answers can see. */
+  ADVICE: list(advice),
   "ADD-REGION": list(regionState),
   REGIONS: list(regionState),
   "REMOVE-REGION": list(regionState),

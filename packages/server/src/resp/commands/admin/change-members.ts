@@ -16,13 +16,14 @@ import { isWord } from "../../session/command-table.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import { replyAnswer } from "./admin-copies.ts";
 import { membersOf } from "./members-of.ts";
+import { changeTimeoutMs } from "./change-timeout.ts";
 
 /** A member that is there already, at the same address, is no error: one that joins can ask again. */
 export function addMember(member: MemberApi, slot: ReplySlot, words: readonly Bytes[]): void {
   const change = changeOf(member, slot, ADD, words);
   if (change?.kind !== "add") return;
   slot.change(
-    (ended) => member.changeMembers(change, member.limits.timeoutMsDefault, ended),
+    (ended) => member.changeMembers(change, changeTimeoutMs(member), ended),
     () => {
       const id = named(member, change.wish.name)?.id ?? 0;
       const topology = topologyText(member.topology);
@@ -117,7 +118,7 @@ export function changeMembers(
   const change = changeOf(member, slot, verb, words);
   if (change === null) return;
   slot.change(
-    (ended) => member.changeMembers(change, member.limits.timeoutMsDefault, ended),
+    (ended) => member.changeMembers(change, changeTimeoutMs(member), ended),
     () => replyMoves(member, slot, null),
   );
 }

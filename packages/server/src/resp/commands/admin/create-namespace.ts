@@ -6,12 +6,14 @@ import { isWord } from "../../session/command-table.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import { replyAnswer } from "./admin-copies.ts";
 import { namespaceAnswer } from "./namespaces-of.ts";
+import { changeTimeoutMs } from "./change-timeout.ts";
 
 const USAGE =
   "ERR KV.ADMIN CREATE-NAMESPACE takes a name, then POLICY, N and REGIONS if wanted, each with a value";
 
 export function createNamespace(member: MemberApi, slot: ReplySlot, words: readonly Bytes[]): void {
-  const { replicasMax, timeoutMsDefault: timeoutMs } = member.limits;
+  const { replicasMax } = member.limits;
+  const timeoutMs = changeTimeoutMs(member);
   let policy = "siblings";
   let { n } = defaultNamespace(member.topology);
   let regions: readonly string[] | null = null;

@@ -14,6 +14,7 @@ import { argument, utf8 } from "../../session/arguments.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import { replyAnswer } from "./admin-copies.ts";
 import type { AdminAnswers } from "./answers.ts";
+import { changeTimeoutMs } from "./change-timeout.ts";
 
 export function namespacesOf(member: MemberApi): AdminAnswers["NAMESPACES"] {
   return member.topology.namespaces.map((info) => answerOf(member, info));
@@ -70,7 +71,7 @@ export function changeNamespace(
       ? { kind: "decide", namespace, region }
       : { kind: "place", namespace, regions: region.split(",") };
   slot.change(
-    (ended) => member.changeMembers(change, member.limits.timeoutMsDefault, ended),
+    (ended) => member.changeMembers(change, changeTimeoutMs(member), ended),
     () => {
       const info = find();
       if (info !== undefined) replyAnswer(slot, verb, answerOf(member, info));

@@ -4,6 +4,7 @@ import { argument, utf8 } from "../../session/arguments.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import { replyAnswer } from "./admin-copies.ts";
 import type { AdminAnswers } from "./answers.ts";
+import { changeTimeoutMs } from "./change-timeout.ts";
 
 export function regionsOf({ topology }: MemberApi): AdminAnswers["REGIONS"] {
   const { regions = [], members, replicas, announced = "" } = topology;
@@ -31,7 +32,7 @@ export function changeRegions(
   const kind = verb === "ADD-REGION" ? "add-region" : "remove-region";
   const change = { kind, region: utf8(argument(words, 0)) } as const;
   slot.change(
-    (ended) => member.changeMembers(change, member.limits.timeoutMsDefault, ended),
+    (ended) => member.changeMembers(change, changeTimeoutMs(member), ended),
     () => replyAnswer(slot, verb, regionsOf(member)),
   );
 }

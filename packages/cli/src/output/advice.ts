@@ -1,0 +1,29 @@
+/** Puts the advice of the members into words and commands. What to advise is decided in `core/src/member/advice.ts`. */
+import type { Advice } from "../client/advice.ts";
+
+/** What is wrong and what to do, in one paragraph. */
+export function adviceText(advice: Advice): string {
+  switch (advice.kind) {
+    case "remove-lost": {
+      const { members } = advice;
+      const name = members.length === 1 ? members.join() : "NAME";
+      const each = members.length === 1 ? "If it is lost for ever" : "For each that is lost for ever";
+      return `Start ${members.join(", ")}. ${each}, start a new member with --replace ${name}, or go on without it: kvorum member remove ${name} --lost`;
+    }
+    case "abandon":
+      return `Start ${advice.members.join(", ")}: too few members are left to decide changes. Only if none can ever return, see what would be lost: kvorum member abandon ${advice.members.join(" ")}`;
+    case "add-members": {
+      const members =
+        advice.count === 1 ? "a member on another host" : `members on ${advice.count} other hosts`;
+      return `Region ${advice.region} has too few hosts for all replicas of its keys. Add ${members}: kvorum start --config FILE --join HOST:PORT`;
+    }
+    case "await-repair":
+      return `Other members are copying what ${advice.members.join(", ")} had; until then some keys lack a replica. Watch it with: kvorum moves --wait`;
+    case "resume-moves":
+      return `Moves are paused, so no member copies what ${advice.members.join(", ")} had. Go on with: kvorum moves resume`;
+    case "free-disk":
+      return `The disk of ${advice.member} is down to its reserve (diskReserveBytes), so it takes no new values. Free space, delete keys, or add a member: kvorum start --config FILE --join HOST:PORT`;
+    case "step-refused":
+      return `${advice.member} cannot get the next step of a change decided, and keeps trying. ${advice.code}: ${advice.text}`;
+  }
+}

@@ -1,0 +1,108 @@
+/**
+ * Decides what an operator has to do when a cluster cannot get well by itself. `kvorum status` and `kvorum moves` print the advice
+ * as commands, and the simulator's operator follows it (`sim/src/storms/operator.ts`). A new kind needs a case in both.
+ */
+import type { OutcomeCode } from "../base/outcome.ts";
+import type { MemberId, MemberInfo } from "../model/member.ts";
+import type { Topology } from "../model/topology.ts";
+import { QUORUM, replicasNeeded } from "../quorum/needed.ts";
+import { hostCount } from "../ring/domains.ts";
+import { votersOf } from "../ring/placement.ts";
+import { fromAll, localMembers, regionNames } from "../ring/regions.ts";
+import { lostAmong } from "../topology/lost-replicas.ts";
+
+/** Plain data, ready for JSON. Members and regions are given by name, as commands take them. */
+export type Advice =
+  /** These members do not answer. Start them. If they are lost for ever, replace or remove them one by one. */
+  | { readonly kind: "remove-lost"; readonly members: readonly string[] }
+  /** The same, but too few members are left to decide a removal: if they are lost for ever, abandon all of them at once. */
+  | { readonly kind: "abandon"; readonly members: readonly string[] }
+  /** The region needs members on `count` more hosts before every key can have all its replicas again. */
+  | { readonly kind: "add-members"; readonly region: string; readonly count: number }
+  /** Other members are copying what these lost members had. */
+  | { readonly kind: "await-repair"; readonly members: readonly string[] }
+  /** The same, but moves are paused. */
+  | { readonly kind: "resume-moves"; readonly members: readonly string[] }
+  /** The disk of this member is down to its reserve. */
+  | { readonly kind: "free-disk"; readonly member: string }
+  /** This member has been proposing the next step of a change for some time, in vain. */
+  | ({ readonly kind: "step-refused"; readonly member: string } & StepRefusal);
+
+export interface StepRefusal {
+  readonly code: OutcomeCode;
+  readonly text: string;
+}
+
+/** What one member knows. */
+export interface AdviceSources {
+  readonly self: MemberId;
+  readonly topology: Topology;
+  /** Whether a peer answers at all, and whether it counts in quorums: one that recovers its data does not. */
+  readonly links: { linked(peer: MemberId): boolean; reachable(peer: MemberId): boolean };
+  readonly isRecovering: boolean;
+  readonly isDiskFull: boolean;
+  readonly refusal: StepRefusal | null;
+}
+
+/** In the order in which it is to be followed; empty when nothing needs an operator. */
+export function adviceOf(sources: AdviceSources): Advice[] {
+  const { self, topology, isDiskFull, refusal } = sources;
+  const member = topology.members.find(({ id }) => id === self)?.name ?? "";
+  return [
+    ...aboutSilentMembers(sources),
+    ...fromAll(topology).flatMap(aboutMissingReplicas),
+    ...(isDiskFull ? [{ kind: "free-disk", member } as const] : []),
+    ...(refusal === null ? [] : [{ kind: "step-refused", member, ...refusal } as const]),
+  ];
+}
+
+function aboutSilentMembers(sources: AdviceSources): Advice[] {
+  const { self, topology, links } = sources;
+  const isSilent = ({ id }: MemberInfo): boolean => id !== self && !links.linked(id);
+  const silent = topology.members.filter((member) => isExpected(member) && isSilent(member));
+  if (silent.length === 0) return [];
+  const isRegionGone = fromAll(topology).some((seen) =>
+    localMembers(seen).filter(isExpected).every(isSilent),
+  );
+  const kind = isRegionGone || !canDecide(sources) ? "abandon" : "remove-lost";
+  return [{ kind, members: namesOf(silent) }];
+}
+
+/** Whether any number of epochs can be decided. Each has a key of its own, which may be in any partition of the first region. */
+function canDecide({ self, topology, links, isRecovering }: AdviceSources): boolean {
+  const [deciding = topology] = fromAll(topology);
+  const lost = lostAmong(topology.members);
+  const counts = (id: MemberId): boolean => (id === self ? !isRecovering : links.reachable(id));
+  return deciding.preferenceLists.every((_, partition) => {
+    const { members, extra } = votersOf(deciding, partition, lost);
+    return (
+      members.length > extra && members.filter(counts).length >= replicasNeeded(QUORUM, members.length, extra)
+    );
+  });
+}
+
+/** Of the region that the topology is seen from. A region that is being removed needs no replicas any more. */
+function aboutMissingReplicas(topology: Topology): Advice[] {
+  const here = topology.regions?.find(({ id }) => id === topology.region);
+  const members = localMembers(topology);
+  const going = members.filter(
+    ({ id, state }) =>
+      state !== undefined && topology.preferenceLists.some(({ replicas }) => replicas.includes(id)),
+  );
+  if (going.length === 0 || here?.change?.kind === "leaves") return [];
+  const lost = namesOf(going.filter(({ state }) => state === "lost"));
+  const count = topology.replicas - hostCount(members.filter(({ state }) => state === undefined));
+  const region = here?.name ?? regionNames(topology)[0] ?? "";
+  const advice: Advice[] = count > 0 ? [{ kind: "add-members", region, count }] : [];
+  if (lost.length === 0) return advice;
+  if (topology.isPaused === true) return [...advice, { kind: "resume-moves", members: lost }];
+  return count > 0 ? advice : [{ kind: "await-repair", members: lost }];
+}
+
+function isExpected({ state }: MemberInfo): boolean {
+  return state === undefined || state === "leaves";
+}
+
+function namesOf(members: readonly MemberInfo[]): string[] {
+  return members.map(({ name }) => name);
+}

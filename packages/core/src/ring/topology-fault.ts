@@ -1,0 +1,111 @@
+/**
+ * Checks the structure of a topology that was read from a peer or from a disk, or is about to be proposed. The rest of core relies
+ * on these rules without checking them: a member that is listed three times in a partition would be a quorum by itself.
+ *
+ * Every state of a move passes. How evenly replicas are spread is not checked here; see `placement-check.ts`.
+ */
+import type { Limits } from "../config/limits.ts";
+import { CAS_MEMBER, type MemberId, unknownAddresses } from "../model/member.ts";
+import { type NamespaceInfo, SYSTEM_NAMESPACE } from "../model/namespace.ts";
+import type { PreferenceList, Region, Topology } from "../model/topology.ts";
+import { fromAll, localMembers } from "./regions.ts";
+import { isWhole, topologyProblems } from "./topology-problems.ts";
+import { lastIdOf, printable } from "./topology-text.ts";
+
+const REGION_ID_MAX = 0xffff;
+
+/** The first rule that the topology breaks, in words; null: it is sound. */
+export function topologyFault(topology: Topology, limits: Limits): string | null {
+  const { cluster, namespaces, replicas, preferenceLists, regions = [], epoch, decidesSince = 0 } = topology;
+  // Addresses are no part of a topology, and a new member may have those of one that is gone.
+  const members = topology.members.map((member) => ({ ...member, ...unknownAddresses(member.id) }));
+  const partitions = preferenceLists.length;
+  const lists = { cluster, members, namespaces, partitions, fallbacksMax: 0, replicas };
+  const [problem] = topologyProblems(lists, limits);
+  if (problem !== undefined) return problem.text;
+  if (!isWhole(replicas, 1, limits.replicasMax))
+    return `replicas is ${replicas}; it must be a whole number from 1 to ${limits.replicasMax}`;
+  if (!areNumbered(members, CAS_MEMBER - 1) || !isWhole(lastIdOf(topology), 1, CAS_MEMBER - 1))
+    return "the ids of the members are out of order or out of range";
+  if (!areNumbered(namespaces, SYSTEM_NAMESPACE - 1))
+    return "the ids of the namespaces are out of order or out of range";
+  if (!areNumbered(regions, REGION_ID_MAX) || !areDistinct(regions.map(({ name }) => name)))
+    return "the regions are out of order, or one is listed twice";
+  if (!isWhole(decidesSince, 0, epoch)) return `decides-since is ${decidesSince}, which is no epoch so far`;
+  return (
+    firstOf(regions, (region) => regionFault(topology, region)) ??
+    firstOf(namespaces, (namespace) => namespaceFault(topology, namespace)) ??
+    firstOf(fromAll(topology), listsFault)
+  );
+}
+
+function regionFault({ regions = [], epoch }: Topology, { id, name, change }: Region): string | null {
+  if (change === undefined) return null;
+  const { other, since, ready } = change;
+  const isSound =
+    other !== id && regions.some((each) => each.id === other) && isWhole(since, 1, epoch) && areIds(ready);
+  return isSound ? null : `the change of region ${printable(name)} names an unknown region, epoch or member`;
+}
+
+function namespaceFault({ epoch, regions: all = [] }: Topology, info: NamespaceInfo): string | null {
+  const { name, decision, change, regions = [] } = info;
+  // A region that has gone may still be named as the one that decided or had the data before.
+  const named = [...regions, decision?.region, decision?.from, change?.region, change?.other];
+  const epochs = [decision?.since, decision?.run, change?.since];
+  const isDecided =
+    decision === undefined || all.length === 0 || all.some(({ id }) => id === decision.region);
+  const isSound =
+    named.every((region = 0) => isWhole(region, 0, REGION_ID_MAX)) &&
+    epochs.every((since = 0) => isWhole(since, 0, epoch)) &&
+    areIds([...(decision?.ready ?? []), ...(change?.ready ?? [])]) &&
+    (isDecided || info.regions?.length === 0);
+  return isSound ? null : `namespace ${name} names an unknown region, epoch or member`;
+}
+
+/** Of the region that the topology is seen from. */
+function listsFault(topology: Topology): string | null {
+  const known = new Set(localMembers(topology).map(({ id }) => id));
+  return firstOf(topology.preferenceLists, (list, partition) => {
+    const fault = listFault(topology, known, list);
+    return fault === null ? null : `partition ${partition} ${fault}`;
+  });
+}
+
+function listFault(topology: Topology, known: ReadonlySet<MemberId>, list: PreferenceList): string | null {
+  const { replicas, fallbacks, guest, since = 1 } = list;
+  if (!isWhole(replicas.length, 1, topology.replicas))
+    return `has ${replicas.length} replicas; it must have 1 to ${topology.replicas}`;
+  const all = guest === undefined ? [...replicas, ...fallbacks] : [...replicas, ...fallbacks, guest.member];
+  const stranger = all.find((id) => !known.has(id));
+  if (stranger !== undefined) return `names ${stranger}, which is no member of its region`;
+  if (all.length > known.size || all.some((id, at) => all.indexOf(id) !== at)) return "names a member twice";
+  if (!isWhole(since, 1, topology.epoch))
+    return `has had its replicas since ${since}, which is no epoch so far`;
+  if (guest === undefined) return null;
+  const mayGrow = guest.stage !== "leaves" && replicas.length < topology.replicas;
+  const last = mayGrow ? replicas.length : replicas.length - 1;
+  return isWhole(guest.position, 0, last)
+    ? null
+    : `moves the replica at ${guest.position}, where it has none`;
+}
+
+/** Whether the ids ascend, from 1 to `most`. */
+function areNumbered(entries: readonly { readonly id: number }[], most: number): boolean {
+  return entries.every(({ id }, at) => isWhole(id, (entries[at - 1]?.id ?? 0) + 1, most));
+}
+
+function areIds(ids: readonly MemberId[]): boolean {
+  return ids.every((id) => isWhole(id, 1, CAS_MEMBER - 1));
+}
+
+function areDistinct(names: readonly string[]): boolean {
+  return new Set(names).size === names.length;
+}
+
+function firstOf<T>(items: readonly T[], faultOf: (item: T, at: number) => string | null): string | null {
+  for (const [at, item] of items.entries()) {
+    const fault = faultOf(item, at);
+    if (fault !== null) return fault;
+  }
+  return null;
+}

@@ -1,0 +1,144 @@
+/** Topologies that a member with a bug, or a damaged disk, might present as the next one. */
+import fc from "fast-check";
+import { expect, test } from "vitest";
+import { DEFAULT_LIMITS } from "../config/limits.ts";
+import type { Topology } from "../model/topology.ts";
+import { topologyText } from "../ring/topology-text.ts";
+import { saveLatestTopologyText } from "../storage/metadata-store.ts";
+import { Goals, balanced } from "../topology/balance.ts";
+import { afterChange } from "../topology/member-change.ts";
+import { followedBy, relationOf } from "../topology/succession.ts";
+import { TestCluster } from "./cluster.fixture.ts";
+
+const firstList = (line: string) => (text: string) => text.replace(/^list .*$/m, line);
+
+/** Each changes the sound text of epoch 2 of a cluster of three. */
+const DAMAGES: readonly (readonly [fault: string, damage: (text: string) => string])[] = [
+  ["names 9, which is no member", firstList("list 1,2,9 -")],
+  ["names a member twice", firstList("list 1,1,1 -")],
+  ["names a member twice", firstList("list 1,2,3 - 1 3:0:joins")],
+  ["names NaN", firstList("list 1,2,NaN -")],
+  ["moves the replica at 3", firstList("list 1,2 - 1 3:3:joins")],
+  ["since 3, which is no epoch so far", firstList("list 1,2,3 - 3 -")],
+  ["has 3 replicas; it must have 1 to 2", (text) => text.replace("replicas 3", "replicas 2")],
+  ["replicas is 0", (text) => text.replace("replicas 3", "replicas 0")],
+  [
+    "must be a power of two",
+    (text) =>
+      text.replace(/\nlist .*$/, "").replace(/partitions (\d+)/, (_, n) => `partitions ${Number(n) - 1}`),
+  ],
+  ["the namespace default is missing", (text) => text.replaceAll(/\nnamespace .*/g, "")],
+  ["has n 2, which no namespace had before", (text) => text.replace(/(namespace .*) 3/, "$1 2")],
+  ["ids of the namespaces", (text) => text.replace("namespace 1 ", "namespace 65535 ")],
+  ["two members have the id 1", (text) => text.replace("member 2 ", "member 1 ")],
+  ["of the cluster other", (text) => text.replace("cluster test", "cluster other")],
+];
+
+test.each(DAMAGES)("a topology from a peer is refused and harms nothing: %s", (fault, damage) => {
+  const cluster = new TestCluster(3);
+  const text = damage(topologyText(followedBy(cluster.topology, {})));
+  expect(relationOf(cluster.topology, text)).toEqual({
+    kind: "other",
+    fault: expect.stringContaining(fault) as string,
+  });
+  expect(cluster.at(1).member?.onTopology(text)).toBe("other");
+  cluster.run(100);
+  expect(cluster.at(1).notices).toContain("topology-unsound");
+  cluster.restart(1);
+  cluster.run(1_000);
+  expect([cluster.at(1).member?.topology.epoch, cluster.at(1).fatals]).toEqual([1, []]);
+  expect(cluster.set(1, "key", "one", { w: 3 }).code).toBe("OK");
+});
+
+test("a member does not start with an unsound topology from its disk", () => {
+  const cluster = new TestCluster(3);
+  const text = firstList("list 1,1,1 -")(topologyText(followedBy(cluster.topology, {})));
+  saveLatestTopologyText(cluster.at(1).storage, text, { onStored: () => undefined, onRows: () => undefined });
+  cluster.run(100);
+  cluster.restart(1);
+  cluster.run(100);
+  expect([cluster.at(1).member, cluster.at(1).fatals]).toEqual([null, ["topology-unreadable"]]);
+});
+
+/** A later topology in which partitions move. */
+function moving(first: Topology): Topology {
+  const next = afterChange(first, { kind: "weigh", member: 1, weight: 1_000 }, DEFAULT_LIMITS);
+  if (next?.ok !== true) throw new Error("a member can be weighed");
+  const options = { goals: new Goals(DEFAULT_LIMITS.fallbacksMax), atOnce: 4, isReachable: () => true };
+  return balanced(next.topology, options) ?? next.topology;
+}
+
+const WORDS = [
+  "0",
+  "1",
+  "2",
+  "3",
+  "4",
+  "5",
+  "9",
+  "-1",
+  "1.5",
+  "NaN",
+  "65535",
+  "4294967295",
+  "joins",
+  "leaves",
+];
+const mutation = fc.record({
+  // The head of a text is short, and each of its lines is of another kind.
+  line: fc.oneof(fc.nat(20), fc.nat()),
+  word: fc.nat(),
+  into: fc.oneof(
+    { weight: 8, arbitrary: fc.constantFrom(...WORDS) },
+    fc.constantFrom("no line", "line twice"),
+  ),
+});
+
+function mutated(text: string, { line, word, into }: { line: number; word: number; into: string }): string {
+  const lines = text.split("\n");
+  const at = line % lines.length;
+  const old = lines[at] ?? "";
+  if (into.includes(" ")) return lines.toSpliced(at, 1, ...(into === "no line" ? [] : [old, old])).join("\n");
+  // Words and their separators alternate, and the first word says what kind of line it is.
+  const parts = old.split(/([ ,:])/);
+  return lines.with(at, parts.with(2 + 2 * (word % ((parts.length - 1) / 2)), into).join("")).join("\n");
+}
+
+/** Judged without the code that checks topologies. */
+function hasSoundQuorums({ members, preferenceLists, namespaces }: Topology): boolean {
+  const ids = new Set(members.map(({ id }) => id));
+  return (
+    namespaces.length > 0 &&
+    Number.isInteger(Math.log2(preferenceLists.length)) &&
+    preferenceLists.every(({ replicas, guest }) => {
+      const counted = [...replicas, ...(guest === undefined ? [] : [guest.member])];
+      return (
+        replicas.length > 0 && new Set(counted).size === counted.length && counted.every((id) => ids.has(id))
+      );
+    })
+  );
+}
+
+test.each([
+  [4, 1],
+  [8, 2],
+])("%i members in %i regions refuse a mutated topology, or can work with it", (members, regions) => {
+  const { topology: first } = new TestCluster(members, {}, "siblings", regions);
+  const sound = topologyText(moving(first));
+  expect(relationOf(first, sound).kind).toBe("newer");
+  fc.assert(
+    fc.property(fc.array(mutation, { minLength: 1, maxLength: 2 }), (mutations) => {
+      const text = mutations.reduce(mutated, sound);
+      const relation = relationOf(first, text);
+      if (relation.kind !== "newer") return;
+      expect(hasSoundQuorums(relation.topology)).toBe(true);
+      // An assertion of core would throw here.
+      const cluster = new TestCluster(members, {}, "siblings", regions);
+      cluster.at(2).member?.onTopology(text);
+      cluster.run(100);
+      expect(cluster.set(2, "key", "one").code).toBe("OK");
+    }),
+    // A case that is adopted takes tens of milliseconds.
+    { numRuns: Math.ceil(Number(process.env["KVORUM_PROPERTY_RUNS"]) / 4) },
+  );
+});

@@ -1,0 +1,91 @@
+/** What becomes of partitions whose replicas are on members that were given up as lost. */
+import type { MemberId, MemberInfo } from "../model/member.ts";
+import type { Epoch, PreferenceList, Topology } from "../model/topology.ts";
+import { candidatesOf, hostCount } from "../ring/domains.ts";
+import { withArrived } from "../ring/placement.ts";
+import { rebalance } from "../ring/rebalance.ts";
+
+/**
+ * The preference lists of one region in the epoch that declares members lost. `members` are those of the region, with their new
+ * states.
+ *
+ * A lost member keeps its place until a move has put another member there, so quorums keep their size. Only a partition without
+ * any replica left begins anew at once, because each partition must be able to decide the epochs that follow.
+ */
+export function listsAfterLoss(
+  { preferenceLists: lists, replicas: copies }: Topology,
+  members: readonly MemberInfo[],
+  fallbacksMax: number,
+  epoch: Epoch,
+): readonly PreferenceList[] {
+  const lost = lostAmong(members);
+  const isGone = ({ replicas }: PreferenceList): boolean => replicas.every((id) => lost.has(id));
+  const anew = lists.some(isGone) ? placedAnew(lists, members, copies, fallbacksMax) : [];
+  return lists.map((list, partition) => {
+    const { replicas, fallbacks, guest } = list;
+    const hasGuest = guest !== undefined && !lost.has(guest.member);
+    if (isGone(list)) {
+      const next = hasGuest
+        ? { replicas: withArrived(replicas, guest), fallbacks }
+        : (anew[partition] ?? list);
+      return { ...withoutGuest(next), since: epoch };
+    }
+    if (guest === undefined) return list;
+    // The repair comes first: any other move would enlarge quorums that have no replica to spare.
+    const isRepair = lost.has(replicas[guest.position] ?? 0);
+    const isInTheWay = guest.stage === "fills" && !isRepair && replicas.some((id) => lost.has(id));
+    return hasGuest && !isInTheWay ? list : withoutGuest(list);
+  });
+}
+
+function placedAnew(
+  lists: readonly PreferenceList[],
+  members: readonly MemberInfo[],
+  copies: number,
+  fallbacksMax: number,
+): readonly PreferenceList[] {
+  const staying = members.filter(({ state }) => state === undefined);
+  if (hostCount(staying) >= copies)
+    return rebalance({ members: candidatesOf(staying), lists, copies, fallbacksMax });
+  const leaving = members.filter(({ state }) => state === "leaves");
+  return withLostReplaced(lists, members, staying.length > 0 ? staying : leaving);
+}
+
+/**
+ * The best placement while a region has fewer hosts than keys have replicas: each of `takers` takes the place of a lost replica
+ * wherever its host has none yet. Two of three replicas are a quorum, so keys are served before the last host is there.
+ */
+export function withLostReplaced(
+  lists: readonly PreferenceList[],
+  members: readonly MemberInfo[],
+  takers: readonly MemberInfo[],
+): readonly PreferenceList[] {
+  const lost = lostAmong(members);
+  const hostOf = new Map(members.map(({ id, host }) => [id, host]));
+  const taken = new Map<MemberId, number>();
+  const loadOf = ({ id, weight }: MemberInfo): number => (taken.get(id) ?? 0) / weight;
+  return lists.map((list) => {
+    const replicas = [...list.replicas];
+    for (const [position, replica] of list.replicas.entries()) {
+      if (!lost.has(replica)) continue;
+      const hosts = new Set(replicas.filter((id) => !lost.has(id)).map((id) => hostOf.get(id)));
+      const [taker] = takers.filter(({ host }) => !hosts.has(host)).toSorted((a, b) => loadOf(a) - loadOf(b));
+      if (taker === undefined) break;
+      replicas[position] = taker.id;
+      taken.set(taker.id, (taken.get(taker.id) ?? 0) + 1);
+    }
+    const isFallback = (id: MemberId): boolean =>
+      !replicas.includes(id) && takers.some((taker) => taker.id === id);
+    return { ...list, replicas, fallbacks: list.fallbacks.filter(isFallback) };
+  });
+}
+
+/** The ids of the members that were given up. */
+export function lostAmong(members: readonly MemberInfo[]): ReadonlySet<MemberId> {
+  return new Set(members.filter(({ state }) => state === "lost").map(({ id }) => id));
+}
+
+/** Cancels the move of a partition. This is safe at any stage: each quorum of a move contains one of the listed replicas. */
+export function withoutGuest({ replicas, fallbacks, since = 1 }: PreferenceList): PreferenceList {
+  return { replicas, fallbacks, since };
+}

@@ -1,0 +1,261 @@
+/** Disasters from which the advised commands must lead back to a serving cluster, and repairs that must not make them worse. */
+import * as core from "@kvorum/core";
+import type { ConditionalRequest, ConditionalResult, MemberId, PreferenceList } from "@kvorum/core";
+import { describe, expect, test } from "vitest";
+import { patch } from "../mutants/mutant.ts";
+import { loadPatchedCore } from "../mutants/patched-core.ts";
+import { SETTLING_MS_MAX, followAdvice, join } from "../storms/operator.ts";
+import { Script } from "../storms/script.ts";
+import { keyBytes, keyText } from "../workloads/key-bytes.ts";
+import type { CoreCode } from "../world/core-code.ts";
+import type { WorldOptions } from "../world/options.ts";
+import type { World } from "../world/world.ts";
+import { testPlanted } from "./planted.fixture.ts";
+
+const SPARES = 3;
+const KEYS = Array.from({ length: 24 }, (_, i) => `key-${i}`);
+
+/** A cluster with a value and a counter for each key. `probe` checks that both are served, and that nothing was lost. */
+class Site {
+  readonly script: Script;
+  readonly world: World;
+  readonly #written = new Map<string, number>();
+  readonly #counted = new Map<string, number>();
+
+  constructor(code: CoreCode, members: number, limits: Partial<WorldOptions["limits"]> = {}) {
+    const change = { replicas: 3, spares: SPARES, partitions: 16 };
+    const calm = new Script({ members: members + SPARES, code, change }).world.options.limits;
+    this.script = new Script({
+      members: members + SPARES,
+      code,
+      change: { ...change, limits: { ...calm, ...limits } },
+    });
+    this.world = this.script.world;
+    this.world.boot();
+    this.until(() => this.world.isWhole(this.world.memberIds));
+  }
+
+  until(isSo: () => boolean): void {
+    if (!this.world.passUntil(SETTLING_MS_MAX, isSo)) throw new Error(`it never comes to ${String(isSo)}`);
+  }
+
+  conditional(at: MemberId, key: string, wish: Partial<ConditionalRequest>): ConditionalResult {
+    const results: ConditionalResult[] = [];
+    this.script.conditional(at, key, wish, (result) => results.push(result));
+    while (results[0] === undefined) this.world.pass(1);
+    return results[0];
+  }
+
+  /** What is wrong, in words. One client asks, so each counter must grow by one each time. */
+  probe(at: MemberId, replicas = 2): string[] {
+    return KEYS.flatMap((key) => {
+      const read = this.script.ended(this.script.get(at, key));
+      const write = this.script.ended(this.script.put(at, key, { replicas }));
+      const sum = this.conditional(at, `${key}-count`, {
+        change: "increment",
+        value: keyBytes("1"),
+        want: "after",
+      });
+      const [before, count] = [this.#written.get(key), (this.#counted.get(key) ?? 0) + 1];
+      this.#written.set(key, write.id);
+      this.#counted.set(key, count);
+      if ([read.code, write.code, sum.code].some((code) => code !== "OK"))
+        return [`${key} is not served: ${read.code}, ${write.code}, ${sum.code}`];
+      if (before !== undefined && !read.values.includes(before)) return [`${key} has lost a write`];
+      const said = keyText(sum.bytes ?? keyBytes(""));
+      return said === String(count) ? [] : [`the counter of ${key} is ${said}, not ${count}`];
+    });
+  }
+
+  lose(...members: readonly MemberId[]): void {
+    for (const id of members) this.world.member(id).loseDisk();
+    this.world.pass(2_000);
+  }
+
+  adviceAt(member: MemberId): readonly core.Advice[] {
+    return this.world.member(member).process?.api?.advice() ?? [];
+  }
+}
+
+/** Whether the move to a newcomer has come so far in a partition. */
+const STAGES = {
+  added: () => true,
+  fills: ({ guest }, id) => guest?.member === id && guest.stage === "fills",
+  joins: ({ guest }, id) => guest?.member === id && guest.stage === "joins",
+  arrived: ({ replicas }, id) => replicas.includes(id),
+} satisfies Record<string, (list: PreferenceList, newcomer: MemberId) => boolean>;
+
+type Stage = keyof typeof STAGES;
+
+/** A newcomer dies for good. Every key had a quorum before it came, so every key must have one throughout. */
+function newcomerDies(
+  code: CoreCode,
+  members: number,
+  isReplacing: boolean,
+  stage: Stage,
+): readonly string[] {
+  const site = new Site(code, members);
+  const { world } = site;
+  const newcomer = members + 1;
+  const problems = site.probe(1);
+  if (isReplacing) site.lose(3);
+  problems.push(...site.probe(2));
+  join(world, world.member(1), isReplacing ? 3 : null);
+  site.until(
+    () =>
+      world.memberIds.includes(newcomer) &&
+      world.latestTopology.preferenceLists.some((list) => STAGES[stage](list, newcomer)),
+  );
+  site.lose(newcomer);
+  problems.push(...site.probe(1));
+  if (problems.length > 0) return problems;
+  expect(site.adviceAt(2)[0]).toEqual({ kind: "remove-lost", members: [`member-${newcomer}`] });
+  return [...followAdvice(world, stage === "joins"), ...site.probe(2, 3)];
+}
+
+describe.each([3, 5])("of %i members", (members) => {
+  describe.each([false, true])("with one that is replaced: %s", (isReplacing) => {
+    test.each(["added", "fills", "joins", "arrived"] as const)("the newcomer dies in stage %s", (stage) => {
+      expect(newcomerDies(core, members, isReplacing, stage)).toEqual([]);
+    });
+  });
+});
+
+test("what is written while a lost replica is replaced outlives the loss of another one", () => {
+  const site = new Site(core, 3);
+  const { world } = site;
+  site.lose(3);
+  join(world, world.member(1), 3);
+  site.until(() => world.latestTopology.preferenceLists.some((list) => STAGES.joins(list, 4)));
+  expect(site.probe(1)).toEqual([]);
+  expect(followAdvice(world, true)).toEqual([]);
+  site.lose(1);
+  expect(site.probe(4)).toEqual([]);
+});
+
+/** Each partition keeps a replica. That has every write, since all replicas were asked for. */
+function majorityLost(code: CoreCode, members: number, lost: readonly MemberId[]): readonly string[] {
+  const site = new Site(code, members);
+  const problems = site.probe(1, 3);
+  site.lose(...lost);
+  problems.push(...followAdvice(site.world, false));
+  return problems.length > 0 ? problems : site.probe(site.world.memberIds[0] ?? 1, 3);
+}
+
+test.each([
+  [3, [1, 2]],
+  [5, [2, 4]],
+])("of %i members, %j are lost", (members, lost) => {
+  expect(majorityLost(core, members, lost)).toEqual([]);
+});
+
+test.each([
+  [3, [2, 3]],
+  [5, [3, 4, 5]],
+  [5, [2, 3, 4, 5]],
+])("of %i members, %j are abandoned, and keys are served as soon as there are two hosts", (members, lost) => {
+  const site = new Site(core, members);
+  const { world } = site;
+  site.lose(...lost);
+  expect(site.adviceAt(1)).toEqual([{ kind: "abandon", members: lost.map((id) => `member-${id}`) }]);
+  const api = world.member(1).process?.api;
+  api?.changeMembers({ kind: "abandon", members: lost }, 3_000, () => undefined);
+  world.pass(1_000);
+  const count = 3 - (members - lost.length);
+  expect(site.adviceAt(1)).toEqual([{ kind: "add-members", region: "local", count }]);
+  if (count === 2) join(world, world.member(1));
+  const isServed = ({ replicas }: PreferenceList) => replicas.filter((id) => !lost.includes(id)).length === 2;
+  site.until(() => world.latestTopology.preferenceLists.every(isServed));
+  world.pass(1_000);
+  expect(site.probe(1)).toEqual([]);
+  expect([...followAdvice(world, false), ...site.probe(1, 3)]).toEqual([]);
+});
+
+test.each([1, 2])("a cluster of %i loses a newcomer while that counts in its quorums", (members) => {
+  const site = new Site(core, members);
+  const { world } = site;
+  expect(site.probe(1)).toEqual([]);
+  join(world, world.member(1));
+  site.until(() => world.latestTopology.preferenceLists.some((list) => STAGES.joins(list, members + 1)));
+  site.lose(members + 1);
+  expect([...followAdvice(world, false), ...site.probe(1)]).toEqual([]);
+});
+
+/** All disks are down to their reserve, and one of them got there first, so replicas differ. */
+function disksAtReserve(code: CoreCode): readonly string[] {
+  const site = new Site(code, 3);
+  const { world, script } = site;
+  world.member(3).isAtReserve = true;
+  const problems = site.probe(1);
+  for (const id of [1, 2]) world.member(id).isAtReserve = true;
+  expect(site.adviceAt(2)).toEqual([{ kind: "free-disk", member: "member-2" }]);
+  expect(script.ended(script.put(1, "key-0")).code).toBe("DISKFULL");
+  expect(site.conditional(2, "key-0-count", { change: "put", value: keyBytes("7") }).code).toBe("DISKFULL");
+  const deletes = [
+    script.ended(script.remove(1, "key-1")),
+    site.conditional(2, "key-1-count", { change: "delete" }),
+  ];
+  problems.push(...deletes.flatMap(({ code: said }) => (said === "OK" ? [] : [`a delete ends in ${said}`])));
+  join(world, world.member(1));
+  const hasShare = (): boolean =>
+    world.isSettled(world.memberIds) &&
+    world.latestTopology.preferenceLists.some(({ replicas }) => replicas.includes(4));
+  if (!world.passUntil(60_000, hasShare)) return [...problems, "the new member does not get its share"];
+  const found = KEYS.filter((key) => script.ended(script.get(4, key)).values.length > 0);
+  expect(found).toEqual(KEYS.filter((key) => key !== "key-1"));
+  return problems;
+}
+
+test("the last part of the reserve is kept from deletes too", () => {
+  const { world, script } = new Site(core, 3);
+  script.ok(script.put(1, "key-0"));
+  for (const id of world.memberIds) world.member(id).disk.isFull = true;
+  expect(script.ended(script.remove(1, "key-0")).code).toBe("DISKFULL");
+});
+
+test("limits for clients do not bind the topology", () => {
+  const site = new Site(core, 3, { valueBytesMax: 100, keyBytesMax: 4 });
+  join(site.world, site.world.member(1));
+  expect(followAdvice(site.world, false)).toEqual([]);
+  expect(site.world.memberIds).toEqual([1, 2, 3, 4]);
+});
+
+test("a step that is refused for long is reported, until it is not refused any more", () => {
+  const site = new Site(core, 3);
+  const { world, script } = site;
+  join(world, world.member(1));
+  site.until(() => world.latestTopology.preferenceLists.some((list) => STAGES.fills(list, 4)));
+  for (const id of [1, 2, 3]) world.member(id).disk.isFull = true;
+  world.pass(10_000);
+  expect(site.adviceAt(4)).toMatchObject([{ kind: "step-refused", member: "member-4", code: "DISKFULL" }]);
+  expect(script.reported("step-refused")).toBe(1);
+  for (const id of [1, 2, 3]) world.member(id).disk.isFull = false;
+  expect(followAdvice(world, false)).toEqual([]);
+});
+
+test("a step that would make an unsound topology is not proposed, and is reported", async () => {
+  const twice = patch("topology/balance.js", "member === undefined ? replicas : [...replicas, member]", "[]");
+  const site = new Site(await loadPatchedCore([twice]), 5);
+  join(site.world, site.world.member(1));
+  site.world.pass(10_000);
+  expect(JSON.stringify(site.adviceAt(1))).toMatch(/step-refused.*names a member twice/);
+  expect(site.probe(1)).toEqual([]);
+});
+
+testPlanted([
+  {
+    bug: "a member that replaces a lost one is needed for quorums before it has arrived",
+    patches: [patch("ring/placement.js", 'replaced?.state === "lost"', "false")],
+    run: (code) => newcomerDies(code, 3, true, "joins"),
+  },
+  {
+    bug: "the advice is to remove members one by one, though too few are left to decide that",
+    patches: [patch("member/advice.js", "isRegionGone || !canDecide(sources)", "isRegionGone")],
+    run: (code) => majorityLost(code, 3, [2, 3]),
+  },
+  {
+    bug: "a full disk refuses the repairs without which a partition cannot move",
+    patches: [patch("member/admission.js", "guest?.member === sender", "false")],
+    run: disksAtReserve,
+  },
+]);

@@ -1,0 +1,189 @@
+/** Disasters in a cluster of three, and the commands that docs/operating.md and `kvorum status` give for each. */
+import assert from "node:assert/strict";
+import { rmSync, writeFileSync } from "node:fs";
+import { claimPorts, eventually } from "@kvorum/testkit";
+import { Redis } from "ioredis";
+import { afterAll, afterEach, beforeEach, expect, test } from "vitest";
+import { type Ended, type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
+
+const HOST = "127.0.0.1";
+const FOUNDERS = [1, 2, 3];
+const KEYS = Array.from({ length: 100 }, (_, i) => `key-${i}`);
+const SETTLED = "Every member has its share of the data.\n";
+/** More than any disk has free. */
+const AT_RESERVE = `limits: { diskReserveBytes: ${2 ** 50} }\n`;
+
+const ports = await claimPorts();
+afterAll(() => ports.release());
+
+interface Machine {
+  /** Which block of ports it has; by default that of its number. */
+  readonly at?: number;
+  /** More lines of its configuration, and more options of `kvorum start`. */
+  readonly lines?: string;
+  readonly options?: readonly string[];
+}
+
+/** Members `m1`, `m2` and so on. The first three found the cluster, and all others join it. */
+class Site {
+  readonly shop = new Workshop();
+  readonly #running = new Map<number, Running>();
+  readonly #clients: Redis[] = [];
+
+  async found(lines = ""): Promise<void> {
+    await Promise.all(FOUNDERS.map((id) => this.start(id, { lines })));
+    await this.becomesHealthy();
+    const client = this.client(1);
+    await client.call("KV.DEFAULTS", "W", "all");
+    await Promise.all(KEYS.map((key) => client.set(key, key)));
+  }
+
+  begin(id: number, { at = id, lines = "", options = [] }: Machine = {}): Running {
+    const listed = FOUNDERS.includes(id)
+      ? `self: ${id}\nmembers:\n${FOUNDERS.map((each) => memberLine(each, each)).join("")}`
+      : `join: ["${HOST}:${ports.base + 1}"]\nmembers:\n${memberLine(id, at)}`;
+    const path = this.shop.path(`m${id}-${at}.yaml`);
+    writeFileSync(path, `cluster: orchard\ndir: ${this.shop.path(`m${id}-${at}`)}\n${listed}${lines}`);
+    return this.shop.begin(["start", "--config", path, ...options]);
+  }
+
+  async start(id: number, machine: Machine = {}): Promise<void> {
+    const running = this.begin(id, machine);
+    this.#running.set(id, running);
+    await running.says(`m${id} is ready`);
+  }
+
+  async stop(id: number): Promise<void> {
+    await this.#running.get(id)?.stop("SIGKILL");
+  }
+
+  async lose(id: number): Promise<void> {
+    await this.stop(id);
+    rmSync(this.shop.path(`m${id}-${id}`), { recursive: true });
+  }
+
+  kvorum(...words: string[]): Promise<Ended> {
+    return this.shop.run(...words, "--server", `${HOST}:${ports.base + 1}`);
+  }
+
+  /** Waits until `kvorum status` says this, and returns what matches. */
+  async advises(advice: RegExp): Promise<string> {
+    let said = "";
+    await eventually(async () => {
+      const { out } = await this.kvorum("status");
+      const text = out.replaceAll(/\n {3,}/g, " ");
+      assert.match(text, advice);
+      said = advice.exec(text)?.[0] ?? "";
+    });
+    return said;
+  }
+
+  async becomesHealthy(): Promise<void> {
+    await eventually(async () => {
+      const { code, out } = await this.kvorum("status");
+      assert.equal(code, 0, out);
+    });
+  }
+
+  async movesEnd(...joining: string[]): Promise<void> {
+    assert.equal((await this.kvorum("moves", "--wait", ...joining)).out, SETTLED);
+  }
+
+  client(at: number): Redis {
+    const client = new Redis(ports.base + at, HOST);
+    client.on("error", () => undefined);
+    this.#clients.push(client);
+    return client;
+  }
+
+  /** Each key has its value, and takes plain and conditional writes. */
+  async servesAll(at: number): Promise<void> {
+    const client = this.client(at);
+    await client.call("KV.DEFAULTS", "TIMEOUT", "60000");
+    assert.deepEqual(await Promise.all(KEYS.map((key) => client.get(key))), KEYS);
+    await Promise.all(KEYS.flatMap((key) => [client.set(key, key), client.incr(`${key}-count`)]));
+  }
+
+  dispose(): void {
+    for (const client of this.#clients) client.disconnect();
+    this.shop.dispose();
+  }
+}
+
+function memberLine(id: number, at: number): string {
+  const [resp, http, peer] = [0, 100, 200].map((offset) => `"${HOST}:${ports.base + at + offset}"`);
+  return `  - { id: ${id}, name: m${id}, host: h${id}, resp: ${resp}, http: ${http}, peer: ${peer} }\n`;
+}
+
+let site: Site;
+beforeEach(() => void (site = new Site()));
+afterEach(async () => {
+  await Promise.all([1, 2, 3, 4, 5].map((id) => site.stop(id)));
+  site.dispose();
+});
+
+test("a lost majority: two of three", async () => {
+  await site.found();
+  await Promise.all([site.lose(2), site.lose(3)]);
+  const [, ...abandon] = (await site.advises(/kvorum member abandon m2 m3/)).split(" ");
+  const early = await site.begin(4).ended;
+  expect(early.err).toMatch(/QUORUM[^]*kvorum status says what to do/);
+  expect((await site.kvorum(...abandon)).out).toContain("add --yes");
+  expect((await site.kvorum(...abandon, "--yes")).out).toContain("Add members on 2 other hosts");
+  await site.start(4);
+  expect((await site.kvorum("moves", "--wait", "m4")).out).toContain("Add a member on another host");
+  await site.servesAll(4);
+  await site.start(5);
+  await site.movesEnd("m5");
+  await site.becomesHealthy();
+  await site.stop(1);
+  await site.servesAll(5);
+});
+
+test("a lost machine: its successor dies during the move, and the next one has its address", async () => {
+  await site.found();
+  await site.lose(3);
+  await site.advises(/--replace m3/);
+  const client = site.client(1);
+  const starting = site.begin(4, { options: ["--replace", "m3"] });
+  // Epoch 2 adds the member, in 3 it fills, and in 4 it joins. No pause between the looks: that stage is short.
+  for (let epoch = 0; epoch < 4 && starting.child.exitCode === null;)
+    ({ epoch } = JSON.parse(String(await client.call("KV.ADMIN", "STATUS"))) as { epoch: number });
+  expect((await starting.stop("SIGKILL")).code).toBeNull();
+  await site.advises(/--replace m4/);
+  await site.servesAll(2);
+  await site.start(5, { at: 4, options: ["--replace", "m4"] });
+  await site.movesEnd("m5");
+  await site.becomesHealthy();
+  await site.stop(1);
+  await site.servesAll(4);
+});
+
+test("full disks: keys can be deleted, and a member can be added", async () => {
+  await site.found();
+  await Promise.all(FOUNDERS.map((id) => site.stop(id)));
+  await Promise.all(FOUNDERS.map((id) => site.start(id, { lines: AT_RESERVE })));
+  await site.advises(/The disk of m3 is down to its reserve/);
+  const client = site.client(2);
+  await expect(client.set("key-0", "more")).rejects.toThrow("DISKFULL");
+  expect(await client.del("key-0")).toBe(1);
+  await site.start(4);
+  await site.movesEnd("m4");
+  const newcomer = site.client(4);
+  expect(await Promise.all(KEYS.map((key) => newcomer.get(key)))).toEqual([null, ...KEYS.slice(1)]);
+});
+
+test("small limits for clients; then a member that joined loses its machine", async () => {
+  const lines = "limits: { valueBytesMax: 1024 }\n";
+  await site.found(lines);
+  await site.start(4, { lines });
+  await site.movesEnd("m4");
+  const double = await site.begin(4, { at: 5, lines }).ended;
+  expect(double.err).toContain("there is a member m4 already, and it runs at");
+  await site.lose(4);
+  await site.advises(/Start m4/);
+  await site.start(4, { at: 5, lines });
+  expect((await site.kvorum("restart-safe", "--wait")).code).toBe(0);
+  await site.becomesHealthy();
+  await site.servesAll(5);
+});
