@@ -19,6 +19,7 @@ import { addMembers } from "./commands/members.ts";
 import { addMoves } from "./commands/moves.ts";
 import { addNamespaces } from "./commands/namespaces.ts";
 import { addPartitions } from "./commands/partitions.ts";
+import { addRecovery } from "./commands/recovery.ts";
 import { addRegion } from "./commands/region.ts";
 import { addRestartSafe } from "./commands/restart-safe.ts";
 import { addRing } from "./commands/ring.ts";
@@ -112,6 +113,7 @@ function build(terminal: Terminal, done: (code: ExitCode) => void): Command {
   addStatus(program, terminal, done);
   addMembers(program, terminal);
   addMember(program, terminal);
+  addRecovery(program, terminal);
   addRegion(program, terminal);
   addMoves(program, terminal);
   addRing(program, terminal);

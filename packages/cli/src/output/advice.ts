@@ -21,6 +21,8 @@ export function adviceText(advice: Advice): string {
       return `Other members are copying what ${advice.members.join(", ")} had; until then some keys lack a replica. Watch it with: kvorum moves --wait`;
     case "resume-moves":
       return `Moves are paused, so no member copies what ${advice.members.join(", ")} had. Go on with: kvorum moves resume`;
+    case "keep-copy":
+      return `${advice.member} may have the last copy of ${advice.partitions} partitions. If no member has newer data, keep it; keys that were deleted since the copy was made may return: kvorum recovery keep --yes`;
     case "free-disk":
       return `The disk of ${advice.member} is down to its reserve (diskReserveBytes), so it takes no new values. Free space, delete keys, or add a member: kvorum start --config FILE --join HOST:PORT`;
     case "step-refused":

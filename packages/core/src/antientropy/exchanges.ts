@@ -7,10 +7,12 @@
 import type { MemberId, MemberInfo } from "../model/member.ts";
 import type { Random } from "../ports/random.ts";
 import { localMembers } from "../ring/regions.ts";
+import type { OutcomeCode } from "../base/outcome.ts";
 import { Timer } from "../base/timer-wheel.ts";
 import { AcceptorFetch, type AcceptorFetchParts } from "./acceptor-fetch.ts";
 import { Exchange, type ExchangeParts, type ExchangeResult, type ExchangeHandler } from "./exchange.ts";
-import { ForgottenCheck, type ForgottenCheckParts } from "./forgotten-check.ts";
+import type { ForgetServer } from "./forget-server.ts";
+import { learnOrders } from "./order-fetch.ts";
 import { comparedPartitions, sharedPartitions } from "./tree-parts.ts";
 
 /** What has come of the exchanges that this member began with one peer. */
@@ -38,11 +40,14 @@ export interface Verified {
   readonly ageMs: number | null;
 }
 
-export interface ExchangesParts extends ExchangeParts, AcceptorFetchParts, ForgottenCheckParts {
+export interface ExchangesParts extends ExchangeParts, AcceptorFetchParts {
+  readonly forgetServer: ForgetServer;
+  /** The directory may hold what others have forgotten, so nothing is compared. See `restore-check.ts`. */
+  readonly isOutdated: () => boolean;
   /** This member may lack data that it had acknowledged, or have an older state of it. */
   readonly isRecovering: () => boolean;
   readonly random: Random;
-  readonly hints: ForgottenCheckParts["hints"] & { isCatchingUp(target: MemberId): boolean };
+  readonly hints: { isCatchingUp(target: MemberId): boolean };
   /** This member lacks data: exchanges follow each other at once. */
   readonly isBehind: () => boolean;
 }
@@ -70,8 +75,6 @@ class Partner {
   beganMs = -Infinity;
   /** What its acceptor has accepted is to be fetched before records are compared. */
   mustFetch = false;
-  /** It has forgotten nothing that this member may still hold. */
-  isCurrent = false;
   exchanges = 0;
   different = 0;
   repaired = 0;
@@ -94,10 +97,6 @@ class Partner {
 export class Exchanges extends Timer implements ExchangeHandler {
   readonly #parts: ExchangesParts;
   #partners: readonly Partner[] = [];
-  /** Members of other regions. All of this one may have been restored, and then they alone know what was forgotten. */
-  #elsewhere: readonly Partner[] = [];
-  /** They have to be met before this member shares anything, unless they are away for long. */
-  #awaitsAll = false;
   #current: Partner | null = null;
   #startedMs = 0;
   /** How many partitions there are. */
@@ -137,9 +136,16 @@ export class Exchanges extends Timer implements ExchangeHandler {
       return partner;
     });
     this.#partners = partners.filter(({ partitions }) => partitions.size > 0);
-    this.#elsewhere = topology.members
-      .filter((info) => !local.includes(info) && info.state !== "left" && info.state !== "lost")
-      .map((info) => this.#elsewhere.find(({ peer }) => peer === info.id) ?? new Partner(info));
+  }
+
+  /** Members with which this one shares a partition. */
+  get peers(): MemberId[] {
+    return this.#partners.map(({ peer }) => peer);
+  }
+
+  /** The next exchange begins now. */
+  hurry(): void {
+    this.#parts.timers.after(this, 0);
   }
 
   /** What this peer's acceptor has accepted comes with the next exchange. */
@@ -160,18 +166,15 @@ export class Exchanges extends Timer implements ExchangeHandler {
     return (partner?.sound.get(partition) ?? -Infinity) >= sinceMs;
   }
 
-  /** This member may have lost records, and what its acceptor had accepted. `isMet`: by all others that are not away for long. */
-  recover(isMet: boolean): void {
-    this.#awaitsAll = !isMet;
+  /** This member may have lost records, and what its acceptor had accepted. */
+  recover(): void {
     for (const partner of this.#partners) partner.mustFetch = true;
-    for (const partner of [...this.#partners, ...this.#elsewhere]) partner.isCurrent = false;
     this.#later();
   }
 
   override onTimer(nowMs: number): void {
-    const { peers, hashTrees, forgetServer } = this.#parts;
-    const unchecked = this.#unchecked();
-    const due = unchecked.length > 0 && !forgetServer.isFresh ? unchecked : this.#partners;
+    const { peers, hashTrees, isOutdated } = this.#parts;
+    const due = isOutdated() ? [] : this.#partners;
     const able = due.filter((partner) => peers.linked(partner.peer) && !this.#isEarly(partner, nowMs));
     const [next] = able.toSorted((a, b) => a.beganMs - b.beganMs);
     if (next === undefined || this.#current !== null || hashTrees.trees.unknown > 0) {
@@ -182,54 +185,25 @@ export class Exchanges extends Timer implements ExchangeHandler {
     next.isSound = peers.reachable(next.peer);
     next.exchanges++;
     this.#current = next;
-    if (unchecked.includes(next)) this.#check(next);
-    else if (next.mustFetch) this.#fetch(next);
+    if (next.mustFetch) this.#fetch(next);
     else new Exchange(this.#parts, next.peer, this).start();
-  }
-
-  /** Whether other members may have forgotten what this one still holds. Then it shares nothing. */
-  isOutdated(): boolean {
-    return this.#unchecked().length > 0;
-  }
-
-  /** Whether this member may be about to remove all that it has. Until it knows, it must not acknowledge anything. */
-  mayRemoveAll(): boolean {
-    return !this.#parts.forgetServer.isFresh && this.isOutdated();
-  }
-
-  /**
-   * Those that have not said yet what they have forgotten. With one that has not, another may be as old as this member: it
-   * removes what is forgotten when it hears of that, and must not get it back from here.
-   */
-  #unchecked(): readonly Partner[] {
-    if (!this.#parts.isRecovering()) return [];
-    return [...this.#partners, ...this.#uncheckedElsewhere(this.#awaitsAll)].filter(
-      ({ isCurrent }) => !isCurrent,
-    );
-  }
-
-  #uncheckedElsewhere(withAway: boolean): readonly Partner[] {
-    const { peers, forgetServer } = this.#parts;
-    const isAwaited = ({ peer, isCurrent }: Partner): boolean =>
-      !isCurrent && (withAway || peers.linked(peer));
-    return forgetServer.isFresh ? [] : this.#elsewhere.filter(isAwaited);
-  }
-
-  #check(partner: Partner): void {
-    new ForgottenCheck(this.#parts, partner.peer, (code) => {
-      partner.isCurrent = code === "OK";
-      this.onExchanged(partner.peer, { code: "LOADING", inSync: [], different: 0, repaired: 0, bytes: 0 });
-    }).start();
   }
 
   /** Before records are compared: what an acceptor lets go of is in its member's record. */
   #fetch(partner: Partner): void {
+    const { forgetServer, isRecovering } = this.#parts;
+    const { peer } = partner;
     // A call of `fetchFrom` from now on wants a fetch that begins later.
     partner.mustFetch = false;
-    new AcceptorFetch(this.#parts, partner.peer, (code) => {
+    const fetched = (code: OutcomeCode): void => {
       partner.mustFetch ||= code !== "OK";
-      if (code === "OK") new Exchange(this.#parts, partner.peer, this).start();
-      else this.onExchanged(partner.peer, { code, inSync: [], different: 0, repaired: 0, bytes: 0 });
+      if (code === "OK") new Exchange(this.#parts, peer, this).start();
+      else this.onExchanged(peer, { code, inSync: [], different: 0, repaired: 0, bytes: 0 });
+    };
+    new AcceptorFetch(this.#parts, peer, (code) => {
+      // A recovering member takes the orders over at the end: until then its directory has to show how old it is.
+      if (code !== "OK" || isRecovering()) fetched(code);
+      else learnOrders(this.#parts, forgetServer, peer, fetched);
     }).start();
   }
 
@@ -275,8 +249,7 @@ export class Exchanges extends Timer implements ExchangeHandler {
 
   /**
    * Members with which not every shared partition was proven by an exchange that began since then. What one of the two hands over
-   * may be gone there already, and the member in its place has it. And those of other regions that can be reached and have not said
-   * what they have forgotten.
+   * may be gone there already, and the member in its place has it.
    */
   unequalSince(sinceMs: number): MemberId[] {
     const { isEmptied, topology } = this.#parts;
@@ -286,8 +259,7 @@ export class Exchanges extends Timer implements ExchangeHandler {
     };
     const isUnequal = ({ peer, verified, partitions }: Partner): boolean =>
       [...partitions].some((each) => (verified.get(each) ?? -Infinity) < sinceMs && !isLeftBy(each, peer));
-    const unequal = this.#partners.filter(isUnequal);
-    return [...unequal, ...this.#uncheckedElsewhere(false)].map(({ peer }) => peer);
+    return this.#partners.filter(isUnequal).map(({ peer }) => peer);
   }
 
   /** Of a partition that this member is a replica of: one for each other replica. */

@@ -1,131 +1,126 @@
 /**
- * What a directory knows of orders to forget, by the member that gives them. Each order follows a question that all members
- * have answered, and goes by the clock of that question. A member asks one question after the other. So a directory that has
- * answered the question of an order holds nothing live that was forgotten then, whether or not the order has reached it.
+ * What a data directory knows about forgetting: the questions that it answered, and the orders to forget that were given.
+ *
+ * An order goes by the clock of the first question of its round, and a member asks one question after the other. A directory
+ * that answered that question already had the tombstones, so it cannot bring back what the order removed. A directory that did
+ * not is *outdated*. Orders spread from member to member, so that members who join later can recognise an outdated copy too.
  */
 import { ByteReader } from "../base/byte-reader.ts";
 import { ByteWriter } from "../base/byte-writer.ts";
 import type { Bytes } from "../base/bytes.ts";
 import type { MemberId } from "../model/member.ts";
-import type { RegionId } from "../model/topology.ts";
+import type { Epoch, RegionId } from "../model/topology.ts";
 
-interface Clocks {
-  /** The last question that was answered here. */
-  answered: number;
-  /** The question of the last order that is known here. */
-  forgotten: number;
-}
+/** By the member that asks: the latest clock. */
+type Clocks = Map<MemberId, number>;
 
 /** In place of a member: all of them. */
 const ANYONE: MemberId = 0;
-const ENTRY_BYTES = 20;
-/** Earlier releases stored the clock of the last order alone, without the member that gave it. */
-const LAST_ORDER_BYTES = 8;
 
 export class ForgetClocks {
-  readonly #clocks = new Map<MemberId, Clocks>();
+  readonly #answered: Clocks = new Map();
+  /** By the region whose members were asked. An order says nothing about directories of regions that were not. */
+  readonly #orders = new Map<RegionId, Clocks>();
+  /** The epoch in which the directory was last known to hold all of its partitions; 0: it may hold none. */
+  intactEpoch: Epoch = 0;
+  /**
+   * The clock at which any member last began a recovery in which some partition had no intact replica; 0: never. The cluster
+   * may lack keys since then that older copies of directories still have.
+   */
+  lastLoss = 0;
+  /** The directory has records of partitions that are not its own any more, and their replicas may lack them. */
+  hasStrays = false;
 
-  /** The latest order that is known here; 0: none. */
-  get latest(): number {
-    return Math.max(0, ...[...this.#clocks.values()].map(({ forgotten }) => forgotten));
+  /** A clock at which the directory was still in use. */
+  get lastUse(): number {
+    return Math.max(0, ...this.#answered.values());
+  }
+
+  /** The latest order that members of this region were asked about; 0: none. */
+  latestOrder(region: RegionId): number {
+    return Math.max(0, ...(this.#orders.get(region)?.values() ?? []));
   }
 
   answeredTo(member: MemberId): number {
-    return this.#clocks.get(member)?.answered ?? 0;
+    return this.#answered.get(member) ?? 0;
   }
 
   noteAnswered(member: MemberId, clock: number): void {
-    this.#note(member, { answered: clock, forgotten: 0 });
+    raise(this.#answered, member, clock);
   }
 
-  noteOrder(member: MemberId, clock: number): void {
-    this.#note(member, { answered: 0, forgotten: clock });
-  }
-
-  /** The directory had nothing at this clock: as if it had answered all questions until then. */
-  noteEmpty(clock: number): void {
+  /** The directory holds nothing that was forgotten until this clock: as if it had answered all questions until then. */
+  noteCurrent(clock: number): void {
     this.noteAnswered(ANYONE, clock);
   }
 
-  /** Takes over the orders that another directory knows. */
-  noteOrdersOf(other: ForgetClocks): void {
-    for (const [member, { forgotten }] of other.#clocks) this.noteOrder(member, forgotten);
+  noteOrder(region: RegionId, member: MemberId, clock: number): void {
+    const orders = this.#orders.get(region) ?? new Map<MemberId, number>();
+    this.#orders.set(region, orders);
+    raise(orders, member, clock);
   }
 
-  /** Whether the questions of all orders that the other knows were answered here. */
-  coversOrdersOf(other: ForgetClocks): boolean {
+  /** Takes over what another directory knows of the cluster's history. */
+  learn(other: ForgetClocks): void {
+    this.lastLoss = Math.max(this.lastLoss, other.lastLoss);
+    for (const [region, orders] of other.#orders)
+      for (const [member, clock] of orders) this.noteOrder(region, member, clock);
+  }
+
+  /** Whether `other` knows an order whose first question this directory, of this region, has not answered. */
+  isOutdatedBy(other: ForgetClocks, region: RegionId): boolean {
     const always = this.answeredTo(ANYONE);
-    return [...other.#clocks].every(
-      ([member, { forgotten }]) => forgotten <= Math.max(always, this.answeredTo(member)),
+    return [...(other.#orders.get(region) ?? [])].some(
+      ([member, clock]) => clock > Math.max(always, this.answeredTo(member)),
     );
   }
 
-  /** Of each member: id u32, answered u64, forgotten u64. */
+  /**
+   * Intact epoch u32, last loss u64, strays u8, the answers, then for each region its id u32 and its orders. Answers and orders
+   * are a count u32, and as often member u32 and clock u64.
+   */
   encode(): Bytes {
-    const writer = new ByteWriter(this.#clocks.size * ENTRY_BYTES);
-    for (const [member, { answered, forgotten }] of this.#clocks) {
-      writer.u32(member);
-      writer.u64(answered);
-      writer.u64(forgotten);
+    const all = [this.#answered, ...this.#orders.values()];
+    const writer = new ByteWriter(all.reduce((sum, { size }) => sum + 8 + 12 * size, 13));
+    writer.u32(this.intactEpoch);
+    writer.u64(this.lastLoss);
+    writer.u8(this.hasStrays ? 1 : 0);
+    writeClocks(writer, this.#answered);
+    for (const [region, orders] of this.#orders) {
+      writer.u32(region);
+      writeClocks(writer, orders);
     }
     return writer.copy();
   }
 
-  /** Adds what was encoded. False: the bytes make no sense. */
-  read(bytes: Bytes): boolean {
+  /** Null: the bytes make no sense. */
+  static decode(bytes: Bytes): ForgetClocks | null {
     const reader = new ByteReader(bytes);
-    if (bytes.length === LAST_ORDER_BYTES) {
-      const clock = reader.u64();
-      this.#note(ANYONE, { answered: clock, forgotten: clock });
+    const clocks = new ForgetClocks();
+    clocks.intactEpoch = reader.u32();
+    clocks.lastLoss = reader.u64();
+    clocks.hasStrays = reader.u8() === 1;
+    readClocks(reader, (member, clock) => clocks.noteAnswered(member, clock));
+    while (reader.left > 0 && !reader.failed) {
+      const region = reader.u32();
+      readClocks(reader, (member, clock) => clocks.noteOrder(region, member, clock));
     }
-    while (reader.left > 0) this.#note(reader.u32(), { answered: reader.u64(), forgotten: reader.u64() });
-    return reader.complete;
-  }
-
-  #note(member: MemberId, { answered, forgotten }: Clocks): void {
-    const known = this.#clocks.get(member) ?? { answered: 0, forgotten: 0 };
-    known.answered = Math.max(known.answered, answered);
-    known.forgotten = Math.max(known.forgotten, forgotten);
-    this.#clocks.set(member, known);
+    return reader.complete ? clocks : null;
   }
 }
 
-/**
- * Orders by the other regions whose members were asked. If all members of such a region are restored, none of them knows what
- * was forgotten since. Orders that they were not asked about would make them remove all that they have.
- */
-export class RegionOrders {
-  readonly #regions = new Map<RegionId, ForgetClocks>();
+function raise(clocks: Clocks, member: MemberId, clock: number): void {
+  clocks.set(member, Math.max(clocks.get(member) ?? 0, clock));
+}
 
-  of(region: RegionId): ForgetClocks {
-    return this.#regions.get(region) ?? new ForgetClocks();
+function writeClocks(writer: ByteWriter, clocks: Clocks): void {
+  writer.u32(clocks.size);
+  for (const [member, clock] of clocks) {
+    writer.u32(member);
+    writer.u64(clock);
   }
+}
 
-  noteOrder(region: RegionId, member: MemberId, clock: number): void {
-    const clocks = this.of(region);
-    clocks.noteOrder(member, clock);
-    this.#regions.set(region, clocks);
-  }
-
-  /** Of each region: id u32, then what its clocks encode (u32 length). */
-  encode(): Bytes {
-    const rows = [...this.#regions].map(([region, clocks]) => ({ region, clocks: clocks.encode() }));
-    const writer = new ByteWriter(rows.reduce((sum, { clocks }) => sum + 8 + clocks.length, 0));
-    for (const { region, clocks } of rows) {
-      writer.u32(region);
-      writer.u32(clocks.length);
-      writer.bytes(clocks);
-    }
-    return writer.copy();
-  }
-
-  /** Adds what was encoded, as far as it makes sense. */
-  read(bytes: Bytes): void {
-    const reader = new ByteReader(bytes);
-    while (reader.left > 0) {
-      const region = reader.u32();
-      const clocks = this.of(region);
-      if (clocks.read(reader.bytes(reader.u32()))) this.#regions.set(region, clocks);
-    }
-  }
+function readClocks(reader: ByteReader, note: (member: MemberId, clock: number) => void): void {
+  for (let left = reader.u32(); left > 0 && !reader.failed; left--) note(reader.u32(), reader.u64());
 }

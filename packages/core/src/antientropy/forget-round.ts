@@ -10,7 +10,13 @@ import type { Peers } from "../replica/peers.ts";
 import { HLC_TICKS } from "../version/hlc.ts";
 import { encodeTree } from "../wire/encode-trees.ts";
 import { othersWith } from "./forget-scope.ts";
-import { type ForgetServer, type Forgettable, readForgettable, writeForgettable } from "./forget-server.ts";
+import {
+  type ForgetServer,
+  type Forgettable,
+  NOT_REPAIRED,
+  readForgettable,
+  writeForgettable,
+} from "./forget-server.ts";
 import { FORGET, FORGETTABLE } from "./tree-parts.ts";
 
 export interface ForgetRoundParts extends OperationParts {
@@ -26,6 +32,8 @@ export interface ForgetRoundParts extends OperationParts {
 const ANSWER_MS = 10_000;
 /** What has just been written reaches all replicas before they are asked. */
 const SETTLING_MS = 1_000;
+/** While replicas are not repaired, the second question is repeated so often in each `recordAgeMsMax`. */
+const ASKS_PER_WAIT = 8;
 const TWO_32 = 2 ** 32;
 
 /** What it does, in this order. */
@@ -43,10 +51,11 @@ export class ForgetRound extends Operation<ForgetRoundParts> {
   #awaited = new Set<MemberId>();
   /** By place: all have said yes so far. */
   #agreed: boolean[] = [];
-  /** The clocks of the first question and of the last, and when all had answered the first. */
+  /** The clock of the first question. */
   #first = 0;
-  #asked = 0;
+  /** When all had answered the first question: by the hybrid clock, and by the timers. */
   #heard = 0;
+  #heardMs = 0;
 
   /** `namespace`: one that the records are of. Those of others have to be in the same regions. */
   constructor(
@@ -91,6 +100,7 @@ export class ForgetRound extends Operation<ForgetRoundParts> {
     if (step === "settle") timers.after(this, SETTLING_MS);
     else if (step === "wait") {
       this.#heard = clock.reading();
+      this.#heardMs = timers.nowMs();
       this.#packed = writeForgettable(this.#items);
       this.#items = [];
       this.#wait();
@@ -127,10 +137,11 @@ export class ForgetRound extends Operation<ForgetRoundParts> {
     this.#awaited = new Set([self, ...others.map(({ id }) => id)]);
     this.register();
     timers.after(this, ANSWER_MS);
-    if (!isOrder) this.#asked = server.nextQuestion();
-    const question = { asker: self, clock: this.#asked, since: this.#first };
-    if (this.#first === 0) this.#first = this.#asked;
-    const ids = [...halves(question.clock), ...(isOrder ? [] : halves(question.since))];
+    const clock = isOrder ? this.#first : server.nextQuestion();
+    const waitedMs = this.#first === 0 ? 0 : Math.min(Math.floor(timers.nowMs() - this.#heardMs), TWO_32 - 1);
+    const question = { asker: self, clock, since: this.#first, waitedMs };
+    if (this.#first === 0) this.#first = clock;
+    const ids = [...halves(clock), ...(isOrder ? [] : [...halves(question.since), waitedMs])];
     const deadline = this.deadlineClock(ANSWER_MS);
     // An order is for all of them: one that recovers may have asked others already what they have forgotten.
     const isComplete = others.every(({ id }) => peers.reachable(id));
@@ -152,6 +163,10 @@ export class ForgetRound extends Operation<ForgetRoundParts> {
 
   #onAnswers(member: MemberId, code: OutcomeCode, answers: Uint8Array): void {
     if (!this.#awaited.delete(member)) return;
+    if (code === NOT_REPAIRED && STEPS[this.#step] === "ask again") {
+      this.#askLater();
+      return;
+    }
     if (code !== "OK" || answers.length !== this.#items.length) {
       this.#end(0);
       return;
@@ -163,6 +178,18 @@ export class ForgetRound extends Operation<ForgetRoundParts> {
     this.#letNextAsk();
     if (STEPS[this.#step] === "forget") this.#end(this.#items.length);
     else this.#next();
+  }
+
+  /** The first question stands. Beginning anew would never end where repairs take longer than the wait between questions. */
+  #askLater(): void {
+    const { timers, limits } = this.parts;
+    this.retire();
+    this.#awaited.clear();
+    this.#step--;
+    this.#packed = writeForgettable(this.#items);
+    this.#items = [];
+    timers.after(this, limits.recordAgeMsMax / ASKS_PER_WAIT);
+    this.#letNextAsk();
   }
 
   #end(forgotten: number): void {

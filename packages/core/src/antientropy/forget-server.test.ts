@@ -39,7 +39,7 @@ class World extends OneReplica {
     let answer = "none";
     this.server.ask(
       [ITEM],
-      { asker: 1, clock: 9, since },
+      { asker: 1, clock: 9, since, waitedMs: 0 },
       (code, answers) => (answer = `${code} ${answers.join()}`),
     );
     while (this.storage.pump());
@@ -90,7 +90,7 @@ test("what a member was told to forget last is not undone by a question that com
   next.start();
   const codes: string[] = [];
   // Of records that it does not hold, it need not read anything.
-  next.ask([], { asker: 1, clock: 9, since: 0 }, (code) => codes.push(code));
+  next.ask([], { asker: 1, clock: 9, since: 0, waitedMs: 0 }, (code) => codes.push(code));
   while (storage.pump());
   const last = new ForgetServer(parts);
   last.start();
@@ -101,12 +101,12 @@ test("what a member was told to forget last is not undone by a question that com
 test("a directory that was new after an order has nothing to remove because of it, also after a restart", () => {
   const { parts, storage, clock } = new World(null);
   const early = new ForgetClocks();
-  early.noteOrder(2, clock.reading());
+  early.noteOrder(0, 2, clock.reading());
   const isAsLate = [true, false].map((isNewDirectory) => {
     const server = new ForgetServer({ ...parts, isNewDirectory });
     server.start();
     while (storage.pump());
-    return server.isAsLateAs(early);
+    return !server.clocks.isOutdatedBy(early, 0);
   });
   expect(isAsLate).toEqual([true, true]);
 });
@@ -161,7 +161,7 @@ test("a member that has started since the first question says nothing to the sec
   while (world.storage.pump());
   const codes = [9, 10].map((since) => {
     let said = "";
-    next.ask([], { asker: 1, clock: 11, since }, (code) => (said = code));
+    next.ask([], { asker: 1, clock: 11, since, waitedMs: 0 }, (code) => (said = code));
     while (world.storage.pump());
     return said;
   });

@@ -8,7 +8,7 @@ import { type Bytes, EMPTY_BYTES, copyBytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { Limits } from "../config/limits.ts";
 import type { MemberId } from "../model/member.ts";
-import type { RegionId, Topology } from "../model/topology.ts";
+import type { Topology } from "../model/topology.ts";
 import { type AcceptorState, NEW_ACCEPTOR } from "../paxos/acceptor-row.ts";
 import { isBallot } from "../paxos/ballot.ts";
 import type { Storage } from "../ports/storage.ts";
@@ -23,7 +23,7 @@ import { canForget, withoutClaims } from "../version/forgetting.ts";
 import { HLC_TICKS, type HybridClock } from "../version/hlc.ts";
 import { contextOf, isHeadOnly } from "../version/record.ts";
 import { versionCount } from "../version/record-layout.ts";
-import { ForgetClocks, RegionOrders } from "./forget-clocks.ts";
+import { ForgetClocks } from "./forget-clocks.ts";
 import { isAskedIn } from "./forget-scope.ts";
 
 /** A record, and claims that nothing live in it needs. */
@@ -48,20 +48,29 @@ export interface ForgetServerParts {
   };
   readonly storable: () => OutcomeCode;
   readonly isRecovering: () => boolean;
+  /** Whether all that this member held so many ms ago has reached all replicas since. */
+  readonly isRepairedWithin: (ms: number) => boolean;
   /** There was nothing in it when this member started. */
   readonly isNewDirectory: boolean;
 }
 
-/** Given by `asker`, who asked last at this clock. */
+/** Given by `asker`, whose first question about these records had this clock. */
 export interface Order {
   readonly asker: MemberId;
   readonly clock: number;
 }
 
-/** `since`: the clock of the question before; 0: this is the first. */
-export interface Question extends Order {
+export interface Question {
+  readonly asker: MemberId;
+  readonly clock: number;
+  /** The clock of the first question about these records; 0: this is the first. */
   readonly since: number;
+  /** Time since all members had answered that one. */
+  readonly waitedMs: number;
 }
+
+/** The answer of a member whose replicas have not been repaired since the first question. The asker asks again later. */
+export const NOT_REPAIRED: OutcomeCode = "QUORUM";
 
 /** One byte for each, 1: yes. */
 export type ForgetAnswer = (code: OutcomeCode, answers: Uint8Array) => void;
@@ -73,8 +82,6 @@ const HEADS_SUFFICE = 0;
 const WHOLE = 1;
 /** As `ForgetClocks` writes it. */
 const FORGOTTEN_KEY = metadataKey("forgotten");
-/** As `RegionOrders` writes it. */
-const ELSEWHERE_KEY = metadataKey("forgotten elsewhere");
 
 /** Key (u16 length) and claims (u16 length) of each. */
 export function writeForgettable(items: readonly Forgettable[]): Bytes {
@@ -107,37 +114,33 @@ export function readForgettable(bytes: Bytes): Forgettable[] | null {
 
 export class ForgetServer {
   readonly #parts: ForgetServerParts;
-  readonly #clocks = new ForgetClocks();
+  /** What the directory knows about forgetting, once `isLoaded`. Whoever changes it calls `save`. */
+  clocks = new ForgetClocks();
   /** The same when this member started. */
-  readonly #before = new ForgetClocks();
-  readonly #elsewhere = new RegionOrders();
+  #before = new ForgetClocks();
   /** The clock of the last order to forget. */
   forgotten = 0;
-  /** What the directory knows of orders has been read. */
   isLoaded = false;
-  /** Since this member started there was nothing in the directory: what it has was copied, and is no older than its sources. */
-  isFresh: boolean;
 
   constructor(parts: ForgetServerParts) {
     this.#parts = parts;
-    this.isFresh = parts.isNewDirectory;
   }
 
   start(): void {
-    const { storage, clock, isNewDirectory } = this.#parts;
-    const onElsewhere = (_: number, __: unknown, ___: unknown, [row]: readonly (Bytes | null)[]): void =>
-      this.#elsewhere.read(row ?? EMPTY_BYTES);
-    storage.get(ELSEWHERE_KEY, { onStored: () => undefined, onRows: onElsewhere }, 0);
+    const { self, topology, storage, clock, isNewDirectory } = this.#parts;
+    const region = topology.region ?? 0;
     const onRows = (_: number, error: unknown, __: unknown, [row]: readonly (Bytes | null)[]): void => {
-      const isRead = error === null && this.#clocks.read(row ?? EMPTY_BYTES);
-      this.#before.read(row ?? EMPTY_BYTES);
-      // What cannot be read may be as late as now: a member that recovers then copies more than it has to.
-      if (!isRead) this.#clocks.noteOrder(this.#parts.self, clock.reading());
+      const stored = row ? ForgetClocks.decode(row) : null;
+      this.clocks = stored ?? this.clocks;
+      this.#before = (row ? ForgetClocks.decode(row) : null) ?? this.#before;
+      const isUnreadable = error !== null || (Boolean(row) && stored === null);
+      // An unreadable row may have held an order as late as now. Restored members then count as outdated, which is the safe side.
+      if (isUnreadable) this.clocks.noteOrder(region, self, clock.reading());
       this.isLoaded = true;
-      this.forgotten = this.#clocks.latest;
-      if (!isRead || row || !isNewDirectory) return;
-      this.#clocks.noteEmpty(clock.reading());
-      this.#save(() => undefined);
+      this.forgotten = this.clocks.latestOrder(region);
+      if (isUnreadable || row || !isNewDirectory) return;
+      this.clocks.noteCurrent(clock.reading());
+      this.save(() => undefined);
     };
     storage.get(FORGOTTEN_KEY, { onStored: () => undefined, onRows }, 0);
   }
@@ -145,53 +148,46 @@ export class ForgetServer {
   /** The clock of this member's next question: later than that of any before. */
   nextQuestion(): number {
     const { self, clock } = this.#parts;
-    const next = Math.max(clock.reading(), this.#clocks.answeredTo(self) + 1);
+    const next = Math.max(clock.reading(), this.clocks.answeredTo(self) + 1);
     // What happens here from now on is later.
     clock.observe(next);
     return next;
   }
 
-  /** For a peer of this region that recovers: what this directory knows of orders that the peer was asked about. */
-  known(region: RegionId): Bytes {
-    const { topology } = this.#parts;
-    const isHere = region === (topology.region ?? 0);
-    return (isHere ? this.#clocks : this.#elsewhere.of(region)).encode();
-  }
-
-  /** Whether this directory holds nothing live that was forgotten by an order that a peer knows. */
-  isAsLateAs(peer: ForgetClocks): boolean {
-    return this.#clocks.coversOrdersOf(peer);
-  }
-
-  /** Takes over what a peer knows of orders. `isEmpty`: all that was here has been removed. `ended`: it is durable. */
-  adopt(peer: ForgetClocks, isEmpty: boolean, ended: () => void): void {
-    this.#clocks.noteOrdersOf(peer);
-    this.isFresh ||= isEmpty;
-    if (isEmpty) this.#clocks.noteEmpty(Math.max(this.#parts.clock.reading(), peer.latest));
-    this.#save(ended);
-  }
-
-  /** `ended`: it is durable, with all that was appended before. */
-  #save(ended: () => void): void {
-    this.forgotten = this.#clocks.latest;
-    const handler = { onStored: ended, onRows: () => undefined };
-    this.#parts.storage.append(FORGOTTEN_KEY, this.#clocks.encode(), "fsync", handler, 0);
+  /** `ended`: the clocks are durable, with all that was appended before. `isIntact`: the directory holds all of its partitions. */
+  save(ended: () => void, isIntact = !this.#parts.isRecovering()): void {
+    const { topology, storage } = this.#parts;
+    const { regions = [], region = 0, epoch } = topology;
+    if (isIntact && regions.find(({ id }) => id === region)?.change?.kind !== "fills")
+      this.clocks.intactEpoch = epoch;
+    this.forgotten = this.clocks.latestOrder(region);
+    storage.append(
+      FORGOTTEN_KEY,
+      this.clocks.encode(),
+      "fsync",
+      { onStored: ended, onRows: () => undefined },
+      0,
+    );
   }
 
   /**
    * Whether it claims all of this, has nothing live of it, and keeps no copy in place of a replica; and, if it was asked
    * before at the clock `since`, has kept none since then. What it says rests on what is synced.
    */
-  ask(items: readonly Forgettable[], { asker, clock, since }: Question, ended: ForgetAnswer): void {
+  ask(items: readonly Forgettable[], { asker, clock, since, waitedMs }: Question, ended: ForgetAnswer): void {
     const code = this.#parts.hints.isKnown ? this.#able(items) : "LOADING";
     // What was kept before a restart is not remembered.
     if (code !== "OK" || (since > 0 && this.#before.answeredTo(asker) >= since)) {
       ended(code === "OK" ? "CONFLICT" : code, new Uint8Array(0));
       return;
     }
+    if (since > 0 && !this.#parts.isRepairedWithin(waitedMs)) {
+      ended(NOT_REPAIRED, new Uint8Array(0));
+      return;
+    }
     this.#each(items, since > 0 ? "ask again" : "ask", since, (answers) => {
-      this.#clocks.noteAnswered(asker, clock);
-      this.#save(() => ended("OK", answers));
+      this.clocks.noteAnswered(asker, clock);
+      this.save(() => ended("OK", answers));
     });
   }
 
@@ -202,21 +198,17 @@ export class ForgetServer {
       ended(code, new Uint8Array(0));
       return;
     }
-    this.#clocks.noteOrder(asker, clock);
-    this.#noteElsewhere(items, asker, clock);
-    this.#save(() => undefined);
+    for (const region of this.#regionsAsked(items)) this.clocks.noteOrder(region, asker, clock);
+    this.save(() => undefined);
     this.#each(items, "forget", 0, (answers) => ended("OK", answers));
   }
 
-  /** All of these are in the same regions. On disk no later than what is appended next. */
-  #noteElsewhere([item]: readonly Forgettable[], asker: MemberId, clock: number): void {
-    const { topology, placement, storage } = this.#parts;
+  /** The records of one order are all in the same regions. */
+  #regionsAsked([item]: readonly Forgettable[]): number[] {
+    const { topology, placement } = this.#parts;
     const info = item === undefined ? null : placement.namespace(namespaceOfRecordKey(item.storageKey));
-    const regions = otherRegions(topology).filter(({ id }) => info !== null && isAskedIn(info, id));
-    if (regions.length === 0) return;
-    for (const { id } of regions) this.#elsewhere.noteOrder(id, asker, clock);
-    const handler = { onStored: () => undefined, onRows: () => undefined };
-    storage.append(ELSEWHERE_KEY, this.#elsewhere.encode(), "os", handler, 0);
+    const others = otherRegions(topology).filter(({ id }) => info !== null && isAskedIn(info, id));
+    return [topology.region ?? 0, ...others.map(({ id }) => id)];
   }
 
   /** A full disk is no reason to keep what is dead: the reserve is for such work. */
@@ -225,7 +217,8 @@ export class ForgetServer {
     // Reads that wait are bounded, and clients come first.
     if (store.waiting + items.length > limits.operationsMax / 2) return "OVERLOADED";
     // An answer is noted with all that is known of orders, and must not undo what has not been read yet.
-    const code = isRecovering() || !this.isLoaded ? "LOADING" : storable();
+    // Stray records are yet to be handed over, and would bring back what is forgotten before that.
+    const code = isRecovering() || !this.isLoaded || this.clocks.hasStrays ? "LOADING" : storable();
     return code === "DISKFULL" ? "OK" : code;
   }
 

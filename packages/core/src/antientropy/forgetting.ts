@@ -8,6 +8,8 @@
  *    was deleted;
  * 2. waits for `recordAgeMsMax`, after which nothing is stored any more that was read from a store before (`isTooOld`);
  * 3. asks again, since a record that was on its way at the first question may have arrived; and acceptors let go of what is history;
+ *    A member answers only when all that it held at the first question has reached all replicas. So a copy of a directory from
+ *    before the first question is never the last copy of a key while a directory from after the order exists (`last-copy.ts`);
  * 4. has the replicas drop the claims, with the tombstones and expired values under them.
  *
  * No round begins while a member cannot be reached. Rounds are idempotent: what one replica missed comes back to the others as

@@ -226,6 +226,12 @@ export class HashTrees extends Timer implements RecordWatcher, StorageHandler {
     return size;
   }
 
+  /** False only if it is known that this member has no record of the partition. */
+  mayHold(partition: number): boolean {
+    const { slots, slotsKnown, keys } = this.sizeOf(partition);
+    return keys > 0 || slotsKnown < slots;
+  }
+
   /** What the average partition holds of those that hold anything here. */
   averageBytes(): number {
     const partitions = this.#parts.topology.preferenceLists.map(

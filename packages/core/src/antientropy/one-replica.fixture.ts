@@ -41,6 +41,7 @@ export class OneReplica {
     hints: this.hints,
     storable: () => "OK" as const,
     isRecovering: () => false,
+    isRepairedWithin: () => true,
     isNewDirectory: false,
   } as const;
 

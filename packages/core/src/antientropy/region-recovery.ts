@@ -16,7 +16,8 @@ import { mostShared } from "./tree-parts.ts";
 export interface RegionRecoveryParts extends ExchangeParts {
   readonly isRecovering: () => boolean;
   /** With the other replicas of its region. */
-  readonly exchanges: Pick<Exchanges, "isOutdated" | "isSoundSince" | "unequalSince">;
+  readonly exchanges: Pick<Exchanges, "isSoundSince" | "unequalSince">;
+  readonly isOutdated: () => boolean;
 }
 
 /** Since when a partition is known to be the same here and there. */
@@ -33,6 +34,8 @@ export class RegionRecovery extends Timer implements ExchangeHandler {
   /** By member of another region, and partition. */
   readonly #proofs = new Map<MemberId, Map<number, Proof>>();
   #sinceMs = 0;
+  /** How many partitions there were when the proofs were made. */
+  #count = 0;
   /** The exchange that is under way. */
   #proof: Proof | null = null;
 
@@ -58,7 +61,7 @@ export class RegionRecovery extends Timer implements ExchangeHandler {
     const { timers, isRecovering, exchanges, hashTrees, peers } = this.#parts;
     if (!isRecovering()) return;
     timers.after(this, LOOK_EVERY_MS);
-    if (this.#proof !== null || exchanges.isOutdated() || hashTrees.trees.unknown > 0) return;
+    if (this.#proof !== null || this.#parts.isOutdated() || hashTrees.trees.unknown > 0) return;
     // What is left in this region need not come from far away.
     if (exchanges.unequalSince(this.#sinceMs).length > 0) return;
     const next = mostShared(this.#lacking(), (member) => peers.linked(member));
@@ -79,6 +82,9 @@ export class RegionRecovery extends Timer implements ExchangeHandler {
   /** Partitions whose data may be elsewhere alone, with those that they are still to be compared with. */
   #lacking(): ReadonlyMap<number, readonly MemberId[]> {
     const { topology, self } = this.#parts;
+    // After a split a number means other slots, so earlier proofs count no more. `Exchange` drops those that are under way.
+    if (this.#count !== topology.preferenceLists.length) this.#proofs.clear();
+    this.#count = topology.preferenceLists.length;
     const lacking = new Map<number, readonly MemberId[]>();
     const needs = needsOf(topology, self);
     if (needs.length === 0) return lacking;

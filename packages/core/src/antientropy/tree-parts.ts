@@ -9,8 +9,8 @@
  * | `ROWS`   | one: slot * 16 + leaf        | heads of the leaf's records from `from` on, as in `scan-rows.ts`  |
  * | `ACCEPTORS` | partitions, ascending     | rows of their acceptors from `from` on, as in `row-pages.ts`      |
  * | `RECORDS` | first and last slot, of one partition | whole records from `from` on, as in `row-pages.ts`      |
- * | `FORGETTABLE` | clocks of this question and of the one before, each as two halves | u8 for each claim in `from`: 1 yes; see `forget-server.ts` |
- * | `FORGET` | the clock of the last question | the same: 1 forgotten                                           |
+ * | `FORGETTABLE` | clocks of this question and of the first, each as two halves; ms since all answered that | u8 for each claim in `from`: 1 yes; see `forget-server.ts` |
+ * | `FORGET` | the clock of the first question | the same: 1 forgotten                                           |
  * | `FORGOTTEN` | 0                         | the orders that are known, as `ForgetClocks` writes them          |
  * | `EXPIRED` | an instant in ms, as two halves | nothing: values that had expired by then, of the keys in `from`, are tombstones |
  *

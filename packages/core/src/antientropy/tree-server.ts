@@ -63,7 +63,7 @@ export interface TreeServerParts {
   readonly isEmptied: (partition: number) => boolean;
 }
 
-const MAX_OF_LEVEL = [IDS_MAX, IDS_MAX, LEAVES_MAX, 1, IDS_MAX, 2, 4, 2, 1, 2];
+const MAX_OF_LEVEL = [IDS_MAX, IDS_MAX, LEAVES_MAX, 1, IDS_MAX, 2, 5, 2, 1, 2];
 
 export class TreeServer {
   readonly #parts: TreeServerParts;
@@ -89,10 +89,9 @@ export class TreeServer {
     const reply = new Reply(this.#parts.peers, peer, id);
     const isAsked = ids.length > 0 && ids.length <= (MAX_OF_LEVEL[level] ?? 0);
     if (isAsked && level === FORGOTTEN && !this.#forgetServer.isLoaded) reply.send("LOADING");
-    else if (isAsked && level === FORGOTTEN) {
-      const region = regionOf(this.#parts.topology, peer);
-      reply.send("OK", EMPTY_BYTES, this.#forgetServer.known(region));
-    } else if (isAsked && (level === FORGETTABLE || level === FORGET))
+    else if (isAsked && level === FORGOTTEN)
+      reply.send("OK", EMPTY_BYTES, this.#forgetServer.clocks.encode());
+    else if (isAsked && (level === FORGETTABLE || level === FORGET))
       this.#forget(peer, level === FORGET, ids, from, reply);
     // What it holds may be long forgotten elsewhere.
     else if (this.#parts.isOutdated()) reply.send("LOADING");
@@ -123,14 +122,14 @@ export class TreeServer {
     const items = readForgettable(from);
     const [clock = NaN, since = 0] = clocksOf(ids);
     const ended = (code: OutcomeCode, answers: Uint8Array): void => reply.send(code, EMPTY_BYTES, answers);
-    const isWhole = ids.length === (isOrder ? 2 : 4) && Number.isSafeInteger(clock) && since <= clock;
+    const isWhole = ids.length === (isOrder ? 2 : 5) && Number.isSafeInteger(clock) && since <= clock;
     const { peers, placement } = this.#parts;
     if (items === null || !isWhole) reply.send("INVALID");
     // Members may be copying from this one by now that were not asked as replicas.
     else if (peers.frameEpoch < placement.lastMove) reply.send("EPOCH");
     else if (!this.#parts.clock.observe(clock)) reply.send("CLOCK");
     else if (isOrder) this.#forgetServer.forget(items, { asker, clock }, ended);
-    else this.#forgetServer.ask(items, { asker, clock, since }, ended);
+    else this.#forgetServer.ask(items, { asker, clock, since, waitedMs: ids[4] ?? 0 }, ended);
   }
 
   #removeExpired([high = 0, low = 0]: readonly number[], from: Bytes, reply: Reply): void {

@@ -8,7 +8,7 @@
  */
 import { assert } from "../base/assert.ts";
 import { Timer } from "../base/timer-wheel.ts";
-import type { Bytes } from "../base/bytes.ts";
+import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Events } from "../ports/events.ts";
@@ -120,11 +120,20 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
     return (this.#copiesChanged[slotOfRecordKey(storageKey)] ?? 0) >= clock;
   }
 
-  /** Removes all copies: others may have forgotten what is in them. `ended`: they are gone. */
-  removeCopies(ended: () => void): void {
-    const copies = [...this.#index.targets]
+  /** Storage keys of the records that this member keeps in place of a replica. */
+  copiedKeys(): Bytes[] {
+    return this.#copyHints().map(storageKeyOf);
+  }
+
+  #copyHints(): Hint[] {
+    return [...this.#index.targets]
       .flatMap(({ target }) => this.#index.of(target))
       .filter(({ kind }) => kind === "record");
+  }
+
+  /** Removes copies of records that others may have forgotten. `ended`: they are gone. */
+  removeCopies(isKept: (storageKey: Bytes) => boolean, ended: () => void): void {
+    const copies = this.#copyHints().filter((copy) => !isKept(storageKeyOf(copy)));
     const next = (): void => {
       const copy = copies.pop();
       if (copy === undefined) ended();
@@ -309,4 +318,8 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
     this.#index.forget(hint.key);
     this.#parts.storage.append(hint.key, null, "os", this, 0);
   }
+}
+
+function storageKeyOf({ key }: Hint): Bytes {
+  return placeOfHintKey(key)?.storageKey ?? EMPTY_BYTES;
 }

@@ -23,6 +23,8 @@ export type Advice =
   | { readonly kind: "await-repair"; readonly members: readonly string[] }
   /** The same, but moves are paused. */
   | { readonly kind: "resume-moves"; readonly members: readonly string[] }
+  /** This member was restored from an outdated copy, which may be the last one of `partitions` partitions. */
+  | { readonly kind: "keep-copy"; readonly member: string; readonly partitions: number }
   /** The disk of this member is down to its reserve. */
   | { readonly kind: "free-disk"; readonly member: string }
   /** This member has been proposing the next step of a change for some time, in vain. */
@@ -40,16 +42,19 @@ export interface AdviceSources {
   /** Whether a peer answers at all, and whether it counts in quorums: one that recovers its data does not. */
   readonly links: { linked(peer: MemberId): boolean; reachable(peer: MemberId): boolean };
   readonly isRecovering: boolean;
+  /** Partitions that this member holds after a restore. */
+  readonly held: number;
   readonly isDiskFull: boolean;
   readonly refusal: StepRefusal | null;
 }
 
 /** In the order in which it is to be followed; empty when nothing needs an operator. */
 export function adviceOf(sources: AdviceSources): Advice[] {
-  const { self, topology, isDiskFull, refusal } = sources;
+  const { self, topology, held, isDiskFull, refusal } = sources;
   const member = topology.members.find(({ id }) => id === self)?.name ?? "";
   return [
     ...aboutSilentMembers(sources),
+    ...(held > 0 ? [{ kind: "keep-copy", member, partitions: held } as const] : []),
     ...fromAll(topology).flatMap(aboutMissingReplicas),
     ...(isDiskFull ? [{ kind: "free-disk", member } as const] : []),
     ...(refusal === null ? [] : [{ kind: "step-refused", member, ...refusal } as const]),

@@ -71,6 +71,11 @@ export interface MemberApi {
    * why that cannot be done now; empty when the cluster is founded, by this call or before. Members serve a moment later.
    */
   found(): string;
+  /**
+   * Keeps the partitions that this member holds after a restore because no newer replica has them. Keys that were deleted since
+   * its copy was made may return. Returns how many partitions these are; 0: it holds none, and nothing was changed.
+   */
+  keepCopy(): number;
   /** `ended`: once, within `timeoutMs`; then it is in the topology in force, and partitions move while requests go on. */
   changeMembers(change: MemberChange, timeoutMs: number, ended: ChangeEnded): void;
   /** What is to move: as things are, or (`change`) if that were done. A text says why it cannot be. */

@@ -6,6 +6,7 @@ import { Forgetting } from "../antientropy/forgetting.ts";
 import { Exchanges, type ExchangeStatus, type Verified } from "../antientropy/exchanges.ts";
 import { type RegionExchangeStatus, RegionExchanges } from "../antientropy/region-exchanges.ts";
 import { RegionRecovery } from "../antientropy/region-recovery.ts";
+import { RestoreCheck } from "../antientropy/restore-check.ts";
 import type { HashTrees, PartitionSize } from "../antientropy/hash-trees.ts";
 import { TreeServer } from "../antientropy/tree-server.ts";
 import type { CoordinatorParts } from "../coordinator/operation/coordination.ts";
@@ -56,7 +57,8 @@ export class Maintenance {
   readonly #parts: MaintenanceParts;
   readonly trees: TreeServer;
   readonly scrub: Scrub;
-  readonly #forgetServer: ForgetServer;
+  readonly forgetServer: ForgetServer;
+  readonly restore: RestoreCheck;
   readonly #hashTrees: HashTrees;
   readonly exchanges: Exchanges;
   readonly #regionExchanges: RegionExchanges;
@@ -69,22 +71,24 @@ export class Maintenance {
     this.#parts = parts;
     this.#hashTrees = hashTrees;
     this.#hints = parts.hints;
-    const server = new ForgetServer(parts);
-    const isOutdated = (): boolean => this.exchanges.isOutdated();
+    const server = new ForgetServer({ ...parts, isRepairedWithin: (ms) => this.#isRepairedWithin(ms) });
+    const isOutdated = (): boolean => this.restore.isPending;
     const expiredServer = new ExpiredServer(parts);
     this.#expiredValues = new ExpiredValues({ ...parts, expiredServer }, hashTrees);
     this.trees = new TreeServer({ ...parts, expiredServer, isOutdated }, hashTrees, server);
-    this.#forgetServer = server;
+    this.forgetServer = server;
     this.forgetting = new Forgetting({ ...parts, server, expiredServer }, hashTrees);
     this.scrub = new Scrub(parts);
-    this.exchanges = new Exchanges({ ...parts, hashTrees, forgetServer: server });
+    this.exchanges = new Exchanges({ ...parts, hashTrees, forgetServer: server, isOutdated });
+    const partners = (): readonly MemberId[] => this.exchanges.peers;
+    this.restore = new RestoreCheck({ ...parts, hashTrees, forgetServer: server, partners });
     this.#regionExchanges = new RegionExchanges({ ...parts, hashTrees });
-    this.#regionRecovery = new RegionRecovery({ ...parts, hashTrees, exchanges: this.exchanges });
+    this.#regionRecovery = new RegionRecovery({ ...parts, hashTrees, exchanges: this.exchanges, isOutdated });
   }
 
   start(): void {
     this.#hashTrees.start();
-    this.#forgetServer.start();
+    this.forgetServer.start();
     this.exchanges.start();
     this.#regionExchanges.start();
     this.#hints.start();
@@ -104,12 +108,12 @@ export class Maintenance {
 
   /** The clock of the last order to forget that this member was given. */
   get forgotten(): number {
-    return this.#forgetServer.forgotten;
+    return this.forgetServer.forgotten;
   }
 
   /** What this member stores now may be removed with all else. */
   mayRemoveAll(): boolean {
-    return this.exchanges.mayRemoveAll();
+    return this.restore.isPending;
   }
 
   /** What the average partition of this member holds. */
@@ -123,9 +127,32 @@ export class Maintenance {
     return near.length > 0 ? near : this.#regionRecovery.lacking();
   }
 
+  /** A recovery ends, whose exchanges have counted since then. */
+  endRecovery(sinceMs: number): void {
+    const { topology, self } = this.#parts;
+    const isLossy = topology.preferenceLists.some(
+      ({ replicas }, partition) =>
+        replicas.includes(self) &&
+        !replicas.some((replica) => this.exchanges.isSoundSince(partition, replica, sinceMs)),
+    );
+    this.restore.end(isLossy);
+  }
+
+  /** Whether all that this member held `ms` ago has reached the other replicas, here and in other regions. */
+  #isRepairedWithin(ms: number): boolean {
+    const { timers, regions } = this.#parts;
+    if (this.exchanges.unequalSince(timers.nowMs() - ms).length > 0) {
+      this.exchanges.hurry();
+      return false;
+    }
+    const owed = [...this.#hints.status().filter(({ copies }) => copies > 0), ...regions.status()];
+    return owed.every(({ oldestMs }) => oldestMs < ms);
+  }
+
   /** Exchanges with all other replicas follow each other; before the first with each, what its acceptor has accepted. */
   recover(isMet: boolean): void {
-    this.exchanges.recover(isMet);
+    this.restore.recover(isMet);
+    this.exchanges.recover();
     if (isMet) this.#regionRecovery.start();
   }
 

@@ -285,6 +285,10 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#changes.createNamespace(request, handler, tag);
   }
 
+  keepCopy(): number {
+    return this.#maintenance.restore.keep();
+  }
+
   found(): string {
     return this.#recovery.found();
   }
@@ -299,11 +303,14 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   }
 
   advice(): Advice[] {
+    // An empty directory knows nothing of its cluster yet, and its status says what it waits for.
+    if (this.#recovery.isEmpty) return [];
     return adviceOf({
       self: this.id,
       topology: this.topology.current,
       links: this.#links,
       isRecovering: this.#recovery.isActive,
+      held: this.#maintenance.restore.held,
       isDiskFull: this.#admission.isDiskFull,
       refusal: this.#changes.refusal,
     });
@@ -429,6 +436,8 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       acceptors,
       unequalSince: (sinceMs) => this.#maintenance.unequalSince(sinceMs),
       exchange: (isMet) => this.#maintenance.recover(isMet),
+      restore: () => this.#maintenance.restore,
+      onCompared: (sinceMs) => this.#maintenance.endRecovery(sinceMs),
       onRecovered: () => {
         doubt?.resolve();
         this.#maintenance.onRecovered();

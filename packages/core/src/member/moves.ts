@@ -20,13 +20,11 @@ import { RangeRemoval, type RangeRemovalParts } from "../replica/range-removal.t
 import { Goals, type MovePlan, balanced, movePlan } from "../topology/balance.ts";
 import { type MemberChange, afterChange } from "../topology/member-change.ts";
 import { afterLeaving, followedBy, isGone } from "../topology/succession.ts";
-import type { Maintenance } from "./maintenance.ts";
 import { Clearing, type ClearingParts } from "./clearing.ts";
 import { Takeovers, type TakeoversParts } from "./takeovers.ts";
 import { REMOVED } from "./topology-changes.ts";
 
 export interface MovesParts extends RangeRemovalParts, TakeoversParts, ClearingParts {
-  readonly maintenance: () => Maintenance;
   readonly limits: Limits;
   readonly events: Events;
 }
@@ -130,11 +128,7 @@ export class Moves extends Timer {
       this.#planMs = nowMs + PLAN_EVERY_MS;
       this.#plan();
     }
-    for (const [partition, dueMs] of this.#left) {
-      if (nowMs < dueMs) continue;
-      this.#left.delete(partition);
-      this.#remove(partition, () => undefined);
-    }
+    this.#sweep(nowMs);
     if (!this.isActive) return;
     const ready = [...this.#steps].filter(([partition, step]) => this.#isReady(partition, step, nowMs));
     if (this.#isProposing || ready.length === 0) return;
@@ -143,6 +137,32 @@ export class Moves extends Timer {
       const lists = advanced(topology, partitions);
       return lists === null ? null : followedBy(topology, { preferenceLists: lists });
     });
+  }
+
+  /**
+   * Removes what is left of partitions that are not this member's any more. A restored member may have skipped the handover, and
+   * the new replicas may be restored from before they had the data. So it hands such strays over first, as a replica that leaves.
+   */
+  #sweep(nowMs: number): void {
+    const { self, maintenance, isRecovering, hashTrees } = this.#parts;
+    const { forgetServer } = maintenance();
+    if (isRecovering() || !forgetServer.isLoaded) return;
+    if (forgetServer.clocks.hasStrays) {
+      if (this.#isProposing || hashTrees.unknown > 0) return;
+      const strays = new Set([...this.#left.keys()].filter((partition) => hashTrees.mayHold(partition)));
+      const count = this.#count;
+      if (strays.size > 0) {
+        this.#propose((topology) => withLeaving(topology, self, strays, count));
+        return;
+      }
+      forgetServer.clocks.hasStrays = false;
+      forgetServer.save(() => undefined);
+    }
+    for (const [partition, dueMs] of this.#left) {
+      if (nowMs < dueMs) continue;
+      this.#left.delete(partition);
+      this.#remove(partition, () => undefined);
+    }
   }
 
   /** Each region plans for itself; others only want to know. */
@@ -179,7 +199,8 @@ export class Moves extends Timer {
     }
     if (afterLeaving(topology, self) !== null) {
       // Hints are deleted with this member's directory, and a member with an older topology may send some.
-      const isLast = this.#parts.hints.isEmpty && this.#areAllAt(topology.epoch);
+      const { clocks } = this.#parts.maintenance().forgetServer;
+      const isLast = this.#parts.hints.isEmpty && !clocks.hasStrays && this.#areAllAt(topology.epoch);
       if (isLast) this.#propose((current) => afterLeaving(current, self));
       return;
     }
@@ -279,6 +300,23 @@ export class Moves extends Timer {
 
 function isAway({ state }: MemberInfo): boolean {
   return state === "left" || state === "lost";
+}
+
+/** `member` hands over those of these partitions, of `count`, that do not move already; null: there is none. */
+function withLeaving(
+  topology: Topology,
+  member: MemberId,
+  partitions: ReadonlySet<number>,
+  count: number,
+): Topology | null {
+  const lists = topology.preferenceLists.map((list, partition): PreferenceList => {
+    if (!partitions.has(partition) || list.guest !== undefined || list.replicas.includes(member)) return list;
+    const fallbacks = list.fallbacks.filter((id) => id !== member);
+    // The first position shares every namespace with the replicas.
+    return { ...list, fallbacks, guest: { member, position: 0, stage: "leaves" } };
+  });
+  const isChanged = lists.length === count && lists.some((list, at) => list !== topology.preferenceLists[at]);
+  return isChanged ? followedBy(topology, { preferenceLists: lists }) : null;
 }
 
 /** These partitions one step further; null: others have moved them meanwhile. */

@@ -11,8 +11,9 @@
  * An empty directory does not show whether there was an earlier one. The member serves nothing until `founding.ts` has decided that.
  *
  * Exchanges also run during step 1, to leave little for step 3, but do not count: a vote from before may still
- * complete a write. An old directory shares nothing before all others have said what they have forgotten (`Exchanges`).
+ * complete a write. An old directory shares nothing before all others have said what they have forgotten (`RestoreCheck`).
  */
+import { type RestoreCheck, heldText } from "../antientropy/restore-check.ts";
 import { assert } from "../base/assert.ts";
 import { Timer } from "../base/timer-wheel.ts";
 import type { Limits } from "../config/limits.ts";
@@ -43,6 +44,9 @@ export interface RecoveryParts {
    * of the new directory have.
    */
   readonly exchange: (isMet: boolean) => void;
+  readonly restore: () => Pick<RestoreCheck, "isPending" | "held" | "unasked">;
+  /** Everything has been compared, by exchanges that began since then. What is appended now is durable before the member counts. */
+  readonly onCompared: (sinceMs: number) => void;
   readonly onRecovered: () => void;
 }
 
@@ -90,6 +94,8 @@ export class Recovery extends Timer implements MintWaiter {
       return `${why}; this member cannot recover its data while it does not talk with member ${refused}: ${links.reason(refused)}`;
     }
     if (this.isEmpty) return this.#emptyText();
+    const { held } = this.#parts.restore();
+    if (held > 0) return heldText(held);
     const left = this.#namesOf(awaited);
     const waits =
       left.length === 0
@@ -217,7 +223,9 @@ export class Recovery extends Timer implements MintWaiter {
       this.#look(nowMs);
       return;
     }
+    if (this.#parts.restore().isPending) return;
     this.#phase = "ending";
+    this.#parts.onCompared(this.#comparingMs);
     const floor = clock.reading();
     acceptors.floor = floor;
     links.endRecovery(floor);
@@ -230,7 +238,10 @@ export class Recovery extends Timer implements MintWaiter {
    */
   #waitsFor(): readonly MemberId[] {
     const { links, limits, timers, unequalSince } = this.#parts;
-    if (this.#phase !== "meeting") return unequalSince(this.#comparingMs);
+    if (this.#phase !== "meeting") {
+      const unasked = this.#parts.restore().unasked();
+      return unasked.length > 0 ? unasked : unequalSince(this.#comparingMs);
+    }
     const unmet = links.unmet();
     if (timers.nowMs() - this.#beganMs < limits.timeoutMsMax) return unmet;
     const replicas = unequalSince(Infinity);

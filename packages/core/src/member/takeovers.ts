@@ -8,6 +8,7 @@ import {
   type ExchangeParts,
   type ExchangeResult,
 } from "../antientropy/exchange.ts";
+import { learnOrders } from "../antientropy/order-fetch.ts";
 import { mostShared } from "../antientropy/tree-parts.ts";
 import { Timer } from "../base/timer-wheel.ts";
 import type { MemberId } from "../model/member.ts";
@@ -15,6 +16,7 @@ import type { Hints } from "../hints/hints.ts";
 import type { PeerLinks } from "../peers/links.ts";
 import { type Handover, awaitedHere, withReady } from "../topology/handovers.ts";
 import { isGone } from "../topology/succession.ts";
+import type { Maintenance } from "./maintenance.ts";
 import type { TopologyChanges } from "./topology-changes.ts";
 
 export interface TakeoversParts extends ExchangeParts {
@@ -22,6 +24,7 @@ export interface TakeoversParts extends ExchangeParts {
   readonly changes: TopologyChanges;
   readonly isRecovering: () => boolean;
   readonly hints: Hints;
+  readonly maintenance: () => Maintenance;
 }
 
 const LOOK_EVERY_MS = 100;
@@ -121,7 +124,11 @@ export class Takeovers extends Timer implements ExchangeHandler {
     );
     if (next === null) return;
     this.#exchange = takeover.equal;
-    new Exchange(this.#parts, next.peer, this, next.partitions).start();
+    const exchange = new Exchange(this.#parts, next.peer, this, next.partitions);
+    learnOrders(this.#parts, this.#parts.maintenance().forgetServer, next.peer, (code) => {
+      if (code === "OK") exchange.start();
+      else this.#exchange = null;
+    });
   }
 
   #propose({ handover: { since } }: Takeover): void {

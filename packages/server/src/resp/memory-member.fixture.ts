@@ -253,6 +253,10 @@ export class MemoryMember implements MemberApi {
     this.#answer(() => handler.onConflicts(tag, this.conflictsPage));
   }
 
+  keepCopy(): number {
+    return 0;
+  }
+
   found(): string {
     return "";
   }

@@ -61,7 +61,7 @@ test.each([
   },
   {
     bug: "a restored member shares what others have forgotten",
-    patches: [patch("antientropy/forgotten-check.js", "forgetServer.isAsLateAs(orders)", "true")],
+    patches: [patch("antientropy/restore-check.js", "if (!isOutdated)", "if (true)")],
   },
   {
     bug: "a restored member keeps partitions that others took over",
@@ -186,7 +186,7 @@ testPlanted([
   },
   {
     bug: "a restored member keeps the copies that it had for others",
-    patches: [patch("antientropy/forgotten-check.js", "hints.removeCopies(adopt)", "adopt()")],
+    patches: [patch("hints/hints.js", "!isKept(storageKeyOf(copy))", "false")],
     run: restoredCopy,
   },
   {

@@ -65,6 +65,10 @@ function follow(world: World, api: MemberApi, advice: Advice, replaces: boolean)
       return join(world, world.member(api.id));
     case "resume-moves":
       return command({ kind: "pause", isPaused: false });
+    case "keep-copy":
+      for (const { process } of world.members)
+        if (process?.admits({ onDue: () => undefined }, 0) === true) process.api?.keepCopy();
+      return;
     case "free-disk":
       machineOf(world, advice.member).isAtReserve = false;
       return;
@@ -101,7 +105,7 @@ export function join(world: World, teller: SimMember, replaces: MemberId | null 
 }
 
 /** Gives a spare machine the topology, in words, as its operator does. */
-function start(world: World, machine: SimMember, topology: Topology): void {
+export function start(world: World, machine: SimMember, topology: Topology): void {
   if (!machine.isSpare || machine.joined !== null) return;
   machine.joined = readTopology(topologyText(topology), (id) => infoOf(world.options, id));
   machine.boot();

@@ -72,6 +72,7 @@ interface Verb {
 const VERBS: ReadonlyMap<string, Verb> = new Map<string, Verb>([
   ["STATUS", { word: "never", run: ({ frontend }, slot) => replyAnswer(slot, "STATUS", statusOf(frontend)) }],
   ["INIT", { word: "never", run: init }],
+  ["KEEP-COPY", { word: "never", run: keepCopy }],
   [
     "MEMBERS",
     { word: "never", run: ({ frontend }, slot) => replyAnswer(slot, "MEMBERS", membersOf(frontend.member)) },
@@ -196,6 +197,12 @@ function admin(session: Session, slot: ReplySlot, args: readonly Bytes[]): void 
   } else {
     verb.run(session, slot, word, []);
   }
+}
+
+function keepCopy(session: Session, slot: ReplySlot): void {
+  const partitions = session.frontend.member.keepCopy();
+  if (partitions > 0) audit(session, "KV.ADMIN KEEP-COPY");
+  replyAnswer(slot, "KEEP-COPY", { partitions });
 }
 
 function init(session: Session, slot: ReplySlot): void {

@@ -42,6 +42,7 @@ const member = z.object({
 const advice = z.discriminatedUnion("kind", [
   z.object({ kind: z.enum(["remove-lost", "abandon", "await-repair", "resume-moves"]), members: list(text) }),
   z.object({ kind: z.literal("add-members"), region: text, count: number }),
+  z.object({ kind: z.literal("keep-copy"), member: text, partitions: number }),
   z.object({ kind: z.literal("free-disk"), member: text }),
   z.object({ kind: z.literal("step-refused"), member: text, code: text, text }),
 ]);
@@ -274,6 +275,8 @@ export const ADMIN_ANSWERS = {
   HINTS: z.object({ id: number, name: text, hints: list(hint) }),
   /** `refusal`: why the cluster cannot be founded now; empty: it is founded. */
   INIT: z.object({ refusal: text }),
+  /** How many held partitions the member keeps now. */
+  "KEEP-COPY": z.object({ partitions: number }),
   "KEEP-MEMBER": moves,
   MEMBERS: list(member),
   MOVES: moves,

@@ -1,0 +1,51 @@
+/** Decides whether other members have all that an outdated directory holds of a partition, so that it may be removed there. */
+import type { MemberId } from "../model/member.ts";
+import type { PreferenceList, RegionId, Topology } from "../model/topology.ts";
+import { isServedIn, otherRegions } from "../ring/regions.ts";
+import type { ForgetClocks } from "./forget-clocks.ts";
+import { isAskedIn } from "./forget-scope.ts";
+
+/** What a peer has said about its directory. */
+export interface Testimony {
+  readonly clocks: ForgetClocks;
+  /** The peer counted in quorums when it was asked, so its directory had lost nothing. */
+  readonly isIntact: boolean;
+}
+
+/**
+ * An order to forget proves that everything stored anywhere before its first question had reached all replicas (see
+ * `forgetting.ts`). So a replica whose directory is from after an order that `own` missed has all that `own` holds, or a newer
+ * version, or has rightly forgotten it. Every namespace needs such a replica here, or a majority of them in another region.
+ */
+export function isKeptElsewhere(
+  topology: Topology,
+  partition: number,
+  own: ForgetClocks,
+  testimonyOf: (member: MemberId) => Testimony | null,
+): boolean {
+  const here = topology.region ?? 0;
+  const witnesses = (lists: readonly PreferenceList[], region: RegionId, n: number): number => {
+    const { replicas = [], since = 1 } = lists[partition] ?? {};
+    return replicas.slice(0, n).filter((member) => {
+      const { clocks, isIntact } = testimonyOf(member) ?? {};
+      // After a loss of all replicas, a member counts again without the keys that only this copy may have.
+      if (clocks === undefined || clocks.lastLoss > own.lastUse) return false;
+      if (isIntact === true) return true;
+      const isNewer = own.isOutdatedBy(clocks, here) && !clocks.isOutdatedBy(own, region);
+      // A copy from before the partition's last move may not contain the partition.
+      return isNewer && since <= clocks.intactEpoch;
+    }).length;
+  };
+  return topology.namespaces
+    .filter((info) => isAskedIn(info, here))
+    .every(
+      (info) =>
+        witnesses(topology.preferenceLists, here, info.n) > 0 ||
+        otherRegions(topology).some(
+          ({ id, change, preferenceLists }) =>
+            change?.kind !== "fills" &&
+            isServedIn(info, id) &&
+            witnesses(preferenceLists, id, info.n) > Math.min(info.n, topology.replicas) / 2,
+        ),
+    );
+}

@@ -1,0 +1,43 @@
+/** A member that recovers from another region keeps its proofs by partition number, which a split gives another meaning. */
+import { expect, test } from "vitest";
+import { RegionRecovery, type RegionRecoveryParts } from "../antientropy/region-recovery.ts";
+import { LiveTopology } from "../topology/live-topology.ts";
+import { afterChange } from "../topology/member-change.ts";
+import { TestCluster } from "./cluster.fixture.ts";
+
+const FAR = [4, 5, 6];
+const range = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, i) => from + i);
+
+test("after a split, slots that were never compared are still waited for", () => {
+  const cluster = new TestCluster(6, {}, "siblings", 2);
+  const topology = new LiveTopology(cluster.topology, 1);
+  // No neighbour has kept its data, and exchanges never get their turn: the test says what each of them proves.
+  const parts = {
+    self: 1,
+    topology,
+    timers: { nowMs: () => 0, after: () => undefined },
+    budget: { request: () => undefined },
+    hashTrees: { trees: { unknown: 0 } },
+    peers: { linked: () => true, reachable: () => true },
+    exchanges: { isSoundSince: () => false, unequalSince: () => [] },
+    isRecovering: () => true,
+    isOutdated: () => false,
+  };
+  const recovery = new RegionRecovery(parts as unknown as RegionRecoveryParts);
+  const prove = (inSync: readonly number[]): void => {
+    for (const peer of FAR) {
+      recovery.onTimer();
+      recovery.onExchanged(peer, { code: "OK", inSync, different: 0, repaired: 0, bytes: 0 });
+    }
+  };
+  recovery.start();
+  prove(range(1, 16));
+  const split = afterChange(topology.current, { kind: "split", partitions: 32 }, cluster.limits);
+  if (split?.ok !== true) throw new Error("the partitions cannot be split");
+  topology.replace(split.topology);
+  // Partition 1 is now the second half of the one that was not proven.
+  prove([0, ...range(2, 32)]);
+  expect(new Set(recovery.lacking())).toEqual(new Set(FAR));
+  prove([1]);
+  expect(recovery.lacking()).toEqual([]);
+});
