@@ -3,6 +3,7 @@ import * as core from "@kvorum/core";
 import { forgettingStorm } from "../storms/forgetting.ts";
 import { memberStorm } from "../storms/members.ts";
 import { regionStorm } from "../storms/regions.ts";
+import { restoreStorm } from "../storms/restores.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import { print } from "./print.ts";
 
@@ -10,6 +11,7 @@ const STORMS: Readonly<Record<string, (seed: number, code: CoreCode) => readonly
   forgetting: forgettingStorm,
   members: memberStorm,
   regions: regionStorm,
+  restores: restoreStorm,
 };
 
 /** True when nothing failed. */

@@ -6,8 +6,9 @@
 import { Prng, type MemberChange } from "@kvorum/core";
 import { checkReads } from "../checkers/quorum-reads.ts";
 import type { Operation } from "../history/history.ts";
-import { followAdvice, join } from "./operator.ts";
+import { followAdvice, join, start } from "./operator.ts";
 import { Script, batchesOf } from "./script.ts";
+import { Tombstones } from "./tombstones.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import type { SimMember } from "../world/sim-member.ts";
 
@@ -22,6 +23,11 @@ const PARTITIONS_MAX = 128;
 /** So many members are lost for ever in a storm at most, by seed. */
 const DEATHS = [0, 1, 1, 2, 3];
 
+/** Tombstones are forgotten after half a minute. */
+const FORGETS_SOON = { timeoutMsMax: 10_000, recordAgeMsMax: 30_000 };
+/** Members are lost for ever only after the lull at this step: nothing is forgotten while one is missing. */
+const LULL_STEP = 15;
+
 class Storm {
   readonly #random: Prng;
   readonly #script: Script;
@@ -34,7 +40,7 @@ class Storm {
     this.#random = new Prng(seed);
     this.#deathsLeft = DEATHS[seed % DEATHS.length] ?? 0;
     const change = { ...batchesOf(seed), replicas: 3, spares: MACHINES - (FIRST[seed % FIRST.length] ?? 0) };
-    this.#script = new Script({ members: MACHINES, code, change });
+    this.#script = new Script({ members: MACHINES, code, change, limits: FORGETS_SOON });
   }
 
   /** What is wrong, in words. */
@@ -42,12 +48,19 @@ class Storm {
     const { world } = this.#script;
     world.boot();
     if (!world.passUntil(60_000, () => world.isWhole(world.memberIds))) return ["the cluster did not form"];
+    const tombstones = new Tombstones(this.#script);
+    const mend = (): void => {
+      world.healWays(world.ids);
+      for (const { id } of world.latestTopology.members) start(world, world.member(id), world.latestTopology);
+      for (const member of world.members) member.boot();
+    };
     for (let step = 0; step < STEPS; step++) {
       for (let i = this.#random.below(4); i > 0; i--) this.#write();
       for (let i = this.#random.below(8); i > 0; i--) this.#read();
       world.pass(1 + this.#random.below(this.#random.below(3) === 0 ? 1_500 : 30));
       this.#strike();
-      this.#loseForEver();
+      if (step === LULL_STEP) tombstones.forget(mend);
+      if (step > LULL_STEP) this.#loseForEver();
     }
     world.healWays(world.ids);
     for (const member of world.members) member.boot();
@@ -55,7 +68,11 @@ class Storm {
     if (stuck.length > 0) return stuck;
     if (this.#script.reported("topology-unsound") > 0) return ["a member has refused a topology as unsound"];
     if (this.#copiesLost >= 2) return this.#unserved();
-    return [...this.#lost(), ...checkReads(this.#script.recorder).map(({ text }) => text)];
+    return [
+      ...this.#lost(),
+      ...tombstones.judge(this.#anyone()),
+      ...checkReads(this.#script.recorder).map(({ text }) => text),
+    ];
   }
 
   #write(): void {

@@ -18,6 +18,7 @@ import type { CoreCode } from "../world/core-code.ts";
 import { infoOf } from "../world/topology.ts";
 import { ApartKeys } from "./apart-keys.ts";
 import { Script } from "./script.ts";
+import { Tombstones } from "./tombstones.ts";
 
 const KEYS = 12;
 const STEPS = 70;
@@ -34,8 +35,8 @@ class Storm {
   constructor(seed: number, code: CoreCode) {
     this.#random = new Prng(seed);
     this.#isRoaming = seed % 4 === 0;
-    // Regions that a namespace has left are to have it again before the storm is over.
-    const soon = this.#isRoaming ? { timeoutMsMax: 3_000, recordAgeMsMax: 9_000 } : {};
+    // Tombstones are to be forgotten, and regions that a namespace has left to have it again, before the storm is over.
+    const soon = { timeoutMsMax: 3_000, recordAgeMsMax: 9_000 };
     const limits = { ...DEFAULT_LIMITS, exchangeEveryMs: 1_000, regionExchangeEveryMs: 1_000, ...soon };
     const change = { replicas: 3, regions: 3, spares: 3, limits };
     this.#script = new Script({ members: 9, code, change });
@@ -49,6 +50,12 @@ class Storm {
     if (!world.passUntil(60_000, () => world.isWhole([1, 2, 3, 4, 5, 6])))
       return ["the cluster did not form"];
     this.#apart?.create(1);
+    const tombstones = new Tombstones(this.#script);
+    const mend = (): void => {
+      world.healWays(world.ids);
+      for (const member of world.members) member.boot();
+      for (const id of [7, 8, 9]) this.#start(id);
+    };
     for (let step = 0; step < STEPS; step++) {
       for (let i = this.#random.below(5); i > 0; i--) this.#ask();
       if (this.#apart !== null && step % 3 === 0) this.#apart.write(1 + this.#random.below(6));
@@ -56,11 +63,10 @@ class Storm {
       world.pass(1 + this.#random.below(this.#random.below(3) === 0 ? 3_000 : 50));
       this.#strike();
       if (this.#isRoaming && step % 2 === 0) this.#roam();
+      if (step === STEPS / 2) tombstones.forget(mend);
     }
-    world.healWays(world.ids);
     const isOver = (): boolean => {
-      for (const member of world.members) member.boot();
-      for (const id of [7, 8, 9]) this.#start(id);
+      mend();
       const { regions = [] } = world.latestTopology;
       const serving = this.#serving();
       return (
@@ -72,7 +78,7 @@ class Storm {
     };
     if (!world.passUntil(SETTLING_MS_MAX, isOver)) return [`regions do not settle: ${this.#state()}`];
     world.pass(60_000);
-    return this.#judge();
+    return [...this.#judge(), ...tombstones.judge(this.#serving()[0] ?? 1)];
   }
 
   /** The namespace is to be in other regions. */

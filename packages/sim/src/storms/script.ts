@@ -4,6 +4,7 @@ import {
   type ConditionalResult,
   type Durability,
   type FallbackUse,
+  type Limits,
   type MemberId,
   Prng,
   replicasOf,
@@ -26,6 +27,8 @@ export interface ScriptChoices {
   readonly code: CoreCode;
   readonly tracer?: Tracer;
   readonly change?: Partial<WorldOptions>;
+  /** Changes single limits; `change` replaces all of them. */
+  readonly limits?: Partial<Limits>;
 }
 
 /** What an operation may say beyond its member and key. */
@@ -50,9 +53,10 @@ export class Script {
   readonly recorder: Recorder;
   readonly #tokens = new Map<Operation, string>();
 
-  constructor({ members, code, tracer, change }: ScriptChoices) {
+  constructor({ members, code, tracer, change, limits }: ScriptChoices) {
     const root = new Prng(members);
-    const options = { ...calm(drawOptions(members, root), members), engineBatchBytes: 0, ...change };
+    const chosen = { ...calm(drawOptions(members, root), members), engineBatchBytes: 0, ...change };
+    const options = { ...chosen, limits: { ...chosen.limits, ...limits } };
     this.world = new World(options, root, composeWith(code, options), tracer ?? null);
     this.recorder = new Recorder(this.world);
   }

@@ -1,0 +1,155 @@
+/** Members are restored from copies of their directories that are older than what the cluster has forgotten. */
+import * as core from "@kvorum/core";
+import { expect, test } from "vitest";
+import { patch } from "../mutants/mutant.ts";
+import { join } from "../storms/operator.ts";
+import { Restores, keysOnDisks, restoreStorm } from "../storms/restores.ts";
+import type { CoreCode } from "../world/core-code.ts";
+import { testPlanted } from "./planted.fixture.ts";
+
+/** Five members, copied one after the other while keys are forgotten, and all put back. */
+function copiesOfAllAges(code: CoreCode): Restores {
+  const restores = new Restores(code, 5);
+  restores.write();
+  const copies = restores.world.ids.slice(0, 4).map((id) => restores.copy(id));
+  restores.forget();
+  restores.restore([...copies, restores.copy(5)]);
+  return restores;
+}
+
+/** Members 1, 2 and 3 are joined by `count` others, one after the other. */
+function grow(restores: Restores, count: number): void {
+  for (let i = 0; i < count; i++) {
+    join(restores.world, restores.world.member(1));
+    restores.settle();
+  }
+}
+
+function remove(restores: Restores, member: number): void {
+  const change = { kind: "remove", member, state: "leaves" } as const;
+  restores.world.member(1).process?.api?.changeMembers(change, 3_000, () => undefined);
+  restores.settle();
+}
+
+/** Keys are forgotten, then all members but the first are exchanged, and the first gets its old copy. */
+function othersExchanged(code: CoreCode): readonly string[] {
+  const restores = new Restores(code, 5, { spares: 2 });
+  restores.write();
+  const copy = restores.copy(1);
+  restores.forget();
+  grow(restores, 2);
+  for (const member of [2, 3]) remove(restores, member);
+  restores.restore([copy]);
+  const problems = restores.judge();
+  expect(restores.script.reported("copy-held")).toBe(0);
+  return problems;
+}
+
+/** Partitions have moved to newcomers. The old replicas get copies from before that, and the newcomers lose their disks. */
+function restoredAcrossMoves(code: CoreCode): readonly string[] {
+  const restores = new Restores(code, 7, { spares: 4 });
+  restores.write();
+  const copies = [1, 2, 3].map((id) => restores.copy(id));
+  grow(restores, 3);
+  const heavy = { kind: "weigh", weight: 50 } as const;
+  for (const member of [4, 5, 6]) {
+    restores.world.member(1).process?.api?.changeMembers({ ...heavy, member }, 3_000, () => undefined);
+    restores.settle();
+  }
+  // The last newcomer keeps its disk, and with it the topology. It holds few partitions.
+  grow(restores, 1);
+  restores.restore([...copies, ...[4, 5, 6].map((id) => [id, null] as const)]);
+  return restores.judge();
+}
+
+/** All replicas of some partitions lose their disks and start empty. Afterwards an old copy of one of them is found. */
+function copyFoundLater(code: CoreCode): readonly string[] {
+  const restores = new Restores(code, 5);
+  restores.write();
+  const copy = restores.copy(1);
+  restores.forget();
+  restores.restore([1, 2, 3].map((id) => [id, null]));
+  restores.settle();
+  restores.restore([copy]);
+  return restores.judge();
+}
+
+/** Member 3 misses writes and is kept from catching up, while other keys could be forgotten. The other two are restored. */
+function replicaBehind(code: CoreCode): readonly string[] {
+  const limits = { ...new Restores(core, 3).world.options.limits, hintsMax: 0, exchangeEveryMs: 1e9 };
+  const restores = new Restores(code, 3, { limits });
+  const { script, world } = restores;
+  restores.write();
+  world.member(3).kill();
+  const { id } = script.ok(script.put(1, "missed"));
+  world.member(3).boot();
+  restores.settle();
+  const copies = [1, 2].map((member) => restores.copy(member));
+  restores.forget();
+  restores.restore(copies);
+  const problems = restores.judge();
+  return script.valuesAt(1, "missed").includes(id) ? problems : ["a write that two replicas had is lost"];
+}
+
+testPlanted([
+  {
+    bug: "an outdated copy is removed although no newer replica has its partitions",
+    patches: [patch("antientropy/last-copy.js", "const here =", "return true;\nconst here =")],
+    run: (code) => copiesOfAllAges(code).judge(),
+  },
+  {
+    bug: "members that join do not learn what was forgotten before",
+    patches: [patch("antientropy/order-fetch.js", "server.clocks.learn(clocks);", "")],
+    run: othersExchanged,
+  },
+  {
+    bug: "a restored member removes partitions that have moved away since, without handing them over",
+    patches: [patch("member/moves.js", "if (strays.size > 0)", "if (false)")],
+    run: restoredAcrossMoves,
+  },
+  {
+    bug: "replicas that recovered from nothing are believed to have what a copy has",
+    patches: [patch("antientropy/last-copy.js", "clocks.lastLoss > own.lastUse", "false")],
+    run: copyFoundLater,
+  },
+  {
+    bug: "keys are forgotten while a replica is behind",
+    patches: [patch("antientropy/forget-server.js", "!this.#parts.isRepairedWithin(waitedMs)", "false")],
+    run: replicaBehind,
+  },
+]);
+
+test("members that may have the last copy remove nothing and serve nothing until the operator decides", () => {
+  const { script, world } = copiesOfAllAges(core);
+  const before = keysOnDisks(world);
+  world.pass(120_000);
+  expect(keysOnDisks(world)).toEqual(before);
+  const holding = world.members.filter(({ events }) => events.has("copy-held"));
+  expect(holding.length).toBeGreaterThan(0);
+  for (const { id, process } of holding) {
+    expect(process?.api?.status().recovery).toContain("kvorum recovery keep");
+    expect(process?.api?.advice()).toMatchObject([{ kind: "keep-copy", member: `member-${id}` }]);
+    expect(script.ended(script.get(id, "kept-0")).code).toBe("LOADING");
+  }
+});
+
+test("the copy of a cluster's first member, from when it was alone, answers nothing from its old data", () => {
+  const restores = new Restores(core, 3, { spares: 2 });
+  const { script, world } = restores;
+  script.ok(script.put(1, "key", { replicas: 1 }));
+  const copy = restores.copy(1);
+  grow(restores, 2);
+  const { id } = script.ok(script.put(1, "key"));
+  restores.restore([copy]);
+  for (let ms = 0; ms < 10_000; ms += 50) {
+    const { ending, values } = script.ended(script.get(1, "key", { replicas: 1 }));
+    if (ending === "ok") expect(values).toEqual([id]);
+    world.pass(50);
+  }
+  expect(restores.judge()).toEqual([]);
+  expect(script.valuesAt(1, "key")).toEqual([id]);
+});
+
+test.each([1, 2, 3, 4, 5, 6, 7, 8])("storm of restores, seed %i", (seed) => {
+  expect(restoreStorm(seed, core)).toEqual([]);
+});

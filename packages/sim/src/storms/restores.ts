@@ -1,0 +1,169 @@
+/**
+ * Several or all members are restored from copies of different ages, after keys were forgotten and members came, went and got
+ * other shares. The operator follows the advice. No key that was on any disk is lost, and forgotten keys stay away unless the
+ * operator had to keep an outdated copy.
+ */
+import { type MemberId, Prng, isRecordKey, keyOfRecordKey } from "@kvorum/core";
+import { checkLastCopies } from "../checkers/last-copies.ts";
+import { keyText } from "../workloads/key-bytes.ts";
+import type { CoreCode } from "../world/core-code.ts";
+import type { DiskCopy } from "../world/disk.ts";
+import type { WorldOptions } from "../world/options.ts";
+import type { World } from "../world/world.ts";
+import { FORGETS_SOON } from "./forgetting.ts";
+import { followAdvice, join } from "./operator.ts";
+import { Script } from "./script.ts";
+
+/** Keys that stay, and keys that are deleted, in each batch. */
+const BATCH = 24;
+const FORGETTING_MS_MAX = 12 * FORGETS_SOON.recordAgeMsMax;
+
+/** Keys of which any running or stopped member has a record in its engine. */
+export function keysOnDisks(world: World, ids: readonly MemberId[] = world.memberIds): Set<string> {
+  const keys = ids.flatMap((id) =>
+    world
+      .member(id)
+      .disk.rows()
+      .map(([key]) => key),
+  );
+  return new Set(keys.filter(isRecordKey).map((key) => keyText(keyOfRecordKey(key))));
+}
+
+/** The steps of a restore, for the storm and for directed schedules. */
+export class Restores {
+  readonly script: Script;
+  readonly world: World;
+  readonly #kept: string[] = [];
+  readonly #deleted: string[] = [];
+  #doomed: string[] = [];
+  #survivors: readonly string[] = [];
+
+  constructor(code: CoreCode, members: number, change: Partial<WorldOptions> = {}) {
+    this.script = new Script({ members, code, change: { replicas: 3, limits: FORGETS_SOON, ...change } });
+    this.world = this.script.world;
+    this.world.boot();
+    this.settle();
+  }
+
+  /** Waits until no partition moves, and all members serve. */
+  settle(): void {
+    const [problem] = followAdvice(this.world, false);
+    if (problem !== undefined) throw new Error(problem);
+  }
+
+  /** Writes keys that stay, and keys that the next `forget` deletes. */
+  write(): void {
+    for (let i = 0; i < BATCH; i++) {
+      const keys = [`kept-${this.#kept.length}`, `deleted-${this.#kept.length}`] as const;
+      this.#kept.push(keys[0]);
+      this.#doomed.push(keys[1]);
+      for (const key of keys) this.script.ok(this.script.put(this.#anyone, key, this.#all));
+    }
+    this.world.pass(1_000);
+  }
+
+  /** Deletes the doomed keys, and waits until they have left all disks. */
+  forget(): void {
+    const doomed = this.#doomed;
+    for (const key of doomed) this.script.ok(this.script.remove(this.#anyone, key, this.#all));
+    const isLeft = (): boolean => [...keysOnDisks(this.world)].some((key) => doomed.includes(key));
+    for (let ms = 0; isLeft(); ms += 2_000) {
+      if (ms > FORGETTING_MS_MAX) throw new Error("no tombstone is forgotten");
+      this.world.pass(2_000);
+    }
+    this.#deleted.push(...doomed);
+    this.#doomed = [];
+  }
+
+  copy(member: MemberId): [MemberId, DiskCopy] {
+    return [member, this.world.member(member).disk.copy()];
+  }
+
+  /** Stops these members, puts the copies in place, and starts them. Null: an empty directory. */
+  restore(copies: Iterable<readonly [MemberId, DiskCopy | null]>): void {
+    for (const [id, copy] of copies) {
+      const member = this.world.member(id);
+      const { disk } = member;
+      member.kill();
+      if (copy === null) disk.lose();
+      else {
+        disk.goBack(copy);
+        disk.doubt = { text: "a copy", resolve: () => void (disk.doubt = null) };
+      }
+    }
+    const onDisks = keysOnDisks(this.world);
+    this.#survivors = this.#kept.filter((key) => onDisks.has(key));
+    for (const id of this.world.ids)
+      if (this.world.member(id).fatals.length === 0) this.world.member(id).boot();
+  }
+
+  /** Follows the advice, and returns what is wrong then. `isRemembered`: some directory still knows of the last order to forget. */
+  judge(isRemembered = true): readonly string[] {
+    const { script, world } = this;
+    const stuck = followAdvice(world, false);
+    if (stuck.length > 0) return stuck;
+    // Partitions that a member no longer owns are swept a few seconds later.
+    world.pass(10_000);
+    this.settle();
+    const forgotten = isRemembered && script.reported("copy-kept") === 0 ? this.#deleted : [];
+    const isFound = (key: string): boolean =>
+      script.ok(script.get(this.#anyone, key, this.#all)).values.length > 0;
+    const found = new Set([...this.#survivors, ...forgotten].filter(isFound));
+    return checkLastCopies({ survivors: this.#survivors, forgotten, found }).map(({ text }) => text);
+  }
+
+  get #anyone(): MemberId {
+    return this.world.memberIds[0] ?? 1;
+  }
+
+  get #all(): { readonly replicas: number } {
+    return { replicas: this.world.latestTopology.replicas };
+  }
+}
+
+/** Three members, five, one that grows, and two regions. */
+const SHAPES: readonly (readonly [number, Partial<WorldOptions>])[] = [
+  [6, { spares: 3 }],
+  [7, { spares: 2 }],
+  [5, { spares: 4 }],
+  [4, { replicas: 2, regions: 2 }],
+];
+const ROUNDS = 4;
+
+/** What is wrong, in words. */
+export function restoreStorm(seed: number, code: CoreCode): readonly string[] {
+  const random = new Prng(seed);
+  const [machines, shape] = SHAPES[seed % SHAPES.length] ?? [3, {}];
+  const restores = new Restores(code, machines, shape);
+  const { world } = restores;
+  const anyone = (): MemberId => world.memberIds[random.below(world.memberIds.length)] ?? 1;
+  const copies = new Map<MemberId, DiskCopy>();
+  const takeCopies = (): void => {
+    for (const id of world.memberIds)
+      if (!copies.has(id) || random.below(3) === 0) copies.set(...restores.copy(id));
+  };
+  for (let round = 0; round < ROUNDS; round++) {
+    restores.write();
+    takeCopies();
+    const teller = world.member(anyone());
+    const what = world.memberIds.length < 3 ? 0 : random.below(4);
+    const wish =
+      what === 1 && world.memberIds.length > 3 && shape.regions === undefined
+        ? ({ kind: "remove", member: anyone(), state: "leaves" } as const)
+        : ({ kind: "weigh", member: anyone(), weight: 1 + random.below(4) } as const);
+    if (what === 0) join(world, teller);
+    else teller.process?.api?.changeMembers(wish, 3_000, () => undefined);
+    // Copies are made during moves too.
+    world.pass(random.below(2_500));
+    if (random.below(2) === 0) takeCopies();
+    restores.settle();
+    restores.forget();
+  }
+  const { memberIds } = world;
+  const isAll = random.below(2) === 0;
+  const chosen = [...copies].filter(([id]) => memberIds.includes(id) && (isAll || random.below(2) === 0));
+  // With all members restored, the copies may end before a member was removed, and the operator would have to give it up.
+  if (chosen.length === memberIds.length) chosen.push(restores.copy(anyone()));
+  restores.restore(chosen);
+  return restores.judge();
+}

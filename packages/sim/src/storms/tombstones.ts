@@ -1,0 +1,45 @@
+/** Makes sure that tombstones are really forgotten in the middle of a storm, and that their keys do not return afterwards. */
+import type { MemberId } from "@kvorum/core";
+import type { Script } from "./script.ts";
+
+const KEYS = 8;
+/** In times `recordAgeMsMax`: partitions that move forget nothing, so the moves have to end first. */
+const LULL_AGES_MAX = 20;
+
+export class Tombstones {
+  readonly #script: Script;
+  readonly #deleted: string[] = [];
+  #isForgotten = false;
+
+  constructor(script: Script) {
+    this.#script = script;
+  }
+
+  /** A lull in the storm: `mend` ends the faults, keys are deleted, and time passes until a member has forgotten some. */
+  forget(mend: () => void): void {
+    const script = this.#script;
+    const { world } = script;
+    const { recordAgeMsMax } = world.options.limits;
+    const apis = () => world.members.flatMap(({ process }) => process?.api ?? []);
+    for (let ms = 0; ms < LULL_AGES_MAX * recordAgeMsMax && !this.#isForgotten; ms += 1_000) {
+      mend();
+      world.pass(1_000);
+      this.#isForgotten =
+        this.#deleted.length > 0 && apis().some((api) => api.status().forgetting.forgotten > 0);
+      const asked = apis()[(ms / 1_000) % Math.max(1, apis().length)]?.id;
+      if (asked === undefined || this.#deleted.length === KEYS) continue;
+      const key = `deleted-${ms}`;
+      const isDone = (kind: "put" | "remove"): boolean =>
+        script.ended(script[kind](asked, key)).ending === "ok";
+      if (isDone("put") && isDone("remove")) this.#deleted.push(key);
+    }
+  }
+
+  /** What is wrong at the end of the storm, as `member` reads it. */
+  judge(member: MemberId): readonly string[] {
+    if (!this.#isForgotten) return ["no tombstone was forgotten during the storm"];
+    const script = this.#script;
+    const isBack = (key: string): boolean => script.ended(script.get(member, key)).values.length > 0;
+    return this.#deleted.filter(isBack).map((key) => `${key} is back`);
+  }
+}

@@ -1,0 +1,107 @@
+/**
+ * "Copies of a data directory" of docs/operating.md, with copies that are older than what the cluster has forgotten. Real members
+ * wait three minutes before they forget, so both clusters run side by side and are idle most of the time.
+ */
+import { spawnSync } from "node:child_process";
+import { cpSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { LocalCluster, installedPackage, until } from "@kvorum/testkit";
+import { test } from "vitest";
+
+const { launcher } = await installedPackage();
+const named = (prefix: string, length: number): string[] =>
+  Array.from({ length }, (_, i) => `${prefix}-${i}`);
+const KEPT = named("kept", 2_000);
+const DELETED = named("deleted", 100);
+
+function kvorum(cluster: LocalCluster, ...words: string[]): string {
+  const all = [launcher, ...words, "--dir", cluster.root];
+  return spawnSync(process.execPath, all, { encoding: "utf8" }).stdout.replaceAll(/\n {3,}/g, " ");
+}
+
+async function filled(members: number): Promise<LocalCluster> {
+  const cluster = await LocalCluster.start({ members, launcher });
+  const client = await cluster.connected(1);
+  await client.call("KV.DEFAULTS", "W", "all", "TIMEOUT", "60000");
+  await Promise.all([...KEPT, ...DELETED].map((key) => client.set(key, "value")));
+  return cluster;
+}
+
+async function copy(cluster: LocalCluster, member: number): Promise<void> {
+  await cluster.do("stop", member);
+  cpSync(cluster.dataOf(member), join(cluster.root, "log", `copy-${member}`), { recursive: true });
+  await cluster.do("start", member);
+  await cluster.serves();
+}
+
+async function putBack(cluster: LocalCluster, members: readonly number[]): Promise<void> {
+  await cluster.do("stop", ...members);
+  for (const member of members) {
+    rmSync(cluster.dataOf(member), { recursive: true });
+    cpSync(join(cluster.root, "log", `copy-${member}`), cluster.dataOf(member), { recursive: true });
+  }
+  await cluster.do("start", ...members);
+}
+
+/** Deletes the keys, and waits until the members have forgotten all their tombstones. */
+async function forget(cluster: LocalCluster): Promise<void> {
+  const clients = await Promise.all(cluster.members.map((member) => cluster.connected(member)));
+  await clients[0]?.call("KV.DEFAULTS", "TIMEOUT", "60000");
+  await clients[0]?.del(DELETED);
+  for (let forgotten = 0; forgotten < DELETED.length; await sleep(2_000)) {
+    const texts = await Promise.all(clients.map((client) => client.call("KV.ADMIN", "STATUS")));
+    const counts = texts.map((text) => JSON.parse(String(text)) as { forgetting: { forgotten: number } });
+    forgotten = counts.reduce((sum, { forgetting }) => sum + forgetting.forgotten, 0);
+  }
+}
+
+async function countOf(cluster: LocalCluster, keys: readonly string[]): Promise<number> {
+  const client = await cluster.connected(1);
+  await client.call("KV.DEFAULTS", "TIMEOUT", "60000");
+  return (await Promise.all(keys.map((key) => client.get(key)))).filter((value) => value !== null).length;
+}
+
+test.concurrent("members that are all restored from copies of different ages lose no key", async ({
+  expect,
+  onTestFinished,
+}) => {
+  const cluster = await filled(5);
+  onTestFinished(() => cluster.dispose());
+  for (const member of [1, 2, 3, 4]) await copy(cluster, member);
+  await forget(cluster);
+  await copy(cluster, 5);
+  await putBack(cluster, cluster.members);
+  await until("status advises to keep the copies", () =>
+    kvorum(cluster, "status").includes("recovery keep --yes"),
+  );
+  expect(kvorum(cluster, "recovery", "keep")).toMatch(
+    /may have the last copy of \d+ partitions\n[^]*may return\. Nothing was changed/,
+  );
+  // A member that has not decided yet when the command is given advises it again.
+  await until("all members serve", () => {
+    const status = kvorum(cluster, "status");
+    if (status.includes("recovery keep --yes"))
+      expect(kvorum(cluster, "recovery", "keep", "--yes")).toContain(" keeps ");
+    return !status.includes("does not serve yet");
+  });
+  await cluster.serves();
+  expect(await countOf(cluster, KEPT)).toBe(KEPT.length);
+});
+
+test.concurrent("a copy brings no deleted key back when all other members have been exchanged", async ({
+  expect,
+  onTestFinished,
+}) => {
+  const cluster = await filled(3);
+  onTestFinished(() => cluster.dispose());
+  await copy(cluster, 1);
+  await forget(cluster);
+  for (const _ of [4, 5]) expect(await cluster.ask({ verb: "add", region: "" })).toMatchObject({ ok: true });
+  for (const name of ["member-2", "member-3"]) kvorum(cluster, "member", "remove", name);
+  await until("two members have left", () => !/member-[23]/.test(kvorum(cluster, "members")));
+  await putBack(cluster, [1]);
+  await cluster.serves([1, 4, 5]);
+  expect([await countOf(cluster, KEPT), await countOf(cluster, DELETED)]).toEqual([KEPT.length, 0]);
+  expect(cluster.logOf(1, 200)).toContain("copy-outdated");
+});
