@@ -1,5 +1,7 @@
 # A cluster on three machines. All members get this same file; each is started with its own name:
 #   kvorum start --config kvorum.yaml --self apple     (or KVORUM_SELF=apple)
+# When all three run for the first time, found the cluster, once:
+#   kvorum init --config kvorum.yaml
 # Members whose lists differ refuse each other and name the difference. Check the file with:
 #   kvorum config check kvorum.yaml
 # Every key, its default and its limits: docs/configuration.md.
