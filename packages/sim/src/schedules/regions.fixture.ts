@@ -63,22 +63,24 @@ export function change({ world }: Script, member: number, wish: MemberChange): v
   if (!world.passUntil(60_000, () => isDone)) throw new Error(`${wish.kind} does not end`);
 }
 
+/** A spare machine joins the cluster through member 1, in the region that is named if there are several. */
+export function addMember({ world }: Script, id: number, place: { region?: string } = {}): void {
+  const { id: _, ...wish } = { ...infoOf(world.options, id), ...place };
+  const api = world.member(1).process?.api;
+  const machine = world.member(id);
+  api?.changeMembers({ kind: "add", wish, replaces: null }, 5_000, (code) => {
+    if (code !== "OK") throw new Error(`member ${id} is refused: ${code}`);
+    machine.joined = readTopology(topologyText(api.topology), (each) => infoOf(world.options, each));
+    machine.boot();
+  });
+  if (!world.passUntil(60_000, () => world.isWhole(world.memberIds) && world.memberIds.includes(id)))
+    throw new Error(`member ${id} does not join`);
+}
+
 /** Members that have not run yet become a region. It has no data then. */
 export function addRegion(script: Script, region: string, ids: readonly number[]): void {
-  const { world } = script;
   change(script, 1, { kind: "add-region", region });
-  for (const id of ids) {
-    const { id: _, ...wish } = { ...infoOf(world.options, id), region };
-    const api = world.member(1).process?.api;
-    const machine = world.member(id);
-    api?.changeMembers({ kind: "add", wish, replaces: null }, 5_000, (code) => {
-      if (code !== "OK") throw new Error(`member ${id} is refused: ${code}`);
-      machine.joined = readTopology(topologyText(api.topology), (each) => infoOf(world.options, each));
-      machine.boot();
-    });
-    if (!world.passUntil(60_000, () => world.isWhole(world.memberIds) && world.memberIds.includes(id)))
-      throw new Error(`member ${id} does not join`);
-  }
+  for (const id of ids) addMember(script, id, { region });
   change(script, 1, { kind: "add-region", region });
 }
 

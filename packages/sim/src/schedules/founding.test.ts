@@ -1,0 +1,170 @@
+/** An empty data directory never founds a cluster by itself, and two clusters of one name never merge (ADR 45). */
+import * as core from "@kvorum/core";
+import { type MemberId, isRecordKey } from "@kvorum/core";
+import { expect, test } from "vitest";
+import { patch } from "../mutants/mutant.ts";
+import { Script } from "../storms/script.ts";
+import { keyBytes, keyText } from "../workloads/key-bytes.ts";
+import type { CoreCode } from "../world/core-code.ts";
+import type { World } from "../world/world.ts";
+import { isServing } from "./is-serving.fixture.ts";
+import { testPlanted } from "./planted.fixture.ts";
+import { addMember, attempt, ended } from "./regions.fixture.ts";
+
+/** `INCRBY counter by`. Returns the new value, or the code of the error. */
+function increment(script: Script, member: MemberId, by: number): string {
+  const ending = { code: "" };
+  const wish = { change: "increment", value: keyBytes(String(by)), want: "after" } as const;
+  script.conditional(member, "counter", wish, ({ code, bytes }) => {
+    ending.code = code === "OK" && bytes !== null ? keyText(bytes) : code;
+  });
+  return ended(script, ending);
+}
+
+/** `SET lock holder NX`. Returns `OK`, `CONDITION` if the lock is held, or the code of the error. */
+function lock(script: Script, member: MemberId, holder: string): string {
+  return ended(script, attempt(script, member, "lock", holder, { condition: "absent" }));
+}
+
+/** Checks what a client of this member is told when it increments the counter and asks for the lock. */
+function checkAnswers(script: Script, member: MemberId, expected: string): string[] {
+  const answers = `${increment(script, member, 1)} ${lock(script, member, "second")}`;
+  return answers === expected ? [] : [`member ${member} answers ${answers}, not ${expected}`];
+}
+
+/** `kvorum init`. Returns why it was refused; empty: the cluster is founded. */
+function init(world: World, member: MemberId): string {
+  const { process } = world.member(member);
+  if (process === null || process.api === null || !process.admits({ onDue: () => undefined }, 0))
+    throw new Error(`member ${member} does not run`);
+  return process.api.found();
+}
+
+/** Starts these members with empty directories, cut off from all other members. */
+function wipeApart(world: World, wiped: readonly MemberId[]): void {
+  for (const id of wiped) {
+    for (const other of world.ids) if (!wiped.includes(other)) world.cut(id, other);
+    world.member(id).loseDisk();
+    world.member(id).bootWhatIsThere();
+  }
+  world.pass(3_000);
+}
+
+/** Sets the counter to 1000 and takes the lock. */
+function fill(script: Script): void {
+  expect([increment(script, 1, 1_000), lock(script, 1, "first")]).toEqual(["1000", "OK"]);
+  script.world.pass(1_000);
+}
+
+/** Member 1 founds a cluster alone, so its configuration lists no other member. Members 2 and 3 join. */
+function grown(code: CoreCode): Script {
+  const script = new Script({ members: 3, code, change: { spares: 2, partitions: 16 } });
+  const { world } = script;
+  world.boot();
+  expect(world.passUntil(10_000, () => world.isWhole([1]))).toBe(true);
+  for (const id of [2, 3]) addMember(script, id);
+  const isSpread = (): boolean =>
+    world.latestTopology.preferenceLists.every(({ replicas }) => replicas.length === 3);
+  expect(world.passUntil(60_000, () => isSpread() && world.isSettled(world.ids))).toBe(true);
+  fill(script);
+  return script;
+}
+
+/** The wiped members must refuse clients while they are cut off, and have the counter and the lock afterwards. */
+function checkLoss(script: Script, wiped: readonly MemberId[]): string[] {
+  const { world } = script;
+  const early = wiped.flatMap((member) => checkAnswers(script, member, "LOADING LOADING"));
+  if (early.length > 0) return early;
+  world.healWays(world.ids);
+  if (!world.passUntil(60_000, () => world.isWhole(world.ids))) return ["the cluster does not recover"];
+  return checkAnswers(script, 1, "1001 CONDITION");
+}
+
+function loseFirstMember(code: CoreCode): string[] {
+  const script = grown(code);
+  wipeApart(script.world, [1]);
+  return checkLoss(script, [1]);
+}
+
+/** The two wiped members are a majority, and reach each other. The operator says `kvorum init` at both by mistake. */
+function loseTwoOfThree(code: CoreCode): string[] {
+  const script = new Script({ members: 3, code });
+  const { world } = script;
+  for (const member of world.members) member.boot();
+  world.pass(3_000);
+  expect(init(world, 1)).toBe("");
+  script.whole();
+  fill(script);
+  wipeApart(world, [1, 2]);
+  const founders = [1, 2].filter((member) => init(world, member) === "");
+  if (founders.length > 0) return [`member ${founders.join()} has founded a second cluster`];
+  return checkLoss(script, [1, 2]);
+}
+
+/** `kvorum init` at a wiped member that lists only itself cannot be refused. The cluster that it founds must stay apart. */
+function foundAgain(code: CoreCode): string[] {
+  const script = grown(code);
+  const { world } = script;
+  const first = world.member(1);
+  wipeApart(world, [1]);
+  expect(init(world, 1)).toBe("");
+  expect(world.passUntil(1_000, () => isServing(first))).toBe(true);
+  expect([increment(script, 1, 1), lock(script, 1, "second")]).toEqual(["1", "OK"]);
+  world.healWays(world.ids);
+  world.pass(15_000);
+  if (first.process?.api?.topology.epoch !== 1) return ["member 1 has adopted the first cluster's topology"];
+  expect(script.reported("peer-refused")).toBeGreaterThan(0);
+  const apart = [...checkAnswers(script, 1, "2 CONDITION"), ...checkAnswers(script, 2, "1001 CONDITION")];
+  // The refusal advises to move the directory away, and to start the member without `kvorum init`.
+  first.kill();
+  first.disk.lose();
+  first.bootWhatIsThere();
+  if (!world.passUntil(60_000, () => world.isWhole(world.ids))) return ["member 1 does not come back"];
+  return [...apart, ...checkAnswers(script, 1, "1002 CONDITION")];
+}
+
+testPlanted([
+  {
+    bug: "an empty directory whose configuration lists no other member founds a cluster",
+    patches: [
+      patch(
+        "member/recovery.js",
+        'this.#phase = "empty";',
+        'this.#phase = "empty"; if (this.#parts.topology.members.length === 1) this.found();',
+      ),
+    ],
+    run: loseFirstMember,
+  },
+  {
+    bug: "a majority of the members can found a cluster",
+    patches: [
+      patch("member/recovery.js", "if (missing.length > 0)", "if (missing.length > 1)"),
+      patch("member/founding.js", "if (ids.includes(undefined))", "if (false)"),
+    ],
+    run: loseTwoOfThree,
+  },
+  {
+    bug: "clusters are told apart by their names alone",
+    patches: [patch("peers/hello-check.js", "hello.clusterId !== memory.clusterId", "false")],
+    run: foundAgain,
+  },
+]);
+
+test("a cluster is founded only when all its members run, and only once", () => {
+  const script = new Script({ members: 3, code: core });
+  const { world } = script;
+  for (const id of [1, 2]) world.member(id).boot();
+  world.pass(3_000);
+  expect(init(world, 1)).toMatch(/has to run, and these do not answer: \S*3 /);
+  expect(checkAnswers(script, 1, "LOADING LOADING")).toEqual([]);
+  world.member(3).boot();
+  world.pass(3_000);
+  expect(world.members.filter(isServing)).toEqual([]);
+  expect(world.members.flatMap(({ disk }) => disk.rows()).filter(([key]) => isRecordKey(key))).toEqual([]);
+  expect(init(world, 2)).toBe("");
+  script.whole();
+  fill(script);
+  for (const member of world.ids) expect(init(world, member)).toBe("");
+  expect([script.reported("founded"), script.reported("recovering")]).toEqual([1, 0]);
+  expect(checkAnswers(script, 3, "1001 CONDITION")).toEqual([]);
+});
