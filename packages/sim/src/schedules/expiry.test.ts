@@ -29,6 +29,8 @@ function heldTooShort(code: CoreCode, offsetMs: number, replicas: readonly numbe
   script.form();
   world.member(3).kill();
   world.member(3).stepClock(offsetMs);
+  // A request that is forwarded to the dead member would end with an unknown outcome.
+  world.passUntil(5_000, () => [1, 2].every((id) => world.member(id).process?.api?.reachable(3) === false));
   const key = script.keyAt(...replicas);
   const beganUs = world.scheduler.nowUs;
   if (!lock(script, 1, key)) return ["no client could take the lock"];

@@ -15,7 +15,11 @@ function cutOff(script: Script, a: number, b: number): void {
   world.passUntil(5_000, () => world.member(b).process?.api?.reachable(a) === false);
 }
 
-const ignoresDoubt = patch("member/boot.js", "(memory.isRecovering || doubt !== null)", "false");
+/** The second patch keeps the directory's id: peers would notice a new one, and send the member into recovery after all. */
+const ignoresDoubt = [
+  patch("member/boot.js", "(memory.isRecovering || doubt !== null)", "false"),
+  patch("member/boot.js", "directoryId === 0 || isRecovering || doubt !== null", "directoryId === 0"),
+];
 
 interface Loss {
   /** Before a write that members 1 and 3 acknowledge, and after it, when all have been killed. */
@@ -56,6 +60,7 @@ const schedules: readonly Schedule[] = [
     run: (code) => {
       const { script, world, key } = formed(code);
       const forgetful = world.member(1);
+      script.reserveClocks(1);
       forgetful.disk.holdSyncs(true);
       const first = script.ok(script.put(1, key));
       forgetful.powerCut("everything");
@@ -82,6 +87,7 @@ const schedules: readonly Schedule[] = [
     run: (code) => {
       const { script, world, key } = formed(code);
       const alone = world.member(1);
+      script.reserveClocks(1);
       for (const other of [2, 3]) world.member(other).kill();
       alone.disk.holdSyncs(true);
       const { id } = script.put(1, key, { replicas: 1, fallbacks: "deny" });
@@ -146,7 +152,7 @@ const schedules: readonly Schedule[] = [
   {
     // A copy of a directory is put back, and nobody is left whom its member told of what was acknowledged since.
     bug: "a copy counts as if it were the directory",
-    patches: [ignoresDoubt],
+    patches: ignoresDoubt,
     run: (code) => {
       let copy: DiskCopy;
       return forgets(code, {
@@ -158,7 +164,7 @@ const schedules: readonly Schedule[] = [
   {
     // A compaction met a corrupt block, and the engine was copied without the range around it.
     bug: "rows left out of the engine pass for never written",
-    patches: [ignoresDoubt],
+    patches: ignoresDoubt,
     run: (code) =>
       forgets(code, {
         before: () => undefined,

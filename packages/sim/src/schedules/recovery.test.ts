@@ -145,7 +145,8 @@ const schedules: readonly Schedule[] = [
     },
   },
   {
-    // Two members have empty disks. The third knows them, and runs on a copy of its directory.
+    // The volumes of two members are reverted, which they cannot notice by themselves as they would an empty one. Only the third
+    // member has heard of their later state, and it runs on a copy of its directory.
     bug: "what a member remembers that recovers itself is ignored",
     patches: [
       patch(
@@ -156,10 +157,14 @@ const schedules: readonly Schedule[] = [
     ],
     run: (code) => {
       const { script, world, key } = formed(code);
+      const reverted = [1, 2].map((id) => ({
+        disk: world.member(id).disk,
+        old: world.member(id).disk.copy(),
+      }));
       const write = script.ok(script.put(1, key, { replicas: 3 }));
-      world.pass(5_000);
+      world.pass(10_000);
       for (const member of world.members) member.kill();
-      for (const id of [1, 2]) world.member(id).loseDisk();
+      for (const { disk, old } of reverted) disk.goBack(old);
       copied(world.member(3));
       world.member(3).boot();
       world.pass(1_000);

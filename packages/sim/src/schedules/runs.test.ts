@@ -9,6 +9,7 @@ import { formed } from "../storms/script.ts";
 test("a member dies before its own fsync of a write that the others acknowledged", () => {
   const { script, world, key } = formed(core);
   const forgetful = world.member(1);
+  script.reserveClocks(1);
   forgetful.disk.holdSyncs(true);
   const first = script.ok(script.put(1, key));
   forgetful.powerCut("everything");
@@ -46,6 +47,7 @@ test("an fsynced write survives a power cut of all members at once", () => {
 
 test("what is not on stable storage is not shown", () => {
   const { script, world, key } = formed(core);
+  script.reserveClocks(1);
   for (const member of world.members) member.disk.holdSyncs(true);
   const write = script.put(1, key);
   world.pass(20);

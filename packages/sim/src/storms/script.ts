@@ -110,6 +110,15 @@ export class Script {
     api.conditional(request, { onConditional: (_tag, result) => onEnded(result) }, 0);
   }
 
+  /**
+   * Lets this member write a key of its own. A member that has been idle needs a sync to reserve clocks before its next write, so
+   * a schedule calls this before it holds the syncs of a member that is to coordinate.
+   */
+  reserveClocks(member: MemberId): void {
+    const others = this.world.ids.filter((id) => id !== member).toReversed();
+    this.ok(this.put(member, this.keyAt(member, ...others), { replicas: this.world.options.replicas }));
+  }
+
   /** Waits until it has ended, and says that it succeeded. */
   ok(operation: Operation): Operation {
     this.ended(operation);
