@@ -114,7 +114,7 @@ test.each([
 });
 
 test("a newer release that still speaks our protocol is welcome", () => {
-  const stranger = new Stranger(aloneMember2()).hello({ protocolMin: 1, protocolMax: 7 });
+  const stranger = new Stranger(aloneMember2()).hello({ protocolMin: 1, protocolMax: 900 });
   expect(stranger.names).toEqual(["hello"]);
 });
 

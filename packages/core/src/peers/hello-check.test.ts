@@ -4,7 +4,7 @@ import { EMPTY_BYTES } from "../base/bytes.ts";
 import { DEFAULT_LIMITS } from "../config/limits.ts";
 import { hlcOfMs, HybridClock } from "../version/hlc.ts";
 import { ManualClock } from "../version/manual-clock.fixture.ts";
-import type { Hello } from "../wire/messages.ts";
+import { type Hello, PROTOCOL_MAX, PROTOCOL_MIN } from "../wire/messages.ts";
 import { HelloCheck, type HelloCheckParts } from "./hello-check.ts";
 import { PeerMemory } from "./memory.ts";
 import { topologyOf } from "./topology.fixture.ts";
@@ -55,8 +55,8 @@ function member2(directoryIdOf1: number): HelloCheck {
 
 function helloOf1(fields: Partial<Hello>): Hello {
   return {
-    protocolMin: 1,
-    protocolMax: 1,
+    protocolMin: PROTOCOL_MIN,
+    protocolMax: PROTOCOL_MAX,
     cluster: "test",
     clusterId: 1,
     member: 1,

@@ -4,7 +4,7 @@ import { encodeHello } from "../wire/encode-link.ts";
 import { FrameBuilder } from "../wire/frame-builder.ts";
 import { FrameParser } from "../wire/frame-parser.ts";
 import { MessageDecoder } from "../wire/message-decoder.ts";
-import type { Hello } from "../wire/messages.ts";
+import { type Hello, PROTOCOL_MAX, PROTOCOL_MIN } from "../wire/messages.ts";
 import { type PlainMessage, newRecorder, TestWriter } from "../wire/wire.fixture.ts";
 import { topologyOf } from "./topology.fixture.ts";
 import { type TestMember, type TestMemberOptions, World, directoryIdOf } from "./world.fixture.ts";
@@ -42,8 +42,8 @@ export class Stranger {
 
   hello(fields: Partial<Hello> = {}, clock?: number): this {
     const hello: Hello = {
-      protocolMin: 1,
-      protocolMax: 1,
+      protocolMin: PROTOCOL_MIN,
+      protocolMax: PROTOCOL_MAX,
       cluster: "test",
       member: 1,
       lane: "foreground",
