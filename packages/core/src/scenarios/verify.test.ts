@@ -105,7 +105,9 @@ describe("a comparison of all replicas", () => {
     const cluster = filled(5, { treeWriteEveryMs: 100 });
     cluster.run(1_000);
     cluster.at(2).corrupt("key-2");
-    // What it held in memory is forgotten, and its sums are on disk: it reads nothing at its start.
+    // A kill empties the member's cache and keeps its sums, which are not synced. With them it reads no record at its start,
+    // and so does not repair this one before the comparison.
+    cluster.at(2).kill();
     cluster.restart(2);
     expect(verify(cluster, 1)).toMatchObject({ different: 1, named: ["key-2: 1=3 //2"] });
   });
