@@ -97,6 +97,11 @@ interface StartParts {
   readonly isStopAsked: () => boolean;
 }
 
+/** A member that waits for `kvorum init` has to take that command at once, so it opens its port without waiting for a quorum. */
+function awaitsInit(member: Member): boolean {
+  return !member.status().isFounded && member.topology.epoch === 1;
+}
+
 async function assemble(parts: StartParts): Promise<RunningMember> {
   const { config, log, turn, opened, credentials, isStopAsked } = parts;
   const { storage } = opened;
@@ -158,9 +163,7 @@ async function assemble(parts: StartParts): Promise<RunningMember> {
     certificates?.watch(log);
     booted.start();
     turn.arm();
-    // A member that waits for `kvorum init` has to take that command at once.
-    const awaitsInit = !booted.status().isFounded && booted.topology.epoch === 1;
-    await untilTrue(MEET_MS, () => awaitsInit || missing().length === 0 || isStopAsked());
+    if (!awaitsInit(booted)) await untilTrue(MEET_MS, () => missing().length === 0 || isStopAsked());
     await frontends.listenResp(listen);
     if (config.insecure) tellInsecure(config.listen, log);
   } catch (error) {

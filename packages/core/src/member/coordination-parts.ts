@@ -151,8 +151,7 @@ export function coordinationOf(shared: SharedParts): Coordination {
     writable: (isRelief) => admission.writable(isRelief),
     storable,
   };
-  const isNewDirectory = memory.isEmpty;
-  return { ...parts, hints, regions, acceptors, isNewDirectory };
+  return { ...parts, hints, regions, acceptors, isNewDirectory: memory.isEmpty };
 }
 
 /** Names the cluster in tokens and digests. */

@@ -22,6 +22,8 @@ test("what cannot serve is refused with the next step", () => {
   );
   writeFileSync(path, `${"x".repeat(32)}\n`);
   expect(readClusterSecret(path)).toHaveLength(32);
-  expect(() => readClusterSecret(dir)).toThrow(/cannot be read \(EISDIR\).*secretFile/);
+  expect(() => readClusterSecret(dir)).toThrow(
+    /cannot be read \(EISDIR\); check the path in the configuration/,
+  );
   expect(() => readClusterSecret(join(dir, "none", "x.secret"))).toThrow(/cannot be written.*openssl rand/);
 });

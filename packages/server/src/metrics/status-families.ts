@@ -60,6 +60,7 @@ const LABELS: Readonly<Record<string, string>> = { exchanges: "peer" };
 
 const HELP: Readonly<Record<string, string>> = {
   epoch: "The epoch of the topology that the member serves under",
+  isFounded: "0 while the member belongs to no cluster: it waits for kvorum init, or to meet another member",
   "budget.bytes": "Bytes of background work, by what it was for",
   "budget.bytesRate": "Bytes per second that background work may come to now",
   "budget.bytesRateMax": "Bytes per second that background work may come to at most",

@@ -42,7 +42,7 @@ test("every metric that the page for operators names is on the page for Promethe
       resp: server,
       http: { refused: 0 },
       loop: { delays },
-      host: testHost,
+      host: () => ({ ...testHost(), certificate: { endsMs: 1, problem: "", isUnchecked: false } }),
       carried: () => new Map(),
     }),
   );
