@@ -6,6 +6,7 @@ import { patch } from "../mutants/mutant.ts";
 import { Script } from "../storms/script.ts";
 import { keyBytes, keyText } from "../workloads/key-bytes.ts";
 import type { CoreCode } from "../world/core-code.ts";
+import type { DiskCopy } from "../world/disk.ts";
 import type { World } from "../world/world.ts";
 import { isServing } from "./is-serving.fixture.ts";
 import { testPlanted } from "./planted.fixture.ts";
@@ -57,11 +58,12 @@ function fill(script: Script): void {
 }
 
 /** Member 1 founds a cluster alone, so its configuration lists no other member. Members 2 and 3 join. */
-function grown(code: CoreCode): Script {
+function grown(code: CoreCode, whileAlone: (world: World) => void = () => undefined): Script {
   const script = new Script({ members: 3, code, change: { spares: 2, partitions: 16 } });
   const { world } = script;
   world.boot();
   expect(world.passUntil(10_000, () => world.isWhole([1]))).toBe(true);
+  whileAlone(world);
   for (const id of [2, 3]) addMember(script, id);
   const isSpread = (): boolean =>
     world.latestTopology.preferenceLists.every(({ replicas }) => replicas.length === 3);
@@ -123,6 +125,39 @@ function foundAgain(code: CoreCode): string[] {
   return [...apart, ...checkAnswers(script, 1, "1002 CONDITION")];
 }
 
+/** Member 1 of a grown cluster starts, cut off from the others, on a copy from the time when it was the only member. */
+function restoredApart(code: CoreCode): Script {
+  const copies: DiskCopy[] = [];
+  const script = grown(code, (world) => void copies.push(world.member(1).disk.copy()));
+  const { world } = script;
+  const first = world.member(1);
+  first.kill();
+  for (const copy of copies) first.disk.goBack(copy);
+  first.disk.doubt = { text: "a copy", resolve: () => void (first.disk.doubt = null) };
+  for (const other of [2, 3]) world.cut(1, other);
+  first.boot();
+  return script;
+}
+
+function restoreAndCallSoon(code: CoreCode): string[] {
+  const script = restoredApart(code);
+  script.world.pass(1_000);
+  return checkLoss(script, [1]);
+}
+
+/** The copy has ended its recovery alone when the others reach it. */
+function restoreAndCallLate(code: CoreCode): string[] {
+  const script = restoredApart(code);
+  const { world } = script;
+  expect(world.passUntil(20_000, () => isServing(world.member(1)))).toBe(true);
+  world.healWays(world.ids);
+  if (!world.passUntil(60_000, () => world.isWhole(world.ids))) return ["the cluster does not recover"];
+  const { values } = script.ok(script.get(1, "lock", { replicas: 1 }));
+  return values.length === 1
+    ? checkAnswers(script, 1, "1001 CONDITION")
+    : ["member 1 counts without the lock"];
+}
+
 testPlanted([
   {
     bug: "an empty directory whose configuration lists no other member founds a cluster",
@@ -147,6 +182,16 @@ testPlanted([
     bug: "clusters are told apart by their names alone",
     patches: [patch("peers/hello-check.js", "hello.clusterId !== memory.clusterId", "false")],
     run: foundAgain,
+  },
+  {
+    bug: "a copy that lists no other member does not wait for calls",
+    patches: [patch("member/recovery.js", "const CALLS_AWAITED = 5;", "const CALLS_AWAITED = 0;")],
+    run: restoreAndCallSoon,
+  },
+  {
+    bug: "a recovery counts for members that the copy did not know",
+    patches: [patch("peers/hello-check.js", "member <= memory.recoveredLastId", "true")],
+    run: restoreAndCallLate,
   },
 ]);
 
