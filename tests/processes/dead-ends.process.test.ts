@@ -1,7 +1,7 @@
 /** Disasters in a cluster of three, and the commands that docs/operating.md and `kvorum status` give for each. */
 import assert from "node:assert/strict";
 import { rmSync, writeFileSync } from "node:fs";
-import { claimPorts, eventually } from "@kvorum/testkit";
+import { claimPorts, eventually, installedPackage } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { afterAll, afterEach, beforeEach, expect, test } from "vitest";
 import { type Ended, type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
@@ -13,6 +13,7 @@ const SETTLED = "Every member has its share of the data.\n";
 /** More than any disk has free. */
 const AT_RESERVE = `limits: { diskReserveBytes: ${2 ** 50} }\n`;
 
+const { launcher } = await installedPackage();
 const ports = await claimPorts();
 afterAll(() => ports.release());
 
@@ -26,12 +27,13 @@ interface Machine {
 
 /** Members `m1`, `m2` and so on. The first three found the cluster, and all others join it. */
 class Site {
-  readonly shop = new Workshop();
+  readonly shop = new Workshop(launcher);
   readonly #running = new Map<number, Running>();
   readonly #clients: Redis[] = [];
 
   async found(lines = ""): Promise<void> {
-    await Promise.all(FOUNDERS.map((id) => this.start(id, { lines })));
+    const starts = FOUNDERS.map((id) => this.start(id, { lines }));
+    await Promise.all([...starts, this.shop.init(["--server", `${HOST}:${ports.base + 1}`])]);
     await this.becomesHealthy();
     const client = this.client(1);
     await client.call("KV.DEFAULTS", "W", "all");

@@ -81,6 +81,7 @@ class Members {
 test("members move one by one, and no request fails", async () => {
   const members = new Members();
   for (const id of IDS) members.start(id);
+  await shop.init(["--config", shop.path("m1.yaml")]);
   await members.areTogether();
   const nodes = IDS.map((id) => ({ host: HOST, port: members.respOf(id) }));
   const client = new Cluster(nodes);

@@ -200,7 +200,12 @@ async function assemble(
   addresses.set(id, await transport.listen({ host: "127.0.0.1", port: 0 }));
   booted.start();
   turn.arm();
-  await until(`member ${id} serves`, () => booted.status().state === "serving");
+  await until(`member ${id} serves`, () => {
+    // As `kvorum init` does: this takes effect once, when all members have met for the first time.
+    if (id === topology.members[0]?.id) booted.found();
+    turn.arm();
+    return booted.status().state === "serving";
+  });
   const stop = async (): Promise<void> => {
     alarm.stop();
     await transport.stop();

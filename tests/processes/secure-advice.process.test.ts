@@ -24,9 +24,14 @@ afterAll(() => {
   ports.release();
 });
 
-/** `docker run` starts the command with each mounted path in place of its target. */
+/** `docker run` starts the command with each mounted path in place of its target; `docker exec` does so for the first container. */
 const DOCKER = `
 docker() {
+  if [ $1 = exec ]; then
+    shift 2
+    env $first_variables $(printf '%s\\n' "$@" | sed "$first_paths")
+    return
+  fi
   [ $1 = run ] || return 0
   shift; paths=; variables=
   while [ $1 != node:22 ]; do
@@ -37,6 +42,7 @@ docker() {
     shift
   done
   shift
+  : "\${first_variables:=$variables}" "\${first_paths:=$paths}"
   env $variables $(printf '%s\\n' "$@" | sed "$paths") --dir "$PWD/$name.data" </dev/null >$name.log 2>&1 &
 }`;
 

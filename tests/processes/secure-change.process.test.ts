@@ -62,6 +62,7 @@ async function restartEach(tls: string, isSecure: boolean): Promise<void> {
 
 test("a cluster gets TLS, users and other certificates, and no request fails", async () => {
   for (const id of IDS) start(id, "");
+  await shop.init(["--config", config]);
   await areTogether(false);
   const nodes = IDS.map((id) => ({ host: HOST, port: respOf(id) }));
   const plain = ioredisLoad("without TLS", new Cluster(nodes));

@@ -102,10 +102,11 @@ test("machines with certificates and users keep what they acknowledge, and stran
       const words = ["start", "--config", config, "--self", name, "--dir", shop.path(name)];
       members.set(name, shop.begin(words, { through: lab.on(name) }));
     }
+    const access = ["--server", "apple:7401", "--ca", ca, "--password-file", shop.path("password")];
+    await shop.init(access, lab.on("client"));
     const untilWhole = (): Promise<void> =>
       eventually(async () => {
-        const words = ["--server", "apple:7401", "--ca", ca, "--password-file", shop.path("password")];
-        const { code, out, err } = await shop.begin(["status", ...words], { through: lab.on("client") })
+        const { code, out, err } = await shop.begin(["status", ...access], { through: lab.on("client") })
           .ended;
         if (code !== 0) throw new Error(`${out}${err}`);
         expect(out).not.toContain("insecure");

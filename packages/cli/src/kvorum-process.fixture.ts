@@ -4,6 +4,7 @@ import {
   claimPorts,
   commandLineOf,
   eventually,
+  HANG_MS,
   killNow,
   processesOf,
 } from "@kvorum/testkit";
@@ -120,6 +121,13 @@ export class Workshop {
     } catch {
       throw new Error(`no JSON: ${out}${err}`);
     }
+  }
+
+  /** Founds a cluster with `kvorum init WORDS…`, however long its members take to start. `through` is as for `begin`. */
+  async init(words: readonly string[], through: readonly string[] = []): Promise<void> {
+    const patience = ["--wait-seconds", String(HANG_MS / 1000)];
+    const { code, out, err } = await this.begin(["init", ...patience, ...words], { through }).ended;
+    if (code !== 0 || !out.endsWith(" is founded\n")) throw new Error(`kvorum init ended with ${code}:\n${out}${err}`);
   }
 
   /** Starts a local cluster and waits until it is up. */

@@ -51,7 +51,9 @@ test("writes go on while a member's link is cut, and the member catches up", asy
       expect([code, err]).toEqual([0, ""]);
     };
 
-    const members = await Promise.all(MEMBERS.map(start));
+    const starting = Promise.all(MEMBERS.map(start));
+    await shop.init(["--config", config], lab.on("client"));
+    const members = await starting;
     expect(members[0]?.err).toContain('"event":"insecure"');
     await untilWhole("before");
     await put("before", "--w", "all");

@@ -1,8 +1,9 @@
 /** `kvorum start`: single members from configuration files, and everything that keeps one from starting. */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { connect, createServer, type Server } from "node:net";
-import { claimPorts, eventually } from "@kvorum/testkit";
+import { claimPorts, eventually, HANG_MS } from "@kvorum/testkit";
 import { afterAll, afterEach, describe, expect, test } from "vitest";
+import { foundCluster } from "./client/found.ts";
 import { Workshop, type Running } from "./kvorum-process.fixture.ts";
 
 const shop = new Workshop();
@@ -50,6 +51,13 @@ async function start(path: string, dir: string, shell?: string): Promise<Running
   return running;
 }
 
+/** Starts the only member of a new cluster and founds that, without the seconds that `kvorum init` grants a lone member. */
+async function startNew(path: string, dir: string): Promise<Running> {
+  const running = await start(path, dir);
+  await foundCluster([respOf(1)], HANG_MS, 0);
+  return running;
+}
+
 async function stop(running: Running): Promise<void> {
   running.child.kill("SIGTERM");
   const { code, err } = await running.ended;
@@ -61,8 +69,25 @@ const put = (key: string, value: string, id = 1) =>
 const get = (key: string, id = 1) => shop.run("get", key, "--server", respOf(id));
 
 describe("a member of its own", () => {
+  test("serves nothing until kvorum init, also after a restart; a second init changes nothing", async () => {
+    const path = config("new.yaml", { self: 1 });
+    await stop(await start(path, "new"));
+    const member = await start(path, "new");
+    expect(member.out).toMatch(/^m1 waits: .*kvorum init/);
+    expect((await put("a", "early")).err).toMatch(/^kvorum: LOADING: /);
+    await shop.init(["--config", path]);
+    await member.says("m1 is ready");
+    expect((await get("a")).code).toBe(1);
+    expect((await put("a", "b")).code).toBe(0);
+    const again = await shop.run("init", "--config", path);
+    expect(again).toMatchObject({ code: 0, out: "test was founded before; nothing was changed\n" });
+    expect((await get("a")).out).toBe("b\n");
+    await stop(member);
+  });
+
   test("serves, stops on TERM, INT and HUP, and finds its data again", async () => {
     const path = config("alone.yaml", { self: 1 });
+    await stop(await startNew(path, "alone"));
     for (const [round, signal] of (["SIGTERM", "SIGINT", "SIGHUP"] as const).entries()) {
       const member = await start(path, "alone");
       expect(member.out).toBe(`m1 is ready: redis-cli -p ${base + 6}\n`);
@@ -84,7 +109,7 @@ describe("a member of its own", () => {
 
   test("stops while clients write, and has what it acknowledged", async () => {
     const path = config("busy.yaml", { self: 1 });
-    const member = await start(path, "busy");
+    const member = await startNew(path, "busy");
     const client = connect(base + 6, "127.0.0.1");
     client.on("error", () => {});
     // On a busy machine some are refused.
@@ -124,6 +149,7 @@ describe("a member of its own", () => {
     ];
     const [first, second] = await Promise.all(paths.map((path, i) => start(path, `proxied-${i + 1}`)));
     if (first === undefined || second === undefined) throw new Error("two members have started");
+    await shop.init(["--server", respOf(1)]);
     await eventually(async () => expect((await shop.run("status", "--server", respOf(1))).code).toBe(0));
     expect((await shop.run("put", "a", "b", "--w", "all", "--server", respOf(1))).code).toBe(0);
     expect(passed.length).toBeGreaterThan(0);
@@ -177,7 +203,7 @@ describe("a configuration that cannot be used ends with 2 and clear words", () =
 
 describe("a member that may not start ends with 4 and clear words", () => {
   test("because another one uses its data", async () => {
-    const member = await start(config("one.yaml", { self: 1 }), "used");
+    const member = await startNew(config("one.yaml", { self: 1 }), "used");
     const other = config("other.yaml", {
       self: 1,
       more: `listen: { peer: "127.0.0.1:${base + 18}", resp: "127.0.0.1:${base + 19}" }\n`,
@@ -252,9 +278,12 @@ describe("members that were given different lists", () => {
       expect(out).toMatch(/m2 is refused by m1 \(.*weight/);
       expect(out).toContain("the members do not agree on the topology: m1 / m2;");
     });
+    const init = await shop.run("init", "--wait-seconds", "0", "--server", respOf(1));
+    expect(init.code).toBe(4);
+    expect(init.err).toMatch(/nothing was changed: .*m2 \(.*weight/);
     const { code, err } = await shop.run("put", "a", "b", "--w", "all", "--server", respOf(1));
     expect(code).toBe(4);
-    expect(err).toMatch(/^kvorum: (QUORUM|EPOCH): /);
+    expect(err).toMatch(/^kvorum: LOADING: /);
     for (const member of [first, second]) {
       expect(member.err).toContain("weight");
       await stop(member);
@@ -265,7 +294,7 @@ describe("members that were given different lists", () => {
 describe("a disk that is full", () => {
   test("down to the reserve: writes are refused, reads go on", async () => {
     const path = config("reserve.yaml", { self: 1 });
-    const before = await start(path, "reserve");
+    const before = await startNew(path, "reserve");
     expect((await put("old", "value")).code).toBe(0);
     await stop(before);
     const more = `limits: { diskReserveBytes: ${2 ** 50} }\n`;
@@ -280,7 +309,7 @@ describe("a disk that is full", () => {
 
   test("below the journal: the member stops at once with 70, says why, and has what it acknowledged", async () => {
     const path = config("ending.yaml", { self: 1 });
-    await stop(await start(path, "ending"));
+    await stop(await startNew(path, "ending"));
     // A limit on the size of files fails a write as a full disk does, on every machine; a shell counts in 512 bytes.
     // Whichever of journal and engine comes to it first.
     const member = await start(path, "ending", "ulimit -f 512");

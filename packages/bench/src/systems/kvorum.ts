@@ -56,7 +56,10 @@ export class KvorumCluster implements System {
       : {};
     members.forEach((_, index) => writeConfig(ground, index, members, { limits, clients, ...tls }));
     const cluster = new KvorumCluster(ground, ports, options);
-    await readyOrStopped(cluster.processes, () => cluster.isWhole());
+    await readyOrStopped(cluster.processes, async () => {
+      await cluster.member(0).answers(() => found(cluster.ports[0] ?? 0));
+      await cluster.isWhole();
+    });
     return cluster;
   }
 
@@ -225,6 +228,12 @@ function isSettled(answer: unknown, count: number): boolean {
     state === "stays" && arriving === 0 && leaving === 0 ? partitions : Number.NaN,
   );
   return Math.max(...shares) - Math.min(...shares) <= 1;
+}
+
+/** Tries to found the cluster; true when that is done. A baseline from before `kvorum init` serves without it. */
+async function found(port: number): Promise<boolean> {
+  const { data } = ADMIN_ANSWERS.INIT.safeParse(await askJson(port, "KV.ADMIN", "INIT"));
+  return data === undefined ? hasMetAll(port) : data.refusal === "";
 }
 
 async function hasMetAll(port: number): Promise<boolean> {

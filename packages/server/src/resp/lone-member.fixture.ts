@@ -8,7 +8,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as later } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { claimPorts, orHang, type PortBlock } from "@kvorum/testkit";
+import { claimPorts, eventually, orHang, type PortBlock } from "@kvorum/testkit";
+import { Redis } from "ioredis";
 import { renderConfig, type ConfigInput } from "../config/render-config.ts";
 
 const entry = fileURLToPath(new URL("../../dist/main.js", import.meta.url));
@@ -69,6 +70,7 @@ export class LoneMember {
     });
     const member = new LoneMember(child, ports, root);
     await member.#hears((message) => kindOf(message) === "ready");
+    await found(member.port);
     return member;
   }
 
@@ -148,6 +150,17 @@ export class LoneMember {
       this.#child.on("message", onMessage);
       this.#child.once("exit", onExit);
     });
+  }
+}
+
+/** Founds the cluster of one member, and resolves when that member serves. */
+async function found(port: number): Promise<void> {
+  const client = new Redis(port, "127.0.0.1", { enableReadyCheck: false });
+  try {
+    await client.call("KV.ADMIN", "INIT");
+    await eventually(() => client.get("any"));
+  } finally {
+    client.disconnect();
   }
 }
 

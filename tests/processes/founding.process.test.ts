@@ -1,0 +1,80 @@
+/**
+ * A cluster that began with one member, whose configuration therefore lists no other. When that member loses its disk, it must
+ * not serve as a new cluster: a counter would begin again, and a lock would be given twice.
+ */
+import { rmSync, writeFileSync } from "node:fs";
+import { claimPorts, installedPackage, until } from "@kvorum/testkit";
+import { Redis } from "ioredis";
+import { afterAll, expect, onTestFinished, test } from "vitest";
+import { type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
+
+const HOST = "127.0.0.1";
+
+const shop = new Workshop((await installedPackage()).launcher);
+const ports = await claimPorts();
+afterAll(() => {
+  shop.dispose();
+  ports.release();
+});
+
+const first = ["--server", `${HOST}:${ports.base + 1}`];
+
+function start(id: number): Running {
+  const [resp, http, peer] = [0, 100, 200].map((offset) => `"${HOST}:${ports.base + id + offset}"`);
+  const member = `{ id: ${id}, name: m${id}, host: h${id}, resp: ${resp}, http: ${http}, peer: ${peer} }`;
+  const join = id === 1 ? "" : `join: ["${HOST}:${ports.base + 1}"]\n`;
+  writeFileSync(shop.path(`m${id}.yaml`), `cluster: orchard\n${join}members:\n  - ${member}\n`);
+  return shop.begin(["start", "--config", `m${id}.yaml`, "--dir", shop.path(`m${id}`)]);
+}
+
+/** It sends commands as soon as it is connected, whatever `INFO` says about loading. */
+function clientOf(id: number): Redis {
+  const options = { enableReadyCheck: false, maxRetriesPerRequest: null, retryStrategy: () => 10 };
+  const client = new Redis(ports.base + id, HOST, options);
+  client.on("error", () => undefined);
+  onTestFinished(() => client.disconnect());
+  return client;
+}
+
+/** Tries to count and to take the lock. Gives each answer, or the code of its error. */
+function countAndLock(client: Redis): Promise<unknown[]> {
+  const asked = [client.incr("c"), client.set("lock", "second", "NX")];
+  return Promise.all(asked.map((answer) => answer.catch((error: Error) => error.message.split(" ")[0])));
+}
+
+test("the first member loses its disk: LOADING, then the counter goes on and the lock is still taken", async () => {
+  const founder = start(1);
+  await shop.init(first);
+  const joined = [];
+  for (const id of [2, 3]) {
+    joined.push(start(id));
+    expect(await shop.run("moves", "--wait", `m${id}`, ...first)).toMatchObject({ code: 0 });
+  }
+  const before = clientOf(1);
+  await before.call("KV.DEFAULTS", "TIMEOUT", "60000");
+  expect(await before.incrby("c", 1000)).toBe(1000);
+  expect(await before.set("lock", "first", "NX")).toBe("OK");
+  before.disconnect();
+
+  await founder.stop("SIGTERM");
+  rmSync(shop.path("m1"), { recursive: true });
+  // The others are paused, so that the client certainly asks before one of them has called the empty member.
+  for (const { child } of joined) child.kill("SIGSTOP");
+  start(1);
+  const client = clientOf(1);
+  await client.call("KV.DEFAULTS", "TIMEOUT", "60000");
+  expect(await countAndLock(client)).toEqual(["LOADING", "LOADING"]);
+  for (const { child } of joined) child.kill("SIGCONT");
+
+  const answers = new Set<unknown>();
+  await until("the member counts", async () => {
+    const [count, lock] = await countAndLock(client);
+    answers.add(count).add(lock);
+    return count !== "LOADING";
+  });
+  answers.add(await client.set("lock", "second", "NX")).delete("LOADING");
+  expect(answers).toEqual(new Set([1001, null]));
+  expect(await shop.run("restart-safe", "--wait", ...first)).toMatchObject({ code: 0 });
+  expect((await shop.run("init", ...first)).out).toBe("orchard was founded before; nothing was changed\n");
+  for (const id of [1, 2, 3]) expect(await clientOf(id).mget("c", "lock")).toEqual(["1001", "first"]);
+});
