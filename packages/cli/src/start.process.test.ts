@@ -43,9 +43,8 @@ async function start(path: string, dir: string, shell?: string): Promise<Running
   const words = ["start", "--config", path, "--dir", shop.path(dir)];
   const running = shop.begin(words, shell === undefined ? {} : { shell });
   await Promise.race([
-    running.says("is ready"),
-    // It takes clients, and misses other members.
-    running.says(" waits: "),
+    // A member that waits takes clients too, but misses other members or `kvorum init`.
+    eventually(() => expect(running.out).toMatch(/ is ready| waits: /)),
     running.ended.then(({ out, err }) => Promise.reject(new Error(`it ended:\n${out}${err}`))),
   ]);
   return running;
@@ -74,7 +73,7 @@ describe("a member of its own", () => {
     await stop(await start(path, "new"));
     const member = await start(path, "new");
     expect(member.out).toMatch(/^m1 waits: .*kvorum init/);
-    expect((await put("a", "early")).err).toMatch(/^kvorum: LOADING: /);
+    expect((await put("a", "early")).err).toMatch(/LOADING: .*kvorum init/);
     await shop.init(["--config", path]);
     await member.says("m1 is ready");
     expect((await get("a")).code).toBe(1);
@@ -282,8 +281,8 @@ describe("members that were given different lists", () => {
     expect(init.code).toBe(4);
     expect(init.err).toMatch(/nothing was changed: .*m2 \(.*weight/);
     const { code, err } = await shop.run("put", "a", "b", "--w", "all", "--server", respOf(1));
-    expect(code).toBe(4);
-    expect(err).toMatch(/^kvorum: LOADING: /);
+    expect(code).toBe(3);
+    expect(err).toMatch(/LOADING: .*nothing was written/);
     for (const member of [first, second]) {
       expect(member.err).toContain("weight");
       await stop(member);
