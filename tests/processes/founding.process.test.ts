@@ -80,5 +80,7 @@ test("the first member loses its disk: LOADING, then the counter goes on and the
   expect(await Promise.all(asking)).toEqual([1001, null]);
   expect(await shop.run("restart-safe", "--wait", ...first)).toMatchObject({ code: 0 });
   expect((await shop.run("init", ...first)).out).toBe("orchard was founded before; nothing was changed\n");
-  expect(await shop.run("get", "lock", "--server", `${HOST}:${ports.base + 3}`)).toMatchObject({ out: "first\n" });
+  expect(await shop.run("get", "lock", "--server", `${HOST}:${ports.base + 3}`)).toMatchObject({
+    out: "first\n",
+  });
 });

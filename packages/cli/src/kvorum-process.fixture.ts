@@ -127,7 +127,8 @@ export class Workshop {
   async init(words: readonly string[], through: readonly string[] = []): Promise<void> {
     const patience = ["--wait-seconds", String(HANG_MS / 1000)];
     const { code, out, err } = await this.begin(["init", ...patience, ...words], { through }).ended;
-    if (code !== 0 || !out.endsWith(" is founded\n")) throw new Error(`kvorum init ended with ${code}:\n${out}${err}`);
+    if (code !== 0 || !out.endsWith(" is founded\n"))
+      throw new Error(`kvorum init ended with ${code}:\n${out}${err}`);
   }
 
   /** Starts a local cluster and waits until it is up. */
