@@ -118,13 +118,14 @@ function missTurns(code: CoreCode): readonly string[] {
     const script = formed(code, { limits });
     const { world } = script;
     // In the middle of a turn, so that none begins while a member is awake.
-    const isMiddle = (): boolean => Math.floor(world.scheduler.nowUs / 1_000) % turnMs === turnMs / 2;
-    world.passUntil(turnMs, isMiddle);
+    const passToMiddle = (): void =>
+      world.pass((1.5 * turnMs - ((world.scheduler.nowUs / 1_000) % turnMs)) % turnMs);
+    passToMiddle();
     const { id } = script.ok(script.put(1, "key", { replicas: 2 }));
     world.member(1).pause();
     world.member(2).pause();
     world.pass(turnMs / 2);
-    world.passUntil(turnMs, isMiddle);
+    passToMiddle();
     world.pass(laterMs);
     for (let i = 0; i < 20; i++) {
       const member = world.member(1 + (i % 2));

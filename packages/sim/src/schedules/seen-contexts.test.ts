@@ -107,6 +107,8 @@ testPlanted([
         "this.#hasAskedAll = result.answered.length >= this.#place.replicas.length;",
         "this.#hasAskedAll = true;",
       ),
+      // Forgetting repairs the old write first, which would hide this bug. Without the bug the write is safe either way.
+      patch("antientropy/forget-server.js", "!this.#parts.isRepairedWithin(waitedMs)", "false"),
     ],
     run: replaceUnknown,
   },
