@@ -37,7 +37,8 @@ class Site {
     await this.becomesHealthy();
     const client = this.client(1);
     await client.call("KV.DEFAULTS", "W", "all");
-    await Promise.all(KEYS.map((key) => client.set(key, key)));
+    // On a busy machine a member may be silent for a moment, and a write to all replicas is refused then.
+    await Promise.all(KEYS.map((key) => eventually(() => client.set(key, key))));
   }
 
   begin(id: number, { at = id, lines = "", options = [] }: Machine = {}): Running {
