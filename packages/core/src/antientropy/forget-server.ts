@@ -134,8 +134,12 @@ export class ForgetServer {
       this.clocks = stored ?? this.clocks;
       this.#before = (row ? ForgetClocks.decode(row) : null) ?? this.#before;
       const isUnreadable = error !== null || (Boolean(row) && stored === null);
-      // An unreadable row may have held an order as late as now. Restored members then count as outdated, which is the safe side.
-      if (isUnreadable) this.clocks.noteOrder(region, self, clock.reading());
+      // An unreadable row may have held an order as late as now, so restored members count as outdated. That assumed order
+      // proves no repair, so it also counts as a loss: they ask the operator instead of removing their data.
+      if (isUnreadable) {
+        this.clocks.lastLoss = clock.reading();
+        this.clocks.noteOrder(region, self, clock.reading());
+      }
       this.isLoaded = true;
       this.forgotten = this.clocks.latestOrder(region);
       if (isUnreadable || row || !isNewDirectory) return;

@@ -28,8 +28,7 @@ export function isKeptElsewhere(
     const { replicas = [], since = 1 } = lists[partition] ?? {};
     return replicas.slice(0, n).filter((member) => {
       const { clocks, isIntact } = testimonyOf(member) ?? {};
-      // After a loss of all replicas, a member counts again without the keys that only this copy may have.
-      if (clocks === undefined || clocks.lastLoss > own.lastUse) return false;
+      if (clocks === undefined) return false;
       if (isIntact === true) return true;
       const isNewer = own.isOutdatedBy(clocks, here) && !clocks.isOutdatedBy(own, region);
       // A copy from before the partition's last move may not contain the partition.

@@ -184,10 +184,15 @@ export class RestoreCheck extends Timer {
       const heard = this.#heard.get(id);
       return heard !== undefined && peers.linked(id) && heard.session === peers.session(id) ? heard : null;
     };
+    const { clocks: own } = forgetServer;
+    // After a loss of all replicas of a partition, members count again without keys that only an older copy may have.
+    const isBeforeLoss = [own, ...[...this.#heard.values()].map(({ clocks }) => clocks)].some(
+      ({ lastLoss }) => lastLoss > own.lastUse,
+    );
     return [...topology.preferenceLists.keys()].filter(
       (partition) =>
         (hashTrees.mayHold(partition) || copied.has(partition)) &&
-        !isKeptElsewhere(topology, partition, forgetServer.clocks, testimonyOf),
+        (isBeforeLoss || !isKeptElsewhere(topology, partition, own, testimonyOf)),
     );
   }
 

@@ -1,6 +1,6 @@
 /** A member that may be older than what others have forgotten. */
 import { expect, test } from "vitest";
-import { ByteWriter } from "../base/byte-writer.ts";
+import { ForgetClocks } from "../antientropy/forget-clocks.ts";
 import { latin1Decode } from "../base/utf8.ts";
 import { metadataKey } from "../storage/keyspace.ts";
 import { TestCluster, keyAt } from "./cluster.fixture.ts";
@@ -10,9 +10,10 @@ const FORGOTTEN = latin1Decode(metadataKey("forgotten"));
 test("a member that recovers keeps what it has until it knows what it was told to forget last", () => {
   const cluster = new TestCluster(3);
   const key = keyAt(cluster, 3);
-  const clock = new ByteWriter(8);
-  clock.u64(1_000_000);
-  for (const { storage } of cluster.members) storage.rows.set(FORGOTTEN, clock.copy());
+  const clocks = new ForgetClocks();
+  clocks.noteAnswered(1, 1_000_000);
+  clocks.noteOrder(0, 1, 1_000_000);
+  for (const { storage } of cluster.members) storage.rows.set(FORGOTTEN, clocks.encode());
   cluster.restart(1, 2);
   cluster.isolate(3);
   expect(cluster.set(3, key, "only here", { w: 1 }).code).toBe("OK");
@@ -35,3 +36,27 @@ test("a member that recovers keeps what it has until it knows what it was told t
   expect(third.member?.status().state).toBe("serving");
   expect(cluster.values(1, key)).toEqual(["only here"]);
 });
+
+test.each([1, 3])(
+  "a restored member removes nothing because member %i cannot read what it knew of forgetting",
+  (id) => {
+    const cluster = new TestCluster(3);
+    const key = keyAt(cluster, 3);
+    const order = new ForgetClocks();
+    order.noteOrder(0, 1, 1_000_000);
+    cluster.at(2).storage.rows.set(FORGOTTEN, order.encode());
+    cluster.at(id).storage.rows.set(FORGOTTEN, new Uint8Array(3));
+    cluster.restart(1, 2);
+    cluster.isolate(3);
+    expect(cluster.set(3, key, "only here", { w: 1 }).code).toBe("OK");
+    const third = cluster.at(3);
+    third.kill();
+    third.doubt = "it was copied";
+    cluster.heal();
+    third.boot();
+    cluster.run(5_000);
+    expect(third.member?.keepCopy()).toBe(1);
+    cluster.run(5_000);
+    expect(cluster.values(1, key)).toEqual(["only here"]);
+  },
+);

@@ -66,7 +66,8 @@ test("a delete that was refused elsewhere goes to the replicas of now", () => {
   const cluster = new TestCluster(4);
   const key = movingKey(cluster);
   cluster.set(1, key, "old", { w: ALL });
-  cluster.at(1).freeBytes = cluster.limits.diskReserveBytes - 1;
+  // A delete may use the reserve, so only a disk without any space refuses it.
+  cluster.at(1).freeBytes = 0;
   const removal = cluster.put(2, key, "", { kind: "delete" });
   cluster.sendFrom(2, 1);
   cluster.at(1).freeBytes = Infinity;

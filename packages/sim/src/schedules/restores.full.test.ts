@@ -109,7 +109,7 @@ testPlanted([
   },
   {
     bug: "replicas that recovered from nothing are believed to have what a copy has",
-    patches: [patch("antientropy/last-copy.js", "clocks.lastLoss > own.lastUse", "false")],
+    patches: [patch("antientropy/restore-check.js", "lastLoss > own.lastUse", "false")],
     run: copyFoundLater,
   },
   {
