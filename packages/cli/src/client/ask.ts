@@ -60,10 +60,12 @@ const NEXT = {
     "if the member speaks TLS, give --config FILE, or say who signs its certificate with --ca FILE",
   "other-name": "call the member by a name in its certificate, which are the addresses in its configuration",
   "other-authority": "use a copy of the ca.pem that the members have",
+  loading: "see what the members wait for with: kvorum status",
   away: "start a local cluster with: kvorum dev; or name a member with --server HOST:PORT",
 };
 
 function likelyCause(tried: string): keyof typeof NEXT {
+  if (tried.includes("does not serve yet")) return "loading";
   if (currentAccess().tls === null)
     return /Connection is closed|ECONNRESET/.test(tried) ? "needs-tls" : "away";
   if (tried.includes("altnames")) return "other-name";

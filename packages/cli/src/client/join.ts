@@ -74,6 +74,6 @@ function nextStep(failure: Failure, config: string): string {
   if (!(failure instanceof Unreachable)) return failure.next;
   if (failure.cause === "needs-tls")
     return `if the cluster speaks TLS, make this member's certificate where ca.key is (kvorum certs create), and add "tls: {}" to ${config}`;
-  if (failure.cause !== "away") return failure.next;
+  if (failure.cause !== "away" && failure.cause !== "loading") return failure.next;
   return `join (or --join) must name the client address of a running member, and tls in ${config} must be as in that member's file`;
 }

@@ -84,6 +84,7 @@ test("no client of another member notices that all calls of a disk hang", () => 
 test("a pause of the process is not taken for a stall of the disk", () => {
   const { script, world, key } = formed(core);
   const first = world.member(1);
+  script.reserveClocks(1);
   first.disk.hang("syncs");
   script.ok(script.put(1, key));
   world.pass(500);
