@@ -69,14 +69,6 @@ test.each([
     from: 10,
     patches: [patch("member/moves.js", "this.#held.delete(partition)", "known !== undefined")],
   },
-  {
-    bug: "a restored member delivers hints before it knows what others have forgotten",
-    shapes: [TWO_REGIONS],
-    from: 24,
-    patches: [
-      patch("hints/hints.js", "!isRecovering() && peers.reachable(target)", "peers.reachable(target)"),
-    ],
-  },
 ])("planted: $bug", async ({ patches, shapes = SHAPES, from }) => {
   expect(search(await loadPatchedCore(patches), shapes, from)).not.toEqual([]);
 });
@@ -112,7 +104,11 @@ function restoredCopy(code: CoreCode): readonly string[] {
   world.member(4).kill();
   disk.goBack(copy);
   disk.doubt = { text: "a copy", resolve: () => void (disk.doubt = null) };
+  // The restored member reaches the copy's target before it has heard from all what they have forgotten.
+  world.cut(2, 4);
   world.member(4).boot();
+  world.pass(5_000);
+  world.healWays(world.ids);
   script.whole();
   world.pass(CATCHING_UP_MS);
   return script.valuesAt(3, key).map((id) => `write ${id} is back`);
@@ -181,8 +177,19 @@ function missedOrder(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "copies that are kept for others do not count",
-    patches: [patch("antientropy/forget-server.js", "if (hints.keepsCopy(storageKey))", "if (false)")],
+    patches: [
+      patch("antientropy/forget-server.js", "if (hints.keepsCopy(storageKey))", "if (false)"),
+      // Members 3 and 4 cannot repair each other, which holds forgetting up too and would hide this bug.
+      patch("antientropy/forget-server.js", "!this.#parts.isRepairedWithin(waitedMs)", "false"),
+    ],
     run: lateCopy,
+  },
+  {
+    bug: "a restored member delivers hints before it knows what others have forgotten",
+    patches: [
+      patch("hints/hints.js", "!isRecovering() && peers.reachable(target)", "peers.reachable(target)"),
+    ],
+    run: restoredCopy,
   },
   {
     bug: "a restored member keeps the copies that it had for others",
