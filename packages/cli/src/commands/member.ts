@@ -2,7 +2,7 @@
 import type { Command } from "commander";
 import { WEIGHT_MAX } from "@kvorum/core/terms";
 import { askAdmin } from "../client/ask.ts";
-import { ADMIN_MS } from "../client/each-member.ts";
+import { ADMIN_MS, tellEach } from "../client/each-member.ts";
 import { lossOf, lossText } from "../output/loss.ts";
 import { wholeNumber, withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
@@ -56,6 +56,16 @@ export function addMember(program: Command, terminal: Terminal): void {
       const known = (await askAdmin(servers, ADMIN_MS, "MEMBERS")).value;
       const loss = lossOf((await askAdmin(servers, ADMIN_MS, "RING")).value, known, names);
       if (options.json === true) printJson(terminal, loss);
-      else terminal.out(lossText(loss));
+      else terminal.out(`${await recoveringText(servers)}${lossText(loss)}`);
     });
+}
+
+/** The loss is counted by partitions, as if every member that stays had its data. One that recovers may lack any of it. */
+async function recoveringText(servers: readonly string[]): Promise<string> {
+  const told = await tellEach(servers, (server) => askAdmin([server], ADMIN_MS, "STATUS"));
+  const names = told.flatMap(({ member, answer }) =>
+    answer?.value.state === "recovering" ? [member.name] : [],
+  );
+  if (names.length === 0) return "";
+  return `More may be lost than the following says: ${names.join(", ")} started from a copy or an empty directory, and may lack acknowledged writes that only the missing members have.\n`;
 }

@@ -71,7 +71,7 @@ export interface TopologyChangesParts {
 
 /** Also what a removed member says when it is started again. */
 export const REMOVED =
-  "this member was removed from the cluster, and its data is at others; its data directory can be deleted";
+  "this member was removed from the cluster; its data directory can be deleted, but if the member was given up as lost, the directory may hold writes that no other member has";
 
 const NO_MAJORITY = "too few members can be reached to decide it; nothing was changed";
 

@@ -202,7 +202,7 @@ function twoClusters(one: MemberId, other: MemberId): string {
   const [low, high] = [Math.min(one, other), Math.max(one, other)];
   return (
     `members ${low} and ${high} belong to two clusters of the same name, each founded by its own kvorum init; their data is ` +
-    `never merged. Stop the member that is in the wrong one, move its data directory away, and start it again without kvorum init`
+    `never merged. Stop all members that are in the wrong one, move their data directories away, and only then start them again, without kvorum init`
   );
 }
 
