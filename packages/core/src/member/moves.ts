@@ -208,7 +208,8 @@ export class Moves extends Timer {
       ({ id, state }) => state === undefined && (id === self || links.reachable(id)),
     );
     if (first?.id !== self || this.#plannedEpoch === topology.epoch) return;
-    const isReachable = (member: MemberId): boolean => links.reachable(member);
+    // A removed member that is stopping still answers its last clients. Dropping it now would close its links under them.
+    const isReachable = (member: MemberId): boolean => links.linked(member);
     const atOnce = Math.max(
       1,
       Math.floor(ROUND_BYTES / Math.max(1, this.#parts.maintenance().partitionBytes())),

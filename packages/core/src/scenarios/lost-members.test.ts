@@ -91,3 +91,18 @@ test("a member that was given up counts in no quorum, though it lives and has no
   expect(cluster.set(1, "key", "two").code).toBe("QUORUM");
   expect(cluster.values(3, "key", 1)).toEqual([]);
 });
+
+test("a removed member keeps its links while it answers its last clients", () => {
+  const cluster = new TestCluster(4);
+  const leaver = cluster.at(4);
+  const isListed = (): boolean => cluster.at(1).member?.topology.members.some(({ id }) => id === 4) === true;
+  cluster.at(1).member?.changeMembers({ kind: "remove", member: 4, state: "leaves" }, 2_000, () => undefined);
+  for (let i = 0; i < 600 && leaver.fatals.length === 0; i++) cluster.run(100);
+  expect(leaver.fatals).toEqual(["removed"]);
+  leaver.member?.leave();
+  cluster.run(3_000);
+  expect([isListed(), cluster.set(4, "key", "last").code]).toEqual([true, "OK"]);
+  leaver.crash();
+  cluster.run(3_000);
+  expect(isListed()).toBe(false);
+});
