@@ -27,7 +27,7 @@ export async function adviceOfEach(servers: readonly string[]): Promise<Advice[]
   return mergedAdvice(asked.flatMap((each) => (each.status === "fulfilled" ? [each.value.value] : [])));
 }
 
-/** What holds moves up. `servers`: any members; the first that answers says which others can be reached. */
+/** The advice about obstacles to moves. `servers`: any members; the first that answers says which others can be reached. */
 export async function adviceOnMoves(servers: readonly string[]): Promise<Advice[]> {
   const { value: members } = await askAdmin(servers, ADMIN_MS, "MEMBERS");
   const advice = await adviceOfEach(members.filter(({ reachable }) => reachable).map(({ resp }) => resp));

@@ -14,7 +14,7 @@ export interface JoinOptions {
   readonly servers: readonly string[];
   /** The name of a lost member whose place it takes. */
   readonly replace?: string | undefined;
-  /** Its variables come before `tls` and `passwordFile` of the configuration. */
+  /** Environment variables override `tls` and `passwordFile` of the configuration. */
   readonly env: Terminal["env"];
 }
 

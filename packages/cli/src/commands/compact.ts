@@ -33,7 +33,7 @@ export function addCompact(program: Command, terminal: Terminal, done: (code: Ex
       if (meant.length === 0)
         throw usage(`there is no member ${wanted}; there are ${all.map(({ name }) => name).join(", ")}`);
       const results: Compacted[] = [];
-      // One at a time: a quorum does not wait for one busy disk, but it does for two.
+      // Members compact one at a time: a quorum does not wait for one busy disk, but it does for two.
       for (const member of meant) {
         const result = await compact(member);
         results.push(result);

@@ -1,7 +1,7 @@
 /** Puts the advice of the members into words and commands. What to advise is decided in `core/src/member/advice.ts`. */
 import type { Advice } from "../client/advice.ts";
 
-/** What is wrong and what to do, in one paragraph. */
+/** One paragraph that names the problem and the next step. */
 export function adviceText(advice: Advice): string {
   switch (advice.kind) {
     case "remove-lost": {

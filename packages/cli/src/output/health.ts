@@ -18,7 +18,7 @@ export interface Health {
   readonly wrong: readonly string[];
   /** Everything is served, but needs attention. */
   readonly look: readonly string[];
-  /** What to do about members that do not answer. */
+  /** The advice about members that do not answer. */
   readonly next?: readonly string[];
 }
 

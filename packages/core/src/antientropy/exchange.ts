@@ -95,7 +95,7 @@ export class Exchange extends PeerOperation<ExchangeParts> implements LeafHandle
   #differing: number[] = [];
   /** Slots of which this member has less than half of what the peer has. */
   readonly #sparse = new Set<number>();
-  /** They copy the slots that are sparse or empty here, once. */
+  /** Page copies of the slots that are sparse or empty here; an exchange makes them once. */
   readonly #copies = new Set<RecordCopy>();
   #hasCopied = false;
   readonly #comparisons = new Set<LeafComparison>();

@@ -114,7 +114,7 @@ export function readForgettable(bytes: Bytes): Forgettable[] | null {
 
 export class ForgetServer {
   readonly #parts: ForgetServerParts;
-  /** What the directory knows about forgetting, once `isLoaded`. Whoever changes it calls `save`. */
+  /** The directory's record of forgetting, valid once `isLoaded`. Whoever changes it calls `save`. */
   clocks = new ForgetClocks();
   /** The same when this member started. */
   #before = new ForgetClocks();

@@ -5,7 +5,7 @@ import { isServedIn, otherRegions } from "../ring/regions.ts";
 import type { ForgetClocks } from "./forget-clocks.ts";
 import { isAskedIn } from "./forget-scope.ts";
 
-/** What a peer has said about its directory. */
+/** A peer's answer about the age and state of its directory. */
 export interface Testimony {
   readonly clocks: ForgetClocks;
   /** The peer counted in quorums when it was asked, so its directory had lost nothing. */

@@ -73,7 +73,7 @@ function placeOf(topology: Topology, partition: number, member: MemberId): numbe
   return -1;
 }
 
-/** Those that both have; `among`: only these are looked at. */
+/** The partitions that both members have; `among`: only these are looked at. */
 export function sharedPartitions(
   topology: Topology,
   one: MemberId,

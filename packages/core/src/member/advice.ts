@@ -35,7 +35,7 @@ export interface StepRefusal {
   readonly text: string;
 }
 
-/** What one member knows. */
+/** The facts that one member bases its advice on. */
 export interface AdviceSources {
   readonly self: MemberId;
   readonly topology: Topology;
