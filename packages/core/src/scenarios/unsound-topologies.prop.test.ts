@@ -29,6 +29,7 @@ const DAMAGES: readonly (readonly [fault: string, damage: (text: string) => stri
   ],
   ["the namespace default is missing", (text) => text.replaceAll(/\nnamespace .*/g, "")],
   ["has n 2, which no namespace had before", (text) => text.replace(/(namespace .*) 3/, "$1 2")],
+  ["changes the name, policy or n", (text) => text.replace("default siblings", "default lww")],
   ["ids of the namespaces", (text) => text.replace("namespace 1 ", "namespace 65535 ")],
   ["two members have the id 1", (text) => text.replace("member 2 ", "member 1 ")],
   ["of the cluster other", (text) => text.replace("cluster test", "cluster other")],
@@ -136,7 +137,9 @@ test.each([
       const cluster = new TestCluster(members, {}, "siblings", regions);
       cluster.at(2).member?.onTopology(text);
       cluster.run(100);
-      expect(cluster.set(2, "key", "one").code).toBe("OK");
+      // A namespace that was lost with its regions and created anew has another id, so such a topology is sound.
+      const namespace = relation.topology.namespaces.find(({ name }) => name === "default")?.id ?? 0;
+      expect(cluster.set(2, "key", "one", { namespace }).code).toBe("OK");
     }),
     // A case that is adopted takes tens of milliseconds.
     { numRuns: Math.ceil(Number(process.env["KVORUM_PROPERTY_RUNS"]) / 4) },

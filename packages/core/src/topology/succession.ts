@@ -202,7 +202,14 @@ export function successorFault(topology: Topology, next: Topology): string | nul
   if (next.cluster !== topology.cluster) return `it is of the cluster ${next.cluster}`;
   // Hash trees have sums only for the numbers of replicas that the cluster was formed with.
   const odd = next.namespaces.find(({ n }) => !topology.namespaces.some((known) => known.n === n));
-  return odd === undefined ? null : `namespace ${odd.name} has n ${odd.n}, which no namespace had before`;
+  if (odd !== undefined) return `namespace ${odd.name} has n ${odd.n}, which no namespace had before`;
+  // Stored records name their namespace by its id, so an id is never given to another one.
+  const changed = topology.namespaces.find(({ id, name, policy, n }) =>
+    next.namespaces.some(
+      (now) => now.id === id && (now.name !== name || now.policy !== policy || now.n !== n),
+    ),
+  );
+  return changed === undefined ? null : `it changes the name, policy or n of namespace ${changed.name}`;
 }
 
 /** Names the cluster that was formed, whatever has become of it: another one may have its name. */
