@@ -89,7 +89,7 @@ export { claimedOf, contextMaxClock } from "./version/causal-context.ts";
 export { contextDominates } from "./version/causal-context.ts";
 export { contextOf, hasLive, isRecord, versionsOf } from "./version/record.ts";
 export { msOfHlc } from "./version/hlc.ts";
-export { dotText, type Dot, type Version, type VersionKind } from "./version/dot.ts";
+export { dotText, minterOf, type Dot, type Version, type VersionKind } from "./version/dot.ts";
 export type { MovePlan } from "./topology/balance.ts";
 export type { MemberChange } from "./topology/member-change.ts";
 export { bootMember, type BootParts, type BootHandler } from "./member/boot.ts";

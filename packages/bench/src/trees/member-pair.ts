@@ -238,7 +238,6 @@ const WRITE: PutRequest = {
   key: new Uint8Array(0),
   value: new Uint8Array(0),
   context: null,
-  onlyIfSeen: false,
   fallbacks: "deny",
   expiryMs: 0,
   w: 1,

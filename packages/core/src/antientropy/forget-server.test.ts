@@ -141,7 +141,7 @@ test("what was accepted goes with the second question, before any replica is tol
   expect([world.ask(), row()?.record]).toEqual(["OK 1", VALUE]);
   expect([world.ask(8), row()]).toEqual([
     "OK 1",
-    { promised: old, accepted: old, origins: [], record: EMPTY },
+    { promised: old, accepted: old, outcomes: EMPTY, record: EMPTY },
   ]);
 });
 

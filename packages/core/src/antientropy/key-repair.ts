@@ -11,8 +11,7 @@ import { PeerOperation, type OperationParts } from "../replica/operation.ts";
 import { type Peers, laneFor } from "../replica/peers.ts";
 import type { MergeParts } from "../replica/record-merge.ts";
 import type { KeyEntry, RecordHandler } from "../storage/records/key-entry.ts";
-import { contextMaxClock } from "../version/causal-context.ts";
-import { contextOf, isRecord } from "../version/record.ts";
+import { latestClock, isRecord } from "../version/record.ts";
 import { sameRecord } from "../version/reconcile.ts";
 import { encodeRead, encodeReplicate } from "../wire/encode.ts";
 
@@ -59,7 +58,7 @@ export class KeyRepair extends PeerOperation<RepairParts> implements RecordHandl
     if (code !== "OK") this.end(code);
     else if (bytes.length === 0) this.#compare();
     else if (!isRecord(bytes)) this.end("CORRUPT");
-    else if (!this.parts.clock.observe(contextMaxClock(contextOf(bytes)))) this.end("CLOCK");
+    else if (!this.parts.clock.observe(latestClock(bytes))) this.end("CLOCK");
     else {
       this.#theirs = copyBytes(bytes);
       this.#bytes += bytes.length;

@@ -7,8 +7,7 @@ import type { MergeParts } from "../replica/record-merge.ts";
 import { slotStart } from "../storage/keyspace.ts";
 import type { KeyEntry } from "../storage/records/key-entry.ts";
 import type { RecordStore } from "../storage/records/record-store.ts";
-import { contextMaxClock } from "../version/causal-context.ts";
-import { contextOf, isHeadOnly, isRecord } from "../version/record.ts";
+import { latestClock, isHeadOnly, isRecord } from "../version/record.ts";
 import { RowFetch, type RowFetchParts, type RowRange, type RowTaken } from "./row-fetch.ts";
 import { RECORDS } from "./tree-parts.ts";
 
@@ -45,7 +44,7 @@ export class RecordCopy extends RowFetch<RecordCopyParts> {
   /** What is corrupt there is left to the comparison that follows. */
   protected override take(key: Bytes, value: Bytes, taken: RowTaken): void {
     if (!isRecord(value)) taken("OK");
-    else if (!this.parts.clock.observe(contextMaxClock(contextOf(value)))) taken("CLOCK");
+    else if (!this.parts.clock.observe(latestClock(value))) taken("CLOCK");
     else {
       this.records++;
       const ended = (code: OutcomeCode): void => taken(code === "CORRUPT" ? "OK" : code);

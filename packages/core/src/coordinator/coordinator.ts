@@ -14,25 +14,28 @@ import { partitionOfSlot } from "../ring/placement.ts";
 import { regionOf } from "../ring/regions.ts";
 import { SLOTS, slotOf } from "../ring/slot.ts";
 import { decodeConflict } from "../storage/conflict-row.ts";
-import { isRecordKey, recordKey, slotOfRecordKey } from "../storage/keyspace.ts";
-import { decodeToken } from "../version/context-token.ts";
+import { isRecordKey, isSoundRecordKey, recordKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import { encodeConflictsPage } from "../wire/encode-conflicts.ts";
 import { encodeCounted } from "../wire/encode.ts";
-import type { ConflictQuery, ConflictRow, ForwardedConditional } from "../wire/messages.ts";
+import {
+  ANY_REPLICA,
+  type Asking,
+  type ConflictQuery,
+  type ConflictRow,
+  type ForwardedConditional,
+} from "../wire/messages.ts";
 import type { ConditionalRequest, ConditionalHandler } from "./request/conditional.ts";
 import { Conditionals } from "./cas/conditionals.ts";
 import type { ConflictsRequest, ConflictsHandler } from "./request/conflicts.ts";
 import { ConflictsOperation } from "./inspect/conflicts-operation.ts";
 import { CountOperation, countKeys } from "./scan/count-operation.ts";
 import { ExplainOperation } from "./inspect/explain-operation.ts";
-import { EachRegion } from "./write/each-region.ts";
-import { ForwardWrite } from "./write/forward-operation.ts";
+import { EachRegion, NOT_CROSSED } from "./write/each-region.ts";
 import { EachRegionGet } from "./read/each-region-get.ts";
 import { SharedReads } from "./read/shared-reads.ts";
 import { type CoordinatorParts, countFailure } from "./operation/coordination.ts";
 import { PassOnOperation } from "./write/pass-on-operation.ts";
-import { PutOperation } from "./write/put-operation.ts";
-import { SharedWrites } from "./write/shared-writes.ts";
+import { Writes, refuse } from "./write/writes.ts";
 import type {
   CountHandler,
   ExplainHandler,
@@ -57,14 +60,14 @@ export class Coordinator {
   readonly #checks: RequestChecks;
   readonly #conditionals: Conditionals;
   readonly #reads: SharedReads;
-  readonly #writes: SharedWrites;
+  readonly #writes: Writes;
 
   constructor(parts: CoordinatorParts) {
     this.#parts = parts;
     this.#checks = new RequestChecks(parts);
     this.#conditionals = new Conditionals(parts, this.#checks);
     this.#reads = new SharedReads(parts);
-    this.#writes = new SharedWrites(parts);
+    this.#writes = new Writes(parts, this.#checks, (request, handler) => this.#decide(request, handler));
   }
 
   get(request: GetRequest, handler: GetHandler, tag: number): void {
@@ -96,13 +99,17 @@ export class Coordinator {
 
   put(request: PutRequest, handler: PutHandler, tag: number): void {
     const { counters } = this.#parts;
-    if (request.kind === "put") counters.puts++;
-    else counters.deletes++;
-    const isStrong = this.#parts.placement.policyOf(request.namespace) === "strong";
-    if (isStrong && this.#wantsMoreThanMajority(request))
-      handler.onPut(tag, { code: "INVALID", text: MAJORITY_DECIDES, existed: false, receipt: null });
-    else if (isStrong) this.#conditionals.begin(conditionalPut(request), new ConditionalPut(handler), tag);
-    else this.#write(request, new LocalWriteHandler(this.#parts, request, handler, tag), true);
+    if (request.kind === "delete") counters.deletes++;
+    else counters.puts++;
+    const ended = new LocalWriteHandler(this.#parts, request, handler, tag);
+    if (this.#parts.placement.policyOf(request.namespace) !== "strong")
+      this.#writes.begin(request, ended, true);
+    else if (this.#wantsMoreThanMajority(request)) refuse(ended, { code: "INVALID", text: MAJORITY_DECIDES });
+    else this.#decide(request, ended);
+  }
+
+  #decide(request: PutRequest, handler: WriteHandler): void {
+    this.#conditionals.ask(conditionalPut(request), new ConditionalPut(request, handler));
   }
 
   #wantsMoreThanMajority({ namespace, key, w }: PutRequest): boolean {
@@ -121,7 +128,27 @@ export class Coordinator {
     }
     const { key, value } = request;
     const kept = { ...request, key: copyBytes(key), value: transientCopy(value), timeoutMs };
-    this.#write(kept, new RemoteWriteHandler(this.#parts, peer, id), false);
+    this.#writes.begin(kept, new RemoteWriteHandler(this.#parts, peer, id), false);
+  }
+
+  /** A coordinator that keeps no copy asks this replica to bring a write to others: see `MessageHandler.onKeep`. The key is lent. */
+  onKeep(peer: MemberId, id: number, deadline: number, target: MemberId, key: Bytes): void {
+    const { self, placement, hints, regions, timers } = this.#parts;
+    const isHeld = isSoundRecordKey(key) && placement.holds(self, key);
+    if (id === 0) {
+      if (isHeld && target === ANY_REPLICA) regions.owe(copyBytes(key), null);
+      else if (isHeld && target !== self && placement.holds(target, key)) hints.refer(target, copyBytes(key));
+      return;
+    }
+    const handler = new RemoteWriteHandler(this.#parts, peer, id);
+    if (!isHeld) {
+      refuse(handler, { code: "UNKNOWN", text: NOT_CROSSED });
+      return;
+    }
+    const timeoutMs = Math.max(1, Math.round(this.#checks.timeLeftMs(deadline)));
+    const crossing = new EachRegion(timers, timeoutMs, timers.nowMs() + timeoutMs, handler);
+    regions.owe(copyBytes(key), crossing);
+    crossing.onWriteEnd({ code: "OK", text: "", existed: false, coordinator: self, written: null });
   }
 
   /** Another region has written this record; `claim`: for what its turn is; null: a client there waits for it. Bytes are lent. */
@@ -133,8 +160,14 @@ export class Coordinator {
     this.#conditionals.begin(request, handler, tag);
   }
 
-  onConditional(peer: MemberId, id: number, deadline: number, request: ForwardedConditional): void {
-    this.#conditionals.onForwarded(peer, id, deadline, request);
+  onConditional(
+    peer: MemberId,
+    id: number,
+    deadline: number,
+    request: ForwardedConditional,
+    asking: Asking,
+  ): void {
+    this.#conditionals.onForwarded(peer, id, deadline, request, asking);
   }
 
   explain(namespace: NamespaceId, key: Bytes, timeoutMs: number, handler: ExplainHandler, tag: number): void {
@@ -246,66 +279,6 @@ export class Coordinator {
     new ConflictPage(this.#parts, { ...query, key }, handler).start();
   }
 
-  #write(request: PutRequest, handler: WriteHandler, mayForward: boolean): void {
-    const parts = this.#parts;
-    const { namespace, key, value } = request;
-    const refusal =
-      this.#checks.ageRefusal(request) ??
-      this.#checks.refusal(namespace, key, value) ??
-      this.#checks.overload() ??
-      this.#checks.expiryRefusal(request);
-    const place = refusal === null ? this.#checks.place(namespace, key) : null;
-    if (place === null) {
-      refuse(handler, refusal ?? NO_REPLICAS);
-      return;
-    }
-    if (mayForward) parts.hotRequests.onWrite(place.storageKey);
-    const scope = { cluster: parts.clusterHash, namespace };
-    const context = request.context === null ? null : decodeToken(scope, key, request.context);
-    if (request.context !== null && context === null) {
-      refuse(handler, { code: "BADCONTEXT", text: "" });
-      return;
-    }
-    const { replicas, extra } = place;
-    const placed = parts.topology.epoch;
-    const w = replicasNeeded(request.w, replicas.length, extra);
-    const isEach = request.w === EACH_QUORUM && (parts.topology.regions ?? []).length > 0;
-    // What a fallback keeps does not cross.
-    const fallbacks = request.fallbacks === "allow" && !isEach ? place.fallbacks : [];
-    // What is to be compared with what is held is decided by a replica: a fallback holds nothing but what it stands in for.
-    const candidates = request.onlyIfSeen || fallbacks.length === 0 ? replicas : replicas.concat(fallbacks);
-    const here = (deadlineMs: number): void => {
-      // Others were asked first, and its replicas may be others by now.
-      if (parts.topology.epoch > placed) {
-        const timeoutMs = Math.max(1, deadlineMs - parts.timers.nowMs());
-        this.#write({ ...request, timeoutMs }, handler, mayForward);
-        return;
-      }
-      const standIns = replicas.includes(parts.self) ? fallbacks : selfFirst(fallbacks, parts.self);
-      const { storageKey } = place;
-      const where = { storageKey, replicas, fallbacks: standIns, w, extra };
-      const isPlain = request.kind === "put" && context === null && !isEach;
-      if (isPlain && replicas.includes(parts.self)) {
-        this.#writes.begin({ storageKey, deadlineMs, request, place: where, placed, handler });
-        return;
-      }
-      // The coordinator takes the writes of a key in the order in which they were sent.
-      this.#writes.flush(storageKey);
-      if (isEach) {
-        const crossing = new EachRegion(parts.timers, request.timeoutMs, deadlineMs, handler);
-        new PutOperation(parts, request, context, { ...where, crossing }, deadlineMs, crossing).start();
-      } else new PutOperation(parts, request, context, where, deadlineMs, handler).start();
-    };
-    const writable = parts.writable(request.kind === "delete");
-    if (mayForward && (replicas[0] !== parts.self || writable !== "OK")) {
-      // While all replicas serve reads, a fallback must not take a write that they refuse: reads would miss it.
-      const isAnyAway = replicas.some((replica) => replica !== parts.self && !parts.peers.reachable(replica));
-      new ForwardWrite(parts, request, isAnyAway ? candidates : replicas, here, handler).start();
-    } else if (writable !== "OK") refuse(handler, { code: writable, text: "" });
-    else if (!candidates.includes(parts.self)) refuse(handler, { code: "EPOCH", text: "" });
-    else here(parts.timers.nowMs() + request.timeoutMs);
-  }
-
   #failedGet(refusal: Refusal): GetResult {
     return {
       ...refusal,
@@ -333,12 +306,4 @@ function isPlace(from: Bytes, keyBytesMax: number): boolean {
   // A page ends behind a key: one byte more than the longest.
   const longest = recordKey(0, 0, EMPTY_BYTES).length + keyBytesMax + 1;
   return isRecordKey(from) && from.length <= longest && slotOfRecordKey(from) < SLOTS;
-}
-
-function selfFirst(members: readonly MemberId[], self: MemberId): readonly MemberId[] {
-  return [self, ...members.filter((member) => member !== self)];
-}
-
-function refuse(handler: WriteHandler, refusal: Refusal): void {
-  handler.onWriteEnd({ ...refusal, existed: false, coordinator: 0, written: null });
 }

@@ -7,8 +7,6 @@ const item = fc.record({
   number: fc.nat(3),
   keyHash: fc.nat(2),
   bytes: fc.integer({ min: 1, max: 100 }),
-  clock: fc.nat(9),
-  beatenBy: fc.nat(9),
 });
 
 const items = fc
@@ -50,8 +48,6 @@ test("gives back the room of what has gone", () => {
     number: 0,
     keyHash: 0,
     bytes: 1,
-    clock: instant,
-    beatenBy: 0,
   });
   for (let i = 1; i <= 5_000; i++) {
     index.add(made(i));

@@ -57,8 +57,6 @@ const LOOK_EVERY_MS = 60_000;
 /** So many entries go in one turn; more go in turns soon after. */
 const TRIM_MAX = 1_000;
 const TRIM_AGAIN_MS = 10;
-/** How far back it is looked whether a dot has just been noted. */
-const RECENT = 256;
 /** The tag of a removal. That of an entry is its number. */
 const REMOVAL = -1;
 
@@ -135,14 +133,8 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
     for (const sibling of siblings) this.#enter(storageKey, "overwritten", sibling, winner, durability);
   }
 
-  /** Whether this dot has lost here, lately, to the very version that is held now, and was not seen by its author. */
-  hasLost(storageKey: Bytes, { clock }: Dot, held: Bytes | null): boolean {
-    const winner = winnerOf(held);
-    if (winner === null) return false;
-    const hash = keyHash(storageKey);
-    return this.#index
-      .below(null, null, RECENT)
-      .some((item) => item.keyHash === hash && item.clock === clock && item.beatenBy === winner.dot.clock);
+  noteDisplaced(storageKey: Bytes, version: Version, by: Dot): void {
+    this.#enter(storageKey, "concurrent", version, by, "fsync");
   }
 
   /** An entry that is not to be kept here any longer. */
@@ -202,8 +194,6 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
       ...place,
       keyHash: keyHash(storageKey),
       bytes,
-      clock: loser.dot.clock,
-      beatenBy: kind === "concurrent" ? winner.clock : 0,
     });
     this.#noted++;
     this.#unstored.set(place.number, row);

@@ -33,8 +33,6 @@ export class ConflictScan implements RowScanHandler {
       ...place,
       keyHash: keyHash(about),
       bytes: key.length + row.length,
-      clock: conflict?.dot.clock ?? 0,
-      beatenBy: conflict?.kind === "concurrent" ? conflict.winner.clock : 0,
     });
   }
 

@@ -21,6 +21,7 @@ import type { ConflictLedger } from "../ledger/conflict-ledger.ts";
 import type { KeyPlacement } from "../topology/key-placement.ts";
 import type { Minter } from "../replica/minter.ts";
 import type { AnyOperation } from "../replica/operation.ts";
+import { Probes } from "../replica/probes.ts";
 import { ScanServer } from "../replica/scan-server.ts";
 import { AcceptorStore } from "../storage/acceptor-store.ts";
 import type { Storable } from "../replica/record-merge.ts";
@@ -127,6 +128,13 @@ export function coordinationOf(shared: SharedParts): Coordination {
     storage,
     store,
     peers: links,
+    probes: new Probes({
+      timers,
+      clock,
+      operations,
+      peers: links,
+      isServing: () => !isRecovering() && !disk.isStalled,
+    }),
     repairer,
     repairs: new ReadRepairs(() => parts),
     budget,

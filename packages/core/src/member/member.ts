@@ -31,6 +31,7 @@ import type { Lane, LinkId, LinkInputs } from "../ports/transport.ts";
 import { ConflictLedger } from "../ledger/conflict-ledger.ts";
 import { Minter } from "../replica/minter.ts";
 import type { AnyOperation } from "../replica/operation.ts";
+import type { Probes } from "../replica/probes.ts";
 import { Replica } from "../replica/replica.ts";
 import { KeyPlacement } from "../topology/key-placement.ts";
 import { AddressBook } from "../topology/address-book.ts";
@@ -78,6 +79,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   readonly #admission: Admission;
   readonly #minter: Minter;
   readonly #replica: Replica;
+  readonly #probes: Probes;
   readonly #operations = new SlotTable<AnyOperation>();
   readonly #stalls: StallWatch;
   readonly #disk: DiskWatch;
@@ -106,6 +108,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.messages = routeMessages(this.#operations, () => ({
       replica: this.#replica,
       acceptor: coordination.acceptor,
+      probes: this.#probes,
       coordinator: this.#coordinator,
       maintenance: this.#maintenance,
     }));
@@ -122,7 +125,9 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       this.#maintenance.forgetting.onCommitted(key, record);
     const hashTrees = hashTreesOf(parts, this.#timers, this.#clock, () => coordination, onCommitted);
     this.hashTrees = hashTrees;
-    this.#store = new RecordStore(storage, limits, this.#ledger, hashTrees);
+    this.#store = new RecordStore(storage, limits, this.#ledger, hashTrees, (record) =>
+      this.#minter.cover(record),
+    );
     this.#admission = new Admission(parts, this.#store, this.#links);
     this.#minter = new Minter(self, this.#clock, storage, this.#timers, limits, () => this.#remembered());
     const coordination = coordinationOf({
@@ -146,6 +151,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       maintenance: () => this.#maintenance,
     });
     this.hotRequests = coordination.hotRequests;
+    this.#probes = coordination.probes;
     this.#replica = new Replica(coordination);
     this.#coordinator = new Coordinator(coordination);
     this.#recovery = this.#newRecovery(coordination.acceptors);
@@ -388,10 +394,13 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   /** Running operations check reachability when they need it. */
   onPeerUp(peer: MemberId): void {
     this.#minter.reserve();
+    // A member that has just started is cold.
+    this.#probes.passOver(peer);
     this.#maintenance.onPeerUp(peer);
   }
 
   onPeerDown(peer: MemberId): void {
+    this.#probes.onPeerDown(peer);
     this.#operations.forEach((operation) => operation.onPeerDown(peer));
   }
 

@@ -6,6 +6,7 @@ import type { SlotTable } from "../base/slot-table.ts";
 import type { Coordinator } from "../coordinator/coordinator.ts";
 import type { CasAcceptor } from "../replica/cas-acceptor.ts";
 import type { AnyOperation } from "../replica/operation.ts";
+import type { Probes } from "../replica/probes.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { MessageHandler } from "../wire/messages.ts";
 import {
@@ -13,7 +14,6 @@ import {
   WRITE_DELETE,
   WRITE_FALLBACKS,
   WRITE_FSYNC,
-  WRITE_ONLY_IF_SEEN,
   WRITE_WANT_RECEIPT,
 } from "../wire/messages.ts";
 import type { Maintenance } from "./maintenance.ts";
@@ -21,6 +21,7 @@ import type { Maintenance } from "./maintenance.ts";
 export interface Receivers {
   readonly replica: Replica;
   readonly acceptor: CasAcceptor;
+  readonly probes: Probes;
   readonly coordinator: Coordinator;
   readonly maintenance: Maintenance;
 }
@@ -41,8 +42,11 @@ export function routeMessages(operations: SlotTable<AnyOperation>, parts: () => 
             record,
           )
         : parts().replica.onHint(peer, id, deadline, fsync, overwrite, target, key, record),
-    onReplicated: (peer, id, code, fsynced, existed, uncovered) =>
-      operations.get(id)?.onReplicated(peer, code, fsynced, existed, uncovered),
+    onReplicated: (peer, id, code, fsynced, isSibling, claims) =>
+      operations.get(id)?.onReplicated(peer, code, fsynced, isSibling, claims),
+    onKeep: (...message) => parts().coordinator.onKeep(...message),
+    onProbe: (peer, frame) => parts().probes.onProbe(peer, frame),
+    onProbed: (peer, frame, counts, ceiling) => parts().probes.onProbed(peer, frame, counts, ceiling),
     onRead: (peer, id, deadline, headOnly, latest, storageKey) =>
       parts().replica.onRead(peer, id, deadline, headOnly, latest, storageKey),
     onReadReply: (peer, id, code, headOnly, bytes) =>
@@ -54,7 +58,6 @@ export function routeMessages(operations: SlotTable<AnyOperation>, parts: () => 
         key,
         value,
         context: token,
-        onlyIfSeen: (flags & WRITE_ONLY_IF_SEEN) !== 0,
         expiryMs,
         w,
         durability: (flags & WRITE_FSYNC) === 0 ? "os" : "fsync",
@@ -79,8 +82,7 @@ export function routeMessages(operations: SlotTable<AnyOperation>, parts: () => 
     onAccept: (peer, id, deadline, flags, storageKey, proposal) =>
       parts().acceptor.onAccept(peer, id, deadline, flags, storageKey, proposal),
     onAccepted: (peer, id, code, promised) => operations.get(id)?.onAccepted(peer, code, promised),
-    onConditional: (peer, id, deadline, request) =>
-      parts().coordinator.onConditional(peer, id, deadline, request),
+    onConditional: (...message) => parts().coordinator.onConditional(...message),
     onConditionalDone: (peer, id, outcome) => operations.get(id)?.onConditionalDone(peer, outcome),
     onConflicts: (peer, id, deadline, query) => parts().coordinator.onConflicts(peer, id, deadline, query),
     onConflictsPage: (peer, id, code, rows, through) =>

@@ -4,6 +4,9 @@ export type MemberId = number;
 /** Stands for conditional writes in dots. The highest id: no member of a topology has it. */
 export const CAS_MEMBER: MemberId = 0xffff_ffff;
 
+/** Stands for a region's shared run in dots (`sharedDot`). Members of a topology have lower ids. */
+export const SHARED_MEMBER: MemberId = 0xffff_fffe;
+
 /** The last journal round that a process of a member told of. Rounds of one process can be compared. */
 export interface HeardRound {
   readonly session: number;

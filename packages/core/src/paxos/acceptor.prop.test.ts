@@ -1,10 +1,9 @@
 /** Acceptors as functions, and their rows. */
 import fc from "fast-check";
 import { describe, expect, it, test } from "vitest";
-import { crc32c } from "../base/crc32c.ts";
 import { type AcceptorState, NEW_ACCEPTOR, decodeAcceptorRow, encodeAcceptorRow } from "./acceptor-row.ts";
 import { acceptInto, isSecondValue, promiseTo } from "./acceptor.ts";
-import { BALLOT_BYTES, type Ballot, NO_BALLOT, ballotText, compareBallots } from "./ballot.ts";
+import { type Ballot, NO_BALLOT, ballotText, compareBallots } from "./ballot.ts";
 
 const ballots: fc.Arbitrary<Ballot> = fc.record({
   epoch: fc.constant(1),
@@ -15,7 +14,7 @@ const records = fc.uint8Array({ minLength: 1, maxLength: 20 });
 const states: fc.Arbitrary<AcceptorState> = fc.record({
   promised: ballots,
   accepted: ballots,
-  origins: fc.array(ballots, { maxLength: 5 }),
+  outcomes: records,
   record: records,
 });
 
@@ -32,7 +31,7 @@ const steps: fc.Arbitrary<readonly Step[]> = fc.array(
 function apply(state: AcceptorState, step: Step): AcceptorState {
   if ("prepare" in step) return promiseTo(state, step.prepare) ?? state;
   const { accept, record } = step;
-  return acceptInto(state, { ballot: accept, origins: [accept], record, next: NO_BALLOT }) ?? state;
+  return acceptInto(state, { ballot: accept, outcomes: record, record, next: NO_BALLOT }) ?? state;
 }
 
 describe("an acceptor", () => {
@@ -56,7 +55,7 @@ describe("an acceptor", () => {
     const other = { epoch: 1, clock: 1, member: 2 };
     const proposal = {
       ballot: one ?? NO_BALLOT,
-      origins: one === undefined ? [] : [one],
+      outcomes: new Uint8Array([2]),
       record: new Uint8Array([1]),
       next: two ?? NO_BALLOT,
     };
@@ -70,7 +69,7 @@ describe("an acceptor", () => {
 
   it("knows a second value of a ballot", () => {
     const ballot = { epoch: 1, clock: 1, member: 1 };
-    const proposal = { ballot, origins: [ballot], record: new Uint8Array([1]), next: NO_BALLOT };
+    const proposal = { ballot, outcomes: new Uint8Array([2]), record: new Uint8Array([1]), next: NO_BALLOT };
     const state = acceptInto(NEW_ACCEPTOR, proposal) ?? NEW_ACCEPTOR;
     expect(isSecondValue(state, proposal)).toBe(false);
     expect(isSecondValue(state, { ...proposal, record: new Uint8Array([2]) })).toBe(true);
@@ -88,23 +87,6 @@ describe("a row", () => {
         flipped[at] = (flipped[at] ?? 0) ^ (1 << (n % 8));
         expect(decodeAcceptorRow(flipped)).toBe(null);
         expect(decodeAcceptorRow(row.subarray(0, at))).toBe(null);
-      }),
-    );
-  });
-
-  test("of format 1, which had one origin and did not count it, is read", () => {
-    fc.assert(
-      fc.property(states, ballots, (state, origin) => {
-        const row = encodeAcceptorRow({ ...state, origins: [origin] });
-        const countAt = 1 + 2 * BALLOT_BYTES;
-        const crcAt = countAt + 1 + BALLOT_BYTES;
-        const old = new Uint8Array(row.length - 1);
-        old.set(row.subarray(0, countAt));
-        old.set(row.subarray(countAt + 1), countAt);
-        old[0] = 1;
-        const crc = crc32c(state.record, 0, state.record.length, crc32c(old, 0, crcAt - 1));
-        new DataView(old.buffer).setUint32(crcAt - 1, crc);
-        expect(decodeAcceptorRow(old)).toEqual({ ...state, origins: [origin] });
       }),
     );
   });

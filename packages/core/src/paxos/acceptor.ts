@@ -5,13 +5,12 @@
 import { type Bytes, bytesEqual } from "../base/bytes.ts";
 import type { AcceptorState } from "./acceptor-row.ts";
 import { type Ballot, compareBallots, isBallot } from "./ballot.ts";
-import type { Origins } from "./origins.ts";
 
 /** A record that is to become the value of a key. */
 export interface Proposal {
   readonly ballot: Ballot;
-  /** Of the record: with `ballot`, unless this finishes what was proposed before. */
-  readonly origins: Origins;
+  /** See `Outcomes`. Acceptors do not look into them. */
+  readonly outcomes: Bytes;
   readonly record: Bytes;
   /** Promised along with it, so that its proposer need not prepare the next time; `NO_BALLOT`: nothing. */
   readonly next: Ballot;
@@ -24,10 +23,10 @@ export function promiseTo(state: AcceptorState, ballot: Ballot): AcceptorState |
 
 /** Null: a higher ballot has been promised. */
 export function acceptInto(state: AcceptorState, proposal: Proposal): AcceptorState | null {
-  const { ballot, origins, record, next } = proposal;
+  const { ballot, outcomes, record, next } = proposal;
   if (compareBallots(ballot, state.promised) < 0) return null;
   const promised = isBallot(next) ? next : ballot;
-  return { promised, accepted: ballot, origins, record };
+  return { promised, accepted: ballot, outcomes, record };
 }
 
 /** With what another acceptor has accepted; null: that is no news. Its own promise stays, because a proposer may count on it. */

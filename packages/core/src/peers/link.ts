@@ -101,6 +101,8 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
   /** Of the last topology that was sent to the other side. */
   toldEpoch: Epoch = 0;
   frameWallMs = 0;
+  /** Numbers the frame that was opened last for writing, among all frames of this member. */
+  openFrame = 0;
   readonly #parts: LinkParts;
   readonly #parser: FrameParser;
   readonly #builder = new FrameBuilder();

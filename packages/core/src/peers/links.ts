@@ -56,6 +56,7 @@ export class PeerLinks
   readonly #clocks: PeerClocks;
   /** Links with a frame that was opened in this turn. */
   readonly #written: PeerLink[] = [];
+  #frames = 0;
   #started = false;
   #stopped = false;
   frameEpoch: Epoch = 0;
@@ -372,6 +373,7 @@ export class PeerLinks
   }
 
   onFrameOpened(link: PeerLink): void {
+    link.openFrame = ++this.#frames;
     this.#written.push(link);
   }
 

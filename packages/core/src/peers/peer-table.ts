@@ -35,6 +35,11 @@ export class PeerTable {
     return ((lane === "bulk" ? links.bulk : null) ?? links.foreground)?.writer() ?? null;
   }
 
+  /** After `writer`: the number of the frame that the foreground link is writing. Later frames have higher numbers. */
+  openFrame(peer: MemberId): number {
+    return this.peers.get(peer)?.links.foreground?.openFrame ?? 0;
+  }
+
   /** Smoothed, in ms; 0 when unknown. */
   roundTripMs(peer: MemberId): number {
     return this.peers.get(peer)?.roundTripMs.value ?? 0;

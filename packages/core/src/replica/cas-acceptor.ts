@@ -9,17 +9,16 @@ import type { MemberId } from "../model/member.ts";
 import { type AcceptorState, NEW_ACCEPTOR } from "../paxos/acceptor-row.ts";
 import { type Proposal, acceptInto, isSecondValue, promiseTo } from "../paxos/acceptor.ts";
 import { type Ballot, NO_BALLOT, ballotText, isBallot } from "../paxos/ballot.ts";
-import { NO_ORIGINS } from "../paxos/origins.ts";
 import type { Events } from "../ports/events.ts";
 import type { AcceptorStore, AcceptorHandler } from "../storage/acceptor-store.ts";
 import type { KeyEntry, RecordHandler } from "../storage/records/key-entry.ts";
 import { acceptorKey, isSoundRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import type { RecordStore } from "../storage/records/record-store.ts";
 import type { KeyPlacement } from "../topology/key-placement.ts";
-import { contextDominates, contextMaxClock } from "../version/causal-context.ts";
+import { contextDominates } from "../version/causal-context.ts";
 import { HLC_TICKS, type HybridClock } from "../version/hlc.ts";
-import { contextOf, headOf, isHeadOnly, isRecord } from "../version/record.ts";
-import { ACCEPT_REPAIRS, ACCEPT_UNPREPARED, type PreparedReply } from "../wire/messages.ts";
+import { contextOf, latestClock, headOf, isHeadOnly, isRecord } from "../version/record.ts";
+import { ACCEPT_REPAIRS, type PreparedReply } from "../wire/messages.ts";
 import { encodeAccepted, encodePrepared } from "../wire/encode-paxos.ts";
 import { type Peers, laneFor } from "./peers.ts";
 import type { RecordRepairer, Storable } from "./record-merge.ts";
@@ -49,7 +48,7 @@ export interface AcceptorClient {
 const NOTHING_PREPARED: PreparedReply = {
   promised: NO_BALLOT,
   accepted: NO_BALLOT,
-  origins: NO_ORIGINS,
+  outcomes: EMPTY_BYTES,
   unfinished: EMPTY_BYTES,
   same: false,
   committed: EMPTY_BYTES,
@@ -92,8 +91,14 @@ export class CasAcceptor {
     const client = new RemoteProposer(this.#parts, peer, id);
     const isProposal = isBallot(proposal.ballot) && isRecord(proposal.record);
     if (!isSoundRecordKey(storageKey) || !isProposal) client.onAccepted("INVALID", NO_BALLOT);
-    else if (this.#parts.clock.reading() <= deadline)
-      this.accept(flags, copyBytes(storageKey), { ...proposal, record: copyBytes(proposal.record) }, client);
+    else if (this.#parts.clock.reading() <= deadline) {
+      const kept = {
+        ...proposal,
+        outcomes: copyBytes(proposal.outcomes),
+        record: copyBytes(proposal.record),
+      };
+      this.accept(flags, copyBytes(storageKey), kept, client);
+    }
   }
 
   /** `head`: of the record that the proposer knows; empty: none. */
@@ -106,7 +111,7 @@ export class CasAcceptor {
   accept(flags: number, storageKey: Bytes, proposal: Proposal, client: AcceptorClient): void {
     const { clock } = this.#parts;
     let refusal = this.#refusal(proposal.ballot, storageKey, proposal.record);
-    if (refusal === "OK" && !clock.observe(contextMaxClock(contextOf(proposal.record)))) refusal = "CLOCK";
+    if (refusal === "OK" && !clock.observe(latestClock(proposal.record))) refusal = "CLOCK";
     if (refusal === "OK") new Acceptance(this.#parts, flags, storageKey, proposal, client).start();
     else client.onAccepted(refusal, NO_BALLOT);
   }
@@ -203,7 +208,7 @@ class Preparation implements RecordHandler, AcceptorHandler {
   }
 
   #reply(code: OutcomeCode): void {
-    const { promised, accepted, origins, record } = this.#state;
+    const { promised, accepted, outcomes, record } = this.#state;
     const committed = this.#committed;
     const same = this.#isSame(committed);
     const isFinished = record.length === 0 || contextDominates(contextOf(committed), contextOf(record));
@@ -211,7 +216,7 @@ class Preparation implements RecordHandler, AcceptorHandler {
     this.#client.onPrepared(code, {
       promised,
       accepted,
-      origins,
+      outcomes: isBallot(this.#ballot) ? outcomes : EMPTY_BYTES,
       unfinished: isFinished ? EMPTY_BYTES : record,
       same,
       committed: same || committed === null ? EMPTY_BYTES : committed,
@@ -219,7 +224,7 @@ class Preparation implements RecordHandler, AcceptorHandler {
   }
 }
 
-class Acceptance implements RecordHandler, AcceptorHandler {
+class Acceptance implements AcceptorHandler {
   readonly #parts: CasAcceptorParts;
   readonly #flags: number;
   readonly #storageKey: Bytes;
@@ -243,22 +248,7 @@ class Acceptance implements RecordHandler, AcceptorHandler {
   }
 
   start(): void {
-    if ((this.#flags & ACCEPT_UNPREPARED) === 0) this.#parts.states.withState(this.#key, this);
-    else this.#parts.store.withEntry(this.#storageKey, false, this, 0);
-  }
-
-  /** What was written here since its proposer last asked must be in what it proposes. */
-  onEntry(_tag: number, entry: KeyEntry): void {
-    if (entry.corrupt) {
-      this.#parts.repairer.repair(entry, null);
-      this.#client.onAccepted("CORRUPT", NO_BALLOT);
-    } else if (contextDominates(contextOf(this.#proposal.record), contextOf(entry.committed)))
-      this.#parts.states.withState(this.#key, this);
-    else this.#client.onAccepted("CONDITION", NO_BALLOT);
-  }
-
-  onCommitted(): void {
-    // No record is appended.
+    this.#parts.states.withState(this.#key, this);
   }
 
   onState(state: AcceptorState | null): void {

@@ -29,10 +29,6 @@ export class LocalMerge extends RecordMerge {
     else this.#ended(storable);
   }
 
-  protected override onMerging(): void {
-    // The caller does not need the previous record.
-  }
-
   protected override onMerged(code: OutcomeCode): void {
     this.#ended(code);
   }

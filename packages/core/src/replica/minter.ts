@@ -4,13 +4,15 @@
  * forgotten a dot.
  */
 import { assert } from "../base/assert.ts";
+import type { Bytes } from "../base/bytes.ts";
 import { Timer } from "../base/timer-wheel.ts";
 import type { Limits } from "../config/limits.ts";
 import type { Timers } from "../control/timers.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Storage, StorageError, StorageHandler } from "../ports/storage.ts";
 import { type ClockMemory, saveClockMemory } from "../storage/metadata-store.ts";
-import type { HybridClock } from "../version/hlc.ts";
+import { HLC_TICKS, type HybridClock } from "../version/hlc.ts";
+import { latestClock } from "../version/record.ts";
 
 export interface MintWaiter {
   /** Minting is possible again. */
@@ -33,7 +35,8 @@ export class Minter extends Timer implements StorageHandler {
   readonly #limits: Limits;
   readonly #remembered: () => Remembered;
   #actorStart = 0;
-  #raising = 0;
+  /** The ceilings that are on their way to the disk, in order. */
+  readonly #raising: number[] = [];
   /** The highest floor asked for; the next ceiling leaves room above it. */
   #floor = 0;
   #saved = 0;
@@ -88,6 +91,21 @@ export class Minter extends Timer implements StorageHandler {
     return minted;
   }
 
+  /**
+   * To be called before a record is appended. A replica that restarts must not answer a clock round with less than it has
+   * acknowledged, so the ceiling is raised first if the record has a higher clock, and is kept ahead from then on. True: the
+   * record must be fsynced, which makes that ceiling durable too.
+   */
+  cover(record: Bytes): boolean {
+    const clock = latestClock(record);
+    const { ceiling } = this.clock;
+    if (ceiling - clock < this.#limits.clockReserveMs * HLC_TICKS) this.#keepAhead();
+    if (clock <= ceiling) return false;
+    if (clock > (this.#raising.at(-1) ?? 0))
+      this.#save(this.clock.nextCeiling(this.#limits.clockReserveMs, clock));
+    return true;
+  }
+
   wait(waiter: MintWaiter): void {
     this.#waiters.push(waiter);
     this.#raise();
@@ -96,7 +114,7 @@ export class Minter extends Timer implements StorageHandler {
   /** Persists what is remembered now; `waiter` hears when that is on disk. */
   saveNow(waiter: MintWaiter): void {
     // A save under way was begun with what was remembered before.
-    if (this.#raising === 0) this.wait(waiter);
+    if (this.#raising.length === 0) this.wait(waiter);
     else this.#waiters.push({ onMintable: () => this.saveNow(waiter) });
   }
 
@@ -112,17 +130,13 @@ export class Minter extends Timer implements StorageHandler {
 
   override onTimer(nowMs: number): void {
     if (nowMs < this.#busyUntilMs) this.#raiseIfLow();
-    if (this.#raising === 0 && this.#hasNews(nowMs)) {
-      this.#raising = this.clock.ceiling;
-      this.#save();
-    }
+    if (this.#raising.length === 0 && this.#hasNews(nowMs)) this.#save(this.clock.ceiling);
     this.#timers.after(this, this.#limits.clockReserveMs / 4);
   }
 
   onStored(_tag: number, error: StorageError | null): void {
     assert(error === null, "a failed append stops the member before it is answered");
-    this.clock.raiseCeiling(this.#raising);
-    this.#raising = 0;
+    this.clock.raiseCeiling(this.#raising.shift() ?? 0);
     if (this.#actorStart === 0) this.beginActor();
     const waiters = this.#waiters;
     this.#waiters = [];
@@ -146,12 +160,14 @@ export class Minter extends Timer implements StorageHandler {
     );
   }
 
-  #save(): void {
+  #save(wanted: number): void {
+    const ceiling = Math.max(wanted, this.clock.ceiling, this.#raising.at(-1) ?? 0);
+    this.#raising.push(ceiling);
     const remembered = this.#remembered();
     this.#saved = newestOf(remembered.heard);
     this.#savedDirectoryIds = [...remembered.directoryIds.values()].join();
     this.#saveAtMs = this.#timers.nowMs() + SAVE_HEARD_MS;
-    saveClockMemory(this.#storage, { ...remembered, ceiling: this.#raising }, this, 0);
+    saveClockMemory(this.#storage, { ...remembered, ceiling }, this, 0);
   }
 
   #raiseIfLow(): void {
@@ -161,9 +177,8 @@ export class Minter extends Timer implements StorageHandler {
   }
 
   #raise(): void {
-    if (this.#raising !== 0) return;
-    this.#raising = this.clock.nextCeiling(this.#limits.clockReserveMs, this.#floor);
-    this.#save();
+    if (this.#raising.length === 0)
+      this.#save(this.clock.nextCeiling(this.#limits.clockReserveMs, this.#floor));
   }
 }
 

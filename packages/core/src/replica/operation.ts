@@ -65,8 +65,8 @@ export abstract class Operation<Parts extends OperationParts> extends Timer {
     _peer: MemberId,
     _code: OutcomeCode,
     _fsynced: boolean,
-    _existed: boolean,
-    _context: Bytes,
+    _isSibling: boolean,
+    _claims: Bytes,
   ): void {
     // Not for this kind of operation: an answer without a request.
   }
@@ -134,6 +134,11 @@ export abstract class Operation<Parts extends OperationParts> extends Timer {
   /** Another topology is in force. What was asked under the one before may be refused: see `PreferenceList.since`. */
   onTopology(): void {
     // Only who counts answers of several has something to decide.
+  }
+
+  /** A peer has not answered a probe in time (`Probes`). It will probably answer later. */
+  onPeerSlow(_peer: MemberId): void {
+    // Only who has asked fewer replicas than there are has something to decide.
   }
 
   /** A peer has gone silent. It may answer yet; most operations have asked others as well and go on waiting. */

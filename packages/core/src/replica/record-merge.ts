@@ -13,7 +13,8 @@ import type { Durability } from "../ports/storage.ts";
 import type { KeyEntry, RecordHandler } from "../storage/records/key-entry.ts";
 import type { RecordStore } from "../storage/records/record-store.ts";
 import { HLC_TICKS, type HybridClock } from "../version/hlc.ts";
-import { mergeRecords, supersedes } from "../version/reconcile.ts";
+import { displacedIn, mergeIntoHead, mergeRecords, supersedes } from "../version/reconcile.ts";
+import { versionCount } from "../version/record-layout.ts";
 
 /** Replaces corrupt records from peers. */
 export interface RecordRepairer {
@@ -87,20 +88,24 @@ export abstract class RecordMerge implements RecordHandler, Resumable {
       }
       return;
     }
+    const { record } = this;
     const held = entry.latest;
-    if (supersedes(this.record, held)) {
-      this.onMerging(held, false);
-      store.put(entry, this.record, this.#durability, this, tag);
-      return;
-    }
-    if (tag === HEADS_SUFFICE) {
-      // A real merge needs the values of both. Whatever happens meanwhile, it starts over from what is held then.
+    const isMerge = held !== null && !supersedes(record, held);
+    const isWhole = tag === WHOLE;
+    const merged = !isMerge ? record : isWhole ? mergeRecords(held, record) : mergeIntoHead(held, record);
+    const displaced = merged === null ? [] : displacedIn(merged, held);
+    // The conflict ledger needs the values of siblings and of displaced writes.
+    if (merged === null || (!isWhole && (displaced.length > 0 || (isMerge && versionCount(held) > 1)))) {
+      // Whatever happens meanwhile, it starts over from what is held then.
       store.withEntry(entry.key, true, this, WHOLE);
       return;
     }
-    this.onMerging(held, true);
-    const merged = mergeRecords(held, this.record);
-    if (merged !== null) store.put(entry, merged, this.#durability, this, tag);
+    if (isMerge) {
+      displaced.push(...displacedIn(merged, record));
+      this.onMerging(held);
+    }
+    for (const { version, by } of displaced) store.reducer.noteDisplaced(entry.key, version, by);
+    store.put(entry, merged, this.#durability, this, tag);
   }
 
   /** The corrupt record has been replaced, or could not be. */
@@ -114,8 +119,10 @@ export abstract class RecordMerge implements RecordHandler, Resumable {
     this.onMerged("OK", durability);
   }
 
-  /** Something is about to be stored over what is held; `isMerge`: with the values of both at hand. */
-  protected abstract onMerging(held: Bytes | null, isMerge: boolean): void;
+  /** The record is about to be merged with one that it does not supersede. `held` is whole if it has several versions. */
+  protected onMerging(_held: Bytes): void {
+    // Only the coordinator of an overwrite is told of that.
+  }
 
   /** It is over. `OK`: what was given is committed here, or what has seen it. */
   protected abstract onMerged(code: OutcomeCode, durability: Durability): void;

@@ -5,9 +5,8 @@ import type { Limits } from "../config/limits.ts";
 import type { MemberId } from "../model/member.ts";
 import { isSoundRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import type { KeyPlacement } from "../topology/key-placement.ts";
-import { contextMaxClock } from "../version/causal-context.ts";
 import type { HybridClock } from "../version/hlc.ts";
-import { contextOf, isRecord } from "../version/record.ts";
+import { latestClock, isRecord } from "../version/record.ts";
 import { contextCount, versionCount } from "../version/record-layout.ts";
 import type { Peers } from "./peers.ts";
 import type { Storable } from "./record-merge.ts";
@@ -37,7 +36,7 @@ export function refusalOfRecord(
   if (!belongsHere() || isOutdated(parts, key)) return "EPOCH";
   const code = storable(key, record, sender);
   if (code !== "OK") return code;
-  return clock.observe(contextMaxClock(contextOf(record))) ? "OK" : "CLOCK";
+  return clock.observe(latestClock(record)) ? "OK" : "CLOCK";
 }
 
 /** Whether the sender placed the request in an epoch in which the key had other replicas. */

@@ -23,9 +23,9 @@ import {
 import type { KeyEntry, RecordHandler } from "../storage/records/key-entry.ts";
 import type { KeyPlacement } from "../topology/key-placement.ts";
 import type { HybridClock } from "../version/hlc.ts";
-import { winnerOf } from "../version/last-writer.ts";
-import { hasLive, headOf, isLiveVersion, versionsOf } from "../version/record.ts";
-import { hasDot, uncovered } from "../version/reconcile.ts";
+import { versionCount } from "../version/record-layout.ts";
+import { headOf, isLiveVersion, versionsOf } from "../version/record.ts";
+import { type Uncovered, uncovered } from "../version/reconcile.ts";
 import { encodeReadReply, encodeReplicated, encodeScanned } from "../wire/encode.ts";
 import type { ConflictLedger } from "../ledger/conflict-ledger.ts";
 import type { HintKeeper } from "./hint-keeper.ts";
@@ -219,6 +219,8 @@ export class Replica {
   }
 }
 
+const NOTHING_UNCOVERED: Uncovered = { claims: EMPTY_BYTES, isSibling: false };
+
 /** One REPLICATE or HINT, until it is committed and acknowledged. */
 class ReplicateJob extends RecordMerge implements BudgetWaiter {
   readonly #parts: ReplicaParts;
@@ -231,8 +233,7 @@ class ReplicateJob extends RecordMerge implements BudgetWaiter {
   /** Where its sender placed it. */
   readonly #epoch: Epoch;
   #isDelivery = false;
-  #existed = false;
-  #uncovered: Bytes = EMPTY_BYTES;
+  #uncovered = NOTHING_UNCOVERED;
 
   constructor(
     parts: ReplicaParts,
@@ -262,10 +263,19 @@ class ReplicateJob extends RecordMerge implements BudgetWaiter {
     this.resume();
   }
 
-  protected override onMerging(held: Bytes | null, isMerge: boolean): void {
-    const nowMs = this.#parts.clock.nowMs();
-    this.#note(held, nowMs);
-    if (isMerge) this.#noteOverwritten(held, nowMs);
+  /** The coordinator of an overwrite will cover what it hears of, and knows no values. So siblings that go are noted here. */
+  protected override onMerging(held: Bytes): void {
+    const { clock, ledger } = this.#parts;
+    const [written] = this.#overwrite ? versionsOf(this.record) : [];
+    if (written === undefined) return;
+    this.#uncovered = uncovered(held, this.record, written.dot);
+    if (versionCount(held) < 2) return;
+    const nowMs = clock.nowMs();
+    const replaced = versionsOf(held).filter(
+      (version) => isLiveVersion(version, nowMs) && version.dot.clock < written.dot.clock,
+    );
+    if (replaced.length > 1)
+      ledger.noteOverwritten(this.#storageKey, replaced, written.dot, this.#durability);
   }
 
   protected override onMerged(code: OutcomeCode, durability: Durability): void {
@@ -277,33 +287,13 @@ class ReplicateJob extends RecordMerge implements BudgetWaiter {
     this.#answer(said, said === "OK" && durability === "fsync");
   }
 
-  #note(held: Bytes | null, nowMs: number): void {
-    this.#existed = hasLive(held, nowMs);
-    if (this.#overwrite) this.#uncovered = uncovered(held, this.record);
-  }
-
-  /**
-   * Its coordinator will cover what it hears of from here, and knows no values: several siblings that it did not hold
-   * are noted here.
-   */
-  #noteOverwritten(held: Bytes | null, nowMs: number): void {
-    const winner = winnerOf(this.record);
-    if (this.#uncovered.length === 0 || winner === null) return;
-    const live = versionsOf(held).filter(
-      (version) =>
-        isLiveVersion(version, nowMs) &&
-        !hasDot(this.record, version.dot.member, version.dot.start, version.dot.clock),
-    );
-    if (live.length > 1)
-      this.#parts.ledger.noteOverwritten(this.#storageKey, live, winner.dot, this.#durability);
-  }
-
   #answer(code: OutcomeCode, fsynced: boolean): void {
     // The peer may have restarted, and then this id belongs to another request.
     if (this.#parts.peers.session(this.#peer) !== this.#session) return;
     const writer = this.#parts.peers.writer(this.#peer, "foreground");
     if (writer === null) return;
-    encodeReplicated(writer, this.#request, OUTCOMES[code].wire, fsynced, this.#existed, this.#uncovered);
+    const { isSibling, claims } = this.#uncovered;
+    encodeReplicated(writer, this.#request, OUTCOMES[code].wire, fsynced, isSibling, claims);
   }
 }
 

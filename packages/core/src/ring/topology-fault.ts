@@ -5,7 +5,7 @@
  * Every state of a move passes. How evenly replicas are spread is not checked here; see `placement-check.ts`.
  */
 import type { Limits } from "../config/limits.ts";
-import { CAS_MEMBER, type MemberId, unknownAddresses } from "../model/member.ts";
+import { SHARED_MEMBER, type MemberId, unknownAddresses } from "../model/member.ts";
 import { type NamespaceInfo, SYSTEM_NAMESPACE } from "../model/namespace.ts";
 import type { PreferenceList, Region, Topology } from "../model/topology.ts";
 import { fromAll, localMembers } from "./regions.ts";
@@ -25,7 +25,7 @@ export function topologyFault(topology: Topology, limits: Limits): string | null
   if (problem !== undefined) return problem.text;
   if (!isWhole(replicas, 1, limits.replicasMax))
     return `replicas is ${replicas}; it must be a whole number from 1 to ${limits.replicasMax}`;
-  if (!areNumbered(members, CAS_MEMBER - 1) || !isWhole(lastIdOf(topology), 1, CAS_MEMBER - 1))
+  if (!areNumbered(members, SHARED_MEMBER - 1) || !isWhole(lastIdOf(topology), 1, SHARED_MEMBER - 1))
     return "the ids of the members are out of order or out of range";
   if (!areNumbered(namespaces, SYSTEM_NAMESPACE - 1))
     return "the ids of the namespaces are out of order or out of range";
@@ -95,7 +95,7 @@ function areNumbered(entries: readonly { readonly id: number }[], most: number):
 }
 
 function areIds(ids: readonly MemberId[]): boolean {
-  return ids.every((id) => isWhole(id, 1, CAS_MEMBER - 1));
+  return ids.every((id) => isWhole(id, 1, SHARED_MEMBER - 1));
 }
 
 function areDistinct(names: readonly string[]): boolean {

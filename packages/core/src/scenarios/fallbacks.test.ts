@@ -121,8 +121,6 @@ describe("while no replica can be reached", () => {
     expect(receipt).toMatchObject({ coordinator: d, replicas: [], fallbacks: [d, e] });
     expect(cluster.set(e, KEY, "w", { w: 2, ...ALLOW }).receipt).toMatchObject({ coordinator: d });
     expect(cluster.set(d, KEY, "x", { w: 2, fallbacks: "deny" }).code).toBe("QUORUM");
-    const ifSeen = { context: cluster.get(1, KEY).token(), onlyIfSeen: true };
-    expect(cluster.set(d, KEY, "y", { w: 2, ...ifSeen, ...ALLOW }).code).not.toBe("OK");
     cluster.heal(5_000);
     expect(cluster.explain(d, KEY).equal).toBe(true);
     expect(cluster.values(replicas[0] ?? 0, KEY, ALL)).toEqual(["w"]);

@@ -9,13 +9,7 @@ import { isHeadOnly, versionsOf } from "../version/record.ts";
 import { FrameParser } from "../wire/frame-parser.ts";
 import { MessageDecoder } from "../wire/message-decoder.ts";
 import type { LinkHandler } from "../wire/link-handler.ts";
-import {
-  ACCEPT_UNPREPARED,
-  ANY_REPLICA,
-  type Hello,
-  type MessageHandler,
-  WRITE_DELETE,
-} from "../wire/messages.ts";
+import { ANY_REPLICA, type Hello, type MessageHandler, WRITE_DELETE } from "../wire/messages.ts";
 import { readScanRows } from "../wire/scan-rows.ts";
 
 const FRAME_BYTES_MAX = 2 ** 24;
@@ -35,9 +29,10 @@ const TREE_LEVELS = [
 /** `a | b` for siblings; `(deleted)`, `(nothing)`; `(head)` where values were left out. */
 function recordText(record: Bytes): string {
   if (record.length === 0) return "(nothing)";
-  const texts = versionsOf(record).map(({ kind, value }) =>
-    kind === "tombstone" ? "(deleted)" : latin1Decode(value).replace(/\n.*/s, " ..."),
-  );
+  const texts = versionsOf(record).map(({ kind, value, term }) => {
+    const amended = (term?.amended.clock ?? 0) === 0 ? "" : " (amended)";
+    return kind === "tombstone" ? "(deleted)" : latin1Decode(value).replace(/\n.*/s, " ...") + amended;
+  });
   return isHeadOnly(record) ? "(head)" : texts.toSorted().join(" | ");
 }
 
@@ -111,10 +106,18 @@ export class MessageText {
       const whose = target === this.#to ? "that you missed" : elsewhere;
       return `HINT ${whose}: ${keyText(key)} = ${recordText(record)}`;
     },
-    onReplicated: (_peer, _id, code, fsynced, _was, uncovered) => {
-      const rest = uncovered.length === 0 ? "" : ", holds what the write does not cover";
+    onReplicated: (_peer, _id, code, fsynced, isSibling, claims) => {
+      const rest = isSibling
+        ? ", holds what the write does not cover"
+        : claims.length > 0
+          ? ", has other claims"
+          : "";
       return `REPLICATED ${code}${fsynced ? " fsynced" : ""}${rest}`;
     },
+    onKeep: (_peer, _id, _deadline, target, key) =>
+      `KEEP ${keyText(key)} for ${target === ANY_REPLICA ? "the other regions" : target}`,
+    onProbe: () => "PROBE",
+    onProbed: () => "PROBED",
     onRead: (_peer, _id, _deadline, headOnly, _latest, key) =>
       `READ ${keyText(key)}${headOnly ? ", head only" : ""}`,
     onReadReply: (_peer, _id, code, _headOnly, bytes) =>
@@ -144,15 +147,16 @@ export class MessageText {
       const left = unfinished.length === 0 ? "" : `, accepted and not committed: ${recordText(unfinished)}`;
       return `PREPARED OK, ${same ? "the same record" : `committed ${recordText(committed)}`}${left}`;
     },
-    onAccept: (_peer, _id, _deadline, flags, key, { record, ballot }) => {
-      const how = (flags & ACCEPT_UNPREPARED) === 0 ? "" : ", not prepared";
-      return `ACCEPT ${keyText(key)} = ${recordText(record)}, ballot ${this.#ballot(ballot)}${how}`;
-    },
+    onAccept: (_peer, _id, _deadline, _flags, key, { record, ballot }) =>
+      `ACCEPT ${keyText(key)} = ${recordText(record)}, ballot ${this.#ballot(ballot)}`,
     onAccepted: (_peer, _id, code, promised) =>
       `ACCEPTED ${code}${code === "CONFLICT" ? `, promised ${this.#ballot(promised)}` : ""}`,
-    onConditional: (_peer, _id, _deadline, { key, condition, change }) =>
-      `CONDITIONAL ${latin1Decode(key)}: if ${condition}, ${change}`,
-    onConditionalDone: (_peer, _id, { code }) => `CONDITIONAL_DONE ${code}`,
+    onConditional: (_peer, _id, _deadline, { key, condition, change }, { mustRecord, carried }) => {
+      const ours = carried === null ? "" : `, this region has ${recordText(carried)}`;
+      return `CONDITIONAL ${latin1Decode(key)}: if ${condition}, ${change}${mustRecord ? ", again" : ""}${ours}`;
+    },
+    onConditionalDone: (_peer, _id, { code, standing, record }) =>
+      `CONDITIONAL_DONE ${code}, ${standing}${record.length === 0 ? "" : `, now ${recordText(record)}`}`,
   };
 }
 

@@ -17,7 +17,7 @@ import type { NamespaceId } from "../model/namespace.ts";
 import type { Dot, VersionKind } from "../version/dot.ts";
 
 /**
- * `concurrent`: it lost against a concurrent write with a higher dot, under `lww`. `overwritten`: it was one of
+ * `concurrent`: it lost against a concurrent write under `lww`, or is a conditional write that a plain one displaced. `overwritten`: it was one of
  * several siblings that an overwrite replaced without their author having read them.
  */
 export type ConflictKind = "concurrent" | "overwritten";

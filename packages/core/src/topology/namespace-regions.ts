@@ -16,6 +16,11 @@ export interface PlacedWish extends NamespaceWish {
 
 /** The number of a region that was alone. */
 export const FIRST_REGION: RegionId = 1;
+/** The region whose shared run this member mints in. A region that was alone goes on with its run when others come. */
+export function sharedRunOf({ region = 0 }: Topology): RegionId {
+  return region === 0 ? FIRST_REGION : region;
+}
+
 /** Members keep sums of their own for each list, so that regions compare only what both have. */
 const LISTS_MAX = 16;
 

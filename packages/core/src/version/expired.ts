@@ -1,6 +1,7 @@
 /**
  * Puts tombstones in the place of values that expired long ago, with the same dots: the record keeps its claims and their
  * order, and takes no more room than a deleted one. All replicas make the same record of it, and a merge keeps the tombstone.
+ * The tombstone keeps the term and the expiry, so a replica that has a later amendment can still prove that the value lives.
  */
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import type { Version } from "./dot.ts";
@@ -35,7 +36,7 @@ export function isAllExpired(record: Bytes, untilMs: number): boolean {
 export function withoutExpired(record: Bytes, untilMs: number): Bytes {
   const versions = versionsOf(record).map((version, i): Version => {
     const isExpired = expiredAt(record, versionAt(record, i), untilMs) > 0;
-    return isExpired ? { dot: version.dot, kind: "tombstone", expiryMs: 0, value: EMPTY_BYTES } : version;
+    return isExpired ? { ...version, kind: "tombstone", value: EMPTY_BYTES } : version;
   });
   return encodeRecord(contextOf(record), versions);
 }

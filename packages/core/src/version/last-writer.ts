@@ -1,20 +1,26 @@
 /**
- * The policy `lww`: of concurrent versions the one with the highest dot stays. The others go, but their dots stay
- * claimed, so that they cannot come back; the caller logs them in the conflict ledger before it stores the result.
+ * The policy `lww`: of concurrent versions the last one stays. The others go, but their dots stay claimed, so that they cannot
+ * come back; the caller logs them in the conflict ledger before it stores the result.
  *
- * This joins like any other merge because the highest dot among all that two records claim is never superseded: a
- * minted clock exceeds everything its author had seen. So whatever the order, the same version is left.
+ * Plain writes are ordered by their clocks, and a conditional write stands directly after its base. This joins like any other merge
+ * because the last of all versions that two records claim is never superseded: a write stands after everything its author had
+ * seen. So whatever the order, the same version is left.
  */
 import type { Bytes } from "../base/bytes.ts";
 import { contextDots } from "./causal-context.ts";
-import type { Version } from "./dot.ts";
+import { type Version, compareStamps, stampOf } from "./dot.ts";
 import { contextOf, encodeRecord, isLiveVersion, versionsOf } from "./record.ts";
 import { ENTRY_BYTES, writeEntry } from "./record-layout.ts";
 import { type SeenContext, seenOf } from "./seen-context.ts";
 
-/** The version with the highest dot (by clock, then member, then start) of a record or head; null: none. */
+/** The versions of a record or head, the winner last. Ties stay in the order of their dots. */
+export function rankedVersions(record: Bytes | null): Version[] {
+  return versionsOf(record).sort((a, b) => compareStamps(a.base ?? stampOf(a.dot), b.base ?? stampOf(b.dot)));
+}
+
+/** The last version of a record or head; null: none. */
 export function winnerOf(record: Bytes | null): Version | null {
-  return versionsOf(record).at(-1) ?? null;
+  return rankedVersions(record).at(-1) ?? null;
 }
 
 /** The winner of a record or head, if it is a value that has not expired: what a reader goes by. */
@@ -25,12 +31,12 @@ export function liveWinnerOf(record: Bytes | null, nowMs: number): Version | nul
 
 /** All the others, oldest first. */
 export function losersOf(record: Bytes): Version[] {
-  return versionsOf(record).slice(0, -1);
+  return rankedVersions(record).slice(0, -1);
 }
 
 /** A whole record with its winner alone, under the claims of all. */
 export function keepWinner(record: Bytes): Bytes {
-  return encodeRecord(contextOf(record), versionsOf(record).slice(-1));
+  return encodeRecord(contextOf(record), rankedVersions(record).slice(-1));
 }
 
 /**
@@ -38,7 +44,7 @@ export function keepWinner(record: Bytes): Bytes {
  * with this must not pass for one that had seen them, so the claims on their runs end before them.
  */
 export function seenOfWinner(record: Bytes | null, nowMs = 0): SeenContext {
-  const versions = versionsOf(record);
+  const versions = rankedVersions(record);
   if (record === null || versions.length < 2) return seenOf(record, nowMs);
   const winner = versions.slice(-1);
   const losers = versions.slice(0, -1);

@@ -3,13 +3,15 @@
  * byte; big-endian throughout.
  *
  * ```
- *  0 u8   format, 1            16 + 20 i   context entry i: member u32, start u64, clock u64
+ *  0 u8   format, 2            16 + 20 i   context entry i: member u32, start u64, clock u64
  *  1 u8   reserved, 0                      in order of (member, start)
  *  2 u16  context entries C    then 24 j   version j: index of its run in the context u16, kind u8 (0 value,
- *  4 u16  versions V                       1 tombstone), reserved u8, clock u64, expiry u64 (ms, 0 none),
- *  6 u16  reserved, 0                      value length u32; in order of (clock, run index)
- *  8 u32  length of the whole  then        the values, one after the other
- * 12 u32  CRC-32C of everything but these four bytes
+ *  4 u16  versions V                       1 tombstone), flags u8 (1 term, 2 base), clock u64, expiry u64 (ms, 0
+ *  6 u16  annex bytes / 8                  none), value length u32; in order of (clock, run index)
+ *  8 u32  length of the whole  then        the annex. For each version, as its flags say: its term (life and
+ * 12 u32  CRC-32C of everything            amendment, each clock u64, member u32), then its base (clock u64, member
+ *         but these four bytes             u32, region u32)
+ *                              then        the values, one after the other
  * ```
  *
  * The *head* is all of it but the values. It names every dot, so equal heads mean equal records; that is what a
@@ -18,10 +20,16 @@
 import { type Bytes } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
 
-export const RECORD_FORMAT = 1;
+export const RECORD_FORMAT = 2;
 export const FIXED_BYTES = 16;
 export const ENTRY_BYTES = 20;
 export const VERSION_BYTES = 24;
+export const TERM_BYTES = 24;
+export const BASE_BYTES = 16;
+
+/** Flags of a version. */
+export const HAS_TERM = 1;
+export const HAS_BASE = 2;
 
 const TWO_32 = 4_294_967_296;
 
@@ -74,8 +82,13 @@ export function recordLength(record: Bytes): number {
   return readU32(record, 8);
 }
 
+/** Bytes of terms and bases. Most records have none. */
+export function annexLength(record: Bytes): number {
+  return readU16(record, 6) * 8;
+}
+
 export function headLength(record: Bytes): number {
-  return FIXED_BYTES + contextCount(record) * ENTRY_BYTES + versionCount(record) * VERSION_BYTES;
+  return versionAt(record, versionCount(record)) + annexLength(record);
 }
 
 /** The bytes of the context table: entries of 20 bytes in order of (member, start). */
@@ -94,6 +107,15 @@ export function versionRun(record: Bytes, at: number): number {
 
 export function versionIsTombstone(record: Bytes, at: number): boolean {
   return record[at + 2] === 1;
+}
+
+export function versionFlags(record: Bytes, at: number): number {
+  return record[at + 3] ?? 0;
+}
+
+/** What a version with these flags takes of the annex. */
+export function annexBytes(flags: number): number {
+  return ((flags & HAS_TERM) === 0 ? 0 : TERM_BYTES) + ((flags & HAS_BASE) === 0 ? 0 : BASE_BYTES);
 }
 
 export function versionClock(record: Bytes, at: number): number {
@@ -119,25 +141,26 @@ export function writeVersion(
   at: number,
   run: number,
   tombstone: boolean,
+  flags: number,
   clock: number,
   expiryMs: number,
   valueLength: number,
 ): void {
   writeU16(bytes, at, run);
   bytes[at + 2] = tombstone ? 1 : 0;
-  bytes[at + 3] = 0;
+  bytes[at + 3] = flags;
   writeU64(bytes, at + 4, clock);
   writeU64(bytes, at + 12, expiryMs);
   writeU32(bytes, at + 20, valueLength);
 }
 
 /** Writes the fixed part except the CRC, which comes last, with `sealRecord`. */
-export function writeFixed(bytes: Bytes, entries: number, versions: number): void {
+export function writeFixed(bytes: Bytes, entries: number, versions: number, annex = 0): void {
   bytes[0] = RECORD_FORMAT;
   bytes[1] = 0;
   writeU16(bytes, 2, entries);
   writeU16(bytes, 4, versions);
-  writeU16(bytes, 6, 0);
+  writeU16(bytes, 6, annex / 8);
   writeU32(bytes, 8, bytes.length);
 }
 

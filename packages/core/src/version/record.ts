@@ -6,9 +6,18 @@
 import { assert } from "../base/assert.ts";
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { transientBytes } from "../base/transient-bytes.ts";
-import { claimedOf, isContext, runIndexOf } from "./causal-context.ts";
-import type { Version } from "./dot.ts";
+import { SHARED_MEMBER } from "../model/member.ts";
+import { claimOnRunOf, claimedOf, contextMaxClock, isContext, runIndexOf } from "./causal-context.ts";
+import { type Stamp, type Version, compareStamps, sharedDot, stampOf } from "./dot.ts";
 import {
+  HAS_BASE,
+  HAS_TERM,
+  TERM_BYTES,
+  annexBytes,
+  annexLength,
+  versionFlags,
+  writeU32,
+  writeU64,
   ENTRY_BYTES,
   FIXED_BYTES,
   RECORD_FORMAT,
@@ -17,7 +26,6 @@ import {
   contextTable,
   crcHolds,
   headLength,
-  readU16,
   readU32,
   readU64,
   recordLength,
@@ -43,26 +51,72 @@ export function isHeadOnly(record: Bytes): boolean {
   return record.length < recordLength(record);
 }
 
-/** Makes the canonical record of a context and versions; the context must claim every version's dot. */
+/**
+ * Whether a context claims a plain write that comes after this conditional one: a write of the deciding region's shared run above
+ * its base. The conditional write had not seen it, so the plain one is ordered later and replaces it (ADR 56).
+ */
+export function isOvertaken({ base }: Version, context: Bytes): boolean {
+  const claim = base === undefined ? null : claimOnRunOf(context, sharedDot(base.region, 0, 0));
+  return base !== undefined && claim !== null && compareStamps(stampOf(claim), base) > 0;
+}
+
+/**
+ * Makes the canonical record of a context and versions; the context must claim every version's dot. Versions that the context
+ * overtakes are left out here, so that the rule holds wherever claims are joined.
+ */
 export function encodeRecord(context: Bytes, versions: readonly Version[]): Bytes {
-  const sorted = versions.length < 2 ? versions : versions.toSorted(compareVersions);
-  let length = FIXED_BYTES + context.length + sorted.length * VERSION_BYTES;
-  for (const version of sorted) length += version.value.length;
-  const record = transientBytes(length);
-  writeFixed(record, context.length / ENTRY_BYTES, sorted.length);
-  record.set(context, FIXED_BYTES);
+  const sorted = versions.filter((version) => !isOvertaken(version, context)).sort(compareVersions);
+  const annex = sorted.reduce((sum, version) => sum + annexBytes(flagsOf(version)), 0);
   let at = FIXED_BYTES + context.length;
-  let valueAt = at + sorted.length * VERSION_BYTES;
-  for (const { dot, kind, expiryMs, value } of sorted) {
+  let annexAt = at + sorted.length * VERSION_BYTES;
+  let valueAt = annexAt + annex;
+  const record = transientBytes(sorted.reduce((sum, { value }) => sum + value.length, valueAt));
+  writeFixed(record, context.length / ENTRY_BYTES, sorted.length, annex);
+  record.set(context, FIXED_BYTES);
+  for (const version of sorted) {
+    const { dot, kind, expiryMs, value } = version;
     assert(claimedOf(context, dot.member, dot.start) >= dot.clock, "a record claims its own dots");
     const run = runIndexOf(context, dot.member, dot.start);
-    writeVersion(record, at, run, kind === "tombstone", dot.clock, expiryMs, value.length);
+    assert(readU64(context, run * ENTRY_BYTES + 4) === dot.start, "a shared run keeps only its highest dot");
+    const flags = flagsOf(version);
+    writeVersion(record, at, run, kind === "tombstone", flags, dot.clock, expiryMs, value.length);
+    writeAnnex(record, annexAt, flags, version);
     record.set(value, valueAt);
     at += VERSION_BYTES;
+    annexAt += annexBytes(flags);
     valueAt += value.length;
   }
   sealRecord(record);
   return record;
+}
+
+/** A term that says nothing beyond the dot is not written, so that a record has one form. */
+function flagsOf({ dot, term, base }: Version): number {
+  const hasTerm =
+    term !== undefined && (term.amended.clock !== 0 || compareStamps(term.life, stampOf(dot)) !== 0);
+  return (hasTerm ? HAS_TERM : 0) | (base === undefined ? 0 : HAS_BASE);
+}
+
+function writeAnnex(record: Bytes, at: number, flags: number, { term, base }: Version): void {
+  if (term !== undefined && (flags & HAS_TERM) !== 0) {
+    writeStamp(record, at, term.life);
+    writeStamp(record, at + STAMP_BYTES, term.amended);
+  }
+  if (base === undefined) return;
+  const baseAt = at + annexBytes(flags & HAS_TERM);
+  writeStamp(record, baseAt, base);
+  writeU32(record, baseAt + STAMP_BYTES, base.region);
+}
+
+const STAMP_BYTES = TERM_BYTES / 2;
+
+function writeStamp(record: Bytes, at: number, { clock, member }: Stamp): void {
+  writeU64(record, at, clock);
+  writeU32(record, at + 8, member);
+}
+
+function readStamp(record: Bytes, at: number): Stamp {
+  return { clock: readU64(record, at), member: readU32(record, at + 8) };
 }
 
 /** Oldest first; dots are unique, so the order is total. */
@@ -86,7 +140,7 @@ export function encodeSingle(
   const record = transientBytes(at + VERSION_BYTES + value.length);
   writeFixed(record, context.length / ENTRY_BYTES, 1);
   record.set(context, FIXED_BYTES);
-  writeVersion(record, at, run, tombstone, clock, expiryMs, value.length);
+  writeVersion(record, at, run, tombstone, 0, clock, expiryMs, value.length);
   record.set(value, at + VERSION_BYTES);
   sealRecord(record);
   return record;
@@ -104,28 +158,50 @@ export function isHead(bytes: Bytes): boolean {
 
 function isHeadForm(bytes: Bytes): boolean {
   if (bytes.length < FIXED_BYTES || bytes[0] !== RECORD_FORMAT || bytes[1] !== 0) return false;
-  if (readU16(bytes, 6) !== 0 || bytes.length < headLength(bytes)) return false;
+  if (bytes.length < headLength(bytes)) return false;
   const context = contextTable(bytes);
   if (!isContext(context)) return false;
   const entries = contextCount(bytes);
   const versions = versionCount(bytes);
   let length = headLength(bytes);
+  let annex = 0;
   let previous = -1;
   let previousRun = -1;
   for (let i = 0; i < versions; i++) {
     const at = versionAt(bytes, i);
     const run = versionRun(bytes, at);
     const clock = versionClock(bytes, at);
-    if (run >= entries || (bytes[at + 2] ?? 2) > 1 || bytes[at + 3] !== 0) return false;
-    if (clock > readU64(context, run * ENTRY_BYTES + 12) || clock < readU64(context, run * ENTRY_BYTES + 4))
-      return false;
+    const flags = versionFlags(bytes, at);
+    if (run >= entries || (bytes[at + 2] ?? 2) > 1 || flags > (HAS_TERM | HAS_BASE)) return false;
+    const entry = run * ENTRY_BYTES;
+    const claimed = readU64(context, entry + 12);
+    const lowest = readU32(context, entry) === SHARED_MEMBER ? claimed : readU64(context, entry + 4);
+    if (clock > claimed || clock < lowest) return false;
+    annex += annexBytes(flags);
     if (!Number.isSafeInteger(versionExpiryMs(bytes, at))) return false;
     if (clock < previous || (clock === previous && run <= previousRun)) return false;
     previous = clock;
     previousRun = run;
     length += versionValueLength(bytes, at);
   }
-  return length === recordLength(bytes);
+  if (length !== recordLength(bytes) || annex !== annexLength(bytes)) return false;
+  return annex === 0 || versionsOf(headOf(bytes)).every((version) => hasSoundAnnex(version, context));
+}
+
+function hasSoundAnnex(version: Version, context: Bytes): boolean {
+  const { dot, term, base } = version;
+  if (base !== undefined && (base.clock > dot.clock || isOvertaken(version, context))) return false;
+  if (term === undefined) return true;
+  const isSafe = term.life.clock <= dot.clock && Number.isSafeInteger(term.amended.clock);
+  return isSafe && (flagsOf(version) & HAS_TERM) !== 0;
+}
+
+/** The highest clock in a record or head: of its claims and its amendments. 0 for the empty record. */
+export function latestClock(record: Bytes | null): number {
+  if (record === null) return 0;
+  const claimed = contextMaxClock(contextTable(record));
+  if (annexLength(record) === 0) return claimed;
+  return versionsOf(record).reduce((max, { term }) => Math.max(max, term?.amended.clock ?? 0), claimed);
 }
 
 /** The versions of a record or head, oldest first; values are views (empty for a head). */
@@ -134,19 +210,21 @@ export function versionsOf(record: Bytes | null): Version[] {
   if (record === null) return versions;
   const count = versionCount(record);
   const headOnly = isHeadOnly(record);
+  let annexAt = versionAt(record, count);
   let valueAt = headLength(record);
   for (let i = 0; i < count; i++) {
     const at = versionAt(record, i);
     const end = valueAt + versionValueLength(record, at);
-    versions.push(versionHere(record, at, headOnly ? EMPTY_BYTES : record.subarray(valueAt, end)));
+    versions.push(versionHere(record, at, annexAt, headOnly ? EMPTY_BYTES : record.subarray(valueAt, end)));
+    annexAt += annexBytes(versionFlags(record, at));
     valueAt = end;
   }
   return versions;
 }
 
-function versionHere(record: Bytes, at: number, value: Bytes): Version {
+function versionHere(record: Bytes, at: number, annexAt: number, value: Bytes): Version {
   const entry = FIXED_BYTES + versionRun(record, at) * ENTRY_BYTES;
-  return {
+  const version: { -readonly [Field in keyof Version]: Version[Field] } = {
     dot: {
       member: readU32(record, entry),
       start: readU64(record, entry + 4),
@@ -156,6 +234,14 @@ function versionHere(record: Bytes, at: number, value: Bytes): Version {
     expiryMs: versionExpiryMs(record, at),
     value,
   };
+  const flags = versionFlags(record, at);
+  if ((flags & HAS_TERM) !== 0)
+    version.term = { life: readStamp(record, annexAt), amended: readStamp(record, annexAt + STAMP_BYTES) };
+  if ((flags & HAS_BASE) !== 0) {
+    const baseAt = annexAt + annexBytes(flags & HAS_TERM);
+    version.base = { ...readStamp(record, baseAt), region: readU32(record, baseAt + STAMP_BYTES) };
+  }
+  return version;
 }
 
 /** Whether a version is a value that has not expired at `nowMs`. */
@@ -204,11 +290,13 @@ export function newestLive(record: Bytes | null, nowMs: number): Version | null 
   if (record === null) return null;
   const headOnly = isHeadOnly(record);
   let end = record.length;
+  let annexAt = headLength(record);
   for (let i = versionCount(record) - 1; i >= 0; i--) {
     const at = versionAt(record, i);
     const start = end - versionValueLength(record, at);
+    annexAt -= annexBytes(versionFlags(record, at));
     if (isLive(record, at, nowMs))
-      return versionHere(record, at, headOnly ? EMPTY_BYTES : record.subarray(start, end));
+      return versionHere(record, at, annexAt, headOnly ? EMPTY_BYTES : record.subarray(start, end));
     end = start;
   }
   return null;

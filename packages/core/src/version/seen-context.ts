@@ -4,7 +4,7 @@
  * seen his own dot, but not that sibling. (Dotted version vectors keep the same distinction.)
  */
 import type { Bytes } from "../base/bytes.ts";
-import { claimedOf, contextDots, contextMaxClock } from "./causal-context.ts";
+import { claimedOf, contextDots, contextMaxClock, isInRun } from "./causal-context.ts";
 import { type Dot, type Version, sameDot } from "./dot.ts";
 import { contextOf, isLiveVersion, versionsOf } from "./record.ts";
 import { ENTRY_BYTES, readU32, readU64, writeEntry } from "./record-layout.ts";
@@ -44,18 +44,6 @@ export function isAsSeen(shown: readonly Version[], seen: SeenContext, nowMs: nu
   const live = shown.filter((version) => isLiveVersion(version, nowMs)).map(({ dot }) => dot);
   const were = seen.isDeleted ? [] : contextDots(seen.dots);
   return live.length === were.length && live.every((dot) => were.some((other) => sameDot(dot, other)));
-}
-
-/**
- * Whether a record lacks some of what was seen and shows nothing beyond it: then it does not tell what has changed since.
- * `forgotten`: as for `knowsSeen`.
- */
-export function isBehind(record: Bytes | null, seen: SeenContext, nowMs: number, forgotten = 0): boolean {
-  const context = contextOf(record);
-  const lacks = contextDots(seen.dots).some(
-    ({ member, start, clock }) => clock >= forgotten && claimedOf(context, member, start) < clock,
-  );
-  return lacks && liveDots(record, nowMs).every((dot) => hasSeen(seen, dot));
 }
 
 function dotTable(dots: readonly Dot[]): Bytes {
@@ -103,7 +91,7 @@ export function isDotTable(dots: Bytes): boolean {
   if (dots.length % ENTRY_BYTES !== 0) return false;
   let previous: Dot | null = null;
   for (const dot of contextDots(dots)) {
-    if (dot.member === 0 || !Number.isSafeInteger(dot.clock) || dot.start > dot.clock) return false;
+    if (!isInRun(dot.member, dot.start, dot.clock)) return false;
     if (previous !== null && compareDots(previous, dot) >= 0) return false;
     previous = dot;
   }

@@ -1,10 +1,10 @@
-/** The encoder of a record that a fallback is to keep, or has kept. What each argument means stands at `MessageHandler`. */
+/** Encoders of what members keep for others. What each argument means stands at `MessageHandler`. */
 import type { Bytes } from "../base/bytes.ts";
 import type { MemberId } from "../model/member.ts";
 import type { LinkWriter } from "../ports/transport.ts";
 import { beginMessage, putLong, putShort, putU32, putU64, putU8 } from "./encode-pieces.ts";
 import { REPLICATE_FSYNC, REPLICATE_OVERWRITE } from "./message-flags.ts";
-import { HINT } from "./messages.ts";
+import { HINT, KEEP } from "./messages.ts";
 
 /** Id u32, deadline u64, flags u8, target u32, storage key (u16 length), record (u32 length). */
 export function encodeHint(
@@ -24,4 +24,19 @@ export function encodeHint(
   putU32(writer, target);
   putShort(writer, storageKey);
   putLong(writer, record);
+}
+
+/** Id u32, deadline u64, target u32, storage key (u16 length). */
+export function encodeKeep(
+  writer: LinkWriter,
+  id: number,
+  deadline: number,
+  target: MemberId,
+  storageKey: Bytes,
+): void {
+  beginMessage(writer, KEEP, 18 + storageKey.length);
+  putU32(writer, id);
+  putU64(writer, deadline);
+  putU32(writer, target);
+  putShort(writer, storageKey);
 }

@@ -1,21 +1,28 @@
 /**
  * Encoders of what proposers and acceptors say to each other, and of conditional writes on their way to a proposer. What
- * each argument means stands at `MessageHandler`. A ballot is epoch u32, clock u64, member u32; origins are a count u8 and
- * so many ballots.
+ * each argument means stands at `MessageHandler`. A ballot is epoch u32, clock u64, member u32.
  */
-import type { Bytes } from "../base/bytes.ts";
+import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { OUTCOMES } from "../base/outcome.ts";
 import { utf8Encode } from "../base/utf8.ts";
 import type { Proposal } from "../paxos/acceptor.ts";
 import { BALLOT_BYTES, type Ballot } from "../paxos/ballot.ts";
-import { type Origins, originsBytes } from "../paxos/origins.ts";
 import type { LinkWriter } from "../ports/transport.ts";
 import { beginMessage, putLong, putShort, putU16, putU32, putU64, putU8 } from "./encode-pieces.ts";
 import { putReceipt, receiptBytes } from "./encode.ts";
-import { DONE_EXISTED, DONE_HAS_BYTES, DONE_HAS_RECEIPT, PREPARED_SAME } from "./message-flags.ts";
+import {
+  CONDITIONAL_CARRIES,
+  CONDITIONAL_MUST_RECORD,
+  CONDITIONAL_WANT_RECEIPT,
+  DONE_EXISTED,
+  DONE_HAS_BYTES,
+  DONE_HAS_RECEIPT,
+  PREPARED_SAME,
+} from "./message-flags.ts";
 import {
   ACCEPT,
   ACCEPTED,
+  type Asking,
   CHANGES,
   CONDITIONAL,
   CONDITIONAL_DONE,
@@ -26,6 +33,7 @@ import {
   PREPARE,
   PREPARED,
   type PreparedReply,
+  STANDINGS,
   WANTED,
 } from "./messages.ts";
 
@@ -46,38 +54,38 @@ export function encodePrepare(
   putLong(writer, head);
 }
 
-/** Id u32, code u8, flags u8, ballots promised and accepted, its origins, unfinished and committed record (u32 lengths). */
+/** Id u32, code u8, flags u8, ballots promised and accepted, outcomes, unfinished and committed record (u32 lengths). */
 export function encodePrepared(writer: LinkWriter, id: number, code: number, reply: PreparedReply): void {
   const { unfinished, committed } = reply;
-  const ballotBytes = 2 * BALLOT_BYTES + originsBytes(reply.origins);
-  beginMessage(writer, PREPARED, 14 + ballotBytes + unfinished.length + committed.length);
+  const agreedBytes = 2 * BALLOT_BYTES + 4 + reply.outcomes.length;
+  beginMessage(writer, PREPARED, 14 + agreedBytes + unfinished.length + committed.length);
   putU32(writer, id);
   putU8(writer, code);
   putU8(writer, reply.same ? PREPARED_SAME : 0);
   putBallot(writer, reply.promised);
   putBallot(writer, reply.accepted);
-  putOrigins(writer, reply.origins);
+  putLong(writer, reply.outcomes);
   putLong(writer, unfinished);
   putLong(writer, committed);
 }
 
-/** Id u32, deadline u64, flags u8, ballots of this proposal and the next, origins, storage key (u16 length), record (u32 length). */
+/** Id u32, deadline u64, flags u8, ballots of this proposal and the next, outcomes (u32 length), storage key (u16 length), record (u32 length). */
 export function encodeAccept(
   writer: LinkWriter,
   id: number,
   deadline: number,
   flags: number,
   storageKey: Bytes,
-  { ballot, origins, next, record }: Proposal,
+  { ballot, outcomes, next, record }: Proposal,
 ): void {
-  const ballotBytes = 2 * BALLOT_BYTES + originsBytes(origins);
-  beginMessage(writer, ACCEPT, 19 + ballotBytes + storageKey.length + record.length);
+  const agreedBytes = 2 * BALLOT_BYTES + 4 + outcomes.length;
+  beginMessage(writer, ACCEPT, 19 + agreedBytes + storageKey.length + record.length);
   putU32(writer, id);
   putU64(writer, deadline);
   putU8(writer, flags);
   putBallot(writer, ballot);
   putBallot(writer, next);
-  putOrigins(writer, origins);
+  putLong(writer, outcomes);
   putShort(writer, storageKey);
   putLong(writer, record);
 }
@@ -91,17 +99,19 @@ export function encodeAccepted(writer: LinkWriter, id: number, code: number, pro
 }
 
 /**
- * Id u32, deadline u64, namespace u16, condition u8, change u8, expiry rule u8, wanted u8, receipt wanted u8, offset u32,
- * expiry u64, key (u16 length), operand and value (u32 lengths).
+ * Id u32, deadline u64, namespace u16, condition u8, change u8, expiry rule u8, wanted u8, flags u8, offset u32, expiry u64,
+ * request id u64, floor u64, after u64, since u32, key (u16 length), operand, value and carried record (u32 lengths).
  */
 export function encodeConditional(
   writer: LinkWriter,
   id: number,
   deadline: number,
   request: ForwardedConditional,
+  asking: Asking,
 ): void {
   const { key, operand, value } = request;
-  beginMessage(writer, CONDITIONAL, 41 + key.length + operand.length + value.length);
+  const carried = asking.carried ?? EMPTY_BYTES;
+  beginMessage(writer, CONDITIONAL, 73 + key.length + operand.length + value.length + carried.length);
   putU32(writer, id);
   putU64(writer, deadline);
   putU16(writer, request.namespace);
@@ -109,20 +119,34 @@ export function encodeConditional(
   putU8(writer, CHANGES.indexOf(request.change));
   putU8(writer, EXPIRY_RULES.indexOf(request.expiry));
   putU8(writer, WANTED.indexOf(request.want));
-  putU8(writer, request.wantReceipt ? 1 : 0);
+  putU8(
+    writer,
+    (request.wantReceipt ? CONDITIONAL_WANT_RECEIPT : 0) |
+      (asking.mustRecord ? CONDITIONAL_MUST_RECORD : 0) |
+      (asking.carried === null ? 0 : CONDITIONAL_CARRIES),
+  );
   putU32(writer, request.offset);
   putU64(writer, request.expiryMs);
+  putU64(writer, asking.id);
+  putU64(writer, asking.floor);
+  putU64(writer, asking.after);
+  putU32(writer, asking.since);
   putShort(writer, key);
   putLong(writer, operand);
   putLong(writer, value);
+  putLong(writer, carried);
 }
 
-/** Id u32, code u8, flags u8, instant u64, text (u16 length, UTF-8), bytes (u32 length) and, if there is one, a receipt. */
+/** Id u32, code u8, flags u8, standing u8, instant u64, text (u16 length, UTF-8), bytes and record (u32 lengths) and, if there is one, a receipt. */
 export function encodeConditionalDone(writer: LinkWriter, id: number, outcome: ConditionalOutcome): void {
   const { bytes, receipt } = outcome;
   const text = utf8Encode(outcome.text).subarray(0, 0xffff);
   const length = bytes === null ? 0 : bytes.length;
-  beginMessage(writer, CONDITIONAL_DONE, 20 + text.length + length + receiptBytes(receipt));
+  beginMessage(
+    writer,
+    CONDITIONAL_DONE,
+    25 + text.length + length + outcome.record.length + receiptBytes(receipt),
+  );
   putU32(writer, id);
   putU8(writer, OUTCOMES[outcome.code].wire);
   putU8(
@@ -131,10 +155,12 @@ export function encodeConditionalDone(writer: LinkWriter, id: number, outcome: C
       (bytes === null ? 0 : DONE_HAS_BYTES) |
       (receipt === null ? 0 : DONE_HAS_RECEIPT),
   );
+  putU8(writer, STANDINGS.indexOf(outcome.standing));
   putU64(writer, outcome.nowMs);
   putShort(writer, text);
   if (bytes === null) putU32(writer, 0);
   else putLong(writer, bytes);
+  putLong(writer, outcome.record);
   if (receipt !== null) putReceipt(writer, receipt);
 }
 
@@ -142,9 +168,4 @@ function putBallot(writer: LinkWriter, { epoch, clock, member }: Ballot): void {
   putU32(writer, epoch);
   putU64(writer, clock);
   putU32(writer, member);
-}
-
-function putOrigins(writer: LinkWriter, origins: Origins): void {
-  putU8(writer, origins.length);
-  for (const ballot of origins) putBallot(writer, ballot);
 }

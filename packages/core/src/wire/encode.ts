@@ -21,7 +21,7 @@ import {
 import {
   READ_HEAD_ONLY,
   READ_LATEST,
-  REPLICATED_EXISTED,
+  REPLICATED_SIBLING,
   REPLICATED_FSYNCED,
   REPLICATE_FSYNC,
   REPLICATE_OVERWRITE,
@@ -33,6 +33,8 @@ import {
   COUNT,
   COUNTED,
   type ForwardedWrite,
+  PROBE,
+  PROBED,
   READ,
   READ_REPLY,
   REPLICATE,
@@ -44,7 +46,6 @@ import {
   WRITE_DELETE,
   WRITE_FALLBACKS,
   WRITE_FSYNC,
-  WRITE_ONLY_IF_SEEN,
   WRITE_WANT_RECEIPT,
   WRITTEN,
 } from "./messages.ts";
@@ -73,14 +74,28 @@ export function encodeReplicated(
   id: number,
   code: number,
   fsynced: boolean,
-  existed: boolean,
+  isSibling: boolean,
   uncovered: Bytes,
 ): void {
   beginMessage(writer, REPLICATED, 10 + uncovered.length);
   putU32(writer, id);
   putU8(writer, code);
-  putU8(writer, (fsynced ? REPLICATED_FSYNCED : 0) | (existed ? REPLICATED_EXISTED : 0));
+  putU8(writer, (fsynced ? REPLICATED_FSYNCED : 0) | (isSibling ? REPLICATED_SIBLING : 0));
   putLong(writer, uncovered);
+}
+
+/** Frame u64. */
+export function encodeProbe(writer: LinkWriter, frame: number): void {
+  beginMessage(writer, PROBE, 8);
+  putU64(writer, frame);
+}
+
+/** Frame u64, counts u8 (0 or 1), ceiling u64. */
+export function encodeProbed(writer: LinkWriter, frame: number, counts: boolean, ceiling: number): void {
+  beginMessage(writer, PROBED, 17);
+  putU64(writer, frame);
+  putU8(writer, counts ? 1 : 0);
+  putU64(writer, ceiling);
 }
 
 /** Id u32, deadline u64, flags u8, storage key (u16 length). */
@@ -139,7 +154,6 @@ function flagsOf(write: ForwardedWrite): number {
   if (write.durability === "fsync") flags |= WRITE_FSYNC;
   if (write.wantReceipt) flags |= WRITE_WANT_RECEIPT;
   if (write.context !== null) flags |= WRITE_HAS_CONTEXT;
-  if (write.onlyIfSeen) flags |= WRITE_ONLY_IF_SEEN;
   if (write.fallbacks === "allow") flags |= WRITE_FALLBACKS;
   return flags;
 }

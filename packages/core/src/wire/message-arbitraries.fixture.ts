@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { hex } from "../base/utf8.ts";
 import { OUTCOMES, type OutcomeCode } from "../base/outcome.ts";
-import { CHANGES, CONDITIONS, EXPIRY_RULES, WANTED } from "./messages.ts";
+import { CHANGES, CONDITIONS, EXPIRY_RULES, STANDINGS, WANTED } from "./messages.ts";
 import type { PlainMessage } from "./wire.fixture.ts";
 
 const u8 = fc.integer({ min: 0, max: 0xff });
@@ -51,7 +51,6 @@ const write = fc.record({
   key: bytes,
   value: bytes,
   context: fc.option(latin1(100)),
-  onlyIfSeen: fc.boolean(),
   expiryMs: u64,
   w: fc.integer({ min: -1, max: 0x7fff }),
   durability: fc.constantFrom("fsync" as const, "os" as const),
@@ -79,11 +78,10 @@ const conflictsPage = fc.record({
 });
 
 const ballot = fc.record({ epoch: u32, clock: u64, member: u32 });
-const origins = fc.array(ballot, { maxLength: 255 });
 const preparedReply = fc.record({
   promised: ballot,
   accepted: ballot,
-  origins,
+  outcomes: bytes,
   unfinished: bytes,
   same: fc.boolean(),
   committed: bytes,
@@ -108,6 +106,16 @@ const conditionalOutcome = fc.record({
   bytes: fc.option(bytes),
   nowMs: u64,
   receipt: fc.option(receipt),
+  standing: fc.constantFrom(...STANDINGS),
+  record: bytes,
+});
+const asking = fc.record({
+  id: u64,
+  floor: u64,
+  after: u64,
+  mustRecord: fc.boolean(),
+  since: u32,
+  carried: fc.option(bytes),
 });
 
 function named<Name extends string, Fields>(name: Name, fields: fc.Arbitrary<Fields>) {
@@ -140,8 +148,11 @@ export const anyMessage: fc.Arbitrary<PlainMessage> = fc.oneof(
   ),
   named(
     "replicated" as const,
-    fc.record({ ...reply, fsynced: fc.boolean(), existed: fc.boolean(), uncovered: bytes }),
+    fc.record({ ...reply, fsynced: fc.boolean(), isSibling: fc.boolean(), uncovered: bytes }),
   ),
+  named("keep" as const, fc.record({ ...request, target: u32, storageKey: bytes })),
+  named("probe" as const, fc.record({ frame: u64 })),
+  named("probed" as const, fc.record({ frame: u64, counts: fc.boolean(), ceiling: u64 })),
   named(
     "read" as const,
     fc.record({ ...request, headOnly: fc.boolean(), latest: fc.boolean(), storageKey: bytes }),
@@ -172,12 +183,12 @@ export const anyMessage: fc.Arbitrary<PlainMessage> = fc.oneof(
     "accept" as const,
     fc.record({
       ...request,
-      flags: fc.integer({ min: 0, max: 3 }),
+      flags: fc.integer({ min: 0, max: 1 }),
       storageKey: bytes,
-      proposal: fc.record({ ballot, origins, record: bytes, next: ballot }),
+      proposal: fc.record({ ballot, outcomes: bytes, record: bytes, next: ballot }),
     }),
   ),
   named("accepted" as const, fc.record({ ...reply, promised: ballot })),
-  named("conditional" as const, fc.record({ ...request, request: conditional })),
+  named("conditional" as const, fc.record({ ...request, request: conditional, asking })),
   named("conditionalDone" as const, fc.record({ id: u32, outcome: conditionalOutcome })),
 );

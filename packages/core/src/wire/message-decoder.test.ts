@@ -33,7 +33,6 @@ const write = {
   key,
   value: key,
   context: null,
-  onlyIfSeen: false,
   expiryMs: 0,
   w: 1,
   durability: "os",

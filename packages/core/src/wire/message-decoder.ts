@@ -14,7 +14,7 @@ import {
   CONFLICTS_HAS_KEY,
   READ_HEAD_ONLY,
   READ_LATEST,
-  REPLICATED_EXISTED,
+  REPLICATED_SIBLING,
   REPLICATED_FSYNCED,
   REPLICATE_FSYNC,
   REPLICATE_OVERWRITE,
@@ -32,8 +32,11 @@ import {
   COUNTED,
   FIRST_DATA_TYPE,
   HINT,
+  KEEP,
   MESSAGE_HEADER_BYTES,
   type MessageHandler,
+  PROBE,
+  PROBED,
   READ,
   READ_REPLY,
   REPLICATE,
@@ -46,15 +49,13 @@ import {
   WRITE_DELETE,
   WRITE_FALLBACKS,
   WRITE_FSYNC,
-  WRITE_ONLY_IF_SEEN,
   WRITE_WANT_RECEIPT,
   WRITTEN,
 } from "./messages.ts";
 import { decodePaxosMessage } from "./paxos-messages.ts";
 import { readNumbers, readReceipt } from "./receipt.ts";
 
-const WRITE_FLAGS =
-  WRITE_DELETE | WRITE_FSYNC | WRITE_WANT_RECEIPT | WRITE_HAS_CONTEXT | WRITE_ONLY_IF_SEEN | WRITE_FALLBACKS;
+const WRITE_FLAGS = WRITE_DELETE | WRITE_FSYNC | WRITE_WANT_RECEIPT | WRITE_HAS_CONTEXT | WRITE_FALLBACKS;
 
 export class MessageDecoder {
   readonly #handler: MessageHandler;
@@ -108,6 +109,12 @@ export class MessageDecoder {
         return this.#hint(link.peer);
       case REPLICATED:
         return this.#replicated(link.peer);
+      case KEEP:
+        return this.#keep(link.peer);
+      case PROBE:
+        return this.#probe(link.peer);
+      case PROBED:
+        return this.#probed(link.peer);
       case READ:
         return this.#read(link.peer);
       case READ_REPLY:
@@ -173,10 +180,38 @@ export class MessageDecoder {
     const flags = reader.u8();
     const uncovered = reader.bytes(reader.u32());
     if (!reader.complete || code === null) return false;
-    if ((flags & ~(REPLICATED_FSYNCED | REPLICATED_EXISTED)) !== 0) return false;
+    if ((flags & ~(REPLICATED_FSYNCED | REPLICATED_SIBLING)) !== 0) return false;
     const fsynced = (flags & REPLICATED_FSYNCED) !== 0;
-    const existed = (flags & REPLICATED_EXISTED) !== 0;
-    this.#handler.onReplicated(peer, id, code, fsynced, existed, uncovered);
+    const isSibling = (flags & REPLICATED_SIBLING) !== 0;
+    this.#handler.onReplicated(peer, id, code, fsynced, isSibling, uncovered);
+    return true;
+  }
+
+  #keep(peer: number): boolean {
+    const reader = this.#reader;
+    const id = reader.u32();
+    const deadline = reader.u64();
+    const target = reader.u32();
+    const storageKey = reader.bytes(reader.u16());
+    if (!reader.complete) return false;
+    this.#handler.onKeep(peer, id, deadline, target, storageKey);
+    return true;
+  }
+
+  #probe(peer: number): boolean {
+    const frame = this.#reader.u64();
+    if (!this.#reader.complete) return false;
+    this.#handler.onProbe(peer, frame);
+    return true;
+  }
+
+  #probed(peer: number): boolean {
+    const reader = this.#reader;
+    const frame = reader.u64();
+    const counts = reader.u8();
+    const ceiling = reader.u64();
+    if (!reader.complete || counts > 1) return false;
+    this.#handler.onProbed(peer, frame, counts === 1, ceiling);
     return true;
   }
 

@@ -10,16 +10,16 @@ import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { MemberId } from "../model/member.ts";
 import type { NamespaceId } from "../model/namespace.ts";
+import type { Epoch } from "../model/topology.ts";
 import type { Durability } from "../ports/storage.ts";
 import type { Ballot } from "../paxos/ballot.ts";
-import type { Origins } from "../paxos/origins.ts";
 import type { Proposal } from "../paxos/acceptor.ts";
 import type { Lane } from "../ports/transport.ts";
 import type { Dot } from "../version/dot.ts";
 
 /** The protocol versions this release speaks, oldest and newest. */
-export const PROTOCOL_MIN = 2;
-export const PROTOCOL_MAX = 2;
+export const PROTOCOL_MIN = 3;
+export const PROTOCOL_MAX = 3;
 
 /** Numbers of message types; never reused. Those from `FIRST_DATA_TYPE` need a link that is up. */
 export const HELLO = 1;
@@ -41,11 +41,14 @@ export const COUNT = 22;
 export const COUNTED = 23;
 export const SCAN = 24;
 export const SCANNED = 25;
+export const PROBE = 26;
+export const PROBED = 27;
 export const CONFLICTS = 32;
 export const CONFLICTS_PAGE = 33;
 export const TREE = 40;
 export const TREE_REPLY = 41;
 export const HINT = 48;
+export const KEEP = 49;
 export const PREPARE = 56;
 export const PREPARED = 57;
 export const ACCEPT = 58;
@@ -66,14 +69,12 @@ export const DIGEST_BYTES = 16;
 export const WRITE_DELETE = 1;
 export const WRITE_FSYNC = 2;
 export const WRITE_WANT_RECEIPT = 4;
-export const WRITE_ONLY_IF_SEEN = 16;
 export const WRITE_FALLBACKS = 32;
 
-/** Bits of ACCEPT: its proposer did not prepare; and all other acceptors have promised, so a corrupt one may accept. */
-export const ACCEPT_UNPREPARED = 1;
-export const ACCEPT_REPAIRS = 2;
+/** A bit of ACCEPT: all other acceptors have promised, so a corrupt one may accept. */
+export const ACCEPT_REPAIRS = 1;
 
-/** The target of a HINT that is for all replicas of the receiver's region. */
+/** The target of a HINT that is for all replicas of the receiver's region, and of a KEEP that is for all other regions. */
 export const ANY_REPLICA: MemberId = 0;
 
 /** A member remembers so many; what it acknowledged from an older directory is recovered once more. */
@@ -123,7 +124,6 @@ export interface ForwardedWrite {
   readonly key: Bytes;
   readonly value: Bytes;
   readonly context: string | null;
-  readonly onlyIfSeen: boolean;
   readonly expiryMs: number;
   readonly w: number;
   readonly durability: Durability;
@@ -173,8 +173,8 @@ export interface PreparedReply {
   /** What was promised before; a CONFLICT: what stands in the way. */
   readonly promised: Ballot;
   readonly accepted: Ballot;
-  /** Of what is accepted. */
-  readonly origins: Origins;
+  /** Of what is accepted; empty in the answer to a look. */
+  readonly outcomes: Bytes;
   /** What is accepted; empty: nothing, or what is committed has seen it. */
   readonly unfinished: Bytes;
   /** What is committed has the head that the proposer named. */
@@ -193,6 +193,11 @@ export const CONDITIONS = [
   "not-value",
   "digest",
   "not-digest",
+  "no-expiry",
+  "has-expiry",
+  "expires-earlier",
+  "expires-later",
+  "lives-longer",
 ] as const;
 export type ConditionKind = (typeof CONDITIONS)[number];
 
@@ -232,6 +237,26 @@ export interface ForwardedConditional {
   readonly wantReceipt: boolean;
 }
 
+/** What the member that a client has asked tells the proposer beside the request (ADR 57). */
+export interface Asking {
+  /** Names a write among the outcomes: a clock of that member. 0 for a read. */
+  readonly id: number;
+  /** The lowest id that the member still waits for on this key. */
+  readonly floor: number;
+  /** The id of a write that must be decided first; 0: none. */
+  readonly after: number;
+  /** The outcome must be chosen even if nothing changes: another copy may be under way, or another write may follow this one. */
+  readonly mustRecord: boolean;
+  /** The epoch since which the proposer's region decides. */
+  readonly since: Epoch;
+  /** From a region that does not decide: the record that it holds, empty for none. Then the answer brings the new one. */
+  readonly carried: Bytes | null;
+}
+
+/** `recorded`: the outcome is part of the agreed value. `early`: not decided, because the write before it is not. */
+export const STANDINGS = ["unrecorded", "recorded", "early"] as const;
+export type Standing = (typeof STANDINGS)[number];
+
 /** How a conditional write ended, for the member that forwarded it. */
 export interface ConditionalOutcome {
   readonly code: OutcomeCode;
@@ -243,6 +268,9 @@ export interface ConditionalOutcome {
   /** By which expiry was judged, ms since 1970. */
   readonly nowMs: number;
   readonly receipt: RemoteReceipt | null;
+  readonly standing: Standing;
+  /** For a request that carried a record: the one that is committed now. Otherwise empty. */
+  readonly record: Bytes;
 }
 
 /** Requests and replies between members. `id` is the requester's, returned in the reply. */
@@ -276,15 +304,23 @@ export interface MessageHandler {
     storageKey: Bytes,
     record: Bytes,
   ): void;
-  /** `existed`: a live value was there before. `uncovered`: a table of context entries; often empty. */
+  /** `isSibling` and `claims`, a table of context entries, answer an overwrite: see `Uncovered`. */
   onReplicated(
     peer: MemberId,
     id: number,
     code: OutcomeCode,
     fsynced: boolean,
-    existed: boolean,
-    uncovered: Bytes,
+    isSibling: boolean,
+    claims: Bytes,
   ): void;
+  /**
+   * The receiver has acknowledged a write of this key to a coordinator that keeps no copy. It is to keep a hint for `target`, or to
+   * owe the key to all other regions (`ANY_REPLICA`). Unless `id` is 0, it answers with WRITTEN when those have it.
+   */
+  onKeep(peer: MemberId, id: number, deadline: number, target: MemberId, storageKey: Bytes): void;
+  /** `frame`: a number that grows from probe to probe, returned in the answer. See `Probes`. */
+  onProbe(peer: MemberId, frame: number): void;
+  onProbed(peer: MemberId, frame: number, counts: boolean, ceiling: number): void;
   /** `latest`: also what is not committed yet, for a replica that replaces a corrupt record and commits it itself. */
   onRead(
     peer: MemberId,
@@ -387,9 +423,15 @@ export interface MessageHandler {
     storageKey: Bytes,
     proposal: Proposal,
   ): void;
-  /** CONFLICT: a higher ballot was promised, `promised`. CONDITION: what is committed here is not in the record. */
+  /** CONFLICT: a higher ballot was promised, `promised`. */
   onAccepted(peer: MemberId, id: number, code: OutcomeCode, promised: Ballot): void;
   /** Bytes are lent. */
-  onConditional(peer: MemberId, id: number, deadline: number, request: ForwardedConditional): void;
+  onConditional(
+    peer: MemberId,
+    id: number,
+    deadline: number,
+    request: ForwardedConditional,
+    asking: Asking,
+  ): void;
   onConditionalDone(peer: MemberId, id: number, outcome: ConditionalOutcome): void;
 }

@@ -4,13 +4,19 @@ import { outcomeOfWire } from "../base/outcome.ts";
 import { utf8Decode } from "../base/utf8.ts";
 import type { MemberId } from "../model/member.ts";
 import { readBallot } from "../paxos/ballot.ts";
-import { readOrigins } from "../paxos/origins.ts";
-import { DONE_EXISTED, DONE_HAS_BYTES, DONE_HAS_RECEIPT, PREPARED_SAME } from "./message-flags.ts";
+import {
+  CONDITIONAL_CARRIES,
+  CONDITIONAL_MUST_RECORD,
+  CONDITIONAL_WANT_RECEIPT,
+  DONE_EXISTED,
+  DONE_HAS_BYTES,
+  DONE_HAS_RECEIPT,
+  PREPARED_SAME,
+} from "./message-flags.ts";
 import {
   ACCEPT,
   ACCEPTED,
   ACCEPT_REPAIRS,
-  ACCEPT_UNPREPARED,
   CHANGES,
   CONDITIONAL,
   CONDITIONAL_DONE,
@@ -19,6 +25,7 @@ import {
   type MessageHandler,
   PREPARE,
   PREPARED,
+  STANDINGS,
   WANTED,
 } from "./messages.ts";
 import { readReceipt } from "./receipt.ts";
@@ -63,12 +70,12 @@ function prepared(reader: ByteReader, peer: MemberId, handler: MessageHandler): 
   const code = outcomeOfWire(reader.u8());
   const flags = reader.u8();
   const [promised, accepted] = [readBallot(reader), readBallot(reader)];
-  const origins = readOrigins(reader);
+  const outcomes = reader.bytes(reader.u32());
   const unfinished = reader.bytes(reader.u32());
   const committed = reader.bytes(reader.u32());
   if (!reader.complete || code === null || (flags & ~PREPARED_SAME) !== 0) return false;
   const same = (flags & PREPARED_SAME) !== 0;
-  handler.onPrepared(peer, id, code, { promised, accepted, origins, unfinished, same, committed });
+  handler.onPrepared(peer, id, code, { promised, accepted, outcomes, unfinished, same, committed });
   return true;
 }
 
@@ -77,11 +84,11 @@ function accept(reader: ByteReader, peer: MemberId, handler: MessageHandler): bo
   const deadline = reader.u64();
   const flags = reader.u8();
   const [ballot, next] = [readBallot(reader), readBallot(reader)];
-  const origins = readOrigins(reader);
+  const outcomes = reader.bytes(reader.u32());
   const storageKey = reader.bytes(reader.u16());
   const record = reader.bytes(reader.u32());
-  if (!reader.complete || (flags & ~(ACCEPT_UNPREPARED | ACCEPT_REPAIRS)) !== 0) return false;
-  handler.onAccept(peer, id, deadline, flags, storageKey, { ballot, origins, next, record });
+  if (!reader.complete || (flags & ~ACCEPT_REPAIRS) !== 0) return false;
+  handler.onAccept(peer, id, deadline, flags, storageKey, { ballot, outcomes, next, record });
   return true;
 }
 
@@ -102,18 +109,24 @@ function conditional(reader: ByteReader, peer: MemberId, handler: MessageHandler
   const change = CHANGES[reader.u8()];
   const expiry = EXPIRY_RULES[reader.u8()];
   const want = WANTED[reader.u8()];
-  const receipt = reader.u8();
+  const flags = reader.u8();
   const offset = reader.u32();
   const expiryMs = reader.u64();
+  const named = { id: reader.u64(), floor: reader.u64(), after: reader.u64(), since: reader.u32() };
   const key = reader.bytes(reader.u16());
   const operand = reader.bytes(reader.u32());
   const value = reader.bytes(reader.u32());
-  if (!reader.complete || receipt > 1) return false;
+  const record = reader.bytes(reader.u32());
+  const carried = (flags & CONDITIONAL_CARRIES) === 0 ? null : record;
+  if (!reader.complete || (carried === null && record.length > 0)) return false;
+  if ((flags & ~(CONDITIONAL_WANT_RECEIPT | CONDITIONAL_MUST_RECORD | CONDITIONAL_CARRIES)) !== 0)
+    return false;
   if (condition === undefined || change === undefined || expiry === undefined || want === undefined)
     return false;
-  const wantReceipt = receipt === 1;
+  const wantReceipt = (flags & CONDITIONAL_WANT_RECEIPT) !== 0;
+  const asking = { ...named, mustRecord: (flags & CONDITIONAL_MUST_RECORD) !== 0, carried };
   const what = { condition, operand, change, value, offset, expiry, expiryMs, want, wantReceipt };
-  handler.onConditional(peer, id, deadline, { namespace, key, ...what });
+  handler.onConditional(peer, id, deadline, { namespace, key, ...what }, asking);
   return true;
 }
 
@@ -121,12 +134,15 @@ function conditionalDone(reader: ByteReader, peer: MemberId, handler: MessageHan
   const id = reader.u32();
   const code = outcomeOfWire(reader.u8());
   const flags = reader.u8();
+  const standing = STANDINGS[reader.u8()];
   const nowMs = reader.u64();
   const text = utf8Decode(reader.bytes(reader.u16()));
   const bytes = reader.bytes(reader.u32());
+  const record = reader.bytes(reader.u32());
   const receipt = (flags & DONE_HAS_RECEIPT) === 0 ? null : readReceipt(reader);
   const hasBytes = (flags & DONE_HAS_BYTES) !== 0;
-  if (!reader.complete || code === null || (!hasBytes && bytes.length > 0)) return false;
+  if (!reader.complete || code === null || standing === undefined || (!hasBytes && bytes.length > 0))
+    return false;
   if ((flags & ~(DONE_EXISTED | DONE_HAS_BYTES | DONE_HAS_RECEIPT)) !== 0) return false;
   const existed = (flags & DONE_EXISTED) !== 0;
   handler.onConditionalDone(peer, id, {
@@ -136,6 +152,8 @@ function conditionalDone(reader: ByteReader, peer: MemberId, handler: MessageHan
     bytes: hasBytes ? bytes : null,
     nowMs,
     receipt,
+    standing,
+    record,
   });
   return true;
 }

@@ -3,7 +3,7 @@ import { OUTCOMES, type OutcomeCode } from "../base/outcome.ts";
 import { hex, utf8Decode, utf8Encode } from "../base/utf8.ts";
 import type { LinkWriter } from "../ports/transport.ts";
 import { encodeConflicts, encodeConflictsPage } from "./encode-conflicts.ts";
-import { encodeHint } from "./encode-hints.ts";
+import { encodeHint, encodeKeep } from "./encode-hints.ts";
 import * as link from "./encode-link.ts";
 import * as paxos from "./encode-paxos.ts";
 import { encodeTree, encodeTreeReply } from "./encode-trees.ts";
@@ -17,7 +17,6 @@ import {
   WRITE_DELETE,
   WRITE_FALLBACKS,
   WRITE_FSYNC,
-  WRITE_ONLY_IF_SEEN,
   WRITE_WANT_RECEIPT,
 } from "./messages.ts";
 
@@ -91,7 +90,10 @@ const MESSAGES: Readonly<Record<string, readonly [Encoder, string]>> = {
   leaveReply: [link.encodeLeaveReply, ""],
   replicate: [data.encodeReplicate, "id deadline fsync overwrite storageKey record"],
   hint: [encodeHint, "id deadline fsync overwrite target storageKey record"],
-  replicated: [data.encodeReplicated, "id code fsynced existed uncovered"],
+  replicated: [data.encodeReplicated, "id code fsynced isSibling uncovered"],
+  keep: [encodeKeep, "id deadline target storageKey"],
+  probe: [data.encodeProbe, "frame"],
+  probed: [data.encodeProbed, "frame counts ceiling"],
   read: [encodeRead, "id deadline headOnly latest storageKey"],
   readReply: [data.encodeReadReply, "id code headOnly bytes"],
   write: [data.encodeWrite, "id deadline write"],
@@ -108,7 +110,7 @@ const MESSAGES: Readonly<Record<string, readonly [Encoder, string]>> = {
   prepared: [paxos.encodePrepared, "id code reply"],
   accept: [paxos.encodeAccept, "id deadline flags storageKey proposal"],
   accepted: [paxos.encodeAccepted, "id code promised"],
-  conditional: [paxos.encodeConditional, "id deadline request"],
+  conditional: [paxos.encodeConditional, "id deadline request asking"],
   conditionalDone: [paxos.encodeConditionalDone, "id outcome"],
 };
 
@@ -116,7 +118,7 @@ const LINK_MESSAGES = new Set(["refuse", "addresses", "ping", "pong", "leave", "
 
 /** Fields whose text is bytes. */
 const BYTES = new Set(
-  "storageKey record uncovered bytes key value operand token next rows row from head unfinished committed digest addresses".split(
+  "storageKey record uncovered bytes key value operand token next rows row from head unfinished committed digest addresses outcomes carried".split(
     " ",
   ),
 );
@@ -196,7 +198,6 @@ export function newRecorder(): Recorder {
       key,
       value,
       context,
-      onlyIfSeen: (flags & WRITE_ONLY_IF_SEEN) !== 0,
       expiryMs,
       w,
       durability: (flags & WRITE_FSYNC) === 0 ? "os" : "fsync",

@@ -471,17 +471,28 @@ export class MemoryMember implements MemberApi {
     const key = recordKey(request);
     const before = this.#records.get(key) ?? [];
     const existed = before.some((each) => this.#isLive(each));
-    if (failure !== null) return { ...failure, existed: false, receipt: null };
+    const bare = { code: "OK", text: "", existed, value: null, receipt: null } as const;
+    if (failure !== null) return { ...bare, ...failure, existed: false };
+    if (request.kind === "expire") {
+      const { expiryMs } = request;
+      const live = before.find((each) => this.#isLive(each));
+      this.#records.set(
+        key,
+        before.map((each) => (this.#isLive(each) ? { ...each, expiryMs } : each)),
+      );
+      return {
+        ...bare,
+        existed: existed && expiryMs + (live?.expiryMs ?? 0) > 0,
+        value: live?.value ?? null,
+      };
+    }
     const seen = request.context === null ? null : (this.#seen.get(request.context) ?? null);
     const unseen = seen === null ? [] : before.filter(({ dot }) => !seen.has(dot.clock));
-    if (request.onlyIfSeen && unseen.length > 0)
-      return { code: "CONFLICT", text: "", existed: false, receipt: null };
-    if (request.kind === "delete" && before.length === 0)
-      return { code: "OK", text: "", existed, receipt: null };
+    if (request.kind === "delete" && before.length === 0) return bare;
     const kind = request.kind === "delete" ? "tombstone" : "value";
     const version = this.#version(kind, request.value, request.expiryMs);
     this.#records.set(key, [version, ...unseen]);
-    if (!request.wantReceipt) return { code: "OK", text: "", existed, receipt: null };
+    if (!request.wantReceipt) return bare;
     const replicas = this.topology.preferenceLists[0]?.replicas ?? [];
     const w = request.w === QUORUM ? 2 : request.w < 0 ? replicas.length : request.w;
     const receipt = {
@@ -496,7 +507,7 @@ export class MemoryMember implements MemberApi {
       regions: ["region"],
       epoch: this.topology.epoch,
     };
-    return { code: "OK", text: "", existed, receipt };
+    return { ...bare, receipt };
   }
 
   #version(kind: "value" | "tombstone", value: Bytes, expiryMs: number): Version {

@@ -57,6 +57,9 @@ export class TcpMember implements MessageHandler, PeerEvents {
   readonly onTopology = (): "other" => "other";
   readonly onPeerForgot = nothing;
   readonly onHint = nothing;
+  readonly onKeep = nothing;
+  readonly onProbe = nothing;
+  readonly onProbed = nothing;
   readonly onReplicated = nothing;
   readonly onReadReply = nothing;
   readonly onWrite = nothing;

@@ -4,15 +4,13 @@
  *
  * - a read that must meet an acknowledged write returns it, or a write that had seen it;
  * - it returns nothing that such a write had seen;
- * - of two writes that it returns neither has seen the other (no more siblings than there was concurrency);
- * - a write that is to change only what was read is refused where its coordinator holds something else, and not where
- *   there is nothing else.
+ * - of two writes that it returns neither has seen the other (no more siblings than there was concurrency).
  *
  * The histories are those of Schwarz and Mattern, "Detecting Causal Relationships in Distributed Computations", 1994:
  * what clocks and contexts encode, written out.
  */
 import type { History, Operation, OperationId, Violation } from "../history/history.ts";
-import { boundHolders, violation } from "../history/history.ts";
+import { violation } from "../history/history.ts";
 import { Meetings } from "./meetings.ts";
 
 export function checkCausalHistories(
@@ -22,8 +20,7 @@ export function checkCausalHistories(
 ): Violation[] {
   const byKey = new Map<string, Operation[]>();
   for (const operation of history.operations) {
-    const isRefused = operation.ending === "failed" && operation.code !== "CONFLICT";
-    if (!isBranch(operation.key) || isRefused) continue;
+    if (!isBranch(operation.key) || operation.ending === "failed") continue;
     const operations = byKey.get(operation.key);
     if (operations === undefined) byKey.set(operation.key, [operation]);
     else operations.push(operation);
@@ -58,7 +55,6 @@ class Branch {
   readonly #meetings: Meetings;
   readonly #reads: readonly Operation[];
   readonly #writes: readonly Operation[];
-  readonly #refused: readonly Operation[];
   readonly #places = new Map<OperationId, number>();
   /** What each write had seen, itself included, by place. */
   readonly #pasts: Past[] = [];
@@ -69,7 +65,6 @@ class Branch {
     this.#meetings = meetings;
     this.#reads = operations.filter(({ kind, ending }) => kind === "get" && ending === "ok");
     this.#writes = operations.filter(({ kind, ending }) => kind !== "get" && ending !== "failed");
-    this.#refused = operations.filter(({ ending }) => ending === "failed");
     this.#writes.forEach(({ id }, place) => this.#places.set(id, place));
     this.#writes.forEach((write, place) => {
       const past = this.#seenBy(history.operations[(write.contextOf ?? 0) - 1]);
@@ -79,34 +74,7 @@ class Branch {
   }
 
   violations(): Violation[] {
-    return [
-      ...this.#reads.flatMap((read) => [...this.#siblings(read), ...this.#acknowledged(read)]),
-      ...this.#writes.flatMap((write) => this.#touched(write)),
-      ...this.#refused.flatMap((write) => this.#conflicting(write)),
-    ];
-  }
-
-  /** What its coordinator had acknowledged before, and its author had not seen. */
-  #touched(touch: Operation): Violation[] {
-    const coordinator = touch.dot?.member ?? 0;
-    if (!touch.onlyIfSeen || touch.ending !== "ok" || coordinator === 0) return [];
-    const past = this.#pasts[this.#places.get(touch.id) ?? -1];
-    const unseen = this.#writes.find((write, place) => {
-      if (write.ending !== "ok" || write.endedUs > touch.invokedUs || past?.has(place) === true) return false;
-      return boundHolders(write, this.#history, touch.endedUs).includes(coordinator);
-    });
-    const what = "a write that is to change only what was read was acknowledged beside something else";
-    return unseen === undefined ? [] : [this.#violation(what, unseen.id, unseen.id, touch)];
-  }
-
-  #conflicting(refused: Operation): Violation[] {
-    const past = this.#seenBy(this.#history.operations[(refused.contextOf ?? 0) - 1]);
-    const isUnseen = (write: Operation, place: number): boolean =>
-      write.invokedUs < refused.endedUs && !past.has(place);
-    if (this.#writes.some(isUnseen)) return [];
-    const what =
-      "a write was refused because of something that its author had not seen, and there is nothing";
-    return [this.#violation(what, refused.id, refused.id, refused)];
+    return this.#reads.flatMap((read) => [...this.#siblings(read), ...this.#acknowledged(read)]);
   }
 
   /** All that the holder of a token had seen: of a read what it returned, of a write what it wrote with, and itself. */

@@ -19,7 +19,7 @@ export function checkDurability(
   finalReads: readonly Operation[],
   kept: Kept = NOT_KEPT,
 ): Violation[] {
-  const supersession = new Supersession(history);
+  const supersession = new Supersession(history, (write) => kept.has(write));
   const reads = history.operations.filter((read) => read.ending === "ok" && isLasting(read, history));
   const shown = new Set(reads.flatMap(({ values }) => values));
   const violations: Violation[] = [];

@@ -13,6 +13,7 @@ import {
   isRecord,
   isRecordKey,
   keyOfRecordKey,
+  minterOf,
   placeOfConflictKey,
   versionsOf,
 } from "@kvorum/core";
@@ -31,13 +32,16 @@ export interface Kept {
 export const NOT_KEPT: Kept = { has: () => false, isBeaten: () => false };
 
 export class DiskKept implements Kept {
+  /** Otherwise nothing is beaten, and the ledger counts only for displaced conditional writes (`supersession.ts`). */
+  readonly #isLww: boolean;
   readonly #dots = new Set<string>();
   readonly #writers = new Set<OperationId>();
   /** Keys of which a tombstone is kept. */
   readonly #tombstones = new Set<string>();
 
   /** `held`: disks when the last reads began, of which records and ledgers count; `later`: of these the ledgers only. */
-  constructor(held: readonly Rows[], later: readonly Rows[]) {
+  constructor(held: readonly Rows[], later: readonly Rows[], isLww = true) {
+    this.#isLww = isLww;
     for (const rows of held)
       for (const [key, value] of rows) if (isRecordKey(key)) this.#addRecord(key, value);
     for (const rows of [...held, ...later]) {
@@ -51,14 +55,14 @@ export class DiskKept implements Kept {
     return dot === null ? kind === "delete" && this.#tombstones.has(key) : this.#dots.has(dotText(dot));
   }
 
-  isBeaten({ dot }: Operation, others: readonly Operation[]): boolean {
-    if (dot === null) return others.length > 0;
-    return others.some((other) => {
-      if (other.dot === null) return true;
-      return (
-        (other.dot.clock - dot.clock || other.dot.member - dot.member || other.dot.start - dot.start) > 0
-      );
-    });
+  isBeaten({ dot, isConditional }: Operation, others: readonly Operation[]): boolean {
+    if (!this.#isLww) return false;
+    // A conditional write stands at its base, which no client knows.
+    if (dot === null || isConditional) return others.length > 0;
+    return others.some(
+      (other) =>
+        other.dot === null || (other.dot.clock - dot.clock || minterOf(other.dot) - minterOf(dot)) > 0,
+    );
   }
 
   #addRecord(storageKey: Bytes, value: Bytes): void {

@@ -20,7 +20,6 @@ type Choices = Partial<
     | "durability"
     | "contextOf"
     | "isForeign"
-    | "onlyIfSeen"
     | "isConditional"
     | "key"
     | "member"

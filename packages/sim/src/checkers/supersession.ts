@@ -6,6 +6,8 @@
  * - An overwrite X (put or delete without a context) may have seen every Y that began before X ended: it replaces
  *   what its coordinator and the replicas that acknowledge it hold, and that includes whatever runs beside it. An X
  *   whose end is unknown never ended.
+ * - An overwrite X that no majority holds may also displace the conditional writes that follow it closely and have missed it. The
+ *   last of them must be in the conflict ledger.
  * - X with a context has seen exactly what its token covers: what the read returned (or the write whose receipt it
  *   is), and what those had seen by the time the token was made.
  * - Seeing is transitive, but no client has seen what began after the token, or the read, was made.
@@ -18,12 +20,20 @@
 import { Frontier } from "./frontier.ts";
 import { boundHolders, type History, type Operation, type OperationId } from "../history/history.ts";
 
+/** As `baseOf` in core says, and the most that the clock of X may be ahead. */
+const DISPLACES_US = 45_000_000;
+
 export class Supersession {
+  readonly #history: History;
+  readonly #isInLedger: (write: Operation) => boolean;
   readonly #operations: readonly Operation[];
   readonly #forgetsAfterUs: number;
   readonly #writesOfKey = new Map<string, Operation[]>();
+  readonly #conditionals = new Map<string, Operation[]>();
 
-  constructor(history: History) {
+  constructor(history: History, isInLedger: (write: Operation) => boolean = () => true) {
+    this.#history = history;
+    this.#isInLedger = isInLedger;
     this.#operations = history.operations;
     this.#forgetsAfterUs = history.forgetsAfterUs ?? Infinity;
     for (const operation of history.operations) {
@@ -33,6 +43,11 @@ export class Supersession {
       if (writes === undefined) this.#writesOfKey.set(key, [operation]);
       else writes.push(operation);
     }
+    for (const [key, writes] of this.#writesOfKey)
+      this.#conditionals.set(
+        key,
+        writes.filter(({ isConditional }) => isConditional),
+      );
   }
 
   get keys(): readonly string[] {
@@ -90,6 +105,7 @@ export class Supersession {
     for (let write = frontier.pop(); write !== undefined; write = frontier.pop()) {
       const limitUs = Math.min(limits.get(write.id) ?? 0, write.endedUs);
       if (write.contextOf === null) {
+        for (const displaced of this.displacedBy(write)) reach(displaced, limits.get(write.id) ?? 0);
         if (limitUs <= sweptUs) continue;
         sweptUs = limitUs;
         for (const other of this.writes(write.key)) if (other !== write) reach(other, limitUs);
@@ -102,6 +118,16 @@ export class Supersession {
       else for (const other of this.seenBy(source)) reach(other, sourceLimitUs);
     }
     return new Set(limits.keys());
+  }
+
+  /** The conditional writes that began after an overwrite had ended, and that it may have replaced all the same. */
+  displacedBy(write: Operation): readonly Operation[] {
+    if (write.isConditional || write.contextOf !== null || write.ending !== "ok") return [];
+    const { n } = this.#history;
+    const later = this.#conditionals.get(write.key) ?? [];
+    if (later.length === 0 || boundHolders(write, this.#history, Infinity).length > n / 2) return [];
+    const isClose = ({ invokedUs }: Operation): boolean => invokedUs < write.endedUs + DISPLACES_US;
+    return later.filter((other) => isClose(other) && this.#isInLedger(other));
   }
 
   /**

@@ -49,7 +49,9 @@ function checkKey(
     );
     return removal === undefined ? [] : [violation(walk, key, "a walk listed what was removed", [removal])];
   }
-  const missed = met.find((put) => put.kind === "put" && put.expiryMs === 0 && isSafe(put, begun, kept));
+  const missed = met.find(
+    (put) => put.kind === "put" && put.expiryMs === 0 && isSafe(put, begun, supersession, kept),
+  );
   return missed === undefined ? [] : [violation(walk, key, "a walk missed a key", [missed])];
 }
 
@@ -60,12 +62,19 @@ function isMet(walk: Walk, write: Operation, history: History): boolean {
 }
 
 /** Whether the key is neither removed nor expires while or after this was written. */
-function isSafe(put: Operation, begun: readonly Operation[], kept: Kept): boolean {
+function isSafe(
+  put: Operation,
+  begun: readonly Operation[],
+  supersession: Supersession,
+  kept: Kept,
+): boolean {
   return begun.every(
     (other) =>
       other === put ||
       (other.kind === "put" && other.expiryMs === 0) ||
-      (other.endedUs < put.invokedUs && !kept.isBeaten(put, [other])),
+      (other.endedUs < put.invokedUs &&
+        !kept.isBeaten(put, [other]) &&
+        supersession.displacedBy(other).length === 0),
   );
 }
 

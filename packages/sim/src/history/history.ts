@@ -25,8 +25,6 @@ export interface Operation {
   readonly durability: Durability;
   /** The operation whose token a write was given: a get, or an acknowledged write. Null: an overwrite. */
   readonly contextOf: OperationId | null;
-  /** Of a write with a token: refused beside anything that its token does not name. */
-  readonly onlyIfSeen: boolean;
   /** Decided by a majority of the replicas: it has seen what any majority of them held. */
   readonly isConditional: boolean;
   /** The token is of another key, and the write has to be refused. */

@@ -121,13 +121,12 @@ function judged(world: World, { serial, lostDisks }: Recorder): SerialOperation[
  * gone with its disk, and what it named was replaced elsewhere by then.
  */
 function keptOf(world: World, { snapshots }: Observer, [first]: readonly Operation[]): Kept {
-  if (world.options.policy !== "lww") return NOT_KEPT;
   const beganUs = first?.invokedUs ?? Infinity;
   const held = snapshots.findLast(({ atUs }) => atUs <= beganUs)?.disks ?? new Map<number, Rows>();
   const later = world.members.map(({ disk, diskLostUs, lostRows }) =>
     diskLostUs === Infinity ? disk.rows() : lostRows,
   );
-  return new DiskKept([...held.values()], later);
+  return new DiskKept([...held.values()], later, world.options.policy === "lww");
 }
 
 /** A member stops of itself only when its disk has failed it, and believes that it forgot only when its disk did. */

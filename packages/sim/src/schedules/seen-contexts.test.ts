@@ -47,18 +47,6 @@ function replaceUnknown(code: CoreCode): readonly string[] {
   return isBeside ? [`write ${write.id} was to replace ${old.id}, and stays beside it`] : [];
 }
 
-/** What a client has read is still there, and the coordinator of its write has missed it. */
-function changeWhatWasRead(code: CoreCode): readonly string[] {
-  const cluster = formed(code, { limits: LIMITS });
-  const { script, key } = cluster;
-  without(cluster, 1);
-  script.ok(script.put(2, key));
-  without(cluster);
-  const contextOf = script.ok(script.get(2, key, { replicas: 3 }));
-  const { ending, code: said } = script.ended(script.put(1, key, { contextOf, onlyIfSeen: true }));
-  return ending === "ok" ? [] : [`nothing had changed, and the write ended ${said}`];
-}
-
 /** Another member keeps a write for its only replica. That one starts with a clock far ahead, and gets the write's successor. */
 function replaceAfterLeap(code: CoreCode): readonly string[] {
   const limits = { ...LIMITS, hintsMax: DEFAULT_LIMITS.hintsMax };
@@ -104,28 +92,12 @@ testPlanted([
     patches: [
       patch(
         "coordinator/write/put-operation.js",
-        "this.#hasAskedAll = result.answered.length >= this.#place.replicas.length;",
-        "this.#hasAskedAll = true;",
+        "this.#lookedAt < this.where.replicas.length ||",
+        "this.#lookedAt === 0 ||",
       ),
       // Forgetting repairs the old write first, which would hide this bug. Without the bug the write is safe either way.
       patch("antientropy/forget-server.js", "!this.#parts.isRepairedWithin(waitedMs)", "false"),
     ],
     run: replaceUnknown,
-  },
-  {
-    bug: "a replica that is behind judges what was seen",
-    patches: [
-      patch(
-        "coordinator/write/put-operation.js",
-        "const isStale = onlyIfSeen && isBehind(held, this.#seen, this.parts.clock.nowMs());",
-        "const isStale = false;",
-      ),
-      patch(
-        "coordinator/write/build-record.js",
-        "(isChanged && isBehind(held, seen, nowMs, forgotten))",
-        "false",
-      ),
-    ],
-    run: changeWhatWasRead,
   },
 ]);

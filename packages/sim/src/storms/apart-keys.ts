@@ -130,7 +130,7 @@ export class ApartKeys {
     };
     const what = { kind, namespace: this.#namespaceAt(member), key: keyBytes(name), value: keyBytes(name) };
     const how = { w: QUORUM, durability: "fsync", fallbacks: "deny", timeoutMs: TIMEOUT_MS } as const;
-    const rest = { context: null, onlyIfSeen: false, expiryMs: 0, wantReceipt: false };
+    const rest = { context: null, expiryMs: 0, wantReceipt: false };
     this.#apiOf(member)?.put({ ...what, ...how, ...rest }, { onPut }, 0);
   }
 

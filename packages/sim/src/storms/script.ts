@@ -41,8 +41,6 @@ export interface Manner {
   readonly fallbacks?: FallbackUse;
   /** Write with the token that this operation got. */
   readonly contextOf?: Operation;
-  /** Refused beside anything that the token does not name. */
-  readonly onlyIfSeen?: boolean;
   readonly timeoutMs?: number;
   readonly ttlMs?: number;
   readonly valueBytes?: number;

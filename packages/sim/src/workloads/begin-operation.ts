@@ -9,19 +9,8 @@ export function beginOperation(
   invokedUs: number,
   clocksMs: readonly number[],
 ): Operation {
-  const {
-    client,
-    member,
-    kind,
-    key,
-    replicas,
-    levelsFirst,
-    durability,
-    context,
-    elements,
-    onlyIfSeen,
-    isConditional,
-  } = wish;
+  const { client, member, kind, key, replicas, levelsFirst, durability, context, elements, isConditional } =
+    wish;
   return {
     id,
     client,
@@ -32,7 +21,6 @@ export function beginOperation(
     levelsFirst,
     durability,
     contextOf: context === null ? null : context.from,
-    onlyIfSeen,
     isConditional,
     isForeign: context !== null && context.isForeign,
     elements: kind === "put" && elements !== null ? [...elements, id] : [],

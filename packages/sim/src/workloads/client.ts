@@ -58,8 +58,8 @@ export class Client implements Target, Asker {
   readonly #nothing = new Map<string, Token>();
   /** The read of a set that an addition is to follow. */
   #setRead: Operation | null = null;
-  /** Writes with a token so far. */
-  #withToken = 0;
+  /** Requests for sets and branches so far. */
+  #touchable = 0;
   #wishes = 0;
   /** Of sets whose absence was seen. */
   #visits = 0;
@@ -130,7 +130,7 @@ export class Client implements Target, Asker {
     const expires = kind === "put" && this.#percent(ttlPercent);
     const context = kind !== "get" && this.#percent(contextPercent) ? this.#token(key) : null;
     const ttlMs = expires ? between(this.#random, 1, ttlMsMax) : 0;
-    const wish: Wish = { ...this.#usual(key), kind, context, ttlMs, onlyIfSeen: this.#isTouch(context) };
+    const wish: Wish = { ...this.#usual(key), kind, context, ttlMs };
     const isDecided = kind === "put" && context === null && this.#isConditional();
     return isDecided
       ? { ...wish, isConditional: true, replicas: 1, durability: "fsync", fallbacks: "deny" }
@@ -151,13 +151,7 @@ export class Client implements Target, Asker {
   #onBranch(key: string): Wish {
     const context = this.#tokens.get(key) ?? null;
     const writes = context !== null && this.#percent(60);
-    const onlyIfSeen = writes && this.#isTouch(context);
-    return {
-      ...this.#usual(key),
-      kind: writes ? "put" : "get",
-      context: writes ? context : null,
-      onlyIfSeen,
-    };
+    return { ...this.#usual(key), kind: writes ? "put" : "get", context: writes ? context : null };
   }
 
   #isConditional(): boolean {
@@ -165,10 +159,10 @@ export class Client implements Target, Asker {
     return conditionalPercent > 0 && this.#percent(conditionalPercent);
   }
 
-  /** Every so many writes with a token are to change nothing but what was read. */
-  #isTouch(context: Token | null): boolean {
+  /** Only where no value expires, because checkers take a value's expiry from the write that made it. */
+  #touches(key: string): boolean {
     const { touchEvery } = this.#shape.workload;
-    return context !== null && touchEvery > 0 && ++this.#withToken % touchEvery === 0;
+    return touchEvery > 0 && !key.startsWith(FAMILIES.register) && ++this.#touchable % touchEvery === 0;
   }
 
   /** A read, as clients of this seed read. */
@@ -179,6 +173,7 @@ export class Client implements Target, Asker {
     return {
       ...plainRead(member, key, this.#replicas(replicas), workload.timeoutMs),
       client: this.#id,
+      touches: this.#touches(key),
       durability: this.#percent(workload.osPercent) ? "os" : "fsync",
       fallbacks: this.#fallbacks(),
       elements: key.startsWith(FAMILIES.set) ? [] : null,

@@ -10,6 +10,7 @@ import {
   type PutHandler,
   type ReadRepair,
   RequestAge,
+  minterOf,
 } from "@kvorum/core";
 import type { Target } from "../world/scheduler.ts";
 import type { SimProcess } from "../world/sim-member.ts";
@@ -104,7 +105,8 @@ export class Recorder implements History, Stage, SerialStage {
     operation.clocksMs = operation.clocksMs.map(ofThose);
     operation.clocksAfterMs = this.#clocksMs().map(ofThose);
     operation.latestMs = this.#latestMs;
-    operation.ownMs = this.#world.members.find(({ id }) => id === operation.dot?.member)?.ownMs ?? 0;
+    const minter = operation.dot === null ? 0 : minterOf(operation.dot);
+    operation.ownMs = this.#world.members.find(({ id }) => id === minter)?.ownMs ?? 0;
   }
 
   /** Operations that have not ended for their clients. */
@@ -135,6 +137,8 @@ function clocksApartMs({ faults, machines }: WorldOptions): number {
 }
 
 const NOTHING = new Uint8Array(0);
+/** Longer than any run, and any leap of a clock. */
+const TOUCH_MS = 1e9;
 
 const ARRIVE = 0;
 const GIVE_UP = 1;
@@ -256,6 +260,19 @@ class Call implements Target, GetHandler, PutHandler, ConditionalHandler {
     age.onRead(nowUs / 1000, api.lateMs(), true);
     const timeoutMs = this.#wish.timeoutMs - (kind === "get" ? 0 : age.ms(nowUs / 1000));
     const key = keyBytes(this.#operation.key);
+    const terms = { namespace: NAMESPACE, key, w: replicas, durability, fallbacks, timeoutMs };
+    if (this.#wish.touches) {
+      const expiryMs = api.nowMs() + TOUCH_MS;
+      const touch = {
+        ...terms,
+        kind: "expire",
+        value: NOTHING,
+        context: null,
+        expiryMs,
+        wantReceipt: false,
+      } as const;
+      api.put(touch, { onPut: () => undefined }, 0);
+    }
     if (kind === "get") {
       const repair: ReadRepair = levelsFirst ? "before" : "after";
       const request = { namespace: NAMESPACE, key, r: replicas, headOnly: false, repair, timeoutMs };
@@ -287,17 +304,11 @@ class Call implements Target, GetHandler, PutHandler, ConditionalHandler {
       return;
     }
     const request = {
+      ...terms,
       kind,
-      namespace: NAMESPACE,
-      key,
       value: kind === "put" ? valueOf(operation.id, valueBytes, operation.elements) : new Uint8Array(0),
       context: context === null ? null : context.token,
-      onlyIfSeen: operation.onlyIfSeen,
       expiryMs: operation.expiryMs,
-      w: replicas,
-      durability,
-      fallbacks,
-      timeoutMs,
       wantReceipt: true,
     };
     api.put(request, this, this.#operation.id);

@@ -27,8 +27,8 @@ export interface Wish {
   /** Whether fallbacks may stand in for replicas. */
   readonly fallbacks: FallbackUse;
   readonly context: Token | null;
-  /** With a token: to be refused beside anything that the token does not name. */
-  readonly onlyIfSeen: boolean;
+  /** An EXPIRE far into the future is sent beside it. That must change nothing that a checker sees. */
+  readonly touches: boolean;
   /** Decided by a majority of the replicas, and linearizable among its like; a put without a token. */
   readonly isConditional: boolean;
   /** The elements of a set that the value shall name beside the write itself; null: it is no set. */
@@ -56,7 +56,7 @@ export function plainRead(member: MemberId, key: string, replicas: number, timeo
     durability: "fsync",
     fallbacks: "deny",
     context: null,
-    onlyIfSeen: false,
+    touches: false,
     isConditional: false,
     elements: null,
     valueBytes: 24,

@@ -75,7 +75,7 @@ export interface WorkloadOptions {
   readonly ttlMsMax: number;
   /** Of a hundred operations so many are given up by their client before they end. */
   readonly impatiencePercent: number;
-  /** Every so many writes with a token are refused beside what the token does not name; 0: none. */
+  /** Every so many requests for sets and branches come with an EXPIRE; 0: none. */
   readonly touchEvery: number;
   /** Every so many reads bring the replicas that they ask level before they are answered; 0: none. */
   readonly levelEvery: number;

@@ -36,7 +36,10 @@ export function needsOneValue({ condition, change }: ForwardedConditional): bool
 }
 
 /** A condition on the live value (null: none). Not for `context`, which is one on the record. */
-export function conditionHolds({ condition, operand }: ForwardedConditional, live: Version | null): boolean {
+export function conditionHolds(
+  { condition, operand, expiryMs }: ForwardedConditional,
+  live: Version | null,
+): boolean {
   switch (condition) {
     case "absent":
       return live === null;
@@ -50,6 +53,16 @@ export function conditionHolds({ condition, operand }: ForwardedConditional, liv
       return live !== null && hasDigest(live.value, operand);
     case "not-digest":
       return live === null || !hasDigest(live.value, operand);
+    case "no-expiry":
+      return live?.expiryMs === 0;
+    case "has-expiry":
+      return live !== null && live.expiryMs !== 0;
+    case "expires-earlier":
+      return live !== null && live.expiryMs !== 0 && live.expiryMs < expiryMs;
+    case "expires-later":
+      return live !== null && live.expiryMs > expiryMs;
+    case "lives-longer":
+      return live !== null && (live.expiryMs === 0 || live.expiryMs > expiryMs);
     default:
       return true;
   }

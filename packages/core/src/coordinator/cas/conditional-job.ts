@@ -1,7 +1,7 @@
 /** One queued conditional write: its request, deadline, and where its result goes. */
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { Timer } from "../../base/timer-wheel.ts";
-import type { Bytes } from "../../base/bytes.ts";
+import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
 import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import type { Epoch } from "../../model/topology.ts";
@@ -11,36 +11,65 @@ import { ReplyPath } from "../../replica/reply-path.ts";
 import type { Version } from "../../version/dot.ts";
 import type { TokenScope } from "../../version/context-token.ts";
 import { encodeConditionalDone } from "../../wire/encode-paxos.ts";
-import type { ConditionalOutcome } from "../../wire/messages.ts";
+import type { Asking, ConditionalOutcome } from "../../wire/messages.ts";
 import type { ConditionalRequest, ConditionalHandler } from "../request/conditional.ts";
 import { type CoordinatorParts, countFailure } from "../operation/coordination.ts";
 import { liveVersionOf, readToken, shownVersions } from "../read/read-answer.ts";
 import type { GetResult } from "../request/request.ts";
 import { receiptOf } from "../write/write-result.ts";
+import type { Verdict } from "./verdict.ts";
 
 export interface ConditionalEndHandler {
   /** `coordinator`: 0 when it was never proposed. */
   onConditionalEnd(outcome: ConditionalOutcome, coordinator: MemberId): void;
 }
 
+/** A request at a member that is to propose it. */
+export interface Proposable {
+  readonly request: ConditionalRequest;
+  readonly storageKey: Bytes;
+  readonly asker: MemberId;
+  readonly asking: Asking;
+  /** An instant of the timers. */
+  readonly deadlineMs: number;
+  readonly handler: ConditionalEndHandler;
+}
+
+export function failedOutcome(
+  { clock }: CoordinatorParts,
+  code: OutcomeCode,
+  text: string,
+): ConditionalOutcome {
+  const nowMs = clock.nowMs();
+  return {
+    code,
+    text,
+    existed: false,
+    bytes: null,
+    nowMs,
+    receipt: null,
+    standing: "unrecorded",
+    record: EMPTY_BYTES,
+  };
+}
+
 /** A request that waits for its turn or is being decided, until it is answered or its deadline has passed. */
 export class ConditionalJob extends Timer {
   readonly request: ConditionalRequest;
+  /** The member that the client asked, and what that one says of the request. */
+  readonly asker: MemberId;
+  readonly asking: Asking;
   readonly deadlineMs: number;
-  /** It is part of a proposal that may be chosen, so it cannot be said that nothing was written. */
-  isProposed = false;
+  /** Its verdicts in proposals that may be chosen. */
+  readonly proposed: Verdict[] = [];
   isDone = false;
   readonly #parts: CoordinatorParts;
   readonly #handler: ConditionalEndHandler;
 
-  /** `deadlineMs` is an instant of the timers. */
-  constructor(
-    parts: CoordinatorParts,
-    request: ConditionalRequest,
-    deadlineMs: number,
-    handler: ConditionalEndHandler,
-  ) {
+  constructor(parts: CoordinatorParts, { request, asker, asking, deadlineMs, handler }: Proposable) {
     super();
+    this.asker = asker;
+    this.asking = asking;
     this.#parts = parts;
     this.request = request;
     this.deadlineMs = deadlineMs;
@@ -53,6 +82,11 @@ export class ConditionalJob extends Timer {
     return this.request.change === "none";
   }
 
+  /** It is part of a proposal that may be chosen, so it cannot be said that nothing was written. */
+  get isProposed(): boolean {
+    return this.proposed.length > 0;
+  }
+
   override onTimer(): void {
     const within = `within ${Math.round(this.request.timeoutMs)} ms`;
     const text = this.isProposed
@@ -63,8 +97,7 @@ export class ConditionalJob extends Timer {
 
   /** Of a failure of members, not of the condition. */
   fail(code: OutcomeCode, text: string): void {
-    const nowMs = this.#parts.clock.nowMs();
-    this.end({ code, text, existed: false, bytes: null, nowMs, receipt: null });
+    this.end(failedOutcome(this.#parts, code, text));
   }
 
   /** Another operation answers in its place. */
@@ -170,8 +203,10 @@ export class RemoteConditionalHandler implements ConditionalEndHandler {
   }
 
   onConditionalEnd(outcome: ConditionalOutcome): void {
-    const lane = outcome.bytes === null ? "foreground" : laneFor(this.#limits, outcome.bytes);
-    const writer = this.#path.writer(lane);
+    const { bytes, record } = outcome;
+    const writer = this.#path.writer(
+      laneFor(this.#limits, bytes !== null && bytes.length > record.length ? bytes : record),
+    );
     if (writer !== null) encodeConditionalDone(writer, this.#path.id, outcome);
   }
 }

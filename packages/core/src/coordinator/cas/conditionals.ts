@@ -2,31 +2,40 @@
  * Entry point of conditional writes and serial reads: passes them to the proposer of their key, here or at another
  * member.
  */
+import { ByteMap, keyHash } from "../../base/byte-map.ts";
 import { type Bytes, copyBytes } from "../../base/bytes.ts";
 import { latin1Decode } from "../../base/utf8.ts";
 import type { MemberId } from "../../model/member.ts";
 import { type NamespaceId, SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import { decodeToken } from "../../version/context-token.ts";
-import type { ForwardedConditional } from "../../wire/messages.ts";
+import { isRecord, latestClock } from "../../version/record.ts";
+import type { Asking, ForwardedConditional } from "../../wire/messages.ts";
+import type { CoordinatorParts } from "../operation/coordination.ts";
+import { NO_REPLICAS, type Refusal, type RequestChecks } from "../operation/request-checks.ts";
 import type { ConditionalRequest, ConditionalHandler } from "../request/conditional.ts";
+import { Ask, type AskHost, type AskLine, isRelief } from "./ask.ts";
 import {
   type ConditionalEndHandler,
   ConditionalJob,
   LocalConditionalHandler,
+  type Proposable,
   RemoteConditionalHandler,
+  failedOutcome,
 } from "./conditional-job.ts";
-import type { CoordinatorParts } from "../operation/coordination.ts";
-import { ForwardConditional, isRelief } from "./forward-conditional.ts";
-import { Proposers } from "./proposers.ts";
-import { NO_REPLICAS, PAUSED, type Refusal, type RequestChecks } from "../operation/request-checks.ts";
 import { FastSerialRead } from "./fast-serial-read.ts";
+import { ProposerHedges } from "./proposer-hedges.ts";
+import { Proposers } from "./proposers.ts";
+
+const READ: Asking = { id: 0, floor: 0, after: 0, mustRecord: false, since: 0, carried: null };
 
 const QUEUE_FULL: Refusal = {
   code: "OVERLOADED",
   text: "too many conditional writes wait for this key (conditionalQueueMax), or for all keys together (operationsMax); nothing was written; retry after 50 ms",
 };
 
-export class Conditionals {
+export class Conditionals implements AskHost {
+  readonly hedges = new ProposerHedges();
+  readonly #lines = new ByteMap<AskLine>();
   readonly #parts: CoordinatorParts;
   readonly #checks: RequestChecks;
   readonly #proposers: Proposers;
@@ -38,101 +47,113 @@ export class Conditionals {
   }
 
   begin(request: ConditionalRequest, handler: ConditionalHandler, tag: number): void {
-    if (request.namespace !== SYSTEM_NAMESPACE) this.#parts.counters.conditionals++;
-    this.#propose(request, new LocalConditionalHandler(this.#parts, request, handler, tag), true);
+    this.ask(request, new LocalConditionalHandler(this.#parts, request, handler, tag));
   }
 
-  /** A conditional write that a peer forwarded: this member proposes it itself, or refuses. Bytes are lent. */
-  onForwarded(peer: MemberId, id: number, deadline: number, request: ForwardedConditional): void {
+  /** A request of this member's own client. */
+  ask(request: ConditionalRequest, handler: ConditionalEndHandler): void {
+    const { self, counters, hotRequests, timers } = this.#parts;
+    if (request.namespace !== SYSTEM_NAMESPACE) counters.conditionals++;
+    const storageKey = this.#checked(request, handler);
+    if (storageKey === null) return;
+    if (request.change === "none") hotRequests.onRead(storageKey);
+    else hotRequests.onWrite(storageKey);
+    const deadlineMs = timers.nowMs() + request.timeoutMs;
+    const asked = { request, storageKey, asker: self, asking: READ, deadlineMs, handler };
+    this.#lookOr(asked, () => this.#send(asked));
+  }
+
+  /** A request that a peer has forwarded: this member proposes it itself, or refuses. Bytes are lent. */
+  onForwarded(peer: MemberId, id: number, deadline: number, lent: ForwardedConditional, given: Asking): void {
+    const { clock, timers } = this.#parts;
     const handler = new RemoteConditionalHandler(this.#parts, peer, id);
     const timeoutMs = this.#checks.timeLeftMs(deadline);
-    if (timeoutMs <= 0) {
-      this.#refuse(handler, PAUSED);
-      return;
-    }
-    const kept = {
-      ...request,
-      key: copyBytes(request.key),
-      operand: copyBytes(request.operand),
-      value: copyBytes(request.value),
+    const { key, operand, value } = lent;
+    const request = {
+      ...lent,
+      key: copyBytes(key),
+      operand: copyBytes(operand),
+      value: copyBytes(value),
       timeoutMs,
     };
-    this.#propose(kept, handler, false);
+    const storageKey = this.#checked(request, handler);
+    if (storageKey === null) return;
+    const carried = given.carried === null ? null : copyBytes(given.carried);
+    if (
+      carried !== null &&
+      carried.length > 0 &&
+      !(isRecord(carried) && clock.observe(latestClock(carried)))
+    ) {
+      this.#refuse(handler, { code: "INVALID", text: "" });
+      return;
+    }
+    const deadlineMs = timers.nowMs() + timeoutMs;
+    const asked = { request, storageKey, asker: peer, asking: { ...given, carried }, deadlineMs, handler };
+    this.#lookOr(asked, () => this.#propose(asked));
   }
 
-  #propose(request: ConditionalRequest, handler: ConditionalEndHandler, mayForward: boolean): void {
-    const parts = this.#parts;
+  proposeHere(ask: Ask, asking: Asking): void {
+    const { request, storageKey, deadlineMs } = ask;
+    this.#propose({ request, storageKey, asker: this.#parts.self, asking, deadlineMs, handler: ask });
+  }
+
+  onClosed({ key, hash }: AskLine): void {
+    this.#lines.delete(key, hash);
+  }
+
+  /** The key in the storage; null: the request has been refused. */
+  #checked(request: ConditionalRequest, handler: ConditionalEndHandler): Bytes | null {
     const { namespace, key, value, condition, operand } = request;
+    const scope = { cluster: this.#parts.clusterHash, namespace };
+    const isBad = condition === "context" && decodeToken(scope, key, latin1Decode(operand)) === null;
     const refusal =
       this.#checks.ageRefusal(request) ??
       this.#checks.refusal(namespace, key, value) ??
       this.#checks.overload(namespace === SYSTEM_NAMESPACE) ??
-      this.#checks.expiryRefusal(request);
+      this.#checks.expiryRefusal(request) ??
+      (isBad ? ({ code: "BADCONTEXT", text: "" } as const) : null);
     const place = refusal === null ? this.#checks.place(namespace, key) : null;
-    if (place === null) {
-      this.#refuse(handler, refusal ?? NO_REPLICAS);
-      return;
-    }
-    if (mayForward && request.change === "none") parts.hotRequests.onRead(place.storageKey);
-    else if (mayForward) parts.hotRequests.onWrite(place.storageKey);
-    const scope = { cluster: parts.clusterHash, namespace };
-    if (condition === "context" && decodeToken(scope, key, latin1Decode(operand)) === null) {
-      this.#refuse(handler, { code: "BADCONTEXT", text: "" });
-      return;
-    }
-    const deadlineMs = parts.timers.nowMs() + request.timeoutMs;
-    const { storageKey } = place;
+    if (place === null) this.#refuse(handler, refusal ?? NO_REPLICAS);
+    return place?.storageKey ?? null;
+  }
+
+  /** Most keys are at rest: a read needs no proposer for what a majority agrees on. */
+  #lookOr(asked: Proposable, otherwise: () => void): void {
+    const parts = this.#parts;
+    const { request, storageKey, handler } = asked;
     const isRead =
       request.change === "none" && parts.placement.decidersOfRecordKey(storageKey).includes(parts.self);
-    if (isRead && !this.#proposers.isBusy(storageKey))
-      this.#look(request, handler, storageKey, deadlineMs, mayForward);
-    else this.#decide(request, handler, storageKey, deadlineMs, mayForward);
+    if (!isRead || this.#proposers.isBusy(storageKey)) otherwise();
+    else if (parts.deciding.count >= parts.limits.operationsMax) this.#refuse(handler, QUEUE_FULL);
+    else new FastSerialRead(parts, storageKey, new ConditionalJob(parts, asked), otherwise).start();
   }
 
-  /** Most keys are at rest: no proposer is needed for what a majority agrees on. */
-  #look(
-    request: ConditionalRequest,
-    handler: ConditionalEndHandler,
-    storageKey: Bytes,
-    deadlineMs: number,
-    mayForward: boolean,
-  ): void {
-    const parts = this.#parts;
-    if (parts.deciding.count >= parts.limits.operationsMax) {
-      this.#refuse(handler, QUEUE_FULL);
+  #send({ request, storageKey, deadlineMs, handler }: Proposable): void {
+    const absence = this.#absence(request.namespace, this.#parts.placement.decidersOfRecordKey(storageKey));
+    if (absence !== null) {
+      this.#refuse(handler, absence);
       return;
     }
-    const job = new ConditionalJob(parts, request, deadlineMs, handler);
-    new FastSerialRead(parts, storageKey, job, () =>
-      this.#decide(request, handler, storageKey, deadlineMs, mayForward),
-    ).start();
+    const line = request.change === "none" ? null : this.#lineOf(storageKey);
+    new Ask(this.#parts, this, line, request, storageKey, deadlineMs, handler).start();
   }
 
-  /** `deadlineMs`: an instant of the timers. */
-  #decide(
-    request: ConditionalRequest,
-    handler: ConditionalEndHandler,
-    storageKey: Bytes,
-    deadlineMs: number,
-    mayForward: boolean,
-  ): void {
+  #lineOf(key: Bytes): AskLine {
+    const hash = keyHash(key);
+    const line = this.#lines.get(key, hash) ?? { key, hash, open: [], ids: [] };
+    if (line.open.length === 0) this.#lines.set(line);
+    return line;
+  }
+
+  #propose(asked: Proposable): void {
     const parts = this.#parts;
+    const { request, storageKey, handler } = asked;
     const writable = parts.writable(isRelief(request));
-    const deciders = parts.placement.decidersOfRecordKey(storageKey);
-    const here = (): void => {
-      // Others were asked first, and the key may have moved away from here meanwhile.
-      if (!parts.placement.decidersOfRecordKey(storageKey).includes(parts.self))
-        this.#decide(request, handler, storageKey, deadlineMs, mayForward);
-      else if (this.#proposers.isFull(storageKey)) this.#refuse(handler, QUEUE_FULL);
-      else this.#proposers.submit(storageKey, new ConditionalJob(parts, request, deadlineMs, handler));
-    };
-    const absence = mayForward ? this.#absence(request.namespace, deciders) : null;
-    if (absence !== null) this.#refuse(handler, absence);
-    else if (mayForward && (deciders[0] !== parts.self || writable !== "OK"))
-      new ForwardConditional(parts, request, deadlineMs, deciders, here, handler).start();
-    else if (writable !== "OK") this.#refuse(handler, { code: writable, text: "" });
-    else if (!deciders.includes(parts.self)) this.#refuse(handler, { code: "EPOCH", text: "" });
-    else here();
+    if (writable !== "OK") this.#refuse(handler, { code: writable, text: "" });
+    else if (!parts.placement.decidersOfRecordKey(storageKey).includes(parts.self))
+      this.#refuse(handler, { code: "EPOCH", text: "" });
+    else if (this.#proposers.isFull(storageKey)) this.#refuse(handler, QUEUE_FULL);
+    else this.#proposers.submit(storageKey, new ConditionalJob(parts, asked));
   }
 
   /** Why no other region can be asked to decide; null: it can, or this one decides. */
@@ -155,7 +176,6 @@ export class Conditionals {
   }
 
   #refuse(handler: ConditionalEndHandler, { code, text }: Refusal): void {
-    const nowMs = this.#parts.clock.nowMs();
-    handler.onConditionalEnd({ code, text, existed: false, bytes: null, nowMs, receipt: null }, 0);
+    handler.onConditionalEnd(failedOutcome(this.#parts, code, text), 0);
   }
 }

@@ -6,10 +6,11 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
 import { NO_BALLOT } from "../../paxos/ballot.ts";
+import { WATCH_AFTER_MS } from "../../replica/probes.ts";
 import type { KeyEntry, RecordHandler } from "../../storage/records/key-entry.ts";
 import type { PreparedReply } from "../../wire/messages.ts";
 import { Acceptors } from "./acceptors.ts";
-import { answerAll } from "./attempts.ts";
+import { answerAll } from "./plan.ts";
 import type { ConditionalJob } from "./conditional-job.ts";
 import type { CoordinatorParts } from "../operation/coordination.ts";
 import { ProposalFrame, headBytes } from "./proposal-frame.ts";
@@ -17,21 +18,17 @@ import { Promises } from "./promises.ts";
 
 export class FastSerialRead extends ProposalFrame implements RecordHandler {
   readonly #job: ConditionalJob;
-  readonly #otherwise: (deadlineMs: number) => void;
+  readonly #otherwise: () => void;
   readonly #acceptors: Acceptors;
   /** Of this member. */
   #own: Bytes | null = null;
   #promises = new Promises(null);
   #isAsking = false;
+  #isWatched = false;
   #isOver = false;
 
-  /** This member is a replica. `otherwise`: called instead of an answer, with the job's deadline; the job is released. */
-  constructor(
-    parts: CoordinatorParts,
-    storageKey: Bytes,
-    job: ConditionalJob,
-    otherwise: (deadlineMs: number) => void,
-  ) {
+  /** This member is a replica. `otherwise`: called instead of an answer; the job is released. */
+  constructor(parts: CoordinatorParts, storageKey: Bytes, job: ConditionalJob, otherwise: () => void) {
     super(parts, storageKey);
     this.#job = job;
     this.#otherwise = otherwise;
@@ -57,11 +54,21 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
   #askMajority(): void {
     this.#promises = new Promises(this.#own);
     this.beginPhase();
+    this.watch(WATCH_AFTER_MS);
+    this.#isWatched = false;
     this.#isAsking = true;
-    for (const replica of this.replicasInOrder())
+    for (const replica of this.#replicasInOrder())
       if (!this.#isOver && this.poll.wantsMore) this.#ask(replica);
     this.#isAsking = false;
     this.#settle();
+  }
+
+  /** This member first, then those that are prompt, slow, and away. */
+  #replicasInOrder(): MemberId[] {
+    const { self, peers, probes } = this.parts;
+    const order = (replica: MemberId): number =>
+      replica === self ? 0 : !peers.reachable(replica) ? 3 : probes.isSlow(replica) ? 2 : 1;
+    return this.where.replicas.toSorted((a, b) => order(a) - order(b));
   }
 
   onCommitted(): void {
@@ -95,14 +102,23 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
     this.#goOn();
   }
 
+  override onPeerSlow(peer: MemberId): void {
+    if (this.poll.isAwaited(peer)) this.#goOn();
+  }
+
   /** A replica is slow, or the client has given up. */
   override onTimer(): void {
     if (this.#job.isDone) {
       this.#end();
       return;
     }
-    this.watch();
-    this.#goOn();
+    const { self, probes, limits } = this.parts;
+    // Probes find a replica that has stopped. One whose disk hangs answers them, and is found when this timer fires again.
+    this.watch(limits.readHedgeMs / 2);
+    for (const replica of this.where.replicas)
+      if (replica !== self && this.poll.isAwaited(replica)) probes.watch(replica);
+    if (this.#isWatched) this.#goOn();
+    this.#isWatched = true;
   }
 
   /** Who is silent to this replica may well answer the proposer. */
@@ -139,12 +155,12 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
 
   #answer(): void {
     const plan = this.decided(this.#own);
-    if (!this.isFirm(this.#own, plan.nowMs)) {
-      this.#askMajority();
-      return;
+    if (plan.needsRound) this.#giveUp();
+    else if (!this.isFirm(this.#own, plan.nowMs)) this.#askMajority();
+    else {
+      this.#end();
+      answerAll(this.parts, plan, null);
     }
-    this.#end();
-    answerAll(this.parts, plan, null);
   }
 
   #giveUp(): void {
@@ -152,7 +168,7 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
     this.#end();
     if (this.#job.isDone) return;
     this.#job.release();
-    this.#otherwise(this.#job.deadlineMs);
+    this.#otherwise();
   }
 
   #end(): void {

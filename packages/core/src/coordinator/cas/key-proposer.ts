@@ -2,7 +2,6 @@ import type { ByteKeyed } from "../../base/byte-map.ts";
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { LruNode } from "../../base/lru.ts";
 import { type Ballot, NO_BALLOT } from "../../paxos/ballot.ts";
-import { NO_ORIGINS, type Origins } from "../../paxos/origins.ts";
 import type { ConditionalJob } from "./conditional-job.ts";
 
 /** A key with what its proposer remembers from round to round. */
@@ -13,9 +12,8 @@ export class KeyProposer implements ByteKeyed, LruNode<KeyProposer> {
   isBusy = false;
   /** Promised by a majority along with what was chosen last; `NO_BALLOT`: prepare first. */
   ballot: Ballot = NO_BALLOT;
-  /** Of what was chosen last; empty: none. */
-  head: Bytes = EMPTY_BYTES;
-  origins: Origins = NO_ORIGINS;
+  /** Of what was chosen last. */
+  outcomes: Bytes = EMPTY_BYTES;
   newer: KeyProposer | null = null;
   older: KeyProposer | null = null;
 
@@ -26,7 +24,6 @@ export class KeyProposer implements ByteKeyed, LruNode<KeyProposer> {
 
   forget(): void {
     this.ballot = NO_BALLOT;
-    this.head = EMPTY_BYTES;
-    this.origins = NO_ORIGINS;
+    this.outcomes = EMPTY_BYTES;
   }
 }

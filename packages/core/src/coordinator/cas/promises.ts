@@ -4,7 +4,6 @@
  */
 import { type Bytes, EMPTY_BYTES, copyBytes } from "../../base/bytes.ts";
 import { type Ballot, NO_BALLOT, compareBallots } from "../../paxos/ballot.ts";
-import { NO_ORIGINS, type Origins } from "../../paxos/origins.ts";
 import { mergeRecords } from "../../version/reconcile.ts";
 import type { PreparedReply } from "../../wire/messages.ts";
 
@@ -12,7 +11,8 @@ export class Promises {
   #committed: Bytes | null = null;
   #allSame = true;
   #accepted: Ballot = NO_BALLOT;
-  #origins: Origins = NO_ORIGINS;
+  #promised: Ballot = NO_BALLOT;
+  #outcomes: Bytes = EMPTY_BYTES;
   #unfinished: Bytes = EMPTY_BYTES;
   #hasUnfinished = false;
 
@@ -21,23 +21,14 @@ export class Promises {
     this.#committed = own;
   }
 
-  /** The highest ballot at which any of them has accepted something, and the origins of that. */
-  get accepted(): Ballot {
-    return this.#accepted;
+  /** The highest ballot that any of them had promised before. */
+  get promised(): Ballot {
+    return this.#promised;
   }
 
-  get origins(): Origins {
-    return this.#origins;
-  }
-
-  /** By any of them, or this member. */
-  get committed(): Bytes | null {
-    return this.#committed;
-  }
-
-  /** What was accepted there; empty: nothing, or what is committed has seen it. */
-  get unfinished(): Bytes {
-    return this.#unfinished;
+  /** Of what was accepted at the highest ballot. A look does not bring them. */
+  get outcomes(): Bytes {
+    return this.#outcomes;
   }
 
   /** All hold the same record, and none has accepted what is not in it. */
@@ -46,7 +37,8 @@ export class Promises {
   }
 
   /** Bytes are lent. */
-  add({ accepted, origins, unfinished, same, committed }: PreparedReply): void {
+  add({ promised, accepted, outcomes, unfinished, same, committed }: PreparedReply): void {
+    if (compareBallots(promised, this.#promised) > 0) this.#promised = promised;
     if (!same) {
       this.#allSame = false;
       if (committed.length > 0) this.#committed = mergeRecords(this.#committed, copyBytes(committed));
@@ -54,7 +46,7 @@ export class Promises {
     if (unfinished.length > 0) this.#hasUnfinished = true;
     if (compareBallots(accepted, this.#accepted) <= 0) return;
     this.#accepted = accepted;
-    this.#origins = origins;
+    this.#outcomes = copyBytes(outcomes);
     this.#unfinished = unfinished.length === 0 ? EMPTY_BYTES : copyBytes(unfinished);
   }
 

@@ -1,13 +1,13 @@
 /** State that all phases of a proposal share: replicas, jobs, deadline, answers. */
-import { type Bytes, EMPTY_BYTES, bytesEqual } from "../../base/bytes.ts";
-import type { MemberId } from "../../model/member.ts";
+import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { Epoch } from "../../model/topology.ts";
 import type { Ballot } from "../../paxos/ballot.ts";
 import { QUORUM, replicasNeeded } from "../../quorum/needed.ts";
 import { namespaceOfRecordKey, slotOfRecordKey } from "../../storage/keyspace.ts";
+import { sharedRunOf } from "../../topology/namespace-regions.ts";
+import { HLC_TICKS } from "../../version/hlc.ts";
 import { expiresWithin, headOf } from "../../version/record.ts";
-import type { Plan } from "./attempts.ts";
-import { decide } from "./conditional-batch.ts";
+import { type Plan, planOf } from "./plan.ts";
 import type { ConditionalJob } from "./conditional-job.ts";
 import { type CoordinatorParts, CoordinatorOperation } from "../operation/coordination.ts";
 import { Poll } from "./poll.ts";
@@ -86,7 +86,7 @@ export abstract class ProposalFrame extends CoordinatorOperation {
     const { placement } = this.parts;
     const { members, extra } = placement.electorateOfRecordKey(storageKey);
     const w = replicasNeeded(QUORUM, members.length, extra);
-    return { storageKey, replicas: members, fallbacks: [], w, extra };
+    return { storageKey, replicas: members, fallbacks: [], w, extra, epoch: this.parts.topology.epoch };
   }
 
   get #sinceNow(): Epoch {
@@ -102,10 +102,10 @@ export abstract class ProposalFrame extends CoordinatorOperation {
     this.watch();
   }
 
-  /** Wakes up to ask slow replicas again, or when all jobs have expired. */
-  protected watch(): void {
-    const { timers, limits } = this.parts;
-    timers.at(this, Math.min(timers.nowMs() + limits.readHedgeMs, this.#lastMs + 1));
+  /** Wakes up after so long, or when all jobs have expired. */
+  protected watch(delayMs = Infinity): void {
+    const { timers } = this.parts;
+    timers.at(this, Math.min(timers.nowMs() + delayMs, this.#lastMs + 1));
   }
 
   /** The clock at which the last job of this round expires. */
@@ -113,28 +113,29 @@ export abstract class ProposalFrame extends CoordinatorOperation {
     return this.deadlineClock(Math.max(0, this.#lastMs - this.parts.timers.nowMs()));
   }
 
-  /** What becomes of this record when all that wait are decided on it now. */
-  protected decided(base: Bytes | null): Plan {
-    const { limits, placement, clusterHash, clock, minter } = this.parts;
+  /** What becomes of this record when all that wait are decided on it now. `outcomes`: those that were accepted with it. */
+  protected decided(base: Bytes | null, outcomes: Bytes = EMPTY_BYTES): Plan {
+    const { limits, placement, topology, clusterHash, clock, minter } = this.parts;
     const namespace = namespaceOfRecordKey(this.where.storageKey);
-    // Our clock has adopted those of all who have answered.
-    const nowMs = clock.nowMs();
-    const requests = this.jobs.map(({ request }) => request);
-    const rules = {
+    const { run, since } = placement.decisionOf(namespace);
+    return planOf(base, outcomes, this.jobs, {
       limits,
       policy: placement.policyOf(namespace),
       scope: { cluster: clusterHash, namespace },
-      nowMs,
-      run: placement.decisionOf(namespace).run,
+      // Our clock has adopted those of all who have answered.
+      nowMs: clock.nowMs(),
+      run,
+      region: sharedRunOf(topology),
+      since,
+      oldest: clock.reading() - limits.recordAgeMsMax * HLC_TICKS,
       mint: (floor: number) => (clock.tooFarAhead(floor) ? 0 : minter.mint(floor)),
-    };
-    return { ...decide(base, requests, rules), base, jobs: this.jobs, nowMs };
+    });
   }
 
   /**
    * Whether the replicas that answered would all judge alike from now on what has expired by `nowMs`. A version that ran out
    * between the question and the answer may have done so by one clock alone, and a later read of the others
-   * would find it live again: then they must be asked once more, by this clock.
+   * would find it live again, or an amendment may have been acknowledged meanwhile: then they must be asked once more, by this clock.
    */
   protected isFirm(record: Bytes | null, nowMs: number): boolean {
     return !expiresWithin(record, this.#askedClockMs, nowMs);
@@ -151,13 +152,6 @@ export abstract class ProposalFrame extends CoordinatorOperation {
     return this.where.replicas.filter((replica) => replica === self || peers.reachable(replica)).length;
   }
 
-  /** This member first, then those that can be reached. */
-  protected replicasInOrder(): MemberId[] {
-    const { self, peers } = this.parts;
-    const order = (replica: MemberId): number => (replica === self ? 0 : peers.reachable(replica) ? 1 : 2);
-    return this.where.replicas.toSorted((a, b) => order(a) - order(b));
-  }
-
   protected ballotAt(clock: number): Ballot {
     return { epoch: this.#since, clock, member: this.parts.self };
   }
@@ -170,8 +164,4 @@ export abstract class ProposalFrame extends CoordinatorOperation {
 /** The head of a record; empty for none. */
 export function headBytes(record: Bytes | null): Bytes {
   return record === null ? EMPTY_BYTES : headOf(record);
-}
-
-export function isSameHead(record: Bytes | null, head: Bytes): boolean {
-  return bytesEqual(headBytes(record), head);
 }

@@ -1,9 +1,10 @@
 /**
  * The proposer of one key: CASPaxos rounds, one after the other while jobs are queued (Rystsov, "CASPaxos", 2018).
  *
- * 1. *Prepare*: a majority promises a ballot and reports what it has accepted and committed. Skipped when the last
- *    round brought a promise for this ballot and the record has not changed since.
- * 2. *Decide* all queued jobs, on the record accepted at the highest ballot merged with what is committed.
+ * 1. *Prepare*: a majority promises a ballot and reports what it has accepted and committed. When the last round brought a
+ *    promise for this ballot, a *look* is enough, which waits for no disk. It cannot be left out: plain writes ask no acceptor,
+ *    and only a message that left after the jobs came finds all that were acknowledged before.
+ * 2. *Decide* all queued jobs, on the record accepted at the highest ballot merged with what is committed (`plan.ts`).
  * 3. *Accept* at a majority, on disk. The record is now chosen, even if another member completes the round.
  * 4. *Commit*: replicate the record, fsynced at a majority, and answer the jobs.
  *
@@ -11,27 +12,27 @@
  * newer, that is the answer. Otherwise a round runs with the current record, so that the next reader finds the same.
  */
 import { assert, unreachable } from "../../base/assert.ts";
-import { type Bytes, copyBytes } from "../../base/bytes.ts";
+import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
 import { type Ballot, NO_BALLOT, compareBallots, isBallot } from "../../paxos/ballot.ts";
-import { withOrigin } from "../../paxos/origins.ts";
 import type { MintWaiter } from "../../replica/minter.ts";
+import { namespaceOfRecordKey } from "../../storage/keyspace.ts";
 import type { KeyEntry, RecordHandler } from "../../storage/records/key-entry.ts";
-import { contextMaxClock } from "../../version/causal-context.ts";
-import { contextOf } from "../../version/record.ts";
-import { ACCEPT_REPAIRS, ACCEPT_UNPREPARED, type PreparedReply } from "../../wire/messages.ts";
-import { type Attempt, Attempts, answerAll, refuseAll } from "./attempts.ts";
-import { Acceptors } from "./acceptors.ts";
-import type { Decided } from "./conditional-batch.ts";
+import { sharedRunOf } from "../../topology/namespace-regions.ts";
+import { casDot } from "../../version/cas-actor.ts";
+import { latestClock } from "../../version/record.ts";
+import { ACCEPT_REPAIRS, type PreparedReply } from "../../wire/messages.ts";
 import type { CoordinatorParts } from "../operation/coordination.ts";
 import { STALLED } from "../operation/request-checks.ts";
-import { ProposalFrame, headBytes, isSameHead } from "./proposal-frame.ts";
-import type { KeyProposer } from "./key-proposer.ts";
-import { Promises } from "./promises.ts";
-import type { Written } from "../write/build-record.ts";
+import { type Written, writeOver } from "../write/build-record.ts";
 import { Commit } from "../write/commit.ts";
 import type { Replication } from "../write/replication.ts";
+import { Acceptors } from "./acceptors.ts";
+import type { KeyProposer } from "./key-proposer.ts";
+import { type Plan, answerAll, refuseAll, writesOf } from "./plan.ts";
+import { Promises } from "./promises.ts";
+import { ProposalFrame, headBytes } from "./proposal-frame.ts";
 
 /** `opening`: its own record is read. `resting`: another proposer was faster; it tries again in a moment. */
 type Phase = "opening" | "looking" | "preparing" | "accepting" | "committing" | "resting";
@@ -49,7 +50,7 @@ const COMES_AFTER: Readonly<Record<Phase, readonly Phase[]>> = {
   opening: ANY,
   looking: ["opening"],
   preparing: ["opening", "looking"],
-  accepting: ["opening", "preparing"],
+  accepting: ["looking", "preparing"],
   committing: ["accepting"],
   resting: ["opening", "looking", "preparing", "accepting"],
 };
@@ -59,9 +60,8 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
   readonly #ended: () => void;
   readonly #acceptors: Acceptors;
   #phase: Phase = "opening";
-  /** What was proposed for these jobs. */
-  #attempts: Attempts;
-  #attempt: Attempt | null = null;
+  /** What is proposed in this round. */
+  #proposed: { readonly plan: Plan; readonly record: Bytes; readonly outcomes: Bytes } | null = null;
   #ballot: Ballot = NO_BALLOT;
   #next: Ballot = NO_BALLOT;
   /** Of this member; null: none, or it is corrupt. */
@@ -69,11 +69,8 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
   #promises = new Promises(null);
   /** The highest ballot that stood in the way. */
   #outbid: Ballot = NO_BALLOT;
-  /** An acceptor holds what the proposal has not seen; or a higher ballot was promised. */
-  #isStale = false;
-  #isRetried = false;
-  /** A replica may have accepted it although its answer was lost. */
-  #isUnsure = false;
+  /** An acceptor has refused the ballot of this phase. */
+  #isContested = false;
   #refusal: OutcomeCode = "QUORUM";
   #failures = 0;
   #isAsking = false;
@@ -83,7 +80,6 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     super(parts, proposer.key);
     this.#proposer = proposer;
     this.#ended = ended;
-    this.#attempts = new Attempts(parts.self);
     this.#acceptors = new Acceptors(parts, proposer.key, this);
   }
 
@@ -95,14 +91,11 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     if (this.#phase !== "opening" || tag !== this.id) return;
     if (entry.corrupt) this.parts.repairer.repair(entry, null);
     this.#own = entry.corrupt ? null : entry.committed;
-    const { ballot, head } = this.#proposer;
-    const isKnown = !entry.corrupt && isBallot(ballot) && isSameHead(this.#own, head);
-    if (!this.#attempts.isEmpty) this.#prepare();
-    else if (this.jobs.every(({ isRead }) => isRead)) this.#look();
-    else if (entry.corrupt) this.#prepare();
-    else if (isKnown) this.#decideOn(this.#own, ballot, ACCEPT_UNPREPARED);
+    const isRead = this.jobs.every((job) => job.isRead);
+    if (this.#hasProposed || (entry.corrupt && !isRead)) this.#prepare();
     // Where nothing is to be written, no acceptor has to remember a ballot: of a key that is not there none would be forgotten.
-    else this.#decideOn(this.#own, NO_BALLOT, 0);
+    else if (isRead || isBallot(this.#proposer.ballot) || !this.decided(this.#own).needsRound) this.#look();
+    else this.#prepare();
   }
 
   onCommitted(): void {
@@ -169,21 +162,15 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
   /** Promises stay good: it refuses all ballots up to the clock at which it has recovered. */
   override onPeerForgot(peer: MemberId): void {
     if (this.#phase === "committing") this.#committing?.replication.onForgotten(peer);
-    else if (this.#phase === "accepting" && this.poll.hasAnsweredWell(peer)) {
-      this.#isUnsure = true;
+    else if (this.#phase === "accepting" && this.poll.hasAnsweredWell(peer))
       this.#fail(peer, "QUORUM", NO_BALLOT);
-    }
     this.#settle();
-  }
-
-  override onPeerSilent(): void {
-    if (this.#phase === "looking") this.#lookFurther();
   }
 
   /** A round that has proposed something goes on, because the other replicas can decide it. The queue does not wait for it. */
   override onDiskStalled(): void {
     refuseAll(this.#proposer.queue.splice(0), STALLED.code, STALLED.text);
-    if (this.#attempts.isEmpty && this.#phase !== "committing") this.#refuse(STALLED.code, STALLED.text);
+    if (!this.#hasProposed && this.#phase !== "committing") this.#refuse(STALLED.code, STALLED.text);
   }
 
   override onTimer(): void {
@@ -193,16 +180,18 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
       return;
     }
     this.watch();
-    if (this.#phase === "resting") this.#open();
-    else if (this.#phase === "looking") this.#lookFurther();
-    else this.#settle();
+    if (this.#phase === "resting" || (this.#isContested && this.#phase !== "committing")) this.#open();
+  }
+
+  /** Something of these jobs may be chosen yet. Only what is chosen above it settles that. */
+  get #hasProposed(): boolean {
+    return this.jobs.some(({ isProposed }) => isProposed);
   }
 
   /** Takes what has queued up. */
   #begin(): void {
     const { queue } = this.#proposer;
-    this.#attempts = new Attempts(this.parts.self);
-    this.#attempt = null;
+    this.#proposed = null;
     this.#failures = 0;
     this.beginRun();
     this.jobs = queue.splice(0, BATCH_MAX).filter(({ isDone }) => !isDone);
@@ -221,11 +210,11 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
       this.#refuse("QUORUM", DECIDED_ELSEWHERE);
       return;
     }
-    if (this.parts.disk.isStalled && this.#attempts.isEmpty) {
+    if (this.parts.disk.isStalled && !this.#hasProposed) {
       this.#refuse(STALLED.code, STALLED.text);
       return;
     }
-    if (reachable < this.where.w && this.#attempts.isEmpty) {
+    if (reachable < this.where.w && !this.#hasProposed) {
       const text = `only ${reachable} of the ${this.where.w} replicas asked for can be reached; nothing was written`;
       this.#refuse("QUORUM", text);
       return;
@@ -236,18 +225,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
 
   #look(): void {
     this.#enter("looking");
-    this.#promises = new Promises(this.#own);
-    this.#ballot = NO_BALLOT;
-    this.#ask(() => {
-      for (const replica of this.replicasInOrder()) if (this.poll.wantsMore) this.#askPrepare(replica);
-    });
-  }
-
-  /** A replica is slow: ask the others too. */
-  #lookFurther(): void {
-    this.#ask(() => {
-      for (const replica of this.where.replicas) if (!this.poll.wasAsked(replica)) this.#askPrepare(replica);
-    });
+    this.#askAll(NO_BALLOT);
   }
 
   #prepare(): void {
@@ -263,18 +241,22 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
       minter.wait(this);
       return;
     }
-    this.#ballot = this.ballotAt(minted);
-    this.#promises = new Promises(this.#own);
-    this.#ask(() => {
-      for (const replica of this.where.replicas) this.#askPrepare(replica);
-    });
+    this.#proposer.forget();
+    this.#askAll(this.ballotAt(minted));
   }
 
-  #askPrepare(replica: MemberId): void {
-    this.poll.ask(replica);
+  /** All replicas are asked, so that no single one is waited for. */
+  #askAll(ballot: Ballot): void {
     const head = headBytes(this.#own);
-    if (!this.#acceptors.prepare(replica, this.deadline, this.#ballot, head))
-      this.#fail(replica, "QUORUM", NO_BALLOT);
+    this.#ballot = ballot;
+    this.#promises = new Promises(this.#own);
+    this.#ask(() => {
+      for (const replica of this.where.replicas) {
+        this.poll.ask(replica);
+        if (!this.#acceptors.prepare(replica, this.deadline, ballot, head))
+          this.#fail(replica, "QUORUM", NO_BALLOT);
+      }
+    });
   }
 
   /** Answers may come while some are still to be asked. */
@@ -293,86 +275,85 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     }
     if (this.#phase === "opening" || this.#phase === "resting") return;
     if (this.poll.isReached) this.#onMajority();
-    else if (this.#phase === "looking" && this.poll.wantsMore) this.#lookFurther();
     else if (this.poll.isLost) this.#onRefused();
   }
 
   #onMajority(): void {
+    const { ballot, outcomes } = this.#proposer;
+    const { promised, isClean } = this.#promises;
     if (this.#phase === "accepting") this.#commit();
-    else if (this.#phase === "preparing") this.#onPromised();
-    else if (this.#promises.isClean) this.#decideOn(this.#own, NO_BALLOT, 0);
+    else if (this.#phase === "preparing") this.#decide(this.#ballot, this.#promises.outcomes);
+    else if (isBallot(ballot) && compareBallots(promised, ballot) === 0) this.#decide(ballot, outcomes);
+    else if (isClean) this.#decide(NO_BALLOT, EMPTY_BYTES);
     else this.#prepare();
   }
 
-  /** `ballot`: promised to this member by a majority; none: it has only looked. */
-  #decideOn(base: Bytes | null, ballot: Ballot, flags: number): void {
+  /** `ballot`: promised to this member by a majority; none: it has only looked, and does not know the outcomes. */
+  #decide(ballot: Ballot, outcomes: Bytes): void {
     // The client of a request that timed out was told that nothing was written, or that it is not known.
     this.jobs = this.jobs.filter(({ isDone }) => !isDone);
     if (this.jobs.length === 0) {
       this.#refuse("TIMEOUT", "");
       return;
     }
-    const decided = this.decided(base);
-    const isWriting = decided.writes.length > 0;
-    // Completing another member's proposal adds no origin of this one.
-    const { origins } = this.#phase === "opening" ? this.#proposer : this.#promises;
-    const isUnprepared = (flags & ACCEPT_UNPREPARED) !== 0;
-    const attempt = { ...decided, origin: ballot, origins: withOrigin(origins, ballot), isUnprepared };
-    // An attempt may still be accepted at a replica that was not asked: only what is chosen above it forbids that it is finished.
-    const isSettled = this.#phase !== "opening" && this.#promises.isClean && this.#attempts.isEmpty;
-    if (decided.verdicts.length < this.jobs.length) this.#postpone(decided);
-    else if (isWriting && !isBallot(ballot)) this.#prepare();
-    else if (isWriting) this.#propose(attempt, ballot, flags);
-    else if (isSettled && !this.isFirm(base, decided.nowMs)) this.#open();
-    else if (isSettled) this.#answer(attempt);
-    else if (this.#phase === "opening") this.#look();
-    else if (base === null)
-      this.#refuse("UNKNOWN", "an earlier proposal was lost (outcome unknown); read the key before retrying");
-    else this.#propose(attempt, ballot, flags);
+    const base = this.#promises.base();
+    const plan = this.decided(base, outcomes);
+    if (plan.verdicts.length < this.jobs.length) this.#postpone(plan);
+    else if (!this.isFirm(base, plan.nowMs)) this.#open();
+    else if (!plan.needsRound && this.#promises.isClean) this.#answer(plan);
+    else if (isBallot(ballot)) this.#propose(plan, ballot);
+    else this.#prepare();
   }
 
-  /** Clocks ran out: those that could not be decided go back, unless an attempt may yet answer them; or all wait. */
-  #postpone({ verdicts, record }: Decided): void {
+  /** Clocks ran out: those that could not be decided go back, unless a proposal may yet answer them; or all wait. */
+  #postpone({ verdicts, record }: Plan): void {
     const { clock, minter } = this.parts;
-    if (clock.tooFarAhead(contextMaxClock(contextOf(record)))) {
+    if (clock.tooFarAhead(latestClock(record))) {
       this.#refuse("CLOCK", "");
       return;
     }
-    if (this.#attempts.isEmpty)
-      this.#proposer.queue.unshift(...this.jobs.splice(Math.max(1, verdicts.length)));
+    if (!this.#hasProposed) this.#proposer.queue.unshift(...this.jobs.splice(Math.max(1, verdicts.length)));
     this.#rest();
     minter.wait(this);
   }
 
-  #onPromised(): void {
-    const finding = this.#attempts.findingOf(this.#promises);
-    // Where all others have promised, a corrupt acceptor may accept: nothing lower is chosen without one of them.
-    const flags = this.poll.lastCorrupt === 0 ? 0 : ACCEPT_REPAIRS;
-    if (finding.kind === "blind")
-      this.#refuse(
-        "UNKNOWN",
-        "a plain write may have raced with this conditional write (outcome unknown); read the key before retrying",
-      );
-    else if (finding.kind === "finish") this.#propose(finding.attempt, this.#ballot, flags);
-    else this.#decideOn(finding.base, this.#ballot, flags);
+  /** Outcomes of a key that is not there are proposed with a tombstone, so that the acceptors' rows are forgotten with it. */
+  #tombstone({ nowMs }: Plan): Bytes | null {
+    const { placement, minter, topology } = this.parts;
+    const clock = minter.mint(0);
+    const { run } = placement.decisionOf(namespaceOfRecordKey(this.where.storageKey));
+    const base = { clock: 0, member: 0, region: sharedRunOf(topology) };
+    const version = {
+      dot: casDot(clock, run),
+      kind: "tombstone",
+      expiryMs: 0,
+      value: EMPTY_BYTES,
+      base,
+    } as const;
+    return clock === 0 ? null : (writeOver(null, EMPTY_BYTES, version, nowMs)?.record ?? null);
   }
 
-  #propose(attempt: Attempt, ballot: Ballot, flags: number): void {
-    const { record } = attempt;
-    assert(record !== null && isBallot(ballot), "a proposal has a record and a ballot");
-    this.#attempt = attempt;
-    if (attempt.writes.length > 0) this.#attempts.add(attempt);
-    for (const [i, job] of attempt.jobs.entries())
-      if ((attempt.verdicts[i]?.written ?? null) !== null) job.isProposed = true;
-    const corrupt = this.poll.lastCorrupt;
+  #propose(plan: Plan, ballot: Ballot): void {
+    const record = plan.record ?? this.#tombstone(plan);
+    if (record === null) {
+      this.#postpone(plan);
+      return;
+    }
+    const outcomes = plan.outcomes.encode();
+    this.#proposed = { plan, record, outcomes };
+    for (const [i, verdict] of plan.verdicts.entries())
+      if (plan.jobs[i]?.isRead === false) plan.jobs[i].proposed.push(verdict);
+    // Where all others have promised, a corrupt acceptor may accept: nothing lower is chosen without one of them.
+    const corrupt = this.#phase === "preparing" ? this.poll.lastCorrupt : 0;
+    this.#proposer.forget();
     this.#enter("accepting");
     this.#ballot = ballot;
     const minted = this.parts.minter.mint(ballot.clock);
     this.#next = minted === 0 ? NO_BALLOT : this.ballotAt(minted);
-    const proposal = { ballot, origins: attempt.origins, next: this.#next, record };
+    const proposal = { ballot, outcomes, next: this.#next, record };
     this.#ask(() => {
       for (const replica of this.where.replicas) {
-        const bits = replica === corrupt ? flags : flags & ~ACCEPT_REPAIRS;
+        const bits = replica === corrupt ? ACCEPT_REPAIRS : 0;
         this.poll.ask(replica);
         if (!this.#acceptors.accept(replica, this.deadline, bits, proposal))
           this.#fail(replica, "QUORUM", NO_BALLOT);
@@ -383,48 +364,44 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
   /** No majority can be had any more. */
   #onRefused(): void {
     this.#proposer.forget();
-    if (this.#phase === "accepting" && this.#attempt !== null && !this.#isUnsure)
-      this.#attempts.refuse(this.#attempt);
-    if (this.#isStale && !this.#isRetried) this.#open();
-    else if (this.#isRetried || this.#isStale || !this.#attempts.isEmpty) this.#rest();
+    if (this.#isContested || this.#hasProposed) this.#rest();
     else this.#refuse(this.#refusal, "");
   }
 
   /** Backs off, longer each time. */
   #rest(): void {
+    const failures = this.#isContested ? this.#failures - 1 : this.#failures++;
     this.#enter("resting");
-    this.parts.timers.after(this, this.restMs(this.#failures++));
+    this.parts.timers.after(this, this.restMs(failures));
   }
 
   #fail(replica: MemberId, code: OutcomeCode, promised: Ballot): void {
     this.poll.onBad(replica, code === "CORRUPT");
     if (compareBallots(promised, this.#outbid) > 0) this.#outbid = promised;
-    if (code === "CONFLICT" || code === "EPOCH") this.#isRetried = true;
-    if (code === "EPOCH") this.#isUnsure = true;
-    if (code === "CONDITION") this.#isStale = true;
+    if ((code === "CONFLICT" || code === "EPOCH") && !this.#isContested) {
+      // The other acceptors may still make a majority. One of them may hang, though, so they get as long as a backoff takes.
+      this.#isContested = true;
+      this.watch(this.restMs(this.#failures++));
+    }
     // An unreachable replica says less than one that refused.
-    if (code !== "CONFLICT" && code !== "CONDITION" && code !== "QUORUM") this.#refusal = code;
+    if (code !== "CONFLICT" && code !== "QUORUM") this.#refusal = code;
   }
 
   /** It may have heard the question, and will not be heard. */
   #lose(peer: MemberId): void {
-    if (!this.poll.isAwaited(peer)) return;
-    this.#isUnsure = true;
-    this.#fail(peer, "QUORUM", NO_BALLOT);
+    if (this.poll.isAwaited(peer)) this.#fail(peer, "QUORUM", NO_BALLOT);
   }
 
   #commit(): void {
-    const attempt = this.#attempt;
-    assert(attempt !== null && this.poll.isReached, "a majority has chosen something");
+    assert(this.#proposed !== null && this.poll.isReached, "a majority has chosen something");
     this.#enter("committing");
-    this.#sendCommit(attempt.writes);
+    this.#sendCommit(writesOf(this.#proposed.plan));
   }
 
   /** `writes`: what they replace is still to be noted in the ledger. */
   #sendCommit(writes: readonly Written[]): void {
-    const attempt = this.#attempt;
-    const record = attempt?.record ?? null;
-    assert(attempt !== null && record !== null, "what is committed was proposed");
+    assert(this.#proposed !== null, "what is committed was proposed");
+    const { record } = this.#proposed;
     const commit = new Commit(this.parts, this.where);
     this.#committing = commit;
     this.parts.regions.owe(this.where.storageKey, null);
@@ -433,14 +410,13 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
   }
 
   #settleCommit(): void {
-    const attempt = this.#attempt;
+    const proposed = this.#proposed;
     const state = this.#committing?.state ?? "pending";
-    if (attempt === null || state === "pending") return;
+    if (proposed === null || state === "pending") return;
     if (state === "reached") {
       this.#proposer.ballot = this.#next;
-      this.#proposer.head = copyBytes(headBytes(attempt.record));
-      this.#proposer.origins = attempt.origins;
-      this.#answer(attempt);
+      this.#proposer.outcomes = proposed.outcomes;
+      this.#answer(proposed.plan);
     } else
       this.#refuse(
         "UNKNOWN",
@@ -448,8 +424,8 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
       );
   }
 
-  #answer(attempt: Attempt): void {
-    answerAll(this.parts, attempt, this.#endCommit());
+  #answer(plan: Plan): void {
+    answerAll(this.parts, plan, this.#endCommit());
     this.#begin();
   }
 
@@ -473,9 +449,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
   #enter(phase: Phase): void {
     if (!COMES_AFTER[phase].includes(this.#phase)) unreachable(`${phase} does not come after ${this.#phase}`);
     this.#phase = phase;
-    this.#isStale = false;
-    this.#isRetried = false;
-    this.#isUnsure = false;
+    this.#isContested = false;
     this.#refusal = "QUORUM";
     this.beginPhase();
   }

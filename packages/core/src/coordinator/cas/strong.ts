@@ -1,17 +1,36 @@
 /** Turns plain requests into conditional writes and serial reads, for namespaces with the policy `strong`. */
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { latin1Encode } from "../../base/utf8.ts";
+import type { MemberId } from "../../model/member.ts";
+import type { ConditionalOutcome } from "../../wire/messages.ts";
+import type { WriteHandler } from "../write/write-end.ts";
+import type { ConditionalEndHandler } from "./conditional-job.ts";
 import type { ConditionalRequest, ConditionalResult, ConditionalHandler } from "../request/conditional.ts";
-import type { GetRequest, GetResult, GetHandler, PutRequest, PutHandler } from "../request/request.ts";
+import type { GetRequest, GetResult, GetHandler, PutRequest } from "../request/request.ts";
 import type { Refusal } from "../operation/request-checks.ts";
 
 export function serialRead({ namespace, key, timeoutMs }: GetRequest): ConditionalRequest {
   return { ...NOTHING, namespace, key, timeoutMs, want: "record" };
 }
 
-/** With a context it succeeds when nothing has changed since. */
+/** With a context it succeeds when nothing has changed since. An `expire` returns the value. */
 export function conditionalPut(request: PutRequest): ConditionalRequest {
   const { namespace, key, value, kind, context, expiryMs, wantReceipt, timeoutMs } = request;
+  const expiry = expiryMs === 0 ? "clear" : "at";
+  if (kind === "expire") {
+    const condition = expiryMs === 0 ? "has-expiry" : "present";
+    return {
+      ...NOTHING,
+      namespace,
+      key,
+      condition,
+      change: "touch",
+      expiry,
+      expiryMs,
+      want: "before",
+      timeoutMs,
+    };
+  }
   return {
     ...NOTHING,
     namespace,
@@ -20,7 +39,7 @@ export function conditionalPut(request: PutRequest): ConditionalRequest {
     operand: context === null ? EMPTY_BYTES : latin1Encode(context),
     change: kind,
     value: kind === "put" ? value : EMPTY_BYTES,
-    expiry: expiryMs === 0 ? "clear" : "at",
+    expiry,
     expiryMs,
     wantReceipt,
     timeoutMs,
@@ -53,14 +72,21 @@ export class SerialGet implements ConditionalHandler {
   }
 }
 
-export class ConditionalPut implements ConditionalHandler {
-  readonly #handler: PutHandler;
+export class ConditionalPut implements ConditionalEndHandler {
+  readonly #isExpire: boolean;
+  readonly #handler: WriteHandler;
 
-  constructor(handler: PutHandler) {
+  constructor({ kind }: PutRequest, handler: WriteHandler) {
+    this.#isExpire = kind === "expire";
     this.#handler = handler;
   }
 
-  onConditional(tag: number, { code, text, existed, receipt }: ConditionalResult): void {
-    this.#handler.onPut(tag, { code: code === "CONDITION" ? "CONFLICT" : code, text, existed, receipt });
+  onConditionalEnd({ code, text, existed, bytes, receipt }: ConditionalOutcome, coordinator: MemberId): void {
+    const end = { code, text, existed, value: bytes, coordinator, written: receipt };
+    if (code !== "CONDITION") this.#handler.onWriteEnd(end);
+    else
+      this.#handler.onWriteEnd(
+        this.#isExpire ? { ...end, code: "OK", existed: false } : { ...end, code: "CONFLICT" },
+      );
   }
 }

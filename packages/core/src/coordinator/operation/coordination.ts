@@ -18,6 +18,7 @@ import type { CasAcceptor } from "../../replica/cas-acceptor.ts";
 import type { Minter } from "../../replica/minter.ts";
 import { Operation, type OperationParts } from "../../replica/operation.ts";
 import type { Peers } from "../../replica/peers.ts";
+import type { Probes } from "../../replica/probes.ts";
 import type { RegionKeeper } from "../../replica/region-keeper.ts";
 import type { RecordRepairer, Storable } from "../../replica/record-merge.ts";
 import type { ScanServer, SlotContents } from "../../replica/scan-server.ts";
@@ -48,6 +49,7 @@ export interface CoordinatorParts extends OperationParts {
   readonly storage: Storage;
   readonly store: RecordStore;
   readonly peers: Peers;
+  readonly probes: Probes;
   readonly repairer: RecordRepairer;
   readonly repairs: ReadRepairer;
   readonly budget: Budget;

@@ -13,6 +13,7 @@ import type { Epoch, RegionId } from "../../model/topology.ts";
 import { replicasNeeded } from "../../quorum/needed.ts";
 import { ReadQuorum } from "../../quorum/read-quorum.ts";
 import { laneFor } from "../../replica/peers.ts";
+import { WATCH_AFTER_MS } from "../../replica/probes.ts";
 import { slotOfRecordKey } from "../../storage/keyspace.ts";
 import type { KeyEntry, RecordHandler } from "../../storage/records/key-entry.ts";
 import type { Version } from "../../version/dot.ts";
@@ -28,6 +29,8 @@ import type { GetRequest, GetResult, GetHandler } from "../request/request.ts";
 const REPEATS_MAX = 2;
 /** After so many times `readHedgeMs`, or half of its time, a read asks all replicas, however many others have. */
 const OVERDUE_HEDGES = 4;
+/** Puts a slow peer behind all others. */
+const SLOW_PENALTY_MS = 10_000;
 
 export class GetOperation
   extends CoordinatorOperation
@@ -123,6 +126,11 @@ export class GetOperation
     return this.#record;
   }
 
+  /** The replicas that answered do not all hold the same record. */
+  get isDivergent(): boolean {
+    return this.#divergent;
+  }
+
   start(): void {
     assert(this.id === 0 && !this.#done, "a read is started once");
     const candidates = this.#candidates();
@@ -131,7 +139,8 @@ export class GetOperation
       return;
     }
     this.register();
-    this.parts.timers.at(this, Math.min(this.#startMs + this.#hedgeMs, this.#deadlineMs));
+    const firstMs = this.#region === null ? Math.min(this.#hedgeMs, WATCH_AFTER_MS) : this.#hedgeMs;
+    this.parts.timers.at(this, Math.min(this.#startMs + firstMs, this.#deadlineMs));
     this.#starting = true;
     for (let i = 0; i < this.r; i++) this.#ask(candidates[i] ?? 0, i === 0 && !this.#request.headOnly);
     this.#starting = false;
@@ -156,13 +165,32 @@ export class GetOperation
       this.#finish("TIMEOUT", `${this.#shortfall()} within ${this.#request.timeoutMs} ms`);
       return;
     }
+    const { self, limits, timers, probes } = this.parts;
+    for (const [position, replica] of this.#replicas.entries())
+      if (replica !== self && !this.#isLate && this.#isAwaited(position)) probes.watch(replica);
+    if (!this.#hasWaited && !this.#isLate && nowMs < this.#startMs + this.#hedgeMs) {
+      timers.at(this, Math.min(this.#startMs + this.#hedgeMs, this.#deadlineMs));
+      return;
+    }
     // A replica is slow. Ask all others, now and again later: another may become slow between head and values.
-    const { limits, timers } = this.parts;
     const overdueMs =
       this.#startMs + Math.min(OVERDUE_HEDGES * limits.readHedgeMs, this.#request.timeoutMs / 2);
     if (!this.#isLate) this.#tryHedge(nowMs >= overdueMs);
     this.#hedgeMs *= 2;
     timers.at(this, Math.min(nowMs + this.#hedgeMs, this.#isLate ? this.#deadlineMs : overdueMs));
+    this.#askAgain();
+  }
+
+  /** A slow peer frees every read that waits for it, whatever is left of the budget for hedges. */
+  override onPeerSlow(peer: MemberId): void {
+    const position = this.#replicas.indexOf(peer);
+    if (this.#done || this.#isLate || position < 0 || !this.#isAwaited(position)) return;
+    this.#isLate = true;
+    this.parts.counters.hedgedReads++;
+    this.#askAgain();
+  }
+
+  #askAgain(): void {
     for (const position of this.#candidates()) {
       if (this.#done) break;
       const isFresh = this.#isLate && (this.#askedMask & (1 << position)) === 0;
@@ -265,9 +293,11 @@ export class GetOperation
   }
 
   #costOf(position: number): number {
-    const { self, peers, hedges } = this.parts;
+    const { self, peers, hedges, probes } = this.parts;
     const replica = this.#replicas[position] ?? 0;
-    return replica === self ? -1 : peers.roundTripMs(replica) + hedges.penaltyMs(replica, this.#startMs);
+    if (replica === self) return -1;
+    const penaltyMs = probes.isSlow(replica) ? SLOW_PENALTY_MS : hedges.penaltyMs(replica, this.#startMs);
+    return peers.roundTripMs(replica) + penaltyMs;
   }
 
   #ask(position: number, whole: boolean): void {

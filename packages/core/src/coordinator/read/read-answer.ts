@@ -2,7 +2,7 @@
 import { type Bytes, bytesEqual } from "../../base/bytes.ts";
 import { type TokenScope, encodeToken } from "../../version/context-token.ts";
 import type { Version } from "../../version/dot.ts";
-import { liveWinnerOf, seenOfWinner } from "../../version/last-writer.ts";
+import { liveWinnerOf, rankedVersions, seenOfWinner } from "../../version/last-writer.ts";
 import { isHeadOnly, newestLive, versionsOf } from "../../version/record.ts";
 import { seenOf } from "../../version/seen-context.ts";
 
@@ -13,7 +13,7 @@ export function liveVersionOf(record: Bytes | null, lww: boolean, nowMs: number)
 
 /** All versions, newest first. Those of equal kind, bytes and expiry show as one, unless only heads are at hand. */
 export function shownVersions(record: Bytes | null, lww: boolean): Version[] {
-  if (lww) return versionsOf(record).slice(-1);
+  if (lww) return rankedVersions(record).slice(-1);
   const headOnly = record !== null && isHeadOnly(record);
   const shown: Version[] = [];
   for (const version of versionsOf(record).toReversed()) {

@@ -4,9 +4,8 @@ import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Lane } from "../../ports/transport.ts";
 import { LocalMerge } from "../../replica/local-merge.ts";
-import { contextMaxClock } from "../../version/causal-context.ts";
 import { HLC_TICKS } from "../../version/hlc.ts";
-import { contextOf } from "../../version/record.ts";
+import { latestClock } from "../../version/record.ts";
 import { encodeReplicate } from "../../wire/encode.ts";
 import { type CoordinatorParts, CoordinatorOperation } from "../operation/coordination.ts";
 
@@ -45,7 +44,7 @@ export class ReplicaRepair extends CoordinatorOperation {
     this.register();
     parts.timers.after(this, timeoutMs);
     if (this.#replica === parts.self) {
-      if (!parts.clock.observe(contextMaxClock(contextOf(this.#record)))) this.#end("CLOCK");
+      if (!parts.clock.observe(latestClock(this.#record))) this.#end("CLOCK");
       else {
         const ended = (code: OutcomeCode): void => this.#end(code);
         new LocalMerge(parts, this.#key, this.#record, "fsync", deadline, ended).start();

@@ -10,7 +10,8 @@ import type { GetResult, Receipt } from "./request.ts";
  *
  * - `condition`: `none`; `absent`, `present`: no live value, or some; `context`: the key is what the token in `operand`
  *   says, no more and no less; `value`, `digest`: the one live value is `operand`, or has that digest (XXH3 in 16
- *   hexadecimal digits); `not-value`, `not-digest`: it is another one, or there is none.
+ *   hexadecimal digits); `not-value`, `not-digest`: it is another one, or there is none. `no-expiry`, `has-expiry`: of the
+ *   one live value; `expires-earlier`, `expires-later`: it has one, before or after `expiryMs`; `lives-longer`: later, or never.
  * - `change`: `none`; `put` of `value`; `delete`; `increment` of a whole number of 64 bits by the one in `value`;
  *   `increment-float`; `append` of `value`; `set-range`: `value` from `offset` on, zeros before; `touch`: the value stays
  *   and gets another time to live. What is built on a value that is not there begins with none; `touch` does nothing then.
@@ -18,6 +19,11 @@ import type { GetResult, Receipt } from "./request.ts";
  */
 export interface ConditionalRequest extends ForwardedConditional {
   readonly timeoutMs: number;
+  /**
+   * An earlier conditional write of the same key by the same client, which has not been answered. This one takes effect after it,
+   * and both can share a round. At most one request may follow another.
+   */
+  readonly follows?: ConditionalRequest | null;
 }
 
 export interface ConditionalHandler {

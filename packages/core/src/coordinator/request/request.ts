@@ -55,19 +55,14 @@ export interface GetResult {
 }
 
 export interface PutRequest {
-  readonly kind: "put" | "delete";
+  /** `expire` changes only the expiry of the live values, and takes no context. */
+  readonly kind: "put" | "delete" | "expire";
   readonly namespace: NamespaceId;
   readonly key: Bytes;
-  /** Ignored for a delete. */
+  /** Of a put. */
   readonly value: Bytes;
   /** A token from a read or a write: supersede exactly what it covers. Null: overwrite what is there. */
   readonly context: string | null;
-  /**
-   * With a context: write only if the coordinator holds nothing that it does not cover, else end in `CONFLICT`. Writes
-   * of a key go through one coordinator while it can be reached, so none slips between a read and such a write;
-   * beyond that, as in a partition, siblings are still possible.
-   */
-  readonly onlyIfSeen: boolean;
   /** Absolute, ms since 1970; 0: never. */
   readonly expiryMs: number;
   /** Replicas that must acknowledge (or fallbacks in place of some): 1 .. n, `QUORUM` or `ALL`. */
@@ -88,9 +83,11 @@ export interface PutHandler {
 export interface PutResult {
   readonly code: OutcomeCode;
   readonly text: string;
-  /** Whether a live value was there before, as far as the acknowledging replicas knew. */
+  /** Of `delete` and `expire`: a live value was there. An `expire` to "never" counts only a value that had an expiry. */
   readonly existed: boolean;
-  /** Present on success when asked for. Null after a delete that found nothing to remove. */
+  /** Of `expire`: the live value, if there was one. */
+  readonly value: Bytes | null;
+  /** Present on success when asked for. Null after `expire`, and after a delete that found nothing to remove. */
   readonly receipt: Receipt | null;
 }
 
@@ -136,7 +133,7 @@ export interface Explanation {
   readonly partition: number;
   readonly replicas: readonly MemberId[];
   readonly fallbacks: readonly MemberId[];
-  /** The member that would coordinate a write now; 0 when no replica can be reached. */
+  /** The first replica that can be reached, which proposes conditional writes unless it is slow; 0: none. */
   readonly coordinator: MemberId;
   readonly epoch: Epoch;
   readonly views: readonly ReplicaView[];

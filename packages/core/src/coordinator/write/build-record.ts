@@ -5,19 +5,18 @@ import type { Limits } from "../../config/limits.ts";
 import type { Durability } from "../../ports/storage.ts";
 import type { ConflictLedger } from "../../ledger/conflict-ledger.ts";
 import { contextUnion, contextUpTo, contextWith } from "../../version/causal-context.ts";
-import { type Version, sameDot } from "../../version/dot.ts";
-import { contextOf, encodeSingle, isHeadOnly, isLiveVersion, versionsOf } from "../../version/record.ts";
-import { contextCount, versionCount } from "../../version/record-layout.ts";
-import { coverOlder, writeWithContext } from "../../version/reconcile.ts";
+import type { Version } from "../../version/dot.ts";
 import {
-  type SeenContext,
-  hasSeen,
-  isAsSeen,
-  isBehind,
-  knowsSeen,
-  seenOf,
-  seenWith,
-} from "../../version/seen-context.ts";
+  contextOf,
+  encodeRecord,
+  encodeSingle,
+  isHeadOnly,
+  isLiveVersion,
+  versionsOf,
+} from "../../version/record.ts";
+import { contextCount, versionCount } from "../../version/record-layout.ts";
+import { writeWithContext } from "../../version/reconcile.ts";
+import { type SeenContext, hasSeen, seenOf, seenWith } from "../../version/seen-context.ts";
 
 interface Refusal {
   readonly code: OutcomeCode;
@@ -75,54 +74,24 @@ export class Written {
 
 /**
  * An overwrite: supersedes all that is held, and all that `extra` claims. Heads suffice, unless several live siblings
- * go, whose values are to be noted: then null. `before`: the overwrite as it was first minted, which is no sibling.
+ * go, whose values are to be noted: then null.
  */
-export function writeOver(
-  held: Bytes | null,
-  extra: Bytes,
-  version: Version,
-  nowMs: number,
-  before: Written | null,
-): Written | null {
-  const overwritten = severalLive(held, nowMs, before);
+export function writeOver(held: Bytes | null, extra: Bytes, version: Version, nowMs: number): Written | null {
+  const overwritten = severalLive(held, nowMs);
   if (overwritten.length > 0 && held !== null && isHeadOnly(held)) return null;
-  const { dot, kind, expiryMs, value } = version;
+  const { dot, kind, expiryMs, value, base } = version;
   const context = contextWith(contextUnion(contextOf(held), extra), dot.member, dot.start, dot.clock);
-  const tombstone = kind === "tombstone";
-  const record = encodeSingle(context, dot.member, dot.start, dot.clock, tombstone, expiryMs, value);
+  const record =
+    base === undefined
+      ? encodeSingle(context, dot.member, dot.start, dot.clock, kind === "tombstone", expiryMs, value)
+      : encodeRecord(context, [version]);
   return new Written(version, record, seenOf(record, nowMs), overwritten);
 }
 
-function severalLive(held: Bytes | null, nowMs: number, before: Written | null): Version[] {
+function severalLive(held: Bytes | null, nowMs: number): Version[] {
   if (held === null || versionCount(held) < 2) return [];
-  const own = before?.version.dot ?? null;
-  const live = versionsOf(held).filter(
-    (each) => (own === null || !sameDot(each.dot, own)) && isLiveVersion(each, nowMs),
-  );
+  const live = versionsOf(held).filter((each) => isLiveVersion(each, nowMs));
   return live.length < 2 ? [] : live;
-}
-
-/** When a write with a context is judged, and what may have been forgotten by then, a clock. */
-export interface SeenAt {
-  readonly nowMs: number;
-  readonly forgotten: number;
-}
-
-/** Why a write with a context cannot be built on what is held; null: it can. `only`: what was seen must be there still, alone. */
-export function seenRefusal(
-  held: Bytes | null,
-  seen: SeenContext,
-  only: boolean,
-  { nowMs, forgotten }: SeenAt,
-): Refusal | null {
-  const isChanged = only && !isAsSeen(versionsOf(held), seen, nowMs);
-  if (!knowsSeen(held, seen, forgotten) || (isChanged && isBehind(held, seen, nowMs, forgotten))) {
-    return {
-      code: "QUORUM",
-      text: "the context names a write that no replica within reach holds; read the key again",
-    };
-  }
-  return isChanged ? { code: "CONFLICT", text: "" } : null;
 }
 
 /** A write that supersedes exactly what was seen. Null when siblings stay and only their head is at hand. */
@@ -132,8 +101,8 @@ export function writeWith(held: Bytes | null, seen: SeenContext, version: Versio
   return new Written(version, writeWithContext(held, seen, version), seenWith(seen, version));
 }
 
-/** An overwrite that also covers what other replicas turned out to hold: the record that is held now, and older claims. */
-export function coverAlso(first: Written, held: Bytes, older: Bytes): Written {
-  const seen = { ...first.seen, claims: contextUnion(first.seen.claims, older) };
-  return new Written(first.version, coverOlder(held, older), seen);
+/** The same overwrite, with the claims on what other replicas turned out to hold. All of these are below its clock. */
+export function coverAlso({ version, record, seen }: Written, older: Bytes): Written {
+  const claims = contextUnion(contextOf(record), older);
+  return new Written(version, encodeRecord(claims, [version]), { ...seen, claims });
 }

@@ -38,8 +38,7 @@ export class Commit {
     replication.send({ id, deadline, overwrite: false, record });
     const ended = (code: OutcomeCode): void => {
       this.isStored = code === "OK";
-      if (this.isStored) replication.onStored(DURABLE);
-      else replication.onFailure(self);
+      replication.onAnswer(self, code, true);
       if (!this.#isTold) changed();
     };
     new LocalMerge(this.#parts, storageKey, record, DURABLE, deadline, ended).start();

@@ -5,11 +5,12 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Limits } from "../../config/limits.ts";
 import type { MemberId } from "../../model/member.ts";
+import type { Durability } from "../../ports/storage.ts";
 import type { HintKeeper } from "../../replica/hint-keeper.ts";
 import type { Minter } from "../../replica/minter.ts";
 import type { Peers } from "../../replica/peers.ts";
 import { LocalMerge } from "../../replica/local-merge.ts";
-import type { RecordRepairer, Storable } from "../../replica/record-merge.ts";
+import type { MergeParts, RecordRepairer, Storable } from "../../replica/record-merge.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { hintKey } from "../../storage/keyspace.ts";
 import type { RecordStore } from "../../storage/records/record-store.ts";
@@ -28,6 +29,8 @@ export interface LocalCopy {
   run(): number;
   /** A record with a dot of this run has been put. */
   onMinted(start: number): void;
+  /** Merges a record into the copy. `deadline`: a clock. `ended` is called once, possibly inside the call. */
+  merge(record: Bytes, durability: Durability, deadline: number, ended: (code: OutcomeCode) => void): void;
   /** A replica of the key may lack this record: it is to have it when it can be reached. */
   keepFor(replica: MemberId, record: Bytes, deadline: number): void;
 }
@@ -44,9 +47,10 @@ export interface CopyParts {
   readonly limits: Limits;
 }
 
-/** A fallback keeps it in place of the first replica that cannot be reached. */
-export function copyOf(parts: CopyParts, { storageKey, replicas }: WritePlace): LocalCopy {
+/** A fallback keeps it in place of the first replica that cannot be reached. Null: this member keeps nothing. */
+export function copyOf(parts: CopyParts, { storageKey, replicas, fallbacks }: WritePlace): LocalCopy | null {
   if (replicas.includes(parts.self)) return new ReplicaCopy(parts, storageKey);
+  if (fallbacks[0] !== parts.self) return null;
   const target = replicas.find((replica) => !parts.peers.reachable(replica)) ?? replicas[0] ?? 0;
   return new FallbackCopy(parts, target, storageKey);
 }
@@ -56,15 +60,13 @@ class ReplicaCopy implements LocalCopy {
   readonly store: RecordStore;
   readonly repairer: RecordRepairer;
   readonly target = 0;
-  readonly #minter: Minter;
-  readonly #hints: HintKeeper;
+  readonly #parts: CopyParts;
 
   constructor(parts: CopyParts, storageKey: Bytes) {
     this.key = storageKey;
     this.store = parts.store;
     this.repairer = parts.repairer;
-    this.#minter = parts.minter;
-    this.#hints = parts.hints;
+    this.#parts = parts;
   }
 
   room(): OutcomeCode {
@@ -72,15 +74,19 @@ class ReplicaCopy implements LocalCopy {
   }
 
   run(): number {
-    return this.#minter.actorStart;
+    return this.#parts.minter.actorStart;
   }
 
   onMinted(): void {
     // It is the run of all keys.
   }
 
+  merge(record: Bytes, durability: Durability, deadline: number, ended: (code: OutcomeCode) => void): void {
+    new LocalMerge(this.#parts, this.key, record, durability, deadline, ended).start();
+  }
+
   keepFor(replica: MemberId): void {
-    this.#hints.refer(replica, this.key);
+    this.#parts.hints.refer(replica, this.key);
   }
 }
 
@@ -115,17 +121,19 @@ class FallbackCopy implements LocalCopy {
     this.#parts.hints.setActor(this.key, start);
   }
 
+  merge(record: Bytes, durability: Durability, deadline: number, ended: (code: OutcomeCode) => void): void {
+    new LocalMerge(this.#mergeParts, this.key, record, durability, deadline, ended).start();
+  }
+
   keepFor(replica: MemberId, record: Bytes, deadline: number): void {
-    const { hints, storable, clock, limits } = this.#parts;
+    const { hints } = this.#parts;
     if (replica === this.target || hints.admits(replica, this.#storageKey, record.length) !== "OK") return;
-    const parts = { store: this.store, repairer: this.repairer, storable, clock, limits };
-    new LocalMerge(
-      parts,
-      hintKey("record", replica, this.#storageKey),
-      record,
-      "os",
-      deadline,
-      () => undefined,
-    ).start();
+    const key = hintKey("record", replica, this.#storageKey);
+    new LocalMerge(this.#mergeParts, key, record, "os", deadline, () => undefined).start();
+  }
+
+  get #mergeParts(): MergeParts {
+    const { storable, clock, limits } = this.#parts;
+    return { store: this.store, repairer: this.repairer, storable, clock, limits };
   }
 }

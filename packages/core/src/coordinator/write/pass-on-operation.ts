@@ -80,7 +80,7 @@ export class PassOnOperation extends CoordinatorOperation implements BudgetWaite
     const { members: replicas, extra } = parts.placement.electorateOfRecordKey(this.#key);
     const w = replicasNeeded(QUORUM, replicas.length, extra);
     this.#placed = parts.topology.epoch;
-    const place = { storageKey: this.#key, replicas, fallbacks: [], w, extra };
+    const place = { storageKey: this.#key, replicas, fallbacks: [], w, extra, epoch: this.#placed };
     const commit = new Commit(parts, place);
     this.#commit = commit;
     this.register();

@@ -1,138 +1,109 @@
 /**
- * One write at its coordinator: mints the dot, appends the record locally, sends it to the other replicas (and to
- * fallbacks if too many are away), and acknowledges when W members hold it.
+ * One put or delete at its coordinator: mints the dot once, and replicates the record (ADR 55).
  *
- * An overwrite (without a context) replaces what the coordinator and the acknowledging replicas hold. A replica that
- * holds something the new record does not cover reports it, and a second round covers that too. So a replica that was
- * away does not turn a plain SET into siblings.
+ * - After a clock round, an overwrite (a write without a context) is minted in the region's shared run, at any member. It is
+ *   acknowledged when W hold it and a majority has its clock, because the next clock round must find that clock.
+ * - A write with a context, or one for which no majority answered, is minted in this member's own run, on its own copy.
+ *
+ * Replicas report what they hold of other runs below an overwrite. If any of that would stay beside it, a second round sends the
+ * same dot with those claims. So a replica that was away does not turn a plain SET into siblings.
  */
-import { assert } from "../../base/assert.ts";
-import { type Bytes, EMPTY_BYTES, copyBytes } from "../../base/bytes.ts";
+import { type Bytes, EMPTY_BYTES, bytesEqual, copyBytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
-import type { Durability } from "../../ports/storage.ts";
 import { QUORUM, replicasNeeded } from "../../quorum/needed.ts";
-import type { Epoch } from "../../model/topology.ts";
 import type { MintWaiter } from "../../replica/minter.ts";
+import type { ProbeWaiter } from "../../replica/probes.ts";
 import type { Resumable } from "../../replica/record-merge.ts";
-import { slotOfRecordKey } from "../../storage/keyspace.ts";
 import type { KeyEntry, RecordHandler } from "../../storage/records/key-entry.ts";
-import { contextMaxClock, contextUnion, contextUpTo, isContext } from "../../version/causal-context.ts";
-import type { Version } from "../../version/dot.ts";
-import { contextOf, hasLive, isHeadOnly } from "../../version/record.ts";
+import { sharedRunOf } from "../../topology/namespace-regions.ts";
+import { contextMaxClock, contextUnion, isContext } from "../../version/causal-context.ts";
+import { type Dot, type Version, sharedDot } from "../../version/dot.ts";
 import { HLC_TICKS } from "../../version/hlc.ts";
-import { hasDot, mergeRecords } from "../../version/reconcile.ts";
-import { type SeenContext, isBehind, knowsSeen, seenMaxClock } from "../../version/seen-context.ts";
-import { type SeenAt, type Written, coverAlso, seenRefusal, writeOver, writeWith } from "./build-record.ts";
-import { GetOperation } from "../read/get-operation.ts";
-import { type CoordinatorParts, CoordinatorOperation } from "../operation/coordination.ts";
-import { STALLED } from "../operation/request-checks.ts";
-import { type LocalCopy, copyOf } from "./local-copy.ts";
-import { Replication } from "./replication.ts";
-import type { WritePlace } from "./write-place.ts";
+import { hasLive, latestClock } from "../../version/record.ts";
+import { mergeRecords } from "../../version/reconcile.ts";
+import { type SeenContext, knowsSeen, seenMaxClock } from "../../version/seen-context.ts";
 import type { RemoteReceipt } from "../../wire/messages.ts";
-import type { GetResult, GetHandler, PutRequest } from "../request/request.ts";
-import { watchStragglers } from "./straggler-watch.ts";
+import type { CoordinatorParts } from "../operation/coordination.ts";
+import { GetOperation } from "../read/get-operation.ts";
+import type { GetHandler, GetResult, PutRequest } from "../request/request.ts";
+import { type Written, coverAlso, writeOver, writeWith } from "./build-record.ts";
+import { ReplicatedWrite, type WriteFacts } from "./replicated-write.ts";
 import { LOST, NO_ROOM, STILL_CORRUPT, type WriteHandler, receiptFor } from "./write-end.ts";
+import type { WritePlace } from "./write-place.ts";
 
-/** The round of the write itself; later ones cover what other replicas held. Also the tags of what the store answers. */
-const FIRST = 0;
+/** A write whose clock round is over. */
+export interface ReadyWrite {
+  readonly request: PutRequest;
+  /** What the author has seen; null: an overwrite. */
+  readonly seen: SeenContext | null;
+  readonly place: WritePlace;
+  /** It is minted in the shared run. */
+  readonly isShared: boolean;
+  /** What the read before a delete has found: whether there was a live value, and claims to be added. Null: there was no read. */
+  readonly found: { readonly isLive: boolean; readonly claims: Bytes } | null;
+  /** An instant of the timers. */
+  readonly deadlineMs: number;
+  readonly handler: WriteHandler;
+}
 
 export class PutOperation
-  extends CoordinatorOperation
-  implements RecordHandler, MintWaiter, Resumable, GetHandler
+  extends ReplicatedWrite
+  implements RecordHandler, MintWaiter, Resumable, GetHandler, ProbeWaiter
 {
-  readonly #request: PutRequest;
-  /** What the author has seen; null: overwrite. */
-  readonly #seen: SeenContext | null;
-  #place: WritePlace;
-  /** The epoch by which it goes there. */
-  #placed: Epoch;
-  #copy: LocalCopy;
-  readonly #handler: WriteHandler;
-  readonly #deadlineMs: number;
+  readonly #write: ReadyWrite;
   /** Clocks of the writes that this one replaces before they are stored: as many as there are. */
   readonly #replaced: number[];
-  #replication: Replication;
-  #round = FIRST;
   /** Whether the values of what is held are needed. */
   #whole = false;
-  /** For an overwrite: claims beyond what this coordinator holds. */
-  #extra: Bytes = EMPTY_BYTES;
-  /** Other replicas were asked what they hold; `#found` is that, when values are needed. */
-  #looked = false;
-  /** Every replica has said what it knows. */
-  #hasAskedAll = false;
+  /** For a context with dots that are not known here: how many replicas have said what they hold, and the merge of that. */
+  #lookedAt = 0;
   #found: Bytes | null = null;
+  #isLooking = false;
   #written: Written | null = null;
-  /** As it was minted first. */
-  #first: Written | null = null;
-  /** The coordinator's own copy of that; null: not on disk yet. */
-  #stored: Durability | null = null;
-  #existed = false;
-  /** A round is done, and the next not yet begun. */
-  #between = false;
+  /** The claims that members have reported, joined; null: none has answered yet. */
+  #reported: Bytes | null = null;
+  #needsCover = false;
+  #isCovering = false;
+  /** Replicas that have the clock of the write for good, as their answers to probes say; null: none was asked. */
+  #clockHolders: MemberId[] | null = null;
+  #existed: boolean;
   /** The finding of corruption at which no other replica had a sound copy of what is to be overwritten; 0: none. */
   #lost = 0;
   /** A corrupt record is being replaced, or that was tried. */
   #awaitsRepair = false;
   #repaired = false;
-  #done = false;
 
-  /**
-   * `deadlineMs` is an instant of the timers. `replaces`: so many writes that waited with this one. `placed`: the epoch by
-   * which the place was found.
-   */
-  constructor(
-    parts: CoordinatorParts,
-    request: PutRequest,
-    seen: SeenContext | null,
-    place: WritePlace,
-    deadlineMs: number,
-    handler: WriteHandler,
-    replaces = 0,
-    placed = parts.topology.epoch,
-  ) {
-    super(parts);
+  /** `replaces`: so many writes that waited with this one. */
+  constructor(parts: CoordinatorParts, write: ReadyWrite, replaces = 0) {
+    super(parts, write.request, write.place, write.deadlineMs, write.handler);
+    this.#write = write;
+    this.#existed = write.found?.isLive ?? false;
     this.#replaced = replaces === 0 ? [] : new Array<number>(replaces).fill(0);
-    this.#request = request;
-    this.#seen = seen;
-    this.#place = place;
-    this.#placed = placed;
-    this.#handler = handler;
-    this.#deadlineMs = deadlineMs;
-    this.#copy = copyOf(parts, place);
-    this.#replication = new Replication(parts, place, this.#copy, request.durability);
   }
 
-  start(): void {
-    assert(this.id === 0 && !this.#done, "a write is started once");
-    // Its partition may have moved while it waited, or its region leaves.
-    if (this.#placed < this.parts.topology.epoch) this.onTopology();
-    if (this.parts.disk.isStalled) this.onDiskStalled();
-    if (this.#done) return;
-    const { reachable } = this.#replication;
-    if (reachable < this.#place.w) {
-      this.#refuse("QUORUM", `only ${reachable} of the ${this.#replication.asked} can be reached`);
-      return;
-    }
-    const room = this.#copy.room(this.#request.value.length);
-    if (room !== "OK") {
-      this.#refuse(room, NO_ROOM);
-      return;
-    }
-    this.register();
-    this.parts.timers.at(this, this.#deadlineMs);
-    this.#again(false);
+  protected override prepare(): void {
+    const { copy } = this;
+    const { request, seen, isShared } = this.#write;
+    if (this.isDone || this.record !== null || this.#isLooking) return;
+    const room = copy?.room(request.value.length) ?? "OK";
+    if (room !== "OK") this.refuse(room, NO_ROOM);
+    // What an author has not seen must not go with a record that leaves before its entry in the ledger is durable.
+    else if (copy !== null) copy.store.withEntry(copy.key, this.#whole, this, this.round, seen !== null);
+    else if (!isShared) this.refuse("EPOCH", "the key has moved to other members; retry");
+    else if (this.isOverdue) this.onTimer();
+    else this.#mintOn(null, null);
   }
 
-  onEntry(tag: number, entry: KeyEntry): void {
-    if (this.#done || tag !== this.#round) return;
-    // After a pause the timer may not have fired yet. Written now, it could undo what its author wrote since.
-    if (this.parts.timers.nowMs() >= this.#deadlineMs) this.#expire();
+  onMintable(): void {
+    this.prepare();
+  }
+
+  onEntry(round: number, entry: KeyEntry): void {
+    if (this.isDone || this.record !== null || round !== this.round) return;
+    if (this.isOverdue) this.onTimer();
     else if (entry.corrupt) this.#onCorrupt(entry);
-    else if (this.#round > FIRST) this.#coverAgain(entry);
-    else this.#write(entry);
+    else this.#build(entry);
   }
 
   /** The attempt to replace a corrupt record has ended. */
@@ -140,378 +111,223 @@ export class PutOperation
     this.#awaitsRepair = false;
     this.#repaired = true;
     this.#lost = lost;
-    this.onMintable();
-  }
-
-  /** Start over from what is held now. */
-  onMintable(): void {
-    if (!this.#done) this.#again(this.#whole);
-  }
-
-  onCommitted(tag: number, durability: Durability): void {
-    if (this.#done || tag !== this.#round) return;
-    assert(this.#written !== null && !this.#between, "only what this round has written is committed");
-    this.#stored = durability;
-    this.#replication.onStored(durability);
-    this.#settle();
-  }
-
-  override onReplicated(
-    peer: MemberId,
-    code: OutcomeCode,
-    fsynced: boolean,
-    existed: boolean,
-    context: Bytes,
-  ): void {
-    // `EPOCH`: this member's topology is behind. It learns the next one, and sends the write there.
-    if (this.#between || this.#done || code === "EPOCH") return;
-    if (!this.#isBelievable(context)) this.#replication.onFailure(peer);
-    else if (this.#replication.onAnswer(peer, code, fsynced)) {
-      // What is there in later rounds is this very write.
-      if (this.#round === FIRST && existed) this.#existed = true;
-      if (context.length > 0) this.#extra = contextUnion(this.#extra, copyBytes(context));
-    }
-    this.#settle();
-  }
-
-  override onPeerDown(peer: MemberId): void {
-    if (this.#written === null || this.#between) return;
-    this.#replication.onFailure(peer);
-    this.#settle();
-  }
-
-  override onBulkDown(peer: MemberId): void {
-    if (this.#written === null || this.#between) return;
-    this.#replication.onBulkDown(peer);
-    this.#settle();
-  }
-
-  override onPeerForgot(peer: MemberId): void {
-    if (this.#written === null) return;
-    this.#replication.onForgotten(peer);
-    this.#settle();
-  }
-
-  /** A write that has been sent goes on: the other replicas can make its quorum. */
-  override onDiskStalled(): void {
-    if (this.#written === null) this.#finish(STALLED.code, STALLED.text, null);
-  }
-
-  override onPeerSilent(peer: MemberId): void {
-    if (this.#written === null || this.#between) return;
-    this.#replication.onSilent(peer);
-    this.#settle();
-  }
-
-  /** Acknowledgements of the replicas before count no more: others have compared themselves with these meanwhile. */
-  override onTopology(): void {
-    const { parts } = this;
-    const { storageKey } = this.#place;
-    const slot = slotOfRecordKey(storageKey);
-    if (this.#done || parts.placement.sinceOf(slot) <= this.#placed) return;
-    if (parts.placement.isHandedOver(this.#request.namespace)) {
-      // Members of other regions may have been compared with this one by then.
-      this.#refuse("LOADING", "this region hands its data over; ask a member of another one");
-      return;
-    }
-    const { members, extra } = parts.placement.electorateOf(this.#request.namespace, slot);
-    // What a fallback keeps in place of a replica is not among its records.
-    if (members.includes(parts.self) !== (this.#copy.target === 0)) return;
-    const w = replicasNeeded(this.#request.w, members.length, extra);
-    const fallbacks = this.#place.fallbacks.filter((fallback) => !members.includes(fallback));
-    this.#placed = parts.topology.epoch;
-    this.#place = { ...this.#place, replicas: members, fallbacks, w, extra };
-    this.#copy = copyOf(parts, this.#place);
-    this.#replication = new Replication(parts, this.#place, this.#copy, this.#request.durability);
-    if (this.#written !== null && !this.#between) this.#sendAgain(this.#written);
-  }
-
-  #sendAgain({ record }: Written): void {
-    this.register();
-    this.#replicate(record);
-    if (this.#stored !== null) this.#replication.onStored(this.#stored);
-    this.#settle();
+    this.prepare();
   }
 
   override onTimer(): void {
-    this.#expire();
-  }
-
-  #expire(): void {
-    assert(this.parts.timers.nowMs() >= this.#deadlineMs, "a write expires at its deadline, not before");
-    const within = `within ${Math.round(this.#request.timeoutMs)} ms`;
-    if (this.#written === null) {
-      if (this.#awaitsRepair) this.#refuse("CORRUPT", STILL_CORRUPT);
-      else this.#refuse("TIMEOUT", `the write could not begin ${within}`);
-      return;
-    }
-    const { count, asked } = this.#replication;
-    const text = `${count} of the ${asked} acknowledged ${within} (outcome unknown)`;
-    this.#finish("TIMEOUT", text, null);
-  }
-
-  /** The answer to a look at the other replicas before writing. */
-  onGet(_tag: number, result: GetResult): void {
-    if (this.#done || !(result instanceof GetOperation)) return;
-    if (result.code !== "OK") {
-      this.#refuse(result.code, result.text);
-      return;
-    }
-    if (this.#seen !== null) {
-      this.#hasAskedAll = result.answered.length >= this.#place.replicas.length;
-      this.#found = result.record;
-      this.#whole = true;
-    } else if (result.newestLive() === null) {
-      this.#finish("OK", "", null);
-      return;
-    } else {
-      this.#existed = true;
-      this.#extra = contextOf(result.record);
-    }
-    this.onMintable();
+    if (this.#awaitsRepair && this.record === null) this.refuse("CORRUPT", STILL_CORRUPT);
+    else super.onTimer();
   }
 
   #onCorrupt(entry: KeyEntry): void {
     // What was lost then need not be what is corrupt now.
     const isLost = entry.corruption === this.#lost;
-    if (!isLost && this.#repaired) this.#refuse("CORRUPT", STILL_CORRUPT);
+    if (!isLost && this.#repaired) this.refuse("CORRUPT", STILL_CORRUPT);
     else if (!isLost) {
       this.#awaitsRepair = true;
-      this.#copy.repairer.repair(entry, this);
-    } else if (this.#seen !== null || this.#round > FIRST) this.#refuse("CORRUPT", LOST);
+      this.copy?.repairer.repair(entry, this);
+    } else if (this.#write.seen !== null) this.refuse("CORRUPT", LOST);
     else if (this.parts.minter.beginActor() === 0) this.parts.minter.wait(this);
     else this.#mintOn(entry, null);
   }
 
-  /** A peer's bytes go into a record of ours, so they must be a context, and name no clock from the future. */
-  #isBelievable(context: Bytes): boolean {
-    return (
-      context.length === 0 || (isContext(context) && !this.parts.clock.tooFarAhead(contextMaxClock(context)))
-    );
+  #build(entry: KeyEntry): void {
+    const { request, seen, found } = this.#write;
+    const held = this.#found === null ? entry.latest : mergeRecords(entry.latest, this.#found);
+    if (found === null) this.#existed = hasLive(held, this.parts.clock.nowMs());
+    if (seen !== null && !knowsSeen(held, seen, this.#forgotten())) this.#look();
+    else if (request.kind === "delete" && seen === null && found === null && !this.#existed)
+      this.refuse(
+        "QUORUM",
+        "this member has no value of the key, and a majority of its replicas cannot be read",
+      );
+    else this.#mintOn(entry, held);
   }
 
-  #write(entry: KeyEntry): void {
-    const held = this.#found === null ? entry.latest : mergeRecords(entry.latest, this.#found);
-    const live = hasLive(held, this.parts.clock.nowMs());
-    if (!this.#looked && this.#mustLook(held, live)) {
-      this.#look();
-      return;
-    }
-    const refusal =
-      this.#seen === null ? null : seenRefusal(held, this.#seen, this.#request.onlyIfSeen, this.#seenAt());
-    if (refusal !== null) {
-      this.#refuse(refusal.code, refusal.text);
-      return;
-    }
-    if (live) this.#existed = true;
-    this.#mintOn(entry, held);
+  /** The clock before which a dot that no replica knows has been forgotten; 0: that cannot be said. */
+  #forgotten(): number {
+    const { clock, limits, topology, forgotten } = this.parts;
+    // A replica that was not asked may have it alone, and so may another region.
+    if (this.#lookedAt < this.where.replicas.length || (topology.regions ?? []).length > 0) return 0;
+    // A clock that leaps makes every write look old; only an order to forget removes one.
+    return Math.min(clock.reading() - limits.recordAgeMsMax * HLC_TICKS, forgotten());
   }
 
   /**
-   * Whether other replicas must be asked first. A delete of what is not here: they may hold it. A context that names dots
-   * which are not known here: only a record that has them can supersede them and nothing else. What is to be as it was seen,
-   * when less is here.
+   * Only a record that has the dots of a context can supersede them and nothing else. A majority is asked first, so that no slow
+   * replica is waited for. A dot may be at fewer replicas than that: then all are asked that can be reached.
    */
-  #mustLook(held: Bytes | null, live: boolean): boolean {
-    if (this.#seen !== null) {
-      const { onlyIfSeen } = this.#request;
-      const isStale = onlyIfSeen && isBehind(held, this.#seen, this.parts.clock.nowMs());
-      return isStale || !knowsSeen(held, this.#seen);
-    }
-    return this.#request.kind === "delete" && !live;
-  }
-
-  #seenAt(): SeenAt {
-    const { clock, limits, topology, forgotten } = this.parts;
-    // What no replica knows has been forgotten. One that was not asked may have it alone, and so may another region.
-    const isKnown = this.#hasAskedAll && (topology.regions ?? []).length === 0;
-    // A clock that leaps makes every write look old; only an order to forget removes one.
-    const old = Math.min(clock.reading() - limits.recordAgeMsMax * HLC_TICKS, forgotten());
-    return { nowMs: clock.nowMs(), forgotten: isKnown ? old : 0 };
-  }
-
   #look(): void {
-    this.#looked = true;
-    const { namespace, key } = this.#request;
-    const timeoutMs = Math.max(1, this.#deadlineMs - this.parts.timers.nowMs());
-    const headOnly = this.#seen === null;
-    // A dot may be at fewer replicas than a majority: ask all that can be reached.
-    const { storageKey, replicas, extra } = this.#place;
-    const reachable = headOnly ? 0 : this.#replication.reachableReplicas - extra;
-    const r = Math.max(replicasNeeded(QUORUM, replicas.length - extra), reachable);
-    const request = { namespace, key, r, headOnly, repair: "none", timeoutMs } as const;
+    const { storageKey, replicas, extra } = this.where;
+    const { reachableReplicas } = this.replication;
+    if (this.#lookedAt > 0 && this.#lookedAt >= reachableReplicas) {
+      this.refuse(
+        "QUORUM",
+        "the context names a write that no replica within reach holds; read the key again",
+      );
+      return;
+    }
+    const { namespace, key } = this.#write.request;
+    const timeoutMs = Math.max(1, this.deadlineMs - this.parts.timers.nowMs());
+    const r = this.#lookedAt === 0 ? QUORUM : Math.min(reachableReplicas, replicas.length) - extra;
+    const request = { namespace, key, r, headOnly: false, repair: "none", timeoutMs } as const;
+    this.#isLooking = true;
     new GetOperation(this.parts, request, storageKey, this, 0).start();
   }
 
-  #mintOn(entry: KeyEntry, held: Bytes | null): void {
-    const { parts } = this;
-    const given = this.#seen === null ? contextMaxClock(this.#extra) : seenMaxClock(this.#seen);
-    const floor = Math.max(contextMaxClock(contextOf(held)), given);
-    if (parts.clock.tooFarAhead(floor)) {
-      this.#refuse("CLOCK", "clocks differ by more than maxClockDriftMs; check time synchronisation");
+  onGet(_tag: number, result: GetResult): void {
+    this.#isLooking = false;
+    if (this.isDone || !(result instanceof GetOperation)) return;
+    if (result.code !== "OK") {
+      this.refuse(result.code, result.text);
       return;
     }
-    // A run begins before its first dot.
-    const start = this.#copy.run();
-    const clock = start === 0 ? 0 : this.#mint(floor);
-    if (clock === 0) {
+    this.#lookedAt = Math.max(this.#lookedAt + 1, result.answered.length);
+    this.#found = result.record;
+    this.#whole = true;
+    this.prepare();
+  }
+
+  /** `entry`: of the own copy; null: there is none. */
+  #mintOn(entry: KeyEntry | null, held: Bytes | null): void {
+    const { parts, copy } = this;
+    const { request, seen, found } = this.#write;
+    const claims = found?.claims ?? EMPTY_BYTES;
+    const floor = Math.max(latestClock(held), seen === null ? contextMaxClock(claims) : seenMaxClock(seen));
+    if (parts.clock.tooFarAhead(floor)) {
+      this.refuse("CLOCK", "clocks differ by more than maxClockDriftMs; check time synchronisation");
+      return;
+    }
+    const dot = this.#mint(floor);
+    if (dot === null) {
       parts.minter.wait(this);
       return;
     }
-    const tombstone = this.#request.kind === "delete";
+    const tombstone = request.kind === "delete";
     const version: Version = {
-      dot: { member: parts.self, start, clock },
+      dot,
       kind: tombstone ? "tombstone" : "value",
-      expiryMs: tombstone ? 0 : this.#request.expiryMs,
-      value: tombstone ? EMPTY_BYTES : this.#request.value,
+      expiryMs: tombstone ? 0 : request.expiryMs,
+      value: tombstone ? EMPTY_BYTES : request.value,
     };
     const written =
-      this.#seen === null
-        ? writeOver(held, this.#extra, version, parts.clock.nowMs(), this.#written)
-        : writeWith(held, this.#seen, version);
-    if (written !== null) this.#store(entry, written);
-    else this.#again(true);
+      seen === null ? writeOver(held, claims, version, parts.clock.nowMs()) : writeWith(held, seen, version);
+    const refusal = written?.beyond(parts.limits) ?? null;
+    if (written === null) {
+      // Nobody has seen this dot, so another one may be minted when the values are at hand.
+      this.#whole = true;
+      this.prepare();
+    } else if (refusal !== null) this.refuse(refusal.code, refusal.text);
+    else {
+      this.#written = written;
+      this.send(written.record, seen === null, entry !== null);
+      if (entry !== null && copy !== null) this.#store(entry, written);
+      if (this.where.w < this.#majority) this.#spreadClock();
+      this.settle();
+    }
   }
 
-  /** 0: as in `Minter.mint`. */
-  #mint(floor: number): number {
-    const { minter } = this.parts;
-    if (this.#first === null)
-      for (let at = 0; at < this.#replaced.length; at++) {
-        const clock = minter.mint(floor);
-        if (clock === 0) return 0;
-        this.#replaced[at] = clock;
-      }
-    return minter.mint(floor);
-  }
-
-  #again(whole: boolean): void {
-    assert(!this.#done, "a write that has ended reads nothing");
-    this.#whole = whole;
-    // What an author has not seen must not go with a record that leaves before its entry in the ledger is durable.
-    const settled = this.#seen !== null || this.#round > FIRST;
-    this.#copy.store.withEntry(this.#copy.key, whole, this, this.#round, settled);
+  /** Null: the ceiling of the clock must be raised first. */
+  #mint(floor: number): Dot | null {
+    const { minter, self, topology } = this.parts;
+    // A run begins before its first dot.
+    const start = this.#write.isShared ? 1 : (this.copy?.run() ?? 0);
+    if (start === 0) return null;
+    for (let at = 0; at < this.#replaced.length; at++) this.#replaced[at] = minter.mint(floor);
+    const clock = minter.mint(floor);
+    if (clock === 0) return null;
+    return this.#write.isShared
+      ? sharedDot(sharedRunOf(topology), self, clock)
+      : { member: self, start, clock };
   }
 
   #store(entry: KeyEntry, written: Written): void {
-    const refusal = written.beyond(this.parts.limits);
-    if (refusal !== null) {
-      this.#refuse(refusal.code, refusal.text);
-      return;
-    }
-    assert(!this.#done && (this.#written === null || this.#between), "each round writes once");
-    this.#written = written;
-    this.#first ??= written;
-    this.#stored = null;
-    this.#between = false;
-    this.#extra = EMPTY_BYTES;
-    // Replicas hear of it before our own append has ended: the disks work side by side.
-    this.#replicate(written.record);
-    written.note(this.parts.ledger, this.#place.storageKey, this.#request.durability);
-    const { store, target } = this.#copy;
-    // What a fallback keeps is owed by the replica that gets it.
-    if (target === 0) this.parts.regions.owe(this.#place.storageKey, this.#place.crossing ?? null);
-    if (entry.corrupt) store.replaceCorrupt(entry, written.record, this, this.#round);
-    else store.put(entry, written.record, this.#request.durability, this, this.#round);
-    this.#copy.onMinted(written.version.dot.start);
-    this.#settle();
-  }
-
-  #replicate(record: Bytes): void {
-    const deadline = this.deadlineClock(this.#deadlineMs - this.parts.timers.nowMs());
-    // Every round may be acknowledged by a member that no earlier one has heard; after one for each, that is enough.
-    const overwrite = this.#seen === null && this.#round < this.#replication.members;
-    this.#replication.send({ id: this.id, deadline, overwrite, record });
-  }
-
-  #settle(): void {
-    const written = this.#written;
-    if (this.#done || written === null || this.#between) return;
-    const { state } = this.#replication;
-    if (state === "reached") {
-      if (this.#extra.length > 0) this.#nextRound();
-      else this.#finish("OK", "", written);
-    } else if (state === "impossible") {
-      const { count, asked } = this.#replication;
-      this.#finish("UNKNOWN", `only ${count} of the ${asked} hold the write (outcome unknown)`, null);
-    }
-  }
-
-  #nextRound(): void {
-    assert(this.#seen === null, "a write with a context covers what its author has seen, in one round");
-    this.#round++;
-    this.#between = true;
-    this.#replication.nextRound();
-    this.parts.counters.secondRounds++;
-    this.register();
-    this.#again(this.#whole);
+    const { durability } = this.#write.request;
+    written.note(this.parts.ledger, this.where.storageKey, durability);
+    this.replication.onOwnAppend();
+    if (entry.corrupt) this.copy?.store.replaceCorrupt(entry, written.record, this, this.round);
+    else this.copy?.store.put(entry, written.record, durability, this, this.round);
+    if (!this.#write.isShared) this.copy?.onMinted(written.version.dot.start);
   }
 
   /**
-   * What other replicas held is older than this write, nearly always. Then the record just claims it as well. Above
-   * something newer it is minted once more: of two that found each other neither may remove the other.
+   * A second round is needed if a member holds an older version that stays, and also if the reports differ: a claim that one
+   * member has may cover a version that a third one still shows.
    */
-  #coverAgain(entry: KeyEntry): void {
-    const first = this.#written;
-    if (first === null) return;
-    const held = entry.latest;
-    const { dot } = first.version;
-    const isNewer = contextMaxClock(this.#extra) >= dot.clock;
-    // Under `lww` it may have lost here to what was found: then it goes on.
-    if (
-      isNewer &&
-      (hasDot(held, dot.member, dot.start, dot.clock) ||
-        this.parts.ledger.hasLost(this.#place.storageKey, dot, held))
-    ) {
-      this.#mintOn(entry, held);
+  protected override onHeld(_peer: MemberId, isSibling: boolean, claims: Bytes): void {
+    const clock = this.#written?.version.dot.clock ?? 0;
+    // A peer's bytes go into a record of ours, so they must be a context, and claim only what is older.
+    if (claims.length > 0 && !(isContext(claims) && contextMaxClock(claims) < clock)) return;
+    if (isSibling || (this.#reported !== null && !bytesEqual(this.#reported, claims)))
+      this.#needsCover = true;
+    this.#reported = contextUnion(
+      this.#reported ?? EMPTY_BYTES,
+      claims.length === 0 ? claims : copyBytes(claims),
+    );
+  }
+
+  protected override onReached(): void {
+    const written = this.#written;
+    if (written === null || !(this.#isCovering || this.#isClockKnown())) return;
+    if (!this.#needsCover || this.#isCovering) {
+      this.finish("OK", "");
       return;
     }
-    // What superseded it meanwhile is not for it to remove; what is older is, as the other may not have heard of it.
-    const older = contextUpTo(this.#extra, dot.clock - 1);
-    if (held === null || older.length === 0) {
-      this.#replication.takeAchieved();
-      this.#between = false;
-      this.#extra = EMPTY_BYTES;
-      // It may have been that of other replicas.
-      if (this.#replication.state === "pending") this.#sendAgain(first);
-      else this.#settle();
-    } else if (isHeadOnly(held)) this.#again(true);
-    else this.#store(entry, coverAlso(first, held, older));
+    this.#isCovering = true;
+    this.parts.counters.secondRounds++;
+    this.#written = coverAlso(written, this.#reported ?? EMPTY_BYTES);
+    this.send(this.#written.record, false);
   }
 
-  /** It goes no further. `text` says why; whether anything was written is added here. Empty: the text of the code. */
-  #refuse(code: OutcomeCode, text: string): void {
-    if (this.#written !== null) this.#finish("UNKNOWN", `${text} (outcome unknown)`, null);
-    else this.#finish(code, text === "" ? "" : `${text}; nothing was written`, null);
+  get #majority(): number {
+    return replicasNeeded(QUORUM, this.where.replicas.length, this.where.extra);
   }
 
-  #finish(code: OutcomeCode, text: string, written: Written | null): void {
-    if (this.#done) return;
-    const { w } = this.#place;
-    assert(written === null || this.#replication.count >= w, "an acknowledged write is held by w members");
-    assert(code === "OK" || written === null, "a failure has no receipt");
-    this.#done = true;
-    if (written !== null && this.#replication.hasAskedFallbacks && this.#replication.replicas.length < w) {
-      this.parts.counters.fallbackWrites++;
-      this.parts.hints.tellOfFallbackWrite();
-    }
-    const hears = !this.#between;
-    // What is still to be answered goes to a watch, and with it the id.
-    if (this.#written !== null && watchStragglers(this.parts, hears ? this.id : 0, this.#replication))
-      this.id = 0;
-    this.close(code, this.#request.timeoutMs, this.#deadlineMs);
-    const wantsReceipt = written !== null && this.#request.wantReceipt;
-    const receiptOf = (one: Parameters<typeof receiptFor>[2]): RemoteReceipt =>
-      receiptFor(this.parts, this.#request, one, this.#replication);
-    this.#handler.onWriteEnd({
-      code,
-      text,
-      existed: this.#existed,
-      coordinator: this.parts.self,
-      written: wantsReceipt ? receiptOf(written) : null,
-      ...(wantsReceipt && this.#replaced.length > 0
-        ? { replaced: this.#replaced.map((clock) => receiptOf((this.#first ?? written).replaced(clock))) }
-        : {}),
-    });
+  /**
+   * Whether a majority has the clock of a shared write. Otherwise a later write could be minted below it, and would be lost. Ends
+   * the write if that cannot be had.
+   */
+  #isClockKnown(): boolean {
+    if (!this.#write.isShared) return true;
+    if (!this.replication.hasAskedFallbacks && this.where.w >= this.#majority) return true;
+    const { self, peers } = this.parts;
+    const holders = [self, ...this.replication.replicas, ...this.#spreadClock()];
+    const { replicas } = this.where;
+    if (replicas.filter((replica) => holders.includes(replica)).length >= this.#majority) return true;
+    if (
+      replicas.filter((replica) => holders.includes(replica) || peers.linked(replica)).length < this.#majority
+    )
+      this.refuse("UNKNOWN", "the majority of the replicas was lost during the write");
+    return false;
+  }
+
+  /** Probes the replicas, once: the frames carry the clock, and are answered without waiting for a disk. */
+  #spreadClock(): readonly MemberId[] {
+    if (this.#clockHolders !== null || !this.#write.isShared) return this.#clockHolders ?? [];
+    const { self, peers, probes } = this.parts;
+    this.#clockHolders = [];
+    for (const replica of this.where.replicas)
+      if (replica !== self && peers.reachable(replica)) probes.ask(replica, this);
+    return this.#clockHolders;
+  }
+
+  /** A replica whose ceiling is lower raises it with the record, and then acknowledges that. */
+  onProbed(peer: MemberId, counts: boolean, ceiling: number): void {
+    const { peers, topology } = this.parts;
+    const clock = this.#written?.version.dot.clock ?? Infinity;
+    if (this.isDone || !counts || ceiling < clock || peers.frameEpoch > topology.epoch) return;
+    this.#clockHolders?.push(peer);
+    this.settle();
+  }
+
+  protected override factsOf(code: OutcomeCode): WriteFacts {
+    const { request } = this.#write;
+    const written = this.#written;
+    const existed = this.#existed;
+    if (code !== "OK" || written === null || !request.wantReceipt) return { existed, written: null };
+    const receiptOf = (one: Pick<Written, "version" | "seen">): RemoteReceipt =>
+      receiptFor(this.parts, request, one, this.replication);
+    const replaced = this.#replaced.map((clock) => receiptOf(written.replaced(clock)));
+    return { existed, written: receiptOf(written), replaced };
   }
 }

@@ -8,13 +8,14 @@
  */
 import { assert } from "../../base/assert.ts";
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
-import type { OutcomeCode } from "../../base/outcome.ts";
+import { OUTCOMES, type OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Durability } from "../../ports/storage.ts";
 import type { Lane } from "../../ports/transport.ts";
 import { type QuorumState, WriteQuorum } from "../../quorum/write-quorum.ts";
+import { ANY_REPLICA } from "../../wire/messages.ts";
 import { laneFor } from "../../replica/peers.ts";
-import { encodeHint } from "../../wire/encode-hints.ts";
+import { encodeHint, encodeKeep } from "../../wire/encode-hints.ts";
 import { encodeReplicate } from "../../wire/encode.ts";
 import type { CoordinatorParts } from "../operation/coordination.ts";
 import type { LocalCopy } from "./local-copy.ts";
@@ -35,36 +36,33 @@ const NO_MEMBER: MemberId = 0;
 export class Replication {
   readonly place: WritePlace;
   readonly #parts: CoordinatorParts;
-  readonly #copy: LocalCopy;
+  /** Null: the coordinator keeps nothing, and asks a replica to keep what others lack. */
+  readonly #copy: LocalCopy | null;
   readonly #durability: Durability;
   readonly #members: readonly MemberId[];
   /** For each fallback asked so far the replica in whose place it is; 0 where the fallback cannot be reached, or refused. */
   readonly #targets: MemberId[] = [];
-  #quorum: WriteQuorum;
-  /** Of the round before. */
-  #achieved: WriteQuorum;
+  readonly #quorum: WriteQuorum;
+  /** Some member may hold the write without having said so. */
+  #isUnsure = false;
+  /** The last refusal of a member. */
+  #refusal: OutcomeCode = "QUORUM";
   #round: Round | null = null;
   /** By which it went. */
   #lane: Lane = "foreground";
-  /** Bits of replicas for which something is kept since this round began. */
+  /** Bits of replicas for which something is kept. */
   #kept = 0;
   /** No more fallbacks are asked. */
   #isTold = false;
 
-  constructor(parts: CoordinatorParts, place: WritePlace, copy: LocalCopy, durability: Durability) {
+  constructor(parts: CoordinatorParts, place: WritePlace, copy: LocalCopy | null, durability: Durability) {
     this.#parts = parts;
     this.place = place;
     this.#copy = copy;
     this.#durability = durability;
     this.#members = place.fallbacks.length === 0 ? place.replicas : place.replicas.concat(place.fallbacks);
-    this.#quorum = this.#newQuorum();
-    this.#achieved = this.#quorum;
-    if (copy.target !== NO_MEMBER) this.#targets.push(copy.target);
-  }
-
-  /** All that may be asked. */
-  get members(): number {
-    return this.#members.length;
+    this.#quorum = new WriteQuorum(this.#members.length, place.w);
+    if (copy !== null && copy.target !== NO_MEMBER) this.#targets.push(copy.target);
   }
 
   /** In words. */
@@ -80,6 +78,23 @@ export class Replication {
     let open = 0;
     for (let at = 0; this.#isAsked(at); at++) if (!this.#hasFailed(at)) open++;
     return open < this.place.w ? "impossible" : "pending";
+  }
+
+  /**
+   * Of a write that has failed: why all members have refused it, so that nothing was written. `pending`: all that have answered
+   * have, and the others can be expected to answer. Null: some member may hold it.
+   */
+  get refusal(): OutcomeCode | "pending" | null {
+    const { self, peers } = this.#parts;
+    if (this.#isUnsure || this.count > 0) return null;
+    const awaited = this.#members.filter((_, at) => this.#isAsked(at) && !this.#quorum.hasAnswered(at));
+    if (awaited.length === 0) return this.#refusal;
+    return awaited.every((member) => member === self || peers.linked(member)) ? "pending" : null;
+  }
+
+  /** The replica that keeps hints for a coordinator without a copy: one that holds the write and is there; 0: none. */
+  get keeper(): MemberId {
+    return this.replicas.find((replica) => this.#parts.peers.linked(replica)) ?? NO_MEMBER;
   }
 
   /** How many hold it. */
@@ -134,7 +149,7 @@ export class Replication {
 
   send(round: Round): void {
     assert(!this.#isTold && round.id !== 0, "a round is sent while its operation hears the answers");
-    assert(this.#quorum.state === "pending", "a round begins with a quorum of its own");
+    assert(this.#round === null, "a round has a quorum of its own");
     this.#round = round;
     this.#lane = laneFor(this.#parts.limits, round.record);
     const { replicas } = this.place;
@@ -142,6 +157,7 @@ export class Replication {
     for (let index = 0; index < this.#targets.length; index++)
       this.#sendFallback(round, index, this.#targets[index] ?? NO_MEMBER);
     this.#fill();
+    if (this.#copy === null) return;
     // What is appended next makes this durable as well.
     for (let at = 0; at < replicas.length; at++) {
       const replica = replicas[at] ?? NO_MEMBER;
@@ -149,23 +165,9 @@ export class Replication {
     }
   }
 
-  /** The answers to the round before count no more. */
-  nextRound(): void {
-    assert(this.#quorum.state === "reached", "another round follows one that was acknowledged");
-    this.#achieved = this.#quorum;
-    this.#quorum = this.#newQuorum();
-    this.#kept = 0;
-  }
-
-  /** The round before was enough after all. */
-  takeAchieved(): void {
-    this.#quorum = this.#achieved;
-  }
-
-  /** The coordinator's own append has ended. */
-  onStored(durability: Durability): void {
-    assert(this.#round !== null, "the own append belongs to a round");
-    this.#quorum.addAck(this.#members.indexOf(this.#parts.self), durability === "fsync");
+  /** The coordinator appends the record itself, so it will hold it. */
+  onOwnAppend(): void {
+    this.#isUnsure = true;
   }
 
   /** Says whether this member holds the write, and that was news. */
@@ -173,13 +175,17 @@ export class Replication {
     const at = this.#members.indexOf(peer);
     if (at < 0 || !this.#isAsked(at)) return false;
     if (code === "OK" && (fsynced || this.#durability === "os")) return this.#quorum.addAck(at, fsynced);
-    this.onFailure(peer);
+    const isRefusal = code !== "OK" && OUTCOMES[code].definite;
+    if (isRefusal) this.#refusal = code;
+    this.onFailure(peer, isRefusal);
     return false;
   }
 
-  onFailure(peer: MemberId): void {
+  /** `isRefusal`: the member has said that it stored nothing. */
+  onFailure(peer: MemberId, isRefusal = false): void {
     const at = this.#members.indexOf(peer);
     if (at < 0 || !this.#isAsked(at)) return;
+    if (!isRefusal && !this.#quorum.hasAnswered(at)) this.#isUnsure = true;
     if (this.#quorum.addFailure(at) && at >= this.place.replicas.length)
       this.#targets[at - this.place.replicas.length] = NO_MEMBER;
     this.#fill();
@@ -196,8 +202,8 @@ export class Replication {
     const stoodIn = this.#targets.indexOf(peer);
     for (const at of [this.#members.indexOf(peer), stoodIn < 0 ? -1 : replicas.length + stoodIn]) {
       if (at < 0) continue;
+      this.#isUnsure = true;
       this.#quorum.revoke(at);
-      this.#achieved.revoke(at);
     }
     this.#fill();
   }
@@ -211,7 +217,7 @@ export class Replication {
   /** The end of the write is told. A replica keeps references, so the record need not stay in memory for them. */
   stop(): void {
     this.#isTold = true;
-    if (this.#round !== null && this.#copy.target === NO_MEMBER)
+    if (this.#round !== null && (this.#copy?.target ?? NO_MEMBER) === NO_MEMBER)
       this.#round = { ...this.#round, record: EMPTY_BYTES };
   }
 
@@ -226,8 +232,14 @@ export class Replication {
     }
   }
 
-  #newQuorum(): WriteQuorum {
-    return new WriteQuorum(this.#members.length, this.place.w);
+  /** For a coordinator without a copy: other regions are to get the write. If the message is lost, exchanges find the difference. */
+  oweRegions(): void {
+    if ((this.#parts.topology.regions ?? []).length > 0) this.#askToKeep(ANY_REPLICA);
+  }
+
+  #askToKeep(target: MemberId): void {
+    const writer = this.#parts.peers.writer(this.keeper, "foreground");
+    if (writer !== null) encodeKeep(writer, 0, 0, target, this.place.storageKey);
   }
 
   #isAsked(at: number): boolean {
@@ -246,7 +258,8 @@ export class Replication {
     const round = this.#round;
     if (round === null || (this.#kept & (1 << at)) !== 0) return;
     this.#kept |= 1 << at;
-    this.#copy.keepFor(replica, round.record, round.deadline);
+    if (this.#copy === null) this.#askToKeep(replica);
+    else this.#copy.keepFor(replica, round.record, round.deadline);
   }
 
   /** Asks fallbacks until those that hold the write, or may yet say so, are enough. */

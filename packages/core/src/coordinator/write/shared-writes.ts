@@ -2,22 +2,13 @@
  * Plain writes of one key that wait for the same round are combined: the last of them is written for all. The others are
  * replaced before anybody could read them, as if they had been written one after the other; each still has a dot of its own.
  */
-import type { Epoch } from "../../model/topology.ts";
 import type { CoordinatorParts } from "../operation/coordination.ts";
 import { Round, type Shareable, SharedRounds } from "../operation/shared-rounds.ts";
-import type { PutRequest } from "../request/request.ts";
-import { PutOperation } from "./put-operation.ts";
+import { PutOperation, type ReadyWrite } from "./put-operation.ts";
 import type { WriteEnd, WriteHandler } from "./write-end.ts";
-import type { WritePlace } from "./write-place.ts";
 
-/** An overwrite with a value, at a replica that coordinates it. */
-export interface PlainWrite extends Shareable {
-  readonly request: PutRequest;
-  readonly place: WritePlace;
-  /** The epoch by which that is its place. */
-  readonly placed: Epoch;
-  readonly handler: WriteHandler;
-}
+/** An overwrite with a value, after its clock round. */
+type PlainWrite = ReadyWrite & Shareable;
 
 export class SharedWrites extends SharedRounds<PlainWrite> {
   readonly #parts: CoordinatorParts;
@@ -35,6 +26,7 @@ export class SharedWrites extends SharedRounds<PlainWrite> {
     return (
       a.request.durability === b.request.durability &&
       a.request.fallbacks === b.request.fallbacks &&
+      a.isShared === b.isShared &&
       a.place.w === b.place.w
     );
   }
@@ -54,9 +46,7 @@ class WriteRound extends Round<PlainWrite> implements WriteHandler {
     const timeoutMs = Math.max(1, deadlineMs - this.#parts.timers.nowMs());
     const wantReceipt = asked.some(({ request }) => request.wantReceipt);
     const request = asked.length === 1 ? last.request : { ...last.request, timeoutMs, wantReceipt };
-    const { place, placed } = last;
-    const replaces = asked.length - 1;
-    new PutOperation(this.#parts, request, null, place, deadlineMs, this, replaces, placed).start();
+    new PutOperation(this.#parts, { ...last, request, deadlineMs, handler: this }, asked.length - 1).start();
   }
 
   onWriteEnd(end: WriteEnd): void {
@@ -65,7 +55,7 @@ class WriteRound extends Round<PlainWrite> implements WriteHandler {
     this.#parts.counters.sharedWrites += this.asked.length - 1;
     for (const [at, { handler }] of this.asked.entries()) {
       const written = end.replaced?.[at] ?? end.written;
-      handler.onWriteEnd({ ...end, existed: end.existed || (at > 0 && end.code === "OK"), written });
+      handler.onWriteEnd({ ...end, written });
     }
   }
 }

@@ -1,5 +1,4 @@
 /** Waits for late acknowledgements after a write was answered, and writes hints for replicas that never answer. */
-import type { Bytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
 import { type CoordinatorParts, CoordinatorOperation } from "../operation/coordination.ts";
@@ -39,13 +38,7 @@ class StragglerWatch extends CoordinatorOperation {
     timers.after(this, WATCH_MS);
   }
 
-  override onReplicated(
-    peer: MemberId,
-    code: OutcomeCode,
-    fsynced: boolean,
-    _: boolean,
-    _context: Bytes,
-  ): void {
+  override onReplicated(peer: MemberId, code: OutcomeCode, fsynced: boolean): void {
     this.#replication.onAnswer(peer, code, fsynced);
     this.#look();
   }

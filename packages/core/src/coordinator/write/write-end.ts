@@ -1,4 +1,5 @@
 /** The result of a write as its coordinator knows it, for a frontend or the member that forwarded it. */
+import type { Bytes } from "../../base/bytes.ts";
 import { latin1Encode } from "../../base/utf8.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
@@ -21,6 +22,8 @@ export interface WriteEnd {
   readonly code: OutcomeCode;
   readonly text: string;
   readonly existed: boolean;
+  /** See `PutResult`. */
+  readonly value?: Bytes | null;
   /** The coordinator; 0: there was none. */
   readonly coordinator: MemberId;
   /** Null when nothing was written, or no receipt was requested. */
@@ -37,7 +40,7 @@ export function receiptFor(
   parts: CoordinatorParts,
   request: Pick<PutRequest, "namespace" | "key">,
   written: Pick<Written, "version" | "seen">,
-  replication: Replication,
+  replication: Pick<Replication, "place" | "replicas" | "fallbacks" | "fsynced">,
 ): RemoteReceipt {
   const scope = { cluster: parts.clusterHash, namespace: request.namespace };
   return {

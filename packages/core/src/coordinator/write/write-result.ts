@@ -27,11 +27,11 @@ export class LocalWriteHandler implements WriteHandler {
   }
 
   onWriteEnd(end: WriteEnd): void {
-    const { code, text, existed, written } = end;
+    const { code, text, existed, written, value = null } = end;
     if (code !== "OK") countFailure(this.#parts.counters, code);
     const wanted = this.#request.wantReceipt && written !== null;
     const receipt = wanted ? this.#receipt(written, end.coordinator) : null;
-    this.#handler.onPut(this.#tag, { code, text, existed, receipt });
+    this.#handler.onPut(this.#tag, { code, text, existed, value, receipt });
   }
 
   #receipt(written: RemoteReceipt, coordinator: MemberId): Receipt {

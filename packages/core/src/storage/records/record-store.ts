@@ -9,6 +9,7 @@ import { ByteMap, keyHash } from "../../base/byte-map.ts";
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { Durability, Storage, StorageError, StorageHandler } from "../../ports/storage.ts";
 import type { SlotRange } from "../../ring/placement.ts";
+import type { Dot, Version } from "../../version/dot.ts";
 import { sameRecord } from "../../version/reconcile.ts";
 import { isHeadOnly, isRecord } from "../../version/record.ts";
 import { isWithin, slotStart } from "../keyspace.ts";
@@ -24,9 +25,11 @@ export interface Reducer {
    * (to the conflict ledger), to be durable no later than the next append.
    */
   reduce(storageKey: Bytes, record: Bytes): Bytes;
+  /** A merge is about to undo this conditional write (`displacedIn`). Durable no later than the next append. */
+  noteDisplaced(storageKey: Bytes, version: Version, by: Dot): void;
 }
 
-const KEEPS_ALL: Reducer = { reduce: (_storageKey, record) => record };
+const KEEPS_ALL: Reducer = { reduce: (_storageKey, record) => record, noteDisplaced: () => undefined };
 
 const LOAD = 0;
 const NOBODY: RecordHandler = { onEntry: () => undefined, onCommitted: () => undefined };
@@ -34,7 +37,8 @@ const NOBODY: RecordHandler = { onEntry: () => undefined, onCommitted: () => und
 export class RecordStore implements StorageHandler {
   readonly #storage: Storage;
   readonly #limits: RecordCacheLimits;
-  readonly #reducer: Reducer;
+  readonly reducer: Reducer;
+  readonly #coverClocks: (record: Bytes) => boolean;
   readonly #watcher: RecordWatcher;
   /** Of keys in use, or with a corrupt record. */
   readonly #entries = new ByteMap<KeyEntry>();
@@ -53,15 +57,18 @@ export class RecordStore implements StorageHandler {
   #pendingBytes = 0;
   #waiting = 0;
 
+  /** `coverClocks`: see `Minter.cover`. */
   constructor(
     storage: Storage,
     limits: RecordCacheLimits,
     reducer: Reducer = KEEPS_ALL,
     watcher: RecordWatcher = NO_WATCHER,
+    coverClocks: (record: Bytes) => boolean = () => false,
   ) {
+    this.#coverClocks = coverClocks;
     this.#storage = storage;
     this.#limits = limits;
-    this.#reducer = reducer;
+    this.reducer = reducer;
     this.#watcher = watcher;
     this.#settled = new SettledRecords(limits);
   }
@@ -288,10 +295,11 @@ export class RecordStore implements StorageHandler {
   }
 
   #append(entry: KeyEntry, given: Bytes, asked: Durability, handler: RecordHandler, tag: number): void {
-    const record = this.#reducer.reduce(entry.key, given);
+    const record = this.reducer.reduce(entry.key, given);
     this.#watcher.onAppending(entry.key, record);
     const drops = record !== given;
-    const durability = drops ? "fsync" : asked;
+    const isAboveCeiling = this.#coverClocks(record);
+    const durability = drops || isAboveCeiling ? "fsync" : asked;
     entry.latest = record;
     const ticket = this.#ticket(entry, record, durability, handler, tag, drops);
     this.#storage.append(entry.key, record, durability, this, ticket);

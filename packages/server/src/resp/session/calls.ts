@@ -20,7 +20,6 @@ export function fillPut(call: PutCall, session: Scope, key: Bytes, value: Bytes)
   call.key = key;
   call.value = value;
   call.context = null;
-  call.onlyIfSeen = false;
   call.expiryMs = 0;
   call.w = session.defaults.w;
   call.durability = session.defaults.durability;
@@ -32,5 +31,12 @@ export function fillPut(call: PutCall, session: Scope, key: Bytes, value: Bytes)
 
 export function fillDelete(call: PutCall, session: Scope, key: Bytes): PutCall {
   fillPut(call, session, key, EMPTY_BYTES).kind = "delete";
+  return call;
+}
+
+/** `expiryMs`: ms since 1970; 0: never. */
+export function fillExpire(call: PutCall, session: Scope, key: Bytes, expiryMs: number): PutCall {
+  fillPut(call, session, key, EMPTY_BYTES).kind = "expire";
+  call.expiryMs = expiryMs;
   return call;
 }

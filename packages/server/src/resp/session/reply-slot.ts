@@ -68,12 +68,11 @@ export class GetCall implements GetRequest {
 }
 
 export class PutCall implements PutRequest {
-  kind: "put" | "delete" = "put";
+  kind: PutRequest["kind"] = "put";
   namespace = 0;
   key: Bytes = EMPTY_BYTES;
   value: Bytes = EMPTY_BYTES;
   context: string | null = null;
-  onlyIfSeen = false;
   expiryMs = 0;
   w = QUORUM;
   durability: Durability = "fsync";

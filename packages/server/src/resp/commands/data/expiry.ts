@@ -1,14 +1,14 @@
 /** EXPIRE, TTL, PERSIST and their variants. */
-import type { Bytes, GetResult, Version } from "@kvorum/core";
+import type { Bytes, ConditionKind, GetResult, Version } from "@kvorum/core";
 import { argument, latin1 } from "../../session/arguments.ts";
 import { command, type Command } from "../../session/command.ts";
 import { isWord } from "../../session/command-table.ts";
 import { expiryTime, type ExpiryUnit } from "./expiry-time.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
-import type { ReplyWriter } from "../../protocol/reply-writer.ts";
 import type { Session } from "../../session/session.ts";
-import { ValueChange, type Verdict } from "../../keyspace/value-change.ts";
-import { fillRead } from "../../session/calls.ts";
+import { fillDelete, fillExpire, fillRead } from "../../session/calls.ts";
+import { decide, replyHeld } from "../../session/conditional-call.ts";
+import { replyExisted } from "./keys.ts";
 
 const ABSENT = -2;
 const WITHOUT_TTL = -1;
@@ -38,7 +38,8 @@ export const EXPIRY_COMMANDS: readonly Command[] = [
     effect: "write",
     looksFirst: true,
     run(session, slot, args) {
-      new ValueChange(session, slot, argument(args, 1), false, persisted).start();
+      fillExpire(slot.putCall, session, argument(args, 1), 0);
+      slot.put(session.frontend.member, replyExisted);
     },
   }),
 ];
@@ -101,17 +102,23 @@ function expire(
   unit: ExpiryUnit,
 ): void {
   const conditions = parseConditions(args);
-  const { error, expiryMs } = expiryTime(session.frontend.member, unit, argument(args, 2), name, "allowed");
+  const { member } = session.frontend;
+  const { error, expiryMs } = expiryTime(member, unit, argument(args, 2), name, "allowed");
   if (conditions.error !== "" || error !== "") {
     slot.error(conditions.error === "" ? error : conditions.error);
     return;
   }
-  new ValueChange(session, slot, argument(args, 1), false, (current, nowMs) => {
-    if (current === null || !holds(conditions, current.expiryMs, expiryMs))
-      return { kind: "keep", reply: zero };
-    if (expiryMs <= nowMs) return { kind: "delete", reply: one };
-    return { kind: "put", value: current.value, expiryMs, reply: one };
-  }).start();
+  const isPast = expiryMs <= member.nowMs();
+  const condition = conditionOf(conditions);
+  if (condition !== "none") {
+    // An amendment cannot have a condition: two that overlap would both find it true.
+    const wish = { condition, change: isPast ? "delete" : "touch", expiry: "at" } as const;
+    decide(session, slot, args, replyHeld, { ...wish, expiryMs: Math.max(1, expiryMs) });
+    return;
+  }
+  if (isPast) fillDelete(slot.putCall, session, argument(args, 1));
+  else fillExpire(slot.putCall, session, argument(args, 1), expiryMs);
+  slot.put(member, replyExisted);
 }
 
 interface Conditions {
@@ -140,22 +147,9 @@ function parseConditions(args: readonly Bytes[]): Conditions {
 }
 
 /** A key without an end counts as one that ends later than any other. */
-function holds({ nx, xx, gt, lt }: Conditions, currentMs: number, expiryMs: number): boolean {
-  const endsMs = currentMs === 0 ? Number.POSITIVE_INFINITY : currentMs;
-  if (nx && currentMs !== 0) return false;
-  if (xx && currentMs === 0) return false;
-  return (!gt || expiryMs > endsMs) && (!lt || expiryMs < endsMs);
-}
-
-function persisted(current: Version | null): Verdict {
-  if (current === null || current.expiryMs === 0) return { kind: "keep", reply: zero };
-  return { kind: "put", value: current.value, expiryMs: 0, reply: one };
-}
-
-function zero(out: ReplyWriter): void {
-  out.integer(0);
-}
-
-function one(out: ReplyWriter): void {
-  out.integer(1);
+function conditionOf({ nx, xx, gt, lt }: Conditions): ConditionKind {
+  if (nx) return "no-expiry";
+  if (gt) return "expires-earlier";
+  if (lt) return xx ? "expires-later" : "lives-longer";
+  return xx ? "has-expiry" : "none";
 }

@@ -68,7 +68,7 @@ function counting(name: string, since: string, summary: string): Command {
 function del(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   if (args.length === 2) {
     fillDelete(slot.putCall, session, argument(args, 1));
-    slot.put(session.frontend.member, replyDeleted);
+    slot.put(session.frontend.member, replyExisted);
     return;
   }
   // A key that is named twice is deleted once.
@@ -77,7 +77,7 @@ function del(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   new WriteGather(session.frontend, slot, [...requests.values()], replyCount).start();
 }
 
-function replyDeleted(slot: ReplySlot, result: PutResult): void {
+export function replyExisted(slot: ReplySlot, result: PutResult): void {
   slot.integer(result.existed ? 1 : 0);
 }
 

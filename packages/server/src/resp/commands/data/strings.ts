@@ -7,7 +7,6 @@ import { ReadGather, WriteGather } from "../../keyspace/key-gather.ts";
 import { GetCall, PutCall, type ReplySlot } from "../../session/reply-slot.ts";
 import { scopeOf, type Session } from "../../session/session.ts";
 import { ValuesPlan } from "../../keyspace/values-plan.ts";
-import { ValueChange } from "../../keyspace/value-change.ts";
 import { fillDelete, fillPut, fillRead } from "../../session/calls.ts";
 import { fillConditional, replyBulk } from "../../session/conditional-call.ts";
 import { type SetOptions, parseSetOptions, setLooksFirst } from "./set-options.ts";
@@ -98,14 +97,8 @@ function set(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
     slot.error(options.error);
     return;
   }
-  if (options.condition !== "none" || options.returnsOld) {
+  if (options.condition !== "none" || options.returnsOld || options.keepsTtl) {
     setIf(session, slot, args, options);
-    return;
-  }
-  if (options.keepsTtl) {
-    new ValueChange(session, slot, key, true, (current) => {
-      return { kind: "put", value, expiryMs: current?.expiryMs ?? 0, reply: (out) => out.ok() };
-    }).start();
     return;
   }
   // An instant that has passed: Redis 7 sets the value and lets it expire at once.
@@ -114,7 +107,7 @@ function set(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   slot.put(member, replyOk);
 }
 
-/** One that depends on the value that is there, or returns it. */
+/** One that depends on the value that is there or on its expiry, or returns the value. */
 function setIf(session: Session, slot: ReplySlot, args: readonly Bytes[], options: SetOptions): void {
   const call = fillConditional(slot, session, argument(args, 1));
   call.condition = options.condition;

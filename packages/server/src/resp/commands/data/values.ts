@@ -1,5 +1,5 @@
 /** GETEX, SETEX, PSETEX, STRLEN, GETRANGE, SUBSTR. */
-import { EMPTY_BYTES, type Bytes, type Version } from "@kvorum/core";
+import { EMPTY_BYTES, type Bytes } from "@kvorum/core";
 import { argument } from "../../session/arguments.ts";
 import { command, type Command } from "../../session/command.ts";
 import { isWord } from "../../session/command-table.ts";
@@ -8,8 +8,8 @@ import { EXPIRY_UNITS, NOT_AN_INTEGER, expiryTime, type ExpiryUnit } from "./exp
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { Session } from "../../session/session.ts";
 import { replyValue } from "./strings.ts";
-import { ValueChange, type Verdict } from "../../keyspace/value-change.ts";
-import { fillPut, fillRead } from "../../session/calls.ts";
+import { fillExpire, fillPut, fillRead } from "../../session/calls.ts";
+import { decide, replyBulk } from "../../session/conditional-call.ts";
 
 const oneKey = { firstKey: 1, lastKey: 1, step: 1, group: "string" } as const;
 
@@ -86,9 +86,17 @@ function getex(session: Session, slot: ReplySlot, args: readonly Bytes[]): void 
   const { unit, amount } = options;
   const { error, expiryMs } =
     unit === null ? { error: "", expiryMs: 0 } : expiryTime(member, unit, amount, "getex", "refused");
-  new ValueChange(session, slot, key, false, (current, nowMs) =>
-    touched(current, nowMs, expiryMs, error),
-  ).start();
+  if (error !== "") {
+    fillRead(slot.getCall, session, key, true);
+    slot.get(member, (asked, result) =>
+      result.newestLive() === null ? asked.value(null) : asked.error(error),
+    );
+  } else if (expiryMs !== 0 && expiryMs <= member.nowMs())
+    decide(session, slot, args, replyBulk, { change: "delete", want: "before" });
+  else {
+    fillExpire(slot.putCall, session, key, expiryMs);
+    slot.put(member, (asked, { value }) => asked.value(value));
+  }
 }
 
 interface GetexOptions {
@@ -109,16 +117,6 @@ function getexOptions(args: readonly Bytes[]): GetexOptions | null {
     options = { unit, amount };
   }
   return options;
-}
-
-function touched(current: Version | null, nowMs: number, expiryMs: number, error: string): Verdict {
-  if (current === null) return { kind: "keep", reply: (out) => out.null() };
-  if (error !== "") return { kind: "keep", reply: (out) => out.error(error) };
-  const { value } = current;
-  const reply: Verdict["reply"] = (out) => out.bulk(value);
-  if (expiryMs === current.expiryMs) return { kind: "keep", reply };
-  if (expiryMs !== 0 && expiryMs <= nowMs) return { kind: "delete", reply };
-  return { kind: "put", value, expiryMs, reply };
 }
 
 function ranging(name: string, since: string): Command {

@@ -174,7 +174,7 @@ function writeIf(
   const call = fillConditional(slot, session, argument(args, 1));
   call.condition = options.condition;
   call.operand = options.operand;
-  call.change = slot.putCall.kind;
+  call.change = slot.putCall.kind === "delete" ? "delete" : "put";
   call.value = slot.putCall.value;
   call.expiry = options.expiryMs === 0 ? "clear" : "at";
   call.expiryMs = options.expiryMs;

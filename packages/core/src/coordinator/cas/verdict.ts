@@ -1,19 +1,19 @@
-/**
- * Applies queued conditional writes of one key one after the other and proposes the result as one record. Each write
- * keeps a dot of its own, so that its context does not cover later ones.
- */
+/** Decides one conditional write or serial read on a record. Each write has a dot of its own, so that its context covers no later one. */
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
 import type { Limits } from "../../config/limits.ts";
+import { CAS_MEMBER } from "../../model/member.ts";
 import type { ConflictPolicy } from "../../model/namespace.ts";
-import type { Epoch } from "../../model/topology.ts";
+import type { Epoch, RegionId } from "../../model/topology.ts";
+import type { Outcome } from "../../paxos/outcomes.ts";
 import { casDot } from "../../version/cas-actor.ts";
-import { contextMaxClock } from "../../version/causal-context.ts";
+import { contextDots } from "../../version/causal-context.ts";
 import { type TokenScope, decodeToken } from "../../version/context-token.ts";
-import type { Version } from "../../version/dot.ts";
-import { liveWinnerOf } from "../../version/last-writer.ts";
-import { contextOf, isLiveVersion, newestLive, versionsOf } from "../../version/record.ts";
+import { type Base, type Stamp, type Version, compareStamps, stampOf, termOf } from "../../version/dot.ts";
+import { HLC_TICKS } from "../../version/hlc.ts";
+import { liveWinnerOf, rankedVersions } from "../../version/last-writer.ts";
+import { contextOf, isLiveVersion, latestClock, newestLive, versionsOf } from "../../version/record.ts";
 import { isAsSeen } from "../../version/seen-context.ts";
 import type { ForwardedConditional } from "../../wire/messages.ts";
 import { type Written, writeOver } from "../write/build-record.ts";
@@ -27,51 +27,27 @@ export interface BatchRules {
   readonly nowMs: number;
   /** The epoch with which the run of conditional writes began. */
   readonly run: Epoch;
+  /** The region that decides, as its shared run is named, and since which epoch it does. */
+  readonly region: RegionId;
+  readonly since: Epoch;
+  /** Requests with lower ids are too old to be decided. */
+  readonly oldest: number;
   /** A clock above `floor`; 0: none can be had now. */
   readonly mint: (floor: number) => number;
 }
 
-/** How one of them ends, if the proposal is chosen. */
-export interface Verdict {
-  readonly code: OutcomeCode;
-  readonly text: string;
-  readonly existed: boolean;
-  readonly bytes: Bytes | null;
-  /** Null: it changes nothing. */
+/** How a request ends, if the proposal is chosen. */
+export interface Verdict extends Outcome {
+  /** Null: it changes nothing, or another proposer has decided it. */
   readonly written: Written | null;
 }
 
-export interface Decided {
-  /** One for each, in order; fewer when clocks ran out. */
-  readonly verdicts: Verdict[];
-  /** What they leave: the base itself when nothing changes. */
-  readonly record: Bytes | null;
-  /** Those that changed something, in order. */
-  readonly writes: Written[];
-}
-
-/** `base`: whole. */
-export function decide(
-  base: Bytes | null,
-  requests: readonly ForwardedConditional[],
+/** `record`: whole. Null: no clock could be had. */
+export function judge(
+  record: Bytes | null,
+  request: ForwardedConditional,
   rules: BatchRules,
-): Decided {
-  const verdicts: Verdict[] = [];
-  const writes: Written[] = [];
-  let record = base;
-  for (const request of requests) {
-    const verdict = judge(record, request, rules);
-    if (verdict === null) break;
-    verdicts.push(verdict);
-    if (verdict.written === null) continue;
-    writes.push(verdict.written);
-    record = verdict.written.record;
-  }
-  return { verdicts, record, writes };
-}
-
-/** Null: no clock could be had. */
-function judge(record: Bytes | null, request: ForwardedConditional, rules: BatchRules): Verdict | null {
+): Verdict | null {
   const { nowMs, policy, limits } = rules;
   const live = policy === "lww" ? liveWinnerOf(record, nowMs) : newestLive(record, nowMs);
   const existed = live !== null;
@@ -80,6 +56,8 @@ function judge(record: Bytes | null, request: ForwardedConditional, rules: Batch
     text,
     existed,
     bytes: code === "OK" || code === "CONDITION" ? found(record, request, live) : null,
+    isLeftOut: false,
+    clock: 0,
     written: null,
   });
   if (policy !== "lww" && needsOneValue(request)) {
@@ -93,13 +71,46 @@ function judge(record: Bytes | null, request: ForwardedConditional, rules: Batch
   const { refused, next } = changeOf(request, live, limits);
   if (refused !== null) return end(refused.code, refused.text);
   if (next === null) return end("OK", "");
-  const clock = rules.mint(contextMaxClock(contextOf(record)));
+  const clock = rules.mint(latestClock(record));
   if (clock === 0) return null;
-  const written = writeOver(record, EMPTY_BYTES, { dot: casDot(clock, rules.run), ...next }, nowMs, null);
+  const version = { dot: casDot(clock, rules.run), base: baseOf(record, clock, rules), ...next };
+  // A write that stays in the life of the old value takes over a concurrent amendment of that one.
+  const keepsLife =
+    live !== null && next.kind === "value" && (request.expiry === "keep" || request.change === "touch");
+  const written = writeOver(
+    record,
+    EMPTY_BYTES,
+    keepsLife ? { ...version, term: termOf(live) } : version,
+    nowMs,
+  );
   if (written === null) return end("CORRUPT", "");
   const beyond = written.beyond(limits);
   if (beyond !== null) return end(beyond.code, beyond.text);
-  return { code: "OK", text: "", existed, bytes: wanted(request, live, next), written };
+  return {
+    code: "OK",
+    text: "",
+    existed,
+    bytes: wanted(request, live, next),
+    isLeftOut: false,
+    clock,
+    written,
+  };
+}
+
+/**
+ * A conditional write stands directly after the plain writes that it has seen (Burke, Cheng and Lloyd, "Gryff", NSDI 2020), and
+ * after all that are too old to be under way. Such a write that turns up is a sibling: otherwise a SET that had reached one replica,
+ * or a tombstone that the others have forgotten, would remove all conditional writes since.
+ */
+function baseOf(record: Bytes | null, clock: number, { limits, region }: BatchRules): Base {
+  const underWayMs = Math.min(
+    2 * limits.timeoutMsDefault + limits.maxClockDriftMs,
+    limits.recordAgeMsMax / 3,
+  );
+  let base: Stamp = { clock: Math.max(0, clock - Math.floor(underWayMs) * HLC_TICKS), member: 0 };
+  for (const claim of contextDots(contextOf(record)))
+    if (claim.member !== CAS_MEMBER && compareStamps(stampOf(claim), base) > 0) base = stampOf(claim);
+  return { ...base, region };
 }
 
 /** Whether the values of a record are those that the author of a token was shown. */
@@ -110,7 +121,7 @@ function isExactly(
 ): boolean {
   const seen = decodeToken(scope, key, latin1Decode(operand));
   // Under `lww` a reader is shown the winner alone.
-  return seen !== null && isAsSeen(versionsOf(record).slice(policy === "lww" ? -1 : 0), seen, nowMs);
+  return seen !== null && isAsSeen(rankedVersions(record).slice(policy === "lww" ? -1 : 0), seen, nowMs);
 }
 
 /** What comes back when nothing is written. */

@@ -1,0 +1,49 @@
+/** Stores the result of a conditional write, which another region has decided, at a majority of this region's replicas. */
+import type { Bytes } from "../../base/bytes.ts";
+import { QUORUM, replicasNeeded } from "../../quorum/needed.ts";
+import { isRecord, latestClock } from "../../version/record.ts";
+import type { CoordinatorParts } from "../operation/coordination.ts";
+import type { ConditionalRequest } from "../request/conditional.ts";
+import { ReplicatedWrite, type WriteFacts } from "../write/replicated-write.ts";
+
+/**
+ * `ended` is called once, also when no majority could be told: the write is decided all the same, and the deciding region owes it to
+ * this one. The record is kept. `deadlineMs`: an instant of the timers.
+ */
+export function importRecord(
+  parts: CoordinatorParts,
+  { namespace, timeoutMs }: ConditionalRequest,
+  storageKey: Bytes,
+  record: Bytes,
+  deadlineMs: number,
+  ended: () => void,
+): void {
+  const { members: replicas, extra } = parts.placement.electorateOfRecordKey(storageKey);
+  if (replicas.length === 0 || !isRecord(record) || !parts.clock.observe(latestClock(record))) {
+    ended();
+    return;
+  }
+  const w = replicasNeeded(QUORUM, replicas.length, extra);
+  const place = { storageKey, replicas, fallbacks: [], w, extra, epoch: parts.topology.epoch };
+  const terms = { namespace, w: QUORUM, durability: "fsync", timeoutMs } as const;
+  const write = new RecordImport(parts, terms, place, deadlineMs, { onWriteEnd: ended });
+  write.imported = record;
+  write.start();
+}
+
+class RecordImport extends ReplicatedWrite {
+  imported: Bytes | null = null;
+  protected override isOwed = true;
+
+  protected override prepare(): void {
+    if (this.imported !== null) this.send(this.imported, false);
+  }
+
+  protected override onReached(): void {
+    this.finish("OK", "");
+  }
+
+  protected override factsOf(): WriteFacts {
+    return { existed: false, written: null };
+  }
+}

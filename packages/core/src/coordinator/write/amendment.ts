@@ -1,0 +1,98 @@
+/**
+ * EXPIRE, PERSIST and GETEX: reads a majority, gives the live values a new expiry, and replicates the record. No dot is minted, so
+ * an amendment makes no sibling and undoes no delete. A concurrent INCR keeps the new expiry, and a concurrent SET replaces it
+ * (`version/reconcile.ts`, ADR 56).
+ */
+import type { Bytes } from "../../base/bytes.ts";
+import { QUORUM, replicasNeeded } from "../../quorum/needed.ts";
+import type { MintWaiter } from "../../replica/minter.ts";
+import type { Version } from "../../version/dot.ts";
+import { isLiveVersion, latestClock, versionsOf } from "../../version/record.ts";
+import { amend } from "../../version/reconcile.ts";
+import type { CoordinatorParts } from "../operation/coordination.ts";
+import { GetOperation } from "../read/get-operation.ts";
+import type { GetHandler, GetResult, PutRequest } from "../request/request.ts";
+import { ReplicatedWrite, type WriteFacts } from "./replicated-write.ts";
+import type { WriteHandler } from "./write-end.ts";
+import type { WritePlace } from "./write-place.ts";
+
+export class Amendment extends ReplicatedWrite implements GetHandler, MintWaiter {
+  readonly #request: PutRequest;
+  /** What readers were shown before; null: nothing. */
+  #before: Version | null = null;
+  #isAmended = false;
+
+  constructor(
+    parts: CoordinatorParts,
+    request: PutRequest,
+    place: WritePlace,
+    deadlineMs: number,
+    handler: WriteHandler,
+  ) {
+    super(parts, request, place, deadlineMs, handler);
+    this.#request = request;
+  }
+
+  protected override prepare(): void {
+    if (this.isDone || this.record !== null) return;
+    const { namespace, key } = this.#request;
+    const { storageKey, replicas, w, extra } = this.where;
+    // A client that is content with fewer replicas than a majority can still write on the small side of a partition.
+    const r = w < replicasNeeded(QUORUM, replicas.length, extra) ? w - extra : QUORUM;
+    const timeoutMs = Math.max(1, this.deadlineMs - this.parts.timers.nowMs());
+    const request = { namespace, key, r, headOnly: false, repair: "none", timeoutMs } as const;
+    new GetOperation(this.parts, request, storageKey, this, this.round).start();
+  }
+
+  onMintable(): void {
+    this.prepare();
+  }
+
+  onGet(round: number, result: GetResult): void {
+    if (this.isDone || this.record !== null || round !== this.round || !(result instanceof GetOperation))
+      return;
+    if (result.code !== "OK") this.refuse(result.code, result.text);
+    else if (this.isOverdue) this.onTimer();
+    else if (result.record === null) this.finish("OK", "");
+    else this.#onFound(result, result.record);
+  }
+
+  #onFound(read: GetOperation, record: Bytes): void {
+    const { clock, minter, self } = this.parts;
+    const { expiryMs } = this.#request;
+    this.#before = read.newestLive();
+    const differs = (version: Version): boolean =>
+      isLiveVersion(version, read.nowMs) && version.expiryMs !== expiryMs;
+    if (this.#before === null || !versionsOf(record).some(differs)) {
+      // The answer rests on what was found, so the next reader must find that too.
+      if (read.isDivergent) this.send(record, false);
+      else this.finish("OK", "");
+      return;
+    }
+    const floor = latestClock(record);
+    const minted = clock.tooFarAhead(floor) ? null : minter.mint(floor);
+    if (minted === null) this.refuse("CLOCK", "");
+    else if (minted === 0) minter.wait(this);
+    else {
+      this.#isAmended = true;
+      this.send(amend(record, read.nowMs, expiryMs, { clock: minted, member: self }), false);
+    }
+  }
+
+  /** The acknowledgements carry the instants by which their senders judge expiry, so this member's clock is at least as late. */
+  protected override onReached(): void {
+    const before = this.#before;
+    if (this.#isAmended && before !== null && !isLiveVersion(before, this.parts.clock.nowMs()))
+      this.refuse(
+        "UNKNOWN",
+        "the key expired while its expiry was being changed, and may have been taken since",
+      );
+    else this.finish("OK", "");
+  }
+
+  protected override factsOf(): WriteFacts {
+    const before = this.#before;
+    const existed = before !== null && (this.#request.expiryMs !== 0 || before.expiryMs !== 0);
+    return { existed, value: before?.value ?? null, written: null };
+  }
+}

@@ -1,0 +1,194 @@
+/**
+ * The clock round of a write: hears the clocks of a majority of the key's replicas, in answer to messages that left after the request
+ * came. A clock that is minted afterwards is above every write that was acknowledged before (Attiya, Bar-Noy and Dolev, "Sharing
+ * Memory Robustly in Message-Passing Systems", 1995).
+ *
+ * Usually probes do that. A delete reads heads instead, because it has to know whether there is a value. So does any write whose
+ * partition may have moved: a probe names no key, and only a read is refused by replicas that know a later placement.
+ */
+import type { Bytes } from "../../base/bytes.ts";
+import type { MemberId } from "../../model/member.ts";
+import type { Epoch } from "../../model/topology.ts";
+import { QUORUM, replicasNeeded } from "../../quorum/needed.ts";
+import type { ProbeWaiter } from "../../replica/probes.ts";
+import type { SeenContext } from "../../version/seen-context.ts";
+import { type CoordinatorParts, CoordinatorOperation } from "../operation/coordination.ts";
+import { type Place, type Refusal, STALLED } from "../operation/request-checks.ts";
+import { GetOperation } from "../read/get-operation.ts";
+import type { GetHandler, GetResult, PutRequest } from "../request/request.ts";
+import type { WriteHandler } from "./write-end.ts";
+
+/** A put or delete that has passed its checks. */
+export interface CheckedWrite {
+  readonly request: PutRequest;
+  readonly seen: SeenContext | null;
+  readonly place: Place;
+  /** An instant of the timers. */
+  readonly deadlineMs: number;
+  /** It comes from a client of this member, not from a peer. */
+  readonly mayForward: boolean;
+  readonly handler: WriteHandler;
+}
+
+/** `heard`: a majority has answered. `alone`: no majority can. `refused`: the write has been answered with an error. */
+export type ClockRoundState = "asking" | "heard" | "alone" | "refused";
+
+export class ClockRound extends CoordinatorOperation implements ProbeWaiter, GetHandler {
+  readonly write: CheckedWrite;
+  /** The epoch by which the write was placed. */
+  readonly placed: Epoch;
+  state: ClockRoundState = "asking";
+  /** The read that served as the round; null: probes did. */
+  read: GetOperation | null = null;
+  /** The first replica that answered a probe; 0: none has. */
+  promptest: MemberId = 0;
+  readonly #onEnded: (storageKey: Bytes) => void;
+  /** Bits of the replicas whose answers to probes are awaited. */
+  #awaited = 0;
+  #heard = 0;
+  #isReading = false;
+  #isLinkFull = false;
+
+  /** `onEnded` is called when the state has changed, possibly inside `start`. The deadline runs on until `leave`. */
+  constructor(parts: CoordinatorParts, write: CheckedWrite, onEnded: (storageKey: Bytes) => void) {
+    super(parts);
+    this.write = write;
+    this.placed = parts.topology.epoch;
+    this.#onEnded = onEnded;
+  }
+
+  /** `isNeeded`: false for a write that this member only forwards. */
+  start(isNeeded: boolean): void {
+    const { self, peers, probes, timers } = this.parts;
+    const { request, seen, place, deadlineMs } = this.write;
+    this.register();
+    timers.at(this, deadlineMs);
+    if (!isNeeded || this.#reachable < this.#needed) this.#end("alone");
+    else if (request.kind === "delete" && seen === null) this.#readHeads();
+    else {
+      for (let at = 0; at < place.replicas.length; at++) {
+        const replica = place.replicas[at] ?? 0;
+        if (replica === self) this.#heard++;
+        else if (!peers.reachable(replica)) continue;
+        else if (probes.ask(replica, this)) this.#awaited |= 1 << at;
+        else this.#isLinkFull = true;
+      }
+      this.#settle();
+    }
+  }
+
+  /** The write goes on elsewhere. */
+  leave(): void {
+    this.retire();
+  }
+
+  onProbed(peer: MemberId, counts: boolean): void {
+    const { peers, topology } = this.parts;
+    if (this.state !== "asking" || this.#isReading) return;
+    this.#awaited &= ~this.#bitOf(peer);
+    if (peers.frameEpoch > topology.epoch) {
+      this.#readHeads();
+      return;
+    }
+    if (counts) {
+      this.#heard++;
+      this.promptest ||= peer;
+    }
+    this.#settle();
+  }
+
+  onGet(_tag: number, result: GetResult): void {
+    if (this.state !== "asking" || !(result instanceof GetOperation)) return;
+    if (result.code === "TIMEOUT") return;
+    if (result.code === "OK") this.read = result;
+    this.#end(result.code === "OK" ? "heard" : "alone");
+  }
+
+  override onPeerDown(peer: MemberId): void {
+    this.#awaited &= ~this.#bitOf(peer);
+    this.#settle();
+  }
+
+  override onPeerSilent(): void {
+    this.#settle();
+  }
+
+  override onTopology(): void {
+    const isMoved = this.parts.placement.sinceOf(this.write.place.slot) > this.placed;
+    if (isMoved && this.state === "asking" && !this.#isReading) this.#readHeads();
+  }
+
+  override onDiskStalled(): void {
+    this.#refuse(STALLED);
+  }
+
+  override onTimer(): void {
+    const within = `within ${Math.round(this.write.request.timeoutMs)} ms`;
+    const what =
+      this.state === "asking" ? "no majority of the replicas answered" : "the write could not begin";
+    this.#refuse({ code: "TIMEOUT", text: `${what} ${within}; nothing was written` });
+  }
+
+  #readHeads(): void {
+    const { request, place, deadlineMs } = this.write;
+    const { namespace, key } = request;
+    this.#isReading = true;
+    const timeoutMs = Math.max(1, deadlineMs - this.parts.timers.nowMs());
+    const read = { namespace, key, r: QUORUM, headOnly: true, repair: "none", timeoutMs } as const;
+    if (this.parts.placement.replicasOf(namespace, place.slot).length === 0) this.#end("alone");
+    else new GetOperation(this.parts, read, place.storageKey, this, 0).start();
+  }
+
+  #settle(): void {
+    if (this.state !== "asking") return;
+    const needed = this.#needed;
+    if (this.#isReading) {
+      if (this.#reachable < needed) this.#end("alone");
+      return;
+    }
+    if (this.#heard >= needed) {
+      this.#end("heard");
+      return;
+    }
+    const { replicas } = this.write.place;
+    let hoped = this.#heard;
+    for (let at = 0; at < replicas.length; at++)
+      if ((this.#awaited & (1 << at)) !== 0 && this.parts.peers.linked(replicas[at] ?? 0)) hoped++;
+    if (hoped >= needed) return;
+    // Overload is no partition, and must not make siblings.
+    if (this.#isLinkFull) this.#refuse({ code: "OVERLOADED", text: "" });
+    // A replica has come back since the probes left.
+    else if (this.#reachable >= needed) this.#readHeads();
+    else this.#end("alone");
+  }
+
+  get #needed(): number {
+    const { replicas, extra } = this.write.place;
+    return replicasNeeded(QUORUM, replicas.length, extra);
+  }
+
+  get #reachable(): number {
+    const { self, peers } = this.parts;
+    let count = 0;
+    for (const replica of this.write.place.replicas)
+      if (replica === self || peers.reachable(replica)) count++;
+    return count;
+  }
+
+  #bitOf(peer: MemberId): number {
+    const at = this.write.place.replicas.indexOf(peer);
+    return at < 0 ? 0 : 1 << at;
+  }
+
+  #refuse(refusal: Refusal): void {
+    this.retire();
+    this.state = "refused";
+    this.write.handler.onWriteEnd({ ...refusal, existed: false, coordinator: 0, written: null });
+    this.#onEnded(this.write.place.storageKey);
+  }
+
+  #end(state: "heard" | "alone"): void {
+    this.state = state;
+    this.#onEnded(this.write.place.storageKey);
+  }
+}

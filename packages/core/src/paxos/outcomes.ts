@@ -1,0 +1,128 @@
+/**
+ * The outcomes of recent conditional writes of one key. They are part of the value that Paxos agrees on, so a request that is sent to a
+ * second proposer takes effect once: that proposer finds the outcome and repeats it (ADR 57; compare the client sessions of Ongaro,
+ * "Consensus: Bridging Theory and Practice", 2014, section 6.3).
+ *
+ * A request is named by the member that was asked and an id, which is a clock of that member. Each request brings a *floor*: the
+ * lowest id that its member still waits for on this key. Outcomes below the floor are dropped, and late copies of those requests are
+ * ignored.
+ *
+ * ```
+ * for each member: member u32, floor u64, count u32, and so many outcomes:
+ *   id u64, code u8, flags u8 (1 existed, 2 has bytes, 4 bytes left out), clock u64, text and bytes (u16 lengths)
+ * ```
+ */
+import { ByteReader } from "../base/byte-reader.ts";
+import { ByteWriter } from "../base/byte-writer.ts";
+import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
+import { OUTCOMES, type OutcomeCode, outcomeOfWire } from "../base/outcome.ts";
+import { utf8Decode, utf8Encode } from "../base/utf8.ts";
+import type { MemberId } from "../model/member.ts";
+
+/** A larger answer is left out: it would be written again with every round. */
+export const ANSWER_BYTES_MAX = 4 * 1024;
+
+export interface Outcome {
+  readonly code: OutcomeCode;
+  readonly text: string;
+  /** A live value was there before. */
+  readonly existed: boolean;
+  /** What the request wanted returned; null: there was nothing, or it is left out. */
+  readonly bytes: Bytes | null;
+  readonly isLeftOut: boolean;
+  /** Of the dot that the request wrote; 0: it wrote nothing. */
+  readonly clock: number;
+}
+
+interface OfMember {
+  floor: number;
+  readonly byId: Map<number, Outcome>;
+}
+
+const EXISTED = 1;
+const HAS_BYTES = 2;
+const LEFT_OUT = 4;
+
+export class Outcomes {
+  readonly #members = new Map<MemberId, OfMember>();
+  readonly #oldest: number;
+
+  /** `bytes`: as `encode` wrote them; they are kept. Requests with an id below `oldest` are over, whichever member was asked. */
+  constructor(bytes: Bytes, oldest: number) {
+    this.#oldest = oldest;
+    const reader = new ByteReader(bytes);
+    while (reader.left > 0 && !reader.failed) {
+      const member = this.#of(reader.u32());
+      member.floor = reader.u64();
+      for (let count = reader.u32(); count > 0 && !reader.failed; count--)
+        member.byId.set(reader.u64(), readOutcome(reader));
+    }
+  }
+
+  raiseFloor(asker: MemberId, floor: number): void {
+    const member = this.#of(asker);
+    member.floor = Math.max(member.floor, floor);
+  }
+
+  /** Whether nobody waits for this request any more. It may have taken effect, and must not do so now. */
+  isOver(asker: MemberId, id: number): boolean {
+    return id < Math.max(this.#oldest, this.#members.get(asker)?.floor ?? 0);
+  }
+
+  find(asker: MemberId, id: number): Outcome | null {
+    return this.#members.get(asker)?.byId.get(id) ?? null;
+  }
+
+  add(asker: MemberId, id: number, outcome: Outcome): void {
+    const isLarge = (outcome.bytes?.length ?? 0) > ANSWER_BYTES_MAX;
+    this.#of(asker).byId.set(id, isLarge ? { ...outcome, bytes: null, isLeftOut: true } : outcome);
+  }
+
+  encode(): Bytes {
+    const writer = new ByteWriter();
+    for (const [asker, { floor, byId }] of this.#members) {
+      const open = [...byId].filter(([id]) => !this.isOver(asker, id));
+      if (open.length === 0 && floor <= this.#oldest) continue;
+      writer.u32(asker);
+      writer.u64(floor);
+      writer.u32(open.length);
+      for (const [id, outcome] of open) {
+        writer.u64(id);
+        writeOutcome(writer, outcome);
+      }
+    }
+    return writer.copy();
+  }
+
+  #of(asker: MemberId): OfMember {
+    const member = this.#members.get(asker) ?? { floor: 0, byId: new Map<number, Outcome>() };
+    this.#members.set(asker, member);
+    return member;
+  }
+}
+
+function writeOutcome(writer: ByteWriter, { code, text, existed, bytes, isLeftOut, clock }: Outcome): void {
+  writer.u8(OUTCOMES[code].wire);
+  writer.u8((existed ? EXISTED : 0) | (bytes === null ? 0 : HAS_BYTES) | (isLeftOut ? LEFT_OUT : 0));
+  writer.u64(clock);
+  for (const part of [text === "" ? EMPTY_BYTES : utf8Encode(text), bytes ?? EMPTY_BYTES]) {
+    writer.u16(part.length);
+    writer.bytes(part);
+  }
+}
+
+function readOutcome(reader: ByteReader): Outcome {
+  const code = outcomeOfWire(reader.u8()) ?? "UNKNOWN";
+  const flags = reader.u8();
+  const clock = reader.u64();
+  const text = reader.bytes(reader.u16());
+  const bytes = reader.bytes(reader.u16());
+  return {
+    code,
+    text: text.length === 0 ? "" : utf8Decode(text),
+    existed: (flags & EXISTED) !== 0,
+    bytes: (flags & HAS_BYTES) === 0 ? null : bytes,
+    isLeftOut: (flags & LEFT_OUT) !== 0,
+    clock,
+  };
+}
