@@ -26,7 +26,15 @@ import {
 import { REBUILD_FILES, noteCorruption, rebuildIfCorrupt } from "./engine-rebuild.ts";
 import type { EngineRefusal } from "./engine-refusal.ts";
 import { NodeFiles } from "./node-files.ts";
-import { JOINED_FILE, PLACE_FILE, USERS_FILE, doubtAbout, noteLoss, writeDurably } from "./own-place.ts";
+import {
+  JOINED_FILE,
+  PLACE_FILE,
+  USERS_FILE,
+  doubtAbout,
+  keepRenewingMark,
+  noteLoss,
+  writeDurably,
+} from "./own-place.ts";
 import { openRocksEngine, type RocksEngine } from "./rocks-engine.ts";
 import { staggerOf } from "./stagger.ts";
 
@@ -130,11 +138,14 @@ async function tryOpen(options: OpenStorageOptions): Promise<OpenedStorage | Ref
     );
   // All is replayed by now, and what may be missing is noted.
   if (mayHaveGaps) rmSync(join(place, GAPS_FILE), { force: true });
+  const doubt = doubtAbout(place);
+  const endRenewals = await keepRenewingMark(place);
   const close = async () => {
     await closeJournal(storage);
+    await endRenewals();
     await closeParts();
   };
-  return { kind: "opened", storage, engine, report, doubt: doubtAbout(place), close };
+  return { kind: "opened", storage, engine, report, doubt, close };
 }
 
 /** The directory's real path, so that the engine's lock knows it by any name. */

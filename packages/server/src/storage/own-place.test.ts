@@ -1,7 +1,8 @@
-import { cpSync, mkdirSync, renameSync, rmSync } from "node:fs";
+import { chmodSync, cpSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { until } from "@kvorum/testkit";
 import { expect, test } from "vitest";
-import { doubtAbout } from "./own-place.ts";
+import { PLACE_FILE, doubtAbout, keepRenewingMark } from "./own-place.ts";
 import { temporaryDirectory } from "./temporary-directory.fixture.ts";
 
 test("a directory that is moved knows itself, and a copy does not until its member has caught up", () => {
@@ -20,4 +21,55 @@ test("a directory that is moved knows itself, and a copy does not until its memb
   expect(doubt).not.toBeNull();
   doubt?.resolve();
   expect(doubtAbout(moved)).toBeNull();
+});
+
+const NEVER_MS = 2 ** 30;
+
+/** `backUp` copies the mark, and returns a function that writes the copy over the file, which keeps its inode. */
+function markedDirectory(): { dir: string; path: string; backUp: () => () => void } {
+  const dir = temporaryDirectory();
+  const path = join(dir, PLACE_FILE);
+  doubtAbout(dir);
+  const backUp = (): (() => void) => {
+    const copy = readFileSync(path);
+    return () => writeFileSync(path, copy);
+  };
+  return { dir, path, backUp };
+}
+
+test("a copy over the old files is noticed if the member has started since, and at later starts too", async () => {
+  const { dir, backUp } = markedDirectory();
+  const restore = backUp();
+  const stop = await keepRenewingMark(dir, NEVER_MS);
+  restore();
+  expect(doubtAbout(dir)).not.toBeNull();
+  await stop();
+  expect(doubtAbout(dir)).not.toBeNull();
+});
+
+test("a copy of a running member is noticed if the member has stopped since", async () => {
+  const { dir, backUp } = markedDirectory();
+  const stop = await keepRenewingMark(dir, NEVER_MS);
+  const restore = backUp();
+  await stop();
+  restore();
+  expect(doubtAbout(dir)).not.toBeNull();
+});
+
+test("the mark changes while a member runs, and a change of rights raises no doubt", async () => {
+  const { dir, path } = markedDirectory();
+  const stop = await keepRenewingMark(dir, 1);
+  const first = readFileSync(path, "latin1");
+  await until("the mark is renewed", () => readFileSync(path, "latin1") !== first);
+  await stop();
+  chmodSync(path, 0o660);
+  expect(doubtAbout(dir)).toBeNull();
+});
+
+test("a mark that cannot be renewed stays valid", async () => {
+  const { dir, path } = markedDirectory();
+  mkdirSync(`${path}.next`);
+  const stop = await keepRenewingMark(dir, NEVER_MS);
+  await stop();
+  expect(doubtAbout(dir)).toBeNull();
 });

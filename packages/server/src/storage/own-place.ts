@@ -2,8 +2,22 @@
  * Detects that a data directory was copied: a file in it records its own inode and creation time. A copy may lack
  * acknowledged writes, and no peer may be left to notice. Snapshots of a whole volume keep both values; peers detect
  * those.
+ *
+ * A copy that is put over the old files keeps their inodes. So a running member keeps replacing the file with a new one: the
+ * text in an older copy then names an inode that is gone. The file's ctime would be simpler, but `rsync` does not touch a file
+ * that never changes, and `chown -R` at each start of a container would start a recovery, which needs all other members.
  */
-import { closeSync, fstatSync, fsyncSync, openSync, readFileSync, renameSync, writeSync } from "node:fs";
+import {
+  type BigIntStats,
+  closeSync,
+  fstatSync,
+  fsyncSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  writeSync,
+} from "node:fs";
+import { type FileHandle, open, readFile, rename, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Doubt } from "@kvorum/core";
 
@@ -15,6 +29,9 @@ export const USERS_FILE = "users.json";
 
 /** Begins the file of a directory that is known to lack something. */
 const LACKS = "lacks something: ";
+
+/** A copy from the last so many ms before a crash has the same mark as the directory that it is put over. */
+const RENEW_EVERY_MS = 5_000;
 
 /** Of a directory that belongs to a member. Null: it is where it was, or has not been marked yet. Throws what the disk says. */
 export function doubtAbout(dir: string): Doubt | null {
@@ -31,6 +48,52 @@ export function doubtAbout(dir: string): Doubt | null {
 /** The directory lacks what its member has acknowledged, for this reason (a clause). It is told at the next start. */
 export function noteLoss(dir: string, why: string): void {
   writeDurably(join(dir, PLACE_FILE), () => `${LACKS}${why}\n`);
+}
+
+/**
+ * Replaces the directory's mark now, then every `everyMs`, and a last time when the returned function is called at a stop.
+ * Never rejects. It does not block the event loop, which has to keep running when the disk hangs.
+ */
+export async function keepRenewingMark(dir: string, everyMs = RENEW_EVERY_MS): Promise<() => Promise<void>> {
+  let renewal: Promise<void> | null = null;
+  // After a failure, as on a full disk, the old mark stays valid. The journal reports a disk that fails.
+  const renew = (): Promise<void> =>
+    (renewal ??= renewMark(dir)
+      .catch(() => undefined)
+      .finally(() => (renewal = null)));
+  await renew();
+  const timer = setInterval(() => void renew(), everyMs).unref();
+  return async () => {
+    clearInterval(timer);
+    await renewal;
+    await renew();
+  };
+}
+
+/** Leaves a mark alone that does not match its file: the doubt has to outlive restarts until the member has recovered. */
+async function renewMark(dir: string): Promise<void> {
+  const path = join(dir, PLACE_FILE);
+  if ((await readFile(path, "latin1")) !== markText(await stat(path, { bigint: true }))) return;
+  // Not the temporary name of `writeDurably`, which may run meanwhile.
+  const next = `${path}.next`;
+  await rm(next, { force: true });
+  await synced(next, "wx", async (file) => file.writeFile(markText(await file.stat({ bigint: true }))));
+  await rename(next, path);
+  await synced(dir, "r");
+}
+
+async function synced(
+  path: string,
+  flags: string,
+  write?: (file: FileHandle) => Promise<void>,
+): Promise<void> {
+  const file = await open(path, flags, 0o600);
+  try {
+    await write?.(file);
+    await file.sync();
+  } finally {
+    await file.close();
+  }
 }
 
 /** What the file says, and what it would have to say where it is. Null: there is none. */
@@ -73,6 +136,9 @@ export function syncDirectory(dir: string): void {
 }
 
 function markOf(descriptor: number): string {
-  const { ino, birthtimeNs } = fstatSync(descriptor, { bigint: true });
+  return markText(fstatSync(descriptor, { bigint: true }));
+}
+
+function markText({ ino, birthtimeNs }: BigIntStats): string {
   return `inode ${ino} made ${birthtimeNs}\n`;
 }
