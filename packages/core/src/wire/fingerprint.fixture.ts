@@ -1,0 +1,46 @@
+/** Everything that members of two releases have to agree on, as the code of today writes it. See `protocol.test.ts`. */
+import { createHash } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { OUTCOMES } from "../base/outcome.ts";
+import { hex } from "../base/utf8.ts";
+import { CHANGES, CONDITIONS, EXPIRY_RULES, WANTED } from "./messages.ts";
+import { payloadSamples, treeReplies } from "./payloads.fixture.ts";
+import { encodePlain, frameOf, type PlainMessage, TestWriter } from "./wire.fixture.ts";
+
+export const read = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
+
+export const golden = JSON.parse(read("golden-vectors.json")) as {
+  messages: (PlainMessage & { hex: string })[];
+};
+
+/** The numbered constants of a source file from one name up to the next empty line, as name and number. */
+function numbersIn(path: string, first: string): [string, number][] {
+  const source = read(path);
+  const [block = ""] = source.slice(source.indexOf(`export const ${first} =`)).split("\n\n");
+  return [...block.matchAll(/^export const (\w+) = (\d+);/gm)].map(([, name = "", value]) => [
+    name,
+    Number(value),
+  ]);
+}
+
+export const types = numbersIn("messages.ts", "HELLO");
+export const levels = numbersIn("../antientropy/tree-parts.ts", "ROOTS");
+
+export function encoded(message: PlainMessage): string {
+  const writer = new TestWriter();
+  encodePlain(writer, message);
+  return hex(writer.written());
+}
+
+/** A SHA-256 in hex of what the encoders write today, not of the bytes in the file of vectors. */
+export function fingerprint(): string {
+  const facts = [
+    golden.messages.map(encoded),
+    hex(frameOf(Uint8Array.of(1), 2, 3, 4, 5, 6)),
+    [types, levels, CONDITIONS, CHANGES, EXPIRY_RULES, WANTED],
+    Object.entries(OUTCOMES).map(([code, { wire }]) => [code, wire]),
+    payloadSamples(),
+    treeReplies(),
+  ];
+  return createHash("sha256").update(JSON.stringify(facts)).digest("hex");
+}

@@ -1,0 +1,203 @@
+/**
+ * Samples of the formats that messages carry as plain bytes or text, which the vectors of the messages cannot look into. Each is
+ * written by the real encoder from fixed values, so it changes exactly when the format does. A new format, or a new optional part
+ * of one, needs a sample here. Neighbouring fields have different values, so that exchanging them shows.
+ */
+import { ForgetClocks } from "../antientropy/forget-clocks.ts";
+import { writeForgettable } from "../antientropy/forget-server.ts";
+import * as tree from "../antientropy/tree-parts.ts";
+import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
+import { hex, latin1Decode, latin1Encode } from "../base/utf8.ts";
+import type { MemberInfo } from "../model/member.ts";
+import type { NamespaceInfo } from "../model/namespace.ts";
+import type { PreferenceList, Region, Topology } from "../model/topology.ts";
+import { leafOfHash } from "../merkle/leaf-sums.ts";
+import { encodeAcceptorRow } from "../paxos/acceptor-row.ts";
+import { corruptBytes } from "../replica/corrupt-bytes.ts";
+import { slotOf } from "../ring/slot.ts";
+import { topologyDigest, topologyText } from "../ring/topology-text.ts";
+import { TestCluster } from "../scenarios/cluster.fixture.ts";
+import { forge } from "../scenarios/forged-messages.fixture.ts";
+import { encodeConflict } from "../storage/conflict-row.ts";
+import { acceptorKey, hashOfRecordKey, recordKey } from "../storage/keyspace.ts";
+import { AddressBook } from "../topology/address-book.ts";
+import { LiveTopology } from "../topology/live-topology.ts";
+import { contextWith } from "../version/causal-context.ts";
+import { encodeToken } from "../version/context-token.ts";
+import type { Dot, Version } from "../version/dot.ts";
+import { hlcOfMs } from "../version/hlc.ts";
+import { encodeRecord, headOf } from "../version/record.ts";
+import { seenOf } from "../version/seen-context.ts";
+import { encodeReplicate } from "./encode.ts";
+import { encodeTree } from "./encode-trees.ts";
+import { FrameParser } from "./frame-parser.ts";
+import { MessageDecoder } from "./message-decoder.ts";
+import { newRecorder } from "./wire.fixture.ts";
+
+/** A day before the clocks of a `TestCluster`. */
+const PAST = hlcOfMs(1_700_000_000_000 - 86_400_000);
+const FUTURE_MS = 1_800_000_000_000;
+
+const KEY = latin1Encode("cart");
+const SLOT = slotOf(KEY);
+const STORAGE_KEY = recordKey(SLOT, 1, KEY);
+
+const dotOf = (member: number): Dot => ({ member, start: PAST + member, clock: PAST + 100 * member });
+const claimOf = (context: Bytes, { member, start, clock }: Dot): Bytes =>
+  contextWith(context, member, start, clock);
+
+/** Members 1 to 3 wrote the versions, and member 4 wrote what they superseded. */
+const VERSIONS: readonly Version[] = [
+  { dot: dotOf(1), kind: "value", expiryMs: 0, value: latin1Encode("apples") },
+  { dot: dotOf(2), kind: "value", expiryMs: FUTURE_MS, value: latin1Encode("pears") },
+  { dot: dotOf(3), kind: "tombstone", expiryMs: 0, value: EMPTY_BYTES },
+];
+const RECORD = encodeRecord([1, 2, 3, 4].map(dotOf).reduce(claimOf, EMPTY_BYTES), VERSIONS);
+
+/** By name: hex, or text. */
+export function payloadSamples(): Record<string, string> {
+  const conflict = {
+    instant: PAST,
+    namespace: 7,
+    key: KEY,
+    kind: "overwritten",
+    dot: dotOf(1),
+    versionKind: "value",
+    expiryMs: FUTURE_MS,
+    value: latin1Encode("apples"),
+    winner: dotOf(2),
+  } as const;
+  const plain = new TestCluster(3).topology;
+  const book = new AddressBook({
+    self: 2,
+    topology: new LiveTopology(plain),
+    stored: null,
+    save: () => undefined,
+  });
+  const text = topologyText(fullTopology(plain));
+  return {
+    storageKey: hex(STORAGE_KEY),
+    record: hex(RECORD),
+    head: hex(headOf(RECORD)),
+    token: encodeToken({ cluster: 5, namespace: 7 }, KEY, seenOf(RECORD)),
+    conflict: hex(encodeConflict(conflict, 100)),
+    conflictOfLargeValue: hex(encodeConflict(conflict, 1)),
+    corruption: hex(corruptBytes(9)),
+    addresses: hex(book.all()),
+    forgettable: hex(forgettable()),
+    forgetClocks: hex(forgetClocks().encode()),
+    // Each founder computes the first topology by itself, so its placement is part of the protocol too.
+    firstTopology: topologyText(plain),
+    laterTopology: text,
+    topologyDigest: hex(topologyDigest(text)),
+  };
+}
+
+/** Has every optional part, whether or not they make sense together. The types refuse to compile when one is added. */
+function fullTopology(plain: Topology): Required<Topology> {
+  const list: Required<PreferenceList> = {
+    replicas: [3, 1],
+    fallbacks: [4, 5],
+    since: 6,
+    guest: { member: 2, position: 1, stage: "joins" },
+  };
+  const region: Required<Region> = {
+    id: 2,
+    name: "us",
+    preferenceLists: [list, { replicas: [1], fallbacks: [], since: 2 }],
+    change: { kind: "fills", other: 1, since: 7, ready: [2, 3] },
+  };
+  const carts: Required<NamespaceInfo> = {
+    id: 2,
+    name: "carts",
+    policy: "strong",
+    n: 3,
+    decision: { region: 1, since: 4, run: 5, from: 2, ready: [1, 3] },
+    regions: [1, 2],
+    change: { kind: "clears", region: 2, other: 1, since: 8, ready: [1, 2] },
+  };
+  const states = ["leaves", "left", "lost"] as const;
+  return {
+    ...plain,
+    epoch: 9,
+    origin: "0a0b",
+    lastId: 11,
+    members: plain.members.map((member, at): Required<MemberInfo> => ({
+      ...member,
+      state: states[at] ?? "lost",
+    })),
+    namespaces: [carts, { id: 3, name: "local", policy: "lww", n: 2, regions: [] }],
+    regions: [{ id: 1, name: "eu", preferenceLists: [list] }, region],
+    announced: "asia",
+    region: 1,
+    isPaused: true,
+    decidesSince: 3,
+  };
+}
+
+/** A claim that the record can do without, and one that it cannot. */
+function forgettable(): Bytes {
+  return writeForgettable(
+    [4, 1].map((member) => ({ storageKey: STORAGE_KEY, claims: claimOf(EMPTY_BYTES, dotOf(member)) })),
+  );
+}
+
+function forgetClocks(): ForgetClocks {
+  const clocks = new ForgetClocks();
+  clocks.intactEpoch = 2;
+  clocks.lastLoss = PAST;
+  clocks.hasStrays = true;
+  clocks.noteAnswered(3, PAST + 1);
+  clocks.noteOrder(4, 5, PAST + 2);
+  return clocks;
+}
+
+export interface TreeReply {
+  readonly level: number;
+  readonly code: unknown;
+  readonly bytes: unknown;
+}
+
+/**
+ * What a real member that holds one record answers to a fixed request of each level of TREE. The replies show the layout of sums,
+ * rows and pages, and how records are hashed. A changed layout of a request shows too, since the member no longer accepts this one.
+ */
+export function treeReplies(): TreeReply[] {
+  const cluster = new TestCluster(3);
+  const ballot = (member: number) => ({ epoch: 1, clock: PAST + 1_000 * member, member });
+  const acceptor = { promised: ballot(3), accepted: ballot(2), origins: [ballot(2)], record: RECORD };
+  cluster.at(1).storage.rows.set(latin1Decode(acceptorKey(STORAGE_KEY)), encodeAcceptorRow(acceptor));
+  const deadline = hlcOfMs(FUTURE_MS);
+  forge(cluster, (writer) => encodeReplicate(writer, 1, deadline, true, false, STORAGE_KEY, RECORD));
+  cluster.run(3_000);
+
+  const partition = tree.partitionId(cluster.topology, tree.partitionOf(cluster.topology, SLOT));
+  const halves = (value: number): number[] => [Math.floor(value / 2 ** 32), value % 2 ** 32];
+  const requests: [level: number, ids: number[], from?: Bytes][] = [
+    [tree.ROOTS, [partition]],
+    [tree.SLOT_SUMS, [SLOT, SLOT + 1]],
+    [tree.LEAVES, [SLOT]],
+    [tree.ROWS, [tree.leafId(SLOT, leafOfHash(hashOfRecordKey(STORAGE_KEY)))]],
+    [tree.ACCEPTORS, [partition]],
+    [tree.RECORDS, [SLOT, SLOT]],
+    [tree.FORGETTABLE, [...halves(PAST + 5_000), ...halves(0), 0], forgettable()],
+    [tree.FORGET, halves(PAST + 5_000), forgettable()],
+    [tree.FORGOTTEN, [0]],
+    [tree.EXPIRED, halves(1_600_000_000_000), forgettable()],
+  ];
+  return requests.map(([level, ids, from = EMPTY_BYTES]) => {
+    const id = 1_000_000 + level;
+    const recorder = newRecorder();
+    const decoder = new MessageDecoder(recorder);
+    const onFrame = (chunk: Bytes, start: number, end: number) => decoder.decode(chunk, start, end, recorder);
+    cluster.onDelivery = (sender, _, bytes) => {
+      if (sender === 1) new FrameParser({ onFrame }, 1 << 20).push(bytes);
+    };
+    forge(cluster, (writer) => encodeTree(writer, id, deadline, level, ids, from));
+    cluster.run(100);
+    const { fields = {} } =
+      recorder.messages.find((each) => each.name === "treeReply" && each.fields["id"] === id) ?? {};
+    // That reply has readings of the member's clock. Its format is the sample `forgetClocks`.
+    return { level, code: fields["code"], bytes: level === tree.FORGOTTEN ? "" : fields["bytes"] };
+  });
+}

@@ -1,0 +1,40 @@
+/** The check of `protocol.test.ts` must be able to fail: a change of any format is planted in a copy of core's source. */
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { expect, onTestFinished, test } from "vitest";
+import { fingerprint } from "./fingerprint.fixture.ts";
+
+async function fingerprintWith(file: string, find: RegExp, replace: string): Promise<string> {
+  const folder = mkdtempSync(join(tmpdir(), "kvorum-protocol-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const filter = (path: string): boolean => !path.endsWith(".test.ts");
+  cpSync(fileURLToPath(new URL("..", import.meta.url)), folder, { recursive: true, filter });
+  const source = readFileSync(join(folder, file), "utf8");
+  expect(source).toMatch(find);
+  writeFileSync(join(folder, file), source.replace(find, replace));
+  const copy = (await import(/* @vite-ignore */ join(folder, "wire", "fingerprint.fixture.ts"))) as {
+    fingerprint: typeof fingerprint;
+  };
+  return copy.fingerprint();
+}
+
+test("a change that no member can see keeps the fingerprint", async () => {
+  expect(await fingerprintWith("antientropy/row-pages.ts", /\bout\b/g, "page")).toBe(fingerprint());
+});
+
+// Each change keeps the width of every field.
+test.each([
+  ["a flag of a message", "wire/messages.ts", /(?<=const WRITE_FSYNC = )[^;]+/, "128"],
+  [
+    "the order of the lanes of sums within TREE",
+    "antientropy/tree-parts.ts",
+    /out.u32\(\(sum\[lane\]/,
+    "out.u32((sum[LANES - 1 - lane]",
+  ],
+  ["the format of records", "version/record-layout.ts", /(?<=const \w*FORMAT = )\d+/, "77"],
+  ["the words of a topology", "ring/topology-text.ts", /\$\{since\}:\$\{run\}/, "${run}:${since}"],
+])("the fingerprint changes with %s", async (_, file, find, replace) => {
+  expect(await fingerprintWith(file, find, replace)).not.toBe(fingerprint());
+});
