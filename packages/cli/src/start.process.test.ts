@@ -274,12 +274,11 @@ describe("members that were given different lists", () => {
     await eventually(async () => {
       const { code, out } = await shop.run("status", "--server", respOf(1));
       expect(code).toBe(1);
-      expect(out).toMatch(/m2 is refused by m1 \(.*weight/);
-      expect(out).toContain("the members do not agree on the topology: m1 / m2;");
+      expect(out.replaceAll(/\s+/g, " ")).toMatch(/do not agree on the topology: m1 \/ m2; .*weight/);
     });
     const init = await shop.run("init", "--wait-seconds", "0", "--server", respOf(1));
     expect(init.code).toBe(4);
-    expect(init.err).toMatch(/nothing was changed: .*m2 \(.*weight/);
+    expect(init.err).toMatch(/nothing was changed: m1 \(here\) and m2 \(there\) refuse each other: .*weight/);
     const { code, err } = await shop.run("put", "a", "b", "--w", "all", "--server", respOf(1));
     expect(code).toBe(3);
     expect(err).toMatch(/LOADING: .*nothing was written/);

@@ -15,12 +15,13 @@ const ASK_AGAIN_MS = 50;
 /**
  * Resolves when the cluster is founded; if by this call, when the asked member serves and reaches all others. Waits up to
  * `patienceMs` for members that are starting, then throws `Failure`. A member whose configuration lists no other is asked only
- * when it has run for `loneUptimeMs`.
+ * when it has run for `loneUptimeMs`. `check` is given the address of that member first, and may throw to prevent the founding.
  */
 export async function foundCluster(
   servers: readonly string[],
   patienceMs: number,
   loneUptimeMs: number,
+  check?: (server: string) => Promise<void>,
 ): Promise<Founded> {
   const untilMs = performance.now() + patienceMs;
   for (let isNew = false; ; await sleep(ASK_AGAIN_MS)) {
@@ -31,12 +32,16 @@ export async function foundCluster(
       const isWhole = state === "serving" && peers.every((peer) => peer.state === "up");
       if (isFounded && (!isNew || isWhole || isLate)) return { cluster, isNew };
       if (isFounded || (peers.length === 0 && status.process.uptimeMs < loneUptimeMs)) continue;
+      await check?.(server);
       const { refusal } = (await askAdmin([server], ADMIN_MS, "INIT")).value;
       isNew = refusal === "";
-      if (!isNew && isLate) {
-        const next = "start the members that are missing, then say kvorum init again";
-        throw new Failure(EXIT.refused, "INIT", `nothing was changed: ${refusal}`, next);
-      }
+      if (!isNew && isLate)
+        throw new Failure(
+          EXIT.refused,
+          "INIT",
+          `nothing was changed: ${refusal}`,
+          "then run kvorum init again",
+        );
     } catch (error) {
       if (isLate || !(error instanceof Failure) || error.exitCode !== EXIT.unreachable) throw error;
     }

@@ -1,12 +1,17 @@
 /** `kvorum init`: founds a cluster whose members run with empty data directories. */
 import type { Command } from "commander";
+import { askAdmin } from "../client/ask.ts";
+import { ADMIN_MS } from "../client/each-member.ts";
 import { foundCluster } from "../client/found.ts";
+import { sharedHosts } from "../output/shared-hosts.ts";
+import { EXIT, Failure } from "../shell/failure.ts";
 import { wholeNumber, withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
 import { serversToAsk } from "./servers.ts";
 
 interface InitOptions extends CommonOptions {
   readonly waitSeconds: number;
+  readonly allowSharedHosts?: true;
 }
 
 /**
@@ -27,9 +32,11 @@ export function addInit(program: Command, terminal: Terminal): void {
       wholeNumber(0, 86_400),
       30,
     )
+    .option("--allow-shared-hosts", "even if keys get fewer replicas because members have the same host")
     .action(async (options: InitOptions) => {
       const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
-      const founded = await foundCluster(servers, options.waitSeconds * 1000, LONE_UPTIME_MS);
+      const check = options.allowSharedHosts === true ? undefined : refuseSharedHosts;
+      const founded = await foundCluster(servers, options.waitSeconds * 1000, LONE_UPTIME_MS, check);
       const { cluster, isNew } = founded;
       if (options.json === true) printJson(terminal, founded);
       else
@@ -37,4 +44,18 @@ export function addInit(program: Command, terminal: Terminal): void {
           isNew ? `${cluster} is founded\n` : `${cluster} was founded before; nothing was changed\n`,
         );
     });
+}
+
+/** A member's `host` cannot be changed once the cluster is founded, so a mistake has to be caught before. */
+async function refuseSharedHosts(server: string): Promise<void> {
+  const members = await askAdmin([server], ADMIN_MS, "MEMBERS");
+  const namespaces = await askAdmin([server], ADMIN_MS, "NAMESPACES");
+  const shared = sharedHosts(members.value, namespaces.value);
+  if (shared.length === 0) return;
+  throw new Failure(
+    EXIT.refused,
+    "INIT",
+    `nothing was changed: ${shared.join("; ")}`,
+    "give each machine its own host in the configuration and restart all members; if they really share a machine, add --allow-shared-hosts",
+  );
 }

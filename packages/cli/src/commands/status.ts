@@ -10,6 +10,7 @@ import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { serversToAsk } from "./servers.ts";
 import { regionWaits } from "../output/region-waits.ts";
 import { repeat } from "../output/repeat.ts";
+import { sharedHosts } from "../output/shared-hosts.ts";
 import { indent, table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
 import { bytesText, durationText, rateText, shortText } from "../output/units.ts";
@@ -61,7 +62,13 @@ async function look(options: StatusOptions, terminal: Terminal): Promise<Look> {
   });
   const health = healthOf(seen);
   const answering = seen.flatMap(({ member, status }) => (status === null ? [] : [member.resp]));
-  const [waits, advice] = await Promise.all([waitsOf(answering.slice(0, 1)), adviceOfEach(answering)]);
+  const [placement, advice] = await Promise.all([
+    placementOf(
+      answering.slice(0, 1),
+      told.map(({ member }) => member),
+    ),
+    adviceOfEach(answering),
+  ]);
   // Members that are missed have a line of their own. One that answers here is not lost, whatever the others see.
   const isAnswering = (name: string): boolean =>
     seen.some(({ member, status }) => member.name === name && status !== null);
@@ -70,19 +77,24 @@ async function look(options: StatusOptions, terminal: Terminal): Promise<Look> {
   return {
     seen,
     health: {
-      wrong: [...health.wrong, ...waits.wrong, ...problems],
-      look: [...health.look, ...waits.look],
+      wrong: [...health.wrong, ...placement.wrong, ...problems],
+      look: [...health.look, ...placement.look],
       next: next.map(adviceText),
     },
   };
 }
 
-/** Who cannot say is reported already. */
-async function waitsOf(servers: readonly string[]): Promise<Health> {
+/** Problems with the regions and hosts that keys are placed on. A member that cannot answer is reported elsewhere. */
+async function placementOf(servers: readonly string[], members: readonly MemberRow[]): Promise<Health> {
   try {
     const namespaces = await askAdmin(servers, ADMIN_MS, "NAMESPACES");
     const regions = await askAdmin(servers, ADMIN_MS, "REGIONS");
-    return regionWaits(namespaces.value, regions.value);
+    const waits = regionWaits(namespaces.value, regions.value);
+    const shared = sharedHosts(members, namespaces.value).map(
+      (text) =>
+        `${text}; add a member on another host. If the host is a mistake, remove that member (kvorum member remove NAME), then let it join with the right host and an empty directory`,
+    );
+    return { wrong: waits.wrong, look: [...shared, ...waits.look] };
   } catch {
     return { wrong: [], look: [] };
   }

@@ -106,6 +106,20 @@ describe("wrong is", () => {
     ]);
   });
 
+  test("one thing when a member was given another list, however many refuse it", () => {
+    const refusing = (id: number, others: number[], hosts: string): Seen => {
+      const reason = `the topologies differ: member 2: host is ${hosts}`;
+      const peers = others.map((other) => peer(other, { state: "refused", reason }));
+      const recovery = `its data directory is empty, and ${reason}`;
+      return seen(id, { state: "recovering", recovery, peers, topologyDigest: hosts });
+    };
+    const two = [1, 2].map((id) => refusing(id, [3], "b here, x there"));
+    expect(healthOf([...two, refusing(3, [1, 2], "x here, b there")]).wrong).toEqual([
+      "the members do not agree on the topology: m1, m2 / m3; between m1 (here) and m3 (there) the topologies differ: " +
+        "member 2: host is b here, x there; correct the configuration that is wrong and restart its member",
+    ]);
+  });
+
   test("a refusal with its reason, a state, a clock, a disagreement", () => {
     const refused = peer(2, { state: "refused", reason: "another topology" });
     expect(healthOf([seen(1, { peers: [refused] }), seen(2)]).wrong).toEqual([

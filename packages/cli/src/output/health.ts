@@ -40,14 +40,20 @@ const BEHIND_MS_MAX = 5_000;
 /** Turns of an exchange in which not everything was verified. */
 const VERIFIED_TURNS_MAX = 30;
 
+/** How members begin the reason for refusing a peer that was given other members or namespaces. */
+const TOPOLOGIES_DIFFER = "the topologies differ";
+
 export function healthOf(seen: readonly Seen[]): Health {
+  const cause = disagreement(seen);
+  const effects = [
+    ...seen.flatMap((one) => wrongWith(one, seen)),
+    ...refusedLinks(seen),
+    ...silentLinks(seen),
+  ];
+  // Every member and every link repeats a difference between the topologies, which is one problem.
+  const isNamed = cause.some((text) => text.includes(TOPOLOGIES_DIFFER));
   return {
-    wrong: [
-      ...seen.flatMap((one) => wrongWith(one, seen)),
-      ...refusedLinks(seen),
-      ...silentLinks(seen),
-      ...disagreement(seen),
-    ],
+    wrong: [...effects.filter((text) => !isNamed || !text.includes(TOPOLOGIES_DIFFER)), ...cause],
     look: [...seen.flatMap(toLookAt), ...backlogs(seen), ...releases(seen), ...insecure(seen)],
   };
 }
@@ -172,7 +178,15 @@ function disagreement(seen: readonly Seen[]): string[] {
     return [`${behind.join(", ")} did not hear yet of the latest change of members, namespaces or regions`];
   }
   const text = groups.map(({ names }) => names.join(", ")).join(" / ");
-  return [`the members do not agree on the topology: ${text}; compare their configurations`];
+  const [difference = "compare their configurations"] = seen.flatMap(({ member, status }) =>
+    (status?.peers ?? [])
+      .filter(({ state, reason }) => state === "refused" && reason.startsWith(`${TOPOLOGIES_DIFFER}:`))
+      .map(
+        ({ name, reason }) =>
+          `between ${member.name} (here) and ${name} (there) ${reason}; correct the configuration that is wrong and restart its member`,
+      ),
+  );
+  return [`the members do not agree on the topology: ${text}; ${difference}`];
 }
 
 function toLookAt({ member: { name }, status }: Seen): string[] {

@@ -85,15 +85,14 @@ export class Recovery extends Timer implements MintWaiter {
   /** Why the member does not count, and what it waits for; empty when it does. */
   get text(): string {
     if (!this.isActive) return "";
-    const { topology, links } = this.#parts;
     // A member that is refused, as for its release, runs and has its data. It must not be emptied, nor a second cluster founded.
-    const awaited = this.isEmpty ? topology.members.map(({ id }) => id) : this.#waitsFor();
-    const refused = awaited.find((id) => links.state(id) === "refused");
-    if (refused !== undefined) {
-      const why = this.isEmpty ? "its data directory is empty" : this.#why;
-      return `${why}; this member cannot recover its data while it does not talk with member ${refused}: ${links.reason(refused)}`;
+    if (this.isEmpty) {
+      const refusal = this.#refusalAtStart();
+      return refusal === "" ? this.#emptyText() : `its data directory is empty, and ${refusal}`;
     }
-    if (this.isEmpty) return this.#emptyText();
+    const awaited = this.#waitsFor();
+    const refusal = this.#refusalAmong(awaited);
+    if (refusal !== "") return `${this.#why}; this member cannot recover its data while ${refusal}`;
     const { held } = this.#parts.restore();
     if (held > 0) return heldText(held);
     const left = this.#namesOf(awaited);
@@ -130,10 +129,13 @@ export class Recovery extends Timer implements MintWaiter {
     if (links.remembered().clusterId !== 0) return "";
     if (topology.epoch > 1)
       return "the cluster is founded already, and this member waits to meet one of its members";
+    const refusal = this.#refusalAtStart();
+    if (refusal !== "")
+      return `${refusal}; all members need the same release and the same list of members: correct the one that is wrong and restart it`;
     const missing = topology.members.filter(({ id }) => id !== self && !links.linked(id));
     if (missing.length > 0) {
       const reasons = missing.map(({ id, name }) => `${name} (${links.reason(id)})`);
-      return `every member of the configuration has to run, and these do not answer: ${reasons.join(", ")}`;
+      return `every member of the configuration has to run, and these do not answer: ${reasons.join(", ")}; start them`;
     }
     links.found(clusterIdOf(topology, self, links.remembered()));
     events.event("warn", "founded", `the cluster ${topology.cluster} is founded`, {});
@@ -194,6 +196,26 @@ export class Recovery extends Timer implements MintWaiter {
         this.#end();
       },
     });
+  }
+
+  /** A clause that names the first of these members that runs and is refused, with the reason; empty: there is none. */
+  #refusalAmong(ids: readonly MemberId[]): string {
+    const { self, links } = this.#parts;
+    const refused = ids.find((id) => links.state(id) === "refused");
+    if (refused === undefined) return "";
+    return `${this.#namesOf([self])} (here) and ${this.#namesOf([refused])} (there) refuse each other: ${links.reason(refused)}`;
+  }
+
+  /**
+   * The same for an empty directory, which also minds callers that its own configuration does not list. Otherwise a member that
+   * lists only itself by mistake would found a cluster of one, while the members that list it are calling.
+   */
+  #refusalAtStart(): string {
+    const { self, topology, links, limits, timers } = this.#parts;
+    const listed = this.#refusalAmong(topology.members.map(({ id }) => id));
+    const caller = links.unlistedCallerSince(timers.nowMs() - CALLS_AWAITED * limits.redialMsMax);
+    if (listed !== "" || caller === "") return listed;
+    return `${this.#namesOf([self])} (here) is called by a member that it does not list (there): ${caller}`;
   }
 
   #emptyText(): string {

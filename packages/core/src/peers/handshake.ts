@@ -60,6 +60,8 @@ export class Handshake implements LinkGreeter {
   readonly #parts: HandshakeParts;
   /** Accepted links that may still be in phase `naming`. */
   readonly #naming = new Set<PeerLink>();
+  /** The latest refusal of a caller that this member's topology does not list, though the caller's lists this member. */
+  unlistedCaller = { text: "", atMs: -Infinity };
 
   constructor(parts: HandshakeParts) {
     this.#parts = parts;
@@ -242,6 +244,7 @@ export class Handshake implements LinkGreeter {
     const peer = peers.get(link.peer);
     const nowMs = timers.nowMs();
     if (peer !== undefined) peer.refusal = text;
+    else if (code === "TOPOLOGY") this.unlistedCaller = { text, atMs: nowMs };
     const who = peer?.title ?? "a stranger";
     const fields = { peer: link.peer, code, reason: text };
     notices.note(nowMs, "error", "peer-refused", link.peer, `no talk with ${who}: ${text}`, fields);

@@ -155,6 +155,12 @@ export class PeerLinks
     this.#memory.endRecovery(acceptorFloor, lastIdOf(this.#parts.topology));
   }
 
+  /** Why a caller that the topology does not list was refused since that instant; empty: none was. */
+  unlistedCallerSince(sinceMs: number): string {
+    const { text, atMs } = this.#handshake.unlistedCaller;
+    return atMs >= sinceMs ? text : "";
+  }
+
   /** This member founds the cluster. Peers hear the id when it reconnects. */
   found(clusterId: number): void {
     this.#memory.clusterId = clusterId;

@@ -1,0 +1,28 @@
+/** Finds members that share a `host` where that costs keys a replica, as when a line of the member list was copied. */
+import type { MemberRow } from "../client/each-member.ts";
+
+/**
+ * One clause for each region whose keys would have more replicas if each member had a host of its own. A cluster that merely has
+ * too few members is not reported, and neither are members that share a host while there are enough hosts.
+ */
+export function sharedHosts(
+  members: readonly MemberRow[],
+  namespaces: readonly { readonly n: number }[],
+): string[] {
+  const wanted = Math.max(...namespaces.map(({ n }) => n));
+  const staying = members.filter(({ state }) => state === "stays");
+  return groupsOf(staying, "region").flatMap((local) => {
+    const hosts = groupsOf(local, "host");
+    if (hosts.length >= Math.min(wanted, local.length)) return [];
+    const shared = hosts
+      .filter((group) => group.length > 1)
+      .map((group) => `${group.map(({ name }) => name).join(", ")} have the same host (${group[0]?.host})`);
+    const replicas = hosts.length === 1 ? "1 replica" : `${hosts.length} replicas`;
+    return [`${shared.join(" and ")}, so keys have ${replicas} instead of ${wanted}, one on each host`];
+  });
+}
+
+function groupsOf(members: readonly MemberRow[], field: "region" | "host"): MemberRow[][] {
+  const values = new Set(members.map((member) => member[field]));
+  return [...values].map((value) => members.filter((member) => member[field] === value));
+}

@@ -1,0 +1,78 @@
+/** Mistakes in the member list of a new cluster: what `kvorum init` and `kvorum status` say, and that their advice works. */
+import { rmSync, writeFileSync } from "node:fs";
+import { claimPorts, eventually, installedPackage } from "@kvorum/testkit";
+import { afterAll, expect, test } from "vitest";
+import { type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
+
+const shop = new Workshop((await installedPackage()).launcher);
+const ports = await claimPorts();
+const running = new Map<number, Running>();
+afterAll(() => {
+  shop.dispose();
+  ports.release();
+});
+
+const address = (offset: number): string => `127.0.0.1:${ports.base + offset}`;
+
+/** Starts the member `id` anew, with a file that lists members by id and host. */
+async function restart(id: number, hosts: Readonly<Record<number, string>>, more = ""): Promise<void> {
+  await running.get(id)?.stop("SIGTERM");
+  const lines = Object.entries(hosts).map(([each, host]) => {
+    const [resp, http, peer] = [0, 100, 200].map((offset) => `"${address(Number(each) + offset)}"`);
+    return `  - { id: ${each}, name: m${each}, host: ${host}, resp: ${resp}, http: ${http}, peer: ${peer} }\n`;
+  });
+  writeFileSync(
+    shop.path(`m${id}.yaml`),
+    `cluster: orchard\nself: ${id}\n${more}members:\n${lines.join("")}`,
+  );
+  running.set(id, shop.begin(["start", "--config", `m${id}.yaml`, "--dir", shop.path(`m${id}`)]));
+}
+
+/** The exit code and all output of a command at this member, on one line. */
+async function said(id: number, ...words: string[]): Promise<string> {
+  const { code, out, err } = await shop.run(...words, "--server", address(id));
+  return `${code} ${out}${err}`.replaceAll(/\s+/g, " ");
+}
+
+function initSays(id: number, text: RegExp): Promise<void> {
+  const words = ["init", "--wait-seconds", "0", "--allow-shared-hosts"];
+  return eventually(async () => expect(await said(id, ...words)).toMatch(text));
+}
+
+test("lists that differ, a member that lists only itself, and a repeated host", async () => {
+  const repeated = { 1: "a", 2: "b", 3: "b" };
+  await Promise.all([restart(1, repeated), restart(2, repeated), restart(3, { ...repeated, 3: "c" })]);
+  await initSays(
+    1,
+    /^4 .* m1 \(here\) and m3 \(there\) refuse each other: the topologies differ: member 3: host is b here, c there; /,
+  );
+  await eventually(async () => {
+    const problems = (await said(1, "status")).split(" wrong: ").slice(1);
+    expect(problems).toEqual([
+      expect.stringMatching(/^.* m1, m2 \/ m3; .* host is b here, c there; correct /),
+    ]);
+  });
+
+  await restart(3, { 3: "b" });
+  await eventually(async () => expect(await said(3, "status")).toContain("is called by a member"));
+  await initSays(
+    3,
+    /^4 .* m3 \(here\) is called by a member that it does not list .*\(m1\) is listed there only/,
+  );
+
+  await restart(3, repeated);
+  const warning = "m2, m3 have the same host (b), so keys have 2 replicas instead of 3";
+  expect(await said(1, "init")).toContain(`4 kvorum: nothing was changed: ${warning}`);
+  await shop.init(["--allow-shared-hosts", "--server", address(1)]);
+  expect(await said(1, "init")).toBe("0 orchard was founded before; nothing was changed ");
+  expect(await said(1, "status")).toContain(`look: ${warning}`);
+
+  await eventually(async () => expect(await said(1, "member", "remove", "m3")).toMatch(/^0 /));
+  await running.get(3)?.ended;
+  rmSync(shop.path("m3"), { recursive: true });
+  await eventually(async () => expect(await said(1, "members")).not.toContain("m3"));
+  await restart(3, { 3: "c" }, `join: ["${address(1)}"]\n`);
+  expect(await said(1, "moves", "--wait", "m3")).toMatch(/^0 /);
+  expect(await shop.json("ring", "--server", address(1))).toMatchObject({ replicas: 3 });
+  expect(await said(1, "status")).not.toContain("same host");
+});
