@@ -1,10 +1,12 @@
 /** Disasters in a cluster of three, and the commands that docs/operating.md and `kvorum status` give for each. */
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { rmSync, writeFileSync } from "node:fs";
 import { claimPorts, eventually, installedPackage } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { afterAll, afterEach, beforeEach, expect, test } from "vitest";
 import { type Ended, type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { textLike } from "../../packages/cli/src/matching.fixture.ts";
 
 const HOST = "127.0.0.1";
 const FOUNDERS = [1, 2, 3];
@@ -89,7 +91,8 @@ class Site {
   }
 
   async movesEnd(...joining: string[]): Promise<void> {
-    assert.equal((await this.kvorum("moves", "--wait", ...joining)).out, SETTLED);
+    const { code, out } = await this.kvorum("moves", "--wait", ...joining);
+    assert.deepEqual([code, out], [0, SETTLED]);
   }
 
   client(at: number): Redis {
@@ -131,16 +134,45 @@ test("a lost majority: two of three", async () => {
   const [, ...abandon] = (await site.advises(/kvorum member abandon m2 m3/)).split(" ");
   const early = await site.begin(4).ended;
   expect(early.err).toMatch(/QUORUM[^]*kvorum status says what to do/);
-  expect((await site.kvorum(...abandon)).out).toContain("add --yes");
-  expect((await site.kvorum(...abandon, "--yes")).out).toContain("Add members on 2 other hosts");
+  expect((await site.kvorum(...abandon)).out).toMatch(/^0 of 256 [^]*add members on 2 more[^]*add --yes/);
+  const lack = /1 of their 3 replicas, so requests that need a quorum fail. Add members on 2 other hosts/;
+  expect(await site.kvorum(...abandon, "--yes")).toMatchObject({ code: 0, out: textLike(lack) });
+  expect(await site.kvorum("moves", "--wait")).toMatchObject({ code: 1, out: textLike(lack) });
+  expect((await site.kvorum("moves", "resume")).out).toMatch(lack);
   await site.start(4);
-  expect((await site.kvorum("moves", "--wait", "m4")).out).toContain("Add a member on another host");
+  expect(await site.kvorum("moves", "--wait", "m4")).toMatchObject({
+    code: 1,
+    out: textLike(/2 of their 3 replicas. Add a member on another host/),
+  });
   await site.servesAll(4);
   await site.start(5);
   await site.movesEnd("m5");
   await site.becomesHealthy();
   await site.stop(1);
   await site.servesAll(5);
+});
+
+test("a backup is put over the old files, and the members that could tell are lost", async () => {
+  await site.found();
+  const [dir, backup] = [site.shop.path("m1-1"), site.shop.path("backup")];
+  await site.stop(1);
+  execFileSync("cp", ["-a", dir, backup]);
+  await site.start(1);
+  await eventually(() => site.client(1).set("lock", "first", "NX"));
+  await Promise.all([site.stop(1), site.lose(2), site.lose(3)]);
+  // As `rsync --inplace --delete` does: files that exist keep their inodes, and newer ones go.
+  execFileSync("sh", ["-c", 'cp -a "$0/." . && find . -type f ! -exec test -e "$0/{}" ";" -delete', backup], {
+    cwd: dir,
+  });
+  site.begin(1);
+  await site.advises(/m1 does not serve yet: .* is a copy of this member's data directory/);
+  expect((await site.kvorum("member", "abandon", "m2", "m3")).out).toMatch(
+    /^More may be lost than the following says: m1 started from a copy/,
+  );
+  expect((await site.kvorum("member", "abandon", "m2", "m3", "--yes")).code).toBe(0);
+  await site.start(4);
+  await site.kvorum("moves", "--wait", "m4");
+  await site.servesAll(4);
 });
 
 test("a lost machine: its successor dies during the move, and the next one has its address", async () => {

@@ -115,7 +115,7 @@ function build(terminal: Terminal, done: (code: ExitCode) => void): Command {
   addMember(program, terminal);
   addRecovery(program, terminal);
   addRegion(program, terminal);
-  addMoves(program, terminal);
+  addMoves(program, terminal, done);
   addRing(program, terminal);
   addNamespaces(program, terminal);
   addBudget(program, terminal, done);

@@ -32,5 +32,7 @@ export async function changeMembers(
   if (options.json === true) return printJson(terminal, json);
   const next = isMoved(value) ? "" : "Watch it with: kvorum moves --wait\n";
   const advice = isTrial ? [] : await adviceOnMoves(servers);
-  terminal.out(`${movesText(value, advice)}${isTrial ? "Nothing was changed.\n" : next}`);
+  // Said first, because what follows may be bad news although the command has succeeded.
+  const done = verb === "ABANDON-MEMBERS" ? `Abandoned: ${words.join(", ")}.\n` : "";
+  terminal.out(`${done}${movesText(value, advice)}${isTrial ? "Nothing was changed.\n" : next}`);
 }

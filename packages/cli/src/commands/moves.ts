@@ -4,8 +4,9 @@ import type { Command } from "commander";
 import { type Advice, adviceOnMoves } from "../client/advice.ts";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
-import { isMoved, movesLine, movesText, obstacles } from "../output/moves.ts";
+import { isMoved, movesLine, movesText, obstacles, unfinished } from "../output/moves.ts";
 import { progressOf } from "../output/progress.ts";
+import { EXIT, type ExitCode } from "../shell/failure.ts";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
 import { serversToAsk } from "./servers.ts";
@@ -20,13 +21,13 @@ interface MovesOptions extends CommonOptions {
   readonly wait?: true | string;
 }
 
-export function addMoves(program: Command, terminal: Terminal): void {
+export function addMoves(program: Command, terminal: Terminal, done: (code: ExitCode) => void): void {
   const moves = withCommonOptions(program.command("moves"))
     .summary("what moves between the members")
     .description("the partitions that are to move until every member has its share, and what they wait for")
     .option(
       "--wait [joining]",
-      "until nothing moves any more; first, until the member of this name has joined",
+      "until nothing moves any more, and exit with 1 if keys lack replicas then; first, until the member of this name has joined",
     )
     .action(async (options: MovesOptions) => {
       const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
@@ -42,6 +43,7 @@ export function addMoves(program: Command, terminal: Terminal): void {
       const advice = await adviceOnMoves(servers);
       if (options.json === true) printJson(terminal, { ...value, advice });
       else terminal.out(movesText(value, advice));
+      if (options.wait !== undefined && unfinished(advice).length > 0) done(EXIT.no);
     });
   for (const [name, verb, text] of [
     ["pause", "PAUSE-MOVES", "let no more partitions begin to move; those that move now arrive"],
@@ -54,7 +56,7 @@ export function addMoves(program: Command, terminal: Terminal): void {
         const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
         const { value, json } = await askAdmin(servers, CHANGE_MS, verb);
         if (options.json === true) printJson(terminal, json);
-        else terminal.out(movesText(value));
+        else terminal.out(movesText(value, await adviceOnMoves(servers)));
       });
   }
 }

@@ -15,7 +15,11 @@ export function adviceText(advice: Advice): string {
     case "add-members": {
       const members =
         advice.count === 1 ? "a member on another host" : `members on ${advice.count} other hosts`;
-      return `Region ${advice.region} has too few hosts for all replicas of its keys. Add ${members}: kvorum start --config FILE --join HOST:PORT`;
+      const { region, replicas, left } = advice;
+      const effect = left > replicas / 2 ? "" : ", so requests that need a quorum fail";
+      const lack =
+        left < replicas ? `: keys have as few as ${left} of their ${replicas} replicas${effect}` : "";
+      return `Region ${region} has too few hosts${lack}. Add ${members}: kvorum start --config FILE --join HOST:PORT`;
     }
     case "await-repair":
       return `Other members are copying what ${advice.members.join(", ")} had; until then some keys lack a replica. Watch it with: kvorum moves --wait`;

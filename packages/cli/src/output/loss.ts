@@ -8,6 +8,8 @@ export interface Loss {
   readonly gone: number;
   /** Those of which too few replicas are left for a quorum, until others have copied them. */
   readonly withoutQuorum: number;
+  /** New members on so many hosts are needed before every key can have all its replicas again. */
+  readonly hostsMissing: number;
 }
 
 /** In the region of the member that was asked. */
@@ -29,17 +31,25 @@ export function lossOf(
   const countOf = (isSo: (replicas: number) => boolean): number =>
     left.reduce((sum, run) => sum + (isSo(run.replicas) ? run.partitions : 0), 0);
   const majority = Math.floor(replicas / 2) + 1;
+  const region = members.find(({ self }) => self)?.region;
+  const staying = members.filter(
+    (each) => each.region === region && each.state === "stays" && !lost.includes(each.id),
+  );
   return {
     partitions,
+    hostsMissing: Math.max(0, replicas - new Set(staying.map(({ host }) => host)).size),
     gone: countOf((count) => count === 0),
     withoutQuorum: countOf((count) => count > 0 && count < majority),
   };
 }
 
-export function lossText({ partitions, gone, withoutQuorum }: Loss): string {
+export function lossText({ partitions, gone, withoutQuorum, hostsMissing }: Loss): string {
   return [
     `${gone} of ${partitions} partitions are on these members alone: their keys would be gone.`,
     `${withoutQuorum} more have no quorum without them: writes that only these members had would be gone, and reads fail until other members have copied the rest.`,
+    ...(hostsMissing === 0
+      ? []
+      : [`Too few hosts would be left: keys lack replicas until you add members on ${hostsMissing} more.`]),
     "Nothing was changed. If these machines can never return, add --yes. Their data is worthless from then on.",
     "",
   ].join("\n");

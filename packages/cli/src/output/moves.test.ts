@@ -35,7 +35,19 @@ test("the end, and what comes just before it", () => {
   const copied = { ...moves, replicas: 0, bytes: 0, leastMs: 0 };
   expect(movesText(copied)).toContain("All is copied; former replicas hand over what is left.");
   expect(movesText({ ...copied, moving: 0 })).toBe("Every member has its share of the data.\n");
-  expect(movesText({ ...copied, moving: 0 }, [{ kind: "add-members", region: "eu", count: 2 }])).toMatch(
-    /^Nothing moves.\nRegion eu has too few hosts.*Add members on 2 other hosts/,
+});
+
+test.each([
+  [
+    1,
+    2,
+    "too few hosts: keys have as few as 1 of their 3 replicas, so requests that need a quorum fail. Add members on 2 other hosts",
+  ],
+  [2, 1, "too few hosts: keys have as few as 2 of their 3 replicas. Add a member on another host"],
+  [3, 1, "too few hosts. Add a member on another host"],
+])("nothing moves, with %i replicas left and %i hosts missing", (left, count, text) => {
+  const lack = { kind: "add-members", region: "eu", count, replicas: 3, left } as const;
+  expect(movesText({ ...moves, replicas: 0, moving: 0 }, [lack])).toContain(
+    `The cluster is not whole, and no move can change that yet.\nRegion eu has ${text}`,
   );
 });

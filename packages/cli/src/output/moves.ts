@@ -11,14 +11,18 @@ export function isMoved({ replicas, moving }: Moves): boolean {
   return replicas === 0 && moving === 0;
 }
 
+/** The advice that says a change is not finished, even when nothing moves. Members that are only away hold up nothing then. */
+export function unfinished(advice: readonly Advice[]): Advice[] {
+  return advice.filter(({ kind }) => kind === "add-members" || kind === "step-refused");
+}
+
 export function movesText(moves: Moves, advice: readonly Advice[] = []): string {
   if (isMoved(moves)) {
-    // Members that are only away hold up nothing then.
-    const lacks = advice
-      .filter(({ kind }) => kind === "add-members" || kind === "step-refused")
-      .map(adviceText);
+    const lacks = unfinished(advice).map(adviceText);
     return [
-      lacks.length === 0 ? "Every member has its share of the data." : "Nothing moves.",
+      lacks.length === 0
+        ? "Every member has its share of the data."
+        : "The cluster is not whole, and no move can change that yet.",
       ...lacks,
       "",
     ].join("\n");

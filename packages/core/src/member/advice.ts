@@ -17,8 +17,14 @@ export type Advice =
   | { readonly kind: "remove-lost"; readonly members: readonly string[] }
   /** The same, but too few members are left to decide a removal: if they are lost for ever, abandon all of them at once. */
   | { readonly kind: "abandon"; readonly members: readonly string[] }
-  /** The region needs members on `count` more hosts before every key can have all its replicas again. */
-  | { readonly kind: "add-members"; readonly region: string; readonly count: number }
+  /** The region needs members on `count` more hosts before every key can have its `replicas` again. Some have only `left` now. */
+  | {
+      readonly kind: "add-members";
+      readonly region: string;
+      readonly count: number;
+      readonly replicas: number;
+      readonly left: number;
+    }
   /** Other members are copying what these lost members had. */
   | { readonly kind: "await-repair"; readonly members: readonly string[] }
   /** The same, but moves are paused. */
@@ -98,10 +104,21 @@ function aboutMissingReplicas(topology: Topology): Advice[] {
   const lost = namesOf(going.filter(({ state }) => state === "lost"));
   const count = topology.replicas - hostCount(members.filter(({ state }) => state === undefined));
   const region = here?.name ?? regionNames(topology)[0] ?? "";
-  const advice: Advice[] = count > 0 ? [{ kind: "add-members", region, count }] : [];
+  const { replicas } = topology;
+  const advice: Advice[] =
+    count > 0 ? [{ kind: "add-members", region, count, replicas, left: fewestReplicas(topology) }] : [];
   if (lost.length === 0) return advice;
   if (topology.isPaused === true) return [...advice, { kind: "resume-moves", members: lost }];
   return count > 0 ? advice : [{ kind: "await-repair", members: lost }];
+}
+
+/** The lowest number of replicas of any partition, without those on members that were given up. */
+function fewestReplicas({ members, preferenceLists, replicas: all }: Topology): number {
+  const lost = lostAmong(members);
+  return preferenceLists.reduce(
+    (fewest, { replicas }) => Math.min(fewest, replicas.filter((id) => !lost.has(id)).length),
+    all,
+  );
 }
 
 function isExpected({ state }: MemberInfo): boolean {

@@ -162,7 +162,7 @@ test.each([
   api?.changeMembers({ kind: "abandon", members: lost }, 3_000, () => undefined);
   world.pass(1_000);
   const count = 3 - (members - lost.length);
-  expect(site.adviceAt(1)).toEqual([{ kind: "add-members", region: "local", count }]);
+  expect(site.adviceAt(1)).toMatchObject([{ kind: "add-members", region: "local", count, replicas: 3 }]);
   if (count === 2) join(world, world.member(1));
   const isServed = ({ replicas }: PreferenceList) => replicas.filter((id) => !lost.includes(id)).length === 2;
   site.until(() => world.latestTopology.preferenceLists.every(isServed));

@@ -41,7 +41,7 @@ const member = z.object({
 /** `Advice` of core says what each kind means. */
 const advice = z.discriminatedUnion("kind", [
   z.object({ kind: z.enum(["remove-lost", "abandon", "await-repair", "resume-moves"]), members: list(text) }),
-  z.object({ kind: z.literal("add-members"), region: text, count: number }),
+  z.object({ kind: z.literal("add-members"), region: text, count: number, replicas: number, left: number }),
   z.object({ kind: z.literal("keep-copy"), member: text, partitions: number }),
   z.object({ kind: z.literal("free-disk"), member: text }),
   z.object({ kind: z.literal("step-refused"), member: text, code: text, text }),
