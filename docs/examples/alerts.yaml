@@ -59,7 +59,7 @@ groups:
       - alert: KvorumUnreadableFiles
         expr: increase(kvorum_scrub_unreadable_total[1h]) > 0
         annotations:
-          summary: "the engine of {{ $labels.instance }} cannot read some of its files: replace the disk"
+          summary: "the engine of {{ $labels.instance }} cannot read some of its files: restart it, check the disk"
       - alert: KvorumCorruptionStays
         expr: kvorum_scrub_open > 0
         for: 1h

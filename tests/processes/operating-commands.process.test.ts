@@ -2,11 +2,13 @@
  * The procedures of the operators' page do what it says, for members that founded the cluster and for members that joined it, with
  * TLS and a password. Machines are directories; `ssh`, `scp` and `systemctl` are functions of the shell that runs the page's own text.
  */
+import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { appendFileSync, existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { claimPorts, eventually, installedPackage } from "@kvorum/testkit";
+import { claimPorts, corruptBlock, eventually, installedPackage } from "@kvorum/testkit";
 import { Cluster } from "ioredis";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import { Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
@@ -17,7 +19,7 @@ const PASSWORD = "the first password";
 /** The three members that the page speaks of. */
 const THREE = ["apple", "pear", "quince"];
 /** `seed` founds the cluster that the three join, and is removed then. */
-const MACHINES = [...THREE, "kiwi", "mango", "plum", "seed"];
+const MACHINES = [...THREE, "kiwi", "mango", "plum", "seed", "fig"];
 
 const { launcher, folder } = await installedPackage();
 const page = readFileSync(join(folder, "docs", "operating.md"), "utf8");
@@ -39,7 +41,16 @@ function memberLine(machine: string, name = machine): string {
   return `  - { id: ${id}, name: ${name}, host: ${name}, resp: ${resp}, http: ${http}, peer: ${peer} }\n`;
 }
 
-/** Commands get authority and password from variables. Members get them only from their own configuration. */
+/** Options of Node that give a member a disk that can hang, or a clock that is an hour ahead. */
+const DISK_CAN_HANG = `--import=${new URL("hung-disk.fixture.mjs", import.meta.url).href}`;
+const CLOCK_AHEAD = "--import=data:text/javascript,const{now}=Date;Date.now=()=>now()+3600000";
+/** More than any disk has free. */
+const AT_RESERVE = `limits: { diskReserveBytes: ${2 ** 50} }\n`;
+
+/**
+ * Commands get authority and password from variables. Members get them only from their own configuration. The files `MACHINE.node`
+ * and `MACHINE.options` have further options for Node and for `kvorum start`.
+ */
 const SHELL = `
 set -e
 machine=
@@ -53,7 +64,8 @@ systemctl() {
     while kill -0 $pid 2>/dev/null; do sleep 0.05; done
   fi
   [ $1 = stop ] && return
-  "$NODE" "$LAUNCHER" start --config "$ROOT/$machine.yaml" --dir "$ROOT/$machine" $(cat $machine.options 2>/dev/null) \
+  NODE_OPTIONS=$(cat $machine.node 2>/dev/null || :) KVORUM_HANG_DIR=$ROOT "$NODE" "$LAUNCHER" start \
+    --config "$ROOT/$machine.yaml" --dir "$ROOT/$machine" $(cat $machine.options 2>/dev/null) \
     </dev/null >>"$ROOT/$machine.log" 2>&1 &
   echo $! >"$ROOT/$machine.pid"
 }
@@ -84,7 +96,7 @@ class Orchard {
     if (isSecure) {
       writeFileSync(this.shop.path("password"), `${PASSWORD}\n`, { mode: 0o600 });
       const files = members === "founders" ? "apple" : `seed ${THREE.join(" ")}`;
-      await this.shell(`for each in ${files} kiwi plum; do
+      await this.shell(`for each in ${files} kiwi plum fig; do
         "$NODE" "$LAUNCHER" certs create --config $each.yaml --dir certs
       done`);
     }
@@ -111,12 +123,28 @@ class Orchard {
     writeFileSync(this.shop.path(`${machine}.yaml`), text);
   }
 
-  /** Runs each block of commands under a heading, as it stands there. */
+  /** Runs each block of commands under a heading, as it stands there. A command whose comment says so has to exit with 1. */
   async follow(heading: string): Promise<void> {
     const section = page.split(/^#{2,3} /m).find((text) => text.startsWith(`${heading}\n`)) ?? "";
     const blocks = [...section.matchAll(/^```sh\n([^]*?)^```$/gm)].map(([, block = ""]) => block);
     if (blocks.length === 0) throw new Error(`there are no commands under ${heading}`);
-    for (const block of blocks) await this.shell(block.replaceAll("/var/lib/kvorum", "$ROOT/\\$machine"));
+    for (const block of blocks) {
+      const placed = block.replaceAll("/var/lib/kvorum", "$ROOT/\\$machine");
+      await this.shell(placed.replaceAll(/# exits with 1.*/g, "&& exit 9 || [ $? = 1 ]"));
+    }
+  }
+
+  /** Stops a member, runs `between`, starts the member, and waits until it has everything again. */
+  restart(machine: string, between = ":"): Promise<string> {
+    return this.shell(`ssh ${machine} systemctl stop kvorum; ${between}
+      ssh ${machine} systemctl start kvorum; kvorum restart-safe --wait`);
+  }
+
+  /** Waits until `kvorum status` says this. */
+  statusSays(text: RegExp): Promise<void> {
+    return eventually(async () => {
+      assert.match((await this.shell("kvorum status || :")).replaceAll(/\s+/g, " "), text);
+    });
   }
 
   /** Resolves to all that the commands have said; rejects if one fails. */
@@ -183,36 +211,119 @@ test.each<Kind>([{ members: "founders", isSecure: false }, ...SECURE])(
     expect(await load.stop(orchard.logs)).toEqual([]);
     await orchard.shell("lose quince; echo --replace quince >plum.options");
     await orchard.follow("A lost machine");
+    // "The cluster's secret", with a founder and two members that joined. Members with certificates have none.
+    if (!kind.isSecure) {
+      await orchard.shell(`for each in mango kiwi plum; do ssh $each systemctl stop kvorum; done
+        tr 0-9a-f 1-9a-f0 <orchard.secret >next; cmp -s next orchard.secret && exit 9; cat next >orchard.secret
+        for each in mango kiwi plum; do ssh $each systemctl start kvorum; done`);
+    }
     expect(await orchard.outcome()).toEqual({ names: ["apple", "kiwi", "plum"], kept: "here\n" });
   },
 );
 
-test.each(SECURE)("a namespace, disks, addresses and a lost majority: $members, secure", async (kind) => {
-  const orchard = new Orchard(kind);
-  const restart = (machine: string, between = ":"): Promise<string> =>
-    orchard.shell(`ssh ${machine} systemctl stop kvorum; ${between}
-      ssh ${machine} systemctl start kvorum; kvorum restart-safe --wait`);
-  await orchard.plant();
-  await orchard.follow("A new namespace");
-  await eventually(() => orchard.shell("kvorum put cart full --namespace carts --w all"));
+/** "A disk that hangs": the others go on, and the member serves again by itself. */
+async function hangDisk(orchard: Orchard): Promise<void> {
+  writeFileSync(orchard.shop.path("pear.node"), DISK_CAN_HANG);
+  await orchard.restart("pear");
+  await orchard.shell("printf %s $(cat pear.pid) >hang");
+  await eventually(() => orchard.shell("kvorum put hung written"));
+  await orchard.statusSays(/the disk of pear has stalled/);
+  await orchard.shell("rm hang pear.node");
+  await eventually(async () =>
+    expect(await orchard.shell(`kvorum get hung --server ${respOf("pear")}`)).toContain("written"),
+  );
+}
 
-  // "Disk space", "A full disk", "A new address" and "Copies of a data directory" have no block of commands.
-  await orchard.shell("kvorum compact; kvorum compact pear");
-  appendFileSync(orchard.shop.path("pear.yaml"), `limits: { diskReserveBytes: ${2 ** 50} }\n`);
-  await restart("pear");
-  expect(await orchard.shell("kvorum status || :")).toContain("The disk of pear is down to its reserve");
-  orchard.configure("pear", "seed", "pear");
-  await restart("pear");
-  expect(await orchard.shell(`kvorum get kept --server ${respOf("seed")}`)).toBe("here\n");
-  await restart("quince", "cp -r quince copy; rm -r quince; mv copy quince");
+/** "Clocks": a member that is too far ahead is refused, and comes back at once with an empty directory. */
+async function setClockAhead(orchard: Orchard): Promise<void> {
+  writeFileSync(orchard.shop.path("quince.node"), CLOCK_AHEAD);
+  await orchard.shell("ssh quince systemctl stop kvorum; ssh quince systemctl start kvorum");
+  await orchard.statusSays(/quince is refused by [^(]*\([^)]*clock/);
+  await eventually(() => orchard.shell("kvorum put clock wrong"));
+  await orchard.restart("quince", "rm -r quince.node quince");
+}
 
-  // "Another machine" when the old machine is lost.
-  await orchard.shell("lose apple; ssh mango systemctl start kvorum; kvorum restart-safe --wait");
-  expect(await orchard.outcome()).toEqual({ names: THREE, kept: "here\n" });
+/** "Disk space" and "Corrupt data": a bad sector under a file of the engine. */
+async function corruptEngine(orchard: Orchard): Promise<void> {
+  const client = orchard.client();
+  onTestFinished(() => client.disconnect());
+  const keys = Array.from({ length: 300 }, (_, i) => `filler-${i}`);
+  await Promise.all(keys.map((key) => eventually(() => client.set(key, randomBytes(1_000)))));
+  client.disconnect();
+  await eventually(() => orchard.shell("kvorum verify"));
+  await orchard.shell("kvorum compact; kvorum compact pear; ssh pear systemctl stop kvorum");
+  corruptBlock(orchard.shop.path("pear", "engine"));
+  await orchard.shell("ssh pear systemctl start kvorum");
+  await eventually(async () => {
+    // Comparing the replicas reads the block.
+    const said = await orchard.shell("kvorum verify || :; kvorum status || :");
+    expect(said).toContain("the storage engine of pear has a corrupt block");
+  });
+  expect(orchard.logs).toContain('"engine-corrupt"');
+  await orchard.follow("Corrupt data");
+  await eventually(() => orchard.shell("kvorum status; kvorum verify"));
+}
 
-  await orchard.shell("lose pear quince");
-  await orchard.follow("A lost majority");
-  await orchard.shell("ssh plum systemctl start kvorum; kvorum moves --wait plum");
-  expect(await orchard.outcome()).toEqual({ names: ["apple", "kiwi", "plum"], kept: "here\n" });
-  expect(await orchard.shell("kvorum get cart --namespace carts")).toBe("full\n");
-});
+/** "A full disk", at all members: keys can be deleted, and fig can be added. */
+async function fillDisks(orchard: Orchard): Promise<void> {
+  for (const machine of THREE) {
+    appendFileSync(orchard.shop.path(`${machine}.yaml`), AT_RESERVE);
+    await orchard.restart(machine);
+  }
+  await orchard.statusSays(/The disk of apple is down to its reserve/);
+  await expect(orchard.shell("kvorum put more value")).rejects.toThrow("DISKFULL");
+  await orchard.shell("kvorum delete hung; ssh fig systemctl start kvorum; kvorum moves --wait fig");
+  await expect(orchard.shell(`kvorum get hung --server ${respOf("fig")}`)).rejects.toThrow("ended with 1");
+  for (const machine of THREE) {
+    orchard.configure(machine, machine, machine);
+    await orchard.restart(machine);
+  }
+}
+
+/** The commands in the text of "More or fewer members", with fig as the fourth member. Without it in the end. */
+async function changeShares(orchard: Orchard): Promise<void> {
+  const shares = async (): Promise<number[]> => {
+    const members = JSON.parse(await orchard.shell("kvorum members --json")) as { partitions: number }[];
+    return members.map(({ partitions }) => partitions);
+  };
+  expect(await orchard.shell("kvorum moves pause; kvorum member remove pear")).toContain("They are paused");
+  await orchard.shell("kvorum member keep pear; kvorum member weigh fig 110");
+  expect(await shares()).toEqual([192, 192, 192, 192]);
+  await orchard.shell("kvorum moves resume; kvorum moves --wait");
+  expect((await shares()).at(-1)).toBe(206);
+  await expect(orchard.shell("kvorum member remove fig --lost")).rejects.toThrow("ended with 4");
+  await orchard.shell("lose fig");
+  await orchard.statusSays(/kvorum member remove fig --lost/);
+  await orchard.shell("kvorum member remove fig --lost; kvorum moves --wait");
+}
+
+// The procedures share a cluster, because making one of members that joined takes longer than most of them.
+test.each(SECURE)(
+  "a namespace, disks, clocks, shares and a lost majority: $members, secure",
+  async (kind) => {
+    const orchard = new Orchard(kind);
+    await orchard.plant();
+    await orchard.follow("A new namespace");
+    await eventually(() => orchard.shell("kvorum put cart full --namespace carts --w all"));
+
+    for (const procedure of [hangDisk, setClockAhead, corruptEngine, fillDisks, changeShares]) {
+      await procedure(orchard);
+      await orchard.shell("kvorum restart-safe --wait");
+    }
+
+    // "A new address" and "Copies of a data directory" have no block of commands.
+    orchard.configure("pear", "seed", "pear");
+    await orchard.restart("pear");
+    expect(await orchard.shell(`kvorum get kept --server ${respOf("seed")}`)).toBe("here\n");
+    await orchard.restart("quince", "cp -r quince copy; rm -r quince; mv copy quince");
+
+    // "Another machine" when the old machine is lost.
+    await orchard.shell("lose apple; ssh mango systemctl start kvorum; kvorum restart-safe --wait");
+    expect(await orchard.outcome()).toEqual({ names: THREE, kept: "here\n" });
+
+    await orchard.shell("lose pear quince");
+    await orchard.follow("A lost majority");
+    expect(await orchard.outcome()).toEqual({ names: ["apple", "kiwi", "plum"], kept: "here\n" });
+    expect(await orchard.shell("kvorum get cart --namespace carts")).toBe("full\n");
+  },
+);

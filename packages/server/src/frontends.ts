@@ -27,6 +27,7 @@ interface FrontendParts {
   readonly turn: Turn;
   readonly member: Member;
   readonly disk: FreeDisk;
+  readonly engine: { readonly hasCorruptBlock: boolean };
   readonly space: Compactor;
   /** Bytes on the wire by member, as `TcpTransport.carried`. */
   readonly carried: () => ReadonlyMap<MemberId, number>;
@@ -40,12 +41,13 @@ export class Frontends {
   readonly #loop: LoopWatch;
 
   /** Adds the end of RESP's turn to the turn; nothing listens yet. */
-  constructor({ config, credentials, log, turn, member, disk, carried, space }: FrontendParts) {
+  constructor({ config, credentials, log, turn, member, disk, engine, carried, space }: FrontendParts) {
     const { certificates, firstPassword } = credentials;
     const data = new DataSize(config.dir);
     const loop = new LoopWatch(log);
     const { slowRequestMs, allowFlush, clients: limits, insecure } = config;
-    const host = (): HostStatus => hostStatus({ release: RELEASE, disk, data, loop, insecure, certificates });
+    const host = (): HostStatus =>
+      hostStatus({ release: RELEASE, disk, data, engine, loop, insecure, certificates });
     const doorOf = (listener: "redis" | "http"): DoorMaker | null =>
       certificates === null || config.tls === null
         ? null

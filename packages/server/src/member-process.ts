@@ -138,9 +138,9 @@ async function assemble(parts: StartParts): Promise<RunningMember> {
   });
   member = booted;
   transport.attach(booted);
-  const carried = (): ReadonlyMap<MemberId, number> => transport.carried();
   const space = reclaimerOf(booted, opened, log);
-  const frontends = new Frontends({ config, credentials, log, turn, member: booted, disk, carried, space });
+  const shared = { config, credentials, log, turn, disk, space, engine: opened.engine };
+  const frontends = new Frontends({ ...shared, member: booted, carried: () => transport.carried() });
   const leave = (): Promise<void> =>
     leaveCluster({
       opened,

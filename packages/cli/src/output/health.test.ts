@@ -35,6 +35,7 @@ const whole: StatusRow = {
     diskFreeBytes: 50 * GIB,
     diskTotalBytes: 100 * GIB,
     dataBytes: 3 * GIB,
+    hasCorruptBlock: false,
     insecure: false,
     certificate: null,
   },

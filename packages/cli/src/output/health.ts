@@ -80,6 +80,11 @@ function wrongWith({ member, status, error }: Seen, seen: readonly Seen[]): stri
     found.push(
       `the clock of ${member.name} is too far ahead: it coordinates no writes; check time synchronisation`,
     );
+  if (status.process.hasCorruptBlock)
+    found.push(
+      `the storage engine of ${member.name} has a corrupt block, so some of its records cannot be read or compared; restart ` +
+        `${member.name} while all other members run: it rebuilds the engine and fetches what is missing`,
+    );
   const problem = status.process.certificate?.problem ?? "";
   if (problem !== "") found.push(`${member.name} cannot use its certificate files: ${problem}`);
   return found;

@@ -21,6 +21,8 @@ export interface HostStatus {
   readonly diskTotalBytes: number;
   /** What the data directory takes; null while that is not known. */
   readonly dataBytes: number | null;
+  /** Whether the storage engine has met a corrupt block, which only a restart removes. */
+  readonly hasCorruptBlock: boolean;
   /** How often the event loop stood still long enough to be told. */
   readonly loopStalls: number;
   /** Whether other machines can reach a listener, without TLS and passwords. */
@@ -33,12 +35,21 @@ export interface HostSources {
   readonly release: string;
   readonly disk: Pick<FreeDisk, "bytes" | "totalBytes">;
   readonly data: Pick<DataSize, "bytes">;
+  readonly engine?: { readonly hasCorruptBlock: boolean };
   readonly loop: { readonly stalls: number };
   readonly insecure: boolean;
   readonly certificates?: Pick<Certificates, "status"> | null;
 }
 
-export function hostStatus({ release, disk, data, loop, insecure, certificates }: HostSources): HostStatus {
+export function hostStatus({
+  release,
+  disk,
+  data,
+  engine,
+  loop,
+  insecure,
+  certificates,
+}: HostSources): HostStatus {
   const memory = process.memoryUsage();
   const cpu = process.cpuUsage();
   const uptimeMs = Math.round(process.uptime() * 1000);
@@ -57,6 +68,7 @@ export function hostStatus({ release, disk, data, loop, insecure, certificates }
     diskFreeBytes: disk.bytes,
     diskTotalBytes: disk.totalBytes,
     dataBytes: data.bytes,
+    hasCorruptBlock: engine?.hasCorruptBlock ?? false,
     loopStalls: loop.stalls,
     insecure,
     certificate: certificates?.status() ?? null,

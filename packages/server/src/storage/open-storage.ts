@@ -113,6 +113,9 @@ async function tryOpen(options: OpenStorageOptions): Promise<OpenedStorage | Ref
   if (refusal !== null) return { kind: "refused", ...refusal };
   let isCorrupt = false;
   const onCorruption = (text: string): void => {
+    const advice =
+      "the storage engine has a corrupt block; a restart of this member while all others run rebuilds it";
+    if (!isCorrupt) options.events.event("error", "engine-corrupt", advice, { reason: text });
     isCorrupt = true;
     noteCorruption(place, text);
   };

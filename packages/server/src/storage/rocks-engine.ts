@@ -83,6 +83,8 @@ export class RocksEngine implements Engine {
   readonly #readers: RocksDB.ReadBatch[] = [];
   #queue: (QueuedWrite | QueuedFlush)[] = [];
   #isWriting = false;
+  /** Whether a block has failed its checksum. Its rows stay unreadable until the next start rebuilds the engine. */
+  hasCorruptBlock = false;
 
   constructor(db: RocksDB, { onAnswered, onCorruption }: RocksOptions) {
     this.#db = db;
@@ -165,7 +167,10 @@ export class RocksEngine implements Engine {
 
   #failure(error: unknown): EngineError {
     const failure = errorOf(error);
-    if (CORRUPT.test(failure.text)) this.#onCorruption(failure.text);
+    if (CORRUPT.test(failure.text)) {
+      this.hasCorruptBlock = true;
+      this.#onCorruption(failure.text);
+    }
     return failure;
   }
 

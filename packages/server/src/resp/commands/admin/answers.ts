@@ -186,6 +186,8 @@ const status = z.object({
     diskTotalBytes: number,
     /** Null before it has been measured. */
     dataBytes: number.nullable(),
+    /** Whether the storage engine has met a corrupt block, which only a restart removes. */
+    hasCorruptBlock: z.boolean(),
     /** Whether other machines can reach a listener, without TLS and passwords. */
     insecure: z.boolean(),
     /** Null: the member speaks no TLS. `problem`: why its certificate files cannot be used; empty when they can. */
