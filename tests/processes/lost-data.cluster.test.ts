@@ -38,7 +38,8 @@ test("over an old copy it does not count, though nobody is left who knows better
   const copy = join(cluster.root, "copy");
   const client = await cluster.connected(1);
   for (const name of names) expect(await client.set(name, "old")).toBe("OK");
-  cpSync(cluster.dataOf(3), copy, { recursive: true });
+  // The member runs, and the draft of its next mark may be gone before it is copied.
+  cpSync(cluster.dataOf(3), copy, { recursive: true, filter: (path) => !path.endsWith("place.next") });
   await cluster.do("kill", 2);
   for (const name of names) await until(`${name} is written`, () => succeeds(client.set(name, "new")));
   expect(await client.set("lock", "mine", "NX")).toBe("OK");
