@@ -131,6 +131,7 @@ export function coordinationOf(shared: SharedParts): Coordination {
     probes: new Probes({
       timers,
       clock,
+      minter,
       operations,
       peers: links,
       isServing: () => !isRecovering() && !disk.isStalled,

@@ -98,9 +98,13 @@ export class Minter extends Timer implements StorageHandler {
    */
   cover(record: Bytes): boolean {
     const clock = latestClock(record);
-    const { ceiling } = this.clock;
-    if (ceiling - clock < this.#limits.clockReserveMs * HLC_TICKS) this.#keepAhead();
-    if (clock <= ceiling) return false;
+    if (this.clock.ceiling - clock < this.#limits.clockReserveMs * HLC_TICKS) this.#keepAhead();
+    return this.coverClock(clock);
+  }
+
+  /** Begins to raise the ceiling if this clock is above it, and says whether it is. */
+  coverClock(clock: number): boolean {
+    if (clock <= this.clock.ceiling) return false;
     if (clock > (this.#raising.at(-1) ?? 0))
       this.#save(this.clock.nextCeiling(this.#limits.clockReserveMs, clock));
     return true;

@@ -13,6 +13,7 @@ import type { Timers } from "../control/timers.ts";
 import type { MemberId } from "../model/member.ts";
 import type { HybridClock } from "../version/hlc.ts";
 import { encodeProbe, encodeProbed } from "../wire/encode.ts";
+import type { Minter } from "./minter.ts";
 import type { AnyOperation } from "./operation.ts";
 import type { Peers } from "./peers.ts";
 
@@ -27,6 +28,7 @@ export interface ProbeWaiter {
 export interface ProbeParts {
   readonly timers: Timers;
   readonly clock: HybridClock;
+  readonly minter: Pick<Minter, "coverClock">;
   readonly operations: SlotTable<AnyOperation>;
   readonly peers: Peers & { openFrame(peer: MemberId): number };
   /** False while this member recovers, or its disk hangs. */
@@ -120,7 +122,8 @@ export class Probes {
   }
 
   onProbe(id: MemberId, frame: number): void {
-    const { peers, clock, isServing } = this.#parts;
+    const { peers, clock, minter, isServing } = this.#parts;
+    if (isServing()) minter.coverClock(clock.reading());
     const writer = peers.writer(id, "foreground");
     if (writer !== null) encodeProbed(writer, frame, isServing(), clock.ceiling);
   }

@@ -13,6 +13,7 @@ import type { NamespaceInfo } from "../model/namespace.ts";
 import type { PreferenceList, Region, Topology } from "../model/topology.ts";
 import { leafOfHash } from "../merkle/leaf-sums.ts";
 import { encodeAcceptorRow } from "../paxos/acceptor-row.ts";
+import { Outcomes } from "../paxos/outcomes.ts";
 import { corruptBytes } from "../replica/corrupt-bytes.ts";
 import { slotOf } from "../ring/slot.ts";
 import { topologyDigest, topologyText } from "../ring/topology-text.ts";
@@ -200,4 +201,12 @@ export function treeReplies(): TreeReply[] {
     // That reply has readings of the member's clock. Its format is the sample `forgetClocks`.
     return { level, code: fields["code"], bytes: level === tree.FORGOTTEN ? "" : fields["bytes"] };
   });
+}
+
+function sampleOutcomes(): Uint8Array {
+  const outcomes = new Outcomes(new Uint8Array(0), 0);
+  const outcome = { code: "INVALID", text: "why", existed: true, isLeftOut: false, clock: 9 } as const;
+  outcomes.raiseFloor(2, 5);
+  outcomes.add(2, 7, { ...outcome, bytes: Uint8Array.of(1, 2) });
+  return outcomes.encode();
 }

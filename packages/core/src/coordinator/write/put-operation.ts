@@ -311,12 +311,12 @@ export class PutOperation
     return this.#clockHolders;
   }
 
-  /** A replica whose ceiling is lower raises it with the record, and then acknowledges that. */
+  /** A replica whose ceiling is lower has begun to raise it, and is asked again: it may refuse the record itself. */
   onProbed(peer: MemberId, counts: boolean, ceiling: number): void {
-    const { peers, topology } = this.parts;
-    const clock = this.#written?.version.dot.clock ?? Infinity;
-    if (this.isDone || !counts || ceiling < clock || peers.frameEpoch > topology.epoch) return;
-    this.#clockHolders?.push(peer);
+    const { peers, probes, topology } = this.parts;
+    if (this.isDone || this.#isCovering || !counts || peers.frameEpoch > topology.epoch) return;
+    if (ceiling < (this.#written?.version.dot.clock ?? 0)) probes.ask(peer, this);
+    else this.#clockHolders?.push(peer);
     this.settle();
   }
 
