@@ -237,7 +237,7 @@ export class TopologyChanges {
    */
   emptyBefore(epoch: Epoch): void {
     const request = writeOf(epoch - 1, "present", EMPTY_BYTES, EMPTY_WITHIN_MS);
-    this.coordinator.conditional(request, { onConditional: () => undefined }, 0);
+    this.coordinator.conditional({ ...request, want: "nothing" }, { onConditional: () => undefined }, 0);
   }
 
   /** The text of a topology that members have decided. One that follows ours is adopted soon, unless it is unsound. */

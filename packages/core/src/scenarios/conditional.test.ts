@@ -272,7 +272,11 @@ describe("a serial read", () => {
     increment(cluster, 1, key);
     cluster.run(100);
     const ask = propose(cluster, 1, key, { change: "increment", value: "1", want: "after" });
-    // Accepted there, and committed nowhere.
+    // The look; then it is accepted there, and committed nowhere.
+    cluster.at(1).storage.pump();
+    cluster.sendFrom(1, 2);
+    cluster.at(2).storage.pump();
+    cluster.sendFrom(2, 1);
     cluster.sendFrom(1, 2);
     cluster.at(2).storage.pump();
     cluster.at(1).crash();

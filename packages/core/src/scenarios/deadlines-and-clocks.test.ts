@@ -8,7 +8,8 @@ import { hash32 } from "../base/hash.ts";
 import { contextWith } from "../version/causal-context.ts";
 import { HLC_TICKS, hlcOfMs } from "../version/hlc.ts";
 import type { Member } from "../member/member.ts";
-import { TestCluster, type TestMember, keyAt } from "./cluster.fixture.ts";
+import type { PutResult } from "../coordinator/request/request.ts";
+import { type Answer, TestCluster, type TestMember, keyAt, keysAt } from "./cluster.fixture.ts";
 
 /** As SIGSTOP: what comes in waits. `wake` hands it over, storage first, as an event loop that was stopped in its poll. */
 function pause(stopped: TestMember): { wake: () => void } {
@@ -16,6 +17,7 @@ function pause(stopped: TestMember): { wake: () => void } {
   const chunks: (readonly [number, Uint8Array])[] = [];
   const standIn = {
     onLinkBytes: (link: number, chunk: Uint8Array): void => void chunks.push([link, chunk.slice()]),
+    onLinkUp: (): void => undefined,
     onLinkDown: (): void => undefined,
     onTurnEnd: (): void => undefined,
     onAlarm: (): void => undefined,
@@ -59,6 +61,22 @@ function creep(cluster: TestCluster, seconds: number): void {
   }
 }
 
+/** A key of which member 2 is a replica and member 1 is none, so that member 1 forwards writes with a context. */
+function withoutReplicaAt1(): { cluster: TestCluster; key: string; context: string } {
+  const cluster = new TestCluster(4);
+  const key = keysAt(cluster, 2, 40).find((each) => !cluster.explain(1, each).replicas.includes(1)) ?? "";
+  return { cluster, key, context: cluster.get(1, key).token() };
+}
+
+/** Member 2 answers the probe first. The write is about to leave for it. */
+function forwardTo2(cluster: TestCluster, key: string, context: string): Answer<PutResult> {
+  const answer = cluster.put(1, key, "old", { context, timeoutMs: 500 });
+  cluster.sendFrom(1);
+  for (const id of [2, 3]) cluster.sendFrom(id);
+  expect(cluster.at(1).member?.status().counters.forwarded).toBe(1);
+  return answer;
+}
+
 describe("deadlines", () => {
   it("a write tried at replica after others refused still ends at its deadline", () => {
     const cluster = new TestCluster(3);
@@ -75,12 +93,13 @@ describe("deadlines", () => {
   });
 
   it("a forwarded write whose deadline has passed at a paused coordinator does not undo what its author wrote since", () => {
-    const cluster = new TestCluster(3);
-    const key = keyAt(cluster, 2);
+    const { cluster, key, context } = withoutReplicaAt1();
     cluster.restart(2);
     // The coordinator has the request, and waits for the key to be read from its disk; then it is stopped.
-    const old = cluster.put(1, key, "old", { timeoutMs: 500 });
+    const old = forwardTo2(cluster, key, context);
     cluster.sendFrom(1);
+    cluster.sendFrom(2);
+    for (const id of [3, 4]) cluster.sendFrom(id);
     const { wake } = pause(cluster.at(2));
     cluster.run(2_000);
     expect(old.result?.code).toMatch(/TIMEOUT|UNKNOWN/);
@@ -92,18 +111,20 @@ describe("deadlines", () => {
   });
 });
 
-describe("the second mint", () => {
+describe("the second round", () => {
   it("does not bring back what a delete had seen and removed", () => {
     const cluster = new TestCluster(3);
     const key = keyAt(cluster, 1);
-    // The coordinator misses a value, so that its next overwrite must be minted twice.
+    // The coordinator misses a value, so that its next overwrite takes a second round.
     cluster.isolate(1);
-    expect(cluster.set(2, key, "before").code).toBe("OK");
+    expect(cluster.set(2, key, "before", { context: cluster.get(2, key).token() }).code).toBe("OK");
     cluster.heal(3_000);
     // Its clock's ceiling is ahead.
     cluster.set(1, "another", "v");
     cluster.run(100);
     const put = cluster.put(1, key, "x", { timeoutMs: 10_000 });
+    for (const id of [1, 2]) cluster.sendFrom(id);
+    cluster.at(1).storage.pump();
     cluster.sendFrom(1);
     // It is stopped for a second, while the replies are on their way.
     const { wake } = pause(cluster.at(1));
@@ -123,15 +144,14 @@ describe("clocks", () => {
   it.each([8_000])(
     "a forwarded write is dropped after its deadline, though its sender's clock is %i ms ahead",
     (aheadMs) => {
-      const cluster = new TestCluster(3);
-      const key = keyAt(cluster, 2);
+      const { cluster, key, context } = withoutReplicaAt1();
       cluster.at(1).crash();
       cluster.at(1).wallOffsetMs = aheadMs;
       cluster.at(1).boot();
       cluster.run(3_000);
       // The coordinator is stopped before the request reaches it.
+      const old = forwardTo2(cluster, key, context);
       const { wake } = pause(cluster.at(2));
-      const old = cluster.put(1, key, "old", { timeoutMs: 500 });
       cluster.run(2_000);
       expect(old.result?.code).toMatch(/TIMEOUT|UNKNOWN/);
       expect(cluster.set(1, key, "new").code).toBe("OK");

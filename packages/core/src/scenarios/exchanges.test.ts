@@ -30,7 +30,7 @@ function expectLevel(cluster: TestCluster): void {
 /** Member 1 misses some writes, which are overwrites, deletes and new keys. */
 function missed(limits: Partial<Limits> = {}): TestCluster {
   const cluster = exchanging(limits);
-  for (let i = 0; i < 30; i++) cluster.set(1, `key-${i}`, "old", { w: 3 });
+  for (let i = 0; i < 30; i++) cluster.set(1 + (i % 2), `key-${i}`, "old", { w: 3 });
   cluster.at(1).crash();
   cluster.run(700);
   for (let i = 0; i < 10; i++) cluster.set(2, `key-${i}`, "new");
@@ -105,7 +105,7 @@ describe("an exchange", () => {
 
   test("of equal trees is one question and its answer, also after a split", () => {
     const cluster = exchanging();
-    for (let i = 0; i < 300; i++) cluster.set(1, `key-${i}`, "v", { w: 3 });
+    for (let i = 0; i < 300; i++) cluster.set(1 + (i % 2), `key-${i}`, "v", { w: 3 });
     expect(bytesPerExchange(cluster)).toBeLessThan(16 * 25);
     cluster.at(1).member?.changeMembers({ kind: "split", partitions: 64 }, 1_000, () => undefined);
     cluster.run(500);
@@ -151,7 +151,7 @@ describe("an exchange", () => {
 
 test("trees know after a restart what they knew before", () => {
   const cluster = exchanging({ treeWriteEveryMs: 1_000 });
-  for (let i = 0; i < 50; i++) cluster.set(1, `key-${i}`, "v", { w: 3 });
+  for (let i = 0; i < 50; i++) cluster.set(1 + (i % 2), `key-${i}`, "v", { w: 3 });
   cluster.run(3_000);
   cluster.at(1).crash();
   cluster.at(1).boot();
@@ -175,7 +175,7 @@ describe("while hints bring a member what it has missed", () => {
     });
     cluster.at(3).kill();
     cluster.run(700);
-    for (let i = 0; i < writes; i++) cluster.set(1, `key-${i}`, "v");
+    for (let i = 0; i < writes; i++) cluster.set(1 + (i % 2), `key-${i}`, "v");
     cluster.at(3).boot();
     return cluster;
   }

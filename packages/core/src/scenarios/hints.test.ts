@@ -26,7 +26,7 @@ describe("a replica keeps references for another", () => {
     const cluster = hinting(3);
     cluster.isolate(3);
     const keys = Array.from({ length: 200 }, (_, i) => `key-${i}`);
-    for (const key of keys) expect(cluster.set(1, key, "v").code).toBe("OK");
+    for (const [i, key] of keys.entries()) expect(cluster.set(1 + (i % 2), key, "v").code).toBe("OK");
     // Whoever coordinated a write keeps its reference.
     const kept = [1, 2].map((holder) => hintsAt(cluster, holder, 3)?.references ?? 0);
     expect(kept.reduce((sum, count) => sum + count, 0)).toBe(200);
@@ -109,7 +109,7 @@ describe("a replica keeps references for another", () => {
   it("up to the cap, and says what it dropped", () => {
     const cluster = hinting(3, { hintsMax: 5 });
     cluster.isolate(3);
-    for (let i = 0; i < 40; i++) expect(cluster.set(1, `key-${i}`, "v").code).toBe("OK");
+    for (let i = 0; i < 40; i++) expect(cluster.set(1 + (i % 2), `key-${i}`, "v").code).toBe("OK");
     const [one, two] = [hintsAt(cluster, 1, 3), hintsAt(cluster, 2, 3)];
     expect([one?.references, two?.references]).toEqual([5, 5]);
     expect((one?.dropped ?? 0) + (two?.dropped ?? 0)).toBe(30);

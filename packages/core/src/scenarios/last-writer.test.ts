@@ -100,7 +100,6 @@ test("a plain SET through a stale coordinator supersedes what the others hold (r
   cluster.run(3_000);
   expect(cluster.remove(1, key, { w: 3 }).code).toBe("OK");
   expect(cluster.get(2, key, 3).newestLive()).toBeNull();
-  expect(cluster.at(1).member?.status().counters.secondRounds).toBe(1);
   expect([1, 2, 3].flatMap((id) => storedVersions(cluster, id))).toEqual([1, 1, 1]);
 });
 
@@ -172,7 +171,7 @@ test("where siblings are kept, an overwrite of several that nobody had read is n
   const siblings = cluster.values(1, key, 3);
   expect(siblings).toEqual(["second", "third"]);
   expect(entries(cluster)).toEqual([]);
-  cluster.set(2, key, "written after", { context: null, w: 3 });
+  cluster.set(1, key, "written after", { context: null, w: 3 });
   // The coordinator held only one of them. The replicas that held both note them.
   const noted = cluster.conflicts(3).entries;
   expect(noted.map(({ member, kind }) => `${member} ${kind}`).toSorted()).toEqual([
@@ -194,7 +193,7 @@ test("a coordinator that holds several siblings notes them itself, once", () => 
   const key = keyAt(cluster, 1);
   const before = cluster.get(1, key).token();
   for (const value of ["one", "two"]) cluster.set(1, key, value, { context: before, w: 3 });
-  cluster.remove(2, key, { w: 3 });
+  cluster.remove(1, key, { w: 3 });
   const noted = cluster.conflicts(3).entries;
   expect(noted.map(({ member, value }) => `${member} ${latin1Decode(value ?? new Uint8Array())}`)).toEqual([
     "1 two",

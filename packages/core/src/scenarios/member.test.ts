@@ -107,9 +107,10 @@ describe("with members away", () => {
     expect(cluster.get(1, "k", 1).versions()).toEqual([]);
   });
 
-  it("a coordinator lost after the write was sent leaves the outcome unknown", () => {
+  it("a majority lost after the write was sent leaves the outcome unknown", () => {
     const cluster = new TestCluster(3);
     const key = keyAt(cluster, 2);
+    cluster.set(1, key, "before", { w: ALL });
     cluster.at(2).storage.held = true;
     cluster.at(3).storage.held = true;
     cluster.at(1).storage.held = true;
@@ -117,6 +118,8 @@ describe("with members away", () => {
     cluster.pump();
     expect(answer.result).toBeNull();
     cluster.at(2).crash();
+    expect(answer.result).toBeNull();
+    cluster.at(3).crash();
     expect(answer.result?.code).toBe("UNKNOWN");
   });
 
@@ -181,7 +184,6 @@ describe("counterexamples in a cluster", () => {
     expect(cluster.remove(1, key)).toMatchObject({ code: "OK", existed: true });
     expect(cluster.values(2, key, ALL)).toEqual([]);
     expect(cluster.get(3, key, ALL).versions()).toHaveLength(1);
-    expect(cluster.at(1).member?.status().counters.secondRounds).toBe(1);
   });
 
   it("two overwrites at two coordinators that find each other do not both vanish", () => {
@@ -215,13 +217,13 @@ describe("counterexamples in a cluster", () => {
     const cluster = new TestCluster(3);
     const key = keyAt(cluster, 1);
     cluster.set(1, key, "v", { w: ALL });
-    const before = cluster.set(1, key, "w", { w: ALL }).receipt?.dot;
+    const before = cluster.set(1, key, "w", { w: ALL, context: cluster.get(1, key).token() }).receipt?.dot;
     cluster.at(1).corrupt(key);
     cluster.restart(1);
-    const booted = cluster.set(1, "other", "x", { w: ALL }).receipt;
+    const booted = cluster.set(1, "other", "x", { w: ALL, context: cluster.get(1, "other").token() }).receipt;
     expect(cluster.values(1, key)).toEqual(["w"]);
     cluster.run(100);
-    const { receipt } = cluster.set(1, key, "after", { w: ALL });
+    const { receipt } = cluster.set(1, key, "after", { w: ALL, context: cluster.get(1, key).token() });
     expect(receipt?.dot.member).toBe(1);
     expect(receipt?.dot.start).toBeGreaterThan(Math.max(before?.start ?? 0, booted?.dot.start ?? 0));
     expect(cluster.values(2, key, ALL)).toEqual(["after"]);
@@ -271,7 +273,9 @@ describe("limits", () => {
     const cluster = new TestCluster(3, { contextEntriesMax: 3 });
     const key = keyAt(cluster, 1);
     for (let boots = 1; boots <= 3; boots++) {
-      expect(cluster.set(1, key, `v${boots}`, { w: ALL }).code).toBe("OK");
+      expect(cluster.set(1, key, `v${boots}`, { w: ALL, context: cluster.get(1, key).token() }).code).toBe(
+        "OK",
+      );
       cluster.restart(1);
     }
     expect(cluster.set(1, key, "v4").text).toContain("4 runs, the limit is 3 (contextEntriesMax)");

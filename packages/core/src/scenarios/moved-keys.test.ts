@@ -119,14 +119,15 @@ test("conditional writes that follow each other need no majority of the replicas
   const guest = { member: 4, position: 0, stage: "joins" } as const;
   adopt(cluster, partition, { replicas: [1, 2, 3], fallbacks: [], guest });
   cluster.cut(2, 1);
-  propose(cluster, 2, key, wish);
+  const first = propose(cluster, 2, key, wish);
   const next = propose(cluster, 2, key, wish);
   cluster.at(2).member?.onTurnEnd();
   adopt(cluster, partition, { replicas: [4, 2, 3], fallbacks: [] }, false);
   cluster.at(3).crash();
   cluster.heal();
   cluster.wait(next);
-  expect(said(next)).toBe("OK 2");
+  cluster.wait(first);
+  expect([said(first), said(next)].toSorted()).toEqual(["OK 2", "OK 3"]);
 });
 
 test("a conditional write under way is committed by a member that has left the partition meanwhile", () => {

@@ -77,7 +77,7 @@ test("a region that is behind is reported, and when it has caught up", () => {
   const cluster = twoRegions();
   const { id } = cluster.at(cluster.explain(1, "key").replicas[0] ?? 1);
   cutRegions(cluster);
-  cluster.set(1, "key", "one");
+  cluster.set(id, "key", "one");
   cluster.run(50_000);
   const told = () => cluster.at(id).notices.filter((name) => name.startsWith("region-"));
   expect(told()).toEqual(["region-behind"]);

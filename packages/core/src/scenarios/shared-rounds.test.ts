@@ -23,6 +23,9 @@ test("reads that wait share the next round, and see what was acknowledged before
   // The others have answered that round, and this member has not heard it.
   cluster.sendFrom(1);
   const write = cluster.put(2, key, "new");
+  // Its clock round, then its record.
+  cluster.sendFrom(2, 3);
+  cluster.sendFrom(3, 2);
   cluster.sendFrom(2, 3);
   cluster.at(3).storage.pump();
   cluster.sendFrom(3, 2);
@@ -38,7 +41,7 @@ test("reads that wait share the next round, and see what was acknowledged before
 test("of writes that wait the last one stays, and each has a dot and a context of its own", () => {
   const cluster = new TestCluster(3);
   const key = keyAt(cluster, 1);
-  const writes = Array.from({ length: COUNT }, (_, i) => cluster.put((i % 3) + 1, key, `${i}`));
+  const writes = Array.from({ length: COUNT }, (_, i) => cluster.put(1, key, `${i}`));
   cluster.pump();
   expect(codes(writes)).toEqual(new Set(["OK"]));
   expect(cluster.at(1).member?.status().counters.sharedWrites).toBeGreaterThan(COUNT / 2);
@@ -92,23 +95,16 @@ test("what has waited for a round ends by its own deadline", () => {
   expect(codes([...reads, ...writes])).toEqual(new Set(["TIMEOUT"]));
 });
 
-test("a coordinator that is slow is waited for, one that stays silent is not", () => {
+test("no write waits for the first replica of its key", () => {
   const cluster = new TestCluster(3);
   const key = keyAt(cluster, 1);
-  const { suspectAfterMs } = cluster.limits;
-  const sleep = (): void => {
-    cluster.at(1).isAsleep = true;
-  };
-  sleep();
-  const slow = cluster.put(2, key, "slow", { timeoutMs: 20_000 });
-  cluster.run(2 * suspectAfterMs);
-  expect([slow.result, cluster.at(2).member?.reachable(1)]).toEqual([null, false]);
-  cluster.at(1).isAsleep = false;
-  cluster.run(suspectAfterMs);
-  expect(slow.result?.code).toBe("OK");
-  sleep();
-  const lost = cluster.put(2, key, "lost", { timeoutMs: 20_000 });
-  cluster.run(5 * suspectAfterMs);
-  expect(lost.result).toMatchObject({ code: "UNKNOWN" });
-  expect(lost.result?.text).toContain("went silent");
+  cluster.at(1).isAsleep = true;
+  const writes = [
+    cluster.put(2, key, "a"),
+    cluster.put(3, key, "b"),
+    cluster.put(3, key, "", { kind: "expire", expiryMs: 2e12 }),
+  ];
+  cluster.run(30);
+  expect(codes(writes)).toEqual(new Set(["OK"]));
+  expect(cluster.values(2, key)).toHaveLength(1);
 });

@@ -70,6 +70,7 @@ export class Transcript {
     },
     put: (command) => this.#put(command, "put"),
     delete: (command) => this.#put(command, "delete"),
+    expire: (command) => this.#put(command, "expire"),
     get: (command) => this.#get(command),
     create: (command) =>
       this.#decide(command, { condition: "absent", change: "put", value: valueOf(command) }),
@@ -112,6 +113,8 @@ export class Transcript {
     },
     "slow-disk": ({ subject }) => (this.#cluster.at(Number(subject)).storage.held = true),
     "sound-disk": ({ subject }) => (this.#cluster.at(Number(subject)).storage.held = false),
+    stop: ({ subject }) => (this.#cluster.at(Number(subject)).isAsleep = true),
+    resume: ({ subject }) => (this.#cluster.at(Number(subject)).isAsleep = false),
     pass: ({ subject }) => this.#cluster.run(Number(subject.replace("ms", ""))),
     together: () => (this.#isHeld = true),
     go: () => (this.#isHeld = false),
@@ -143,6 +146,7 @@ export class Transcript {
     const { subject, options } = command;
     const answer = this.#cluster.put(atOf(options), keyOf(command), valueOf(command), {
       kind,
+      expiryMs: kind === "expire" ? 1_700_000_000_000 + DAY_MS : 0,
       w: Number(options.get("w") ?? QUORUM),
       context: options.get("context") === "read" ? this.#context : null,
       fallbacks: options.get("fallbacks") === "allow" ? "allow" : "deny",
@@ -225,7 +229,7 @@ function failure({ code, text }: { readonly code: string; readonly text: string 
 function putText({ result }: Answer<PutResult>): string | null {
   if (result === null) return null;
   if (result.code !== "OK") return failure(result);
-  if (result.receipt === null) return "OK, there was nothing";
+  if (result.receipt === null) return result.existed ? "OK" : "OK, there was nothing";
   const { replicas, fallbacks, fsynced } = result.receipt;
   const held = fallbacks.length === 0 ? "" : `, hints at ${fallbacks.join(" ")}`;
   return `OK, replicas ${replicas.join(" ")}${held}, ${fsynced} fsynced`;

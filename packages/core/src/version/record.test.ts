@@ -66,7 +66,7 @@ describe("a record whose CRC is right but whose form is not the one form", () =>
   const [first, second] = [versionAt(golden, 0), versionAt(golden, 1)];
 
   it.each<[string, (record: Uint8Array) => void]>([
-    ["another format", (record) => void (record[0] = 2)],
+    ["another format", (record) => void (record[0] = 1)],
     ["a reserved byte", (record) => void (record[1] = 1)],
     ["reserved bytes", (record) => writeU16(record, 6, 1)],
     ["a length that is not its own", (record) => writeU32(record, 8, record.length + 1)],

@@ -18,8 +18,8 @@ import type { Lane } from "../ports/transport.ts";
 import type { Dot } from "../version/dot.ts";
 
 /** The protocol versions this release speaks, oldest and newest. */
-export const PROTOCOL_MIN = 2;
-export const PROTOCOL_MAX = 2;
+export const PROTOCOL_MIN = 3;
+export const PROTOCOL_MAX = 3;
 
 /** Numbers of message types; never reused. Those from `FIRST_DATA_TYPE` need a link that is up. */
 export const HELLO = 1;

@@ -25,7 +25,7 @@ import { AddressBook } from "../topology/address-book.ts";
 import { LiveTopology } from "../topology/live-topology.ts";
 import { contextWith } from "../version/causal-context.ts";
 import { encodeToken } from "../version/context-token.ts";
-import type { Dot, Version } from "../version/dot.ts";
+import { type Dot, type Version, sharedDot } from "../version/dot.ts";
 import { hlcOfMs } from "../version/hlc.ts";
 import { encodeRecord, headOf } from "../version/record.ts";
 import { seenOf } from "../version/seen-context.ts";
@@ -52,8 +52,19 @@ const VERSIONS: readonly Version[] = [
   { dot: dotOf(1), kind: "value", expiryMs: 0, value: latin1Encode("apples") },
   { dot: dotOf(2), kind: "value", expiryMs: FUTURE_MS, value: latin1Encode("pears") },
   { dot: dotOf(3), kind: "tombstone", expiryMs: 0, value: EMPTY_BYTES },
+  {
+    dot: sharedDot(2, 5, PAST + 7),
+    kind: "value",
+    expiryMs: FUTURE_MS,
+    value: latin1Encode("plums"),
+    term: { life: { clock: PAST + 1, member: 6 }, amended: { clock: PAST + 8, member: 7 } },
+    base: { clock: PAST + 2, member: 8, region: 3 },
+  },
 ];
-const RECORD = encodeRecord([1, 2, 3, 4].map(dotOf).reduce(claimOf, EMPTY_BYTES), VERSIONS);
+const RECORD = encodeRecord(
+  [...VERSIONS.map(({ dot }) => dot), dotOf(4)].reduce(claimOf, EMPTY_BYTES),
+  VERSIONS,
+);
 
 /** By name: hex, or text. */
 export function payloadSamples(): Record<string, string> {
@@ -166,7 +177,7 @@ export interface TreeReply {
 export function treeReplies(): TreeReply[] {
   const cluster = new TestCluster(3);
   const ballot = (member: number) => ({ epoch: 1, clock: PAST + 1_000 * member, member });
-  const acceptor = { promised: ballot(3), accepted: ballot(2), origins: [ballot(2)], record: RECORD };
+  const acceptor = { promised: ballot(3), accepted: ballot(2), outcomes: sampleOutcomes(), record: RECORD };
   cluster.at(1).storage.rows.set(latin1Decode(acceptorKey(STORAGE_KEY)), encodeAcceptorRow(acceptor));
   const deadline = hlcOfMs(FUTURE_MS);
   forge(cluster, (writer) => encodeReplicate(writer, 1, deadline, true, false, STORAGE_KEY, RECORD));

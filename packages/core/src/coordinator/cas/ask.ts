@@ -236,8 +236,10 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     const at = this.#awaited.indexOf(proposer);
     if (this.#state === "closed" || at < 0) return;
     this.#awaited.splice(at, 1);
-    const isFailure = !OUTCOMES[code].definite || mayTryElsewhere(code);
     const isOnlyCopy = this.#line === null || (this.#awaited.length === 0 && !this.#isUnsure);
+    // A second proposer would only make things worse for a key whose queue is full here.
+    const isQueueFull = isOnlyCopy && code === "OVERLOADED" && proposer === this.parts.self;
+    const isFailure = !OUTCOMES[code].definite || (mayTryElsewhere(code) && !isQueueFull);
     if (standing === "recorded" || (!isFailure && isOnlyCopy)) {
       this.#take(proposer, at, outcome);
       return;
