@@ -59,6 +59,8 @@ export abstract class RecordMerge implements RecordHandler, Resumable {
   readonly #deadline: number;
   protected readonly key: Bytes;
   protected readonly record: Bytes;
+  /** The record is that of a write without a context, in its first round. */
+  protected isOverwrite = false;
   #awaitedRepair = false;
 
   /** Key and record are kept. `deadline`: as for `isTooOld`. */
@@ -95,15 +97,14 @@ export abstract class RecordMerge implements RecordHandler, Resumable {
     const merged = !isMerge ? record : isWhole ? mergeRecords(held, record) : mergeIntoHead(held, record);
     const displaced = merged === null ? [] : displacedIn(merged, held);
     // The conflict ledger needs the values of siblings and of displaced writes.
-    if (merged === null || (!isWhole && (displaced.length > 0 || (isMerge && versionCount(held) > 1)))) {
+    const hasSiblings = this.isOverwrite && held !== null && versionCount(held) > 1;
+    if (merged === null || (!isWhole && (displaced.length > 0 || hasSiblings))) {
       // Whatever happens meanwhile, it starts over from what is held then.
       store.withEntry(entry.key, true, this, WHOLE);
       return;
     }
-    if (isMerge) {
-      displaced.push(...displacedIn(merged, record));
-      this.onMerging(held);
-    }
+    if (isMerge) displaced.push(...displacedIn(merged, record));
+    if (this.isOverwrite && (isMerge || hasSiblings)) this.onOverwriting(held);
     for (const { version, by } of displaced) store.reducer.noteDisplaced(entry.key, version, by);
     store.put(entry, merged, this.#durability, this, tag);
   }
@@ -119,9 +120,9 @@ export abstract class RecordMerge implements RecordHandler, Resumable {
     this.onMerged("OK", durability);
   }
 
-  /** The record is about to be merged with one that it does not supersede. `held` is whole if it has several versions. */
-  protected onMerging(_held: Bytes): void {
-    // Only the coordinator of an overwrite is told of that.
+  /** An overwrite meets siblings, which are whole, or a record that it does not supersede. */
+  protected onOverwriting(_held: Bytes): void {
+    // Only a peer's write can be one.
   }
 
   /** It is over. `OK`: what was given is committed here, or what has seen it. */

@@ -227,7 +227,6 @@ class ReplicateJob extends RecordMerge implements BudgetWaiter {
   readonly #peer: MemberId;
   readonly #request: number;
   readonly #durability: Durability;
-  readonly #overwrite: boolean;
   readonly #session: number;
   readonly #storageKey: Bytes;
   /** Where its sender placed it. */
@@ -252,7 +251,7 @@ class ReplicateJob extends RecordMerge implements BudgetWaiter {
     this.#peer = peer;
     this.#request = request;
     this.#durability = fsync ? "fsync" : "os";
-    this.#overwrite = overwrite;
+    this.isOverwrite = overwrite;
     this.#session = parts.peers.session(peer);
     this.#epoch = parts.peers.frameEpoch;
   }
@@ -263,10 +262,10 @@ class ReplicateJob extends RecordMerge implements BudgetWaiter {
     this.resume();
   }
 
-  /** The coordinator of an overwrite will cover what it hears of, and knows no values. So siblings that go are noted here. */
-  protected override onMerging(held: Bytes): void {
+  /** The coordinator may not know of the siblings that it replaces, so each replica notes them. */
+  protected override onOverwriting(held: Bytes): void {
     const { clock, ledger } = this.#parts;
-    const [written] = this.#overwrite ? versionsOf(this.record) : [];
+    const [written] = versionsOf(this.record);
     if (written === undefined) return;
     this.#uncovered = uncovered(held, this.record, written.dot);
     if (versionCount(held) < 2) return;

@@ -70,10 +70,12 @@ function withoutReplicaAt1(): { cluster: TestCluster; key: string; context: stri
 
 /** Member 2 answers the probe first. The write is about to leave for it. */
 function forwardTo2(cluster: TestCluster, key: string, context: string): Answer<PutResult> {
+  const forwarded = (): number => cluster.at(1).member?.status().counters.forwarded ?? 0;
+  const before = forwarded();
   const answer = cluster.put(1, key, "old", { context, timeoutMs: 500 });
   cluster.sendFrom(1);
   for (const id of [2, 3]) cluster.sendFrom(id);
-  expect(cluster.at(1).member?.status().counters.forwarded).toBe(1);
+  expect(forwarded()).toBe(before + 1);
   return answer;
 }
 

@@ -188,17 +188,15 @@ test("where siblings are kept, an overwrite of several that nobody had read is n
   expect(cluster.conflicts(3).entries).toHaveLength(4);
 });
 
-test("a coordinator that holds several siblings notes them itself, once", () => {
+test("siblings that a delete replaces are noted by each replica", () => {
   const cluster = new TestCluster(3);
   const key = keyAt(cluster, 1);
   const before = cluster.get(1, key).token();
   for (const value of ["one", "two"]) cluster.set(1, key, value, { context: before, w: 3 });
   cluster.remove(1, key, { w: 3 });
   const noted = cluster.conflicts(3).entries;
-  expect(noted.map(({ member, value }) => `${member} ${latin1Decode(value ?? new Uint8Array())}`)).toEqual([
-    "1 two",
-    "1 one",
-  ]);
+  const texts = noted.map(({ member, value }) => `${member} ${latin1Decode(value ?? new Uint8Array())}`);
+  expect(texts.toSorted()).toEqual([...[1, 2, 3].flatMap((member) => [`${member} one`, `${member} two`])]);
 });
 
 test("a scan lists a key if a read shows it, and not if what it shows was deleted", () => {

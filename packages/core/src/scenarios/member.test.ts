@@ -214,18 +214,16 @@ describe("counterexamples in a cluster", () => {
   });
 
   it("a corrupt record is fetched from its other replicas, and the member begins a new run", () => {
-    const cluster = new TestCluster(3);
+    const cluster = new TestCluster(3, { valueCacheBytesMax: 0, contextCacheEntriesMax: 0 });
     const key = keyAt(cluster, 1);
     cluster.set(1, key, "v", { w: ALL });
     const before = cluster.set(1, key, "w", { w: ALL, context: cluster.get(1, key).token() }).receipt?.dot;
     cluster.at(1).corrupt(key);
-    cluster.restart(1);
-    const booted = cluster.set(1, "other", "x", { w: ALL, context: cluster.get(1, "other").token() }).receipt;
     expect(cluster.values(1, key)).toEqual(["w"]);
     cluster.run(100);
     const { receipt } = cluster.set(1, key, "after", { w: ALL, context: cluster.get(1, key).token() });
     expect(receipt?.dot.member).toBe(1);
-    expect(receipt?.dot.start).toBeGreaterThan(Math.max(before?.start ?? 0, booted?.dot.start ?? 0));
+    expect(receipt?.dot.start).toBeGreaterThan(before?.start ?? Infinity);
     expect(cluster.values(2, key, ALL)).toEqual(["after"]);
     expect(cluster.at(1).member?.status().counters.corruptRecords).toBe(1);
   });
