@@ -20,3 +20,5 @@ export { conflictKey } from "./storage/keyspace.ts";
 export { HybridClock } from "./version/hlc.ts";
 export { encodeRead, encodeReplicate } from "./wire/encode.ts";
 export type { MessageHandler } from "./wire/messages.ts";
+/** For a member in memory. */
+export { changeOf, conditionHolds } from "./coordinator/cas/conditional-change.ts";

@@ -154,6 +154,8 @@ export interface MemberCounters {
   readonly conditionals: number;
   readonly failures: Readonly<Record<string, number>>;
   readonly forwarded: number;
+  readonly slowdowns: number;
+  readonly repeatedConditionals: number;
   /** Overwrites that had to cover what other replicas held. */
   readonly secondRounds: number;
   /** Reads and writes that were served by the round of another one of their key. */

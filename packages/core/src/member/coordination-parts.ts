@@ -132,6 +132,7 @@ export function coordinationOf(shared: SharedParts): Coordination {
       timers,
       clock,
       minter,
+      counters,
       operations,
       peers: links,
       isServing: () => !isRecovering() && !disk.isStalled,

@@ -59,6 +59,8 @@ export function memberStatus(sources: StatusSources): MemberStatus {
       conditionals: counters.conditionals,
       failures: Object.fromEntries(counters.failures),
       forwarded: counters.forwarded,
+      slowdowns: counters.slowdowns,
+      repeatedConditionals: counters.repeatedConditionals,
       secondRounds: counters.secondRounds,
       hedgedReads: counters.hedgedReads,
       sharedReads: counters.sharedReads,

@@ -29,6 +29,7 @@ export interface ProbeParts {
   readonly timers: Timers;
   readonly clock: HybridClock;
   readonly minter: Pick<Minter, "coverClock">;
+  readonly counters: { slowdowns: number };
   readonly operations: SlotTable<AnyOperation>;
   readonly peers: Peers & { openFrame(peer: MemberId): number };
   /** False while this member recovers, or its disk hangs. */
@@ -91,8 +92,6 @@ export class Probes {
   readonly #peers = new Map<MemberId, ProbedPeer>();
   /** Peers that have just started, or were overtaken by another one, and until when they count as slow for that. */
   readonly #passedOverUntilMs = new Map<MemberId, number>();
-  /** How often a peer has turned slow since the start. */
-  slowdowns = 0;
 
   constructor(parts: ProbeParts) {
     this.#parts = parts;
@@ -158,7 +157,7 @@ export class Probes {
       this.#send(peer.id);
       return;
     }
-    if (nowMs >= peer.slowUntilMs) this.slowdowns++;
+    if (nowMs >= peer.slowUntilMs) this.#parts.counters.slowdowns++;
     peer.slowUntilMs = Infinity;
     operations.forEach((operation) => operation.onPeerSlow(peer.id));
   }

@@ -94,7 +94,10 @@ const HELP: Readonly<Record<string, string>> = {
   "counters.fallbackWrites":
     "Acknowledged writes that fewer than W replicas held: reads may miss them until hints are delivered",
   "counters.failures": "Requests that ended in this code, at this member",
-  "counters.forwarded": "Writes that were forwarded to a replica of their key",
+  "counters.forwarded":
+    "Conditional writes, and writes with a context or without a majority, that were forwarded to a replica",
+  "counters.slowdowns": "Times that another member did not answer a probe in time, and was passed over",
+  "counters.repeatedConditionals": "Conditional writes and serial reads that were sent to a second proposer",
   "counters.gets": "Reads that clients asked of this member",
   "counters.puts": "Writes that clients asked of this member",
   "counters.readRepairs": "Keys that were repaired after a read had found replicas behind",

@@ -14,9 +14,11 @@ export async function expectConversation(frontend: TestFrontend, conversation: C
   }
 }
 
-/** A conversation with a frontend of its own. */
-export async function expectReplies(conversation: Conversation): Promise<void> {
-  await expectConversation(await startFrontend(), conversation);
+/** A conversation with a frontend of its own. `decidesConditionals`: see `MemoryMember`. */
+export async function expectReplies(conversation: Conversation, decidesConditionals = false): Promise<void> {
+  const frontend = await startFrontend();
+  frontend.member.decidesConditionals = decidesConditionals;
+  await expectConversation(frontend, conversation);
 }
 
 export function array(...items: string[]): string {

@@ -13,6 +13,7 @@ import {
   slotOf,
   type Bytes,
   type ConditionalRequest,
+  type ConditionalResult,
   type ConditionalHandler,
   type ConflictsPage,
   type ConflictsRequest,
@@ -46,6 +47,7 @@ import {
   type VerifyHandler,
   type Version,
 } from "@kvorum/core";
+import { changeOf, conditionHolds } from "@kvorum/core/testing";
 
 import { AgreedValue } from "./agreed-value.fixture.ts";
 
@@ -168,17 +170,34 @@ export class MemoryMember implements MemberApi {
     this.#answer(() => handler.onPut(tag, written ?? this.#write(request)));
   }
 
-  /** It knows no proposals: conditional writes are tested at real members. */
+  /** It knows no proposals, and refuses conditional writes unless `decidesConditionals` is set. */
   conditional(request: ConditionalRequest, handler: ConditionalHandler, tag: number): void {
     if (request.namespace === SYSTEM_NAMESPACE) {
       this.#agreed.conditional(request, handler, tag);
       return;
     }
     this.asked.push(`conditional ${request.condition} ${request.change} ${textOf(request.key)}`);
+    if (this.decidesConditionals) {
+      const result = this.#decide(request);
+      this.#answer(() => handler.onConditional(tag, result));
+      return;
+    }
     const { code, text } = this.failures.get("*") ?? { code: "QUORUM", text: "" };
     this.#answer(() =>
       handler.onConditional(tag, { code, text, existed: false, bytes: null, read: null, receipt: null }),
     );
+  }
+
+  decidesConditionals = false;
+
+  #decide(request: ConditionalRequest): ConditionalResult {
+    const key = recordKey(request);
+    const live = this.#records.get(key)?.find((each) => this.#isLive(each)) ?? null;
+    const holds = conditionHolds(request, live);
+    const next = holds ? changeOf(request, live, DEFAULT_LIMITS).next : null;
+    if (next !== null) this.#records.set(key, [this.#version(next.kind, next.value, next.expiryMs)]);
+    const found = { existed: live !== null, bytes: live?.value ?? null };
+    return { code: holds ? "OK" : "CONDITION", text: "", ...found, read: null, receipt: null };
   }
 
   explain(_namespace: number, key: Bytes, _timeoutMs: number, handler: ExplainHandler, tag: number): void {
@@ -343,6 +362,8 @@ export class MemoryMember implements MemberApi {
         conditionals: 0,
         failures: {},
         forwarded: 0,
+        slowdowns: 0,
+        repeatedConditionals: 0,
         secondRounds: 0,
         hedgedReads: 0,
         sharedReads: 0,
@@ -521,7 +542,7 @@ export class MemoryMember implements MemberApi {
 }
 
 /** The key itself in the first namespace. */
-function recordKey({ namespace, key }: GetRequest | PutRequest): string {
+function recordKey({ namespace, key }: Pick<GetRequest, "namespace" | "key">): string {
   return namespace === 1 ? textOf(key) : `${namespace}/${textOf(key)}`;
 }
 

@@ -200,6 +200,7 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
       since: this.#since,
       carried: this.#local === null ? null : (this.#local.record ?? EMPTY_BYTES),
     };
+    if (isAgain) parts.counters.repeatedConditionals++;
     if (member === parts.self) {
       this.#awaited.push(member);
       this.#host.proposeHere(this, asking);

@@ -91,6 +91,9 @@ export interface Counters {
   conditionals: number;
   forwarded: number;
   secondRounds: number;
+  /** How often a peer has turned slow, and conditional writes that went to a second proposer. */
+  slowdowns: number;
+  repeatedConditionals: number;
   /** Reads and writes that were served by the round of another one of their key. */
   sharedReads: number;
   sharedWrites: number;
@@ -114,6 +117,8 @@ export function newCounters(): Counters {
     conditionals: 0,
     forwarded: 0,
     secondRounds: 0,
+    slowdowns: 0,
+    repeatedConditionals: 0,
     sharedReads: 0,
     sharedWrites: 0,
     fallbackWrites: 0,

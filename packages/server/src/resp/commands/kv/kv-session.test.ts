@@ -42,10 +42,7 @@ test("a connection's defaults hold for plain commands and for those that do not 
     { ...loose, timeoutMs: 250 },
     plain,
   ]);
-  expect(frontend.member.gets).toMatchObject([
-    { r: 1, timeoutMs: 250 },
-    { r: 1, timeoutMs: 250 },
-  ]);
+  expect(frontend.member.gets).toMatchObject([{ r: 1, timeoutMs: 250 }]);
 });
 
 test("wrong defaults change nothing", () =>
@@ -137,7 +134,6 @@ test("what one connection chooses is nothing to another", async () => {
 test.each([
   ["expire k 10", ":1\r\n"],
   ["getex k ex 10", bulk("plain")],
-  ["set k mine keepttl", OK],
   ["mget k k k k k k", array(...Array.from({ length: 6 }, () => bulk("plain")))],
   ["exists k k k k k k", ":6\r\n"],
   ["keys k", array(bulk("k"))],
