@@ -22,7 +22,7 @@ import {
   keyOfRecordKey,
   namespaceOfRecordKey,
 } from "../storage/keyspace.ts";
-import type { Reducer } from "../storage/records/record-store.ts";
+import type { Reducer } from "../storage/records/reducer.ts";
 import type { Dot, Version } from "../version/dot.ts";
 import { type HybridClock, HLC_TICKS, msOfHlc } from "../version/hlc.ts";
 import { keepWinner, losersOf, winnerOf } from "../version/last-writer.ts";

@@ -112,12 +112,8 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       coordinator: this.#coordinator,
       maintenance: this.#maintenance,
     }));
-    this.#addresses = new AddressBook({
-      self,
-      topology,
-      stored: parts.addresses,
-      save: (rows) => saveAddresses(storage, rows),
-    });
+    const save = (rows: Bytes): void => saveAddresses(storage, rows);
+    this.#addresses = new AddressBook({ self, topology, stored: parts.addresses, save });
     this.#links = this.#newLinks();
     this.#placement = new KeyPlacement(topology);
     this.#ledger = this.#newLedger();

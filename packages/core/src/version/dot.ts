@@ -54,7 +54,7 @@ export interface Stamp {
   readonly member: MemberId;
 }
 
-export const NO_STAMP: Stamp = { clock: 0, member: 0 };
+const NO_STAMP: Stamp = { clock: 0, member: 0 };
 
 export function stampOf(dot: Dot): Stamp {
   return { clock: dot.clock, member: minterOf(dot) };

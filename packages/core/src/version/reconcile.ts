@@ -44,7 +44,7 @@ function claims(context: Bytes, dot: Dot): boolean {
 }
 
 /** Whether a record or head has a version with this dot. */
-export function hasDot(record: Bytes | null, member: number, start: number, clock: number): boolean {
+function hasDot(record: Bytes | null, member: number, start: number, clock: number): boolean {
   return record !== null && atDot(record, member, start, clock) >= 0;
 }
 

@@ -25,7 +25,7 @@ export const FIXED_BYTES = 16;
 export const ENTRY_BYTES = 20;
 export const VERSION_BYTES = 24;
 export const TERM_BYTES = 24;
-export const BASE_BYTES = 16;
+const BASE_BYTES = 16;
 
 /** Flags of a version. */
 export const HAS_TERM = 1;

@@ -139,6 +139,8 @@ function clocksApartMs({ faults, machines }: WorldOptions): number {
 const NOTHING = new Uint8Array(0);
 /** Longer than any run, and any leap of a clock. */
 const TOUCH_MS = 1e9;
+const TOUCH = { kind: "expire", value: NOTHING, context: null, wantReceipt: false } as const;
+const UNHEARD: PutHandler = { onPut: () => undefined };
 
 const ARRIVE = 0;
 const GIVE_UP = 1;
@@ -261,18 +263,7 @@ class Call implements Target, GetHandler, PutHandler, ConditionalHandler {
     const timeoutMs = this.#wish.timeoutMs - (kind === "get" ? 0 : age.ms(nowUs / 1000));
     const key = keyBytes(this.#operation.key);
     const terms = { namespace: NAMESPACE, key, w: replicas, durability, fallbacks, timeoutMs };
-    if (this.#wish.touches) {
-      const expiryMs = api.nowMs() + TOUCH_MS;
-      const touch = {
-        ...terms,
-        kind: "expire",
-        value: NOTHING,
-        context: null,
-        expiryMs,
-        wantReceipt: false,
-      } as const;
-      api.put(touch, { onPut: () => undefined }, 0);
-    }
+    if (this.#wish.touches) api.put({ ...terms, ...TOUCH, expiryMs: api.nowMs() + TOUCH_MS }, UNHEARD, 0);
     if (kind === "get") {
       const repair: ReadRepair = levelsFirst ? "before" : "after";
       const request = { namespace: NAMESPACE, key, r: replicas, headOnly: false, repair, timeoutMs };

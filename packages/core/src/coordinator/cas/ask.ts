@@ -149,7 +149,11 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     this.#state = "parked";
     const before = this.#before;
     if (before !== null && before.#state !== "sent") return;
-    let ask: Ask | null = this;
+    Ask.#sendFrom(this);
+  }
+
+  static #sendFrom(first: Ask): void {
+    let ask: Ask | null = first;
     while (ask !== null && ask.#state === "parked") {
       const behind: Ask | null = ask.#behind;
       ask.#state = "sent";

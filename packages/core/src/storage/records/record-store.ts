@@ -9,27 +9,14 @@ import { ByteMap, keyHash } from "../../base/byte-map.ts";
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { Durability, Storage, StorageError, StorageHandler } from "../../ports/storage.ts";
 import type { SlotRange } from "../../ring/placement.ts";
-import type { Dot, Version } from "../../version/dot.ts";
 import { sameRecord } from "../../version/reconcile.ts";
 import { isHeadOnly, isRecord } from "../../version/record.ts";
 import { isWithin, slotStart } from "../keyspace.ts";
 import { KeyEntry, type RecordHandler } from "./key-entry.ts";
 import { PendingAppend } from "./pending-append.ts";
 import { NO_WATCHER, type RecordWatcher } from "./record-watcher.ts";
+import { KEEPS_ALL, type Reducer } from "./reducer.ts";
 import { type RecordCacheLimits, SettledRecords } from "./settled-records.ts";
-
-/** What the policy of a record's namespace makes of it. */
-export interface Reducer {
-  /**
-   * What to store in place of `record`: itself, or less. What is left out has been appended before the call returns
-   * (to the conflict ledger), to be durable no later than the next append.
-   */
-  reduce(storageKey: Bytes, record: Bytes): Bytes;
-  /** A merge is about to undo this conditional write (`displacedIn`). Durable no later than the next append. */
-  noteDisplaced(storageKey: Bytes, version: Version, by: Dot): void;
-}
-
-const KEEPS_ALL: Reducer = { reduce: (_storageKey, record) => record, noteDisplaced: () => undefined };
 
 const LOAD = 0;
 const NOBODY: RecordHandler = { onEntry: () => undefined, onCommitted: () => undefined };
