@@ -196,7 +196,7 @@ test("siblings that a delete replaces are noted by each replica", () => {
   cluster.remove(1, key, { w: 3 });
   const noted = cluster.conflicts(3).entries;
   const texts = noted.map(({ member, value }) => `${member} ${latin1Decode(value ?? new Uint8Array())}`);
-  expect(texts.toSorted()).toEqual([...[1, 2, 3].flatMap((member) => [`${member} one`, `${member} two`])]);
+  expect(texts.toSorted()).toEqual([1, 2, 3].flatMap((member) => [`${member} one`, `${member} two`]));
 });
 
 test("a scan lists a key if a read shows it, and not if what it shows was deleted", () => {
