@@ -22,3 +22,5 @@ export { encodeRead, encodeReplicate } from "./wire/encode.ts";
 export type { MessageHandler } from "./wire/messages.ts";
 /** For a member in memory. */
 export { changeOf, conditionHolds } from "./coordinator/cas/conditional-change.ts";
+/** For schedules of the simulator, which stop at a message. */
+export { MessageText } from "./scenarios/message-text.fixture.ts";

@@ -4,6 +4,7 @@
  */
 import {
   type Address,
+  type Bytes,
   type Lane,
   type LinkId,
   type LinkInputs,
@@ -61,6 +62,7 @@ export class Network implements Route {
   readonly #hasPower: Uint8Array;
   readonly #regionOf: (member: MemberId) => number;
   readonly #listeners: (Listener | null)[];
+  readonly #holds = new Map<number, (chunk: Bytes) => boolean>();
   #pipes: Pipe[] = [];
   /** The newest pipe from a caller to whom it called. */
   readonly #calls: (Pipe | null)[];
@@ -96,6 +98,10 @@ export class Network implements Route {
     return this.#isLost(from.host.member, to.host.member);
   }
 
+  isHeld(from: LinkEnd, to: LinkEnd, chunk: Bytes): boolean {
+    return this.#holds.get(this.#place(from.host.member, to.host.member))?.(chunk) ?? false;
+  }
+
   generation(from: LinkEnd, to: LinkEnd): number {
     return this.#generation[this.#place(from.host.member, to.host.member)] ?? 0;
   }
@@ -123,6 +129,17 @@ export class Network implements Route {
     for (const pipe of this.#pipes) {
       if (pipe.from.host.member === from && pipe.to.host.member === to) pipe.hurry();
     }
+  }
+
+  /**
+   * Each connection from `from` to `to` stops before the first chunk (whole frames) that `isFirst` picks, until the next call for
+   * this way. Null lets everything through. What is held back is lost if its connection is reset or its sender dies.
+   */
+  hold(from: MemberId, to: MemberId, isFirst: ((chunk: Bytes) => boolean) | null): void {
+    if (isFirst === null) this.#holds.delete(this.#place(from, to));
+    else this.#holds.set(this.#place(from, to), isFirst);
+    for (const pipe of this.#pipes)
+      if (pipe.from.host.member === from && pipe.to.host.member === to) pipe.release();
   }
 
   /** Every connection between the two is reset, in the middle of whatever is under way. */

@@ -15,6 +15,8 @@ export interface Route {
   delayUs(from: LinkEnd, to: LinkEnd): number;
   /** Packets this way vanish: the way is cut, or the machine at its end has no power. */
   isBlocked(from: LinkEnd, to: LinkEnd): boolean;
+  /** Whether a schedule holds the stream back from this chunk on. */
+  isHeld(from: LinkEnd, to: LinkEnd, chunk: Bytes): boolean;
   /** Changes whenever the way between the two (either direction) is cut or healed. */
   generation(from: LinkEnd, to: LinkEnd): number;
 }
@@ -48,6 +50,8 @@ export class Pipe implements Target {
   readonly #options: StreamOptions;
   #chunks: Bytes[] = [];
   #arriveAtUs: number[] = [];
+  /** Chunks that a schedule holds back; they come after all others. */
+  #held: Bytes[] = [];
   #lastAtUs: number;
   #queuedBytes = 0;
   #isStalled = false;
@@ -93,12 +97,21 @@ export class Pipe implements Target {
   send(chunk: Bytes): void {
     // A connection that was reset swallows what is written to it until its end learns.
     if (this.#endReason !== null) return;
+    if (this.#held.length > 0 || this.#route.isHeld(this.from, this.to, chunk)) {
+      this.#held.push(chunk);
+      return;
+    }
     this.#greeting ??= chunk.slice();
     this.#chunks.push(chunk);
     this.#arriveAtUs.push(this.#nextArrivalUs());
     this.#queuedBytes += chunk.length;
     this.#scheduler.at(this.#lastAtUs, this, ARRIVE);
     if (this.#route.isBlocked(this.to, this.from)) this.#armGiveUp();
+  }
+
+  /** Sends the chunks that were held back, up to the first one that is still to be held. */
+  release(): void {
+    for (const chunk of this.#held.splice(0)) this.send(chunk);
   }
 
   /** The sender is through: after what is under way the receiver learns it. */
@@ -111,6 +124,7 @@ export class Pipe implements Target {
 
   /** Of the bytes under way only a drawn part, from the front, will arrive; it may end in the middle of anything. */
   truncate(): void {
+    this.#held = [];
     let keep = between(this.#random, 0, this.#queuedBytes);
     this.#queuedBytes = keep;
     const kept: Bytes[] = [];

@@ -1,0 +1,166 @@
+/** EXPIRE and PERSIST beside other writes (ADR 56): for each rule, the schedule that goes wrong without it. */
+import { patch } from "../mutants/mutant.ts";
+import { FORGETS_SOON } from "../storms/forgetting.ts";
+import { A, B, C, type OneKey, REPLICAS, X, Y, onOneKey } from "./one-key.fixture.ts";
+import { testPlanted } from "./planted.fixture.ts";
+
+const AMENDMENT = "coordinator/write/amendment.js";
+const RECONCILE = "version/reconcile.js";
+const VERDICT = "coordinator/cas/verdict.js";
+const REPLICATE = /REPLICATE /;
+const HOUR_MS = 3_600_000;
+
+function expireBesideSet(k: OneKey): readonly string[] {
+  k.ok(k.set(A, "old"));
+  k.hold(A, [B, C], REPLICATE);
+  const expire = k.expire(A, k.in(HOUR_MS));
+  k.pass();
+  k.ok(k.set(B, "new"));
+  k.release();
+  k.ok(expire);
+  return k.endsWith("new", 0);
+}
+
+/** The conditional write is decided, then an EXPIRE is acknowledged, and then the conditional write is committed. Returns the expiry. */
+function expireWithin(k: OneKey, write: () => ReturnType<OneKey["incr"]>): number {
+  k.ok(k.set(A, "1", { expiryMs: k.in(HOUR_MS) }));
+  k.hold(A, [B, C], /ACCEPT /);
+  const reply = write();
+  k.pass(5);
+  const expiryMs = k.in(3 * HOUR_MS);
+  k.ok(k.expire(X, expiryMs));
+  k.expect("after the EXPIRE", k.values(X), "1");
+  k.release();
+  k.ok(reply);
+  return expiryMs;
+}
+
+function expireWithinIncrement(k: OneKey): readonly string[] {
+  const expiryMs = expireWithin(k, () => k.incr(A));
+  return k.endsWith("2", expiryMs);
+}
+
+/** A reader has seen the old value with the EXPIRE, so the SET XX comes after the EXPIRE. */
+function expireWithinSetIfPresent(k: OneKey): readonly string[] {
+  const expiryMs = k.in(2 * HOUR_MS);
+  expireWithin(k, () => k.conditional(A, "new", { condition: "present", expiry: "at", expiryMs }));
+  return k.endsWith("new", expiryMs);
+}
+
+/** In either order of the two, the key ends with the later expiry. */
+function expireWithinExpireIfGreater(k: OneKey): readonly string[] {
+  const wish = { condition: "expires-earlier", change: "touch", expiry: "at" } as const;
+  const expiryMs = expireWithin(k, () => k.conditional(A, "", { ...wish, expiryMs: k.in(2 * HOUR_MS) }));
+  return k.endsWith("1", expiryMs);
+}
+
+function replicaFreesPersistedValue(k: OneKey): readonly string[] {
+  const value = "v".repeat(100);
+  k.ok(k.set(A, value, { expiryMs: k.in(2_000), w: 3 }));
+  for (const other of [A, B]) k.world.cut(C, other);
+  k.ok(k.expire(A, 0));
+  if (!k.world.passUntil(60_000, () => k.stored(C)[0]?.kind === "tombstone"))
+    throw new Error("C frees nothing");
+  k.world.healAll();
+  return k.endsWith(value, 0);
+}
+
+/** The proposer has a promise from its last round, and has missed the extension of the lock. */
+function lockIsExtended(k: OneKey): readonly string[] {
+  k.ok(k.conditional(A, "first", { condition: "absent", expiry: "at", expiryMs: k.in(100) }));
+  k.hold(X, A, REPLICATE);
+  k.ok(k.expire(X, k.in(HOUR_MS)));
+  k.pass(150);
+  k.expect(
+    "the second owner",
+    k.ended(k.conditional(A, "second", { condition: "absent" })).code,
+    "CONDITION",
+  );
+  return k.endsWith("first");
+}
+
+function lockExpiresWhileExtended(k: OneKey): readonly string[] {
+  k.ok(k.conditional(A, "first", { condition: "absent", expiry: "at", expiryMs: k.in(100) }));
+  k.hold(X, REPLICAS, REPLICATE);
+  const extension = k.expire(X, k.in(HOUR_MS));
+  k.pass(150);
+  k.ok(k.conditional(Y, "second", { condition: "absent" }));
+  k.release();
+  k.expect("the extension", k.ended(extension).code, "UNKNOWN");
+  return k.endsWith("second", 0);
+}
+
+function incrementAfterLateExpiry(k: OneKey): readonly string[] {
+  k.ok(k.set(A, "1"));
+  k.hold(X, REPLICAS, REPLICATE);
+  const expire = k.expire(X, k.in(10));
+  k.pass(20);
+  k.ok(k.incr(A));
+  k.release();
+  k.ok(expire);
+  k.expect("the ledger", k.ledger(), "2");
+  return k.endsWith("");
+}
+
+testPlanted([
+  {
+    bug: "EXPIRE writes the value again",
+    patches: [
+      patch(AMENDMENT, "import { amend }", 'import { writeOver } from "./build-record.js"; import { amend }'),
+      patch(
+        AMENDMENT,
+        "amend(record, read.nowMs, expiryMs, { clock: minted, member: self })",
+        "writeOver(record, new Uint8Array(0), { ...this.#before, expiryMs, dot: { member: self, start: minter.actorStart, clock: minted } }, 0).record",
+      ),
+    ],
+    run: onOneKey(expireBesideSet),
+  },
+  {
+    bug: "an amendment holds only for the dot that it has read",
+    patches: [patch(RECONCILE, 'version.kind === "value" ? others : []', "[]")],
+    run: onOneKey(expireWithinIncrement),
+  },
+  {
+    bug: "SET XX stays in the life of the old value",
+    patches: [patch(VERDICT, '(request.expiry === "keep" || request.change === "touch")', "true")],
+    run: onOneKey(expireWithinSetIfPresent),
+  },
+  {
+    bug: "EXPIRE GT begins a new life",
+    patches: [patch(VERDICT, ' || request.change === "touch"', "")],
+    run: onOneKey(expireWithinExpireIfGreater),
+  },
+  {
+    bug: "a freed value wins over a later amendment",
+    patches: [
+      patch(
+        RECONCILE,
+        "const order =",
+        'if (copy.kind !== version.kind) return copy.kind === "tombstone" ? copy : version; const order =',
+      ),
+    ],
+    run: onOneKey(replicaFreesPersistedValue, { limits: FORGETS_SOON }),
+  },
+  {
+    bug: "a proposer that has a promise decides without a look",
+    patches: [
+      patch(
+        "coordinator/cas/proposal-operation.js",
+        'this.#enter("looking");',
+        'this.#enter("looking"); this.#promises = new Promises(this.#own);' +
+          "if (isBallot(this.#proposer.ballot)) return this.#decide(this.#proposer.ballot, this.#proposer.outcomes);",
+      ),
+    ],
+    run: onOneKey(lockIsExtended),
+  },
+  {
+    bug: "an amendment is acknowledged although the old expiry has passed",
+    patches: [patch(AMENDMENT, "this.#isAmended && before !== null", "false")],
+    run: onOneKey(lockExpiresWhileExtended),
+  },
+  {
+    bug: "the ledger misses a write that an amendment makes expire before its own clock",
+    patches: [patch(RECONCILE, 'now?.kind !== "value" ||', "true ||")],
+    run: onOneKey(incrementAfterLateExpiry),
+  },
+]);

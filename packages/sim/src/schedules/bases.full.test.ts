@@ -1,0 +1,177 @@
+/** Plain writes beside conditional ones (ADR 56): for each rule, the schedule that goes wrong without it. */
+import { patch } from "../mutants/mutant.ts";
+import { FORGETS_SOON } from "../storms/forgetting.ts";
+import { A, B, BULKY_BYTES, C, F, FAR, type OneKey, REPLICAS, X, Y, onOneKey } from "./one-key.fixture.ts";
+import { testPlanted } from "./planted.fixture.ts";
+
+const RECORD = "version/record.js";
+const VERDICT = "coordinator/cas/verdict.js";
+const NEAR = [...REPLICAS, X, Y];
+const CROSSING_MS = 300;
+
+const NO_FLOOR = patch(VERDICT, "Math.max(0, clock - Math.floor(underWayMs) * HLC_TICKS)", "0");
+
+/** The increment reads, the DEL is acknowledged, and the increment is minted with a higher clock. */
+function deleteWithinIncrement(k: OneKey): readonly string[] {
+  k.ok(k.set(A, "1"));
+  k.hold([B, C, X], A);
+  const incr = k.incr(A);
+  k.pass();
+  k.ok(k.del(X));
+  k.pass();
+  k.release([B, C], A);
+  k.expect("the increment", k.ok(incr).value, "2");
+  return k.endsWith("");
+}
+
+/** A SET reaches C alone, and its coordinator is gone. A hears nothing from C until it is released. */
+function setOnlyAtC(k: OneKey): void {
+  k.hold(X, [A, B], /REPLICATE /);
+  k.set(X, "set");
+  k.pass();
+  k.world.member(X).kill();
+  k.hold(C, A);
+}
+
+function oldSetTurnsUp(k: OneKey): readonly string[] {
+  k.ok(k.set(A, "1"));
+  setOnlyAtC(k);
+  k.pass(FORGETS_SOON.recordAgeMsMax / 2);
+  k.ok(k.incr(A));
+  return k.endsWith("2 | set");
+}
+
+function lockOnHalfForgottenKey(k: OneKey): readonly string[] {
+  k.ok(k.set(A, "old"));
+  k.hold(A, C, /an order to forget/);
+  k.ok(k.del(A));
+  if (!k.world.passUntil(120_000, () => k.stored(A).length + k.stored(B).length === 0))
+    throw new Error("A and B forget nothing");
+  k.expect("versions at C", k.stored(C).length, 1);
+  k.ok(k.conditional(A, "lock", { condition: "absent" }));
+  k.lose(A, C);
+  return k.endsWith("lock");
+}
+
+function farSetBesideIncrement(k: OneKey): readonly string[] {
+  k.hold(FAR, NEAR);
+  k.ok(k.set(F, "far"));
+  k.ok(k.incr(A));
+  k.release();
+  k.pass(CROSSING_MS);
+  return k.endsWith("1 | far");
+}
+
+function incrementMissesWriteToOneReplica(k: OneKey): readonly string[] {
+  const value = "v".repeat(BULKY_BYTES);
+  k.ok(k.set(A, "1"));
+  k.holdBulky(X, [A, B]);
+  k.ok(k.set(X, value, { w: 1 }));
+  k.hold(C, A);
+  k.expect("the increment", k.ok(k.incr(A)).value, "2");
+  k.release();
+  k.expect("the ledger", k.ledger(), "2");
+  return k.endsWith(value);
+}
+
+/** By their clocks: the SET, the far write, the increment. The increment has seen neither. */
+function farWriteBetweenSetAndIncrement(k: OneKey): readonly string[] {
+  k.hold(FAR, NEAR);
+  setOnlyAtC(k);
+  k.ok(k.set(F, "far"));
+  k.pass();
+  k.ok(k.incr(A));
+  k.release(FAR, NEAR);
+  k.pass(CROSSING_MS);
+  return k.endsWith("far");
+}
+
+/** The same, but the increment has seen the far write. */
+function incrementOfFarWrite(k: OneKey): readonly string[] {
+  setOnlyAtC(k);
+  k.ok(k.set(F, "10"));
+  k.until("the far write", () => k.stored(A).length > 0);
+  k.ok(k.incr(A));
+  return k.endsWith("11");
+}
+
+/** Nothing crosses between the regions but what the client's own requests carry. */
+function clientInRegionThatDoesNotDecide(k: OneKey): readonly string[] {
+  k.ok(k.set(F, "10"));
+  k.expect("the increment", k.ok(k.incr(F)).value, "11");
+  k.expect("the client's region", k.values(F), "11");
+  return k.wrong;
+}
+
+const NOTHING_IS_OWED = { regions: 2, limits: { regionHintsMax: 0 } };
+
+testPlanted([
+  {
+    bug: "no plain write overtakes a conditional one",
+    patches: [patch(RECORD, "compareStamps(stampOf(claim), base) > 0", "false")],
+    run: onOneKey(deleteWithinIncrement),
+  },
+  {
+    bug: "a conditional write stands at its own clock",
+    patches: [
+      patch(
+        VERDICT,
+        "base: baseOf(record, clock, rules)",
+        "base: { clock, member: 0, region: rules.region }",
+      ),
+    ],
+    run: onOneKey(deleteWithinIncrement),
+  },
+  {
+    bug: "a base has no floor, and an old SET turns up",
+    patches: [NO_FLOOR],
+    run: onOneKey(oldSetTurnsUp, { limits: { ...FORGETS_SOON, exchangeEveryMs: 1e9, hintsMax: 0 } }),
+  },
+  {
+    bug: "a base has no floor, and one replica has not forgotten a tombstone",
+    patches: [NO_FLOOR],
+    run: onOneKey(lockOnHalfForgottenKey, { limits: FORGETS_SOON }),
+  },
+  {
+    bug: "another region's SET overtakes a conditional write",
+    patches: [
+      patch(
+        RECORD,
+        "claimOnRunOf(context, sharedDot(base.region, 0, 0))",
+        "claimOnRunOf(context, sharedDot(2, 0, 0)) ?? claimOnRunOf(context, sharedDot(1, 0, 0))",
+      ),
+    ],
+    run: onOneKey(farSetBesideIncrement, { regions: 2 }),
+  },
+  {
+    bug: "the ledger misses a conditional write that an older SET overtakes",
+    patches: [patch("version/reconcile.js", "by !== null && by.clock < dot.clock", "false")],
+    run: onOneKey(incrementMissesWriteToOneReplica),
+  },
+  {
+    bug: "lww orders conditional writes by their dots",
+    patches: [
+      patch(
+        "version/last-writer.js",
+        "a.base ?? stampOf(a.dot), b.base ?? stampOf(b.dot)",
+        "stampOf(a.dot), stampOf(b.dot)",
+      ),
+    ],
+    run: onOneKey(farWriteBetweenSetAndIncrement, { regions: 2, policy: "lww" }),
+  },
+  {
+    bug: "a base counts only the shared run of the region that decides",
+    patches: [patch(VERDICT, "claim.member !== CAS_MEMBER", "Math.floor(claim.start / 2 ** 32) === region")],
+    run: onOneKey(incrementOfFarWrite, { regions: 2, policy: "lww" }),
+  },
+  {
+    bug: "the proposer ignores the record of the asking region",
+    patches: [patch("coordinator/cas/plan.js", "record = mergeRecords(record, carried);", ";")],
+    run: onOneKey(clientInRegionThatDoesNotDecide, NOTHING_IS_OWED),
+  },
+  {
+    bug: "the asking region does not store the result before it answers",
+    patches: [patch("coordinator/cas/ask.js", "if (local === null || record.length === 0", "if (true")],
+    run: onOneKey(clientInRegionThatDoesNotDecide, NOTHING_IS_OWED),
+  },
+]);

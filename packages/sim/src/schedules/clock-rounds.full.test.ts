@@ -1,0 +1,282 @@
+/** SET and DEL at any member (ADR 55): for each rule, the schedule that goes wrong without it. */
+import { DEFAULT_LIMITS } from "@kvorum/core";
+import { patch } from "../mutants/mutant.ts";
+import { A, B, C, F, type OneKey, REPLICAS, SUSPICION_MS, X, Y, onOneKey } from "./one-key.fixture.ts";
+import { testPlanted } from "./planted.fixture.ts";
+
+const PUT = "coordinator/write/put-operation.js";
+const WRITES = "coordinator/write/writes.js";
+const REPLICATE = /REPLICATE /;
+
+/** A write with a context is minted in the replica's own run, which no shared dot covers by itself. */
+function putInOwnRun(k: OneKey, at: number, value: string): void {
+  k.ok(k.set(at, value, { context: k.get(at, { r: 1 }).token() }));
+}
+
+function laterSetAtStaleClock(k: OneKey): readonly string[] {
+  k.hold(k.world.ids, Y);
+  k.pass(20);
+  k.ok(k.set(X, "first"));
+  const second = k.set(Y, "second");
+  k.pass();
+  k.release();
+  k.ok(second);
+  return k.endsWith("second");
+}
+
+function deleteBeforeSecondRound(k: OneKey): readonly string[] {
+  putInOwnRun(k, A, "old");
+  k.hold(REPLICAS, X, /REPLICATED/);
+  const set = k.set(X, "new");
+  k.pass(5);
+  k.expect("before the delete", k.values(Y), "new | old");
+  k.ok(k.del(Y));
+  k.pass(5);
+  k.release();
+  k.ok(set);
+  return k.endsWith("");
+}
+
+function coordinatorWakesUp(k: OneKey): readonly string[] {
+  const context = k.get(X).token();
+  // A answers the clock round first, so the write is forwarded there.
+  k.hold([B, C], X);
+  k.hold(X, A, /WRITE /);
+  const put = k.set(X, "value", { context });
+  k.pass();
+  k.release([B, C], X);
+  k.hold(A, X);
+  k.pass(SUSPICION_MS);
+  const isAcknowledged = put.code === "OK";
+  k.ok(k.del(Y));
+  return k.endsWith(isAcknowledged ? "" : "value");
+}
+
+function overlappingSets(k: OneKey): readonly string[] {
+  k.hold(A, [B, C], REPLICATE);
+  const first = k.set(A, "first");
+  k.pass();
+  k.ok(k.set(B, "second"));
+  k.release();
+  k.ok(first);
+  return k.endsWith("second");
+}
+
+function equalClocks(k: OneKey): readonly string[] {
+  for (let tries = 0; tries < 20; tries++) {
+    k.hold([X, Y], k.world.ids, REPLICATE);
+    const sets = [k.set(X, "of X"), k.set(Y, "of Y")];
+    k.pass();
+    k.release();
+    const [ofX, ofY] = sets.map((set) => k.ok(set).clock);
+    if (ofX === ofY) return k.endsWith("of Y");
+  }
+  throw new Error("X and Y never mint the same clock");
+}
+
+/** Of all who have heard of the first SET's clock, only A is left, and A has restarted. */
+function restartAfterAcknowledging(k: OneKey): readonly string[] {
+  k.hold([A, B, X], [C, Y]);
+  k.pass(300);
+  k.ok(k.set(X, "first"));
+  for (const id of [A, B, X]) k.world.member(id).kill();
+  k.release();
+  k.world.member(A).boot();
+  k.until("A's return", () => k.world.isWhole([A, C, Y]));
+  k.ok(k.set(Y, "second"));
+  k.world.healAll();
+  return k.endsWith("second");
+}
+
+function setAfterWriteToOneReplica(k: OneKey): readonly string[] {
+  k.hold([B, C], A);
+  const first = k.set(A, "first", { w: 1 });
+  k.pass(5);
+  k.hold(A, k.world.ids);
+  k.release([B, C], A);
+  if (first.code === "") k.release();
+  k.ok(first);
+  k.ok(k.set(X, "second"));
+  return k.endsWith("second");
+}
+
+function setOverAnotherRun(k: OneKey): readonly string[] {
+  putInOwnRun(k, A, "old");
+  k.ok(k.set(X, "new"));
+  return k.endsWith("new");
+}
+
+/** The SET ends with A, where another SET has replaced the old value, and with C, which never had it. */
+function onlyAClaimIsLeft(k: OneKey): readonly string[] {
+  k.hold(B, C, REPLICATE);
+  putInOwnRun(k, B, "old");
+  k.hold(X, [A, B], REPLICATE);
+  const set = k.set(X, "new");
+  k.pass();
+  k.hold(A, [B, C], REPLICATE);
+  k.set(A, "newest");
+  k.pass();
+  k.release(X, A);
+  k.ok(set);
+  k.hold(A, Y);
+  k.expect("B and C", k.values(Y), "new");
+  return k.wrong;
+}
+
+function newerWriteBeforeSecondRound(k: OneKey): readonly string[] {
+  k.hold(X, [B, C], REPLICATE);
+  const set = k.set(X, "set");
+  k.pass(5);
+  putInOwnRun(k, C, "newer");
+  k.release(X, C);
+  k.ok(set);
+  return k.endsWith("newer | set");
+}
+
+function setArrivesAfterPartition(k: OneKey): readonly string[] {
+  k.hold(k.world.ids, C);
+  k.hold(C, k.world.ids);
+  k.pass(SUSPICION_MS);
+  k.ok(k.set(X, "set"));
+  k.ok(k.set(C, "cut off", { w: 1 }));
+  return k.endsWith("cut off | set");
+}
+
+function repeatedDelete(k: OneKey): readonly string[] {
+  k.ok(k.set(A, "value"));
+  k.hold(X, [B, C], REPLICATE);
+  k.del(X);
+  k.pass(20);
+  k.hold(C, Y);
+  k.ok(k.del(Y));
+  k.release(C, Y);
+  k.hold(A, Y);
+  k.expect("B and C", k.values(Y), "");
+  return k.wrong;
+}
+
+function replicaMissesSet(k: OneKey): readonly string[] {
+  k.world.member(C).kill();
+  k.pass(SUSPICION_MS);
+  k.ok(k.set(X, "value"));
+  k.pass();
+  k.world.member(X).kill();
+  k.world.member(C).boot();
+  k.pass(3_000);
+  k.expect("C", k.values(C, { r: 1 }), "value");
+  return k.wrong;
+}
+
+function setCrosses(k: OneKey): readonly string[] {
+  k.ok(k.set(X, "value"));
+  k.pass(1_000);
+  k.expect("the other region", k.values(F), "value");
+  return k.wrong;
+}
+
+testPlanted([
+  {
+    bug: "a SET is minted without a clock round",
+    patches: [
+      patch(
+        "coordinator/write/clock-round.js",
+        "if (!isNeeded || this.#reachable < this.#needed)",
+        'if (isNeeded) this.#end("heard"); else if (!isNeeded)',
+      ),
+    ],
+    run: onOneKey(laterSetAtStaleClock, { ahead: X }),
+  },
+  {
+    bug: "the second round mints again",
+    patches: [
+      patch(
+        PUT,
+        "coverAlso(written, this.#reported ?? EMPTY_BYTES)",
+        "writeOver(written.record, this.#reported, { ...written.version, dot: this.#mint(0) }, 0)",
+      ),
+    ],
+    run: onOneKey(deleteBeforeSecondRound),
+  },
+  {
+    bug: "a second coordinator takes a forwarded write over",
+    patches: [
+      patch(
+        "coordinator/write/forward-operation.js",
+        "const { timers, limits } = this.parts;",
+        "return this.#tryNext(); const { timers, limits } = this.parts;",
+      ),
+    ],
+    run: onOneKey(coordinatorWakesUp),
+  },
+  {
+    bug: "replicas mint SETs in their own runs",
+    patches: [
+      patch(
+        WRITES,
+        "isHeard && seen === null;",
+        "isHeard && seen === null && !place.replicas.includes(parts.self);",
+      ),
+    ],
+    run: onOneKey(overlappingSets),
+  },
+  {
+    bug: "the minting member does not break ties between equal clocks",
+    patches: [patch("version/causal-context.js", " - (start > readU64(context, at + 4) ? 1 : 0)", "")],
+    run: onOneKey(equalClocks),
+  },
+  {
+    bug: "a replica acknowledges clocks above its ceiling",
+    patches: [patch("replica/minter.js", "if (clock <= this.clock.ceiling)", "if (true)")],
+    run: onOneKey(restartAfterAcknowledging, { ahead: X }),
+  },
+  {
+    bug: "a write with W 1 is acknowledged before a majority has its clock",
+    patches: [patch(PUT, "!(this.#isCovering || this.#isClockKnown())", "false")],
+    run: onOneKey(setAfterWriteToOneReplica, { ahead: A }),
+  },
+  {
+    bug: "no second round covers other runs",
+    patches: [patch(PUT, "if (!this.#needsCover || this.#isCovering)", "if (true)")],
+    run: onOneKey(setOverAnotherRun),
+  },
+  {
+    bug: "only versions cause a second round, and claims do not",
+    patches: [patch(PUT, " || (this.#reported !== null && !bytesEqual(this.#reported, claims))", "")],
+    run: onOneKey(onlyAClaimIsLeft),
+  },
+  {
+    bug: "the second round covers newer writes",
+    patches: [
+      patch("version/reconcile.js", "contextUpTo(contextOf(held), clock - 1)", "contextOf(held)"),
+      patch(PUT, " && contextMaxClock(claims) < clock", ""),
+    ],
+    run: onOneKey(newerWriteBeforeSecondRound),
+  },
+  {
+    bug: "a merge drops what is older than a SET without a claim on it",
+    patches: [
+      patch(
+        "version/reconcile.js",
+        "const all = [...ofA, ...ofB];",
+        "const all = [...ofA, ...ofB]; const set = kept.find(({ dot }) => dot.start < 2 ** 33);" +
+          "if (set !== undefined) return kept.filter(({ dot }) => dot.clock >= set.dot.clock);",
+      ),
+    ],
+    run: onOneKey(setArrivesAfterPartition, { ahead: X }),
+  },
+  {
+    bug: "a DEL writes nothing if the merge of different heads has no value",
+    patches: [patch(WRITES, "live === null && !read.isDivergent", "live === null")],
+    run: onOneKey(repeatedDelete),
+  },
+  {
+    bug: "nobody keeps hints for a coordinator that is no replica",
+    patches: [patch("coordinator/write/replication.js", "this.#askToKeep(replica);", ";")],
+    run: onOneKey(replicaMissesSet, { limits: { hintsMax: DEFAULT_LIMITS.hintsMax } }),
+  },
+  {
+    bug: "nobody owes other regions the write of a coordinator that is no replica",
+    patches: [patch("coordinator/write/replication.js", "this.#askToKeep(ANY_REPLICA);", ";")],
+    run: onOneKey(setCrosses, { regions: 2 }),
+  },
+]);

@@ -1,0 +1,281 @@
+/**
+ * Schedules of one key, message by message. Members A, B and C are its replicas, in this order; X and Y are none. A schedule holds
+ * ways back at chosen messages, sends requests as Redis clients would, and compares what they get with what they must get.
+ */
+import {
+  ALL,
+  type Bytes,
+  type ConditionalRequest,
+  type GetRequest,
+  type GetResult,
+  type Limits,
+  type MemberApi,
+  type MemberId,
+  type PutRequest,
+  QUORUM,
+  type Version,
+  isRecordKey,
+  keyOfRecordKey,
+  versionsOf,
+} from "@kvorum/core";
+import { MessageText } from "@kvorum/core/testing";
+import { Script } from "../storms/script.ts";
+import { NAMESPACE, keyBytes } from "../workloads/key-bytes.ts";
+import { PLAIN } from "../workloads/serial-ask.ts";
+import type { CoreCode } from "../world/core-code.ts";
+import type { WorldOptions } from "../world/options.ts";
+import type { World } from "../world/world.ts";
+
+export const [A, B, C, X, Y] = [1, 2, 3, 4, 5] as const;
+export const REPLICAS = [A, B, C];
+/** With `regions: 2`: the members of the region that does not decide. */
+export const FAR = [6, 7, 8, 9, 10] as const;
+export const [F] = FAR;
+
+/** Long enough for members to suspect a silent peer. */
+export const SUSPICION_MS = 800;
+/** A value of this size travels on the bulk link, so other messages can overtake it. */
+export const BULKY_BYTES = 70_000;
+
+const TIMEOUT_MS = 3_000;
+const STEP_MS = 0.1;
+
+type Members = MemberId | readonly MemberId[];
+
+export interface Setting extends Pick<Partial<WorldOptions>, "policy" | "regions"> {
+  /** This member's clock is five seconds ahead. */
+  readonly ahead?: MemberId;
+  readonly limits?: Partial<Limits>;
+}
+
+/** The answer to a write; `code` is empty until there is one. */
+export interface Reply {
+  code: string;
+  /** What a conditional write has returned. */
+  value: string;
+  /** Of the dot that a plain write has minted. */
+  clock: number;
+}
+
+export class OneKey {
+  readonly script: Script;
+  readonly world: World;
+  readonly key: string;
+  /** What went wrong so far, in words. */
+  readonly wrong: string[] = [];
+
+  constructor(code: CoreCode, { ahead, limits = {}, ...change }: Setting = {}) {
+    const members = 5 * (change.regions ?? 1);
+    const machines = Array.from({ length: members }, (_, index) => ({
+      clockOffsetMs: index + 1 === ahead ? 5_000 : 0,
+      clockDriftPpm: 0,
+    }));
+    this.script = new Script({ members, code, limits, change: { replicas: 3, machines, ...change } });
+    this.world = this.script.world;
+    this.script.form();
+    this.key = this.script.keyAt(A, B, C);
+    // Members that have just started count as slow, and idle ones need their disks before they mint.
+    this.pass(300);
+    for (const member of this.world.ids) this.ok(this.set(member, "", { key: keyBytes("another") }));
+    this.pass(10);
+  }
+
+  /** Stops these ways before the first message whose line in a transcript matches; without `at`, before the next one. */
+  hold(from: Members, to: Members, at?: RegExp): void {
+    this.#holdWays(from, to, (chunk) => at === undefined || linesOf(chunk).some((line) => at.test(line)));
+  }
+
+  /** Stops only what is at least `BULKY_BYTES` long. */
+  holdBulky(from: Members, to: Members): void {
+    this.#holdWays(from, to, (chunk) => chunk.length >= BULKY_BYTES);
+  }
+
+  /** Opens these ways, or all, and lets what was held back arrive. */
+  release(from: Members = this.world.ids, to: Members = this.world.ids): void {
+    this.#holdWays(from, to, null);
+    this.pass(2);
+  }
+
+  /** What is held back on these ways is lost with their connections, and the members connect again. */
+  lose(from: MemberId, to: Members): void {
+    for (const other of [to].flat()) this.world.network.reset(from, other);
+    this.release(from, to);
+    this.pass(SUSPICION_MS);
+  }
+
+  /** Two milliseconds are enough for any request that nothing holds back, and too few to call a peer slow. */
+  pass(ms = 2): void {
+    this.world.pass(ms);
+  }
+
+  set(at: MemberId, value: string, options: Partial<PutRequest> = {}): Reply {
+    const reply = { code: "", value: "", clock: 0 };
+    const request: PutRequest = {
+      kind: "put",
+      namespace: NAMESPACE,
+      key: keyBytes(this.key),
+      value: keyBytes(value),
+      context: null,
+      expiryMs: 0,
+      w: QUORUM,
+      fallbacks: "deny",
+      durability: "fsync",
+      timeoutMs: TIMEOUT_MS,
+      wantReceipt: true,
+      ...options,
+    };
+    this.#api(at).put(
+      request,
+      { onPut: (_tag, { code, receipt }) => Object.assign(reply, { code, clock: receipt?.dot.clock ?? 0 }) },
+      0,
+    );
+    return reply;
+  }
+
+  del(at: MemberId): Reply {
+    return this.set(at, "", { kind: "delete" });
+  }
+
+  /** `expiryMs`: an instant; 0 is PERSIST. */
+  expire(at: MemberId, expiryMs: number, options: Partial<PutRequest> = {}): Reply {
+    return this.set(at, "", { kind: "expire", expiryMs, ...options });
+  }
+
+  /** The instant so many ms from now, by which values expire. */
+  in(ms: number): number {
+    return this.#api(A).nowMs() + ms;
+  }
+
+  /** A conditional write of this value: a put, unless `wish` says otherwise. */
+  conditional(at: MemberId, value: string, wish: Partial<ConditionalRequest> = {}): Reply {
+    return this.propose(at, this.request(value, wish));
+  }
+
+  request(value: string, wish: Partial<ConditionalRequest> = {}): ConditionalRequest {
+    const asked = { key: keyBytes(this.key), value: keyBytes(value), timeoutMs: TIMEOUT_MS };
+    return { ...PLAIN, ...asked, change: "put", want: "nothing", ...wish };
+  }
+
+  propose(at: MemberId, request: ConditionalRequest): Reply {
+    const reply = { code: "", value: "", clock: 0 };
+    this.#api(at).conditional(
+      request,
+      { onConditional: (_tag, { code, bytes }) => Object.assign(reply, { code, value: textOf(bytes) }) },
+      0,
+    );
+    return reply;
+  }
+
+  incr(at: MemberId): Reply {
+    return this.conditional(at, "1", { change: "increment", expiry: "keep", want: "after" });
+  }
+
+  /** Waits for the answer. */
+  ended(reply: Reply): Reply {
+    this.until("an answer", () => reply.code !== "");
+    return reply;
+  }
+
+  ok(reply: Reply): Reply {
+    this.expect("the answer", this.ended(reply).code, "OK");
+    return reply;
+  }
+
+  until(what: string, isSo: () => boolean): void {
+    for (let waitedMs = 0; !isSo(); waitedMs += STEP_MS) {
+      if (waitedMs > 2 * TIMEOUT_MS) throw new Error(`the schedule waits in vain for ${what}`);
+      this.pass(STEP_MS);
+    }
+  }
+
+  /** A read of a majority that repairs nothing, unless `options` say otherwise. */
+  get(at: MemberId, options: Partial<GetRequest> = {}): GetResult {
+    const results: GetResult[] = [];
+    const request = { namespace: NAMESPACE, key: keyBytes(this.key), timeoutMs: TIMEOUT_MS };
+    this.#api(at).get(
+      { ...request, r: QUORUM, headOnly: false, repair: "none", ...options },
+      { onGet: (_tag, result) => results.push(result) },
+      0,
+    );
+    this.until("a read", () => results.length > 0);
+    const [result] = results;
+    if (result?.code !== "OK") throw new Error(`a read ends in ${result?.code}`);
+    return result;
+  }
+
+  /** The live values that a read finds, sorted and joined by ` | `. */
+  values(at: MemberId, options: Partial<GetRequest> = {}): string {
+    const read = this.get(at, options);
+    const isLive = ({ kind, expiryMs }: Version): boolean =>
+      kind === "value" && (expiryMs === 0 || expiryMs > read.nowMs);
+    const live = read.versions().filter(isLive);
+    return live
+      .map(({ value }) => textOf(value))
+      .toSorted()
+      .join(" | ");
+  }
+
+  /** The versions on a member's disk. */
+  stored(at: MemberId): Version[] {
+    const rows = this.world.member(at).disk.rows();
+    const row = rows.find(([key]) => isRecordKey(key) && textOf(keyOfRecordKey(key)) === this.key);
+    return versionsOf(row?.[1] ?? null);
+  }
+
+  /** The values that the conflict ledgers have of the key, each once. */
+  ledger(): string {
+    const values: string[][] = [];
+    const query = { namespace: NAMESPACE, key: keyBytes(this.key), count: 100, below: null };
+    this.#api(A).conflicts(
+      { ...query, timeoutMs: TIMEOUT_MS },
+      { onConflicts: (_tag, { entries }) => values.push(entries.map(({ value }) => textOf(value))) },
+      0,
+    );
+    this.until("the ledgers", () => values.length > 0);
+    return [...new Set(values.flat())].toSorted().join(" | ");
+  }
+
+  expect(what: string, found: unknown, wanted: unknown): void {
+    if (found !== wanted) this.wrong.push(`${what}: ${JSON.stringify(found)}, not ${JSON.stringify(wanted)}`);
+  }
+
+  /** Opens all ways and lets everything arrive. Then all replicas together must show these values, and this expiry if one is given. */
+  endsWith(values: string, expiryMs?: number): readonly string[] {
+    this.release();
+    this.script.world.passUntil(5_000, () => this.world.isWhole(REPLICAS));
+    this.pass(50);
+    this.expect("in the end", this.values(A, { r: ALL }), values);
+    if (expiryMs !== undefined)
+      this.expect("the expiry", this.get(A, { r: ALL }).newestLive()?.expiryMs, expiryMs);
+    return this.wrong;
+  }
+
+  #holdWays(from: Members, to: Members, isFirst: ((chunk: Bytes) => boolean) | null): void {
+    for (const a of [from].flat()) for (const b of [to].flat()) this.world.network.hold(a, b, isFirst);
+  }
+
+  #api(at: MemberId): MemberApi {
+    const { process } = this.world.member(at);
+    const api = process?.admits({ onDue: () => undefined }, 0) === true ? process.api : null;
+    if (api === null) throw new Error(`member ${at} does not run`);
+    return api;
+  }
+}
+
+/** Makes the `run` of a planted schedule. */
+export function onOneKey(
+  schedule: (key: OneKey) => readonly string[],
+  setting: Setting = {},
+): (code: CoreCode) => readonly string[] {
+  return (code) => schedule(new OneKey(code, setting));
+}
+
+function textOf(bytes: Bytes | null): string {
+  return new TextDecoder().decode(bytes ?? undefined);
+}
+
+function linesOf(frames: Bytes): string[] {
+  const lines: string[] = [];
+  new MessageText((line) => lines.push(line)).read(0, 0, frames);
+  return lines;
+}

@@ -1,0 +1,165 @@
+/** A conditional write that reaches two proposers takes effect once (ADR 57): for each rule, the schedule that goes wrong without it. */
+import { patch } from "../mutants/mutant.ts";
+import { A, B, BULKY_BYTES, C, type OneKey, X, Y, onOneKey } from "./one-key.fixture.ts";
+import { testPlanted } from "./planted.fixture.ts";
+
+const ASK = "coordinator/cas/ask.js";
+const PLAN = "coordinator/cas/plan.js";
+const PROPOSAL = "coordinator/cas/proposal-operation.js";
+
+const CALLS_ALL_RECORDED = patch(PLAN, "return isChosen && verdict !== OVER", "return verdict !== OVER");
+const ANSWERS_WHAT_IT_FINDS = [
+  patch(
+    PROPOSAL,
+    "!plan.needsRound && this.#promises.isClean",
+    "plan.verdicts.every(({ clock, written }) => clock !== 0 && written === null)",
+  ),
+  CALLS_ALL_RECORDED,
+];
+
+/** A's proposal is chosen. Then A falls silent, before any other replica has the record. */
+function proposerStopsBeforeCommit(k: OneKey): readonly string[] {
+  k.ok(k.set(A, "0"));
+  k.hold(A, [B, C], /REPLICATE /);
+  k.hold(A, [X, Y]);
+  k.expect("the increment", k.ok(k.incr(X)).value, "1");
+  k.expect("B and C", k.values(Y), "1");
+  return k.endsWith("1");
+}
+
+/** Only A has accepted its proposal. B finds it there after A's restart, and then A is gone. */
+function proposalAtOneAcceptor(k: OneKey): readonly string[] {
+  k.ok(k.set(A, "0"));
+  k.hold(A, [B, C], /ACCEPT /);
+  k.hold(X, [B, C]);
+  const incr = k.incr(X);
+  k.pass(5);
+  k.world.member(A).kill();
+  k.release(A);
+  k.world.member(A).boot();
+  k.until("A's return", () => k.world.isWhole([A, B, C]));
+  k.hold(C, B);
+  k.release(X, B);
+  k.expect("the increment", k.ok(incr).value, "1");
+  k.world.member(A).kill();
+  k.release(C, B);
+  k.expect("the next increment", k.ok(k.incr(B)).value, "2");
+  return k.wrong;
+}
+
+function refusedCopyArrivesLate(k: OneKey): readonly string[] {
+  k.ok(k.set(A, "first"));
+  k.hold(X, A);
+  k.expect("SET NX", k.ended(k.conditional(X, "second", { condition: "absent" })).code, "CONDITION");
+  k.ok(k.del(Y));
+  return k.endsWith("");
+}
+
+/** A refuses without a round. Its answer is late, so X has sent the request to others too, and those copies are later still. */
+function refusalWhileCopyIsUnderWay(k: OneKey): readonly string[] {
+  k.ok(k.set(A, "first"));
+  k.hold(A, X);
+  k.hold(X, [B, C], /CONDITIONAL/);
+  const lock = k.conditional(X, "second", { condition: "absent" });
+  k.pass(20);
+  k.release(A, X);
+  k.ok(k.del(Y));
+  k.release();
+  return k.endsWith(k.ended(lock).code === "OK" ? "second" : "");
+}
+
+function copyArrivesAfterItsOutcomeIsDropped(k: OneKey): readonly string[] {
+  k.hold(X, A);
+  k.ok(k.incr(X));
+  k.ok(k.incr(X));
+  return k.endsWith("2");
+}
+
+/** The answers to the first increment's look have left before the SET. The second increment comes after the SET. */
+function requestComesDuringLook(k: OneKey): readonly string[] {
+  k.ok(k.incr(A));
+  k.hold([B, C, X], A);
+  k.incr(A);
+  k.pass();
+  k.ok(k.set(X, "10"));
+  const second = k.incr(A);
+  k.release([B, C], A);
+  k.expect("the second increment", k.ok(second).value, "11");
+  return k.endsWith("11");
+}
+
+function pipelinedRequestOvertakes(k: OneKey): readonly string[] {
+  k.holdBulky(X, [A, B, C]);
+  const first = k.request("v".repeat(BULKY_BYTES));
+  const replies = [k.propose(X, first), k.propose(X, k.request("second", { follows: first }))];
+  k.pass(5);
+  k.release();
+  for (const reply of replies) k.ok(reply);
+  return k.endsWith("second");
+}
+
+/** The outcome has only the dot of a large answer, so the next proposer cannot repeat the answer. */
+function largeAnswerIsLost(k: OneKey): readonly string[] {
+  k.ok(k.set(A, "v".repeat(5_000)));
+  k.hold(A, X, /CONDITIONAL_DONE/);
+  const swap = k.conditional(X, "new", { want: "before" });
+  k.pass();
+  k.world.member(A).kill();
+  k.expect("GETSET", k.ended(swap).code, "UNKNOWN");
+  k.expect("B and C", k.values(Y), "new");
+  return k.wrong;
+}
+
+testPlanted([
+  {
+    bug: "a proposer ignores the outcomes",
+    patches: [patch(PLAN, "const outcome = outcomes.find(asker, id);", "const outcome = null;")],
+    run: onOneKey(proposerStopsBeforeCommit),
+  },
+  {
+    bug: "an outcome is repeated before its record is committed",
+    patches: ANSWERS_WHAT_IT_FINDS,
+    run: onOneKey(proposerStopsBeforeCommit),
+  },
+  {
+    bug: "an outcome is repeated before it is chosen",
+    patches: ANSWERS_WHAT_IT_FINDS,
+    run: onOneKey(proposalAtOneAcceptor),
+  },
+  {
+    bug: "the second proposer does not record a refusal",
+    patches: [patch(PLAN, "needsRound ||= mustRecord ||", "needsRound ||="), CALLS_ALL_RECORDED],
+    run: onOneKey(refusedCopyArrivesLate),
+  },
+  {
+    bug: "an unrecorded answer is taken while a copy is under way",
+    patches: [patch(ASK, "(!isFailure && isOnlyCopy)", "!isFailure")],
+    run: onOneKey(refusalWhileCopyIsUnderWay),
+  },
+  {
+    bug: "a request below the floor is decided again",
+    patches: [patch(PLAN, "if (outcomes.isOver(asker, id))", "if (false)")],
+    run: onOneKey(copyArrivesAfterItsOutcomeIsDropped),
+  },
+  {
+    bug: "a request joins a look that left before it came",
+    patches: [
+      patch(
+        PROPOSAL,
+        "this.jobs = this.jobs.filter(",
+        "this.jobs = this.jobs.concat(this.#proposer.queue.splice(0)).filter(",
+      ),
+    ],
+    run: onOneKey(requestComesDuringLook),
+  },
+  {
+    bug: "a pipelined request is decided before the one that it follows",
+    patches: [patch(PLAN, "return after === 0 ||", "return true ||")],
+    run: onOneKey(pipelinedRequestOvertakes),
+  },
+  {
+    bug: "an answer that was left out of the outcomes is repeated as nil",
+    patches: [patch(PLAN, "if (!outcome.isLeftOut)", "if (true)")],
+    run: onOneKey(largeAnswerIsLost),
+  },
+]);
