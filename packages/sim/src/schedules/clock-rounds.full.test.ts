@@ -174,6 +174,21 @@ function setCrosses(k: OneKey): readonly string[] {
   return k.wrong;
 }
 
+/** A has missed the old value. The record of its first round crosses before A hears of that value. */
+function secondRoundCrosses(k: OneKey): readonly string[] {
+  k.hold(B, A, REPLICATE);
+  putInOwnRun(k, B, "old");
+  k.lose(B, A);
+  k.hold([B, C], A, /REPLICATED/);
+  const set = k.set(A, "new");
+  k.pass(100);
+  k.release();
+  k.ok(set);
+  k.pass(1_000);
+  k.expect("the other region", k.values(F), "new");
+  return k.wrong;
+}
+
 testPlanted([
   {
     bug: "a SET is minted without a clock round",
@@ -278,5 +293,10 @@ testPlanted([
     bug: "nobody owes other regions the write of a coordinator that is no replica",
     patches: [patch("coordinator/write/replication.js", "this.#askToKeep(ANY_REPLICA);", ";")],
     run: onOneKey(setCrosses, { regions: 2 }),
+  },
+  {
+    bug: "other regions are not owed the second round",
+    patches: [patch(PUT, "this.isOwed = false;", "")],
+    run: onOneKey(secondRoundCrosses, { regions: 2 }),
   },
 ]);

@@ -276,6 +276,8 @@ export class PutOperation
     this.#isCovering = true;
     this.parts.counters.secondRounds++;
     this.#written = coverAlso(written, this.#reported ?? EMPTY_BYTES);
+    // The record of the first round may have crossed already, and would be a sibling in other regions too.
+    this.isOwed = false;
     this.send(this.#written.record, false);
   }
 
