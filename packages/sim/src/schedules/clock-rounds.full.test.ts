@@ -1,7 +1,19 @@
 /** SET and DEL at any member (ADR 55): for each rule, the schedule that goes wrong without it. */
 import { DEFAULT_LIMITS } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
-import { A, B, C, F, type OneKey, REPLICAS, SUSPICION_MS, X, Y, onOneKey } from "./one-key.fixture.ts";
+import {
+  A,
+  B,
+  C,
+  F,
+  type OneKey,
+  REPLICAS,
+  type Reply,
+  SUSPICION_MS,
+  X,
+  Y,
+  onOneKey,
+} from "./one-key.fixture.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
 const PUT = "coordinator/write/put-operation.js";
@@ -189,6 +201,24 @@ function secondRoundCrosses(k: OneKey): readonly string[] {
   return k.wrong;
 }
 
+/** The second SET waits for the round of the first. The third needs a fallback, so X forwards it to a replica. */
+function pipelineLosesReplica(k: OneKey): readonly string[] {
+  const set = (value: string): Reply => {
+    const reply = k.set(X, value, { w: 3, fallbacks: "allow" });
+    k.pass();
+    return reply;
+  };
+  k.world.member(B).disk.holdSyncs(true);
+  const sets = [set("first"), set("second")];
+  k.world.member(C).kill();
+  k.pass();
+  sets.push(set("third"));
+  k.world.member(B).disk.holdSyncs(false);
+  for (const reply of sets) k.ok(reply);
+  k.expect("A and B", k.values(A), "third");
+  return k.wrong;
+}
+
 testPlanted([
   {
     bug: "a SET is minted without a clock round",
@@ -298,5 +328,10 @@ testPlanted([
     bug: "other regions are not owed the second round",
     patches: [patch(PUT, "this.isOwed = false;", "")],
     run: onOneKey(secondRoundCrosses, { regions: 2 }),
+  },
+  {
+    bug: "a forwarded write overtakes one that waits for a shared round",
+    patches: [patch(WRITES, "this.#shared.flush(write.place.storageKey);", "")],
+    run: onOneKey(pipelineLosesReplica, { limits: { fallbacksMax: 2, hintsMax: DEFAULT_LIMITS.hintsMax } }),
   },
 ]);

@@ -155,6 +155,8 @@ export class Writes {
       else this.#coordinate(write, place, false, null);
       ended();
     };
+    // Earlier writes that wait for a shared round are minted first, or they would replace this one.
+    this.#shared.flush(write.place.storageKey);
     line.forwarded++;
     new ForwardWrite(this.#parts, request, deadlineMs, candidates, here, { onWriteEnd }).start();
   }
