@@ -15,9 +15,9 @@ import type { KeyEntry, RecordHandler } from "../storage/records/key-entry.ts";
 import { acceptorKey, isSoundRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import type { RecordStore } from "../storage/records/record-store.ts";
 import type { KeyPlacement } from "../topology/key-placement.ts";
-import { contextDominates } from "../version/causal-context.ts";
 import { HLC_TICKS, type HybridClock } from "../version/hlc.ts";
-import { contextOf, latestClock, headOf, isHeadOnly, isRecord } from "../version/record.ts";
+import { supersedes } from "../version/reconcile.ts";
+import { latestClock, headOf, isHeadOnly, isRecord } from "../version/record.ts";
 import { ACCEPT_REPAIRS, type PreparedReply } from "../wire/messages.ts";
 import { encodeAccepted, encodePrepared } from "../wire/encode-paxos.ts";
 import { type Peers, laneFor } from "./peers.ts";
@@ -211,7 +211,8 @@ class Preparation implements RecordHandler, AcceptorHandler {
     const { promised, accepted, outcomes, record } = this.#state;
     const committed = this.#committed;
     const same = this.#isSame(committed);
-    const isFinished = record.length === 0 || contextDominates(contextOf(committed), contextOf(record));
+    // Claims alone do not tell: the accepted record may have an amendment that only its proposer's replica held.
+    const isFinished = record.length === 0 || (committed !== null && supersedes(committed, record));
     if (isFinished && record.length > 0) this.#parts.states.settle(this.#key, this.#state);
     this.#client.onPrepared(code, {
       promised,

@@ -4,6 +4,7 @@ import { FORGETS_SOON } from "../storms/forgetting.ts";
 import { A, B, C, type OneKey, REPLICAS, X, Y, onOneKey } from "./one-key.fixture.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
+const ACCEPTOR = "replica/cas-acceptor.js";
 const AMENDMENT = "coordinator/write/amendment.js";
 const RECONCILE = "version/reconcile.js";
 const VERDICT = "coordinator/cas/verdict.js";
@@ -102,6 +103,20 @@ function incrementAfterLateExpiry(k: OneKey): readonly string[] {
   return k.endsWith("");
 }
 
+/** An EXPIRE has reached only A, which refuses an EXPIRE NX because of it and falls silent. B repeats that outcome. */
+function refusalRestsOnAmendment(k: OneKey): readonly string[] {
+  const expiryMs = k.in(HOUR_MS);
+  k.ok(k.set(A, "value"));
+  k.hold([X, A], [B, C], REPLICATE);
+  k.expire(X, expiryMs);
+  k.pass();
+  k.hold(A, Y);
+  const wish = { condition: "no-expiry", change: "touch", expiry: "at", expiryMs: k.in(60_000) } as const;
+  k.expect("EXPIRE NX", k.ended(k.conditional(Y, "", wish)).code, "CONDITION");
+  k.expect("the expiry at B and C", k.get(Y).newestLive()?.expiryMs, expiryMs);
+  return k.wrong;
+}
+
 testPlanted([
   {
     bug: "EXPIRE writes the value again",
@@ -162,5 +177,21 @@ testPlanted([
     bug: "the ledger misses a write that an amendment makes expire before its own clock",
     patches: [patch(RECONCILE, 'now?.kind !== "value" ||', "true ||")],
     run: onOneKey(incrementAfterLateExpiry),
+  },
+  {
+    bug: "an accepted record counts as committed although its amendment is not",
+    patches: [
+      patch(
+        ACCEPTOR,
+        "import { supersedes }",
+        'import { contextDominates, contextOf } from "../index.js"; import {}',
+      ),
+      patch(
+        ACCEPTOR,
+        "supersedes(committed, record)",
+        "contextDominates(contextOf(committed), contextOf(record))",
+      ),
+    ],
+    run: onOneKey(refusalRestsOnAmendment),
   },
 ]);
