@@ -172,7 +172,8 @@ export function displacedIn(merged: Bytes, side: Bytes | null): { version: Versi
     if (now?.kind !== "value" || isLiveVersion(now, writtenMs) || !isLiveVersion(version, writtenMs))
       return [];
     const { member, clock } = termOf(now).amended;
-    return [{ version, by: sharedDot(base.region, member, clock) }];
+    // A later amendment undoes nothing. Its expiry can still lie before the write's clock, which follows the furthest member.
+    return clock <= dot.clock ? [{ version, by: sharedDot(base.region, member, clock) }] : [];
   });
 }
 

@@ -117,6 +117,13 @@ function refusalRestsOnAmendment(k: OneKey): readonly string[] {
   return k.wrong;
 }
 
+function shortExpiryWhileClocksAreAhead(k: OneKey): readonly string[] {
+  k.ok(k.incr(A));
+  k.ok(k.expire(A, k.in(1_000)));
+  k.expect("the ledger", k.ledger(), "");
+  return k.wrong;
+}
+
 testPlanted([
   {
     bug: "EXPIRE writes the value again",
@@ -193,5 +200,10 @@ testPlanted([
       ),
     ],
     run: onOneKey(refusalRestsOnAmendment),
+  },
+  {
+    bug: "the ledger notes a write that a later EXPIRE has read",
+    patches: [patch(RECONCILE, "return clock <= dot.clock ?", "return true ?")],
+    run: onOneKey(shortExpiryWhileClocksAreAhead, { ahead: X }),
   },
 ]);
