@@ -124,6 +124,23 @@ function shortExpiryWhileClocksAreAhead(k: OneKey): readonly string[] {
   return k.wrong;
 }
 
+/** The EXPIRE has reached only C, and the increment only A and B. The two first meet at the next proposer. */
+function proposerMeetsLateExpiry(k: OneKey): readonly string[] {
+  k.ok(k.set(A, "1"));
+  k.hold(X, [A, B], REPLICATE);
+  k.expire(X, k.in(10));
+  k.pass(20);
+  k.hold([A, C], [A, C]);
+  k.ok(k.incr(A));
+  k.lose(A, C);
+  k.release(C, A);
+  k.hold(B, A);
+  k.expect("the next increment", k.ok(k.incr(A)).value, "1");
+  k.release();
+  k.expect("the ledger", k.ledger(), "2");
+  return k.wrong;
+}
+
 testPlanted([
   {
     bug: "EXPIRE writes the value again",
@@ -205,5 +222,10 @@ testPlanted([
     bug: "the ledger notes a write that a later EXPIRE has read",
     patches: [patch(RECONCILE, "return clock <= dot.clock ?", "return true ?")],
     run: onOneKey(shortExpiryWhileClocksAreAhead, { ahead: X }),
+  },
+  {
+    bug: "the ledger misses a write that expires in a proposer's merge",
+    patches: [patch("coordinator/cas/promises.js", "this.#allSame && carried.length === 0", "true")],
+    run: onOneKey(proposerMeetsLateExpiry),
   },
 ]);

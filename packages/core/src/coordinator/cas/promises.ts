@@ -4,11 +4,15 @@
  */
 import { type Bytes, EMPTY_BYTES, copyBytes } from "../../base/bytes.ts";
 import { type Ballot, NO_BALLOT, compareBallots } from "../../paxos/ballot.ts";
-import { mergeRecords } from "../../version/reconcile.ts";
+import { type Dot, type Version, sameDot } from "../../version/dot.ts";
+import { versionsOf } from "../../version/record.ts";
+import { displacedIn, mergeRecords } from "../../version/reconcile.ts";
 import type { PreparedReply } from "../../wire/messages.ts";
 
 export class Promises {
   #committed: Bytes | null = null;
+  /** The records that `#committed` is the merge of. */
+  readonly #merged: Bytes[];
   #allSame = true;
   #accepted: Ballot = NO_BALLOT;
   #promised: Ballot = NO_BALLOT;
@@ -19,6 +23,7 @@ export class Promises {
   /** `own`: the record whose head the acceptors were told. */
   constructor(own: Bytes | null) {
     this.#committed = own;
+    this.#merged = own === null ? [] : [own];
   }
 
   /** The highest ballot that any of them had promised before. */
@@ -39,9 +44,11 @@ export class Promises {
   /** Bytes are lent. */
   add({ promised, accepted, outcomes, unfinished, same, committed }: PreparedReply): void {
     if (compareBallots(promised, this.#promised) > 0) this.#promised = promised;
-    if (!same) {
-      this.#allSame = false;
-      if (committed.length > 0) this.#committed = mergeRecords(this.#committed, copyBytes(committed));
+    if (!same) this.#allSame = false;
+    if (!same && committed.length > 0) {
+      const record = copyBytes(committed);
+      this.#merged.push(record);
+      this.#committed = mergeRecords(this.#committed, record);
     }
     if (unfinished.length > 0) this.#hasUnfinished = true;
     if (compareBallots(accepted, this.#accepted) <= 0) return;
@@ -54,5 +61,18 @@ export class Promises {
   base(): Bytes | null {
     const { length } = this.#unfinished;
     return length === 0 ? this.#committed : mergeRecords(this.#committed, this.#unfinished);
+  }
+
+  /**
+   * The conditional writes that an older amendment makes expire when the committed records and those `carried` from other regions are
+   * merged. Replicas may never see that merge, but only the next write over the expired value, so the proposer tells the ledger.
+   */
+  expiredByMerge(carried: readonly Bytes[]): { version: Version; by: Dot }[] {
+    if (this.#allSame && carried.length === 0) return [];
+    const merged = carried.reduce(mergeRecords, this.#committed);
+    if (merged === null) return [];
+    return [...this.#merged, ...carried]
+      .flatMap((record) => displacedIn(merged, record))
+      .filter(({ version: { dot } }) => versionsOf(merged).some((kept) => sameDot(kept.dot, dot)));
   }
 }

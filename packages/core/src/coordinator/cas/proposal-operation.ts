@@ -395,6 +395,9 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
   #commit(): void {
     assert(this.#proposed !== null && this.poll.isReached, "a majority has chosen something");
     this.#enter("committing");
+    const carried = this.jobs.flatMap(({ asking }) => (asking.carried?.length ? [asking.carried] : []));
+    for (const { version, by } of this.#promises.expiredByMerge(carried))
+      this.parts.ledger.noteDisplaced(this.where.storageKey, version, by);
     this.#sendCommit(writesOf(this.#proposed.plan));
   }
 
