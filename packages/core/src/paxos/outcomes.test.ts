@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { EMPTY_BYTES } from "../base/bytes.ts";
 import { latin1Encode } from "../base/utf8.ts";
-import { ANSWER_BYTES_MAX, type Outcome, Outcomes } from "./outcomes.ts";
+import { ANSWERS_BYTES_MAX, ANSWER_BYTES_MAX, type Outcome, Outcomes } from "./outcomes.ts";
 
 const OK: Outcome = { code: "OK", text: "", existed: false, bytes: null, isLeftOut: false, clock: 7 };
 
@@ -27,6 +27,19 @@ test("a large answer is left out, and the outcome says so", () => {
   const outcomes = new Outcomes(EMPTY_BYTES, 0);
   outcomes.add(1, 10, { ...OK, bytes: new Uint8Array(ANSWER_BYTES_MAX + 1) });
   expect(agreed(outcomes).find(1, 10)).toEqual({ ...OK, isLeftOut: true });
+});
+
+test("the answers of a long pipeline are bounded together, but a counter's is kept, and a floor makes room", () => {
+  const large = { ...OK, bytes: new Uint8Array(ANSWER_BYTES_MAX) };
+  const count = { ...OK, bytes: latin1Encode("-9223372036854775808") };
+  const outcomes = new Outcomes(EMPTY_BYTES, 0);
+  for (let id = 1; id <= 500; id++) outcomes.add(1, id, large);
+  outcomes.add(2, 1, count);
+  expect(outcomes.encode().length).toBeLessThan(1.1 * ANSWERS_BYTES_MAX);
+  expect([outcomes.find(1, 500)?.isLeftOut, outcomes.find(2, 1)]).toEqual([true, count]);
+  outcomes.raiseFloor(1, 3);
+  outcomes.add(1, 501, large);
+  expect(outcomes.find(1, 501)?.isLeftOut).toBe(false);
 });
 
 test("a floor drops the lower outcomes of its member, and keeps their requests from being decided again", () => {

@@ -21,6 +21,10 @@ import type { MemberId } from "../model/member.ts";
 
 /** A larger answer is left out: it would be written again with every round. */
 export const ANSWER_BYTES_MAX = 4 * 1024;
+/** The same for all answers of a key together, of which a pipeline may have thousands open. */
+export const ANSWERS_BYTES_MAX = 256 * 1024;
+/** Answers up to this size, such as those of counters, are always kept. */
+const SHORT_ANSWER_BYTES = 32;
 
 export interface Outcome {
   readonly code: OutcomeCode;
@@ -74,8 +78,8 @@ export class Outcomes {
   }
 
   add(asker: MemberId, id: number, outcome: Outcome): void {
-    const isLarge = (outcome.bytes?.length ?? 0) > ANSWER_BYTES_MAX;
-    this.#of(asker).byId.set(id, isLarge ? { ...outcome, bytes: null, isLeftOut: true } : outcome);
+    const isKept = this.#hasRoomFor(outcome.bytes?.length ?? 0);
+    this.#of(asker).byId.set(id, isKept ? outcome : { ...outcome, bytes: null, isLeftOut: true });
   }
 
   encode(): Bytes {
@@ -92,6 +96,16 @@ export class Outcomes {
       }
     }
     return writer.copy();
+  }
+
+  #hasRoomFor(answerBytes: number): boolean {
+    if (answerBytes <= SHORT_ANSWER_BYTES) return true;
+    if (answerBytes > ANSWER_BYTES_MAX) return false;
+    let total = answerBytes;
+    for (const [asker, { byId }] of this.#members)
+      for (const [id, { bytes }] of byId)
+        if (bytes !== null && !this.isOver(asker, id)) total += bytes.length;
+    return total <= ANSWERS_BYTES_MAX;
   }
 
   #of(asker: MemberId): OfMember {

@@ -4,7 +4,7 @@
  */
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
-import { ANSWER_BYTES_MAX, type Outcome, Outcomes } from "../../paxos/outcomes.ts";
+import { type Outcome, Outcomes } from "../../paxos/outcomes.ts";
 import { casDot } from "../../version/cas-actor.ts";
 import { mergeRecords } from "../../version/reconcile.ts";
 import { seenOf, seenWith } from "../../version/seen-context.ts";
@@ -77,7 +77,7 @@ function repeated(job: ConditionalJob, outcome: Outcome): Verdict {
   const own = job.proposed.find(({ clock }) => clock !== 0 && clock === outcome.clock);
   if (own !== undefined) return own;
   if (!outcome.isLeftOut) return { ...outcome, written: null };
-  const lost = `its answer of more than ${ANSWER_BYTES_MAX} bytes was lost with the member that decided it`;
+  const lost = "its answer, too large to be recorded, was lost with the member that decided it";
   return outcome.clock === 0
     ? unwritten("QUORUM", `the condition did not hold, and ${lost}; nothing was written; retry`)
     : unwritten("UNKNOWN", `the write took effect, and ${lost}; read the key`);
