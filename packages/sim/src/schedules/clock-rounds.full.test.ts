@@ -1,11 +1,20 @@
 /** SET and DEL at any member (ADR 55): for each rule, the schedule that goes wrong without it. */
-import { DEFAULT_LIMITS } from "@kvorum/core";
+import {
+  DEFAULT_LIMITS,
+  EACH_QUORUM,
+  type PreferenceList,
+  preferenceListOf,
+  seenBy,
+  slotOf,
+} from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
+import { keyBytes } from "../workloads/key-bytes.ts";
 import {
   A,
   B,
   C,
   F,
+  FAR,
   type OneKey,
   REPLICAS,
   type Reply,
@@ -15,6 +24,7 @@ import {
   onOneKey,
 } from "./one-key.fixture.ts";
 import { testPlanted } from "./planted.fixture.ts";
+import { change } from "./regions.fixture.ts";
 
 const PUT = "coordinator/write/put-operation.js";
 const WRITES = "coordinator/write/writes.js";
@@ -219,6 +229,23 @@ function pipelineLosesReplica(k: OneKey): readonly string[] {
   return k.wrong;
 }
 
+/** C leaves, and X or Y takes its place while writes are under way there. Nothing reaches the other region. */
+function coordinatorBecomesReplica(k: OneKey): readonly string[] {
+  const { world } = k;
+  const guest = (): PreferenceList["guest"] =>
+    preferenceListOf(seenBy(world.latestTopology, A), slotOf(keyBytes(k.key))).guest;
+  for (const replica of REPLICAS) for (const other of [X, Y]) world.network.slow(other, replica, 500);
+  change(k.script, A, { kind: "remove", member: C, state: "leaves" });
+  k.until("the move", () => guest() !== undefined);
+  k.hold([...REPLICAS, X, Y], FAR, /HINT/);
+  const at = guest()?.member ?? X;
+  const sets: Reply[] = [];
+  for (; guest()?.stage === "fills"; k.pass(25)) sets.push(k.set(at, "value", { w: EACH_QUORUM }));
+  k.pass(100);
+  k.expect("acknowledged writes", sets.filter(({ code }) => code === "OK").length, 0);
+  return k.wrong;
+}
+
 testPlanted([
   {
     bug: "a SET is minted without a clock round",
@@ -333,5 +360,16 @@ testPlanted([
     bug: "a forwarded write overtakes one that waits for a shared round",
     patches: [patch(WRITES, "this.#shared.flush(write.place.storageKey);", "")],
     run: onOneKey(pipelineLosesReplica, { limits: { fallbacksMax: 2, hintsMax: DEFAULT_LIMITS.hintsMax } }),
+  },
+  {
+    bug: "a coordinator that has become a replica acknowledges EACH_QUORUM without the other regions",
+    patches: [
+      patch(
+        "coordinator/write/replicated-write.js",
+        "(this.#crossing === null || !this.isOwed)",
+        "!this.isOwed",
+      ),
+    ],
+    run: onOneKey(coordinatorBecomesReplica, { regions: 2 }),
   },
 ]);

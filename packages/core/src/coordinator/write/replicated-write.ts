@@ -239,11 +239,13 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
     if (this.record !== null && watchStragglers(parts, this.id, replication)) this.id = 0;
     this.close(code, this.#terms.timeoutMs, this.deadlineMs);
     const end = { code, text, coordinator: parts.self, ...this.factsOf(code) };
-    if (isHeld && place.awaitsRegions === true && !this.isOwed) {
-      awaitRegions(parts, replication, this.deadlineMs, end, this.#handler);
+    const handler = this.#crossing ?? this.#handler;
+    // A coordinator that has become a replica meanwhile owes the write, but has nothing that hears of its arrival.
+    if (isHeld && place.awaitsRegions === true && (this.#crossing === null || !this.isOwed)) {
+      awaitRegions(parts, replication, this.deadlineMs, end, handler);
       return;
     }
     if (this.record !== null && !this.isOwed) replication.oweRegions();
-    (this.#crossing ?? this.#handler).onWriteEnd(end);
+    handler.onWriteEnd(end);
   }
 }
