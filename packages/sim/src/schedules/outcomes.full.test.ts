@@ -1,7 +1,8 @@
 /** A conditional write that reaches two proposers takes effect once (ADR 57): for each rule, the schedule that goes wrong without it. */
 import { patch } from "../mutants/mutant.ts";
-import { A, B, BULKY_BYTES, C, type OneKey, X, Y, onOneKey } from "./one-key.fixture.ts";
+import { A, B, BULKY_BYTES, C, FAR, type OneKey, REPLICAS, X, Y, onOneKey } from "./one-key.fixture.ts";
 import { testPlanted } from "./planted.fixture.ts";
+import { takeOver } from "./regions.fixture.ts";
 
 const ASK = "coordinator/cas/ask.js";
 const PLAN = "coordinator/cas/plan.js";
@@ -110,6 +111,21 @@ function largeAnswerIsLost(k: OneKey): readonly string[] {
   return k.wrong;
 }
 
+/** A has decided the increment, but X has not heard of that. Then another region takes over, whose acceptors have no outcome. */
+function anotherRegionTakesOver(k: OneKey): readonly string[] {
+  k.hold(A, X, /CONDITIONAL_DONE/);
+  k.hold(X, [B, C, ...FAR], /CONDITIONAL/);
+  const incr = k.conditional(X, "1", { change: "increment", timeoutMs: 30_000 });
+  k.pass();
+  takeOver(k.script, A, "region-2");
+  k.pass(300);
+  k.lose(X, REPLICAS);
+  k.release();
+  k.ended(incr);
+  k.pass(300);
+  return k.endsWith("1");
+}
+
 testPlanted([
   {
     bug: "a proposer ignores the outcomes",
@@ -161,5 +177,10 @@ testPlanted([
     bug: "an answer that was left out of the outcomes is repeated as nil",
     patches: [patch(PLAN, "if (!outcome.isLeftOut)", "if (true)")],
     run: onOneKey(largeAnswerIsLost),
+  },
+  {
+    bug: "a request that may have taken effect is sent to another region",
+    patches: [patch(ASK, "if (this.#awaited.length === 0 && !this.#isUnsure)", "if (true)")],
+    run: onOneKey(anotherRegionTakesOver, { regions: 2 }),
   },
 ]);
