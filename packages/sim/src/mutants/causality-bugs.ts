@@ -5,7 +5,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
   {
     name: "overwrite covers only its coordinator",
     trap: "replicas do not name what an overwrite has not covered, and a replica just back makes siblings",
-    patches: [patch("replica/replica.js", "this.#uncovered = uncovered(held, this.record);", ";")],
+    patches: [patch("replica/replica.js", "this.#uncovered = uncovered(held, this.record, written.dot);", ";")],
     checkers: ["resurrection"],
     seed: 13,
   },
@@ -15,8 +15,8 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     patches: [
       patch(
         "coordinator/write/put-operation.js",
-        "writeWith(held, this.#seen, version)",
-        "writeOver(held, this.#extra, version)",
+        "writeWith(held, seen, version)",
+        "writeOver(held, claims, version, parts.clock.nowMs())",
       ),
     ],
     checkers: SAFETY,
@@ -54,8 +54,8 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     patches: [
       patch(
         "version/reconcile.js",
-        "return encodeRecord(contextUnion(contextA, contextB), kept);",
-        "kept.sort((x, y) => y.dot.clock - x.dot.clock); return encodeRecord(contextUnion(contextA, contextB), kept.slice(0, 1));",
+        "return kept.filter((version) => !isOvertaken(version, context))",
+        "return kept.filter((version) => !isOvertaken(version, context)).sort((x, y) => y.dot.clock - x.dot.clock).slice(0, 1)",
       ),
     ],
     checkers: SAFETY,
@@ -67,7 +67,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     patches: [
       patch(
         "version/reconcile.js",
-        "if (hasDot(b, member, start, clock) || !claims(contextB, version.dot))",
+        "if (hasDot(a, member, start, clock) || !claims(contextOf(a), version.dot))",
         "if (true)",
       ),
     ],
@@ -100,7 +100,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     patches: [
       patch(
         "coordinator/write/put-operation.js",
-        "expiryMs: tombstone ? 0 : this.#request.expiryMs",
+        "expiryMs: tombstone ? 0 : request.expiryMs",
         "expiryMs: 0",
       ),
     ],

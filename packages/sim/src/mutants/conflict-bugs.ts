@@ -34,18 +34,8 @@ export const CONFLICT_BUGS: readonly Mutant[] = [
     patches: [
       patch(
         "version/last-writer.js",
-        "return versionsOf(record).at(-1) ?? null;",
-        "return versionsOf(record).toSorted((x, y) => x.dot.member - y.dot.member).at(-1) ?? null;",
-      ),
-      patch(
-        "version/last-writer.js",
-        "return versionsOf(record).slice(0, -1);",
-        "return versionsOf(record).toSorted((x, y) => x.dot.member - y.dot.member).slice(0, -1);",
-      ),
-      patch(
-        "version/last-writer.js",
-        "return encodeRecord(contextOf(record), versionsOf(record).slice(-1));",
-        "return encodeRecord(contextOf(record), versionsOf(record).toSorted((x, y) => x.dot.member - y.dot.member).slice(-1));",
+        "compareStamps(a.base ?? stampOf(a.dot), b.base ?? stampOf(b.dot))",
+        "a.dot.member - b.dot.member",
       ),
     ],
     checkers: ["agreement", "durability", "quorum"],

@@ -10,6 +10,7 @@ const SEEN_BY: Readonly<Record<string, readonly string[]>> = {
   "ceiling forgotten": ["stops"],
   "clock from the future adopted": ["expiry"],
   "clock read past its port": ["guard"],
+  "context ignored": ["visibility"],
   "corrupt record fetched from one replica": ["disks"],
   "deleted keys are counted": ["counts"],
   "hint counted as replica": ["placement", "quorum", "resurrection"],
@@ -21,7 +22,6 @@ const SEEN_BY: Readonly<Record<string, readonly string[]>> = {
   "sum keeps what was replaced": ["convergence"],
   "tail trusted without its sum": ["invented", "sets"],
   "token of another key": ["tokens"],
-  "touch beside what was not read": ["visibility"],
   "wiped member counts at once": ["recovery"],
 };
 /** Seen by directed schedules (`schedules/planted.test.ts`), or beside others only. */

@@ -75,7 +75,7 @@ export const PAXOS_BUGS: readonly Mutant[] = [
   {
     name: "a retry does not know its own",
     trap: "an increment whose first try was accepted somewhere is made twice",
-    patches: [patch("coordinator/cas/proposal-operation.js", "this.#attempts.add(attempt);", ";")],
+    patches: [patch("coordinator/cas/plan.js", "if (outcome !== null)", "if (false)")],
     checkers: ["linearizability"],
     seed: 96,
   },

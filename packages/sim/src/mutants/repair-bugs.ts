@@ -51,8 +51,8 @@ export const REPAIR_BUGS: readonly Mutant[] = [
     patches: [
       patch(
         "replica/record-merge.js",
-        "if (supersedes(this.record, held))",
-        "if (supersedes(this.record, held) || this.constructor.name === 'LocalMerge')",
+        "!supersedes(record, held)",
+        "!supersedes(record, held) && this.constructor.name !== 'LocalMerge'",
       ),
     ],
     checkers: ["disks", ...SAFETY],

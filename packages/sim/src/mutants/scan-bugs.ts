@@ -30,13 +30,4 @@ export const SCAN_BUGS: readonly Mutant[] = [
     checkers: ["walks"],
     seed: 27,
   },
-  {
-    name: "touch beside what was not read",
-    trap: "a change of what was read is taken though there is something else, and becomes its sibling",
-    patches: [
-      patch("coordinator/write/build-record.js", "const isChanged = only && ", "const isChanged = false && "),
-    ],
-    checkers: ["visibility"],
-    seed: 15,
-  },
 ];

@@ -35,7 +35,7 @@ const fill = (disk: SimDisk): void => void (disk.isFull = true);
 testPlanted([
   {
     bug: "fallbacks stand in for replicas that are only late",
-    patches: [ANY_REPLICA, patch(REPLICATION, "member === self || peers.linked(member)", "member === self")],
+    patches: [ANY_REPLICA, patch(REPLICATION, "&& (member === self || peers.linked(member))", "&& member === self")],
     run: (code) => readAfterWrite(code, [2, 3], (disk) => disk.hang("syncs")),
   },
   {
@@ -47,7 +47,7 @@ testPlanted([
     bug: "a fallback coordinates a write that all replicas have refused",
     patches: [
       ANY_REPLICA,
-      patch("coordinator/coordinator.js", "isAnyAway ? candidates : replicas", "candidates"),
+      patch("coordinator/write/writes.js", "present < replicas.length ?", "true ?"),
     ],
     run: (code) => readAfterWrite(code, [1, 2, 3], fill),
   },

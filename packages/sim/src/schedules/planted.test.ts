@@ -126,30 +126,6 @@ const schedules: readonly Schedule[] = [
     },
   },
   {
-    // An overwrite is superseded while it goes on covering what another replica held, and names no replica in its receipt.
-    bug: "receipt of a round that had only begun",
-    patches: [
-      patch("coordinator/write/replication.js", "this.#quorum = this.#achieved;", ""),
-      // Otherwise what was not taken is asked for again.
-      patch("coordinator/write/put-operation.js", 'if (this.#replication.state === "pending")', "if (false)"),
-    ],
-    run: (code) => {
-      const { script, world, key } = formed(code);
-      const [first, second, third] = [1, 2, 3];
-      cutOff(script, first, second);
-      world.member(second).kill();
-      world.network.slow(first, third, 3_000);
-      const overtaken = script.put(first, key);
-      // Dots of a member that has just started are newer than all that was written before.
-      world.member(second).boot();
-      world.passUntil(5_000, () => world.member(second).process?.api?.reachable(third) === true);
-      script.put(second, key);
-      script.put(first, key);
-      const { ending, holders } = script.ended(overtaken);
-      return ending === "ok" && holders.length >= 2 ? [] : [`${ending}, held by ${holders.length} replicas`];
-    },
-  },
-  {
     // A copy of a directory is put back, and nobody is left whom its member told of what was acknowledged since.
     bug: "a copy counts as if it were the directory",
     patches: ignoresDoubt,

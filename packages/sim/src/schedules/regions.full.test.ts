@@ -162,7 +162,7 @@ testPlanted([
   {
     bug: "another region goes on with the run of conditional writes",
     patches: [
-      patch("coordinator/cas/proposal-frame.js", "run: placement.decisionOf(namespace).run", "run: 0"),
+      patch("coordinator/cas/proposal-frame.js", "const { run, since } = placement.decisionOf(namespace);", "const run = 0, { since } = placement.decisionOf(namespace);"),
     ],
     run: loseDecider,
   },
@@ -176,8 +176,8 @@ testPlanted([
     patches: [
       patch(
         "coordinator/write/pass-on-operation.js",
-        "replicas, fallbacks: [], w, extra }",
-        "replicas: [parts.self], fallbacks: [], w: 1, extra }",
+        "replicas, fallbacks: [], w, extra,",
+        "replicas: [parts.self], fallbacks: [], w: 1, extra,",
       ),
     ],
     run: readAlone,
