@@ -1,70 +1,109 @@
 /** A slow replica delays few reads, and hedges add little load when all are slow. */
-import { DEFAULT_LIMITS } from "@kvorum/core";
+import * as core from "@kvorum/core";
+import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { formed } from "../storms/script.ts";
 import type { CoreCode } from "../world/core-code.ts";
+import type { SimMember } from "../world/sim-member.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
 const HEDGES = "control/read-hedges.js";
 
-function reading(code: CoreCode) {
-  const { script, world } = formed(code, { limits: DEFAULT_LIMITS });
+/** Stalls a member, and returns what ends the stall. */
+type Stall = (member: SimMember) => () => void;
+
+/** Probes notice this stall. */
+const pause: Stall = (member) => {
+  member.pause();
+  return () => member.resume();
+};
+
+/** The member still answers probes, so only hedges help. */
+const hangReads: Stall = ({ disk }) => {
+  disk.hang("reads");
+  return () => disk.hang(null);
+};
+
+/** Reads go round `keys` keys, which are stored and not cached: each read needs the disks. */
+function reading(code: CoreCode, keys: number) {
+  const limits = { ...core.DEFAULT_LIMITS, valueCacheBytesMax: 0, contextCacheEntriesMax: 1 };
+  const { script, world } = formed(code, { limits });
+  let asked = 0;
+  const nextKey = (): string => `key-${asked++ % keys}`;
+  for (const write of Array.from({ length: keys }, () => script.put(1, nextKey()))) script.ok(write);
+  world.pass(1_000);
   return {
     script,
     world,
-    read: (count: number) => Array.from({ length: count }, (_, i) => script.get(1, `key-${i}`)),
+    read: (count: number) => Array.from({ length: count }, () => script.get(1, nextKey())),
     hedged: () => world.member(1).process?.api?.status().counters.hedgedReads ?? Number.NaN,
   };
 }
 
 /** After many fast reads, each of the other replicas stalls in turn, for less time than it takes to suspect it. */
-function oneStalls(code: CoreCode): readonly string[] {
-  const { script, world, read, hedged } = reading(code);
+function oneStalls(code: CoreCode, stall: Stall): readonly string[] {
+  const { script, world, read, hedged } = reading(code, 100);
   for (let i = 0; i < 20; i++) for (const each of read(100)) script.ok(each);
   return [2, 3].flatMap((stalled) => {
     const before = hedged();
-    world.member(stalled).pause();
+    const end = stall(world.member(stalled));
     const endings = Array.from({ length: 10 }, () => {
       const [one] = read(1);
       world.pass(15);
       return one?.ending;
     });
-    world.member(stalled).resume();
+    end();
     if (endings.some((ending) => ending !== "ok")) return ["a read waits for 15 ms"];
     return hedged() - before > 1 ? ["the replica that stalls is asked first again"] : [];
   });
 }
 
-/** 1,000 reads are under way while both other replicas stall. */
-function allStall(code: CoreCode): readonly string[] {
-  const { world, read, hedged } = reading(code);
-  for (const id of [2, 3]) world.member(id).pause();
+/** 1,000 reads are under way while both other replicas stall, as they have done shortly before. */
+function allStall(code: CoreCode, stall: Stall): readonly string[] {
+  const { world, read, hedged } = reading(code, 1_010);
+  const stallBoth = () => [2, 3].map((id) => stall(world.member(id)));
+  const ends = stallBoth();
+  read(1);
+  world.pass(60);
+  for (const end of ends) end();
+  world.pass(5);
+  const before = hedged();
+  stallBoth();
   read(1_000);
   world.pass(90);
-  if (hedged() > 100) return [`${hedged()} hedges at once`];
+  if (hedged() - before > 100) return [`${hedged() - before} hedges at once`];
   world.pass(20);
-  return hedged() < 1_000 ? ["overdue reads have not asked all replicas"] : [];
+  return hedged() - before < 1_000 ? ["overdue reads have not asked all replicas"] : [];
 }
+
+test("no read waits for a replica that is paused", () => {
+  expect(oneStalls(core, pause)).toEqual([]);
+});
 
 testPlanted([
   {
+    bug: "reads leave a slow replica for another slow one",
+    patches: [patch("coordinator/read/get-operation.js", "!probes.isSlow(replica)", "true")],
+    run: (code) => allStall(code, pause),
+  },
+  {
     bug: "hedges wait for the longest delay",
     patches: [patch(HEDGES, "LATE_SHARE = 0.03", "LATE_SHARE = 0")],
-    run: oneStalls,
+    run: (code) => oneStalls(code, hangReads),
   },
   {
     bug: "a slow replica is not passed over",
     patches: [patch(HEDGES, "nowMs + PASS_OVER_MS", "nowMs")],
-    run: oneStalls,
+    run: (code) => oneStalls(code, hangReads),
   },
   {
     bug: "every slow read hedges",
     patches: [patch(HEDGES, "this.#credit -= READS_PER_HEDGE;", "")],
-    run: allStall,
+    run: (code) => allStall(code, hangReads),
   },
   {
     bug: "a read without a hedge waits for one replica for ever",
     patches: [patch("coordinator/read/get-operation.js", "OVERDUE_HEDGES = 4", "OVERDUE_HEDGES = 1e9")],
-    run: allStall,
+    run: (code) => allStall(code, hangReads),
   },
 ]);

@@ -181,11 +181,19 @@ export class GetOperation
     this.#askAgain();
   }
 
-  /** A slow peer frees every read that waits for it, whatever is left of the budget for hedges. */
+  /**
+   * A slow peer frees every read that waits for it, whatever is left of the budget for hedges. If the other replicas are slow too,
+   * the cluster is probably overloaded, and the budget holds.
+   */
   override onPeerSlow(peer: MemberId): void {
     const position = this.#replicas.indexOf(peer);
     if (this.#done || this.#isLate || position < 0 || !this.#isAwaited(position)) return;
+    const { self, peers, probes } = this.parts;
+    const isPrompt = (replica: MemberId): boolean =>
+      replica === self || (peers.reachable(replica) && !probes.isSlow(replica));
+    if (this.#replicas.filter(isPrompt).length < this.r) return;
     this.#isLate = true;
+    this.#slowMask |= 1 << position;
     this.parts.counters.hedgedReads++;
     this.#askAgain();
   }
@@ -296,7 +304,8 @@ export class GetOperation
     const { self, peers, hedges, probes } = this.parts;
     const replica = this.#replicas[position] ?? 0;
     if (replica === self) return -1;
-    const penaltyMs = probes.isSlow(replica) ? SLOW_PENALTY_MS : hedges.penaltyMs(replica, this.#startMs);
+    const penaltyMs =
+      (probes.isSlow(replica) ? SLOW_PENALTY_MS : 0) + hedges.penaltyMs(replica, this.#startMs);
     return peers.roundTripMs(replica) + penaltyMs;
   }
 
