@@ -32,7 +32,8 @@ export async function loadPatchedCore(patches: readonly Patch[]): Promise<CoreCo
   const folder = mkdtempSync(join(tmpdir(), "kvorum-mutant-"));
   try {
     writeFileSync(join(folder, "package.json"), '{ "type": "module" }');
-    cpSync(shipped, join(folder, "dist"), { recursive: true });
+    const filter = (path: string): boolean => !/\.(map|d\.ts|tsbuildinfo)$/.test(path);
+    cpSync(shipped, join(folder, "dist"), { recursive: true, filter });
     for (const patch of patches) {
       const path = join(folder, "dist", patch.file);
       writeFileSync(path, applyPatch(readFileSync(path, "utf8"), patch));
