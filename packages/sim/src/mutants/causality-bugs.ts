@@ -5,7 +5,9 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
   {
     name: "overwrite covers only its coordinator",
     trap: "replicas do not name what an overwrite has not covered, and a replica just back makes siblings",
-    patches: [patch("replica/replica.js", "this.#uncovered = uncovered(held, this.record, written.dot);", ";")],
+    patches: [
+      patch("replica/replica.js", "this.#uncovered = uncovered(held, this.record, written.dot);", ";"),
+    ],
     checkers: ["resurrection"],
     seed: 13,
   },

@@ -1,4 +1,4 @@
-/** Planted bugs of walks over all keys, and of writes that are to change only what was read. */
+/** Planted bugs of walks over all keys. */
 import { type Mutant, patch } from "./mutant.ts";
 
 export const SCAN_BUGS: readonly Mutant[] = [

@@ -14,11 +14,13 @@ function readAfterWrite(
   code: CoreCode,
   replicas: readonly number[],
   impair: (disk: SimDisk) => void,
+  hasContext = false,
 ): string[] {
   const { script, world, key } = formed(code, { members: 5, limits: core.DEFAULT_LIMITS });
-  script.ok(script.put(1, key, { replicas: 3 }));
+  const first = script.ok(script.put(1, key, { replicas: 3 }));
+  const context = hasContext ? { contextOf: first } : {};
   for (const id of replicas) impair(world.member(id).disk);
-  const write = script.put(1, key, { fallbacks: "allow", timeoutMs: 5_000 });
+  const write = script.put(1, key, { fallbacks: "allow", timeoutMs: 5_000, ...context });
   // Less than `diskStallMs`: these disks are late, not away.
   world.passUntil(1_000, () => write.ending !== "running");
   if (write.ending === "running") for (const id of replicas) world.member(id).disk.heal();
@@ -35,7 +37,10 @@ const fill = (disk: SimDisk): void => void (disk.isFull = true);
 testPlanted([
   {
     bug: "fallbacks stand in for replicas that are only late",
-    patches: [ANY_REPLICA, patch(REPLICATION, "&& (member === self || peers.linked(member))", "&& member === self")],
+    patches: [
+      ANY_REPLICA,
+      patch(REPLICATION, "&& (member === self || peers.linked(member))", "&& member === self"),
+    ],
     run: (code) => readAfterWrite(code, [2, 3], (disk) => disk.hang("syncs")),
   },
   {
@@ -45,10 +50,8 @@ testPlanted([
   },
   {
     bug: "a fallback coordinates a write that all replicas have refused",
-    patches: [
-      ANY_REPLICA,
-      patch("coordinator/write/writes.js", "present < replicas.length ?", "true ?"),
-    ],
-    run: (code) => readAfterWrite(code, [1, 2, 3], fill),
+    patches: [ANY_REPLICA, patch("coordinator/write/writes.js", "present < replicas.length ?", "true ?")],
+    // A fallback keeps a write itself only if it mints in its own run, as it does for a write with a context.
+    run: (code) => [false, true].flatMap((hasContext) => readAfterWrite(code, [1, 2, 3], fill, hasContext)),
   },
 ]);

@@ -27,8 +27,7 @@ test("a way that is cut in one direction only is noticed as soon as one that is 
   expect(script.world.member(1).process?.api?.reachable(2)).toBe(false);
   const write = script.ok(script.put(1, key));
   expect(write.endedUs - write.invokedUs).toBeLessThan(100_000);
-  // The next replica coordinates it; that one reaches the member that this one does not.
-  expect(write.dot?.member).toBe(3);
+  expect(write.holders.toSorted((a, b) => a - b)).toEqual([1, 3]);
   script.world.network.heal(1, 2);
   script.whole();
 });

@@ -3,6 +3,7 @@ import * as core from "@kvorum/core";
 import { describe, expect, test } from "vitest";
 import { checkDurability } from "../checkers/durability-ledger.ts";
 import { checkReads } from "../checkers/quorum-reads.ts";
+import type { Operation } from "../history/history.ts";
 import { type Script, formed } from "../storms/script.ts";
 
 /** Members suspect each other after half a second of silence. */
@@ -34,23 +35,22 @@ describe("a replica that was away coordinates", () => {
   });
 });
 
-// Each hears from the other's replica of a version that it has not covered. If both then claim what they heard of, and
-// neither mints anew above it, their records claim each other and nothing is left.
+// Each hears from replica 2 of a version that it has not covered. If both then claimed what they heard of, newer or not, their
+// records would claim each other and nothing would be left.
 test("two overwrites that cross at their coordinators do not remove each other", () => {
   for (const slowness of [1, 5, 20, 100]) {
     const { script, world, key } = formed(core);
-    // Member 3 cannot reach the first replica, so its writes are coordinated by the second one.
     world.cut(1, 3);
     world.pass(SUSPICION_MS);
     world.network.slow(1, 2, slowness);
     const first = script.put(1, key);
-    const second = script.put(3, key, { replicas: 3 });
+    const second = script.put(3, key);
     script.ok(first);
     script.ok(second);
     world.healAll();
     script.whole();
     const read = script.ok(script.get(2, key, { replicas: 3 }));
-    expect(read.values.length, `with the way from 1 to 2 slower by ${slowness}`).toBeGreaterThan(0);
+    expect(read.values.length, `with the way from 1 to 2 slower by ${slowness}`).toBe(1);
     expect([...checkDurability(script.recorder, [read]), ...checkReads(script.recorder)]).toEqual([]);
   }
 });
@@ -73,21 +73,30 @@ test("an overwrite that is overtaken at its coordinator supersedes what the othe
 });
 
 /** Writes at this replica alone, while the others are away. */
-function putAlone(script: Script, replica: number, key: string): void {
+function putAlone(script: Script, replica: number, key: string): Operation {
   const { world } = script;
   const others = world.ids.filter((id) => id !== replica);
   for (const id of others) world.member(id).kill();
   world.pass(SUSPICION_MS);
-  script.ok(script.put(replica, key, { replicas: 1 }));
+  const write = script.ok(script.put(replica, key, { replicas: 1 }));
   for (const id of others) world.member(id).boot();
   script.whole();
+  return write;
 }
 
-// The first round ends before the third replica has answered, and the third replica's answer ends the second round. It is
-// one of those that acknowledge the overwrite, so what it holds is superseded too.
-test("an overwrite supersedes what a replica holds that answers in its second round only", () => {
+test("an overwrite supersedes the siblings that its replicas took while each was alone", () => {
   const { script, world, key } = formed(core);
   putAlone(script, 3, key);
+  putAlone(script, 2, key);
+  const last = script.ok(script.put(1, key, { replicas: 3 }));
+  for (const id of world.ids) expect(script.valuesAt(id, key)).toEqual([last.id]);
+});
+
+// The first round ends before the third replica has answered, and the third replica's answer ends the second round. There is no
+// third round, so a write that only this replica holds stays as a sibling.
+test("an overwrite keeps what a replica holds that answers in its second round only", () => {
+  const { script, world, key } = formed(core);
+  const unseen = putAlone(script, 3, key);
   putAlone(script, 2, key);
   world.network.slow(1, 3, 20);
   const last = script.put(1, key);
@@ -98,7 +107,7 @@ test("an overwrite supersedes what a replica holds that answers in its second ro
   world.healAll();
   script.ok(last);
   script.whole();
-  for (const id of world.ids) expect(script.valuesAt(id, key)).toEqual([last.id]);
+  for (const id of world.ids) expect(script.valuesAt(id, key)).toEqual([unseen.id, last.id]);
 });
 
 // Nobody who is there to be asked holds the write that the token names, so nobody can supersede just that.

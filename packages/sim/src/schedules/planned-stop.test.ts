@@ -14,12 +14,15 @@ testPlanted([
       ),
     ],
     run: (code) => {
-      const { script, world } = formed(code);
+      // Under `lww`, any number of writes may have the same context.
+      const { script, world, key } = formed(code, { members: 4, policy: "lww" });
       const leaving = world.member(3);
-      const key = script.keyAt(3, 1, 2);
+      // Member 4 is no replica, so it forwards a write with a context to the replica that answers first.
+      for (const other of [1, 2]) world.network.slow(other, 4, 5);
+      const contextOf = script.ok(script.get(4, key));
       const writes = [script.put(1, key)];
       const writeOn = (): void => {
-        writes.push(script.put(1, key));
+        writes.push(script.put(1, key), script.put(4, key, { contextOf }));
         world.pass(0.1);
       };
       for (let i = 0; i < 20; i++) writeOn();

@@ -61,8 +61,10 @@ const schedules: readonly Schedule[] = [
       const { script, world, key } = formed(code);
       const forgetful = world.member(1);
       script.reserveClocks(1);
+      // Only a write with a context is minted in the member's own run.
+      const contextOf = script.ok(script.get(1, key));
       forgetful.disk.holdSyncs(true);
-      const first = script.ok(script.put(1, key));
+      const first = script.ok(script.put(1, key, { contextOf }));
       forgetful.powerCut("everything");
       forgetful.disk.heal();
       forgetful.boot();

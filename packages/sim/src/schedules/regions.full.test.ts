@@ -162,7 +162,11 @@ testPlanted([
   {
     bug: "another region goes on with the run of conditional writes",
     patches: [
-      patch("coordinator/cas/proposal-frame.js", "const { run, since } = placement.decisionOf(namespace);", "const run = 0, { since } = placement.decisionOf(namespace);"),
+      patch(
+        "coordinator/cas/proposal-frame.js",
+        "const { run, since } = placement.decisionOf(namespace);",
+        "const run = 0, { since } = placement.decisionOf(namespace);",
+      ),
     ],
     run: loseDecider,
   },
