@@ -53,6 +53,8 @@ function outlives(at: Formed, happen: () => void): readonly string[] {
   const { script, world, key } = at;
   const written = script.ok(script.put(1, key, { replicas: 3, ttlMs: 600_000, valueBytes: BYTES }));
   happen();
+  const emptied = [1, 2, 3].filter((member) => bytesAt(at, member, key) < BYTES);
+  if (emptied.length > 0) return [`a value has left the disks of ${emptied.join()} before its time`];
   for (const { id } of world.members) world.member(id).boot();
   script.whole();
   world.pass(AGE_MS);

@@ -20,12 +20,12 @@ function formed(code: CoreCode, change: Partial<WorldOptions> = {}): Script {
 }
 
 /** Writes of a key follow each other faster than records cross. */
-function writeOften(code: CoreCode): readonly string[] {
+function writeOften(code: CoreCode, writes: number): readonly string[] {
   const script = formed(code);
   const { world } = script;
   const key = script.keyAt(1, 2);
   for (const a of [1, 2]) for (const b of [3, 4]) world.network.slow(a, b, SLOW);
-  for (let i = 0; i < 5; i++) {
+  for (let i = 0; i < writes; i++) {
     script.ok(script.put(1, key));
     world.pass(40);
   }
@@ -173,7 +173,8 @@ testPlanted([
   {
     bug: "a record counts as sent as it was when it left",
     patches: [patch("hints/hint-sender.js", "revision === hint.revision", "true")],
-    run: writeOften,
+    // The last write must come while a record is on its way.
+    run: (code) => [2, 3, 4, 5].flatMap((writes) => writeOften(code, writes)),
   },
   {
     bug: "a region passes nothing on",

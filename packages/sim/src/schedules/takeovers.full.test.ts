@@ -4,7 +4,7 @@ import { patch } from "../mutants/mutant.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import { isServing } from "./is-serving.fixture.ts";
 import { testPlanted } from "./planted.fixture.ts";
-import { attempt, change, decide, ended, keyIn, takeOver } from "./regions.fixture.ts";
+import { type Ending, attempt, change, decide, ended, keyIn, takeOver } from "./regions.fixture.ts";
 import { Script } from "../storms/script.ts";
 
 /** Nothing crosses but what a region asks for that takes over. */
@@ -43,17 +43,26 @@ function lockTwice(code: CoreCode): readonly string[] {
   return second === "CONDITION" ? [] : [`two regions have let a client take the lock: ${second}`];
 }
 
+/**
+ * Begins a conditional write at member 1, and returns when the other acceptors have answered its look. Their answers are still on the
+ * way, so whatever happens to the network next hits the proposal itself.
+ */
+function pastLook({ world }: Script, begin: () => Ending): Ending {
+  for (const member of [2, 3]) world.network.slow(member, 1, 100);
+  const ending = begin();
+  world.pass(2);
+  for (const member of [2, 3]) world.network.slow(member, 1, 1);
+  return ending;
+}
+
 /** A proposal is on its way to its acceptors while the other region takes over. */
 function acceptLate(code: CoreCode): readonly string[] {
   const { script, key } = formed(code);
   const { world } = script;
   decide(script, 1, key, "before");
+  const wish = { condition: "value", operand: bytes("before"), timeoutMs: 30_000 } as const;
+  const late = pastLook(script, () => attempt(script, 1, key, "late", wish));
   for (const member of [2, 3]) world.network.slow(1, member, VERY_SLOW);
-  const late = attempt(script, 1, key, "late", {
-    condition: "value",
-    operand: bytes("before"),
-    timeoutMs: 30_000,
-  });
   takeOver(script, 3, "region-2");
   const next = ended(
     script,
@@ -71,8 +80,11 @@ function remember(code: CoreCode): readonly string[] {
   const { script, key } = formed(code, 0.8 * DEFAULT_LIMITS.maxClockDriftMs);
   const { world } = script;
   decide(script, 1, key, "before");
-  for (const other of [2, 3, 4, 5, 6]) world.cut(1, other);
-  const lost = attempt(script, 1, key, "lost", { timeoutMs: 500 });
+  const lost = pastLook(script, () => attempt(script, 1, key, "lost", { timeoutMs: 500 }));
+  const others = [2, 3, 4, 5, 6];
+  for (const other of others) world.network.cut(1, other);
+  world.pass(100);
+  for (const other of others) world.cut(1, other);
   takeOver(script, 3, "region-2");
   decide(script, 5, key, "next");
   ended(script, lost);
