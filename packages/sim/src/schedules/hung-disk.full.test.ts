@@ -1,5 +1,5 @@
 /**
- * The disk of a key's coordinator hangs while its process runs and answers pings. Clients of the other members must see
+ * The disk of a key's first replica hangs while its process runs and answers pings. Clients of the other members must see
  * no failure, the member's own clients a definite refusal, and it must serve again when the disk does.
  */
 import * as core from "@kvorum/core";
@@ -34,6 +34,8 @@ function hang(code: CoreCode, calls: Hang): string[] {
   const asked: Operation[] = [];
   const conditionals: string[] = [];
   disk.hang(calls);
+  // The member takes this write before it has noticed the hang.
+  const early = script.put(1, `{${key}}early`, { timeoutMs });
   for (let step = 0; step < HANG_MS / STEP_MS; step++) {
     const member = 2 + (step % 4);
     // The hash tag gives each key the same replicas.
@@ -70,6 +72,7 @@ function hang(code: CoreCode, calls: Hang): string[] {
       .filter(({ ending }) => ending !== "ok")
       .map(({ kind, code: end }) => `a ${kind} ended in ${end}`),
     ...conditionals.filter((end) => end !== "OK").map((end) => `an increment ended in ${end}`),
+    ...(early.ending === "ok" || early.code === "LOADING" ? [] : [`an early write ended in ${early.code}`]),
     ...own.filter((end) => end !== "LOADING").map((end) => `a request at the member itself ended in ${end}`),
     ...(state === "stalled" && seenAs === "stalled" ? [] : [`it is ${state}, and ${seenAs} for its peer`]),
     ...(isBack ? [] : ["it does not serve again"]),

@@ -91,6 +91,8 @@ function remember(code: CoreCode): readonly string[] {
   world.healAll();
   script.whole();
   takeOver(script, 5, "region-1");
+  // Without member 3, member 1 is in every majority.
+  world.member(3).kill();
   const last = ended(script, attempt(script, 1, key, "last", { condition: "value", operand: bytes("next") }));
   return last === "OK" ? [] : [`what was never chosen stands beside what was: ${last}`];
 }
