@@ -136,7 +136,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["recovery"],
-    seed: 2,
+    seed: 5,
   },
   {
     name: "a directory that went back is not recognised",
