@@ -9,7 +9,6 @@ import type { World } from "../world/world.ts";
 import { type Violation, violation } from "../history/history.ts";
 import { keyBytes } from "../workloads/key-bytes.ts";
 import type { Recorder } from "../workloads/recorder.ts";
-import { FutureClocks } from "./future-clocks.ts";
 import { replicasOfKey, keysOf, wishAfterHealing } from "./keys.ts";
 
 const HEALING_MS_MAX = 90_000;
@@ -94,7 +93,6 @@ function askAll(world: World, recorder: Recorder, core: readonly MemberId[]): vo
     ...(faults.includes("damage") ? ["CORRUPT", "UNKNOWN"] : []),
     ...(faults.includes("clock-leap") || isAhead ? ["CLOCK"] : []),
   ];
-  const future = new FutureClocks(world, core);
   for (const key of keysOf(recorder)) {
     const there = replicasOf(key).filter((replica) => core.includes(replica));
     if (there.length === 0) continue;
@@ -102,12 +100,11 @@ function askAll(world: World, recorder: Recorder, core: readonly MemberId[]): vo
       const replicas = 1 + (index % there.length);
       const wish = { ...wishAfterHealing(member, key, replicas, TIMEOUT_MS), excuses };
       recorder.ask(wish, { onEnded: () => undefined });
-      const short = future.leavesShort(key, there, replicas) ? ["UNKNOWN"] : [];
-      const put = { ...wish, kind: "put", excuses: [...excuses, ...short] } as const;
+      const put = { ...wish, kind: "put" } as const;
       if (key.startsWith("key")) recorder.ask(put, { onEnded: () => undefined });
     }
   }
-  askFallbacks(world, recorder, core, future, excuses);
+  askFallbacks(world, recorder, core, excuses);
   world.passUntil(2 * TIMEOUT_MS, () => recorder.running === 0);
 }
 
@@ -116,7 +113,6 @@ function askFallbacks(
   world: World,
   recorder: Recorder,
   core: readonly MemberId[],
-  future: FutureClocks,
   excuses: readonly string[],
 ): void {
   const { options, topology } = world;
@@ -129,10 +125,9 @@ function askFallbacks(
     const member = core[index % core.length] ?? 0;
     if (there.length === 0 || !key.startsWith("key")) continue;
     const w = Math.min(there.length, options.replicas);
-    const short = future.leavesShort(key, there, w) ? ["UNKNOWN"] : [];
     const wish = {
       ...wishAfterHealing(member, key, w, TIMEOUT_MS),
-      excuses: [...excuses, ...full, ...short],
+      excuses: [...excuses, ...full],
     };
     const put = { ...wish, kind: "put", fallbacks: "allow" } as const;
     recorder.ask(put, { onEnded: () => undefined });
