@@ -23,7 +23,6 @@ export class Hint implements ByteKeyed, LruNode<Hint> {
   revision = 0;
   /** See `HintKeeper.actorOf`. */
   actorStart = 0;
-  isUnderWay = false;
   /** It is out of the index, though it may be on its way still. Its key may have another one. */
   isForgotten = false;
 

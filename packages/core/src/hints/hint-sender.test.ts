@@ -67,7 +67,7 @@ class Bench {
       pauseMs: 1,
       isOpen: () => true,
       isNeeded: () => true,
-      receiverOf: () => TARGET,
+      receiversOf: () => [TARGET],
       onArrived: () => undefined,
       onRefused: (receiver: number) => this.refused.push(receiver),
     };

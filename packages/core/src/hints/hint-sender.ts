@@ -30,8 +30,8 @@ export interface HintRoute {
   isOpen(): boolean;
   /** Whether the target is to get it still. */
   isNeeded(hint: Hint): boolean;
-  /** The replica that takes this hint; 0: none can be reached. */
-  receiverOf(hint: Hint): MemberId;
+  /** The reachable replicas that can take this hint, best first. */
+  receiversOf(hint: Hint): readonly MemberId[];
   /** The receiver has what the hint was for at this revision; `isFirm` as for `DeliveryHandler`. */
   onArrived(hint: Hint, revision: number, isFirm: boolean): void;
   /** The receiver did not take what it was brought. */
@@ -46,6 +46,11 @@ const REFUSALS: ReadonlySet<OutcomeCode> = new Set<OutcomeCode>(["INVALID", "CLO
 const AGAIN_MS = 60_000;
 /** Of hints that nothing takes so many are passed over in one turn. */
 const STRANDED_MAX = 100;
+/**
+ * A record that a client waits for goes to two replicas. To ask the second only when the first is late would cost another round
+ * trip between regions.
+ */
+const URGENT_RECEIVERS = 2;
 
 export class HintSender extends Timer implements DeliveryHandler, BudgetWaiter {
   readonly #parts: HintSenderParts;
@@ -53,7 +58,7 @@ export class HintSender extends Timer implements DeliveryHandler, BudgetWaiter {
   readonly #route: HintRoute;
   readonly #delivered: (hint: Hint) => void;
   #credits = 1;
-  #underWay = 0;
+  readonly #underWay = new Map<Hint, HintDelivery>();
   /** Turns that are waited for. */
   #asked = 0;
   /** Writes since the target came back for which no turn has been asked. */
@@ -93,7 +98,7 @@ export class HintSender extends Timer implements DeliveryHandler, BudgetWaiter {
     const { pauseMs } = this.#route;
     if (isMore) this.#recent++;
     if (pauseMs > 0 && !this.scheduled && this.#mayAsk()) this.#parts.timers.after(this, pauseMs);
-    else if (this.#underWay + this.#asked === 0 && this.#hints.deliverable > 0) this.#rest();
+    else if (this.#underWay.size + this.#asked === 0 && this.#hints.deliverable > 0) this.#rest();
   }
 
   /** The target is back, or a replica there: begin soon, after a random delay. */
@@ -117,11 +122,21 @@ export class HintSender extends Timer implements DeliveryHandler, BudgetWaiter {
     this.wake(false);
   }
 
-  /** A client waits for it: it takes no turn of the background's. */
+  isUnderWay(hint: Hint): boolean {
+    return this.#underWay.has(hint);
+  }
+
+  /**
+   * A client waits for this hint, so it takes no turn of the background's. It replaces a background delivery that is under way,
+   * which depends on one replica and on that replica's budget.
+   */
   deliverNow(hint: Hint): void {
-    if (hint.isForgotten || hint.isUnderWay || this.#hints.stranded.has(hint) || !this.#route.isOpen())
-      return;
-    this.#hints.queue.remove(hint);
+    if (hint.isForgotten || this.#hints.stranded.has(hint) || !this.#route.isOpen()) return;
+    const underWay = this.#underWay.get(hint);
+    if (underWay === undefined) this.#hints.queue.remove(hint);
+    else if (underWay.isBackground) underWay.abandon();
+    else return;
+    this.#underWay.delete(hint);
     if (!this.#deliver(hint, null)) this.#hints.stranded.add(hint);
   }
 
@@ -132,8 +147,7 @@ export class HintSender extends Timer implements DeliveryHandler, BudgetWaiter {
 
   onDelivered(hint: Hint, revision: number, receiver: MemberId, code: OutcomeCode, isFirm: boolean): void {
     const { limits } = this.#parts;
-    this.#underWay--;
-    hint.isUnderWay = false;
+    this.#underWay.delete(hint);
     this.#lastCode = code;
     const isRefused = REFUSALS.has(code);
     if (code === "OK") this.#route.onArrived(hint, revision, isFirm);
@@ -189,19 +203,21 @@ export class HintSender extends Timer implements DeliveryHandler, BudgetWaiter {
 
   /** False: nothing takes it. */
   #deliver(hint: Hint, claim: Claim | null): boolean {
-    const isNeeded = this.#route.isNeeded(hint);
-    const receiver = isNeeded ? this.#route.receiverOf(hint) : 0;
-    if (isNeeded && receiver === 0) return false;
-    this.#underWay++;
-    hint.isUnderWay = true;
-    // What does not belong there any more is not missing there.
-    if (!isNeeded) this.onDelivered(hint, hint.revision, 0, "OK", true);
-    else new HintDelivery(this.#parts, hint, receiver, claim, this).start();
+    if (!this.#route.isNeeded(hint)) {
+      // What does not belong there any more is not missing there.
+      this.onDelivered(hint, hint.revision, 0, "OK", true);
+      return true;
+    }
+    const receivers = this.#route.receiversOf(hint).slice(0, claim === null ? URGENT_RECEIVERS : 1);
+    if (receivers.length === 0) return false;
+    const delivery = new HintDelivery(this.#parts, hint, receivers, claim, this);
+    this.#underWay.set(hint, delivery);
+    delivery.start();
     return true;
   }
 
   #mayAsk(): boolean {
-    const busy = this.#underWay + this.#asked;
+    const busy = this.#underWay.size + this.#asked;
     return busy < this.#credits && busy < this.#hints.deliverable;
   }
 

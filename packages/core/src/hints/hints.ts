@@ -294,7 +294,7 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
         pauseMs: 0,
         isOpen: () => !isRecovering() && peers.reachable(target),
         isNeeded: () => true,
-        receiverOf: () => target,
+        receiversOf: () => [target],
         onArrived: () => undefined,
         onRefused: () => undefined,
       };

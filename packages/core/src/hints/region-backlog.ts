@@ -240,7 +240,7 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
     }
     if (crossing !== null) this.#follow(region, crossing, this.#index.get(key));
     // What is on its way goes once more.
-    sender.wake(known === null || known.isUnderWay);
+    sender.wake(known === null || sender.isUnderWay(known));
   }
 
   /** `hint` null: there was no room. */
@@ -305,7 +305,7 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
         const namespace = namespaceOfRecordKey(storageKey);
         return [region.id, topology.region ?? 0].every((each) => this.#parts.placement.isIn(each, namespace));
       },
-      receiverOf: ({ storageKey }: Hint) => this.#receiverOf(region.id, storageKey),
+      receiversOf: ({ storageKey }: Hint) => this.#receiversOf(region.id, storageKey),
       onArrived: (hint: Hint, revision: number, isFirm: boolean) =>
         this.#onArrived(region, hint, revision, isFirm),
       onRefused: (receiver: MemberId) => this.#refusedMs.set(receiver, this.#parts.timers.nowMs()),
@@ -315,14 +315,15 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
     return { region, sender, delivered: 0, dropped: 0, reported: 0, isBehind: false };
   }
 
-  #receiverOf(region: RegionId, storageKey: Bytes): MemberId {
+  #receiversOf(region: RegionId, storageKey: Bytes): MemberId[] {
     const { placement, peers, timers } = this.#parts;
     const namespace = namespaceOfRecordKey(storageKey);
     const able = placement
       .replicasIn(region, namespace, slotOfRecordKey(storageKey))
       .filter((replica) => peers.reachable(replica));
     const sinceMs = timers.nowMs() - REFUSED_MS;
-    return able.find((replica) => (this.#refusedMs.get(replica) ?? -Infinity) < sinceMs) ?? able[0] ?? 0;
+    const hasRefused = (replica: MemberId): boolean => (this.#refusedMs.get(replica) ?? -Infinity) >= sinceMs;
+    return [...able.filter((replica) => !hasRefused(replica)), ...able.filter(hasRefused)];
   }
 
   #onDelivered(hint: Hint): void {
