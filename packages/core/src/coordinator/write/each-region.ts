@@ -72,7 +72,7 @@ export class EachRegion extends Timer implements WriteHandler, Crossing {
   }
 }
 
-/** For a coordinator without a copy: a replica that holds the write owes it to the other regions, and tells when they have it. */
+/** For a coordinator without a copy: two replicas that hold the write owe it to the other regions, and the first one to tell that they have it ends the write. One alone might stop just then. */
 export function awaitRegions(
   parts: CoordinatorParts,
   replication: Replication,
@@ -80,35 +80,39 @@ export function awaitRegions(
   end: WriteEnd,
   handler: WriteHandler,
 ): void {
-  new RemoteCrossing(parts, replication.keeper, end, handler).start(replication, deadlineMs);
+  new RemoteCrossing(parts, replication.keepers.slice(0, 2), end, handler).start(replication, deadlineMs);
 }
 
 class RemoteCrossing extends CoordinatorOperation {
-  readonly #keeper: MemberId;
+  /** Those that have not answered yet. */
+  #keepers: readonly MemberId[];
   readonly #end: WriteEnd;
   readonly #handler: WriteHandler;
 
-  constructor(parts: CoordinatorParts, keeper: MemberId, end: WriteEnd, handler: WriteHandler) {
+  constructor(parts: CoordinatorParts, keepers: readonly MemberId[], end: WriteEnd, handler: WriteHandler) {
     super(parts);
-    this.#keeper = keeper;
+    this.#keepers = keepers;
     this.#end = end;
     this.#handler = handler;
   }
 
   start({ place }: Replication, deadlineMs: number): void {
     const { timers, peers } = this.parts;
-    const writer = peers.writer(this.#keeper, "foreground");
     this.register();
     timers.at(this, deadlineMs);
     const deadline = this.deadlineClock(deadlineMs - timers.nowMs());
-    if (writer === null) this.onPeerDown(this.#keeper);
-    else encodeKeep(writer, this.id, deadline, ANY_REPLICA, place.storageKey);
+    if (this.#keepers.length === 0) this.#finish("UNKNOWN", NOT_CROSSED);
+    for (const keeper of this.#keepers) {
+      const writer = peers.writer(keeper, "foreground");
+      if (writer === null) this.onPeerDown(keeper);
+      else encodeKeep(writer, this.id, deadline, ANY_REPLICA, place.storageKey);
+    }
   }
 
   override onWritten(peer: MemberId, code: OutcomeCode, _existed: boolean, text: string): void {
-    if (peer !== this.#keeper) return;
-    this.retire();
-    this.#handler.onWriteEnd(code === "OK" ? this.#end : { ...this.#end, code, text, written: null });
+    if (!this.#keepers.includes(peer)) return;
+    this.#keepers = this.#keepers.filter((keeper) => keeper !== peer);
+    if (code === "OK" || this.#keepers.length === 0) this.#finish(code, text);
   }
 
   override onPeerDown(peer: MemberId): void {
@@ -116,7 +120,12 @@ class RemoteCrossing extends CoordinatorOperation {
   }
 
   override onTimer(): void {
-    this.onWritten(this.#keeper, "TIMEOUT", false, NOT_CROSSED);
+    this.#finish("TIMEOUT", NOT_CROSSED);
+  }
+
+  #finish(code: OutcomeCode, text: string): void {
+    this.retire();
+    this.#handler.onWriteEnd(code === "OK" ? this.#end : { ...this.#end, code, text, written: null });
   }
 }
 

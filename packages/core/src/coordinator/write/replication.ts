@@ -92,9 +92,9 @@ export class Replication {
     return awaited.every((member) => member === self || peers.linked(member)) ? "pending" : null;
   }
 
-  /** The replica that keeps hints for a coordinator without a copy: one that holds the write and is there; 0: none. */
-  get keeper(): MemberId {
-    return this.replicas.find((replica) => this.#parts.peers.linked(replica)) ?? NO_MEMBER;
+  /** Replicas that can keep hints for a coordinator without a copy: those that hold the write and are there. */
+  get keepers(): readonly MemberId[] {
+    return this.replicas.filter((replica) => this.#parts.peers.linked(replica));
   }
 
   /** How many hold it. */
@@ -238,7 +238,7 @@ export class Replication {
   }
 
   #askToKeep(target: MemberId): void {
-    const writer = this.#parts.peers.writer(this.keeper, "foreground");
+    const writer = this.#parts.peers.writer(this.keepers[0] ?? NO_MEMBER, "foreground");
     if (writer !== null) encodeKeep(writer, 0, 0, target, this.place.storageKey);
   }
 
