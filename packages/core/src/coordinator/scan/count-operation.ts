@@ -1,10 +1,12 @@
 /**
  * Counts the keys of a namespace from the counts that replicas keep: each partition at its first reachable replica. A
- * replica that does not know, does not answer or goes away is passed over for the next one.
+ * replica that does not know, does not answer or goes away is passed over for the next one. A slow replica is asked only if
+ * no other is left.
  */
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { NamespaceId } from "../../model/namespace.ts";
+import { WATCH_AFTER_MS } from "../../replica/probes.ts";
 import { replicasOf } from "../../ring/placement.ts";
 import { encodeCount } from "../../wire/encode.ts";
 import { type CoordinatorParts, CoordinatorOperation, type KeyCounts } from "../operation/coordination.ts";
@@ -24,6 +26,7 @@ export interface KeyCount {
 }
 
 interface Share {
+  /** Empty when they have been asked for elsewhere, and the answer is to be ignored. */
   readonly partitions: readonly number[];
   /** No other replica can be asked: what this one knows is better than nothing. */
   readonly isLast: boolean;
@@ -46,6 +49,7 @@ export class CountOperation extends CoordinatorOperation {
   /** What members have been asked for, in the order in which they answer. */
   readonly #asked = new Map<MemberId, Share[]>();
   readonly #passedOver = new Set<MemberId>();
+  readonly #startMs: number;
   #keys = 0;
   /** Some partition was counted nowhere. */
   #isPartial = false;
@@ -57,18 +61,19 @@ export class CountOperation extends CoordinatorOperation {
     this.#request = request;
     this.#handler = handler;
     this.#tag = tag;
+    this.#startMs = parts.timers.nowMs();
   }
 
   start(): void {
     this.register();
-    this.parts.timers.after(this, this.#request.timeoutMs / 2);
+    this.#setTimer(this.#startMs);
     this.#ask([...this.parts.topology.preferenceLists.keys()]);
     this.#endIfDone();
   }
 
   override onCounted(peer: MemberId, code: OutcomeCode, keys: number): void {
     const share = this.#asked.get(peer)?.shift();
-    if (share === undefined) return;
+    if (share === undefined || share.partitions.length === 0) return;
     this.#take(peer, share, { code, keys });
     this.#endIfDone();
   }
@@ -82,18 +87,37 @@ export class CountOperation extends CoordinatorOperation {
     this.onPeerDown(peer);
   }
 
+  /** A share is asked for elsewhere only if prompt replicas have all of it. Otherwise a slow answer would never be taken. */
+  override onPeerSlow(peer: MemberId): void {
+    const isElsewhere = (partition: number): boolean =>
+      !this.parts.probes.isSlow(this.#nextReplica(partition) ?? peer);
+    const asked = this.#asked.get(peer) ?? [];
+    const moved = asked.filter(({ partitions }) => partitions.every(isElsewhere));
+    const left = asked.map((share) => (moved.includes(share) ? { ...share, partitions: [] } : share));
+    this.#asked.set(peer, left);
+    this.#ask(moved.flatMap(({ partitions }) => partitions));
+    this.#endIfDone();
+  }
+
   /** Half of the time is for the first replicas, half for those after them. */
-  override onTimer(): void {
-    if (this.#isLate) {
+  override onTimer(nowMs: number): void {
+    const { timeoutMs } = this.#request;
+    const awaited = [...this.#asked.keys()].filter((peer) => this.#isAwaited(peer));
+    if (nowMs >= this.#startMs + timeoutMs) {
       this.#isPartial = true;
       this.#asked.clear();
-    } else {
+    } else if (!this.#isLate && nowMs >= this.#startMs + timeoutMs / 2) {
       this.#isLate = true;
-      this.parts.timers.after(this, this.#request.timeoutMs / 2);
-      const late = [...this.#asked.keys()].filter((peer) => this.#isAwaited(peer));
-      for (const peer of late) this.#passOver(peer);
-    }
+      for (const peer of awaited) this.#passOver(peer);
+    } else for (const peer of awaited) this.parts.probes.watch(peer);
+    this.#setTimer(nowMs);
     this.#endIfDone();
+  }
+
+  /** The pauses between probes double, so a long wait costs few of them. */
+  #setTimer(nowMs: number): void {
+    const endMs = this.#startMs + this.#request.timeoutMs / (this.#isLate ? 1 : 2);
+    this.parts.timers.at(this, Math.min(nowMs + Math.max(WATCH_AFTER_MS, nowMs - this.#startMs), endMs));
   }
 
   /** Asks for each partition the first replica that has not been passed over. */
@@ -110,10 +134,11 @@ export class CountOperation extends CoordinatorOperation {
   }
 
   #nextReplica(partition: number): MemberId | undefined {
-    const { topology, peers, self } = this.parts;
-    return replicasOf(topology, this.#request.n, partition).find(
+    const { topology, peers, probes, self } = this.parts;
+    const able = replicasOf(topology, this.#request.n, partition).filter(
       (member) => !this.#passedOver.has(member) && (member === self || peers.reachable(member)),
     );
+    return able.find((member) => !probes.isSlow(member)) ?? able[0];
   }
 
   #count(member: MemberId, share: Share): void {
@@ -151,7 +176,7 @@ export class CountOperation extends CoordinatorOperation {
   }
 
   #isAwaited(peer: MemberId): boolean {
-    return (this.#asked.get(peer)?.length ?? 0) > 0;
+    return this.#asked.get(peer)?.some(({ partitions }) => partitions.length > 0) ?? false;
   }
 
   #endIfDone(): void {

@@ -8,6 +8,7 @@ import { latin1Decode } from "../../base/utf8.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
 import { QUORUM } from "../../quorum/needed.ts";
+import { WATCH_AFTER_MS } from "../../replica/probes.ts";
 import type { ScanPageHandler } from "../../replica/scan-server.ts";
 import { bucketStart, keyOfRecordKey, slotOfRecordKey, slotStart } from "../../storage/keyspace.ts";
 import { liveWinnerOf } from "../../version/last-writer.ts";
@@ -41,8 +42,13 @@ const LITTLE = 16;
 const LOOKED_AT_MAX = 2_048;
 /** Asked for where something is after a stretch of deleted keys: what follows may be deleted too. */
 const ROWS_AFTER_GAP = 64;
-/** A page takes longer than a record, so it is hedged later. */
-const HEDGE_FACTOR = 8;
+/**
+ * A replica that answers probes may still send no page, as when its disk hangs. A page is late after `readHedgeMs` for each so
+ * many keys that the call asks for, within these factors.
+ */
+const HEDGE_KEYS = 128;
+const HEDGE_FACTOR_MIN = 0.5;
+const HEDGE_FACTOR_MAX = 8;
 
 export class ScanOperation extends CoordinatorOperation implements ScanPageHandler, GetHandler {
   readonly #request: ScanRequest;
@@ -55,6 +61,11 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   readonly #lost = new Set<MemberId>();
   /** Asked only when there is no other way. */
   readonly #slow = new Set<MemberId>();
+  /** Replicas whose pages were late in the round before this one. */
+  #late: readonly MemberId[] = [];
+  /** After how long a page is late, and when the pages of this round were asked for. */
+  readonly #lateMs: number;
+  #askedMs = 0;
   readonly #answers = new Map<MemberId, readonly ScanRow[]>();
   #asked: ReadonlySet<MemberId> = new Set();
   /** All before it is done. */
@@ -86,6 +97,8 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     this.#handler = handler;
     this.#tag = tag;
     this.#deadlineMs = timers.nowMs() + request.timeoutMs;
+    const factor = Math.min(Math.max(request.count / HEDGE_KEYS, HEDGE_FACTOR_MIN), HEDGE_FACTOR_MAX);
+    this.#lateMs = factor * limits.readHedgeMs;
     this.#collector = new ScanCollector(
       request.cursor,
       request.count,
@@ -117,7 +130,11 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   }
 
   override onPeerSilent(peer: MemberId): void {
-    if (this.#isAwaited(peer)) this.#goAround([peer]);
+    if (this.#isAwaited(peer)) this.#goAround([peer], false);
+  }
+
+  override onPeerSlow(peer: MemberId): void {
+    this.onPeerSilent(peer);
   }
 
   /** A page is asked for anew: some of its replicas may be others by now. */
@@ -136,8 +153,9 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
       return;
     }
     const waiting = [...this.#asked].filter((member) => this.#isAwaited(member));
-    if (waiting.length > 0 && this.#goAround(waiting)) return;
+    for (const member of waiting) if (member !== this.parts.self) this.parts.probes.watch(member);
     this.#setTimer();
+    if (waiting.length > 0 && nowMs >= this.#askedMs + this.#lateMs) this.#goAround(waiting, true);
   }
 
   /** What a quorum of replicas says of a key whose record is corrupt at one of them. */
@@ -158,11 +176,12 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   }
 
   #plan(avoidSlow: boolean): ScanPlan {
-    const { topology, peers, self } = this.parts;
+    const { topology, peers, probes, self } = this.parts;
     const slot = slotOfRecordKey(this.#from);
     const slotEnd = Math.min(this.#request.slotEnd, this.#isLook ? slot + LOOKED_AT_MAX : Infinity);
     return planScan(topology, this.#n, slot, slotEnd, this.#stretch, (member) => {
-      if (this.#lost.has(member) || (avoidSlow && this.#slow.has(member))) return Infinity;
+      if (this.#lost.has(member) || (avoidSlow && (this.#slow.has(member) || probes.isSlow(member))))
+        return Infinity;
       if (member === self) return -1;
       return peers.reachable(member) ? peers.roundTripMs(member) : Infinity;
     });
@@ -181,6 +200,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     this.#round++;
     this.#answers.clear();
     this.#asked = plan.members;
+    this.#askedMs = this.parts.timers.nowMs();
     this.#slotEnd = plan.slotEnd;
     this.#end = null;
     this.#isMerged = false;
@@ -208,10 +228,13 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     return "OK";
   }
 
+  /** The timer probes the awaited replicas often until the pages are late, and rarely after that. */
   #setTimer(): void {
-    const { timers, limits } = this.parts;
-    const hedgeMs = timers.nowMs() + HEDGE_FACTOR * limits.readHedgeMs;
-    timers.at(this, Math.min(hedgeMs, this.#deadlineMs));
+    const { timers } = this.parts;
+    const nowMs = timers.nowMs();
+    const lateMs = this.#askedMs + this.#lateMs;
+    const nextMs = nowMs < lateMs ? Math.min(nowMs + WATCH_AFTER_MS, lateMs) : nowMs + this.#lateMs;
+    timers.at(this, Math.min(nextMs, this.#deadlineMs));
   }
 
   #take(member: MemberId, code: OutcomeCode, next: Bytes, bytes: Bytes): void {
@@ -243,14 +266,23 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   }
 
   /** Asks others in the place of slow replicas, if there are others. */
-  #goAround(slow: readonly MemberId[]): boolean {
+  #goAround(slow: readonly MemberId[], isLate: boolean): void {
     for (const member of slow) this.#slow.add(member);
-    if (this.#plan(true).slotEnd === slotOfRecordKey(this.#from)) return false;
+    if (this.#plan(true).slotEnd === slotOfRecordKey(this.#from)) return;
+    this.#late = isLate ? slow : [];
     this.#nextRound();
-    return true;
+  }
+
+  /** If others have sent the page quickly, its size was not why replicas were late. So later requests avoid them too. */
+  #noteOvertaken(): void {
+    const { timers, probes, self } = this.parts;
+    if (timers.nowMs() - this.#askedMs < this.#lateMs / 2)
+      for (const member of this.#late) if (member !== self) probes.passOver(member);
+    this.#late = [];
   }
 
   #merge(): void {
+    this.#noteOvertaken();
     this.#isMerged = true;
     this.#found = mergeScanned(this.#answers, this.#end, (key) =>
       this.parts.placement.replicasOfRecordKey(key),
