@@ -58,6 +58,8 @@ class ProbedPeer extends Timer {
   /** One probe at a time is timed: its frame (0: none), and when it left. */
   timedFrame = 0;
   timedMs = 0;
+  /** When the last timed probe left that has been answered. */
+  answeredSinceMs = -Infinity;
   smoothedMs: number;
   deviationMs = 0;
   /** Infinity while the timed probe is overdue. */
@@ -76,10 +78,10 @@ class ProbedPeer extends Timer {
   }
 
   /** A pause of the peer must not teach that it is far away, so a late answer counts as one that was just in time. */
-  addRoundTrip(roundTripMs: number): void {
+  addRoundTrip(roundTripMs: number, movesMean: boolean): void {
     const errorMs = Math.min(roundTripMs, this.allowedMs) - this.smoothedMs;
     this.deviationMs += (Math.abs(errorMs) - this.deviationMs) / 4;
-    this.smoothedMs += errorMs / 8;
+    if (movesMean) this.smoothedMs += errorMs / 8;
   }
 
   override onTimer(nowMs: number): void {
@@ -92,6 +94,8 @@ export class Probes {
   readonly #peers = new Map<MemberId, ProbedPeer>();
   /** Peers that have just started, or were overtaken by another one, and until when they count as slow for that. */
   readonly #passedOverUntilMs = new Map<MemberId, number>();
+  /** The usual round trip of each peer before its link was lost. The link's own estimate includes the pauses of a cold process. */
+  readonly #earlierMs = new Map<MemberId, number>();
 
   constructor(parts: ProbeParts) {
     this.#parts = parts;
@@ -120,6 +124,16 @@ export class Probes {
     this.#passedOverUntilMs.set(id, this.#parts.timers.nowMs() + SLOW_MS);
   }
 
+  /**
+   * Other replicas have answered a read that this peer was asked for at `askedMs`, and it has not. If it has answered a later
+   * probe, it runs and the read waits for its disk. Then it is passed over, so that each kind of request need not find that out
+   * for itself: on one connection their delays would add up.
+   */
+  onOvertaken(id: MemberId, askedMs: number): void {
+    const isRunning = (this.#peers.get(id)?.answeredSinceMs ?? -Infinity) > askedMs;
+    if (isRunning && this.#parts.timers.nowMs() - askedMs >= MARGIN_MS_MIN) this.passOver(id);
+  }
+
   onProbe(id: MemberId, frame: number): void {
     const { peers, clock, minter, isServing } = this.#parts;
     if (isServing()) minter.coverClock(clock.reading());
@@ -140,7 +154,10 @@ export class Probes {
 
   onPeerDown(id: MemberId): void {
     const peer = this.#peers.get(id);
-    if (peer !== undefined) this.#parts.timers.cancel(peer);
+    if (peer !== undefined) {
+      this.#parts.timers.cancel(peer);
+      this.#earlierMs.set(id, peer.smoothedMs);
+    }
     this.#peers.delete(id);
     this.#passedOverUntilMs.delete(id);
   }
@@ -166,8 +183,21 @@ export class Probes {
     const { timers } = this.#parts;
     timers.cancel(peer);
     peer.timedFrame = 0;
-    peer.addRoundTrip(timers.nowMs() - peer.timedMs);
-    if (peer.slowUntilMs === Infinity) peer.slowUntilMs = timers.nowMs() + SLOW_MS;
+    peer.answeredSinceMs = peer.timedMs;
+    const isLate = peer.slowUntilMs === Infinity;
+    const tookMs = timers.nowMs() - peer.timedMs;
+    const isOutlier = (isLate || tookMs > peer.smoothedMs + MARGIN_MS_MIN) && !this.#isAnotherSlow(peer);
+    if (!(isLate && isOutlier)) peer.addRoundTrip(tookMs, !isOutlier);
+    if (isLate) peer.slowUntilMs = timers.nowMs() + SLOW_MS;
+  }
+
+  /**
+   * Load or a longer route delays several peers, and then more time must be allowed. A peer that is delayed alone must not earn
+   * more time, however long that lasts.
+   */
+  #isAnotherSlow(peer: ProbedPeer): boolean {
+    const nowMs = this.#parts.timers.nowMs();
+    return [...this.#peers.values()].some((other) => other !== peer && nowMs < other.slowUntilMs);
   }
 
   /** Null: the link is closed or full. */
@@ -177,7 +207,7 @@ export class Probes {
     if (writer === null) return null;
     let peer = this.#peers.get(id);
     if (peer === undefined) {
-      peer = new ProbedPeer(this, id, peers.roundTripMs(id));
+      peer = new ProbedPeer(this, id, Math.min(peers.roundTripMs(id), this.#earlierMs.get(id) ?? Infinity));
       this.#peers.set(id, peer);
     }
     const frame = peers.openFrame(id);
