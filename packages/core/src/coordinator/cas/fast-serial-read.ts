@@ -16,6 +16,12 @@ import type { CoordinatorParts } from "../operation/coordination.ts";
 import { ProposalFrame, headBytes } from "./proposal-frame.ts";
 import { Promises } from "./promises.ts";
 
+/**
+ * So long after the probes, all replicas are asked. This is short because the read may have been hedged once already, by a member
+ * that forwarded it to the same slow replica first.
+ */
+const ASK_ALL_AFTER_MS = 3;
+
 export class FastSerialRead extends ProposalFrame implements RecordHandler {
   readonly #job: ConditionalJob;
   readonly #otherwise: () => void;
@@ -25,6 +31,9 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
   #promises = new Promises(null);
   #isAsking = false;
   #isWatched = false;
+  /** Who was asked at first, and when. */
+  #first: readonly MemberId[] = [];
+  #askedMs = 0;
   #isOver = false;
 
   /** This member is a replica. `otherwise`: called instead of an answer; the job is released. */
@@ -59,6 +68,8 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
     this.#isAsking = true;
     for (const replica of this.#replicasInOrder())
       if (!this.#isOver && this.poll.wantsMore) this.#ask(replica);
+    this.#first = this.where.replicas.filter((replica) => this.poll.isAwaited(replica));
+    this.#askedMs = this.parts.timers.nowMs();
     this.#isAsking = false;
     this.#settle();
   }
@@ -112,9 +123,9 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
       this.#end();
       return;
     }
-    const { self, probes, limits } = this.parts;
+    const { self, probes } = this.parts;
     // Probes find a replica that has stopped. One whose disk hangs answers them, and is found when this timer fires again.
-    this.watch(limits.readHedgeMs / 2);
+    this.watch(this.#isWatched ? this.parts.limits.readHedgeMs : ASK_ALL_AFTER_MS);
     for (const replica of this.where.replicas)
       if (replica !== self && this.poll.isAwaited(replica)) probes.watch(replica);
     if (this.#isWatched) this.#goOn();
@@ -154,6 +165,8 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
   }
 
   #answer(): void {
+    for (const replica of this.#first)
+      if (this.poll.isAwaited(replica)) this.parts.probes.onOvertaken(replica, this.#askedMs);
     const plan = this.decided(this.#own);
     if (plan.needsRound) this.#giveUp();
     else if (!this.isFirm(this.#own, plan.nowMs)) this.#askMajority();

@@ -29,6 +29,8 @@ import type { GetRequest, GetResult, GetHandler } from "../request/request.ts";
 const REPEATS_MAX = 2;
 /** After so many times `readHedgeMs`, or half of its time, a read asks all replicas, however many others have. */
 const OVERDUE_HEDGES = 4;
+/** A read of another region asks all its replicas at once: to ask one more later would cost another long round trip. */
+const FAR_HEDGE_MS = 1;
 /** Puts a slow peer behind all others. */
 const SLOW_PENALTY_MS = 10_000;
 
@@ -110,7 +112,7 @@ export class GetOperation
     this.#beganMs = parts.clock.nowMs();
     this.#asked = parts.clock.reading();
     this.#lww = parts.placement.policyOf(request.namespace) === "lww";
-    this.#hedgeMs = region === null ? parts.hedges.onRead() : parts.limits.readHedgeMs;
+    this.#hedgeMs = region === null ? parts.hedges.onRead() : FAR_HEDGE_MS;
   }
 
   get answered(): readonly MemberId[] {
@@ -139,7 +141,7 @@ export class GetOperation
       return;
     }
     this.register();
-    const firstMs = this.#region === null ? Math.min(this.#hedgeMs, WATCH_AFTER_MS) : this.#hedgeMs;
+    const firstMs = Math.min(this.#hedgeMs, WATCH_AFTER_MS);
     this.parts.timers.at(this, Math.min(this.#startMs + firstMs, this.#deadlineMs));
     this.#starting = true;
     for (let i = 0; i < this.r; i++) this.#ask(candidates[i] ?? 0, i === 0 && !this.#request.headOnly);
@@ -227,10 +229,12 @@ export class GetOperation
   }
 
   #noteOvertaken(): void {
-    const { hedges, timers } = this.parts;
-    for (const [i, replica] of this.#replicas.entries())
-      if ((this.#slowMask & (1 << i)) !== 0 && this.#isAwaited(i))
-        hedges.onOvertaken(replica, timers.nowMs());
+    const { hedges, probes, timers } = this.parts;
+    for (const [i, replica] of this.#replicas.entries()) {
+      if ((this.#slowMask & (1 << i)) === 0 || !this.#isAwaited(i)) continue;
+      hedges.onOvertaken(replica, timers.nowMs());
+      probes.onOvertaken(replica, this.#startMs);
+    }
   }
 
   onEntry(position: number, entry: KeyEntry): void {
