@@ -1,6 +1,7 @@
 /** The command line of the simulator. */
 import { parseArgs } from "node:util";
 import { searchMutants } from "./mutants/search.ts";
+import { printDelays } from "./commands/delays.ts";
 import { runMany } from "./commands/many.ts";
 import { UsageError, runOne, runRegression, shrinkOne } from "./commands/one.ts";
 import { print } from "./commands/print.ts";
@@ -12,6 +13,7 @@ npm run sim -- --seed SEED [--trace [--key KEY]]       one seed, with everything
 npm run sim -- --seed SEED --checkpoints               one seed, with the hash of its log every 1,000 entries
 npm run sim -- --shrink SEED [--save NAME]             makes a failing seed small, and keeps it as a regression
 npm run sim -- --regression NAME [--trace [--key KEY]] a seed that was kept
+npm run sim -- --delays [--only ROW] [--seeds N]       how much longer requests take while one member is slow
 npm run sim -- --mutants [--from SEED]                planted bugs: how soon each is caught
       --planted BUG   with --seed, --shrink or --regression: core with this planted bug`;
 
@@ -42,6 +44,8 @@ async function main(words: string[]): Promise<boolean> {
       save: { type: "string" },
       regression: { type: "string" },
       storm: { type: "string" },
+      delays: { type: "boolean" },
+      only: { type: "string" },
       mutants: { type: "boolean" },
       planted: { type: "string" },
     },
@@ -62,6 +66,8 @@ async function main(words: string[]): Promise<boolean> {
     return shrinkOne(wholeNumber("shrink", values.shrink, 0), one.planted, values.save ?? null);
   const from = wholeNumber("from", values.from, freshSeed());
   if (values.mutants === true) return searchMutants(from, print);
+  if (values.delays === true)
+    return printDelays(from, wholeNumber("seeds", values.seeds, 1), values.only ?? "");
   const minutes = wholeNumber("minutes", values.minutes, 60);
   const count = wholeNumber("seeds", values.seeds, 100);
   const untilMs = Date.now() + minutes * 60_000;

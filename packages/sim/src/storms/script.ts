@@ -179,6 +179,17 @@ export function formed(code: CoreCode, change: Partial<WorldOptions> = {}): Form
   return { script, world: script.world, key: script.keyAt(1, 2, 3) };
 }
 
+export const CALM_NETWORK: WorldOptions["network"] = {
+  delayUsMin: 50,
+  delayUsMean: 50,
+  splitOneIn: 0,
+  lingerOneIn: 0,
+  sendBufferBytes: 1024 * 1024,
+  giveUpUsMin: 10_000_000,
+  giveUpUsMax: 20_000_000,
+  dialTimeoutUs: 2_000_000,
+};
+
 /** No chance but in microseconds, no faults, nothing small. */
 function calm(drawn: WorldOptions, members: number): WorldOptions {
   return {
@@ -196,16 +207,7 @@ function calm(drawn: WorldOptions, members: number): WorldOptions {
     members,
     replicas: members,
     machines: Array.from({ length: members }, () => ({ clockOffsetMs: 0, clockDriftPpm: 0 })),
-    network: {
-      delayUsMin: 50,
-      delayUsMean: 50,
-      splitOneIn: 0,
-      lingerOneIn: 0,
-      sendBufferBytes: 1024 * 1024,
-      giveUpUsMin: 10_000_000,
-      giveUpUsMax: 20_000_000,
-      dialTimeoutUs: 2_000_000,
-    },
+    network: CALM_NETWORK,
     disk: { writeUs: 20, syncUs: 200, readUs: 20 },
     turnUsMax: 50,
     faults: [],

@@ -1,0 +1,42 @@
+/** Prints how much longer requests take, at worst, while one member is slow. */
+import * as core from "@kvorum/core";
+import { type SlowVerdict, SLOW_FAULTS, judgeSlowMember, slowLoads } from "../storms/slow-member.ts";
+import { COMMANDS } from "../workloads/timed-client.ts";
+import { print } from "./print.ts";
+
+const NAME_WIDTH = 44;
+const CELL_WIDTH = 8;
+
+/** One row for each load and fault whose name contains `only`, with the worst of `count` seeds. True when no fault was felt. */
+export function printDelays(from: number, count: number, only: string): boolean {
+  const problems: string[] = [];
+  print(
+    `The most that a request took longer than without the fault, in ms; seeds ${from} to ${from + count - 1}`,
+  );
+  printRow("members, client, keys, fault", [...COMMANDS, "failed"]);
+  for (const load of slowLoads(from)) {
+    const name = `${load.members} ${load.client} ${load.keys}`;
+    const faults = SLOW_FAULTS.filter((fault) => `${name} ${fault}`.includes(only));
+    const verdicts: SlowVerdict[] = [];
+    for (let seed = from; seed < from + count && faults.length > 0; seed++) {
+      const found = judgeSlowMember(core, { ...load, seed }, faults);
+      verdicts.push(...found);
+      problems.push(...found.flatMap((each) => each.problems.map((text) => `seed ${seed}: ${name} ${text}`)));
+    }
+    for (const fault of faults)
+      printRow(`${name} ${fault}`, cellsOf(verdicts.filter((each) => each.fault === fault)));
+  }
+  for (const problem of problems) print(problem);
+  return problems.length === 0;
+}
+
+function cellsOf(verdicts: readonly SlowVerdict[]): string[] {
+  const worst = COMMANDS.map((command) =>
+    Math.max(...verdicts.map(({ delaysMs }) => delaysMs.get(command) ?? 0)),
+  );
+  return [...worst.map((ms) => ms.toFixed(1)), String(verdicts.reduce((sum, { failed }) => sum + failed, 0))];
+}
+
+function printRow(name: string, cells: readonly string[]): void {
+  print(name.padEnd(NAME_WIDTH) + cells.map((cell) => cell.padStart(CELL_WIDTH)).join(""));
+}

@@ -1,0 +1,45 @@
+/** One slow member is not felt by clients of the others. `npm run sim -- --delays` prints the figures. */
+import * as core from "@kvorum/core";
+import { expect, test } from "vitest";
+import { patch } from "../mutants/mutant.ts";
+import { type SlowFault, type SlowLoad, judgeSlowMember, slowLoads } from "../storms/slow-member.ts";
+import type { CoreCode } from "../world/core-code.ts";
+import { testPlanted } from "./planted.fixture.ts";
+
+// With seed 0 the slow member is the first replica of the hot key, with seed 1 the second.
+const loads = [
+  ...slowLoads(0),
+  ...slowLoads(1).filter(({ members, keys }) => members === 3 && keys === "hot"),
+];
+
+test.each(loads)("$members members, $client, $keys keys, seed $seed: no fault is felt", (load) => {
+  expect(judgeSlowMember(core, load).flatMap(({ problems }) => problems)).toEqual([]);
+});
+
+function felt(fault: SlowFault, load: Partial<SlowLoad> = {}): (code: CoreCode) => readonly string[] {
+  const whole = { members: 3, client: "pool", keys: "spread", seed: 0, ...load } as const;
+  return (code) => judgeSlowMember(code, whole, [fault]).flatMap(({ problems }) => problems);
+}
+
+testPlanted([
+  {
+    bug: "a small scan waits for a disk as long as a large one",
+    patches: [patch("coordinator/scan/scan-operation.js", "HEDGE_FACTOR_MIN = 0.5", "HEDGE_FACTOR_MIN = 8")],
+    run: felt("disk hangs"),
+  },
+  {
+    bug: "DBSIZE asks a slow replica",
+    patches: [patch("coordinator/scan/count-operation.js", "=> !probes.isSlow(member)", "=> true")],
+    run: felt("hangs"),
+  },
+  {
+    bug: "each_quorum sends to one replica of the other region",
+    patches: [patch("hints/hint-sender.js", "URGENT_RECEIVERS = 2", "URGENT_RECEIVERS = 1")],
+    run: felt("hangs", { members: 8, client: "each_quorum" }),
+  },
+  {
+    bug: "a peer that keeps pausing is allowed ever more time",
+    patches: [patch("replica/probes.js", "!this.#isAnotherSlow(peer)", "false")],
+    run: felt("restarted"),
+  },
+]);

@@ -1,0 +1,234 @@
+/**
+ * One slow member must not be felt by clients of the others. The same requests are sent twice, at the same virtual times: to a
+ * calm cluster, and to one in which one member has a fault. None may fail, counters must be exact, and no request may take more
+ * than `DELAY_MS_MAX` longer with the fault.
+ */
+import {
+  DEFAULT_LIMITS,
+  EACH_QUORUM,
+  type MemberId,
+  Prng,
+  QUORUM,
+  preferenceListOf,
+  slotOf,
+} from "@kvorum/core";
+import { keyBytes } from "../workloads/key-bytes.ts";
+import { COMMANDS, type Command, TimedClient, type TimedRequest } from "../workloads/timed-client.ts";
+import type { CoreCode } from "../world/core-code.ts";
+import { between, oneIn, pick } from "../world/draws.ts";
+import type { World } from "../world/world.ts";
+import { CALM_NETWORK, Script } from "./script.ts";
+
+const DELAY_MS_MAX = 30;
+
+/** The member that has the fault. */
+const SLOW = 1;
+const GAP_US = 2_000;
+/** Load before the fault, and after its end: a member that comes back must not be felt either. */
+const BEFORE_MS = 500;
+const AFTER_MS = 1_000;
+/** Long enough for the others to suspect a silent member, and for a member to notice that its disk hangs. */
+const FAULT_MS = DEFAULT_LIMITS.diskStallMs + 500;
+const SPREAD_KEYS = 100;
+/** One way between two regions. */
+const FAR_US = 3_000;
+/** The commands to which `each_quorum` applies. */
+const FAR_COMMANDS = ["GET", "SET", "DEL", "EXPIRE"] as const;
+
+/** What is done to the world, and how many ms after the fault's beginning. */
+type Step = readonly [afterMs: number, act: (world: World) => void];
+
+const pause = (world: World): void => world.member(SLOW).pause();
+const resume = (world: World): void => world.member(SLOW).resume();
+
+function stutter(stoppedMs: number, everyMs: number, fromMs = 0): Step[] {
+  return Array.from({ length: Math.ceil((FAULT_MS - fromMs) / everyMs) }, (_, i): Step[] => [
+    [fromMs + i * everyMs, pause],
+    [fromMs + i * everyMs + stoppedMs, resume],
+  ]).flat();
+}
+
+const FAULTS = {
+  "stutters 50/500": stutter(50, 500),
+  "stutters 200/1000": stutter(200, 1_000),
+  hangs: [
+    [0, pause],
+    [FAULT_MS, resume],
+  ],
+  "cut off": [
+    [0, (world) => others(world).forEach((other) => world.cut(SLOW, other))],
+    [FAULT_MS, (world) => world.healWays(world.ids)],
+  ],
+  "disk hangs": [
+    [0, (world) => world.member(SLOW).disk.hang("all")],
+    [FAULT_MS, (world) => world.member(SLOW).disk.hang(null)],
+  ],
+  // A new process has not compiled its code yet, so it answers in bursts.
+  restarted: [
+    [0, (world) => world.member(SLOW).kill()],
+    [300, (world) => world.member(SLOW).boot()],
+    ...stutter(60, 70, 310),
+  ],
+} as const satisfies Readonly<Record<string, readonly Step[]>>;
+
+export type SlowFault = keyof typeof FAULTS;
+
+export const SLOW_FAULTS = Object.keys(FAULTS) as readonly SlowFault[];
+
+export interface SlowLoad {
+  readonly members: number;
+  /** `pool`: each request on its own, at any member but the slow one. `pipeline`: one connection to one of these.
+   * `each_quorum`: a pool whose plain reads and writes wait for both of two regions, which have half of the members each. */
+  readonly client: "pool" | "pipeline" | "each_quorum";
+  /** `hot`: all commands go to one key and one counter, of which the slow member is a replica. */
+  readonly keys: "spread" | "hot";
+  /** Chooses the requests and their times, the pipeline's member, and the slow member's rank among the hot key's replicas. */
+  readonly seed: number;
+}
+
+/** Every combination of size, client and keys. */
+export function slowLoads(seed: number): SlowLoad[] {
+  const inOneRegion = [3, 5, 9].flatMap((members) =>
+    (["pool", "pipeline"] as const).map((client) => ({ members, client })),
+  );
+  return [...inOneRegion, { members: 8, client: "each_quorum" } as const].flatMap((shape) =>
+    (["spread", "hot"] as const).map((keys) => ({
+      members: shape.members,
+      client: shape.client,
+      keys,
+      seed,
+    })),
+  );
+}
+
+export interface SlowVerdict {
+  readonly fault: SlowFault;
+  /** By command, the most that a request took longer than without the fault, in ms. */
+  readonly delaysMs: ReadonlyMap<Command, number>;
+  readonly failed: number;
+  /** In words; empty when the fault was not felt. */
+  readonly problems: readonly string[];
+}
+
+/** Runs the load without a fault, and then once with each of `faults`. */
+export function judgeSlowMember(code: CoreCode, load: SlowLoad, faults = SLOW_FAULTS): SlowVerdict[] {
+  const calm = play(code, load, []);
+  return faults.map((fault) => {
+    const requests = play(code, load, FAULTS[fault]);
+    const delays = requests.map((request, i) => ({
+      request,
+      ms: tookMs(request) - tookMs(calm[i] ?? request),
+    }));
+    const failed = [...calm, ...requests].filter((request) => !hasSucceeded(request));
+    const late = delays.filter(({ ms }) => ms > DELAY_MS_MAX);
+    const worstMs = (command: Command): number =>
+      Math.max(0, ...delays.filter(({ request }) => request.command === command).map(({ ms }) => ms));
+    const problems = [
+      ...firstOf(failed, (request) => `${describe(request)} ended in ${request.code}`),
+      ...firstOf(late, ({ request, ms }) => `${describe(request)} took ${ms.toFixed(1)} ms longer`),
+      ...wrongCounters(requests),
+    ];
+    return {
+      fault,
+      delaysMs: new Map(COMMANDS.map((command) => [command, worstMs(command)])),
+      failed: failed.length,
+      problems: problems.map((text) => `${fault}: ${text}`),
+    };
+  });
+}
+
+function play(code: CoreCode, load: SlowLoad, steps: readonly Step[]): TimedRequest[] {
+  const isFar = load.client === "each_quorum";
+  const regions = isFar ? { regions: 2, network: { ...CALM_NETWORK, farUs: FAR_US } } : {};
+  const change = {
+    replicas: 3,
+    partitions: 64,
+    segmentBytes: 1024 * 1024,
+    limits: DEFAULT_LIMITS,
+    ...regions,
+  };
+  const script = new Script({ members: load.members, code, change });
+  script.form();
+  const { world } = script;
+  // A member reads its disk for keys that it has not cached only if its engine held rows when it started.
+  script.ok(script.put(SLOW, keyWithRank(world, 0), { replicas: change.replicas }));
+  world.member(SLOW).kill();
+  world.member(SLOW).boot();
+  script.whole();
+  const random = new Prng(load.seed);
+  const client = new TimedClient(world, load.client === "pipeline", isFar ? EACH_QUORUM : QUORUM);
+  const connected = between(random, SLOW + 1, load.members);
+  const member = (): MemberId =>
+    load.client === "pipeline" ? connected : between(random, SLOW + 1, load.members);
+  const tags =
+    load.keys === "hot"
+      ? [keyWithRank(world, load.seed % change.replicas)]
+      : Array.from({ length: SPREAD_KEYS }, (_, i) => `key-${i}`);
+  const faultUs = BEFORE_MS * 1000 + between(random, 0, 100_000);
+  for (const [afterMs, act] of steps)
+    world.scheduler.after(faultUs + afterMs * 1000, { onDue: () => act(world) }, 0);
+  const requests: TimedRequest[] = [];
+  const endUs = world.scheduler.nowUs + (BEFORE_MS + FAULT_MS + AFTER_MS) * 1000;
+  while (world.scheduler.nowUs < endUs) {
+    const command = pick(random, isFar ? FAR_COMMANDS : COMMANDS);
+    // Nothing overwrites a counter, so its value is known. The hash tag gives a key and its counter the same replicas.
+    const isCounter = !["SET", "DEL", "SET NX"].includes(command) && oneIn(random, 2);
+    const key = `{${tags[between(random, 0, tags.length - 1)]}}${isCounter ? COUNTER : ""}`;
+    requests.push(client.send(member(), command, key));
+    world.pass(between(random, 0, 2 * GAP_US) / 1000);
+  }
+  untilIdle(world, client);
+  // An increment that was applied twice at the very end shows only in one more.
+  for (const tag of tags) requests.push(client.send(member(), "INCR", `{${tag}}${COUNTER}`));
+  untilIdle(world, client);
+  return requests;
+}
+
+const COUNTER = ":count";
+
+function untilIdle(world: World, client: TimedClient): void {
+  if (!world.passUntil(600_000, () => client.isIdle)) throw new Error("a request does not end");
+}
+
+function others(world: World): MemberId[] {
+  return world.ids.filter((id) => id !== SLOW);
+}
+
+/** A key among whose replicas the slow member has this place, from 0. */
+function keyWithRank({ topology }: World, rank: number): string {
+  for (let i = 0; ; i++) {
+    const key = `key-${i}`;
+    if (preferenceListOf(topology, slotOf(keyBytes(key))).replicas[rank] === SLOW) return key;
+  }
+}
+
+/** The increments of a counter must have answered 1, 2, 3 and so on, each once. */
+function wrongCounters(requests: readonly TimedRequest[]): string[] {
+  const counts = new Map<string, number[]>();
+  for (const { command, key, count } of requests)
+    if (command === "INCR" && key.endsWith(COUNTER))
+      counts.set(key, [...(counts.get(key) ?? []), count ?? 0]);
+  const wrong = [...counts].filter(([, all]) =>
+    all.toSorted((a, b) => a - b).some((count, i) => count !== i + 1),
+  );
+  return firstOf(wrong, ([key, { length }]) => `the increments of ${key} did not answer 1 to ${length}`);
+}
+
+function hasSucceeded({ command, code }: TimedRequest): boolean {
+  return code === "OK" || (code === "CONDITION" && command === "SET NX");
+}
+
+function tookMs({ sentUs, repliedUs }: TimedRequest): number {
+  return (repliedUs - sentUs) / 1000;
+}
+
+function describe({ command, key, member, sentUs }: TimedRequest): string {
+  return `${command} ${key} at member ${member}, sent at ${(sentUs / 1e6).toFixed(6)} s,`;
+}
+
+/** Describes the first of many problems of one kind, and counts the rest. */
+function firstOf<T>(all: readonly T[], words: (first: T) => string): string[] {
+  return all
+    .slice(0, 1)
+    .map((first) => words(first) + (all.length > 1 ? ` (and ${all.length - 1} more)` : ""));
+}
