@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, expect, it } from "vitest";
 import { firstLineOf } from "./processes/run-program.ts";
+import type { SlowMember } from "./runs/run-slow-member.ts";
 
 const main = fileURLToPath(new URL("../dist/main.js", import.meta.url));
 const dir = mkdtempSync(join(tmpdir(), "kvorum-bench-test-"));
@@ -66,6 +67,35 @@ it("drives a store with constant arrivals", () => {
     expect(phase.count + phase.errors).toBe(100);
   }
   expect(readdirSync(data)).toEqual([]);
+});
+
+it("measures clients of the other members while one member hangs", () => {
+  const json = join(dir, "slow.json");
+  const words = [
+    "faults",
+    "--slow-member",
+    "--quick",
+    "--only",
+    "hangs",
+    "--seconds",
+    "0.5",
+    "--warm-up",
+    "0.5",
+  ];
+  const { status, stderr } = bench(...words, "--rate", "100", "--json", json, "--dir", dir);
+  if (status !== 0 && status !== 1) throw new Error(`the run ended with code ${status}:\n${stderr}`);
+  const { rows, leftOut } = JSON.parse(readFileSync(json, "utf8")) as SlowMember;
+  const scenarios = ["steady", "hangs", "disk hangs"].filter(
+    (name) => !leftOut.some(({ id }) => id === name),
+  );
+  expect(rows.map(({ scenario, client }) => `${scenario}: ${client}`)).toEqual(
+    scenarios.flatMap((name) => [`${name}: kvorum, pool`, `${name}: kvorum, pipeline`]),
+  );
+  // A busy machine may make requests time out, but kvorum must understand every command.
+  const codes = rows.flatMap(({ reports }) =>
+    reports.flatMap(({ phases }) => phases.flatMap((one) => Object.keys(one.codes))),
+  );
+  expect(codes).not.toContain("ERR");
 });
 
 it("measures functions one by one", () => {

@@ -19,6 +19,9 @@ export interface CqlLoad {
 const SCHEMA = [
   "CREATE KEYSPACE bench WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",
   "CREATE TABLE bench.pairs (k text PRIMARY KEY, v blob)",
+  "CREATE TABLE bench.counts (k text PRIMARY KEY, n counter)",
+  // Stays empty. Reading all of it involves every node.
+  "CREATE TABLE bench.probe (k text PRIMARY KEY)",
 ];
 const STATEMENTS = {
   set: "UPDATE bench.pairs SET v = ? WHERE k = ?",
@@ -53,8 +56,17 @@ export class CqlClient {
     });
   }
 
-  async createTable(): Promise<void> {
+  async createTables(): Promise<void> {
     for (const statement of SCHEMA) await this.#client.execute(statement);
+  }
+
+  /** Whether every node answers the node that is asked. */
+  async reachesAll(): Promise<boolean> {
+    const options = { consistency: types.consistencies.all };
+    return this.#client.execute("SELECT k FROM bench.probe", [], options).then(
+      () => true,
+      () => false,
+    );
   }
 
   /** Writes every key once. */

@@ -7,9 +7,9 @@ import { runProgram } from "../processes/run-program.ts";
 
 /**
  * `set-os`: acknowledged by operating systems; `set-if`: on condition that the key is there; `get-serial`: linearizable
- * among conditional writes; `incr`: all connections count up one key.
+ * among conditional writes; `incr`: all connections count up one key; `set-hot`: all connections overwrite one key.
  */
-export type RespOperation = "set" | "set-os" | "set-if" | "get" | "get-serial" | "incr";
+export type RespOperation = "set" | "set-os" | "set-if" | "get" | "get-serial" | "incr" | "set-hot";
 
 export interface RespLoad {
   readonly operation: RespOperation;
@@ -68,6 +68,8 @@ export function benchmarkWords(
       return [...flags, "KV.GET", key, "SERIAL"];
     case "incr":
       return [...flags, "INCR", "hot"];
+    case "set-hot":
+      return [...flags, "SET", "hot-value", value];
     case "set-os":
       return [...flags, ...osWords.map((word) => (word === "KEY" ? key : word === "VALUE" ? value : word))];
     default:

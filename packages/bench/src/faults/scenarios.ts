@@ -38,34 +38,35 @@ export interface FaultGoal {
   readonly phase: "during" | "after";
 }
 
-export interface Scenario {
+/** `On`: what the scenario works on. */
+export interface Scenario<On = Stage> {
   readonly name: string;
   /** For people: what is done while the phase "during" lasts. */
   readonly what: string;
   /** The part of the load whose latencies are measured, if not all. */
   readonly share?: number;
   /** Before the load begins. */
-  readonly prepare?: (stage: Stage) => Promise<void>;
+  readonly prepare?: (stage: On) => Promise<void>;
   /** Beside the phase "before". */
-  readonly before?: (stage: Stage) => Promise<void>;
+  readonly before?: (stage: On) => Promise<void>;
   /** The phase lasts until this has ended, and for its usual time at least. */
-  readonly strike: (stage: Stage) => Promise<void>;
+  readonly strike: (stage: On) => Promise<void>;
   /** The phase "after" begins with it. */
-  readonly mend: (stage: Stage) => Promise<void>;
+  readonly mend: (stage: On) => Promise<void>;
   /** After the load has ended; `mendedMs`: when `mend` began, by `performance.now`. */
-  readonly check?: (stage: Stage, mendedMs: number) => Promise<void>;
+  readonly check?: (stage: On, mendedMs: number) => Promise<void>;
   /** How many times the p99 before that of a phase may be: what must hold, and what is aimed at. */
   readonly goal?: FaultGoal;
 }
 
-/** Whom it meets; the others are 0 and 1. */
-const STRUCK = 2;
+/** The index of the member that a fault strikes. */
+export const STRUCK = 2;
 const SYNC_DELAY_MS = 100;
 export const REFUSING = "refusing";
 export const CROWD_SHARE = 0.8;
 const MISSED_KEYS = 100_000;
 
-async function nothing(): Promise<void> {
+export async function nothing(): Promise<void> {
   // The same phases with nothing in between show what chance does.
 }
 

@@ -75,6 +75,11 @@ export class DriverProcess {
       );
   }
 
+  /** Call it right after `open`. Resolves when the connections are up and requests are being sent. */
+  async hasBegun(): Promise<void> {
+    await this.#process.hears("begun");
+  }
+
   /** Requests that are to start from now on belong to this phase. */
   mark(name: string): void {
     this.#process.notify({ kind: "phase", name });
@@ -107,7 +112,7 @@ export class DriverProcess {
 
 /** Where the driver connects: to every member alike; to the master of a key's slot where only that one serves it. */
 export async function targetOf({ name, ports }: System): Promise<DriverTarget> {
-  const connectionsOfEach = CONNECTIONS / ports.length;
+  const connectionsOfEach = Math.ceil(CONNECTIONS / ports.length);
   if (name !== "redis-cluster") return { ports, slots: [], connectionsOfEach };
   return { ports, slots: readSlots(await ask(ports[0] ?? 0, "CLUSTER", "SLOTS")), connectionsOfEach };
 }

@@ -28,10 +28,17 @@ export class Call {
   }
 }
 
-/** A way to a server; what it sends is answered in order. */
+/** A way to a server. */
 export interface Channel {
   readonly isUp: boolean;
   send(call: Call, nowMs: number): void;
+}
+
+/** A channel as the driver's process handles it. */
+export interface DriverChannel extends Channel {
+  /** Sends what was asked for since the last call, and gives up on what takes too long. */
+  flush(nowMs: number): void;
+  close(): void;
 }
 
 export interface DriverParts {
@@ -92,7 +99,7 @@ export class Driver implements CallHandler {
     this.#outstanding--;
     if (error !== null) recorder.failed(call.dueMs, error, nowMs);
     else if (second !== undefined) recorder.failed(call.dueMs, "UNREACHABLE", nowMs);
-    else recorder.answered(call.dueMs, nowMs);
+    else recorder.answered(call.dueMs, nowMs, call.kind);
   }
 
   /** In turns over those that are up; null when none is. */

@@ -5,7 +5,8 @@
 import { randomBytes } from "node:crypto";
 import { Prng, slotOf, type Random } from "@kvorum/core";
 import { ClosedDriver, type ClosedReport } from "./closed-driver.ts";
-import { Driver } from "./driver.ts";
+import { CqlChannel } from "./cql-channel.ts";
+import { Driver, type DriverChannel } from "./driver.ts";
 import { keyChooser, keyName } from "./key-chooser.ts";
 import { drawKind, MIXES, type RequestKind } from "./mix.ts";
 import { isDriverMark, isDriverPlan, type DriverMark, type DriverPlan } from "./plan.ts";
@@ -14,7 +15,7 @@ import { RespChannel } from "./resp-channel.ts";
 import { Schedule } from "./schedule.ts";
 
 const TICK_MS = 1;
-const CONNECT_MS_MAX = 10_000;
+const CONNECT_MS_MAX = 60_000;
 /** A store that cannot keep up is not pressed further; the run shows it as errors. */
 const OUTSTANDING_MAX = 50_000;
 
@@ -28,27 +29,30 @@ interface Loop {
 class Channels {
   /** Called after replies have come in. */
   onInput: () => void = () => undefined;
-  readonly #byPort: ReadonlyMap<number, readonly RespChannel[]>;
-  readonly #all: readonly RespChannel[];
-  readonly #bySlot: readonly (readonly RespChannel[])[];
+  readonly #byPort: ReadonlyMap<number, readonly DriverChannel[]>;
+  readonly #all: readonly DriverChannel[];
+  readonly #bySlot: readonly (readonly DriverChannel[])[];
 
   constructor({ target, load, mode, timeoutMs }: DriverPlan) {
     const value = randomBytes(load.valueBytes).toString("base64").slice(0, load.valueBytes);
     const onInput = () => this.onInput();
-    const make = (port: number) =>
-      Array.from(
-        { length: target.connectionsOfEach },
-        () => new RespChannel({ port, value, timeoutMs, isPatient: mode.kind !== "open", nowMs, onInput }),
+    const { cqlHosts: hosts, connectionsOfEach } = target;
+    const common = { value, timeoutMs, nowMs, onInput };
+    const make = (port: number): DriverChannel[] =>
+      Array.from({ length: connectionsOfEach }, () =>
+        hosts === undefined
+          ? new RespChannel({ ...common, port, isPatient: mode.kind !== "open" })
+          : new CqlChannel({ ...common, port, hosts }),
       );
     this.#byPort = new Map(target.ports.map((port) => [port, make(port)]));
     this.#all = interleaved([...this.#byPort.values()]);
-    const bySlot: (readonly RespChannel[])[] = [];
+    const bySlot: (readonly DriverChannel[])[] = [];
     for (const { from, to, port } of target.slots)
       for (let slot = from; slot <= to; slot++) bySlot[slot] = this.#byPort.get(port) ?? [];
     this.#bySlot = bySlot;
   }
 
-  readonly forKey = (key: number): readonly RespChannel[] =>
+  readonly forKey = (key: number): readonly DriverChannel[] =>
     this.#bySlot.length === 0 ? this.#all : (this.#bySlot[slotOf(Buffer.from(keyName(key)))] ?? []);
 
   /** Resolves when all are up. */
@@ -72,7 +76,7 @@ class Channels {
 }
 
 /** So that turns go from member to member. */
-function interleaved(groups: readonly (readonly RespChannel[])[]): RespChannel[] {
+function interleaved(groups: readonly (readonly DriverChannel[])[]): DriverChannel[] {
   const [first = []] = groups;
   return first.flatMap((_, index) => groups.flatMap((group) => group[index] ?? []));
 }
@@ -125,6 +129,7 @@ async function runOpen(plan: DriverPlan, channels: Channels): Promise<DriverRepo
     channelsFor: channels.forKey,
     outstandingMax: OUTSTANDING_MAX,
   });
+  process.send?.({ kind: "begun" });
   await drive(driver, channels);
   return recorder.report(endMs);
 }

@@ -2,7 +2,7 @@ import { Prng } from "@kvorum/core";
 import { expect, it } from "vitest";
 import { drawKind, MIX_NAMES, MIXES } from "./mix.ts";
 
-it.each([...MIX_NAMES, "discard"] as const)("%s has the parts that its name says", (name) => {
+it.each([...MIX_NAMES, "discard", "commands"] as const)("%s has the parts that its name says", (name) => {
   const mix = MIXES[name];
   const random = new Prng(3);
   const draws = 100_000;
@@ -13,6 +13,6 @@ it.each([...MIX_NAMES, "discard"] as const)("%s has the parts that its name says
     if (kind === "read") reads++;
     kinds.add(kind);
   }
-  expect(kinds).toEqual(new Set(["read", mix.rest]));
+  expect(kinds).toEqual(new Set(["read", ...mix.rest]));
   expect(reads / draws).toBeCloseTo(mix.reads / 100, 2);
 });

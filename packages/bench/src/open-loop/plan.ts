@@ -15,6 +15,8 @@ export interface DriverTarget {
   /** Empty: any port takes any key. */
   readonly slots: readonly SlotRange[];
   readonly connectionsOfEach: number;
+  /** Given for Cassandra: the nodes to use, which all listen on the first port. */
+  readonly cqlHosts?: readonly string[];
 }
 
 export interface DriverLoad {

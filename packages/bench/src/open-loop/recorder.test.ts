@@ -3,10 +3,10 @@ import { Recorder } from "./recorder.ts";
 
 it("counts each request in the phase and the second in which it was to start", () => {
   const recorder = new Recorder(10_000, "before");
-  recorder.answered(10_100, 10_110);
+  recorder.answered(10_100, 10_110, "read");
   recorder.beginPhase("during", 11_000);
   // Due before the phase began, answered within it.
-  recorder.answered(10_900, 11_400);
+  recorder.answered(10_900, 11_400, "write");
   recorder.failed(11_200, "QUORUM", 11_201);
   recorder.failed(11_300, "OVERLOADED", 11_330);
   recorder.failed(12_100, "TIMEOUT", 13_100);
@@ -19,6 +19,8 @@ it("counts each request in the phase and the second in which it was to start", (
     ["during", 2, 0, 3, { QUORUM: 1, OVERLOADED: 1, TIMEOUT: 1 }],
   ]);
   expect(phases[0]?.maxMs).toBeCloseTo(500, -1);
+  expect(phases[0]?.p99MsByKind.read).toBeCloseTo(10, 1);
+  expect(phases[0]?.p99MsByKind.write).toBeCloseTo(500, -1);
   expect(phases[1]?.refusedP99Ms).toBeCloseTo(30, 0);
   expect(seconds.map(({ answered, errors }) => [answered, errors])).toEqual([
     [2, 0],

@@ -1,5 +1,6 @@
 /** What became of the requests of a run, by phase and by second: each belongs to when it was to start. */
 import { Latencies, type LatencySummary } from "./latencies.ts";
+import type { RequestKind } from "./mix.ts";
 
 export interface PhaseReport extends LatencySummary {
   readonly name: string;
@@ -9,6 +10,8 @@ export interface PhaseReport extends LatencySummary {
   readonly codes: Readonly<Record<string, number>>;
   /** After how long `OVERLOADED` was answered. */
   readonly refusedP99Ms: number;
+  /** Of the kinds that were answered. Two requests in a row count under the kind of the second. */
+  readonly p99MsByKind: Readonly<Partial<Record<RequestKind, number>>>;
 }
 
 export interface SecondReport {
@@ -38,6 +41,7 @@ class Phase {
   readonly startMs: number;
   readonly latencies = new Latencies();
   readonly refusals = new Latencies();
+  readonly byKind = new Map<RequestKind, Latencies>();
   readonly codes = new Map<string, number>();
 
   constructor(name: string, startMs: number) {
@@ -71,9 +75,12 @@ export class Recorder {
     this.#lateness.record(nowMs - dueMs);
   }
 
-  answered(dueMs: number, nowMs: number): void {
+  answered(dueMs: number, nowMs: number, kind: RequestKind): void {
     const latencyMs = nowMs - dueMs;
-    this.#phaseAt(dueMs).latencies.record(latencyMs);
+    const { latencies, byKind } = this.#phaseAt(dueMs);
+    if (!byKind.has(kind)) byKind.set(kind, new Latencies());
+    latencies.record(latencyMs);
+    byKind.get(kind)?.record(latencyMs);
     this.#secondAt(dueMs).latencies.record(latencyMs);
   }
 
@@ -95,6 +102,9 @@ export class Recorder {
           errors: [...phase.codes.values()].reduce((sum, count) => sum + count, 0),
           codes: Object.fromEntries(phase.codes),
           refusedP99Ms: phase.refusals.summary().p99Ms,
+          p99MsByKind: Object.fromEntries(
+            [...phase.byKind].map(([kind, each]) => [kind, each.summary().p99Ms]),
+          ),
         };
       }),
       seconds: this.#seconds.map(({ latencies, errors }, second) => {

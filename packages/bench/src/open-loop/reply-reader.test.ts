@@ -1,8 +1,9 @@
 import { expect, it } from "vitest";
 import { ReplyReader } from "./reply-reader.ts";
 
-const text = "+OK\r\n$-1\r\n-QUORUM 1 of 2 replicas\r\n$5\r\na\r\n+b\r\n:12\r\n$0\r\n\r\n-ERR\r\n";
-const kinds = [null, null, "QUORUM", null, null, null, "ERR"];
+const arrays = "*2\r\n$1\r\n0\r\n*2\r\n+a\r\n:1\r\n*0\r\n*-1\r\n*2\r\n*0\r\n$-1\r\n-LAST\r\n";
+const text = "+OK\r\n$-1\r\n-QUORUM 1 of 2 replicas\r\n$5\r\na\r\n+b\r\n:12\r\n$0\r\n\r\n-ERR\r\n" + arrays;
+const kinds = [null, null, "QUORUM", null, null, null, "ERR", null, null, null, null, "LAST"];
 
 function read(chunks: readonly string[]): (string | null)[] {
   const found: (string | null)[] = [];

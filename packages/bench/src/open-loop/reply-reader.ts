@@ -2,19 +2,22 @@
 const CR = 0x0d;
 const MINUS = 0x2d;
 const DOLLAR = 0x24;
+const STAR = 0x2a;
 const ZERO = 0x30;
 const NOTHING = Buffer.alloc(0);
 
 export class ReplyReader {
   readonly #onReply: (error: string | null) => void;
   #rest: Buffer = NOTHING;
+  /** Elements that the arrays of the current reply still lack. */
+  #missing = 0;
 
   /** `onReply` gets the first word of an error, such as `QUORUM`, or null. */
   constructor(onReply: (error: string | null) => void) {
     this.#onReply = onReply;
   }
 
-  /** Simple strings, errors, integers and bulk strings, split anywhere. The chunk is only lent. */
+  /** Simple strings, errors, integers, bulk strings and arrays, split anywhere. The chunk is only lent. */
   push(chunk: Buffer): void {
     const bytes = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk]);
     let at = 0;
@@ -25,7 +28,10 @@ export class ReplyReader {
       let end = lineEnd + 2;
       if (kind === DOLLAR && bytes[at + 1] !== MINUS) end += numberIn(bytes, at + 1, lineEnd) + 2;
       if (end > bytes.length) break;
-      this.#onReply(kind === MINUS ? firstWord(bytes.toString("latin1", at + 1, lineEnd)) : null);
+      if (this.#missing > 0) this.#missing--;
+      if (kind === STAR && bytes[at + 1] !== MINUS) this.#missing += numberIn(bytes, at + 1, lineEnd);
+      if (this.#missing === 0)
+        this.#onReply(kind === MINUS ? firstWord(bytes.toString("latin1", at + 1, lineEnd)) : null);
       at = end;
     }
     this.#rest = at === bytes.length ? NOTHING : Buffer.from(bytes.subarray(at));

@@ -3,8 +3,10 @@
  * not answered in time ends the connection, and with it all that waits on it; it comes back after a moment.
  */
 import { connect, type Socket } from "node:net";
-import type { Call, Channel } from "./driver.ts";
+import { SLOTS, slotCursor } from "@kvorum/core";
+import type { Call, DriverChannel } from "./driver.ts";
 import { keyName } from "./key-chooser.ts";
+import { SCAN_COUNT, TTL_SECONDS } from "./mix.ts";
 import { ReplyReader } from "./reply-reader.ts";
 
 const DIAL_AGAIN_MS = 200;
@@ -30,7 +32,30 @@ interface Waiting {
   readonly sentMs: number;
 }
 
-export class RespChannel implements Channel {
+function wordsOf({ kind, key: index }: Call, value: string): string[] {
+  const key = keyName(index);
+  switch (kind) {
+    case "write":
+    case "discard":
+      return ["SET", key, value];
+    case "delete":
+      return ["DEL", key];
+    case "expire":
+      return ["EXPIRE", key, String(TTL_SECONDS)];
+    case "increment":
+      return ["INCR", `${key}:count`];
+    case "create":
+      return ["SET", key, value, "NX"];
+    case "serial-read":
+      return ["KV.GET", key, "SERIAL"];
+    case "scan":
+      return ["SCAN", String(slotCursor(index % SLOTS)), "COUNT", String(SCAN_COUNT)];
+    default:
+      return ["GET", key];
+  }
+}
+
+export class RespChannel implements DriverChannel {
   readonly #options: ChannelOptions;
   /** In the order of the requests; those before `first` are answered. */
   #waiting: Waiting[] = [];
@@ -57,17 +82,11 @@ export class RespChannel implements Channel {
       setImmediate(() => this.#failAll("DISCONNECTED"));
       return;
     }
-    const key = keyName(call.key);
-    const { value } = this.#options;
-    if (call.kind === "write" || call.kind === "discard")
-      this.#out += `*3\r\n$3\r\nSET\r\n$${key.length}\r\n${key}\r\n$${value.length}\r\n${value}\r\n`;
-    else {
-      const word = call.kind === "delete" ? "DEL" : "GET";
-      this.#out += `*2\r\n$3\r\n${word}\r\n$${key.length}\r\n${key}\r\n`;
-    }
+    const words = wordsOf(call, this.#options.value);
+    this.#out += `*${words.length}\r\n`;
+    for (const word of words) this.#out += `$${word.length}\r\n${word}\r\n`;
   }
 
-  /** Sends what was asked for since the last time, and gives up on what takes too long. */
   flush(nowMs: number): void {
     if (this.#out !== "") {
       this.#socket?.write(this.#out, "latin1");

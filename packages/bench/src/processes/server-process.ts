@@ -24,6 +24,8 @@ export interface ServerCommand {
   readonly env?: Readonly<Record<string, string>>;
   /** It says `{ kind: "ready" }` on a channel, and ends when that closes. Else `isReady` is asked. */
   readonly speaks: boolean;
+  /** How long it may take to become ready; three minutes unless given. */
+  readonly readyMsMax?: number;
 }
 
 export class ServerProcess {
@@ -77,10 +79,15 @@ export class ServerProcess {
   }
 
   /** Sends a message; resolves to the next one of this kind that comes. Rejects when the process ends before. */
-  async tell(message: Readonly<Record<string, unknown>>, answerKind: string): Promise<object> {
-    const answer = this.#says(answerKind);
+  tell(message: Readonly<Record<string, unknown>>, answerKind: string): Promise<object> {
+    const answer = this.hears(answerKind);
     this.notify(message);
-    const found = await Promise.race([answer, this.#ended.then(() => null)]);
+    return answer;
+  }
+
+  /** Resolves to the next message of this kind. Rejects when the process ends before. */
+  async hears(kind: string): Promise<object> {
+    const found = await Promise.race([this.#says(kind), this.#ended.then(() => null)]);
     if (found !== null) return found;
     throw new BenchFailure(
       "ENDED",
@@ -134,17 +141,19 @@ export class ServerProcess {
   async kill(): Promise<void> {
     this.signal("SIGKILL");
     await this.#ended;
+    this.#watchdog?.stdin?.end();
   }
 
   async #orFail(ready: Promise<boolean>): Promise<void> {
+    const { readyMsMax = READY_MS_MAX } = this.#command;
     let timer: NodeJS.Timeout | null = null;
     const late = new Promise<false>((resolve) => {
-      timer = setTimeout(() => resolve(false), READY_MS_MAX);
+      timer = setTimeout(() => resolve(false), readyMsMax);
     });
     const isReady = await Promise.race([ready, late, this.#ended.then(() => false as const)]);
     if (timer !== null) clearTimeout(timer);
     if (isReady) return;
-    const how = this.#hasEnded ? "ended before it was ready" : `was not ready within ${READY_MS_MAX} ms`;
+    const how = this.#hasEnded ? "ended before it was ready" : `was not ready within ${readyMsMax} ms`;
     throw new BenchFailure("START", `${this.name} ${how}; it said:\n${this.#lastWords()}`);
   }
 

@@ -11,7 +11,7 @@ export function phase(
   codes: PhaseReport["codes"] = {},
 ): PhaseReport {
   const latencies = { count: 100, p50Ms: 1, p99Ms, p999Ms: 2 * p99Ms, maxMs: 99 };
-  return { name, seconds: 10, ...latencies, errors, codes, refusedP99Ms: 0 };
+  return { name, seconds: 10, ...latencies, errors, codes, refusedP99Ms: 0, p99MsByKind: {} };
 }
 
 export function report(...phases: PhaseReport[]): DriverReport {

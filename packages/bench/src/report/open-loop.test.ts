@@ -6,7 +6,9 @@ import { openLoopText } from "./open-loop.ts";
 function report(p99Ms: number, errors: number): DriverReport {
   const latencies = { count: 10, p50Ms: 1, p99Ms, p999Ms: 2 * p99Ms, maxMs: 99 };
   return {
-    phases: [{ name: "steady", seconds: 1, ...latencies, errors, codes: {}, refusedP99Ms: 0 }],
+    phases: [
+      { name: "steady", seconds: 1, ...latencies, errors, codes: {}, refusedP99Ms: 0, p99MsByKind: {} },
+    ],
     seconds: [],
     lateness: { ...latencies, p99Ms: 1.5 },
   };

@@ -12,6 +12,7 @@ export type TableName =
   | "baseline"
   | "open-loop"
   | "faults"
+  | "slow-member"
   | "background"
   | "copying"
   | "deletes"

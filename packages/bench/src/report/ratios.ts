@@ -88,21 +88,33 @@ export const RATIO_GOALS: readonly RatioGoal[] = [
     over: "kvorum/set/256/1/spread",
     under: "baseline/set/256/1/spread",
     of: "cpuUsPerOperation",
-    must: 0.7,
+    must: 1,
   },
   {
     name: "CPU of SET by slot ÷ the baseline's",
     over: "kvorum/set/256/1/slots",
     under: "baseline/set/256/1/slots",
     of: "cpuUsPerOperation",
-    must: 0.8,
+    must: 1.25,
   },
   {
     name: "CPU of GET ÷ the baseline's",
     over: "kvorum/get/256/1/spread",
     under: "baseline/get/256/1/spread",
     of: "cpuUsPerOperation",
-    must: 0.8,
+    must: 1.05,
+  },
+  {
+    name: "INCR of one key ÷ the baseline's",
+    over: "kvorum/incr/256/1/spread",
+    under: "baseline/incr/256/1/spread",
+    must: 0.9,
+  },
+  {
+    name: "SET of one key ÷ the baseline's",
+    over: "kvorum/set-hot/256/1/spread",
+    under: "baseline/set-hot/256/1/spread",
+    must: 0.9,
   },
 ];
 

@@ -2,6 +2,7 @@
  * The rounds of a run: every row once, and again, so that whatever the machine does in the meantime falls on all of
  * them alike. The first time is warm-up: it finds out how many operations make a window, and is forgotten.
  */
+import type { RespOperation } from "../closed-loop/redis-benchmark.ts";
 import { wordsOf } from "../processes/failure.ts";
 import { pidsOf, type System, type SystemName } from "../systems/system.ts";
 import { putToSleep, whileAwake } from "./awake.ts";
@@ -46,6 +47,7 @@ const STILL_FASTER = 1.03;
 /** A key is written so often before it is read: random keys leave 1 in 20 out. */
 const FILLS = 3;
 const FILL_DEPTH = 16;
+const READS_KEYS: ReadonlySet<RespOperation> = new Set(["get", "get-serial", "set-if"] as const);
 
 interface Running {
   readonly row: Row;
@@ -123,7 +125,7 @@ async function fillAll(running: readonly Running[], options: RoundsOptions): Pro
   };
   for (const one of running) {
     const { load } = one.row;
-    if (load.kind !== "resp" || load.operation === "set" || load.operation === "set-os") continue;
+    if (load.kind !== "resp" || !READS_KEYS.has(load.operation)) continue;
     await fillOnce(one, "set");
     if (load.operation === "get-serial") await fillOnce(one, "get-serial");
   }

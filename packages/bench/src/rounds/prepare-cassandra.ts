@@ -38,6 +38,15 @@ export async function prepareCassandra(
     );
 }
 
+/** The part of the system's CPU time, 0 .. 1, that Java's compilers use while `work` runs. */
+export async function compilersShare(system: System, work: () => Promise<void>): Promise<number> {
+  const pids = pidsOf(system);
+  const allUs = cpuUsOf(pids);
+  const compilersUs = threadsCpuUsOf(pids, COMPILER_THREADS);
+  await work();
+  return (threadsCpuUsOf(pids, COMPILER_THREADS) - compilersUs) / (cpuUsOf(pids) - allUs);
+}
+
 /** False when the time ran out. */
 async function warms(
   system: System,
@@ -48,15 +57,13 @@ async function warms(
   const [first] = loads;
   if (first === undefined) return true;
   const cql = cqlOf(system);
-  const pids = pidsOf(system);
   onProgress(`fill: cassandra, ${first.keys} keys`);
   await cql.fill(first);
   const untilMs = performance.now() + msMax;
   while (performance.now() < untilMs) {
-    const allUs = cpuUsOf(pids);
-    const compilersUs = threadsCpuUsOf(pids, COMPILER_THREADS);
-    for (const load of loads) await cql.run(load, operations);
-    const share = (threadsCpuUsOf(pids, COMPILER_THREADS) - compilersUs) / (cpuUsOf(pids) - allUs);
+    const share = await compilersShare(system, async () => {
+      for (const load of loads) await cql.run(load, operations);
+    });
     onProgress(`warm-up: cassandra: compilers use ${(100 * share).toFixed(0)} % of its CPU`);
     if (share <= shareMax) return true;
   }

@@ -43,17 +43,20 @@ const DEEP = 16;
 
 type Promises = Readonly<Partial<Record<RespOperation | "put" | "append", string>>>;
 
+const KVORUM_PROMISES: Promises = {
+  set: "2 of 3, fsynced",
+  "set-os": "2 of 3, not synced",
+  "set-if": "2 of 3, fsynced, conditional",
+  "set-hot": "2 of 3, fsynced, one key",
+  get: "2 of 3 read",
+  "get-serial": "2 of 3 read, linearizable",
+  incr: "2 of 3, fsynced, one key, conditional",
+};
+
 const PROMISES: Readonly<Record<SystemName, Promises>> = {
   echo: { set: "nothing" },
-  kvorum: {
-    set: "2 of 3, fsynced",
-    "set-os": "2 of 3, not synced",
-    "set-if": "2 of 3, fsynced, conditional",
-    get: "2 of 3 read",
-    "get-serial": "2 of 3 read, linearizable",
-    incr: "2 of 3, fsynced, one key, conditional",
-  },
-  baseline: { set: "2 of 3, fsynced", "set-os": "2 of 3, not synced", get: "2 of 3 read" },
+  kvorum: KVORUM_PROMISES,
+  baseline: KVORUM_PROMISES,
   "kvorum-tls": { set: "2 of 3, fsynced", get: "2 of 3 read" },
   "redis-cluster": { set: "1 in memory, synced every second", get: "1 read" },
   etcd: { put: "majority of 3, fsynced, linearizable" },
@@ -79,6 +82,7 @@ const RESP_ROWS: Readonly<Partial<Record<SystemName, readonly Shape[]>>> = {
     ["set-os", SHORT, 1, "spread"],
     ["set-os", SHORT, 1, "slots"],
     ["set-if", SHORT, 1, "spread"],
+    ["set-hot", SHORT, 1, "spread"],
     ["incr", SHORT, 1, "spread"],
     ["get", SHORT, 1, "spread"],
     ["get", SHORT, 1, "slots"],
@@ -90,6 +94,8 @@ const RESP_ROWS: Readonly<Partial<Record<SystemName, readonly Shape[]>>> = {
     ["set-os", SHORT, 1, "spread"],
     ["set", SHORT, 1, "spread"],
     ["set", SHORT, DEEP, "spread"],
+    ["set-hot", SHORT, 1, "spread"],
+    ["incr", SHORT, 1, "spread"],
     ["get", SHORT, 1, "spread"],
     ["get", SHORT, DEEP, "spread"],
   ],

@@ -8,13 +8,13 @@ import { DriverProcess, targetOf } from "../open-loop/driver-process.ts";
 import type { DriverLoad } from "../open-loop/plan.ts";
 import type { DriverReport } from "../open-loop/recorder.ts";
 import { cpuUsOf, residentBytesOf } from "../processes/cpu-time.ts";
-import { pause } from "../processes/pause.ts";
 import { untilAtRest } from "../processes/rest.ts";
 import { describeMachine, type Run } from "../rounds/machine.ts";
 import { isChosen } from "../rounds/chosen.ts";
 import { MachineWatch } from "../rounds/machine-load.ts";
 import { othersFault, voidReason } from "../rounds/void-rule.ts";
 import { noFindings, stageOf, type Findings, type StageParts } from "./fault-stage.ts";
+import { playScenario } from "./play-scenario.ts";
 
 export interface FaultsOptions {
   readonly rounds: number;
@@ -56,13 +56,9 @@ export interface Faults extends Run, Findings {
 
 const LOAD: Omit<DriverLoad, "keys"> = { valueBytes: 256, distribution: "zipfian", mix: "50/50" };
 const WARM_UP_SECONDS = 5;
-/** Between the end of the phase before and the strike, so that few requests belong to the one and end in the other. */
-const GAP_MS = 250;
 const CONTROL_SECONDS = 2;
 /** As is advised for websites. */
 const SURPLUS_MS_MAX = 500;
-/** Longer than any scenario; each is ended by hand. */
-const RUN_SECONDS_MAX = 3600;
 
 const hooks = pathToFileURL(fileURLToPath(new URL("../faults/member-hooks.js", import.meta.url))).href;
 
@@ -132,34 +128,10 @@ export async function runFaults(ground: Ground, options: FaultsOptions): Promise
   }
 }
 
-/** Before, during, after. */
-async function play(
-  { prepare, before, strike, mend, check, share = 1 }: Scenario,
-  stage: Stage,
-  { cluster, driver, target, load, perSecond, phaseSeconds }: StageParts,
-): Promise<DriverReport> {
+async function play(scenario: Scenario, stage: Stage, parts: StageParts): Promise<DriverReport> {
+  const { cluster, driver, target, load } = parts;
   const members = [...cluster.processes];
-  await prepare?.(stage);
-  const phaseMs = phaseSeconds * 1000;
-  const mode = {
-    kind: "open",
-    perSecond: share * perSecond,
-    seconds: RUN_SECONDS_MAX,
-    phase: "before",
-  } as const;
-  const report = driver.open(target, load, mode);
-  // If the scenario fails, the driver's result is not needed.
-  report.catch(() => undefined);
-  await Promise.all([before?.(stage), pause(phaseMs)]);
-  driver.mark("during");
-  await pause(GAP_MS);
-  await Promise.all([strike(stage), pause(phaseMs)]);
-  driver.mark("after");
-  const mendedMs = performance.now();
-  await Promise.all([mend(stage), pause(phaseMs)]);
-  driver.finish();
-  await report;
-  await check?.(stage, mendedMs);
+  const report = await playScenario(scenario, stage, parts);
   await cluster.isWhole();
   // A member that still compiles its code would raise the p99 with which the next scenario is compared.
   if (cluster.processes.some((member) => !members.includes(member)))

@@ -1,14 +1,15 @@
-/** Cassandra: three nodes that fsync their commit logs before they answer. */
+/** Cassandra: nodes that fsync their commit logs before they answer. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { CqlClient } from "../closed-loop/cql-client.ts";
 import { ServerProcess } from "../processes/server-process.ts";
+import type { WorkDirectory } from "../processes/work-directory.ts";
 import { CASSANDRA_VERSION, cassandraJars } from "./cassandra-jars.ts";
-import { stopAll, type Ground, type Missing, type System } from "./system.ts";
+import { stopAll, type Cluster, type ClusterShape, type Ground, type Missing } from "./system.ts";
 
-/** The driver expects one port for all nodes, so each has its own address. */
-const HOSTS = ["127.0.0.1", "127.0.0.2", "127.0.0.3"];
-const TOKENS_APART = 2n ** 64n / BigInt(HOSTS.length);
+const NODES = 3;
+/** Nodes that share a few cores take minutes to start. */
+const READY_MS_MAX = 600_000;
 
 /** Packages of the JDK that Cassandra reaches into. */
 const OPENED = [
@@ -21,8 +22,6 @@ const OPENED = [
 ];
 
 const JAVA_FLAGS = [
-  "-Xms2g",
-  "-Xmx2g",
   "-XX:+UseParallelGC",
   "-XX:+PerfDisableSharedMem",
   // The warm-up reads the CPU time of these threads, so they must stay.
@@ -59,44 +58,113 @@ const LOGBACK = `<configuration>
 </configuration>
 `;
 
-export async function startCassandra({ work, ports }: Ground): Promise<System | Missing> {
+export async function startCassandra(
+  { work, ports }: Ground,
+  shape: ClusterShape = {},
+): Promise<CassandraCluster | Missing> {
   const found = await cassandraJars(work.make("maven"));
   if ("missing" in found) return { name: "cassandra", ...found };
-  const port = await ports.one();
-  const peerPort = await ports.one();
-  const nodes = HOSTS.map((host, index) => {
+  const cluster = new CassandraCluster(work, found.jars, await ports.one(), await ports.one(), shape);
+  try {
+    await Promise.all(cluster.hosts.map((_, index) => cluster.hasStarted(index)));
+    await cluster.cql.createTables();
+  } catch (error) {
+    await cluster.stop();
+    throw error;
+  }
+  return cluster;
+}
+
+class CassandraCluster implements Cluster {
+  readonly name = "cassandra";
+  readonly version = `Cassandra ${CASSANDRA_VERSION}`;
+  readonly isRestless = true;
+  /** The driver expects one port for all nodes, so each has its own address. */
+  readonly hosts: readonly string[];
+  readonly ports: readonly [number];
+  readonly peerPorts: readonly [number];
+  readonly processes: ServerProcess[];
+  readonly cql: CqlClient;
+  readonly #work: WorkDirectory;
+  readonly #jars: readonly string[];
+  readonly #environmentOf: ClusterShape["environmentOf"];
+
+  constructor(
+    work: WorkDirectory,
+    jars: readonly string[],
+    port: number,
+    peerPort: number,
+    shape: ClusterShape,
+  ) {
+    this.hosts = Array.from({ length: shape.members ?? NODES }, (_, index) => `127.0.0.${index + 1}`);
+    this.ports = [port];
+    this.peerPorts = [peerPort];
+    this.cql = new CqlClient(this.hosts, port);
+    this.#work = work;
+    this.#jars = jars;
+    this.#environmentOf = shape.environmentOf;
+    this.processes = this.hosts.map((_, index) => this.#begin(index));
+  }
+
+  member(index: number): ServerProcess {
+    const server = this.processes[index];
+    if (server === undefined) throw new Error(`there is no node ${index}`);
+    return server;
+  }
+
+  /** Resolves when the node serves and has met the others. */
+  hasStarted(index: number): Promise<void> {
+    return this.member(index).answers(async () => hasMetAll(this.#logOf(index), this.hosts.length));
+  }
+
+  async startAgain(index: number): Promise<void> {
+    this.processes[index] = this.#begin(index);
+    await this.hasStarted(index);
+    await this.isWhole();
+  }
+
+  isWhole(): Promise<void> {
+    return this.member(0).answers(() => this.cql.reachesAll());
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all([this.cql.close(), stopAll(this.processes)]);
+  }
+
+  #logOf(index: number): string {
+    return join(this.#work.make("logs"), `cassandra-${index + 1}.log`);
+  }
+
+  #begin(index: number): ServerProcess {
+    const { hosts } = this;
     const name = `cassandra-${index + 1}`;
-    const words = configure(work.make(name), found.jars, {
+    const words = configure(this.#work.make(name), this.#jars, {
       ...SETTINGS,
-      listen_address: host,
-      rpc_address: host,
-      native_transport_port: port,
-      storage_port: peerPort,
-      initial_token: String(BigInt(index - 1) * TOKENS_APART),
+      listen_address: hosts[index],
+      rpc_address: hosts[index],
+      native_transport_port: this.ports[0],
+      storage_port: this.peerPorts[0],
+      // Evenly spaced; the lowest token of all is reserved.
+      initial_token: String((BigInt(index) * 2n ** 64n) / BigInt(hosts.length) - 2n ** 63n + 1n),
       seed_provider: [
         {
           class_name: "org.apache.cassandra.locator.SimpleSeedProvider",
-          parameters: [{ seeds: HOSTS.join(",") }],
+          parameters: [{ seeds: hosts.join(",") }],
         },
       ],
     });
-    const logFile = join(work.make("logs"), `${name}.log`);
-    return { logFile, server: new ServerProcess({ name, program: "java", words, logFile, speaks: false }) };
-  });
-  const processes = nodes.map(({ server }) => server);
-  const cql = new CqlClient(HOSTS, port);
-  const stop = async (): Promise<void> => {
-    await Promise.all([cql.close(), stopAll(processes)]);
-  };
-  try {
-    await Promise.all(nodes.map(({ server, logFile }) => server.answers(async () => hasMetAll(logFile))));
-    await cql.createTable();
-  } catch (error) {
-    await stop();
-    throw error;
+    const heap = hosts.length > NODES ? "1g" : "2g";
+    const logFile = this.#logOf(index);
+    // `hasMetAll` must not find the lines of an earlier process.
+    writeFileSync(logFile, "");
+    const command = { name, program: "java", words: [`-Xms${heap}`, `-Xmx${heap}`, ...words], logFile };
+    return new ServerProcess({
+      ...command,
+      env: this.#environmentOf?.(index) ?? {},
+      speaks: false,
+      readyMsMax: READY_MS_MAX,
+    });
   }
-  const version = `Cassandra ${CASSANDRA_VERSION}`;
-  return { name: "cassandra", version, ports: [port], processes, cql, isRestless: true, stop };
 }
 
 /** Writes the files of a node, and returns the words for `java`. */
@@ -114,7 +182,7 @@ function configure(dir: string, jars: readonly string[], settings: object): stri
   ];
 }
 
-function hasMetAll(logFile: string): boolean {
+function hasMetAll(logFile: string, members: number): boolean {
   const log = readFileSync(logFile, "utf8");
-  return log.includes("Startup complete") && new Set(log.match(/\S+ is now UP/g)).size === HOSTS.length - 1;
+  return log.includes("Startup complete") && new Set(log.match(/\S+ is now UP/g)).size === members - 1;
 }

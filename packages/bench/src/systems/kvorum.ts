@@ -1,4 +1,4 @@
-/** Three members of kvorum, by the script that runs members in production. */
+/** Members of kvorum, by the script that runs members in production. */
 import { writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { joiningMember, memberEntry } from "@kvorum/server";
@@ -11,7 +11,7 @@ import { firstLineOf } from "../processes/run-program.ts";
 import { pause } from "../processes/pause.ts";
 import type { ServerProcess } from "../processes/server-process.ts";
 import { nodeProcess } from "./node-process.ts";
-import { readyOrStopped, stopAll, type Ground, type System } from "./system.ts";
+import { readyOrStopped, stopAll, type Cluster, type ClusterShape, type Ground } from "./system.ts";
 import { askJson } from "./ask.ts";
 
 const CLUSTER = "bench";
@@ -21,7 +21,7 @@ const PORTS = 3;
 const LOOK_EVERY_MS = 100;
 const MOVE_MS_MAX = 1_800_000;
 
-export interface KvorumOptions {
+export interface KvorumOptions extends ClusterShape {
   /** Flags of Node before the script, such as a module that is loaded first. */
   readonly flags?: readonly string[];
   /** Other limits than those of production. */
@@ -34,22 +34,24 @@ export interface KvorumOptions {
 }
 
 /** A cluster whose members can be ended and started again, one by one. */
-export class KvorumCluster implements System {
+export class KvorumCluster implements Cluster {
   readonly name: "kvorum" | "baseline" | "kvorum-tls";
   readonly connectWords: readonly string[];
   readonly version: string;
   readonly ports: number[];
+  readonly peerPorts: readonly number[];
   readonly #allPorts: readonly number[];
   readonly #ground: Ground;
   readonly #entry: string;
   readonly #flags: readonly string[];
+  readonly #environmentOf: ClusterShape["environmentOf"];
   readonly #processes: ServerProcess[];
   /** Members that ever came to the first. */
   #joined = 0;
 
   static async start(ground: Ground, options: KvorumOptions = {}): Promise<KvorumCluster> {
     const { limits = {}, clients = {}, isSecure = false } = options;
-    const ports = await ground.ports.take(PORTS * MEMBERS);
+    const ports = await ground.ports.take(PORTS * (options.members ?? MEMBERS));
     const members = membersOn(ports, 0);
     const tls = isSecure
       ? { tls: { mode: "prefer" as const, dir: await certificates(ground, members) } }
@@ -66,7 +68,7 @@ export class KvorumCluster implements System {
   private constructor(
     ground: Ground,
     ports: readonly number[],
-    { flags = [], isSecure = false, checkout }: KvorumOptions,
+    { flags = [], isSecure = false, checkout, environmentOf }: KvorumOptions,
   ) {
     this.name = isSecure ? "kvorum-tls" : "kvorum";
     this.version = `Node ${process.versions.node}`;
@@ -79,7 +81,9 @@ export class KvorumCluster implements System {
     this.connectWords = isSecure ? ["--tls", "--cacert", join(certificateDir(ground), "ca.pem")] : [];
     this.#allPorts = ports;
     this.ports = ports.filter((_, i) => i % PORTS === 0);
+    this.peerPorts = ports.filter((_, i) => i % PORTS === 1);
     this.#ground = ground;
+    this.#environmentOf = environmentOf;
     this.#flags = flags;
     this.#processes = this.ports.map((_, index) => this.#begin(index));
   }
@@ -93,7 +97,6 @@ export class KvorumCluster implements System {
     return this.#allPorts.slice(index * PORTS, (index + 1) * PORTS);
   }
 
-  /** By its number, from 0. */
   member(index: number): ServerProcess {
     const server = this.#processes[index];
     if (server === undefined) throw new Error(`there is no member ${index}`);
@@ -105,13 +108,11 @@ export class KvorumCluster implements System {
     return join(dataDir(this.#ground, index), "engine");
   }
 
-  /** Begins a member that has ended; resolves when it serves and has met the others. */
   async startAgain(index: number): Promise<void> {
     this.#processes[index] = this.#begin(index);
     await this.isWhole();
   }
 
-  /** Resolves when every member serves and has met the others. */
   async isWhole(): Promise<void> {
     await Promise.all(
       this.#processes.map((server, index) => server.answers(() => hasMetAll(this.ports[index] ?? 0))),
@@ -123,7 +124,7 @@ export class KvorumCluster implements System {
    * it has a machine of its own.
    */
   async join(): Promise<void> {
-    const index = MEMBERS + this.#joined++;
+    const index = this.peerPorts.length + this.#joined++;
     const ports = await this.#ground.ports.take(PORTS);
     const path = writeConfig(this.#ground, index, membersOn(ports, index));
     const servers = this.ports.map((port) => `127.0.0.1:${port}`);
@@ -165,7 +166,7 @@ export class KvorumCluster implements System {
 
   #begin(index: number): ServerProcess {
     const words = [this.#entry, "--config", configFile(this.#ground, index)];
-    return nodeProcess(this.#ground.work, nameOf(index), words, this.#flags);
+    return nodeProcess(this.#ground.work, nameOf(index), words, this.#flags, this.#environmentOf?.(index));
   }
 }
 

@@ -12,13 +12,14 @@ export function nodeProcess(
   name: string,
   script: readonly string[],
   flags: readonly string[] = [],
+  environment: Readonly<Record<string, string>> = {},
 ): ServerProcess {
   return new ServerProcess({
     name,
     program: process.execPath,
     words: [...NODE_FLAGS, ...flags, ...script],
     logFile: join(work.make("logs"), `${name.replaceAll(" ", "-")}.log`),
-    env: NODE_ENVIRONMENT,
+    env: { ...NODE_ENVIRONMENT, ...environment },
     speaks: true,
   });
 }

@@ -43,6 +43,24 @@ export interface System {
   stop(): Promise<void>;
 }
 
+/** A system whose members can be struck one by one. Members are counted from 0. */
+export interface Cluster extends System {
+  /** Where members listen for each other. */
+  readonly peerPorts: readonly number[];
+  member(index: number): ServerProcess;
+  /** Starts a member that has ended; resolves when the cluster is whole. */
+  startAgain(index: number): Promise<void>;
+  /** Resolves when every member serves and reaches the others. */
+  isWhole(): Promise<void>;
+}
+
+export interface ClusterShape {
+  /** Three unless given. Each key has three replicas. */
+  readonly members?: number;
+  /** Further environment variables for a member, by its index. */
+  readonly environmentOf?: (index: number) => Readonly<Record<string, string>>;
+}
+
 /** It cannot be measured here; the reason says what to do about that. */
 export interface Missing {
   readonly name: SystemName;

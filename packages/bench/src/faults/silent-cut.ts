@@ -1,0 +1,62 @@
+/**
+ * Cuts a process off as a pulled cable does: the packets of its connections vanish, and nobody gets a reset. It uses a table of
+ * nftables that matches only these connections, and new ones to the ports on which the members listen for each other.
+ */
+import { BenchFailure } from "../processes/failure.ts";
+import { runProgram } from "../processes/run-program.ts";
+
+const TABLE = `ip kvorum_bench_${process.pid}`;
+
+/** Empty if a cut is possible here. */
+export async function whyNoCuts(): Promise<string> {
+  const probes = [runProgram("nft", ["--check", `add table ${TABLE}`]), runProgram("ss", ["--version"])];
+  const ended = await Promise.all(probes).catch(() => null);
+  if (ended === null) return "nft or ss not found; apt-get install nftables iproute2";
+  return ended.every(({ code }) => code === 0) ? "" : "nft may not filter packets here; run as root";
+}
+
+/**
+ * `peerPorts`: no new connection to these gets through, since a rule cannot tell which process dials; the other members keep
+ * the connections that they have. `secondsMax`: the rules lapse after this time, even if the benchmark is killed.
+ */
+export async function cutOff(pid: number, peerPorts: readonly number[], secondsMax: number): Promise<void> {
+  const { out } = await runProgram("ss", ["-Htnp4", "state", "established"]);
+  const flows = flowsOf(out, pid);
+  if (flows.length === 0) throw new BenchFailure("FAULT", `process ${pid} has no connection to cut`);
+  const set = (name: string, type: string, elements: readonly (string | number)[]): string =>
+    `add set ${TABLE} ${name} { type ${type}; timeout ${Math.ceil(secondsMax)}s; elements = { ${elements.join(", ")} }; }`;
+  await nft(
+    `add table ${TABLE}`,
+    // On input, so that the sender sees no error.
+    `add chain ${TABLE} cut { type filter hook input priority 0; }`,
+    set("flows", "ipv4_addr . inet_service . ipv4_addr . inet_service", flows),
+    set("ports", "inet_service", peerPorts),
+    `add rule ${TABLE} cut ip saddr . tcp sport . ip daddr . tcp dport @flows counter drop`,
+    `add rule ${TABLE} cut iif lo tcp flags syn tcp dport @ports drop`,
+  );
+}
+
+/** Throws if no packet was dropped. */
+export async function endCut(): Promise<void> {
+  const rules = await nft(`list table ${TABLE}`);
+  await nft(`delete table ${TABLE}`);
+  if (!/counter packets [1-9]/.test(rules))
+    throw new BenchFailure("FAULT", "no packet was dropped during the cut");
+}
+
+/** Both directions of each connection of a process, as elements of a set, from the output of `ss`. */
+function flowsOf(sockets: string, pid: number): string[] {
+  return sockets
+    .split("\n")
+    .filter((line) => line.includes(`pid=${pid},`))
+    .flatMap((line) => {
+      const [, , local, remote] = line.trim().replaceAll(":", ",").split(/\s+/);
+      return [`${local},${remote}`, `${remote},${local}`].map((flow) => flow.replaceAll(",", " . "));
+    });
+}
+
+async function nft(...commands: string[]): Promise<string> {
+  const { code, out, err } = await runProgram("nft", [commands.join("; ")]);
+  if (code !== 0) throw new BenchFailure("FAULT", `nft failed: ${err.trim()}`);
+  return out;
+}

@@ -1,0 +1,55 @@
+/** Plays one scenario under an open loop, in the phases before, during and after. */
+import type { Scenario } from "../faults/scenarios.ts";
+import type { DriverProcess } from "../open-loop/driver-process.ts";
+import type { DriverLoad, DriverTarget } from "../open-loop/plan.ts";
+import type { DriverReport } from "../open-loop/recorder.ts";
+import { pause } from "../processes/pause.ts";
+
+export interface PlayParts {
+  readonly driver: DriverProcess;
+  readonly target: DriverTarget;
+  readonly load: DriverLoad;
+  readonly perSecond: number;
+  /** The least that the phase "during" lasts. */
+  readonly phaseSeconds: number;
+  /** The least that the phases "before" and "after" last; `phaseSeconds` unless given. */
+  readonly calmSeconds?: number;
+}
+
+/** Between the end of the phase before and the strike, so that few requests belong to the one and end in the other. */
+const GAP_MS = 250;
+/** Longer than any scenario; each is ended by hand. */
+const RUN_SECONDS_MAX = 3600;
+
+export async function playScenario<Stage>(
+  { prepare, before, strike, mend, check, share = 1 }: Scenario<Stage>,
+  stage: Stage,
+  { driver, target, load, perSecond, phaseSeconds, calmSeconds = phaseSeconds }: PlayParts,
+): Promise<DriverReport> {
+  await prepare?.(stage);
+  const mode = {
+    kind: "open",
+    perSecond: share * perSecond,
+    seconds: RUN_SECONDS_MAX,
+    phase: "before",
+  } as const;
+  const report = driver.open(target, load, mode);
+  // It is waited for below.
+  report.catch(() => undefined);
+  await driver.hasBegun();
+  let mendedMs = 0;
+  try {
+    await Promise.all([before?.(stage), pause(calmSeconds * 1000)]);
+    driver.mark("during");
+    await pause(GAP_MS);
+    await Promise.all([strike(stage), pause(phaseSeconds * 1000)]);
+    driver.mark("after");
+    mendedMs = performance.now();
+    await Promise.all([mend(stage), pause(calmSeconds * 1000)]);
+  } finally {
+    driver.finish();
+    await report;
+  }
+  await check?.(stage, mendedMs);
+  return report;
+}

@@ -1,0 +1,254 @@
+/** `npm run bench -- faults --slow-member`: what clients of the other members feel of one slow member, beside Cassandra. */
+import { DiskHang } from "../faults/disk-hang.ts";
+import { STRUCK, type Scenario } from "../faults/scenarios.ts";
+import { whyNoCuts } from "../faults/silent-cut.ts";
+import {
+  CUT,
+  DISK,
+  RESTART,
+  SLOW_SCENARIOS,
+  STEADY,
+  type SlowStage,
+} from "../faults/slow-member-scenarios.ts";
+import { DriverProcess, targetOf } from "../open-loop/driver-process.ts";
+import type { DriverLoad, DriverTarget } from "../open-loop/plan.ts";
+import type { DriverReport } from "../open-loop/recorder.ts";
+import { BenchFailure, EXIT } from "../processes/failure.ts";
+import { putToSleep, whileAwake } from "../rounds/awake.ts";
+import { isChosen } from "../rounds/chosen.ts";
+import type { LeftOut } from "../rounds/interleave.ts";
+import { MachineWatch } from "../rounds/machine-load.ts";
+import { describeMachine, type Run } from "../rounds/machine.ts";
+import { compilersShare } from "../rounds/prepare-cassandra.ts";
+import { othersFault } from "../rounds/void-rule.ts";
+import { startCassandra } from "../systems/cassandra.ts";
+import { KvorumCluster } from "../systems/kvorum.ts";
+import { isMissing, pidsOf, type Cluster, type Ground } from "../systems/system.ts";
+import { playScenario } from "./play-scenario.ts";
+
+export interface SlowMemberOptions {
+  readonly members: number;
+  readonly rounds: number;
+  /** How long each fault lasts. */
+  readonly phaseSeconds: number;
+  readonly perSecond: number;
+  readonly keys: number;
+  /** Parts of names of scenarios; none: all of them. The steady one is always played. */
+  readonly only: readonly string[];
+  readonly withCassandra: boolean;
+  /** The longest that a store is warmed up. */
+  readonly warmUpSeconds: number;
+  readonly onProgress: (text: string) => void;
+}
+
+export interface SlowMemberRow {
+  readonly scenario: string;
+  readonly what: string;
+  /** The store, and how the client connects. */
+  readonly client: string;
+  /** One for each round; phases before, during, after. */
+  readonly reports: DriverReport[];
+}
+
+export interface SlowMember
+  extends Run, Pick<SlowMemberOptions, "members" | "phaseSeconds" | "perSecond" | "keys"> {
+  readonly kind: "slow-member";
+  readonly rows: readonly SlowMemberRow[];
+  readonly leftOut: readonly LeftOut[];
+  /** The part of Cassandra's CPU time, 0 .. 1, that its compilers used at the end of its warm-up; null without Cassandra. */
+  readonly compilersShare: number | null;
+}
+
+interface Store {
+  readonly cluster: Cluster;
+  /** Reaches every member. */
+  readonly everywhere: DriverTarget;
+  /** By name; none of them uses the struck member. */
+  readonly clients: ReadonlyMap<string, DriverTarget>;
+}
+
+const LOAD: Omit<DriverLoad, "keys"> = { valueBytes: 256, distribution: "uniform", mix: "commands" };
+/** Of the phases before and after, whose failures count too. */
+const CALM_SECONDS = 0.5;
+const POOL_CONNECTIONS = 60;
+/** A full load would leave the compilers little of the CPU. */
+const WARM_UP = { inFlight: 4, stepSeconds: 10, kvorumSeconds: 20, compilersShareMax: 0.1 };
+
+/** The data is in `ground`, which the caller removes. */
+export async function runSlowMember(ground: Ground, options: SlowMemberOptions): Promise<SlowMember> {
+  const { members, phaseSeconds, perSecond, keys, onProgress } = options;
+  const { scenarios, disk, leftOut } = await possibleScenarios(ground, options.only);
+  const stops: (() => Promise<void>)[] = [];
+  try {
+    const driver = await DriverProcess.start(ground.work);
+    stops.push(() => driver.stop());
+    const load = { ...LOAD, keys };
+    const shape = {
+      members,
+      environmentOf: (index: number) => (index === STRUCK ? (disk?.environment ?? {}) : {}),
+    };
+    const stores: Store[] = [];
+    let share: number | null = null;
+    if (options.withCassandra) {
+      onProgress("start: cassandra");
+      const cassandra = await startCassandra(ground, shape);
+      if (isMissing(cassandra)) leftOut.push({ id: cassandra.name, reason: cassandra.missing });
+      else {
+        stops.push(() => cassandra.stop());
+        const everywhere = {
+          ports: cassandra.ports,
+          slots: [],
+          connectionsOfEach: 1,
+          cqlHosts: cassandra.hosts,
+        };
+        const others = { ...everywhere, cqlHosts: cassandra.hosts.toSpliced(STRUCK, 1) };
+        const store = { cluster: cassandra, everywhere, clients: new Map([["cassandra", others]]) };
+        share = await warmUp(store, driver, load, options.warmUpSeconds, onProgress);
+        putToSleep(cassandra);
+        stores.push(store);
+      }
+    }
+    onProgress("start: kvorum");
+    const kvorum = await KvorumCluster.start(ground, shape);
+    stops.push(() => kvorum.stop());
+    const store = { cluster: kvorum, everywhere: await targetOf(kvorum), clients: clientsOf(kvorum) };
+    await warmUp(store, driver, load, Math.min(options.warmUpSeconds, WARM_UP.kvorumSeconds), onProgress);
+    stores.unshift(store);
+    const watch = new MachineWatch(() => [...stores.flatMap(({ cluster }) => pidsOf(cluster)), driver.pid]);
+    const rows = await playRounds(scenarios, stores, options, leftOut, (scenario, cluster, target) => {
+      const parts = { driver, target, load, perSecond, phaseSeconds, calmSeconds: CALM_SECONDS };
+      return playScenario(scenario, { cluster, seconds: phaseSeconds, disk }, parts);
+    });
+    const run = {
+      at: new Date().toISOString(),
+      machine: describeMachine(ground.work),
+      void: othersFault(watch.othersShare()),
+    };
+    return {
+      kind: "slow-member",
+      ...run,
+      members,
+      phaseSeconds,
+      perSecond,
+      keys,
+      rows,
+      leftOut,
+      compilersShare: share,
+    };
+  } finally {
+    for (const stop of stops.toReversed()) await stop();
+  }
+}
+
+/** The chosen scenarios, without those for which this machine lacks a tool. */
+async function possibleScenarios({ work }: Ground, only: readonly string[]) {
+  const names = SLOW_SCENARIOS.map(({ name }) => name);
+  const unknown = only.find((word) => !names.some((name) => name.includes(word)));
+  if (unknown !== undefined)
+    throw new BenchFailure(
+      "USAGE",
+      `no scenario has "${unknown}" in its name: ${names.join(", ")}`,
+      EXIT.usage,
+    );
+  const built = isChosen(DISK, only) ? await DiskHang.build(work.make("disk-hang")) : "";
+  const leftOut: LeftOut[] = [
+    { id: CUT, reason: isChosen(CUT, only) ? await whyNoCuts() : "" },
+    { id: DISK, reason: typeof built === "string" ? built : "" },
+  ].filter(({ reason }) => reason !== "");
+  const scenarios = SLOW_SCENARIOS.filter(
+    ({ name }) => (name === STEADY || isChosen(name, only)) && !leftOut.some(({ id }) => id === name),
+  );
+  return { scenarios, disk: typeof built === "string" ? null : built, leftOut };
+}
+
+function clientsOf(cluster: KvorumCluster): Map<string, DriverTarget> {
+  const ports = cluster.ports.toSpliced(STRUCK, 1);
+  return new Map([
+    ["kvorum, pool", { ports, slots: [], connectionsOfEach: Math.ceil(POOL_CONNECTIONS / ports.length) }],
+    ["kvorum, pipeline", { ports: ports.slice(0, 1), slots: [], connectionsOfEach: 1 }],
+  ]);
+}
+
+/**
+ * Writes the keys, and runs the load for `secondsMax`; for Cassandra only until its compilers have little left to do. Returns
+ * their part of the CPU time in the last step, 0 .. 1.
+ */
+async function warmUp(
+  { cluster, everywhere }: Store,
+  driver: DriverProcess,
+  load: DriverLoad,
+  secondsMax: number,
+  onProgress: (text: string) => void,
+): Promise<number> {
+  onProgress(`fill: ${cluster.name}, ${load.keys} keys`);
+  // A cold Cassandra times out under the driver's fill.
+  await (cluster.cql?.fill({ ...load, operation: "set", inFlight: WARM_UP.inFlight }) ??
+    driver.fill(everywhere, load));
+  let share = 1;
+  for (let left = secondsMax; left > 0; left -= WARM_UP.stepSeconds) {
+    share = await compilersShare(cluster, async () => {
+      const perSecond = await driver.capacity(
+        everywhere,
+        load,
+        Math.min(left, WARM_UP.stepSeconds),
+        WARM_UP.inFlight,
+      );
+      onProgress(`warm-up: ${cluster.name}: ${Math.round(perSecond)} requests a second`);
+    });
+    if (cluster.name === "cassandra" && share <= WARM_UP.compilersShareMax) break;
+  }
+  return share;
+}
+
+/** Restarts come after all other rounds, since a restarted member is slow until it has compiled its code again. */
+async function playRounds(
+  scenarios: readonly Scenario<SlowStage>[],
+  stores: readonly Store[],
+  { rounds, onProgress }: SlowMemberOptions,
+  leftOut: LeftOut[],
+  play: (scenario: Scenario<SlowStage>, cluster: Cluster, target: DriverTarget) => Promise<DriverReport>,
+): Promise<SlowMemberRow[]> {
+  const cells = scenarios.flatMap((scenario) =>
+    stores.flatMap(({ cluster, clients }) =>
+      [...clients].map(([client, target]) => ({
+        scenario,
+        cluster,
+        client,
+        target,
+        reports: new Array<DriverReport>(),
+      })),
+    ),
+  );
+  for (const isRestart of [false, true]) {
+    for (let round = 1; round <= rounds; round++) {
+      for (const { cluster } of stores) {
+        const due = cells.filter(
+          (cell) => cell.cluster === cluster && (cell.scenario.name === RESTART) === isRestart,
+        );
+        if (due.length === 0 || leftOut.some(({ id }) => id === cluster.name)) continue;
+        await whileAwake(cluster, async () => {
+          await cluster.isWhole();
+          for (const { scenario, client, target, reports } of due) {
+            onProgress(`round ${round} of ${rounds}: ${client}: ${scenario.name}`);
+            reports.push(await play(scenario, cluster, target));
+          }
+        }).catch((error: unknown) => {
+          // A node that does not come back in time must not cost the figures of the whole run.
+          if (cluster.name === "kvorum" || !(error instanceof BenchFailure)) throw error;
+          leftOut.push({
+            id: cluster.name,
+            reason: `from round ${round} on: ${error.message.split("\n")[0]}`,
+          });
+        });
+      }
+    }
+  }
+  return cells
+    .filter(({ reports }) => reports.length > 0)
+    .map(({ scenario: { name, what }, client, reports }) => ({
+      scenario: name,
+      what,
+      client,
+      reports,
+    }));
+}
