@@ -25,17 +25,17 @@ testPlanted([
   {
     bug: "a small scan waits for a disk as long as a large one",
     patches: [patch("coordinator/scan/scan-operation.js", "HEDGE_FACTOR_MIN = 0.5", "HEDGE_FACTOR_MIN = 8")],
-    run: felt("disk hangs"),
+    run: felt("disk hangs", { shortMs: 300 }),
   },
   {
     bug: "DBSIZE asks a slow replica",
     patches: [patch("coordinator/scan/count-operation.js", "=> !probes.isSlow(member)", "=> true")],
-    run: felt("hangs"),
+    run: felt("hangs", { shortMs: 300 }),
   },
   {
     bug: "each_quorum sends to one replica of the other region",
     patches: [patch("hints/hint-sender.js", "URGENT_RECEIVERS = 2", "URGENT_RECEIVERS = 1")],
-    run: felt("hangs", { members: 8, client: "each_quorum" }),
+    run: felt("hangs", { members: 8, client: "each_quorum", shortMs: 300 }),
   },
   {
     bug: "a peer that keeps pausing is allowed ever more time",

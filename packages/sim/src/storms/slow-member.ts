@@ -84,6 +84,8 @@ export interface SlowLoad {
   readonly keys: "spread" | "hot";
   /** Chooses the requests and their times, the pipeline's member, and the slow member's rank among the hot key's replicas. */
   readonly seed: number;
+  /** The load ends so long after the fault can have begun. Unless given, it outlasts the fault. */
+  readonly shortMs?: number;
 }
 
 /** Every combination of size, client and keys. */
@@ -168,7 +170,7 @@ function play(code: CoreCode, load: SlowLoad, steps: readonly Step[]): TimedRequ
   for (const [afterMs, act] of steps)
     world.scheduler.after(faultUs + afterMs * 1000, { onDue: () => act(world) }, 0);
   const requests: TimedRequest[] = [];
-  const endUs = world.scheduler.nowUs + (BEFORE_MS + FAULT_MS + AFTER_MS) * 1000;
+  const endUs = world.scheduler.nowUs + (BEFORE_MS + (load.shortMs ?? FAULT_MS + AFTER_MS)) * 1000;
   while (world.scheduler.nowUs < endUs) {
     const command = pick(random, isFar ? FAR_COMMANDS : COMMANDS);
     // Nothing overwrites a counter, so its value is known. The hash tag gives a key and its counter the same replicas.
