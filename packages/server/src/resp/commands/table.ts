@@ -16,6 +16,7 @@ import { KEY_COMMANDS } from "./data/keys.ts";
 import { KV_COMMANDS } from "./kv/kv.ts";
 import { KV_SESSION_COMMANDS } from "./kv/kv-session.ts";
 import { MEMORY_COMMAND } from "./server/memory.ts";
+import { markOneConditional } from "./one-conditional.ts";
 import { SCRIPT_COMMANDS } from "./scripts/scripts.ts";
 import { SCAN_COMMANDS } from "./data/scan.ts";
 import { SERVER_COMMANDS } from "./server/server.ts";
@@ -23,27 +24,29 @@ import { STRING_COMMANDS } from "./data/strings.ts";
 import { TRANSACTION_COMMANDS } from "./server/transactions.ts";
 import { VALUE_COMMANDS } from "./data/values.ts";
 
-export const COMMANDS = new CommandTable([
-  ...CONNECTION_COMMANDS,
-  ...STRING_COMMANDS,
-  ...VALUE_COMMANDS,
-  ...CONDITIONAL_COMMANDS,
-  ...KEY_COMMANDS,
-  ...EXPIRY_COMMANDS,
-  ...KV_COMMANDS,
-  ...KV_SESSION_COMMANDS,
-  ...SCAN_COMMANDS,
-  ...SCRIPT_COMMANDS,
-  ...SERVER_COMMANDS,
-  ...TRANSACTION_COMMANDS,
-  ACL_COMMAND,
-  ADMIN_COMMAND,
-  CLIENT_COMMAND,
-  CLUSTER_COMMAND,
-  COMMAND_COMMAND,
-  CONFIG_COMMAND,
-  CONFLICTS_COMMAND,
-  HOTKEYS_COMMAND,
-  INFO_COMMAND,
-  MEMORY_COMMAND,
-]);
+export const COMMANDS = new CommandTable(
+  [
+    ...CONNECTION_COMMANDS,
+    ...STRING_COMMANDS,
+    ...VALUE_COMMANDS,
+    ...CONDITIONAL_COMMANDS,
+    ...KEY_COMMANDS,
+    ...EXPIRY_COMMANDS,
+    ...KV_COMMANDS,
+    ...KV_SESSION_COMMANDS,
+    ...SCAN_COMMANDS,
+    ...SCRIPT_COMMANDS,
+    ...SERVER_COMMANDS,
+    ...TRANSACTION_COMMANDS,
+    ACL_COMMAND,
+    ADMIN_COMMAND,
+    CLIENT_COMMAND,
+    CLUSTER_COMMAND,
+    COMMAND_COMMAND,
+    CONFIG_COMMAND,
+    CONFLICTS_COMMAND,
+    HOTKEYS_COMMAND,
+    INFO_COMMAND,
+    MEMORY_COMMAND,
+  ].map(markOneConditional),
+);

@@ -82,13 +82,14 @@ async function expectSameReplies(
   bytes: Uint8Array,
   places: readonly number[],
   chance: readonly number[],
+  limits: Parameters<typeof makeFrontend>[0] = LIMITS,
 ): Promise<void> {
   const plain = await talk(
-    makeFrontend(LIMITS),
+    makeFrontend(limits),
     [bytes].filter(({ length }) => length > 0),
     [0],
   );
-  const frontend = makeFrontend(LIMITS);
+  const frontend = makeFrontend(limits);
   frontend.member.answering = "held";
   expect(await talk(frontend, cut(bytes, places), chance)).toBe(plain);
 }
@@ -139,5 +140,29 @@ test.each([
   ["hostile in the middle", hostile],
   ["random", fc.uint8Array({ maxLength: 600 })],
 ] as const)("pipelines: %s", async (_name, arbitrary) => {
-  await fc.assert(fc.asyncProperty(arbitrary, places, chance, expectSameReplies), { numRuns: RUNS });
+  await fc.assert(
+    fc.asyncProperty(arbitrary, places, chance, (bytes, cuts, order) =>
+      expectSameReplies(bytes, cuts, order),
+    ),
+    { numRuns: RUNS },
+  );
+});
+
+const onKeys = fc.oneof(
+  command.filter(([name]) => name !== "QUIT"),
+  fc.tuple(key, fc.nat(99)).map(([name, number]) => ["SET", name, String(number)]),
+  fc
+    .array(key, { minLength: 1, maxLength: 4 })
+    .map((names) => ["MSET", ...names.flatMap((name) => [name, names.join("")])]),
+);
+
+test("pipelines: long, so that many commands are queued for their keys", async () => {
+  const long = fc
+    .array(onKeys, { maxLength: 60, size: "max" })
+    .map((commands) => Buffer.concat(commands.map((words) => request(...words))));
+  const limits = { resp: { fanOutMax: 2, outputPauseBytes: 100 } };
+  await fc.assert(
+    fc.asyncProperty(long, places, chance, (...given) => expectSameReplies(...given, limits)),
+    { numRuns: RUNS },
+  );
 });

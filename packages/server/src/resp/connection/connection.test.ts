@@ -105,9 +105,9 @@ describe("order", () => {
     const frontend = await heldFrontend({ limits: { bulkBytesMin: 1000 } });
     const client = await TestClient.connect(frontend.port);
     client.send(`SET k 1\r\nSET k 2\r\nSET k ${"x".repeat(600)}\r\nSET l 1\r\n`);
-    await untilTrue(() => frontend.member.held === 2);
+    await untilTrue(() => frontend.member.held === 3);
     await settle();
-    expect(frontend.member.held).toBe(2);
+    expect(frontend.member.asked).toEqual(["put k", "put k", "put l"]);
     frontend.member.answering = "later";
     while (frontend.member.held > 0) frontend.member.release();
     expect(await client.until((text) => text.length >= 20)).toBe(OK.repeat(4));

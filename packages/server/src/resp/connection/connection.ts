@@ -1,6 +1,7 @@
 /**
  * One client connection: parses commands, runs them, and sends replies in order. A connection with too much in flight
  * or unsent is not read until that has drained (back-pressure), unless its client sends before it reads (`ReadAhead`).
+ * A command that must wait for its key is queued (`KeyOrder`), and the commands behind it go on.
  */
 import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
@@ -8,12 +9,14 @@ import { type Address, type Bytes, type NamespaceId, PAUSED, RequestAge } from "
 import { Accounts } from "../../admission/budget.ts";
 import type { CloseReason } from "../../admission/disconnects.ts";
 import type { Command } from "../session/command.ts";
+import type { Claim } from "../session/command-info.ts";
 import { NO_COMMAND_ROW } from "../session/command-meter.ts";
 import { Place } from "../../admission/fair-share.ts";
 import {
   SURPLUS,
+  accessOf,
   findCommand,
-  isSlow,
+  keysIn,
   keysOf,
   overload,
   refusal,
@@ -23,9 +26,10 @@ import {
 import { KeyspaceChoice } from "../session/keyspace-choice.ts";
 import type { User } from "../../access/users.ts";
 import { BACKLOG_BYTES, type RespLimits, STRAITENED_PAUSE_BYTES } from "../../config/limits.ts";
+import { KeyOrder, Queued, type Wait } from "./key-order.ts";
 import { movingNotice } from "./moving-notice.ts";
 import { Output } from "./output.ts";
-import { RequestParser } from "../protocol/parser.ts";
+import { ARGUMENT_COST_BYTES, RequestParser } from "../protocol/parser.ts";
 import { ConnectionTimeouts, type Overdue } from "./connection-timeouts.ts";
 import type { PausedReader } from "../../admission/read-ahead.ts";
 import type { Reader } from "../../admission/read-queue.ts";
@@ -80,6 +84,9 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   readonly #parser: RequestParser;
   readonly #line: ReplyLine;
   readonly #ring: ReplyLine["ring"];
+  readonly #order: KeyOrder;
+  /** The claim of the command that has just been parsed; reused, so that parsing allocates nothing for it. */
+  readonly #claim: Claim = { access: "none", namespace: 0, keys: null };
   readonly #window: ReadWindow;
   readonly #output: Output;
   readonly #share = new TurnShare();
@@ -96,8 +103,8 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   readonly #bulkyBytes: number;
   /** The command that has been read but may not begin yet. */
   #held = false;
-  /** That one waits until fewer values are being read. */
-  #isQueued = false;
+  /** The command that waits until fewer values are being read: the held one, or the next queued one. */
+  #awaitsRoom: "held" | Queued | null = null;
   /** It has as much under way as it may. */
   #isHeldBack = false;
   /** Something must end before more can be read. */
@@ -146,6 +153,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     );
     this.#line = new ReplyLine(frontend.writer, frontend.slots, this.#output);
     this.#ring = this.#line.ring;
+    this.#order = new KeyOrder(this.#ring);
     this.#timeouts = new ConnectionTimeouts(frontend.nowMs());
     this.#redirect = new SlotRedirect(frontend.slotMasters);
     this.#place = new Place(frontend.fairShare);
@@ -209,6 +217,11 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.#socket.destroy();
     this.#parser.abandon();
     this.#line.drop();
+    for (const { slot } of this.#order.queued) {
+      this.#accounts.inFlight.add(-slot.heldBytes);
+      this.frontend.slots.give(slot);
+    }
+    this.#order.clear();
     this.#accounts.unfinished.set(0);
     this.#accounts.unsent.set(0);
     this.frontend.reads.forget(this);
@@ -239,17 +252,24 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
 
   /** What it waits for may have passed: it goes on at the end of the turn. */
   wake(): void {
-    if (!this.#waiting || this.#awaited) return;
+    if (this.#awaited || (!this.#waiting && this.#order.next === null)) return;
     this.#awaited = true;
     this.frontend.later(this, !this.#share.isGreedy);
   }
 
   /** The command that waits to read finds no room. */
   refuseRead(text: string): void {
-    this.#isQueued = false;
-    this.#held = false;
-    this.frontend.stats.commandsShed++;
-    this.#refuse(text, findCommand(this.frontend.commands, this.#parser.args)?.row ?? NO_COMMAND_ROW);
+    const refused = this.#awaitsRoom;
+    this.#awaitsRoom = null;
+    if (refused === "held" && this.#held) {
+      this.#held = false;
+      this.frontend.stats.commandsShed++;
+      this.#refuse(text, findCommand(this.frontend.commands, this.#parser.args)?.row ?? NO_COMMAND_ROW);
+    } else if (refused !== null && refused === this.#order.next) {
+      this.frontend.stats.commandsShed++;
+      this.#place.begin();
+      this.#order.beginNext(({ slot }) => slot.error(text));
+    }
     this.wake();
   }
 
@@ -328,9 +348,10 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
 
   settled(slot: ReplySlot): void {
     const { writer } = this;
-    if (slot.effect !== "none") this.frontend.fairShare.load.onEnd();
+    if (slot.access !== "none") this.frontend.fairShare.load.onEnd();
     this.frontend.meter.ended(slot.row, slot.column, slot.startedMs);
     this.#ring.ended(slot);
+    this.#order.ended(slot);
     const bytes = writer.end - writer.from;
     const seenBytes = Math.max(bytes, slot.seenBytes);
     this.#window.ended(slot.values, seenBytes);
@@ -354,7 +375,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   }
 
   delayed(slot: ReplySlot): void {
-    if (!this.closed) this.#ring.delayed(slot);
+    if (!this.closed) this.#order.makeExclusive(slot);
   }
 
   /**
@@ -379,6 +400,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     const nowMs = this.frontend.nowMs();
     const isDrained = !this.#isMoreUnread && !this.#held && this.#parser.unreadBytes === 0;
     this.#age.onRead(nowMs, this.frontend.member.lateMs(), isDrained);
+    if (this.#age.isLate) for (const queued of this.#order.queued) this.#noteAge(queued);
     this.#pattern.onRead(nowMs, chunk, this.#backlog(isDrained));
     this.#isMoreUnread = chunk.length >= READ_BYTES;
     this.#isAlone = isDrained;
@@ -431,11 +453,11 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   #pump(isDue = false): void {
     if (this.#pumping) return;
     this.#pumping = true;
-    const wasQueued = this.#isQueued;
-    this.#isQueued = false;
+    const awaitedRoom = this.#awaitsRoom !== null;
+    this.#awaitsRoom = null;
     const { shares } = this.frontend;
     this.#share.enter(shares, isDue);
-    while (!this.#closing && !this.#mustPause()) {
+    while (this.#beginQueued() && !this.#closing && !this.#mustPause()) {
       const isMore = this.#held || this.#parser.unreadBytes > 0;
       if (isMore && !this.#share.take(shares)) {
         this.#waiting = true;
@@ -456,7 +478,32 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.#place.isGreedy = this.#share.isGreedy;
     this.#place.isOpenLoop = this.#pattern.isOpenLoop;
     this.#pumping = false;
-    if (wasQueued && !this.#isQueued) this.frontend.reads.forget(this);
+    if (awaitedRoom && this.#awaitsRoom === null) this.frontend.reads.forget(this);
+  }
+
+  /** Begins the queued commands whose keys are free. False: one of them must wait for something else, and so must new commands. */
+  #beginQueued(): boolean {
+    const { shares, limits, meter } = this.frontend;
+    for (let next = this.#order.next; next !== null; next = this.#order.next) {
+      const { slot, command, args } = next;
+      // Replies that are parked behind the oldest command cannot be sent before it has run, so they must not stop it.
+      const unsent = this.#ring.first() === slot ? this.#output.unsent : this.#line.unsent;
+      const values = valuesOf(command, keysOf(command, args.length));
+      this.#waiting = true;
+      if (unsent > this.#unsentBytesMax(limits.outputPauseBytes) || !this.#fitsWindow(values, unsent))
+        return false;
+      if (!this.#share.take(shares)) {
+        this.wake();
+        return false;
+      }
+      const readBytes = this.#chargeRead(values, next);
+      if (readBytes === null) return false;
+      this.#waiting = false;
+      slot.startedMs = meter.clock.nowMs();
+      const ageMs = Math.max(0, Math.ceil(this.frontend.nowMs() - next.sentMs));
+      this.#order.beginNext(() => this.#begin(command, slot, args, values, readBytes, ageMs));
+    }
+    return true;
   }
 
   #mustPause(): boolean {
@@ -478,7 +525,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     return this.frontend.budgets.output.isTight ? Math.min(bytesMax, STRAITENED_PAUSE_BYTES) : bytesMax;
   }
 
-  /** Starts the command that has been parsed; false when it must wait for others. */
+  /** Begins or queues the command that has been parsed; false when it is held, and with it all later commands. */
   #run(): boolean {
     if (this.isLoggingIn) return false;
     const { args } = this.#parser;
@@ -500,37 +547,103 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
         return true;
       }
     }
-    const slow = isSlow(found, args, this.#bulkyBytes);
-    if (this.#isSurplus(found, key, slow)) return true;
-    const values = valuesOf(found, keys);
-    if (found.effect !== "none") {
-      if (this.#ring.mustWait(found.effect, key, slow)) return false;
-      const unsent = this.#line.unsent;
-      if (!this.#window.admits(values, unsent, this.#unsentBytesMax(this.frontend.limits.outputBytesMax)))
-        return false;
-    }
+    const claim = this.#claim;
+    claim.access = accessOf(found, args, this.#bulkyBytes);
+    claim.namespace = this.namespace;
+    claim.keys = keysIn(found, args);
+    const isTaken = this.#admit(found, claim, valuesOf(found, keys));
+    claim.keys = null;
+    return isTaken;
+  }
+
+  #admit(found: Command, claim: Claim, values: number): boolean {
+    const wait = this.#waitOf(found, claim);
+    if (this.#isSurplus(found, wait)) return true;
+    if (wait === "hold") return false;
+    if (wait === "queue") return this.#enqueue(found, claim);
+    if (found.effect !== "none" && !this.#fitsWindow(values, this.#line.unsent)) return false;
     if (this.#isOverload(found)) return true;
-    const readBytes = this.#window.charge(values, this.frontend.reads.typicalBytes);
-    this.#isQueued = readBytes > 0 && !this.frontend.reads.admits(this, readBytes);
-    if (this.#isQueued) return false;
+    const readBytes = this.#chargeRead(values, "held");
+    if (readBytes === null) return false;
+    const slot = this.#takeIn(found, claim, this.#parser.keptBytes);
+    const ageMs = this.#age.isLate ? this.#age.ms(this.frontend.nowMs()) : 0;
+    this.#begin(found, slot, this.#parser.args, values, readBytes, ageMs);
+    return true;
+  }
+
+  #waitOf(found: Command, claim: Claim): Wait {
+    if (claim.access !== "none") return this.#order.waitOf(claim);
+    // Commands such as KV.USE, AUTH and KV.DEFAULTS change what a queued command would mean when it begins.
+    return found.isStateless || this.#order.queued.size === 0 ? "none" : "hold";
+  }
+
+  /** Queues the parsed command. False: memory for commands is short, so it is held instead, which slows its client down. */
+  #enqueue(found: Command, claim: Claim): boolean {
+    const { args } = this.#parser;
+    const bytes = args.reduce((sum, arg) => sum + arg.length + ARGUMENT_COST_BYTES, 0);
+    const { inFlight } = this.frontend.budgets;
+    if (2 * (inFlight.bytes + bytes) > inFlight.bytesMax) return false;
+    const slot = this.#takeIn(found, claim, bytes);
+    const queued = new Queued(slot, found, args, this.#ring.begun);
+    slot.keys = keysIn(found, queued.args);
+    if (this.#age.isLate) this.#noteAge(queued);
+    this.#order.enqueue(queued);
+    found.onQueued?.(this, queued.args);
+    return true;
+  }
+
+  /** The member was paused. A queued write must not begin after its client has given up, even if the pause is long over by then. */
+  #noteAge(queued: Queued): void {
+    const nowMs = this.frontend.nowMs();
+    queued.sentMs = Math.min(queued.sentMs, nowMs - this.#age.ms(nowMs));
+  }
+
+  #fitsWindow(values: number, unsent: number): boolean {
+    return this.#window.admits(values, unsent, this.#unsentBytesMax(this.frontend.limits.outputBytesMax));
+  }
+
+  /** Charges a read of so many values to the budget of all connections, and returns the bytes. Null: it must wait for room. */
+  #chargeRead(values: number, reader: "held" | Queued): number | null {
+    const { reads } = this.frontend;
+    const bytes = this.#window.charge(values, reads.typicalBytes);
+    if (bytes === 0 || reads.admits(this, bytes)) return bytes;
+    this.#awaitsRoom = reader;
+    return null;
+  }
+
+  /** Gives a command its place among the replies. */
+  #takeIn(found: Command, claim: Claim, heldBytes: number): ReplySlot {
     const slot = this.frontend.slots.take();
     slot.take(this, this.protocol, found.row, this.frontend.meter.clock.nowMs());
-    slot.effect = found.effect;
-    slot.key = key;
-    slot.slow = slow;
+    slot.access = claim.access;
+    slot.namespace = claim.namespace;
+    slot.keys = claim.keys;
+    slot.heldBytes = heldBytes;
+    this.#accounts.inFlight.add(heldBytes);
+    this.#ring.push(slot);
+    this.#order.add(slot);
+    this.frontend.stats.commands++;
+    this.#last = found;
+    return slot;
+  }
+
+  #begin(
+    found: Command,
+    slot: ReplySlot,
+    args: readonly Bytes[],
+    values: number,
+    readBytes: number,
+    ageMs: number,
+  ): void {
     slot.values = values;
     slot.readBytes = readBytes;
     this.#window.began(values);
-    this.#ring.push(slot);
-    this.frontend.stats.commands++;
-    this.#last = found;
-    slot.heldBytes = this.#parser.keptBytes;
-    this.#accounts.inFlight.add(slot.heldBytes);
     this.#place.begin();
-    this.ageMs = found.effect === "write" && this.#age.isLate ? this.#age.ms(this.frontend.nowMs()) : 0;
+    if (slot.access === "conditional")
+      slot.conditionalCall.follows = this.#order.predecessorOf(slot)?.conditionalCall ?? null;
+    this.ageMs = found.effect === "write" ? ageMs : 0;
     if (this.ageMs === 0) found.run(this, slot, args);
     else this.#runLate(found, slot, args);
-    return true;
   }
 
   #runLate(found: Command, slot: ReplySlot, args: readonly Bytes[]): void {
@@ -546,14 +659,14 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.defaults = defaults;
   }
 
-  /** Refuses a command of an open loop if it is beyond its share, has waited, or would hold up the commands behind it. */
-  #isSurplus({ effect, row }: Command, key: Bytes | null, slow: boolean): boolean {
+  /** Refuses a command of an open loop if it is beyond its share, has waited, or would hold up the replies behind it. */
+  #isSurplus({ effect, row }: Command, wait: Wait): boolean {
     const { stats, meter } = this.frontend;
     if (effect === "none" || !this.#pattern.isOpenLoop) return false;
     const nowMs = meter.clock.nowMs();
     // Commands wait for their keys at any load, so that does not show that the overload lasts.
     if (this.#place.isFull || this.#pattern.isBehind(nowMs)) this.#pattern.onRefused(nowMs);
-    else if (!this.#ring.mustWait(effect, key, slow)) return false;
+    else if (wait === "none") return false;
     stats.commandsShed++;
     this.#refuse(SURPLUS, row);
     return true;

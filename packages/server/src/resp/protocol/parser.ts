@@ -32,7 +32,7 @@ const ZERO = 0x30;
 /** No number that is allowed here needs more characters than this, nor does any that Redis could name. */
 const HEADER_CHARS_MAX = 32;
 /** What keeping one argument costs beyond its bytes: a view and its place in the array. */
-const ARGUMENT_COST_BYTES = 128;
+export const ARGUMENT_COST_BYTES = 128;
 
 type HeaderResult = "more" | "done" | "invalid" | "long";
 

@@ -10,6 +10,8 @@ export interface Command extends CommandInfo {
   readonly subcommands: CommandTable<Command> | null;
   /** Sees to it that the slot gets its reply. The arguments' array is lent, the arguments are given. */
   run(session: Session, slot: ReplySlot, args: readonly Bytes[]): void;
+  /** Called when the command has to wait for its key. Does now what later commands on other keys rely on. */
+  readonly onQueued: ((session: Session, args: readonly Bytes[]) => void) | null;
 }
 
 /** What connections share: commands that can be run too. */
@@ -25,6 +27,9 @@ type Optional =
   | "effect"
   | "looksFirst"
   | "looksFirstIf"
+  | "isOneConditional"
+  | "isStateless"
+  | "onQueued"
   | "duringMulti"
   | "carriesValues"
   | "subcommands"
@@ -45,6 +50,9 @@ export function command(parts: CommandParts): Command {
     effect: "none",
     looksFirst: false,
     looksFirstIf: null,
+    isOneConditional: null,
+    isStateless: false,
+    onQueued: null,
     duringMulti: false,
     carriesValues: false,
     subcommands: null,

@@ -3,7 +3,7 @@ import type { Bytes } from "@kvorum/core";
 import type { Denial, Rights } from "../../access/rights.ts";
 import { latin1 } from "./arguments.ts";
 import type { Budget } from "../../admission/budget.ts";
-import type { CommandInfo } from "./command-info.ts";
+import type { Access, Claim, CommandInfo } from "./command-info.ts";
 import { NO_COMMAND_ROW } from "./command-meter.ts";
 import type { CommandTable } from "./command-table.ts";
 import type { RespLimits } from "../../config/limits.ts";
@@ -13,6 +13,9 @@ import type { ServerContext, Session } from "./session.ts";
 
 /** How much of a wrong command is said back. */
 const ECHO_CHARS_MAX = 128;
+
+/** A command with more keys is ordered as if it used all keys. That bounds the time and memory that ordering takes. */
+const CLAIMED_KEYS_MAX = 64;
 
 /** What to do instead of a transaction. */
 export const WITHOUT_MULTI = "use a pipeline without MULTI (redis-py: pipeline(transaction=False))";
@@ -161,12 +164,20 @@ function isKeyAt({ firstKey, lastKey, step }: CommandInfo, index: number): boole
   return (lastKey < 0 || index <= lastKey) && (index - firstKey) % step === 0;
 }
 
-/** It reads before it writes, or goes by the lane of large writes: it may end after what comes later. */
-export function isSlow(found: CommandInfo, args: readonly Bytes[], bulkyBytes: number): boolean {
-  if (found.looksFirst || (found.looksFirstIf !== null && found.looksFirstIf(args))) return true;
-  if (found.effect !== "write") return false;
-  for (const arg of args) if (arg.length >= bulkyBytes) return true;
-  return false;
+/** How the command uses its keys with these arguments. An argument of `bulkyBytes` or more goes by the lane of large writes. */
+export function accessOf(found: CommandInfo, args: readonly Bytes[], bulkyBytes: number): Access {
+  if (found.effect !== "write") return found.effect;
+  for (const arg of args) if (arg.length >= bulkyBytes) return "exclusive";
+  if (found.isOneConditional?.(args) === true) return "conditional";
+  return found.looksFirst || found.looksFirstIf?.(args) === true ? "exclusive" : "overwrite";
+}
+
+/** The keys that the command reads or writes. One key is returned as it is, so that most commands allocate nothing here. */
+export function keysIn(found: CommandInfo, args: readonly Bytes[]): Claim["keys"] {
+  const count = keysOf(found, args.length);
+  if (count === 0 || count > CLAIMED_KEYS_MAX || found.effect === "none") return null;
+  if (count === 1) return args[found.firstKey] ?? null;
+  return args.filter((_, index) => isKeyAt(found, index));
 }
 
 /** Why a command is refused whose client sends more than is answered. */

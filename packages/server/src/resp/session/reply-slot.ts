@@ -39,7 +39,7 @@ import {
   type VerifyHandler,
   type Wanted,
 } from "@kvorum/core";
-import type { Effect } from "./command-info.ts";
+import type { Access, Claim } from "./command-info.ts";
 import { columnOfError } from "./command-meter.ts";
 import type { Page, Parked, Protocol, ReplyValue, ReplyWriter } from "../protocol/reply-writer.ts";
 
@@ -94,6 +94,7 @@ export class ConditionalCall implements ConditionalRequest {
   want: Wanted = "nothing";
   wantReceipt = false;
   timeoutMs = 0;
+  follows: ConditionalRequest | null = null;
 }
 
 export type GetReply = (slot: ReplySlot, result: GetResult) => void;
@@ -110,6 +111,7 @@ function ignore(): void {
 
 export class ReplySlot
   implements
+    Claim,
     Parked,
     GetHandler,
     PutHandler,
@@ -125,11 +127,9 @@ export class ReplySlot
   #conditionalCall: ConditionalCall | null = null;
   protocol: Protocol = 2;
   done = false;
-  effect: Effect = "none";
-  /** The only key it touches; null when it touches none or several. */
-  key: Bytes | null = null;
-  /** A write that may end after what comes later. */
-  slow = false;
+  access: Access = "none";
+  namespace = 0;
+  keys: Claim["keys"] = null;
   /** How many values its reply may carry; `LIST` for a list. */
   values = 0;
   /** What is charged for reading them, and what they turned out to take, if that is not what is replied. */
@@ -161,9 +161,8 @@ export class ReplySlot
     this.startedMs = startedMs;
     this.protocol = protocol;
     this.done = false;
-    this.effect = "none";
-    this.key = null;
-    this.slow = false;
+    this.access = "none";
+    this.keys = null;
     this.values = 0;
     this.readBytes = 0;
     this.seenBytes = 0;
@@ -174,7 +173,7 @@ export class ReplySlot
   /** Back to the pool; nothing of the request is kept alive. */
   clear(): void {
     this.#owner = null;
-    this.key = null;
+    this.keys = null;
     this.getCall.key = EMPTY_BYTES;
     this.putCall.key = EMPTY_BYTES;
     this.putCall.value = EMPTY_BYTES;
@@ -250,6 +249,8 @@ export class ReplySlot
   }
 
   onConditional(tag: number, result: ConditionalResult): void {
+    // Without this, the requests of a counter that is never idle would keep each other alive in an endless chain.
+    this.conditionalCall.follows = null;
     if (!this.#answers(tag)) return;
     const { code, text } = result;
     if (code === "OK" || code === "CONDITION") this.#onConditional(this, result);

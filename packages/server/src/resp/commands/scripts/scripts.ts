@@ -23,11 +23,15 @@ const NOT_RUN =
   "for others use conditional commands: SET key value IFEQ old, DELEX key IFEQ value, KV.PUT with IFCONTEXT";
 
 export const SCRIPT_COMMANDS: readonly Command[] = [
-  running(
-    "eval",
-    "Run a script of a lock library, given as text",
-    (text, sent) => scriptOf(text, sent) ?? NOT_RUN,
-  ),
+  {
+    ...running(
+      "eval",
+      "Run a script of a lock library, given as text",
+      (text, sent) => scriptOf(text, sent) ?? NOT_RUN,
+    ),
+    // Clients send the text once, and name the script by its digest later in the same pipeline.
+    onQueued: ({ frontend }, args) => void scriptOf(latin1(argument(args, 1)), frontend.sentScripts),
+  },
   running(
     "evalsha",
     "Run a script of a lock library, given by its SHA1",

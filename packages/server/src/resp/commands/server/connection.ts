@@ -24,6 +24,7 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
     flags: ["fast"],
     group,
     summary: "Answer PONG, or the argument",
+    isStateless: true,
     run: ping,
   }),
   command({
@@ -32,6 +33,7 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
     flags: ["loading", "stale", "fast"],
     group,
     summary: "Answer the argument",
+    isStateless: true,
     run: (_session, slot, args) => slot.value(argument(args, 1)),
   }),
   command({

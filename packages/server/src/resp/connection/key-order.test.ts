@@ -1,0 +1,226 @@
+/** Which commands of one connection wait for which, and what waiting commands may cost. */
+import type { ConditionalRequest } from "@kvorum/core";
+import { untilTrue } from "@kvorum/testkit";
+import { describe, expect, test } from "vitest";
+import { digestOf } from "../commands/scripts/known-scripts.ts";
+import { TestClient, bulk, request, startFrontend, type TestFrontend } from "../resp-server.fixture.ts";
+
+const OK = "+OK\r\n";
+
+interface Held extends TestFrontend {
+  readonly client: TestClient;
+}
+
+/** A frontend whose member answers nothing until it is told to, and which has read a pipeline. Turns never end early. */
+async function held(
+  pipeline: string | Buffer,
+  parts: Parameters<typeof startFrontend>[0] = {},
+): Promise<Held> {
+  const frontend = await startFrontend({ nowMs: () => 0, ...parts });
+  frontend.member.answering = "held";
+  const client = await TestClient.connect(frontend.port);
+  const bytes =
+    typeof pipeline === "string" ? Buffer.from(`${pipeline.replaceAll("; ", "\r\n")}\r\n`) : pipeline;
+  client.send(bytes);
+  await untilTrue(() => frontend.server.stats.bytesIn === bytes.length);
+  return { ...frontend, client };
+}
+
+/** Answers all that the member holds, round after round. Returns the keys that it was asked for in each round. */
+function rounds({ member, server }: TestFrontend): string {
+  const all: string[] = [];
+  while (member.held > 0) {
+    all.push(
+      member.asked
+        .splice(0)
+        .map((text) => text.split(" ").at(-1))
+        .join(" "),
+    );
+    for (let left = member.held; left > 0; left--) member.release();
+    server.flush();
+  }
+  return all.join(" | ");
+}
+
+describe("order", () => {
+  test.each([
+    ["reads share a key", "GET a; GET a", "a a"],
+    ["overwrites share a key", "SET a 1; SET a 2 EX 9", "a a"],
+    ["conditional writes share a key", "INCR a; EXPIRE a 9 NX; SET a 1 PX 9 XX; GETDEL a", "a a a a"],
+    [
+      "a SET or EXPIRE without a condition is none of them",
+      "INCR a; EXPIRE a 9; INCR a; SET a 1 EXAT 9",
+      "a | a | a | a",
+    ],
+    ["deletes do not", "DEL a; DEL a", "a | a"],
+    ["nor do different kinds", "SET a 1; INCR a; GET a; SET a 2", "a | a | a | a"],
+    ["other keys go on", "SET a 1; GET a; SET b 1; GET b; GET c", "a b c | a b"],
+    ["no command overtakes a queued one", "SET a 1; GET a; SET a 2; SET a 3", "a | a | a a"],
+    [
+      "a command on several keys waits for those only",
+      "SET a 1; MGET b c; MGET a d; SET d 1; SET e 1",
+      "a b c e | a d | d",
+    ],
+    ["a key that is named twice is no obstacle", "SET a 1; EXISTS a a; SET a 2", "a | a a | a"],
+    ["overwrites keep their order behind a queued one", "GET a; MSET a 1 b 1; SET b 2", "a | a b b"],
+    ["a command on all keys waits for queued writes", "GET a; SET a 1; DBSIZE; GET b", "a | a | count b"],
+    ["writes wait for a command on all keys", "DBSIZE; GET a; SET b 1", "count a | b"],
+    ["PING holds up nothing", "SET a 1; GET a; PING; ECHO x; GET b", "a b | a"],
+    [
+      "a command that changes the session waits for queued ones",
+      "SET a 1; GET a; CLIENT SETNAME x; GET b",
+      "a | a b",
+    ],
+  ])("%s: %s", async (_, pipeline, expected) => {
+    expect(rounds(await held(pipeline))).toBe(expected);
+  });
+
+  test("a queued command that sends its keys bit by bit is not overtaken", async () => {
+    const frontend = await held("GET c; MSET a 1 b 1 c 1; SET c 2", { resp: { fanOutMax: 2 } });
+    expect(rounds(frontend)).toBe("c | a b | c | c");
+    expect(frontend.member.valueOf("c")).toBe("2");
+  });
+
+  test("a queued command runs with the session that it was sent in", async () => {
+    const frontend = await held(
+      "GET a; SET a 1; KV.DEFAULTS TIMEOUT 77; MULTI; SET a 2; DISCARD; SET a 3; QUIT",
+    );
+    rounds(frontend);
+    const { timeoutMsDefault } = frontend.member.limits;
+    expect(frontend.member.puts.map(({ timeoutMs }) => timeoutMs)).toEqual([timeoutMsDefault, 77]);
+    expect(await frontend.client.untilEnd()).toMatch(
+      /^\$-1\r\n(\+OK\r\n){3}-ERR 'set' was not run.*\r\n(\+OK\r\n){3}$/,
+    );
+  });
+
+  test("queued commands run although a later one breaks the protocol", async () => {
+    const frontend = await held("SET a 1; GET a; *x");
+    rounds(frontend);
+    expect(await frontend.client.untilEnd()).toBe(
+      `${OK}${bulk("1")}-ERR Protocol error: invalid multibulk length\r\n`,
+    );
+  });
+
+  test("a script is known by its digest while its EVAL is queued", async () => {
+    const script =
+      'if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("unlink", KEYS[1]) end return 0';
+    const pipeline = [
+      request("SET", "a", "me"),
+      request("EVAL", script, "1", "a", "me"),
+      request("EVALSHA", digestOf(script), "1", "b", "me"),
+    ];
+    expect(rounds(await held(Buffer.concat(pipeline)))).toBe("a b | a");
+  });
+
+  test("a conditional write names the latest unanswered one of its key, until it is answered itself", async () => {
+    const { member, server, client } = await held("PING");
+    const requests: ConditionalRequest[] = [];
+    const conditional = member.conditional.bind(member);
+    member.conditional = (asked, handler, tag) => {
+      requests.push(asked);
+      conditional(asked, handler, tag);
+    };
+    const followed = (): number[] =>
+      requests.map(({ follows }) => requests.findIndex((each) => each === follows));
+    client.send("INCR a\r\nINCR b\r\nDECRBY a nonsense\r\nINCR a\r\nINCR a\r\nGET b\r\nINCR b\r\nINCR b\r\n");
+    await untilTrue(() => member.held === 4);
+    expect(followed()).toEqual([-1, -1, 0, 2]);
+    for (const count of [4, 1]) {
+      for (let left = count; left > 0; left--) member.release();
+      server.flush();
+    }
+    expect(followed()).toEqual([-1, -1, -1, -1, -1, 4]);
+  });
+
+  test("a queued write does not begin after a pause that outlasted its timeout", async () => {
+    const frontend = await held("GET a; SET a 1");
+    const { member, server, client } = frontend;
+    // The second read shows that the pause is over, for commands that arrive from now on.
+    for (const lateMs of [60_000, 0]) {
+      member.lateMs = () => lateMs;
+      const { bytesIn } = server.stats;
+      client.send("PING\r\n");
+      await untilTrue(() => server.stats.bytesIn > bytesIn);
+    }
+    expect(rounds(frontend)).toBe("a");
+    expect(await client.until((text) => text.endsWith("PONG\r\n+PONG\r\n"))).toMatch(
+      /^\$-1\r\n-OVERLOADED this member was paused/,
+    );
+  });
+});
+
+describe("bounds", () => {
+  test("queued commands count as in flight, but not as load on the member", async () => {
+    const { server } = await held(new Array<string>(20).fill("DEL a").join("; "), {
+      resp: { inFlightMax: 8 },
+    });
+    expect([server.stats.commands, server.fairShare.underWay]).toEqual([8, 1]);
+  });
+
+  test("queued commands are charged, and are dropped with their connection", async () => {
+    const { server, member, client } = await held(`GET a; SET a ${"x".repeat(10_000)}; GET a`);
+    const { inFlight } = server.budgets;
+    const before = inFlight.bytes;
+    client.socket.resetAndDestroy();
+    await untilTrue(() => server.stats.connections === 0);
+    expect(before - inFlight.bytes).toBeGreaterThan(10_000);
+    member.release();
+    server.flush();
+    expect([member.asked, inFlight.bytes, server.fairShare.underWay]).toEqual([["get a"], 0, 0]);
+  });
+
+  test("when memory for commands is short, a command that must wait holds up its connection", async () => {
+    const frontend = await held("PING");
+    const { inFlight } = frontend.server.budgets;
+    inFlight.bytes += inFlight.bytesMax / 2;
+    frontend.client.send("SET a 1\r\nGET a\r\nGET b\r\n");
+    await untilTrue(() => frontend.member.held > 0);
+    expect(rounds(frontend)).toBe("a | a b");
+  });
+
+  test("replies that are parked behind a queued command do not keep it from beginning", async () => {
+    const text = "x".repeat(2_000);
+    const frontend = await held(`SET a 1; GET a; ECHO ${text}`, { resp: { outputPauseBytes: 1_000 } });
+    expect(rounds(frontend)).toBe("a | a");
+    const expected = `${OK}${bulk("1")}${bulk(text)}`;
+    expect(await frontend.client.until(({ length }) => length >= expected.length)).toBe(expected);
+  });
+
+  test("queued reads do not pile up replies for a client that does not read", async () => {
+    const { member, server, port } = await startFrontend();
+    const value = "x".repeat(1 << 20);
+    member.addSibling("large", value);
+    member.answering = "later";
+    const client = await TestClient.connect(port);
+    client.socket.pause();
+    // The memory member refuses each INCR, which only serves to keep the reads apart.
+    client.send("INCR large\r\nGET large\r\n".repeat(50));
+    const { output } = server.budgets;
+    await untilTrue(() => output.bytes > server.limits.outputPauseBytes && server.fairShare.underWay === 0);
+    let [most, received] = [output.bytes, 0];
+    client.socket.removeAllListeners("data");
+    client.socket.on("data", (chunk: Buffer) => {
+      received += chunk.length;
+      most = Math.max(most, output.bytes);
+    });
+    client.socket.resume();
+    await untilTrue(() => received >= 50 * value.length || client.ended);
+    expect(client.ended).toBe(false);
+    expect(most).toBeLessThan(3 * value.length);
+  });
+
+  test("a queued read that finds no room is refused in time, and the commands behind it go on", async () => {
+    let nowMs = 0;
+    const frontend = await held("SET a 1; GET a; SET a 2", { nowMs: () => nowMs });
+    const { member, server, client } = frontend;
+    server.budgets.reading.bytes += server.budgets.reading.bytesMax;
+    expect(rounds(frontend)).toBe("a");
+    nowMs += member.limits.timeoutMsDefault;
+    server.sweep();
+    server.flush();
+    expect(rounds(frontend)).toBe("a");
+    expect(await client.until((text) => text.endsWith(`ms\r\n${OK}`))).toMatch(
+      /^\+OK\r\n-OVERLOADED values being read/,
+    );
+  });
+});
