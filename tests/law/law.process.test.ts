@@ -1,0 +1,110 @@
+/**
+ * The law's histories on real processes. Redis must pass without any exception, which shows that the reference and the judge ask
+ * for what Redis does. A cluster of kvorum must pass with the documented exceptions.
+ */
+import { connect } from "node:net";
+import { Prng } from "@kvorum/core";
+import { LocalCluster, orHang, until } from "@kvorum/testkit";
+import { expect, onTestFinished, test } from "vitest";
+import { RedisServer, redisServerVersion } from "../processes/redis-server.fixture.ts";
+import { Planner } from "./plans.fixture.ts";
+import { type History, Player } from "./play.fixture.ts";
+import { LIMITER_TTL, type Limited, counted, limit } from "./recipes.fixture.ts";
+import { SAMPLES, SIBLINGS } from "./samples.fixture.ts";
+import { Line, type Site } from "./site.fixture.ts";
+import { JUDGE, expectNone } from "./virtual-law.fixture.ts";
+
+/** `first`: commands that each connection begins with. */
+function realSite(ports: readonly number[], first: readonly (readonly string[])[]): Site {
+  return {
+    members: ports.length,
+    expiryUs: 20_000,
+    connect(member) {
+      const socket = connect({ port: ports[member - 1] ?? 0, host: "127.0.0.1", noDelay: true });
+      onTestFinished(() => void socket.destroy());
+      const line = new Line((bytes) => socket.write(bytes));
+      socket.setEncoding("latin1").on("data", (text: string) => line.receive(text));
+      line.send([["HELLO", "3"], ...first], () => undefined);
+      return line;
+    },
+    nowUs: () => 1000 * performance.now(),
+    wallMs: () => Date.now(),
+    after: (delayUs, then) => void (delayUs < 1000 ? setImmediate(then) : setTimeout(then, delayUs / 1000)),
+  };
+}
+
+/**
+ * The law holds while a majority answers, and on a starved machine members take each other for absent. So a check that fails is
+ * repeated if members have logged a silence during it, and only then. `silences` counts such lines.
+ */
+async function expectWhileAnswering(silences: () => number, check: () => Promise<void>): Promise<void> {
+  let failure: unknown;
+  await until(
+    () => `this passes, or fails without a silent member: ${String(failure)}`,
+    async () => {
+      const before = silences();
+      try {
+        await check();
+        return true;
+      } catch (error) {
+        if (silences() === before) throw error;
+        failure = error;
+        return false;
+      }
+    },
+  );
+}
+
+async function expectLawful(site: Site, system: "redis" | "kvorum", silences = () => 0): Promise<void> {
+  const members = Array.from({ length: site.members }, (_, index) => index + 1);
+  const isRedis = system === "redis";
+  const samples = SAMPLES.filter(({ isInRedis }) => isInRedis || !isRedis);
+  const planner = new Planner(new Prng(1), {
+    members,
+    spreadUs: 4_000,
+    samples,
+    last: isRedis ? [] : [SIBLINGS],
+  });
+  const plans = [
+    // Five processes take long, and `law.full.test.ts` has all pairs on the same code.
+    ...planner.pairs.filter((_, at) => isRedis || at % 4 === 0).map((pair) => planner.race(pair)),
+    ...Array.from({ length: 100 }, () => planner.crowd()),
+  ];
+  const player = new Player(site);
+  while (plans.length > 0) {
+    const some = plans.splice(0, 128);
+    await expectWhileAnswering(silences, async () => {
+      const played = new Promise<History[]>((done) => player.play(some, 32, done));
+      const histories = await orHang("every command has its reply", played);
+      expectNone(JUDGE.violations(histories, isRedis ? "strict" : "with exceptions"));
+    });
+  }
+  let windows = 0;
+  await expectWhileAnswering(silences, async () => {
+    for (let left = 5; left > 0; left--) {
+      const limited = new Promise<Limited>((done) => limit(site, `limit-${windows++}`, 10, done));
+      expect(await orHang("the limiter has its replies", limited)).toEqual({
+        counts: counted(60),
+        ttl: expect.stringMatching(LIMITER_TTL) as string,
+      });
+    }
+  });
+}
+
+test.runIf(redisServerVersion().startsWith("7."))("Redis keeps the law, without any exception", async () => {
+  const redis = await RedisServer.start();
+  onTestFinished(() => redis.dispose());
+  await expectLawful(realSite([redis.port], []), "redis");
+});
+
+test("five real members keep the law", async () => {
+  const cluster = await LocalCluster.start({ members: 5 });
+  onTestFinished(() => cluster.dispose());
+  const ports = cluster.members.map((member) => cluster.port(member));
+  const silences = (): number =>
+    cluster.members
+      .flatMap((member) => cluster.logOf(member, Infinity).split("\n"))
+      .filter((line) => /(peer|disk|loop)-(suspect|speaks|stalled|resumed)/.test(line)).length;
+  // A busy machine must not turn into timeouts.
+  await expectLawful(realSite(ports, [["KV.DEFAULTS", "TIMEOUT", "60000"]]), "kvorum", silences);
+});

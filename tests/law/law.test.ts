@@ -1,0 +1,105 @@
+/**
+ * The law: while a majority answers, Redis commands on a key make no siblings, and their effects are linearizable
+ * (docs/guarantees.md). This is the short check; `law.full.test.ts` has all pairs, and several kinds of clusters.
+ */
+import { describe, expect, test } from "vitest";
+import type { Operation } from "./play.fixture.ts";
+import { KEY_COMMANDS, SAMPLES, SIBLINGS, type Sample, sample } from "./samples.fixture.ts";
+import { JUDGE, expectNone, violationsOf } from "./virtual-law.fixture.ts";
+
+test("every command on keys has a sample", () => {
+  const lacking = KEY_COMMANDS.filter((command) => !SAMPLES.some((each) => each.command === command));
+  expect(
+    lacking.map(({ name }) => name),
+    "add a call of each to tests/law/samples.fixture.ts",
+  ).toEqual([]);
+});
+
+test("every write beside each kind of write, at two members at once", () => {
+  const kinds = ["SET $key $value", "DEL $key", "EXPIRE $key $s", "INCR $key"].map(named);
+  const violations = violationsOf({ seed: 1, skewMs: 50 }, (planner) =>
+    SAMPLES.filter(({ isWrite }) => isWrite).flatMap((write) =>
+      kinds.map((kind) => planner.race([write, kind])),
+    ),
+  );
+  expectNone(violations);
+});
+
+test("INCR beside EXPIRE, APPEND beside DEL, and INCR beside SET", () => {
+  const pairs = [
+    ["INCR $key", "EXPIRE $key $s"],
+    ["APPEND $key 1", "DEL $key"],
+    ["INCR $key", "SET $key $value"],
+  ];
+  const violations = violationsOf({ seed: 2, skewMs: 50 }, (planner) =>
+    pairs.flatMap((pair) =>
+      Array.from({ length: 15 }, () => planner.race(pair.map(named), [sample("SET $key 1")])),
+    ),
+  );
+  expectNone(violations);
+});
+
+function named(text: string): Sample {
+  return SAMPLES.find(({ words }) => words.join(" ") === text) ?? sample(text);
+}
+
+describe("the judge", () => {
+  /** Each line is `from-to command -> reply`, after `SET k 1`. Lines with the same `from` and a `|` are one pipeline. */
+  function isLawful(lines: readonly string[], manner?: "strict"): boolean {
+    const operations = ['0-1 SET $key 1 -> "OK"', ...lines].map((line, index): Operation => {
+      const [, pipe, from, to, text = "", reply = ""] = /^(\|?)(\d+)-(\d+) (.*) -> (.*)$/.exec(line) ?? [];
+      const call = { sample: text === "siblings" ? SIBLINGS : named(text), number: 7 };
+      const batch = pipe === "" ? index : -1;
+      return { call, member: 1, batch, invokedUs: Number(from), endedUs: Number(to), reply };
+    });
+    return JUDGE.violations([{ key: "k", operations }], manner).length === 0;
+  }
+
+  const INCR_BESIDE_SET = ["2-5 INCR $key -> 2", '2-5 SET $key $value -> "OK"'];
+  const EXTEND = "EVALSHA $extend 1 $key 5 10000000000 0";
+  const SLOW_SET = '2-9 SET $key $value -> "OK"';
+
+  test("accepts either order of commands that overlap", () => {
+    expect(isLawful([...INCR_BESIDE_SET, '6-7 GET $key -> "700"'])).toBe(true);
+    expect(isLawful(["2-5 INCR $key -> 701", '2-5 SET $key $value -> "OK"', '6-7 GET $key -> "701"'])).toBe(
+      true,
+    );
+  });
+
+  test.each([
+    ["a lost write", [...INCR_BESIDE_SET, '6-7 GET $key -> "2"']],
+    ["siblings", [...INCR_BESIDE_SET, '6-7 siblings -> {"siblings":["2","700"],"tombstones":0}']],
+    ["a lost increment", ["2-5 INCR $key -> 2", "2-5 INCR $key -> 2"]],
+    ["a lost time to live", ["2-5 INCR $key -> 2", "2-5 EXPIRE $key $s -> 1", "6-7 PTTL $key -> -1"]],
+    ["a lost delete", ["2-5 APPEND $key 1 -> 2", "2-5 DEL $key -> 1", '6-7 GET $key -> "11"']],
+    ["an error, also where the answer is excused", ["2-5 INCR $key -> 2", "2-5 DEL $key -> error: CONFLICT"]],
+    ["a wrong answer of DEL that overlaps no write", ['2-5 GET $key -> "1"', "2-5 DEL $key -> 0"]],
+    [
+      "a stale read during a later write",
+      ["2-3 INCR $key -> 2", "4-9 INCR $key -> 3", '5-6 GET $key -> "1"'],
+    ],
+    ["a pipeline out of order", ["|2-5 INCR $key -> 3", "|2-5 INCR $key -> 2"]],
+    [
+      "a serial read that goes back",
+      [SLOW_SET, '3-4 KV.GET $key SERIAL -> ["700"]', '5-6 KV.GET $key SERIAL -> ["1"]'],
+    ],
+  ])("refuses %s", (_, lines) => {
+    expect(isLawful(lines)).toBe(false);
+  });
+
+  test.each([
+    ["two deletes that both answer 1", ["2-5 DEL $key -> 1", "2-5 DEL $key -> 1"]],
+    ["plain reads that go back during a write", [SLOW_SET, '3-4 GET $key -> "700"', '5-6 GET $key -> "1"']],
+    [
+      "a script that misses a new time to live",
+      [
+        '2-3 SET $key 5 EX 200000 -> "OK"',
+        `4-7 ${EXTEND} -> 1`,
+        "4-7 EXPIRE $key $s -> 1",
+        "8-9 PTTL $key -> 102",
+      ],
+    ],
+  ])("excuses %s, unless it is strict", (_, lines) => {
+    expect([isLawful(lines), isLawful(lines, "strict")]).toEqual([true, false]);
+  });
+});

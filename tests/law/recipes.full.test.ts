@@ -1,0 +1,121 @@
+/** Common uses of Redis in virtual time: their results, and what they cost in fsyncs. */
+import { describe, expect, test } from "vitest";
+import { crash, lag, stutter } from "./disturbances.fixture.ts";
+import { LIMITER_TTL, byCount, counted, limit, type Limited } from "./recipes.fixture.ts";
+import { VirtualSite } from "./virtual-site.fixture.ts";
+
+const OK = "+OK\r\n";
+const NIL = "_\r\n";
+
+test.each(["siblings", "lww"] as const)(
+  "a rate limiter with six clients is exact and expires (%s)",
+  (policy) => {
+    const site = new VirtualSite({ seed: 1, skewMs: 50, policy });
+    for (let window = 0; window < 10; window++) {
+      const limited = site.run<Limited>((done) => limit(site, `limit-${window}`, 6, done));
+      expect(limited).toEqual({ counts: counted(36), ttl: expect.stringMatching(LIMITER_TTL) as string });
+    }
+  },
+);
+
+test.each([
+  ["a member stutters", stutter],
+  ["a member crashes", crash],
+  ["links are uneven", lag],
+])("pipelines of four clients count each counter exactly and in their order, while %s", (_, disturb) => {
+  const site = new VirtualSite({ seed: 1, skewMs: 50 });
+  const lines = [1, 2, 3, 4].map((member) => site.connect(member));
+  disturb(site);
+  for (let round = 0; round < 40; round++) {
+    const pipeline = Array.from({ length: 5 }, () => ["INCR", `counter-${round}`]);
+    const replies = lines.map((): string[] => []);
+    site.run<void>((done) => {
+      // Later pipelines arrive while the earlier ones of their connection are being decided.
+      for (const delayUs of [0, 1_000, 3_000, 10_000, 30_000])
+        for (const [at, line] of lines.entries())
+          site.after(delayUs, () =>
+            line.send(pipeline, (reply) => {
+              replies[at]?.push(reply);
+              if (replies.flat().length === 100) done();
+            }),
+          );
+    });
+    expect(replies.flat().toSorted(byCount)).toEqual(counted(100));
+    expect(replies).toEqual(replies.map((own) => own.toSorted(byCount)));
+  }
+});
+
+describe("two regions", () => {
+  const choices = { seed: 1, members: 6, regions: 2, skewMs: 50 };
+
+  test.each([
+    ["INCR k; EXPIRE k 600; PERSIST k", [":1\r\n", ":1\r\n", ":1\r\n"]],
+    ["SET k me NX; GET k", [OK, "$2\r\nme\r\n"]],
+    ["SET k me NX; DEL k; GET k; SET k me NX", [OK, ":1\r\n", NIL, OK]],
+    ["SET k 10; INCR k", [OK, ":11\r\n"]],
+  ])("a client sees its own writes at every member: %s", (text, replies) => {
+    const site = new VirtualSite(choices);
+    for (const member of site.world.ids) {
+      const line = site.connect(member);
+      const commands = text.split("; ").map((command) => command.replace(" k", ` k${member}`).split(" "));
+      expect([member, commands.flatMap((words) => site.ask(line, [words]))]).toEqual([member, replies]);
+    }
+  });
+
+  test.each([
+    [1, 4],
+    [4, 1],
+  ])(
+    "a session that member %d deletes stays deleted, though member %d extends it 10 ms later",
+    (near, far) => {
+      const site = new VirtualSite(choices);
+      const [deleting, extending] = [site.connect(near), site.connect(far)];
+      const forAll = (name: string, ...rest: string[]): string[][] =>
+        Array.from({ length: 10 }, (_, index) => [name, `session-${index}`, ...rest]);
+      site.ask(deleting, forAll("SET", "old", "EX", "600"));
+      site.world.pass(500);
+      deleting.send(forAll("DEL"), () => undefined);
+      site.world.pass(10);
+      expect(site.ask(extending, forAll("EXPIRE", "600"))).toEqual(new Array(10).fill(":1\r\n"));
+      site.world.pass(500);
+      for (const line of [deleting, extending])
+        expect(site.ask(line, forAll("GET"))).toEqual(new Array(10).fill(NIL));
+    },
+  );
+});
+
+describe("one pipeline", () => {
+  /** The replies, and the most fsyncs that they took at any member. */
+  function cost(
+    member: number,
+    commands: readonly (readonly string[])[],
+  ): { replies: string[]; syncs: number } {
+    const site = new VirtualSite({ seed: 1, members: 3 });
+    const syncsOf = (id: number): number => site.world.member(id).process?.api?.status().storage.syncs ?? NaN;
+    const before = site.world.ids.map(syncsOf);
+    const replies = site.ask(site.connect(member), commands);
+    return { replies, syncs: Math.max(...site.world.ids.map((id, at) => syncsOf(id) - (before[at] ?? NaN))) };
+  }
+
+  test("300 pairs of SET and PEXPIRE share their fsyncs", () => {
+    const pairs = Array.from({ length: 300 }, (_, index) => [
+      ["SET", `key-${index}`, "value"],
+      ["PEXPIRE", `key-${index}`, "600000"],
+    ]);
+    const { replies, syncs } = cost(1, pairs.flat());
+    expect(replies).toEqual(pairs.flatMap(() => [OK, ":1\r\n"]));
+    expect(syncs).toBeLessThanOrEqual(6);
+  });
+
+  test.each([1, 2, 3])(
+    "1,000 INCR of one key at member %d share their rounds, and count in order",
+    (member) => {
+      const { replies, syncs } = cost(
+        member,
+        Array.from({ length: 1_000 }, () => ["INCR", "counter"]),
+      );
+      expect(replies).toEqual(counted(1_000));
+      expect(syncs).toBeLessThanOrEqual(20);
+    },
+  );
+});

@@ -1,0 +1,243 @@
+/** The real command layer (parser, connections, commands) on each member of a simulated cluster, in virtual time. */
+import { EventEmitter } from "node:events";
+import type { Socket } from "node:net";
+import * as core from "@kvorum/core";
+import { hostStatus } from "../../packages/server/src/observability/host-status.ts";
+import { RespServer } from "../../packages/server/src/resp/server.ts";
+import { composeWith } from "../../packages/sim/src/world/compose.ts";
+import type { CoreCode } from "../../packages/sim/src/world/core-code.ts";
+import { between } from "../../packages/sim/src/world/draws.ts";
+import { CLOCK_SPREAD_MS, type WorldOptions, drawOptions } from "../../packages/sim/src/world/options.ts";
+import type { Compose } from "../../packages/sim/src/world/sim-member.ts";
+import { World } from "../../packages/sim/src/world/world.ts";
+import { Line, type Site } from "./site.fixture.ts";
+
+export interface VirtualChoices {
+  /** Decides the delays of messages and disks, and the clocks. */
+  readonly seed: number;
+  /** Of all regions together; 5 unless given, so that some members are no replica of a key. */
+  readonly members?: number;
+  /** They are 40 ms apart. */
+  readonly regions?: number;
+  readonly policy?: core.ConflictPolicy;
+  /** The mean delay of a message, and the mean time of an fsync. */
+  readonly delayUs?: number;
+  readonly syncUs?: number;
+  /** Each clock is off by up to this. */
+  readonly skewMs?: number;
+  /** Core with a planted bug, instead of the real one. */
+  readonly code?: CoreCode;
+}
+
+/** If no client gets a reply for this long, in virtual time, a command hangs. */
+const HANG_US = 30_000_000;
+
+/** The server's end of a connection. It is never full, and hands over what was sent while it was paused when it resumes. */
+class VirtualSocket extends EventEmitter {
+  readonly #site: VirtualSite;
+  readonly #member: number;
+  readonly #unread: Buffer[] = [];
+  #isPaused = false;
+  #unsent = "";
+  readonly line = new Line((bytes) => {
+    this.#unread.push(bytes);
+    this.#read();
+  });
+
+  constructor(site: VirtualSite, member: number) {
+    super();
+    this.#site = site;
+    this.#member = member;
+  }
+
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    this.#isPaused = false;
+    this.#read();
+  }
+
+  cork(): void {
+    // Writes are not collected.
+  }
+
+  uncork(): void {
+    // See `cork`.
+  }
+
+  write(bytes: Uint8Array, written: () => void): boolean {
+    // Events of one instant happen in any order, so the bytes are kept in order here.
+    this.#unsent += Buffer.from(bytes).toString("latin1");
+    this.#site.inProcess(this.#member, written);
+    this.#site.after(1, () => {
+      const text = this.#unsent;
+      this.#unsent = "";
+      this.line.receive(text);
+    });
+    return true;
+  }
+
+  #read(): void {
+    this.#site.inProcess(this.#member, () => {
+      while (!this.#isPaused && this.#unread.length > 0) this.emit("data", this.#unread.shift());
+    });
+  }
+}
+
+export class VirtualSite implements Site {
+  readonly world: World;
+  readonly members: number;
+  readonly expiryUs: number;
+  readonly #servers = new Map<number, RespServer>();
+  readonly #doors = new Map<number, (socket: Socket) => void>();
+
+  /** Returns when the cluster has formed. */
+  constructor(choices: VirtualChoices) {
+    const random = new core.Prng(choices.seed);
+    const options = optionsOf(choices, random);
+    const compose = composeWith(choices.code ?? core, options);
+    const withServer: Compose = (id, ports, onReady) => {
+      const process = compose(id, ports, onReady);
+      return {
+        get member() {
+          return process.member;
+        },
+        onAlarm: () => process.onAlarm(),
+        onTurnEnd: () => {
+          process.onTurnEnd();
+          this.#servers.get(id)?.flush();
+          // Commands that were resumed have opened frames, and the simulator sends all frames now.
+          process.onTurnEnd();
+        },
+      };
+    };
+    this.members = options.members;
+    this.expiryUs = (2 * (choices.skewMs ?? 0) + 10) * 1000;
+    this.world = new World(options, random, withServer, null);
+    this.world.boot();
+    if (!this.world.passUntil(60_000, () => this.world.isWhole(this.world.ids)))
+      throw new Error("the cluster does not form");
+    for (const id of this.world.ids) this.#serve(id);
+  }
+
+  connect(member: number): Line {
+    const socket = new VirtualSocket(this, member);
+    this.#doors.get(member)?.(socket as unknown as Socket);
+    socket.line.send([["HELLO", "3"]], () => undefined);
+    return socket.line;
+  }
+
+  nowUs(): number {
+    return this.world.scheduler.nowUs;
+  }
+
+  wallMs(): number {
+    return this.world.member(1).clock.wallMs();
+  }
+
+  after(delayUs: number, then: () => void): void {
+    this.world.scheduler.after(delayUs, { onDue: then }, 0);
+  }
+
+  /** Runs something inside a member's process: soon, or when a paused process goes on. A turn of that process ends after it. */
+  inProcess(member: number, run: () => void): void {
+    const target = {
+      onDue: (): void => {
+        if (this.world.member(member).process?.admits(target, 0) === true) run();
+      },
+    };
+    this.world.scheduler.after(0, target, 0);
+  }
+
+  /** Lets virtual time pass until `start` has called `done`, and returns what it was given. */
+  run<Result>(start: (done: (result: Result) => void) => void): Result {
+    const results: Result[] = [];
+    start((result) => results.push(result));
+    const isMet = (): boolean => results.length > 0;
+    while (!isMet()) {
+      const before = this.#bytesOut;
+      this.world.scheduler.run(this.nowUs() + HANG_US, { isMet });
+      if (!isMet() && this.#bytesOut === before) throw new Error("a command was never answered");
+    }
+    return results[0] as Result;
+  }
+
+  /** Sends a pipeline, and returns its replies. */
+  ask(line: Line, commands: readonly (readonly string[])[]): string[] {
+    const replies: string[] = [];
+    return this.run((done) =>
+      line.send(commands, (reply) => {
+        if (replies.push(reply) === commands.length) done(replies);
+      }),
+    );
+  }
+
+  get #bytesOut(): number {
+    return [...this.#servers.values()].reduce((sum, { stats }) => sum + stats.bytesOut, 0);
+  }
+
+  #serve(id: number): void {
+    const { process } = this.world.member(id);
+    const member = process?.api ?? null;
+    if (process === null || member === null) throw new Error(`member ${id} does not run`);
+    const sized = { bytes: 1, totalBytes: 2 };
+    const nowMs = (): number => this.nowUs() / 1000;
+    const server = new RespServer({
+      member,
+      events: process,
+      turn: { arm: () => void process.admits({ onDue: () => undefined }, 0) },
+      host: () =>
+        hostStatus({ release: "0.0.0", disk: sized, data: sized, loop: { stalls: 0 }, insecure: true }),
+      space: {
+        compactAll: () => undefined,
+        status: { state: "none", bytesBefore: 0, bytesAfter: 0, error: "" },
+      },
+      slowRequestMs: 0,
+      allowFlush: false,
+      nowMs,
+      // Commands take no virtual time, so the event loop is always idle.
+      idleMs: nowMs,
+      door: (onClient) => {
+        this.#doors.set(id, onClient);
+        return { accept: () => undefined, close: () => undefined };
+      },
+    });
+    this.#servers.set(id, server);
+  }
+}
+
+/** A cluster with the limits of production, and without faults. */
+function optionsOf(choices: VirtualChoices, random: core.Prng): WorldOptions {
+  const {
+    seed,
+    members = 5,
+    regions = 1,
+    policy = "siblings",
+    delayUs = 300,
+    syncUs = 500,
+    skewMs = 0,
+  } = choices;
+  core.assert(skewMs <= CLOCK_SPREAD_MS, "members bear the skew");
+  const drawn = drawOptions(seed, random);
+  return {
+    ...drawn,
+    policy,
+    members,
+    regions,
+    replicas: Math.min(3, members / regions),
+    partitions: 16,
+    limits: core.DEFAULT_LIMITS,
+    segmentBytes: 1024 * 1024,
+    sharedHost: false,
+    machines: Array.from({ length: members }, () => ({
+      clockOffsetMs: between(random, -skewMs, skewMs),
+      clockDriftPpm: 0,
+    })),
+    network: { ...drawn.network, delayUsMin: 20, delayUsMean: delayUs, lingerOneIn: 0, farUs: 40_000 },
+    disk: { writeUs: 20, syncUs, readUs: 20 },
+    turnUsMax: 50,
+    faults: [],
+  };
+}
