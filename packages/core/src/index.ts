@@ -95,14 +95,8 @@ export type { MemberChange } from "./topology/member-change.ts";
 export { bootMember, type BootParts, type BootHandler } from "./member/boot.ts";
 export { Member } from "./member/member.ts";
 export type { Doubt, MemberParts } from "./member/parts.ts";
-export type {
-  ChangeKind,
-  ConditionKind,
-  ConflictCursor,
-  ExpiryRule,
-  FallbackUse,
-  Wanted,
-} from "./wire/messages.ts";
+export type { ChangeKind, ConditionKind, ExpiryRule, Wanted } from "./wire/conditional.ts";
+export type { ConflictCursor, FallbackUse } from "./wire/messages.ts";
 export type {
   ConditionalRequest,
   ConditionalResult,

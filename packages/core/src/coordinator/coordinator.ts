@@ -17,13 +17,8 @@ import { decodeConflict } from "../storage/conflict-row.ts";
 import { isRecordKey, isSoundRecordKey, recordKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import { encodeConflictsPage } from "../wire/encode-conflicts.ts";
 import { encodeCounted } from "../wire/encode.ts";
-import {
-  ANY_REPLICA,
-  type Asking,
-  type ConflictQuery,
-  type ConflictRow,
-  type ForwardedConditional,
-} from "../wire/messages.ts";
+import type { Asking, ForwardedConditional } from "../wire/conditional.ts";
+import { ANY_REPLICA, type ConflictQuery, type ConflictRow } from "../wire/messages.ts";
 import type { ConditionalRequest, ConditionalHandler } from "./request/conditional.ts";
 import { Conditionals } from "./cas/conditionals.ts";
 import type { ConflictsRequest, ConflictsHandler } from "./request/conflicts.ts";

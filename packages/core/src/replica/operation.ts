@@ -11,13 +11,9 @@ import type { Timers } from "../control/timers.ts";
 import type { MemberId } from "../model/member.ts";
 import { HLC_TICKS, type HybridClock } from "../version/hlc.ts";
 import type { Ballot } from "../paxos/ballot.ts";
-import type {
-  ConditionalOutcome,
-  ConflictCursor,
-  ConflictRow,
-  PreparedReply,
-  RemoteReceipt,
-} from "../wire/messages.ts";
+import type { ConditionalOutcome } from "../wire/conditional.ts";
+import type { ConflictCursor, ConflictRow, PreparedReply } from "../wire/messages.ts";
+import type { RemoteReceipt } from "../wire/receipt.ts";
 
 /** What an operation of any kind needs. */
 export interface OperationParts {

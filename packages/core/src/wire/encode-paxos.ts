@@ -20,21 +20,23 @@ import {
   PREPARED_SAME,
 } from "./message-flags.ts";
 import {
-  ACCEPT,
-  ACCEPTED,
   type Asking,
   CHANGES,
-  CONDITIONAL,
-  CONDITIONAL_DONE,
   CONDITIONS,
   type ConditionalOutcome,
   EXPIRY_RULES,
   type ForwardedConditional,
+  STANDINGS,
+  WANTED,
+} from "./conditional.ts";
+import {
+  ACCEPT,
+  ACCEPTED,
+  CONDITIONAL,
+  CONDITIONAL_DONE,
   PREPARE,
   PREPARED,
   type PreparedReply,
-  STANDINGS,
-  WANTED,
 } from "./messages.ts";
 
 /** Id u32, deadline u64, ballot, storage key (u16 length), head (u32 length). */

@@ -39,7 +39,6 @@ import {
   READ_REPLY,
   REPLICATE,
   REPLICATED,
-  type RemoteReceipt,
   SCAN,
   SCANNED,
   WRITE,
@@ -49,6 +48,7 @@ import {
   WRITE_WANT_RECEIPT,
   WRITTEN,
 } from "./messages.ts";
+import type { RemoteReceipt } from "./receipt.ts";
 
 /** Id u32, deadline u64, flags u8, storage key (u16 length), record (u32 length). */
 export function encodeReplicate(

@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { OUTCOMES } from "../base/outcome.ts";
 import { hex } from "../base/utf8.ts";
-import { CHANGES, CONDITIONS, EXPIRY_RULES, WANTED } from "./messages.ts";
+import { CHANGES, CONDITIONS, EXPIRY_RULES, WANTED } from "./conditional.ts";
 import { payloadSamples, treeReplies } from "./payloads.fixture.ts";
 import { encodePlain, frameOf, type PlainMessage, TestWriter } from "./wire.fixture.ts";
 

@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { hex } from "../base/utf8.ts";
 import { OUTCOMES, type OutcomeCode } from "../base/outcome.ts";
-import { CHANGES, CONDITIONS, EXPIRY_RULES, STANDINGS, WANTED } from "./messages.ts";
+import { CHANGES, CONDITIONS, EXPIRY_RULES, STANDINGS, WANTED } from "./conditional.ts";
 import type { PlainMessage } from "./wire.fixture.ts";
 
 const u8 = fc.integer({ min: 0, max: 0xff });

@@ -13,20 +13,16 @@ import {
   DONE_HAS_RECEIPT,
   PREPARED_SAME,
 } from "./message-flags.ts";
+import { CHANGES, CONDITIONS, EXPIRY_RULES, STANDINGS, WANTED } from "./conditional.ts";
 import {
   ACCEPT,
   ACCEPTED,
   ACCEPT_REPAIRS,
-  CHANGES,
   CONDITIONAL,
   CONDITIONAL_DONE,
-  CONDITIONS,
-  EXPIRY_RULES,
   type MessageHandler,
   PREPARE,
   PREPARED,
-  STANDINGS,
-  WANTED,
 } from "./messages.ts";
 import { readReceipt } from "./receipt.ts";
 

@@ -1,6 +1,20 @@
 /** A receipt and lists of numbers, as they stand in messages. */
 import type { ByteReader } from "../base/byte-reader.ts";
-import type { RemoteReceipt } from "./messages.ts";
+import type { Bytes } from "../base/bytes.ts";
+import type { MemberId } from "../model/member.ts";
+import type { Dot } from "../version/dot.ts";
+
+/** What a coordinator's acknowledgement achieved, for the member that forwarded the write. */
+export interface RemoteReceipt {
+  readonly dot: Dot;
+  readonly w: number;
+  readonly fsynced: number;
+  /** At most 255 of each. */
+  readonly replicas: readonly MemberId[];
+  readonly fallbacks: readonly MemberId[];
+  /** The context token for the client, latin1. */
+  readonly token: Bytes;
+}
 
 /** As `putReceipt` writes it. */
 export function readReceipt(reader: ByteReader): RemoteReceipt {

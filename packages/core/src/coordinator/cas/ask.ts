@@ -21,7 +21,7 @@ import { laneFor } from "../../replica/peers.ts";
 import { WATCH_AFTER_MS } from "../../replica/probes.ts";
 import { sameRecord } from "../../version/reconcile.ts";
 import { encodeConditional } from "../../wire/encode-paxos.ts";
-import type { Asking, ConditionalOutcome } from "../../wire/messages.ts";
+import type { Asking, ConditionalOutcome } from "../../wire/conditional.ts";
 import { type CoordinatorParts, CoordinatorOperation } from "../operation/coordination.ts";
 import { STALLED } from "../operation/request-checks.ts";
 import { GetOperation } from "../read/get-operation.ts";

@@ -6,7 +6,7 @@ import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
 import { xxh3Hex } from "../../base/xxh3.ts";
 import type { Limits } from "../../config/limits.ts";
 import type { Version, VersionKind } from "../../version/dot.ts";
-import type { ForwardedConditional } from "../../wire/messages.ts";
+import type { ForwardedConditional } from "../../wire/conditional.ts";
 
 export interface Refused {
   readonly code: OutcomeCode;

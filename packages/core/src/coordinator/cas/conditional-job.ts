@@ -11,7 +11,7 @@ import { ReplyPath } from "../../replica/reply-path.ts";
 import type { Version } from "../../version/dot.ts";
 import type { TokenScope } from "../../version/context-token.ts";
 import { encodeConditionalDone } from "../../wire/encode-paxos.ts";
-import type { Asking, ConditionalOutcome } from "../../wire/messages.ts";
+import type { Asking, ConditionalOutcome } from "../../wire/conditional.ts";
 import type { ConditionalRequest, ConditionalHandler } from "../request/conditional.ts";
 import { type CoordinatorParts, countFailure } from "../operation/coordination.ts";
 import { liveVersionOf, readToken, shownVersions } from "../read/read-answer.ts";

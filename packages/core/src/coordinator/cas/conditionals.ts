@@ -9,7 +9,7 @@ import type { MemberId } from "../../model/member.ts";
 import { type NamespaceId, SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import { decodeToken } from "../../version/context-token.ts";
 import { isRecord, latestClock } from "../../version/record.ts";
-import type { Asking, ForwardedConditional } from "../../wire/messages.ts";
+import type { Asking, ForwardedConditional } from "../../wire/conditional.ts";
 import type { CoordinatorParts } from "../operation/coordination.ts";
 import { NO_REPLICAS, type Refusal, type RequestChecks } from "../operation/request-checks.ts";
 import type { ConditionalRequest, ConditionalHandler } from "../request/conditional.ts";

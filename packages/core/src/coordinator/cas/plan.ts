@@ -8,7 +8,7 @@ import { type Outcome, Outcomes } from "../../paxos/outcomes.ts";
 import { casDot } from "../../version/cas-actor.ts";
 import { mergeRecords } from "../../version/reconcile.ts";
 import { seenOf, seenWith } from "../../version/seen-context.ts";
-import type { Standing } from "../../wire/messages.ts";
+import type { Standing } from "../../wire/conditional.ts";
 import type { CoordinatorParts } from "../operation/coordination.ts";
 import type { Written } from "../write/build-record.ts";
 import type { Replication } from "../write/replication.ts";

@@ -15,7 +15,7 @@ import { HLC_TICKS } from "../../version/hlc.ts";
 import { liveWinnerOf, rankedVersions } from "../../version/last-writer.ts";
 import { contextOf, isLiveVersion, latestClock, newestLive, versionsOf } from "../../version/record.ts";
 import { isAsSeen } from "../../version/seen-context.ts";
-import type { ForwardedConditional } from "../../wire/messages.ts";
+import type { ForwardedConditional } from "../../wire/conditional.ts";
 import { type Written, writeOver } from "../write/build-record.ts";
 import { type NextValue, changeOf, conditionHolds, needsOneValue } from "./conditional-change.ts";
 

@@ -1,7 +1,7 @@
 /** Request and result of a conditional write or serial read. */
 import type { Bytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
-import type { ForwardedConditional } from "../../wire/messages.ts";
+import type { ForwardedConditional } from "../../wire/conditional.ts";
 import type { GetResult, Receipt } from "./request.ts";
 
 /**

@@ -23,7 +23,7 @@ import { HLC_TICKS } from "../../version/hlc.ts";
 import { hasLive, latestClock } from "../../version/record.ts";
 import { mergeRecords } from "../../version/reconcile.ts";
 import { type SeenContext, knowsSeen, seenMaxClock } from "../../version/seen-context.ts";
-import type { RemoteReceipt } from "../../wire/messages.ts";
+import type { RemoteReceipt } from "../../wire/receipt.ts";
 import type { CoordinatorParts } from "../operation/coordination.ts";
 import { GetOperation } from "../read/get-operation.ts";
 import type { GetHandler, GetResult, PutRequest } from "../request/request.ts";

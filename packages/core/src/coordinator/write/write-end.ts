@@ -4,7 +4,7 @@ import { latin1Encode } from "../../base/utf8.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
 import { encodeToken } from "../../version/context-token.ts";
-import type { RemoteReceipt } from "../../wire/messages.ts";
+import type { RemoteReceipt } from "../../wire/receipt.ts";
 import type { Written } from "./build-record.ts";
 import type { CoordinatorParts } from "../operation/coordination.ts";
 import type { Replication } from "./replication.ts";

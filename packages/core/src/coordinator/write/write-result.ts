@@ -7,7 +7,7 @@ import { EACH_QUORUM } from "../../quorum/needed.ts";
 import { regionsWith } from "../../ring/regions.ts";
 import { ReplyPath } from "../../replica/reply-path.ts";
 import { encodeWritten } from "../../wire/encode.ts";
-import type { RemoteReceipt } from "../../wire/messages.ts";
+import type { RemoteReceipt } from "../../wire/receipt.ts";
 import { type CoordinatorParts, countFailure } from "../operation/coordination.ts";
 import type { PutRequest, PutHandler, Receipt } from "../request/request.ts";
 import type { WriteEnd, WriteHandler } from "./write-end.ts";
