@@ -186,18 +186,22 @@ export class Probes {
     peer.answeredSinceMs = peer.timedMs;
     const isLate = peer.slowUntilMs === Infinity;
     const tookMs = timers.nowMs() - peer.timedMs;
-    const isOutlier = (isLate || tookMs > peer.smoothedMs + MARGIN_MS_MIN) && !this.#isAnotherSlow(peer);
+    const isOutlier = (isLate || tookMs > peer.smoothedMs + MARGIN_MS_MIN) && this.#areOthersPrompt(peer);
     if (!(isLate && isOutlier)) peer.addRoundTrip(tookMs, !isOutlier);
     if (isLate) peer.slowUntilMs = timers.nowMs() + SLOW_MS;
   }
 
   /**
    * Load or a longer route delays several peers, and then more time must be allowed. A peer that is delayed alone must not earn
-   * more time, however long that lasts.
+   * more time, however long that lasts. Only recent answers of others show that: a member may probe nobody but one proposer.
    */
-  #isAnotherSlow(peer: ProbedPeer): boolean {
+  #areOthersPrompt(peer: ProbedPeer): boolean {
     const nowMs = this.#parts.timers.nowMs();
-    return [...this.#peers.values()].some((other) => other !== peer && nowMs < other.slowUntilMs);
+    const others = [...this.#peers.values()].filter((other) => other !== peer);
+    return (
+      others.every((other) => other.slowUntilMs <= nowMs) &&
+      others.some((other) => nowMs - other.answeredSinceMs < SLOW_MS)
+    );
   }
 
   /** Null: the link is closed or full. */

@@ -39,7 +39,7 @@ testPlanted([
   },
   {
     bug: "a peer that keeps pausing is allowed ever more time",
-    patches: [patch("replica/probes.js", "!this.#isAnotherSlow(peer)", "false")],
+    patches: [patch("replica/probes.js", "this.#areOthersPrompt(peer)", "false")],
     run: felt("restarted"),
   },
 ]);
