@@ -28,12 +28,15 @@ export function patched(patch: Patch): string {
   return applyPatch(readFileSync(join(shipped, patch.file), "utf8"), patch);
 }
 
+function isNeededToRun(path: string): boolean {
+  return !/\.(map|d\.ts|tsbuildinfo)$/.test(path);
+}
+
 export async function loadPatchedCore(patches: readonly Patch[]): Promise<CoreCode> {
   const folder = mkdtempSync(join(tmpdir(), "kvorum-mutant-"));
   try {
     writeFileSync(join(folder, "package.json"), '{ "type": "module" }');
-    const filter = (path: string): boolean => !/\.(map|d\.ts|tsbuildinfo)$/.test(path);
-    cpSync(shipped, join(folder, "dist"), { recursive: true, filter });
+    cpSync(shipped, join(folder, "dist"), { recursive: true, filter: isNeededToRun });
     for (const patch of patches) {
       const path = join(folder, "dist", patch.file);
       writeFileSync(path, applyPatch(readFileSync(path, "utf8"), patch));
