@@ -74,7 +74,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["resurrection", "visibility"],
-    seed: 13,
+    seed: 14,
   },
   {
     name: "plain GET shows nothing",
