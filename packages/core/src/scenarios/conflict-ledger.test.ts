@@ -111,5 +111,6 @@ test("replaced siblings are listed as soon as the write is acknowledged, though 
   cluster.at(1).storage.held = true;
   expect(cluster.set(1, key, "new").code).toBe("OK");
   expect(rows(cluster)).toEqual([]);
-  expect(values(cluster)).toEqual(["two", "one"]);
+  // Each of the three replicas lists both.
+  expect(values(cluster).toSorted()).toEqual(["one", "one", "one", "two", "two", "two"]);
 });

@@ -11,6 +11,15 @@ import type { MessageHandler } from "../wire/messages.ts";
 import { TestCluster, type TestMember, keyAt } from "./cluster.fixture.ts";
 import { decide, increment, propose, said, serial } from "./conditional.fixture.ts";
 
+/** Member 1 looks at member 2 under its promised ballot and proposes. Member 2 accepts, and has not said so yet. */
+function acceptAt2(cluster: TestCluster): void {
+  cluster.sendFrom(1, 2);
+  cluster.at(2).storage.pump();
+  cluster.sendFrom(2, 1);
+  cluster.sendFrom(1, 2);
+  cluster.at(2).storage.pump();
+}
+
 it("what was proposed and not chosen is claimed by no plain write of its proposer", () => {
   const cluster = new TestCluster(3);
   const key = keyAt(cluster, 1);
@@ -66,8 +75,7 @@ it("what others have finished and built on is not made a second time by its prop
   cluster.run(100);
   cluster.at(1).storage.held = true;
   const ask = propose(cluster, 1, key, { change: "increment", value: "1", want: "after", timeoutMs: 5_000 });
-  cluster.sendFrom(1, 2);
-  cluster.at(2).storage.pump();
+  acceptAt2(cluster);
   // Accepted by 2, which cannot say so.
   for (const other of [2, 3]) cluster.cut(1, other);
   expect(increment(cluster, 3, key)).toBe("OK 3");
@@ -90,8 +98,7 @@ it("what was promised and accepted outlives a power cut", () => {
   };
   const before = acceptedAt(2);
   const ask = propose(cluster, 1, key, { change: "increment", value: "1", want: "after" });
-  cluster.sendFrom(1, 2);
-  cluster.at(2).storage.pump();
+  acceptAt2(cluster);
   // It has answered by now, and nothing was committed since that would have taken it to the disk along.
   for (const id of [1, 2, 3]) cluster.at(id).crash();
   expect(said(ask)).toBe("-");
@@ -111,29 +118,22 @@ it("what was proposed together stays together when clocks run out", () => {
   const key = keyAt(cluster, 1);
   expect(increment(cluster, 1, key)).toBe("OK 1");
   cluster.run(100);
-  const [first, second, third] = [cluster.at(1), cluster.at(2), cluster.at(3)];
+  const [first, third] = [cluster.at(1), cluster.at(3)];
   const wish = { change: "increment", value: "1", want: "after", timeoutMs: 5_000 } as const;
   const ask = propose(cluster, 1, key, wish);
   const queued = [propose(cluster, 1, key, wish), propose(cluster, 1, key, wish)];
-  // While that one is committed, its replica promises another ballot, and so will not accept what comes next.
-  const replicated = messagesOf(second);
-  const onReplicate = replicated.onReplicate.bind(replicated);
-  replicated.onReplicate = (...message) => {
-    const clock = hlcOfMs(1_700_000_000_000 + cluster.nowMs + 2);
-    const storageKey = recordKey(slotOf(latin1Encode(key)), 1, latin1Encode(key));
-    messagesOf(first).onPrepare(3, 1, 2 * clock, { epoch: 1, clock, member: 3 }, storageKey, EMPTY_BYTES);
-    onReplicate(...message);
-  };
-  while (said(ask) === "-") {
-    for (const { id, storage } of cluster.members) {
-      storage.pump();
-      cluster.sendFrom(id);
-    }
+  for (let step = 0; step < 100 && said(ask) === "-"; step++) {
+    const member = cluster.at(1 + (step % 3));
+    member.storage.pump();
+    cluster.sendFrom(member.id);
   }
-  replicated.onReplicate = onReplicate;
+  expect(said(ask)).toBe("OK 2");
+  // The proposer's own replica promises another ballot, and so will not accept what comes next.
+  const clock = hlcOfMs(1_700_000_000_000 + cluster.nowMs + 2);
+  const storageKey = recordKey(slotOf(latin1Encode(key)), 1, latin1Encode(key));
+  messagesOf(first).onPrepare(3, 1, 2 * clock, { epoch: 1, clock, member: 3 }, storageKey, EMPTY_BYTES);
   // The other two are proposed together, and only the second replica accepts them.
-  cluster.sendFrom(1, 2);
-  second.storage.pump();
+  acceptAt2(cluster);
   for (const other of [2, 3]) cluster.cut(1, other);
   cluster.heal();
   cluster.cut(1, 2);
@@ -144,7 +144,8 @@ it("what was proposed together stays together when clocks run out", () => {
     third.storage.held = true;
     onPrepare(...message);
   };
-  while (!third.storage.held) cluster.run(10);
+  for (let ms = 0; ms < 3_000 && !third.storage.held; ms += 10) cluster.run(10);
+  expect(third.storage.held).toBe(true);
   cluster.nowMs += 500;
   third.storage.held = false;
   third.storage.pump();

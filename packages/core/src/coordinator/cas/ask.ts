@@ -326,6 +326,11 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
   override onTimer(nowMs: number): void {
     const { self, timers, probes, peers, limits } = this.parts;
     if (nowMs >= this.deadlineMs) {
+      // The job at this member's own proposer expires now too, and knows whether it was proposed.
+      if (this.#awaited.length === 1 && this.#awaited[0] === self && this.dueMs <= this.deadlineMs) {
+        timers.after(this, 1);
+        return;
+      }
       const mayBeWritten = this.#line !== null && (this.#isUnsure || this.#awaited.length > 0);
       const end = mayBeWritten ? " (outcome unknown)" : "; nothing was written";
       this.#fail(
