@@ -57,7 +57,7 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: SAFETY,
-    seed: 4,
+    seed: 5,
   },
   {
     name: "one ack too few",
