@@ -45,7 +45,7 @@ testPlanted([
       patch(
         "hints/hint-delivery.js",
         "target, storageKey, record);",
-        'target, storageKey, record); this.end("OK");',
+        'target, storageKey, record); this.#onAnswer(receiver, "OK", true);',
       ),
     ],
     run: (code) => {

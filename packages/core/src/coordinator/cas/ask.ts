@@ -139,9 +139,10 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
   onGet(_tag: number, result: GetResult): void {
     if (this.#state === "closed" || !(result instanceof GetOperation)) return;
     this.#local = result;
-    if (result.code === "OK") this.#goOn();
-    else
-      this.#fail(result.code, result.text === "" ? "" : `${result.text} in this region; nothing was written`);
+    // Without a majority here the request carries nothing: the deciding region can still serve it.
+    if (result.code === "TIMEOUT")
+      this.#fail(result.code, `${result.text} in this region; nothing was written`);
+    else this.#goOn();
   }
 
   /** Sends this request, unless the one before it has not left yet, and then those that were waiting for it. */
