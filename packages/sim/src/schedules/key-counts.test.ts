@@ -5,10 +5,10 @@ import { EarlyCounts } from "../phases/key-counts.ts";
 import { formed } from "../storms/script.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
-/** So a member is still reading what its slots hold when the first write of others reaches it. */
+/** So a member is still reading what its slots hold when its first write comes. */
 const DISK = { writeUs: 20, syncUs: 50, readUs: 20_000 };
 
-/** A key is deleted at a member that has just started. */
+/** A key is deleted at a member that has just started. It is cut off, so that nobody else can count its partitions for it. */
 function deleteEarly(code: CoreCode): readonly string[] {
   const { script, world, key } = formed(code, { disk: DISK });
   script.ok(script.put(1, key, { replicas: 3 }));
@@ -16,11 +16,14 @@ function deleteEarly(code: CoreCode): readonly string[] {
   const first = world.member(1);
   first.kill();
   world.pass(1_000);
+  for (const other of [2, 3]) {
+    world.cut(1, other);
+    world.cut(other, 1);
+  }
   first.boot();
   const counts = new EarlyCounts(world);
-  const reaches = (): boolean => world.member(2).process?.api?.reachable(1) === true;
-  while (!reaches()) world.pass(0.1);
-  const removal = script.remove(2, key, { replicas: 3 });
+  while (first.process?.api?.status().state !== "serving") world.pass(0.1);
+  const removal = script.remove(1, key, { replicas: 1 });
   try {
     for (let i = 0; i < 100; i++) {
       world.pass(1);
