@@ -23,6 +23,10 @@ test("a region of two keeps its members until the cluster has started", () => {
   expect(words(runSeed(603_519, { code: core }))).toEqual([]);
 });
 
+test("a timeout at one of two proposers does not say that nothing was written", () => {
+  expect(words(runSeed(1_042, { code: core }))).toEqual([]);
+});
+
 /** Each state of the repository tries others, and the same on every machine: its verdict does not depend on luck. */
 function firstSeed(): number {
   const { status, stdout } = spawnSync("git", ["rev-parse", "HEAD^{tree}"], { encoding: "utf8" });

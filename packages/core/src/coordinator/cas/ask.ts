@@ -250,15 +250,17 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
       this.#take(proposer, at, outcome);
       return;
     }
+    // A proposer's "nothing was written" speaks only of its own copy. Without a text, the code says that the outcome is unknown.
+    const failure = isOnlyCopy || code !== "TIMEOUT" ? outcome : { ...outcome, text: "" };
     if (isFailure && standing !== "early") {
       this.#spent.push(proposer);
-      this.#failure = outcome;
+      this.#failure = failure;
       if (!OUTCOMES[code].definite && this.#line !== null) this.#isUnsure = true;
     }
     if (standing === "early" && this.#before !== null) {
       // It is sent again when the request before it has ended.
       if (this.#awaited.length === 0) this.#state = "parked";
-    } else if (code === "TIMEOUT" && this.#awaited.length === 0) this.#close(outcome, proposer);
+    } else if (code === "TIMEOUT" && this.#awaited.length === 0) this.#close(failure, proposer);
     else if (this.#awaited.length === 0 || this.#isHeldUp) this.#askNext();
   }
 
