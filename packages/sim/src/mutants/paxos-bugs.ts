@@ -11,7 +11,7 @@ export const PAXOS_BUGS: readonly Mutant[] = [
     trap: "a proposer that was overtaken gets its value chosen beside the later one",
     patches: [patch("paxos/acceptor.js", "compareBallots(ballot, state.promised) < 0", "false")],
     checkers: ["linearizability"],
-    seed: 96,
+    seed: 107,
   },
   {
     name: "base is all that was accepted",
@@ -44,7 +44,7 @@ export const PAXOS_BUGS: readonly Mutant[] = [
     trap: "a serial read answers without it, and the next one finds it",
     patches: [patch("coordinator/cas/promises.js", "this.#allSame && !this.#hasUnfinished", "this.#allSame")],
     checkers: ["linearizability"],
-    seed: 95,
+    seed: 107,
   },
   {
     name: "a serial read takes this replica's word",
@@ -57,7 +57,7 @@ export const PAXOS_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["linearizability"],
-    seed: 54,
+    seed: 69,
   },
   {
     name: "one acceptor decides",

@@ -7,7 +7,7 @@ export const REPAIR_BUGS: readonly Mutant[] = [
     trap: "after a crash the tree says what was there before it, and a replica that missed the change looks level",
     patches: [patch("antientropy/hash-trees.js", "before !== CHANGED && before !== AT_REST", "false")],
     checkers: ["convergence"],
-    seed: 37,
+    seed: 38,
   },
   {
     name: "sum keeps what was replaced",

@@ -30,7 +30,7 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
         'code === "OK"',
       ),
     ],
-    checkers: SAFETY,
+    checkers: [...SAFETY, "disks"],
     seed: 66,
   },
   {
