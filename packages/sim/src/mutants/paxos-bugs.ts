@@ -24,7 +24,7 @@ export const PAXOS_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["linearizability"],
-    seed: 59,
+    seed: 102,
   },
   {
     name: "base is what is committed",
