@@ -64,6 +64,8 @@ class ProbedPeer extends Timer {
   deviationMs = 0;
   /** Infinity while the timed probe is overdue. */
   slowUntilMs = 0;
+  /** The longest that a probe has taken since the peer turned slow. */
+  pausedMs = 0;
   readonly #probes: Probes;
 
   constructor(probes: Probes, id: MemberId, roundTripMs: number) {
@@ -114,9 +116,19 @@ export class Probes {
     if ((this.#peers.get(id)?.timedFrame ?? 0) === 0) this.#send(id);
   }
 
-  isSlow(id: MemberId): boolean {
-    const untilMs = Math.max(this.#peers.get(id)?.slowUntilMs ?? 0, this.#passedOverUntilMs.get(id) ?? 0);
-    return untilMs > 0 && this.#parts.timers.nowMs() < untilMs;
+  /** `toleratedMs`: late probes that have taken less than this do not count. */
+  isSlow(id: MemberId, toleratedMs = 0): boolean {
+    const peer = this.#peers.get(id);
+    const passedOverUntilMs = this.#passedOverUntilMs.get(id) ?? 0;
+    if (passedOverUntilMs === 0 && (peer?.slowUntilMs ?? 0) === 0) return false;
+    const nowMs = this.#parts.timers.nowMs();
+    if (nowMs < passedOverUntilMs) return true;
+    // Forget what has run out, so that the usual call does not read the clock.
+    this.#passedOverUntilMs.delete(id);
+    if (peer === undefined) return false;
+    if (nowMs >= peer.slowUntilMs) peer.slowUntilMs = 0;
+    const overdueMs = peer.slowUntilMs === Infinity ? nowMs - peer.timedMs : 0;
+    return peer.slowUntilMs > 0 && Math.max(peer.pausedMs, overdueMs) >= toleratedMs;
   }
 
   /** The peer counts as slow for a while, although it may answer probes: it has just started, or its disk may hang. */
@@ -174,7 +186,10 @@ export class Probes {
       this.#send(peer.id);
       return;
     }
-    if (nowMs >= peer.slowUntilMs) this.#parts.counters.slowdowns++;
+    if (nowMs >= peer.slowUntilMs) {
+      this.#parts.counters.slowdowns++;
+      peer.pausedMs = 0;
+    }
     peer.slowUntilMs = Infinity;
     operations.forEach((operation) => operation.onPeerSlow(peer.id));
   }
@@ -188,7 +203,9 @@ export class Probes {
     const tookMs = timers.nowMs() - peer.timedMs;
     const isOutlier = (isLate || tookMs > peer.smoothedMs + MARGIN_MS_MIN) && this.#areOthersPrompt(peer);
     if (!(isLate && isOutlier)) peer.addRoundTrip(tookMs, !isOutlier);
-    if (isLate) peer.slowUntilMs = timers.nowMs() + SLOW_MS;
+    if (!isLate) return;
+    peer.slowUntilMs = timers.nowMs() + SLOW_MS;
+    peer.pausedMs = Math.max(peer.pausedMs, tookMs);
   }
 
   /**

@@ -239,7 +239,8 @@ function versionHere(record: Bytes, at: number, annexAt: number, value: Bytes): 
     version.term = { life: readStamp(record, annexAt), amended: readStamp(record, annexAt + STAMP_BYTES) };
   if ((flags & HAS_BASE) !== 0) {
     const baseAt = annexAt + annexBytes(flags & HAS_TERM);
-    version.base = { ...readStamp(record, baseAt), region: readU32(record, baseAt + STAMP_BYTES) };
+    const { clock, member } = readStamp(record, baseAt);
+    version.base = { clock, member, region: readU32(record, baseAt + STAMP_BYTES) };
   }
   return version;
 }

@@ -108,7 +108,10 @@ function conditional(reader: ByteReader, peer: MemberId, handler: MessageHandler
   const flags = reader.u8();
   const offset = reader.u32();
   const expiryMs = reader.u64();
-  const named = { id: reader.u64(), floor: reader.u64(), after: reader.u64(), since: reader.u32() };
+  const name = reader.u64();
+  const floor = reader.u64();
+  const after = reader.u64();
+  const since = reader.u32();
   const key = reader.bytes(reader.u16());
   const operand = reader.bytes(reader.u32());
   const value = reader.bytes(reader.u32());
@@ -120,9 +123,21 @@ function conditional(reader: ByteReader, peer: MemberId, handler: MessageHandler
   if (condition === undefined || change === undefined || expiry === undefined || want === undefined)
     return false;
   const wantReceipt = (flags & CONDITIONAL_WANT_RECEIPT) !== 0;
-  const asking = { ...named, mustRecord: (flags & CONDITIONAL_MUST_RECORD) !== 0, carried };
-  const what = { condition, operand, change, value, offset, expiry, expiryMs, want, wantReceipt };
-  handler.onConditional(peer, id, deadline, { namespace, key, ...what }, asking);
+  const mustRecord = (flags & CONDITIONAL_MUST_RECORD) !== 0;
+  const request = {
+    namespace,
+    key,
+    condition,
+    operand,
+    change,
+    value,
+    offset,
+    expiry,
+    expiryMs,
+    want,
+    wantReceipt,
+  };
+  handler.onConditional(peer, id, deadline, request, { id: name, floor, after, since, mustRecord, carried });
   return true;
 }
 

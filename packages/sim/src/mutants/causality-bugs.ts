@@ -139,13 +139,6 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     seed: 5,
   },
   {
-    name: "a directory that went back is not recognised",
-    trap: "a copy that is put back holds what the member has minted, and lacks what it has acknowledged for others",
-    patches: [patch("peers/hello-check.js", "heardRound > startRound", "false")],
-    checkers: ["recovery"],
-    seed: 5,
-  },
-  {
     name: "a member counts before it has caught up",
     trap: "replicas that were not compared yet hold what the member has forgotten",
     patches: [patch("member/recovery.js", "this.#waitsFor().length > 0", "false")],

@@ -114,11 +114,7 @@ testPlanted([
   {
     bug: "a conditional write stands at its own clock",
     patches: [
-      patch(
-        VERDICT,
-        "base: baseOf(record, clock, rules)",
-        "base: { clock, member: 0, region: rules.region }",
-      ),
+      patch(VERDICT, "= baseOf(record, clock, rules)", "= { clock, member: 0, region: rules.region }"),
     ],
     run: onOneKey(deleteWithinIncrement),
   },

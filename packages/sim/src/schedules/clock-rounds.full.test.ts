@@ -224,8 +224,34 @@ function pipelineLosesReplica(k: OneKey): readonly string[] {
   k.pass();
   sets.push(set("third"));
   k.world.member(B).disk.holdSyncs(false);
-  for (const reply of sets) k.ok(reply);
+  k.pass(1_000);
+  k.expect("answers", sets.map(({ code }) => code).join(), "OK,OK,OK");
   k.expect("A and B", k.values(A), "third");
+  return k.wrong;
+}
+
+/** A write with `EACH_QUORUM` shares no round. */
+function unsharedBehindSets(k: OneKey): readonly string[] {
+  for (const reply of [k.set(X, "first"), k.set(X, "second"), k.set(X, "third", { w: EACH_QUORUM })])
+    k.ok(reply);
+  k.expect("A and B", k.values(A), "third");
+  return k.wrong;
+}
+
+/** The region of F begins to leave while a write there waits for its clock round. */
+function regionLeavesInClockRound(k: OneKey): readonly string[] {
+  k.hold(FAR, FAR, /PROBE/);
+  const set = k.set(F, "value");
+  k.pass(1);
+  change(k.script, A, { kind: "remove-region", region: "region-2" });
+  k.until(
+    "the handover",
+    () =>
+      k.world.member(F).process?.api?.topology.regions?.some((region) => region.change !== undefined) ===
+      true,
+  );
+  k.release();
+  k.expect("the answer", k.ended(set).code, "LOADING");
   return k.wrong;
 }
 
@@ -357,8 +383,26 @@ testPlanted([
     run: onOneKey(secondRoundCrosses, { regions: 2 }),
   },
   {
-    bug: "a forwarded write overtakes one that waits for a shared round",
-    patches: [patch(WRITES, "this.#shared.flush(write.place.storageKey);", "")],
+    bug: "a write overtakes one that waits for a shared round",
+    patches: [patch(WRITES, "this.#shared.flush(storageKey);", "")],
+    run: onOneKey(unsharedBehindSets),
+  },
+  {
+    bug: "a region that hands its data over acknowledges a write that had begun before",
+    patches: [
+      patch(
+        "coordinator/write/replicated-write.js",
+        "this.parts.placement.isHandedOver(this.#terms.namespace)",
+        "false",
+      ),
+    ],
+    run: onOneKey(regionLeavesInClockRound, { regions: 2 }),
+  },
+  {
+    bug: "writes that have shared a clock round are not all forwarded",
+    patches: [
+      patch(WRITES, "one of write.round?.asked ?? [write]", "one of [write.round?.asked[0] ?? write]"),
+    ],
     run: onOneKey(pipelineLosesReplica, { limits: { fallbacksMax: 2, hintsMax: DEFAULT_LIMITS.hintsMax } }),
   },
   {

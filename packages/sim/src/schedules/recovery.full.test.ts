@@ -6,6 +6,7 @@ import * as core from "@kvorum/core";
 import { type Bytes, isAcceptorKey, isRecordKey } from "@kvorum/core";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
+import type { CoreCode } from "../world/core-code.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import type { Operation } from "../history/history.ts";
 import { keyBytes } from "../workloads/key-bytes.ts";
@@ -408,3 +409,29 @@ test.each(["moved", "copied"])(
       ).toEqual([]);
   },
 );
+
+/** A reverted snapshot of a volume leaves no trace in the directory: only the peers can tell. */
+function snapshotIsReverted(code: CoreCode): readonly string[] {
+  const { script, world, key } = formed(code);
+  const second = world.member(2);
+  const snapshot = second.disk.copy();
+  world.member(3).kill();
+  const write = script.ok(script.put(1, key));
+  world.pass(20_000);
+  second.kill();
+  second.disk.goBack(snapshot);
+  second.boot();
+  world.pass(200);
+  world.member(1).kill();
+  world.member(3).boot();
+  world.pass(2_000);
+  return missing(script.ended(script.get(2, key)), write);
+}
+
+testPlanted([
+  {
+    bug: "a directory that went back is not recognised",
+    patches: [patch("peers/hello-check.js", "heardRound > startRound", "false")],
+    run: snapshotIsReverted,
+  },
+]);

@@ -33,7 +33,13 @@ const schedules: readonly Schedule[] = [
     patches: [joins],
     run: (code) => {
       const { script, key } = formed(code);
-      const writes = [script.put(1, key), script.put(1, key)];
+      script.reserveClocks(1);
+      script.world.member(1).disk.holdSyncs(true);
+      const writes = [script.put(1, key, { replicas: 3 })];
+      script.world.pass(5);
+      writes.push(script.put(1, key, { replicas: 3 }));
+      script.world.pass(5);
+      script.world.member(1).disk.holdSyncs(false);
       const clocks = new Set(writes.map((write) => script.ok(write).dot?.clock));
       return clocks.size === writes.length ? [] : ["a write is acknowledged that was not minted"];
     },

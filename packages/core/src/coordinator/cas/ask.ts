@@ -165,7 +165,7 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
 
   /** Asks one more proposer. With none left and none awaited, the request has failed. */
   #askNext(): void {
-    const { self, peers, probes, placement } = this.parts;
+    const { self, peers, placement } = this.parts;
     const { since } = placement.decisionOf(this.request.namespace);
     // Another region's acceptors do not know what the first one has decided.
     if (this.#awaited.length === 0 && !this.#isUnsure) this.#since = since;
@@ -175,7 +175,7 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
       !this.#spent.includes(member) &&
       (member === self || peers.reachable(member));
     for (;;) {
-      const prompt = deciders.find((member) => isFree(member) && !probes.isSlow(member));
+      const prompt = deciders.find((member) => isFree(member) && !this.#isSlow(member));
       const member = prompt ?? deciders.find(isFree);
       if (member === undefined) break;
       if (this.#send(member)) return;
@@ -220,7 +220,8 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     this.#host.hedges.onAsked();
     this.#awaited.push(member);
     this.#sentMs = nowMs;
-    parts.timers.at(this, Math.min(nowMs + WATCH_AFTER_MS, this.deadlineMs));
+    const watchMs = Math.max(WATCH_AFTER_MS, this.#host.hedges.toleratedMs);
+    parts.timers.at(this, Math.min(nowMs + watchMs, this.deadlineMs));
     return true;
   }
 
@@ -285,7 +286,11 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
 
   /** All proposers that have the request are slow. */
   get #isHeldUp(): boolean {
-    return this.#awaited.length > 0 && this.#awaited.every((member) => this.parts.probes.isSlow(member));
+    return this.#awaited.length > 0 && this.#awaited.every((member) => this.#isSlow(member));
+  }
+
+  #isSlow(proposer: MemberId): boolean {
+    return this.parts.probes.isSlow(proposer, this.#host.hedges.toleratedMs);
   }
 
   /** The round trip to another region; within one it hardly counts. */
@@ -359,15 +364,14 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     if (nowMs >= this.#silentMs + SILENCES_MORE * limits.suspectAfterMs)
       for (const member of others) if (!peers.linked(member)) this.onPeerDown(member);
     if (only === undefined || !this.#awaited.includes(only) || this.#state === "closed") return;
-    if (probes.isSlow(only) ? this.#hasPromptOther(only) : nowMs >= hedgeAtMs && this.#host.hedges.tryHedge())
+    if (this.#isSlow(only) ? this.#hasPromptOther(only) : nowMs >= hedgeAtMs && this.#host.hedges.tryHedge())
       this.#askNext();
   }
 
   #hasPromptOther(slow: MemberId): boolean {
-    const { placement, probes } = this.parts;
-    return placement
+    return this.parts.placement
       .decidersOfRecordKey(this.storageKey)
-      .some((member) => member !== slow && !probes.isSlow(member));
+      .some((member) => member !== slow && !this.#isSlow(member));
   }
 
   #fail(code: OutcomeCode, text: string): void {

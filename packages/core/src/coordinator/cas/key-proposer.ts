@@ -9,7 +9,8 @@ export class KeyProposer implements ByteKeyed, LruNode<KeyProposer> {
   readonly key: Bytes;
   readonly hash: number;
   readonly queue: ConditionalJob[] = [];
-  isBusy = false;
+  /** Runs the rounds; null: the key is idle. */
+  operation: { onQueued(): void } | null = null;
   /** Promised by a majority along with what was chosen last; `NO_BALLOT`: prepare first. */
   ballot: Ballot = NO_BALLOT;
   /** Of what was chosen last. */

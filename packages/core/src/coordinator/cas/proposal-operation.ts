@@ -24,6 +24,7 @@ import { casDot } from "../../version/cas-actor.ts";
 import { latestClock } from "../../version/record.ts";
 import { ACCEPT_REPAIRS, type PreparedReply } from "../../wire/messages.ts";
 import type { CoordinatorParts } from "../operation/coordination.ts";
+import { lingerMs, lingerTarget } from "../operation/linger.ts";
 import { STALLED } from "../operation/request-checks.ts";
 import { type Written, writeOver } from "../write/build-record.ts";
 import { Commit } from "../write/commit.ts";
@@ -34,8 +35,11 @@ import { type Plan, answerAll, refuseAll, writesOf } from "./plan.ts";
 import { Promises } from "./promises.ts";
 import { ProposalFrame, headBytes } from "./proposal-frame.ts";
 
-/** `opening`: its own record is read. `resting`: another proposer was faster; it tries again in a moment. */
-type Phase = "opening" | "looking" | "preparing" | "accepting" | "committing" | "resting";
+/**
+ * `opening`: its own record is read. `resting`: another proposer was faster; it tries again in a moment. `lingering`: the
+ * clients of the last round are given a moment to join the next one.
+ */
+type Phase = "opening" | "looking" | "preparing" | "accepting" | "committing" | "resting" | "lingering";
 
 const BATCH_MAX = 256;
 
@@ -43,7 +47,15 @@ const BATCH_MAX = 256;
 const DECIDED_ELSEWHERE =
   "another region comes to decide conditional writes of this namespace; nothing was written; retry";
 
-const ANY: readonly Phase[] = ["opening", "looking", "preparing", "accepting", "committing", "resting"];
+const ANY: readonly Phase[] = [
+  "opening",
+  "looking",
+  "preparing",
+  "accepting",
+  "committing",
+  "resting",
+  "lingering",
+];
 
 /** The phases that may come before each. */
 const COMES_AFTER: Readonly<Record<Phase, readonly Phase[]>> = {
@@ -53,6 +65,7 @@ const COMES_AFTER: Readonly<Record<Phase, readonly Phase[]>> = {
   accepting: ["looking", "preparing"],
   committing: ["accepting"],
   resting: ["opening", "looking", "preparing", "accepting"],
+  lingering: ["committing"],
 };
 
 export class ProposalOperation extends ProposalFrame implements RecordHandler, MintWaiter {
@@ -74,6 +87,9 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
   #refusal: OutcomeCode = "QUORUM";
   #failures = 0;
   #isAsking = false;
+  /** When the jobs of this round were taken, and how many the next one waits for. */
+  #beganMs = 0;
+  #lingersFor = 0;
   #committing: Commit | null = null;
 
   constructor(parts: CoordinatorParts, proposer: KeyProposer, ended: () => void) {
@@ -85,6 +101,11 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
 
   start(): void {
     this.#begin();
+  }
+
+  /** A job has joined the queue. */
+  onQueued(): void {
+    if (this.#phase === "lingering" && this.#proposer.queue.length >= this.#lingersFor) this.#begin();
   }
 
   onEntry(tag: number, entry: KeyEntry): void {
@@ -174,6 +195,10 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
   }
 
   override onTimer(): void {
+    if (this.#phase === "lingering") {
+      this.#begin();
+      return;
+    }
     if (this.jobs.every(({ isDone }) => isDone)) {
       // All have given up waiting.
       this.#refuse("TIMEOUT", "");
@@ -193,6 +218,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     const { queue } = this.#proposer;
     this.#proposed = null;
     this.#failures = 0;
+    this.#beganMs = this.parts.timers.nowMs();
     this.beginRun();
     this.jobs = queue.splice(0, BATCH_MAX).filter(({ isDone }) => !isDone);
     if (this.jobs.length > 0) this.#open();
@@ -273,7 +299,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
       this.#settleCommit();
       return;
     }
-    if (this.#phase === "opening" || this.#phase === "resting") return;
+    if (this.#phase === "opening" || this.#phase === "resting" || this.#phase === "lingering") return;
     if (this.poll.isReached) this.#onMajority();
     else if (this.poll.isLost) this.#onRefused();
   }
@@ -428,8 +454,17 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
   }
 
   #answer(plan: Plan): void {
+    const { queue } = this.#proposer;
+    const target = Math.min(lingerTarget(this.jobs.length, queue.length), BATCH_MAX);
     answerAll(this.parts, plan, this.#endCommit());
-    this.#begin();
+    if (this.#phase !== "committing" || queue.length >= target) {
+      this.#begin();
+      return;
+    }
+    this.jobs = [];
+    this.#lingersFor = target;
+    this.#enter("lingering");
+    this.parts.timers.after(this, lingerMs(this.parts.timers.nowMs() - this.#beganMs));
   }
 
   /** For all who are asked in this round. What was not proposed was surely not written. */

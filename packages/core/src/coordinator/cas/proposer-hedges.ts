@@ -7,13 +7,23 @@ import { ReadHedges } from "../../control/read-hedges.ts";
 
 const DELAY_MS_MIN = 20;
 const USUAL_TIMES = 4;
+const TOLERATED_TIMES = 2;
 
 export class ProposerHedges {
   readonly #budget = new ReadHedges(DELAY_MS_MIN);
+  /** How long another member usually takes to answer. */
   #usualMs = 0;
 
   get delayMs(): number {
     return Math.max(DELAY_MS_MIN, USUAL_TIMES * this.#usualMs);
+  }
+
+  /**
+   * A proposer whose probes take less than this is not replaced, although it counts as slow. Under load a request queues for longer
+   * than such a pause lasts, and a second proposer would cost all clients of a hot key more than it saves.
+   */
+  get toleratedMs(): number {
+    return TOLERATED_TIMES * this.#usualMs;
   }
 
   onAsked(): void {

@@ -30,17 +30,21 @@ export class Proposers {
 
   /** Whether a round of this member runs for the key. */
   isBusy(storageKey: Bytes): boolean {
-    return this.#keys.get(storageKey, keyHash(storageKey))?.isBusy ?? false;
+    return (this.#keys.get(storageKey, keyHash(storageKey))?.operation ?? null) !== null;
   }
 
   submit(storageKey: Bytes, job: ConditionalJob): void {
     const hash = keyHash(storageKey);
     const proposer = this.#keys.get(storageKey, hash) ?? this.#file(storageKey, hash);
     proposer.queue.push(job);
-    if (proposer.isBusy) return;
-    proposer.isBusy = true;
+    if (proposer.operation !== null) {
+      proposer.operation.onQueued();
+      return;
+    }
     this.#idle.remove(proposer);
-    new ProposalOperation(this.#parts, proposer, () => this.#rest(proposer)).start();
+    const operation = new ProposalOperation(this.#parts, proposer, () => this.#rest(proposer));
+    proposer.operation = operation;
+    operation.start();
   }
 
   #file(storageKey: Bytes, hash: number): KeyProposer {
@@ -51,7 +55,7 @@ export class Proposers {
 
   /** The key has no queued jobs left. */
   #rest(proposer: KeyProposer): void {
-    proposer.isBusy = false;
+    proposer.operation = null;
     if (!isBallot(proposer.ballot)) {
       this.#keys.delete(proposer.key, proposer.hash);
       return;

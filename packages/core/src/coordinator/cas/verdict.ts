@@ -73,16 +73,16 @@ export function judge(
   if (next === null) return end("OK", "");
   const clock = rules.mint(latestClock(record));
   if (clock === 0) return null;
-  const version = { dot: casDot(clock, rules.run), base: baseOf(record, clock, rules), ...next };
+  const dot = casDot(clock, rules.run);
+  const base = baseOf(record, clock, rules);
+  const { kind, expiryMs, value } = next;
   // A write that stays in the life of the old value takes over a concurrent amendment of that one.
   const keepsLife =
-    live !== null && next.kind === "value" && (request.expiry === "keep" || request.change === "touch");
-  const written = writeOver(
-    record,
-    EMPTY_BYTES,
-    keepsLife ? { ...version, term: termOf(live) } : version,
-    nowMs,
-  );
+    live !== null && kind === "value" && (request.expiry === "keep" || request.change === "touch");
+  const version: Version = keepsLife
+    ? { dot, kind, expiryMs, value, term: termOf(live), base }
+    : { dot, kind, expiryMs, value, base };
+  const written = writeOver(record, EMPTY_BYTES, version, nowMs);
   if (written === null) return end("CORRUPT", "");
   const beyond = written.beyond(limits);
   if (beyond !== null) return end(beyond.code, beyond.text);
@@ -110,7 +110,7 @@ function baseOf(record: Bytes | null, clock: number, { limits, region }: BatchRu
   let base: Stamp = { clock: Math.max(0, clock - Math.floor(underWayMs) * HLC_TICKS), member: 0 };
   for (const claim of contextDots(contextOf(record)))
     if (claim.member !== CAS_MEMBER && compareStamps(stampOf(claim), base) > 0) base = stampOf(claim);
-  return { ...base, region };
+  return { clock: base.clock, member: base.member, region };
 }
 
 /** Whether the values of a record are those that the author of a token was shown. */

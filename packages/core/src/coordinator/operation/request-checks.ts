@@ -38,6 +38,12 @@ export const STALLED: Refusal = {
   text: "the disk of this member has stalled (diskStallMs); nothing was written; ask another member",
 };
 
+/** Members of other regions may have been compared with this one already, and would never get the write. */
+export const HANDED_OVER: Refusal = {
+  code: "LOADING",
+  text: "this region hands its data over; ask a member of another one",
+};
+
 const RECOVERING: Refusal = {
   code: "LOADING",
   text: "this member does not serve yet: it recovers lost data from the other replicas, or waits for kvorum init; nothing was written; ask another member, and see kvorum status",

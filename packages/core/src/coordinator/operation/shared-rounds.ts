@@ -8,6 +8,7 @@ import { type Bytes, bytesEqual } from "../../base/bytes.ts";
 import { Timer } from "../../base/timer-wheel.ts";
 import type { Timers } from "../../control/timers.ts";
 import { hashOfRecordKey } from "../../storage/keyspace.ts";
+import { lingerMs, lingerTarget } from "./linger.ts";
 
 /** Rounds that others may wait for; the place of one is a hash of its key. A request that finds it taken by another key begins at once. */
 const PLACES = 4_096;
@@ -24,7 +25,7 @@ export interface Shareable {
   readonly deadlineMs: number;
 }
 
-/** Runs while others wait for a round. */
+/** Runs while others wait for a round, or while it lingers. */
 class Patience<Asked extends Shareable> extends Timer {
   readonly #rounds: SharedRounds<Asked>;
   readonly #round: Round<Asked>;
@@ -47,6 +48,10 @@ export abstract class Round<Asked extends Shareable> {
   /** Requests for the next round; null: none. */
   waiting: [Asked, ...Asked[]] | null = null;
   patience: Timer | null = null;
+  /** An instant of the timers. */
+  beganMs = 0;
+  /** It has ended, and the next one begins when so many wait; 0: it has not. */
+  lingersFor = 0;
   readonly #rounds: SharedRounds<Asked>;
 
   constructor(rounds: SharedRounds<Asked>, asked: readonly [Asked, ...Asked[]]) {
@@ -66,7 +71,7 @@ export abstract class Round<Asked extends Shareable> {
   abstract begin(): void;
 
   /** To be called before anybody hears how it ended: what they ask then comes after what waits already. */
-  protected end(): void {
+  end(): void {
     this.#rounds.onEnded(this);
   }
 }
@@ -74,9 +79,12 @@ export abstract class Round<Asked extends Shareable> {
 export abstract class SharedRounds<Asked extends Shareable> {
   readonly #timers: Timers;
   readonly #rounds = new Array<Round<Asked> | null>(PLACES).fill(null);
+  readonly #lingers: boolean;
 
-  constructor(timers: Timers) {
+  /** `lingers`: see `linger.ts`. */
+  constructor(timers: Timers, lingers: boolean) {
     this.#timers = timers;
+    this.#lingers = lingers;
   }
 
   protected abstract newRound(asked: readonly [Asked, ...Asked[]]): Round<Asked>;
@@ -103,33 +111,43 @@ export abstract class SharedRounds<Asked extends Shareable> {
   /** Begins the next round, if anything waits for this one. */
   goOn(round: Round<Asked>): void {
     const { waiting } = round;
-    if (waiting === null) return;
+    if (waiting === null && round.lingersFor === 0) return;
     if (round.patience !== null) this.#timers.cancel(round.patience);
     round.waiting = null;
     this.#forget(round);
+    if (waiting === null) return;
     const next = this.newRound(waiting);
     next.hasWaited = true;
     this.#begin(next);
   }
 
   #wait(round: Round<Asked>, asked: Asked): void {
-    if (round.waiting !== null) {
-      round.waiting.push(asked);
-      return;
-    }
-    round.waiting = [asked];
-    round.patience ??= new Patience(this, round);
-    this.#timers.after(round.patience, PATIENCE_MS);
+    if (round.waiting === null && round.lingersFor === 0) this.#goOnAfter(round, PATIENCE_MS);
+    if (round.waiting === null) round.waiting = [asked];
+    else round.waiting.push(asked);
+    if (round.waiting.length === round.lingersFor) this.goOn(round);
   }
 
   onEnded(round: Round<Asked>): void {
+    if (this.#lingers && this.#rounds[placeOf(round.storageKey)] === round)
+      round.lingersFor = lingerTarget(round.asked.length, round.waiting?.length ?? 0);
+    if (round.lingersFor > 0) {
+      this.#goOnAfter(round, lingerMs(this.#timers.nowMs() - round.beganMs));
+      return;
+    }
     this.#forget(round);
     this.goOn(round);
+  }
+
+  #goOnAfter(round: Round<Asked>, delayMs: number): void {
+    round.patience ??= new Patience(this, round);
+    this.#timers.after(round.patience, delayMs);
   }
 
   #begin(round: Round<Asked>): void {
     const place = placeOf(round.storageKey);
     this.#rounds[place] ??= round;
+    if (this.#lingers) round.beganMs = this.#timers.nowMs();
     round.begin();
   }
 

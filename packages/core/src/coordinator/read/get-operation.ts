@@ -13,7 +13,6 @@ import type { Epoch, RegionId } from "../../model/topology.ts";
 import { replicasNeeded } from "../../quorum/needed.ts";
 import { ReadQuorum } from "../../quorum/read-quorum.ts";
 import { laneFor } from "../../replica/peers.ts";
-import { WATCH_AFTER_MS } from "../../replica/probes.ts";
 import { slotOfRecordKey } from "../../storage/keyspace.ts";
 import type { KeyEntry, RecordHandler } from "../../storage/records/key-entry.ts";
 import type { Version } from "../../version/dot.ts";
@@ -141,8 +140,7 @@ export class GetOperation
       return;
     }
     this.register();
-    const firstMs = Math.min(this.#hedgeMs, WATCH_AFTER_MS);
-    this.parts.timers.at(this, Math.min(this.#startMs + firstMs, this.#deadlineMs));
+    this.parts.timers.at(this, Math.min(this.#startMs + this.#hedgeMs, this.#deadlineMs));
     this.#starting = true;
     for (let i = 0; i < this.r; i++) this.#ask(candidates[i] ?? 0, i === 0 && !this.#request.headOnly);
     this.#starting = false;
@@ -170,10 +168,6 @@ export class GetOperation
     const { self, limits, timers, probes } = this.parts;
     for (const [position, replica] of this.#replicas.entries())
       if (replica !== self && !this.#isLate && this.#isAwaited(position)) probes.watch(replica);
-    if (!this.#hasWaited && !this.#isLate && nowMs < this.#startMs + this.#hedgeMs) {
-      timers.at(this, Math.min(this.#startMs + this.#hedgeMs, this.#deadlineMs));
-      return;
-    }
     // A replica is slow. Ask all others, now and again later: another may become slow between head and values.
     const overdueMs =
       this.#startMs + Math.min(OVERDUE_HEDGES * limits.readHedgeMs, this.#request.timeoutMs / 2);
@@ -332,6 +326,8 @@ export class GetOperation
     }
     const deadline = this.deadlineClock(this.#deadlineMs - parts.timers.nowMs());
     encodeRead(writer, this.id, deadline, !whole, this.#key);
+    // A read of heads is often the first step of a write, which has no time to wait for the hedge. The probe shares its frame.
+    if (this.#request.headOnly) parts.probes.watch(replica);
   }
 
   #answer(position: number, record: Bytes | null): void {

@@ -9,7 +9,7 @@ export class SharedReads extends SharedRounds<Read> {
   readonly #parts: CoordinatorParts;
 
   constructor(parts: CoordinatorParts) {
-    super(parts.timers);
+    super(parts.timers, false);
     this.#parts = parts;
   }
 

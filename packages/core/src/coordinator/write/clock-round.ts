@@ -13,21 +13,24 @@ import { QUORUM, replicasNeeded } from "../../quorum/needed.ts";
 import type { ProbeWaiter } from "../../replica/probes.ts";
 import type { SeenContext } from "../../version/seen-context.ts";
 import { type CoordinatorParts, CoordinatorOperation } from "../operation/coordination.ts";
-import { type Place, type Refusal, STALLED } from "../operation/request-checks.ts";
+import { HANDED_OVER, type Place, type Refusal, STALLED } from "../operation/request-checks.ts";
+import type { Round, Shareable } from "../operation/shared-rounds.ts";
 import { GetOperation } from "../read/get-operation.ts";
 import type { GetHandler, GetResult, PutRequest } from "../request/request.ts";
 import type { WriteHandler } from "./write-end.ts";
 
 /** A put or delete that has passed its checks. */
-export interface CheckedWrite {
+export interface CheckedWrite extends Shareable {
   readonly request: PutRequest;
   readonly seen: SeenContext | null;
   readonly place: Place;
-  /** An instant of the timers. */
-  readonly deadlineMs: number;
+  /** The epoch by which `place` was found. */
+  readonly placed: Epoch;
   /** It comes from a client of this member, not from a peer. */
   readonly mayForward: boolean;
   readonly handler: WriteHandler;
+  /** The overwrites that this one stands for, being the last of them; null: it is not shared. */
+  readonly round: Round<CheckedWrite> | null;
 }
 
 /** `heard`: a majority has answered. `alone`: no majority can. `refused`: the write has been answered with an error. */
@@ -35,8 +38,6 @@ export type ClockRoundState = "asking" | "heard" | "alone" | "refused";
 
 export class ClockRound extends CoordinatorOperation implements ProbeWaiter, GetHandler {
   readonly write: CheckedWrite;
-  /** The epoch by which the write was placed. */
-  readonly placed: Epoch;
   state: ClockRoundState = "asking";
   /** The read that served as the round; null: probes did. */
   read: GetOperation | null = null;
@@ -53,7 +54,6 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter, Get
   constructor(parts: CoordinatorParts, write: CheckedWrite, onEnded: (storageKey: Bytes) => void) {
     super(parts);
     this.write = write;
-    this.placed = parts.topology.epoch;
     this.#onEnded = onEnded;
   }
 
@@ -63,8 +63,10 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter, Get
     const { request, seen, place, deadlineMs } = this.write;
     this.register();
     timers.at(this, deadlineMs);
-    if (!isNeeded || this.#reachable < this.#needed) this.#end("alone");
-    else if (request.kind === "delete" && seen === null) this.#readHeads();
+    if (this.parts.placement.isHandedOver(request.namespace))
+      this.#refuse({ ...HANDED_OVER, text: `${HANDED_OVER.text}; nothing was written` });
+    else if (!isNeeded || this.#reachable < this.#needed) this.#end("alone");
+    else if (this.#hasMoved || (request.kind === "delete" && seen === null)) this.#readHeads();
     else {
       for (let at = 0; at < place.replicas.length; at++) {
         const replica = place.replicas[at] ?? 0;
@@ -114,8 +116,7 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter, Get
   }
 
   override onTopology(): void {
-    const isMoved = this.parts.placement.sinceOf(this.write.place.slot) > this.placed;
-    if (isMoved && this.state === "asking" && !this.#isReading) this.#readHeads();
+    if (this.#hasMoved && this.state === "asking" && !this.#isReading) this.#readHeads();
   }
 
   override onDiskStalled(): void {
@@ -160,6 +161,11 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter, Get
     // A replica has come back since the probes left.
     else if (this.#reachable >= needed) this.#readHeads();
     else this.#end("alone");
+  }
+
+  get #hasMoved(): boolean {
+    const { place, placed } = this.write;
+    return this.parts.placement.sinceOf(place.slot) > placed;
   }
 
   get #needed(): number {

@@ -11,7 +11,7 @@ import type { Durability } from "../../ports/storage.ts";
 import { replicasNeeded } from "../../quorum/needed.ts";
 import { slotOfRecordKey } from "../../storage/keyspace.ts";
 import { type CoordinatorParts, CoordinatorOperation } from "../operation/coordination.ts";
-import { STALLED } from "../operation/request-checks.ts";
+import { HANDED_OVER, STALLED } from "../operation/request-checks.ts";
 import type { PutRequest } from "../request/request.ts";
 import { EachRegion, awaitRegions } from "./each-region.ts";
 import { type LocalCopy, copyOf } from "./local-copy.ts";
@@ -69,7 +69,9 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
 
   start(): void {
     assert(this.id === 0 && !this.isDone, "a write is started once");
-    // Its partition may have moved while it waited, or its region leaves.
+    // Its region may have begun to leave while it waited, or its partition may have moved.
+    if (this.parts.placement.isHandedOver(this.#terms.namespace))
+      this.refuse(HANDED_OVER.code, HANDED_OVER.text);
     if (this.#placed < this.parts.topology.epoch) this.onTopology();
     if (this.parts.disk.isStalled) this.onDiskStalled();
     if (this.isDone) return;
@@ -175,8 +177,7 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
     if (this.isDone || placement.sinceOf(slot) <= this.#placed) return;
     const { members, extra } = placement.electorateOf(namespace, slot);
     if (placement.isHandedOver(namespace) || members.length === 0) {
-      // Members of other regions may have been compared with this one by then.
-      this.refuse("LOADING", "this region hands its data over; ask a member of another one");
+      this.refuse(HANDED_OVER.code, HANDED_OVER.text);
       return;
     }
     const standsIn = this.copy !== null && this.copy.target !== 0;

@@ -1,52 +1,69 @@
 /**
- * Plain writes of one key that wait for the same round are combined: the last of them is written for all. The others are
- * replaced before anybody could read them, as if they had been written one after the other; each still has a dot of its own.
+ * Overwrites of one key that come while one is under way share the next clock round and the next write: the last of them is written
+ * for all. The others are replaced before anybody could read them, as if they had been written one after the other; each still has a
+ * dot of its own.
  */
 import type { CoordinatorParts } from "../operation/coordination.ts";
-import { Round, type Shareable, SharedRounds } from "../operation/shared-rounds.ts";
-import { PutOperation, type ReadyWrite } from "./put-operation.ts";
+import { Round, SharedRounds } from "../operation/shared-rounds.ts";
+import type { CheckedWrite } from "./clock-round.ts";
 import type { WriteEnd, WriteHandler } from "./write-end.ts";
 
-/** An overwrite with a value, after its clock round. */
-type PlainWrite = ReadyWrite & Shareable;
-
-export class SharedWrites extends SharedRounds<PlainWrite> {
+export class SharedWrites extends SharedRounds<CheckedWrite> {
   readonly #parts: CoordinatorParts;
+  readonly #enter: (write: CheckedWrite) => void;
 
-  constructor(parts: CoordinatorParts) {
-    super(parts.timers);
+  /** `enter`: runs one write, which may stand for several. */
+  constructor(parts: CoordinatorParts, enter: (write: CheckedWrite) => void) {
+    super(parts.timers, true);
     this.#parts = parts;
+    this.#enter = enter;
   }
 
-  protected override newRound(asked: readonly [PlainWrite, ...PlainWrite[]]): Round<PlainWrite> {
-    return new WriteRound(this, asked, this.#parts);
+  protected override newRound(asked: readonly [CheckedWrite, ...CheckedWrite[]]): Round<CheckedWrite> {
+    return new WriteRound(this, asked, this.#parts, this.#enter);
   }
 
-  protected override areAlike(a: PlainWrite, b: PlainWrite): boolean {
+  protected override areAlike(a: CheckedWrite, b: CheckedWrite): boolean {
     return (
       a.request.durability === b.request.durability &&
       a.request.fallbacks === b.request.fallbacks &&
-      a.isShared === b.isShared &&
-      a.place.w === b.place.w
+      a.request.w === b.request.w &&
+      a.mayForward === b.mayForward
     );
   }
 }
 
-class WriteRound extends Round<PlainWrite> implements WriteHandler {
+class WriteRound extends Round<CheckedWrite> implements WriteHandler {
   readonly #parts: CoordinatorParts;
+  readonly #enter: (write: CheckedWrite) => void;
 
-  constructor(rounds: SharedWrites, asked: readonly [PlainWrite, ...PlainWrite[]], parts: CoordinatorParts) {
+  constructor(
+    rounds: SharedWrites,
+    asked: readonly [CheckedWrite, ...CheckedWrite[]],
+    parts: CoordinatorParts,
+    enter: (write: CheckedWrite) => void,
+  ) {
     super(rounds, asked);
     this.#parts = parts;
+    this.#enter = enter;
   }
 
   override begin(): void {
     const { asked, deadlineMs } = this;
-    const last = asked.at(-1) ?? asked[0];
-    const timeoutMs = Math.max(1, deadlineMs - this.#parts.timers.nowMs());
-    const wantReceipt = asked.some(({ request }) => request.wantReceipt);
-    const request = asked.length === 1 ? last.request : { ...last.request, timeoutMs, wantReceipt };
-    new PutOperation(this.#parts, { ...last, request, deadlineMs, handler: this }, asked.length - 1).start();
+    const { request: last, storageKey, place, placed, mayForward } = asked.at(-1) ?? asked[0];
+    const request =
+      asked.length === 1 ? last : { ...last, wantReceipt: asked.some((write) => write.request.wantReceipt) };
+    this.#enter({
+      storageKey,
+      request,
+      seen: null,
+      place,
+      placed,
+      deadlineMs,
+      mayForward,
+      handler: this,
+      round: this,
+    });
   }
 
   onWriteEnd(end: WriteEnd): void {
@@ -54,8 +71,8 @@ class WriteRound extends Round<PlainWrite> implements WriteHandler {
     if (this.asked.length === 1) return this.asked[0].handler.onWriteEnd(end);
     this.#parts.counters.sharedWrites += this.asked.length - 1;
     for (const [at, { handler }] of this.asked.entries()) {
-      const written = end.replaced?.[at] ?? end.written;
-      handler.onWriteEnd({ ...end, written });
+      const written = end.replaced?.[at];
+      handler.onWriteEnd(written === undefined ? end : { ...end, written });
     }
   }
 }

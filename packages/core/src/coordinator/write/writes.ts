@@ -51,7 +51,7 @@ export class Writes {
   ) {
     this.#parts = parts;
     this.#checks = checks;
-    this.#shared = new SharedWrites(parts);
+    this.#shared = new SharedWrites(parts, (write) => this.#enter(write));
     this.#decide = decide;
   }
 
@@ -80,17 +80,37 @@ export class Writes {
       refuse(handler, { code: writable, text: "" });
     else if (request.kind === "expire")
       new Amendment(parts, request, this.#placeOf(request, place, false), deadlineMs, handler).start();
-    else this.#enter({ request, seen, place, deadlineMs, mayForward, handler }, writable === "OK");
+    else {
+      const { storageKey } = place;
+      const placed = parts.topology.epoch;
+      const write = {
+        storageKey,
+        request,
+        seen,
+        place,
+        placed,
+        deadlineMs,
+        mayForward,
+        handler,
+        round: null,
+      };
+      if (request.kind === "put" && seen === null && request.w !== EACH_QUORUM) this.#shared.begin(write);
+      else {
+        // Earlier overwrites that wait for a shared round go first, or they would replace this write.
+        this.#shared.flush(storageKey);
+        this.#enter(write);
+      }
+    }
   }
 
-  #enter(write: CheckedWrite, isWritable: boolean): void {
+  #enter(write: CheckedWrite): void {
     const key = write.place.storageKey;
     const hash = keyHash(key);
     const round = new ClockRound(this.#parts, write, this.#onRoundEnded);
     const line = this.#lines.get(key, hash);
     if (line === null) this.#lines.set({ key, hash, rounds: [round], forwarded: 0, isMoving: false });
     else line.rounds.push(round);
-    round.start(isWritable);
+    round.start(this.#parts.writable(write.request.kind !== "put") === "OK");
   }
 
   /** Lets those writes leave whose turn it is. */
@@ -108,14 +128,14 @@ export class Writes {
     if (round.state === "asking") return false;
     if (round.state === "refused") return true;
     const { write, read } = round;
-    const isCurrent = round.placed === this.#parts.topology.epoch;
+    const isCurrent = write.placed === this.#parts.topology.epoch;
     const place = isCurrent ? write.place : this.#checks.place(write.request.namespace, write.request.key);
     const candidates = place === null ? null : this.#candidatesOf(round, place);
     // Writes without a majority all go to the first candidate that can be reached, so they stay in order without waiting.
     if (line.forwarded > 0 && write.mayForward && round.state === "heard") return false;
     round.leave();
     if (place === null) refuse(write.handler, NO_REPLICAS);
-    else if (candidates !== null) this.#forward(line, write, candidates);
+    else if (candidates !== null) this.#forwardEach(line, write, candidates);
     else if (read !== null && write.request.kind === "delete" && write.seen === null)
       this.#delete(write, place, read);
     else this.#coordinate(write, place, round.state === "heard", null);
@@ -138,6 +158,12 @@ export class Writes {
     return present < replicas.length ? ordered.concat(this.#fallbacksOf(request, place)) : ordered;
   }
 
+  /** A forwarded write gets one dot, so overwrites that have shared a clock round part here. */
+  #forwardEach(line: Line, write: CheckedWrite, candidates: readonly MemberId[]): void {
+    for (const one of write.round?.asked ?? [write]) this.#forward(line, one, candidates);
+    write.round?.end();
+  }
+
   #forward(line: Line, write: CheckedWrite, candidates: readonly MemberId[]): void {
     const { request, deadlineMs, handler } = write;
     const ended = (): void => {
@@ -155,8 +181,6 @@ export class Writes {
       else this.#coordinate(write, place, false, null);
       ended();
     };
-    // Earlier writes that wait for a shared round are minted first, or they would replace this one.
-    this.#shared.flush(write.place.storageKey);
     line.forwarded++;
     new ForwardWrite(this.#parts, request, deadlineMs, candidates, here, { onWriteEnd }).start();
   }
@@ -201,33 +225,17 @@ export class Writes {
     }
     const where = this.#placeOf(request, place, !isReplica && !isShared);
     const handler = isReplica || !isShared ? write.handler : this.#viaReplicaIfCorrupt(write, place);
-    const ready = {
-      storageKey: place.storageKey,
-      request,
-      seen,
-      place: where,
-      isShared,
-      found,
-      deadlineMs,
-      handler,
-    };
-    if (request.kind === "put" && seen === null && (isReplica || isShared) && where.awaitsRegions !== true) {
-      this.#shared.begin(ready);
-      return;
-    }
-    this.#shared.flush(place.storageKey);
-    new PutOperation(parts, ready).start();
+    const ready = { request, seen, place: where, isShared, found, deadlineMs, handler };
+    new PutOperation(parts, ready, (write.round?.asked.length ?? 1) - 1).start();
   }
 
   /** A record that is corrupt at all of its replicas can be overwritten only by one of them. */
-  #viaReplicaIfCorrupt(
-    { request, deadlineMs, mayForward, handler }: CheckedWrite,
-    place: Place,
-  ): WriteHandler {
+  #viaReplicaIfCorrupt(write: CheckedWrite, { replicas }: Place): WriteHandler {
     const onWriteEnd = (end: WriteEnd): void => {
-      if (end.code !== "CORRUPT" || !mayForward) handler.onWriteEnd(end);
-      else
-        new ForwardWrite(this.#parts, request, deadlineMs, place.replicas, () => undefined, handler).start();
+      if (end.code !== "CORRUPT" || !write.mayForward) return write.handler.onWriteEnd(end);
+      for (const { request, deadlineMs, handler } of write.round?.asked ?? [write])
+        new ForwardWrite(this.#parts, request, deadlineMs, replicas, () => undefined, handler).start();
+      write.round?.end();
     };
     return { onWriteEnd };
   }

@@ -1,0 +1,18 @@
+/**
+ * After a busy round, the next write of a hot key waits a moment for the clients that have just been answered, because they usually
+ * ask again (ADR 60). A round that began without them would split the clients into two groups that take turns, which doubles the
+ * messages and fsyncs for each request. Compare `commit_delay` in PostgreSQL and `linger.ms` in Kafka.
+ */
+
+const LINGER_MS_MAX = 3;
+const ANSWERED_MIN = 4;
+
+/** The next round begins as soon as so many requests wait; 0: at once. */
+export function lingerTarget(answered: number, waiting: number): number {
+  return answered < ANSWERED_MIN ? 0 : answered + waiting;
+}
+
+/** The longest wait after a round that took `roundMs`. Waiting for longer than a round would cost more than it saves. */
+export function lingerMs(roundMs: number): number {
+  return Math.min(roundMs, LINGER_MS_MAX);
+}
