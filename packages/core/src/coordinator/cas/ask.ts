@@ -13,7 +13,6 @@ import type { ByteKeyed } from "../../base/byte-map.ts";
 import { type Bytes, EMPTY_BYTES, copyBytes } from "../../base/bytes.ts";
 import { OUTCOMES, type OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
-import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import type { Epoch } from "../../model/topology.ts";
 import { QUORUM } from "../../quorum/needed.ts";
 import type { MintWaiter } from "../../replica/minter.ts";
@@ -49,11 +48,6 @@ export interface AskHost {
 /** While a request waits for a proposer, that one is probed so often. */
 const WATCH_EVERY_MS = 5;
 const WATCH_HEDGED_EVERY_MS = 25;
-
-/** Whether a request may use the reserve of a disk, because it stores no new value of a client (`member/admission.ts`). */
-export function isRelief({ namespace, change }: ConditionalRequest): boolean {
-  return namespace === SYSTEM_NAMESPACE || change === "delete" || change === "none";
-}
 
 export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler, ConditionalEndHandler {
   readonly request: ConditionalRequest;
@@ -211,7 +205,8 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
       this.#host.proposeHere(this, asking);
       return true;
     }
-    const largest = [request.operand, asking.carried ?? EMPTY_BYTES].reduce(longer, request.value);
+    let largest = request.operand.length > request.value.length ? request.operand : request.value;
+    if (asking.carried !== null && asking.carried.length > largest.length) largest = asking.carried;
     const writer = parts.peers.writer(member, laneFor(parts.limits, largest));
     if (writer === null) return false;
     const nowMs = parts.timers.nowMs();
@@ -400,8 +395,4 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     // By its timer: a long pipeline that fails request by request would overflow the stack.
     if (behind.#state === "parked") this.parts.timers.after(behind, 0);
   }
-}
-
-function longer(a: Bytes, b: Bytes): Bytes {
-  return a.length < b.length ? b : a;
 }

@@ -13,7 +13,7 @@ import type { Asking, ForwardedConditional } from "../../wire/conditional.ts";
 import type { CoordinatorParts } from "../operation/coordination.ts";
 import { NO_REPLICAS, type Refusal, type RequestChecks } from "../operation/request-checks.ts";
 import type { ConditionalRequest, ConditionalHandler } from "../request/conditional.ts";
-import { Ask, type AskHost, type AskLine, isRelief } from "./ask.ts";
+import { Ask, type AskHost, type AskLine } from "./ask.ts";
 import {
   type ConditionalEndHandler,
   ConditionalJob,
@@ -32,6 +32,11 @@ const QUEUE_FULL: Refusal = {
   code: "OVERLOADED",
   text: "too many conditional writes wait for this key (conditionalQueueMax), or for all keys together (operationsMax); nothing was written; retry after 50 ms",
 };
+
+/** Whether a request may use the reserve of a disk, because it stores no new value of a client (`member/admission.ts`). */
+function isRelief({ namespace, change }: ConditionalRequest): boolean {
+  return namespace === SYSTEM_NAMESPACE || change === "delete" || change === "none";
+}
 
 export class Conditionals implements AskHost {
   readonly hedges = new ProposerHedges();

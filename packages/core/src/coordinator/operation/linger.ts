@@ -4,7 +4,7 @@
  * messages and fsyncs for each request. Compare `commit_delay` in PostgreSQL and `linger.ms` in Kafka.
  */
 
-const LINGER_MS_MAX = 3;
+const LINGER_MS_MAX = 5;
 const ANSWERED_MIN = 4;
 
 /** The next round begins as soon as so many requests wait; 0: at once. */
