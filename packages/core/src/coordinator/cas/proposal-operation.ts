@@ -89,7 +89,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
   #isAsking = false;
   /** When the jobs of this round were taken, and how many the next one waits for. */
   #beganMs = 0;
-  #lingersFor = 0;
+  #lingersFor = Infinity;
   #committing: Commit | null = null;
 
   constructor(parts: CoordinatorParts, proposer: KeyProposer, ended: () => void) {
@@ -105,7 +105,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
 
   /** A job has joined the queue. */
   onQueued(): void {
-    if (this.#phase === "lingering" && this.#proposer.queue.length >= this.#lingersFor) this.#begin();
+    if (this.#proposer.queue.length >= this.#lingersFor) this.#begin();
   }
 
   onEntry(tag: number, entry: KeyEntry): void {
@@ -219,6 +219,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     this.#proposed = null;
     this.#failures = 0;
     this.#beganMs = this.parts.timers.nowMs();
+    this.#lingersFor = Infinity;
     this.beginRun();
     this.jobs = queue.splice(0, BATCH_MAX).filter(({ isDone }) => !isDone);
     if (this.jobs.length > 0) this.#open();
