@@ -114,7 +114,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     trap: "one clock that is an hour ahead leads all the others away",
     patches: [patch("version/hlc.js", "return this.aheadMs(clock) > this.#driftMs;", "return false;")],
     checkers: ["expiry"],
-    seed: 8,
+    seed: 9,
   },
   {
     name: "a pause makes old requests new",
@@ -123,7 +123,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
       patch("control/stall-watch.js", "return nowMs < this.#lateUntilMs ? this.#lateMs : 0;", "return 0;"),
     ],
     checkers: ["deadlines"],
-    seed: 16,
+    seed: 20,
   },
   {
     name: "wiped member counts at once",

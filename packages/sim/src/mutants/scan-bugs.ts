@@ -7,7 +7,7 @@ export const SCAN_BUGS: readonly Mutant[] = [
     trap: "a replica that has missed something speaks for all",
     patches: [patch("coordinator/scan/scan-plan.js", "replicasNeeded(QUORUM, replicas.length, extra)", "1")],
     checkers: ["walks"],
-    seed: 13,
+    seed: 16,
   },
   {
     name: "scan passes over the rest of a range",

@@ -122,7 +122,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["disks", ...SAFETY],
-    seed: 49,
+    seed: 118,
   },
   {
     name: "ceiling forgotten",
