@@ -1,4 +1,4 @@
-/** Files and an engine in memory that forget unsynced data like a power cut, for simulators and tests. */
+/** In-memory files and storage engine that can lose unsynced data as in a power cut, for simulators and tests. */
 export {
   type DiskContents,
   ForgetfulFiles,

@@ -5,7 +5,7 @@ export { type EngineUnderTest, engineConformance } from "./storage/engine.confor
 export { type FilesUnderTest, filesConformance } from "./storage/files.conformance.ts";
 export { type StorageUnderTest, storageConformance } from "./storage/storage.conformance.ts";
 export { type Suite, VITEST } from "./storage/suite.fixture.ts";
-/** For tests of transports: the links of a member without the member. */
+/** Exports for tests of transports, which run a member's peer links without the rest of the member. */
 export { Prng } from "./base/prng.ts";
 export { Timers } from "./control/timers.ts";
 export { PeerLinks } from "./peers/links.ts";
@@ -20,7 +20,7 @@ export { conflictKey } from "./storage/keyspace.ts";
 export { HybridClock } from "./version/hlc.ts";
 export { encodeRead, encodeReplicate } from "./wire/encode.ts";
 export type { MessageHandler } from "./wire/messages.ts";
-/** For a member in memory. */
+/** Exports for test doubles that imitate a member in memory. */
 export { changeOf, conditionHolds } from "./coordinator/cas/conditional-change.ts";
-/** For schedules of the simulator, which stop at a message. */
+/** Exports for simulator schedules, which match on a message's text to stop at that message. */
 export { MessageText } from "./scenarios/message-text.fixture.ts";

@@ -1,7 +1,7 @@
 /**
- * Restores the acceptor state of a member that lost it: for each key, the value that the other replicas accepted at
- * the highest ballot. A value that was chosen by this member and one other is then held by both again. Restored state
- * never counts as a vote.
+ * Copies Paxos acceptor state from a peer to a member that lost its own or is taking over a partition. For each key,
+ * the value accepted at the highest ballot wins. A value that was chosen by this member and one other is then held by
+ * both again. Copied state never counts as a vote (ADR 22).
  */
 import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
@@ -20,11 +20,14 @@ export interface AcceptorFetchParts extends RowFetchParts {
   readonly self: MemberId;
   readonly topology: Topology;
   readonly acceptors: AcceptorStore;
-  /** This member counts in no quorum, and will refuse all ballots that it may have promised. */
+  /** True while this member counts in no quorum. After recovery it refuses every ballot that it may have promised. */
   readonly isRecovering: () => boolean;
 }
 
-/** From the first row of these partitions' acceptors to the last; there may be others between. In ascending order, at least one. */
+/**
+ * The key range that covers the acceptor rows of `partitions` (ascending, at least one). The range may include rows of
+ * other partitions in between.
+ */
 export function acceptorsOf(topology: Topology, partitions: readonly number[]): RowRange {
   const { length } = topology.preferenceLists;
   const { first } = slotsOfPartition(partitions[0] ?? 0, length);
@@ -34,8 +37,10 @@ export function acceptorsOf(topology: Topology, partitions: readonly number[]): 
 }
 
 /**
- * What was accepted and is in a committed record since has a row without one: its ballot still says that what other
- * acceptors hold is older. Rows that have accepted nothing are left out: what they promised is bounded by the clock.
+ * Selects the acceptor rows to send to a peer: returns `row` if it has accepted a ballot, else null.
+ *
+ * A row whose value was cleared after its commit is sent too, because its ballot shows that other acceptors' values are
+ * older. Rows with only a promise are left out: the receiver's clock is an upper bound for such promises.
  */
 export function acceptedRow(row: Bytes): Bytes | null {
   return isBallot(decodeAcceptorRow(row)?.accepted ?? NO_BALLOT) ? row : null;
@@ -44,7 +49,8 @@ export function acceptedRow(row: Bytes): Bytes | null {
 export class AcceptorFetch extends RowFetch<AcceptorFetchParts> {
   constructor(parts: AcceptorFetchParts, peer: MemberId, onEnd: (code: OutcomeCode) => void) {
     const { topology, self, isRecovering } = parts;
-    // Else only a newcomer needs them: where this member counts already, it may have forgotten what the peer is yet to forget.
+    // Outside recovery, fetch only partitions that are moving to or from this member. In its other partitions it may
+    // already have forgotten a deleted value that the peer's acceptor still holds.
     const partitions = sharedPartitions(topology, self, peer).filter(
       (partition) => isRecovering() || topology.preferenceLists[partition]?.guest?.member === self,
     );
@@ -61,7 +67,7 @@ export class AcceptorFetch extends RowFetch<AcceptorFetchParts> {
   }
 }
 
-/** One key: what was accepted later is kept. */
+/** Merges a peer's acceptor state for one key into the local state. The value accepted at the higher ballot wins. */
 class Takeover implements AcceptorHandler {
   readonly #parts: AcceptorFetchParts;
   readonly #taken: RowTaken;
@@ -77,7 +83,8 @@ class Takeover implements AcceptorHandler {
 
   onState(own: AcceptorState | null): void {
     const { acceptors, isRecovering } = this.#parts;
-    // What a corrupt row has promised is not known, so this acceptor goes on taking no part.
+    // `own` is null if the local row is corrupt. Its promises are unknown, so leave it corrupt, which keeps the
+    // acceptor from voting. Only a recovering member may start afresh, because it will refuse all old ballots.
     const known = own ?? (isRecovering() ? NEW_ACCEPTOR : null);
     const next = known === null ? null : learnInto(known, this.#theirs);
     if (next === null) this.#taken("OK");

@@ -1,11 +1,11 @@
 /**
- * One anti-entropy exchange with one peer, over all partitions that both replicate. It compares hash trees from the
- * root down: partitions, slots, leaves, record heads. Keys that differ are merged in both directions. Equal trees cost
- * one request; differences cost in proportion to their number. Slots of which this member has less than half are
- * copied whole, and then their partitions are compared anew.
+ * Runs one anti-entropy exchange with one peer, by default over all partitions that both replicate. It compares hash
+ * trees from the root down: partitions, slots, leaves, record heads. Keys that differ are merged in both directions.
+ * Equal trees cost one request; differences cost in proportion to their number. If this member has less than half of a
+ * slot's keys, the slot is copied whole and its partition is compared again.
  *
- * A partition is *in sync* when, at some moment since the exchange began, everything that both members held was equal
- * or was made equal. Concurrent writes do not prevent that.
+ * A partition is *in sync* when everything that both members held was equal, or was made equal, at some moment since
+ * the exchange began. Concurrent writes do not prevent that.
  */
 import { ByteReader } from "../base/byte-reader.ts";
 import { type Bytes, EMPTY_BYTES, copyBytes } from "../base/bytes.ts";
@@ -49,18 +49,18 @@ export interface ExchangeParts extends RepairParts {
   readonly scans: ScanServer;
   readonly hashTrees: HashTrees;
   readonly budget: Budget;
-  /** This member has handed the partition over and deletes it: that it has nothing is no difference. */
+  /** True if this member has handed the partition over and is deleting it. The missing records must not be repaired. */
   readonly isEmptied: (partition: number) => boolean;
 }
 
 export interface ExchangeResult {
   readonly code: OutcomeCode;
-  /** Partitions in which both were the same, or are now. */
+  /** Partitions that were found equal on both members, or were made equal. */
   readonly inSync: readonly number[];
-  /** Keys that differed, and of these the ones that were made the same. */
+  /** Number of keys that differed. `repaired` counts those that were made equal. */
   readonly different: number;
   readonly repaired: number;
-  /** Of sums, heads and records, in both directions, about. */
+  /** Approximate bytes of sums, heads and records transferred, in both directions. */
   readonly bytes: number;
 }
 
@@ -69,33 +69,35 @@ export interface ExchangeHandler {
 }
 
 const ANSWER_MS = 10_000;
-/** Keys that are repaired at a time. */
+/** Maximum number of key repairs in flight. */
 const REPAIRS_MAX = 32;
-/** Leaves that are compared at a time: each page waits for the network and for two disks. */
+/**
+ * Maximum number of leaf comparisons in flight. Several overlap because each page waits for the network and two disks.
+ */
 const COMPARISONS_MAX = 16;
-/** Ranges that are copied at a time. */
+/** Maximum number of bulk copies (`RecordCopy`) in flight. */
 const COPIES_MAX = 4;
-/** Leaves that one exchange looks into; what is left is for the next. */
+/** Maximum number of differing leaves that one exchange compares. The rest are left for the next exchange. */
 const LEAVES_OF_EXCHANGE = 32_768;
 
 export class Exchange extends PeerOperation<ExchangeParts> implements LeafHandler, KeyRepairHandler {
   readonly #handler: ExchangeHandler;
-  /** Of which both are replicas. */
+  /** The partitions to compare. Both members are replicas of each. */
   readonly #partitions: readonly number[];
-  /** At which they were, for each of these, when it began. */
+  /** `sharedPosition` of each entry of `#partitions` when the exchange began, to detect a move during the exchange. */
   readonly #positions: readonly number[];
-  /** How many partitions there were then. */
+  /** Number of partitions in the topology when the exchange began, to detect a split. */
   readonly #count: number;
   readonly #unverified = new Set<number>();
-  /** What is to be asked for at this level. */
+  /** Ids (partitions, slots or leaves) still to be compared at the current `#level`. */
   #queue: number[] = [];
   #asked: readonly number[] = [];
   #level = ROOTS;
-  /** Ids that differ, for the next level. */
+  /** Ids found to differ at the current level. They are examined at the next level down. */
   #differing: number[] = [];
-  /** Slots of which this member has less than half of what the peer has. */
+  /** Slots in which this member has less than half as many keys as the peer. */
   readonly #sparse = new Set<number>();
-  /** Page copies of the slots that are sparse or empty here; an exchange makes them once. */
+  /** Running bulk copies of slots that are sparse or empty here. An exchange copies at most once (`#hasCopied`). */
   readonly #copies = new Set<RecordCopy>();
   #hasCopied = false;
   readonly #comparisons = new Set<LeafComparison>();
@@ -164,7 +166,10 @@ export class Exchange extends PeerOperation<ExchangeParts> implements LeafHandle
     this.#next();
   }
 
-  /** Asks the next question, unless one is under way or enough is in hand. */
+  /**
+   * Advances the exchange: sends the next request, descends a level, or ends. Waits while a request or copy is in
+   * flight.
+   */
   #next(): void {
     if (this.#done || this.#asked.length > 0 || this.#copies.size > 0) return;
     if (this.#queue.length === 0 && this.#level === SLOT_SUMS && this.#copyMissing()) return;
@@ -175,8 +180,10 @@ export class Exchange extends PeerOperation<ExchangeParts> implements LeafHandle
   }
 
   /**
-   * Begins to copy the slots that differ because little or nothing of them is here; false: there are none. A member that has
-   * lost its disk gets new writes at once, so its slots do not stay empty. A copy merges, so what is here is kept.
+   * Starts bulk copies of the differing slots that are empty or sparse here. Returns false if it started none.
+   *
+   * Sparse slots count because a member that lost its disk receives new writes at once, so its slots do not stay empty.
+   * A copy merges records, so local data is kept.
    */
   #copyMissing(): boolean {
     if (this.#hasCopied) return false;
@@ -187,7 +194,8 @@ export class Exchange extends PeerOperation<ExchangeParts> implements LeafHandle
     let last = -1;
     for (const slot of this.#differing) {
       if (!isEmpty(slot) && !this.#sparse.has(slot)) continue;
-      // What lies between two that differ is the same in both, so it is empty too, or else a range ends.
+      // Extend the current range across empty slots: they did not differ, so they are empty on the peer too. A slot
+      // with records, or a partition boundary, ends the range.
       let next = last + 1;
       while (next < slot && isEmpty(next)) next++;
       if (first < 0 || next < slot || this.#partitionOf(slot) !== this.#partitionOf(first)) {
@@ -216,7 +224,7 @@ export class Exchange extends PeerOperation<ExchangeParts> implements LeafHandle
     this.#repaired += records;
     if (code !== "OK") this.end(code);
     else if (this.#copies.size === 0) {
-      // Most partitions are the same now, and one question shows it.
+      // Restart from the roots. After the copy most partitions are equal, and a single request confirms that.
       this.#queue = [...new Set(this.#differing.map((slot) => this.#partitionOf(slot)))];
       this.#differing = [];
       this.#level = ROOTS;
@@ -240,7 +248,7 @@ export class Exchange extends PeerOperation<ExchangeParts> implements LeafHandle
     this.#sendInTurn();
   }
 
-  /** Every question costs the other one a look at its trees or its disk. */
+  /** Waits for the background budget before sending, because each request makes the peer read its trees or its disk. */
   #sendInTurn(): void {
     this.parts.budget.request("exchange", { onGranted: () => this.#send() });
   }
@@ -289,7 +297,7 @@ export class Exchange extends PeerOperation<ExchangeParts> implements LeafHandle
     const partition = this.#partitionOf(id);
     const isKnown = this.#level === ROOTS ? hashTrees.isExact(id) : hashTrees.trees.exact[id] === 1;
     const position = this.#positionIn(partition);
-    // It may have moved away since the question.
+    // Skip the id if either side does not know its sum, or if the partition has moved away since the request was sent.
     if (known[index] !== 1 || !isKnown || position < 0 || this.parts.isEmptied(partition)) {
       this.#unverified.add(partition);
       return;
@@ -323,7 +331,7 @@ export class Exchange extends PeerOperation<ExchangeParts> implements LeafHandle
     this.#next();
   }
 
-  /** To the next level, with what differs at this one. */
+  /** Moves one level down the tree and queues the children of the ids that differed. */
   #descend(): void {
     const differing = this.#differing;
     this.#differing = [];
@@ -350,7 +358,7 @@ export class Exchange extends PeerOperation<ExchangeParts> implements LeafHandle
     }
   }
 
-  /** For `OneKey`: the two may differ still. */
+  /** Called by `OneKey` when a repair fails. The key may still differ, so its partition is not in sync. */
   failed(key: Bytes): void {
     this.#unverified.add(partitionOf(this.parts.topology, slotOfRecordKey(key)));
   }
@@ -366,9 +374,9 @@ export class Exchange extends PeerOperation<ExchangeParts> implements LeafHandle
     this.retire();
     for (const comparison of this.#comparisons) comparison.stop();
     for (const copy of this.#copies) copy.stop();
-    // After a split a number means another partition.
+    // A split renumbers the partitions, which invalidates all results.
     const isWhole = code === "OK" && this.#count === this.parts.topology.preferenceLists.length;
-    // With another topology the two may share more of a partition than was compared.
+    // If a member's position among the replicas has changed, the two may now share namespaces that were not compared.
     const isCompared = (partition: number, i: number): boolean =>
       !this.#unverified.has(partition) && this.#positionIn(partition) === this.#positions[i];
     const inSync = isWhole ? this.#partitions.filter(isCompared) : [];
@@ -382,7 +390,7 @@ export class Exchange extends PeerOperation<ExchangeParts> implements LeafHandle
   }
 }
 
-/** Remembers which key a repair was of. */
+/** Callback for one `KeyRepair` that remembers the key, so that a failure can be attributed to its partition. */
 class OneKey implements KeyRepairHandler {
   readonly #exchange: Exchange;
   readonly #key: Bytes;

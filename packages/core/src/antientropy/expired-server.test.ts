@@ -12,7 +12,7 @@ import { KEY, OneReplica, START_MS } from "./one-replica.fixture.ts";
 const BYTES = 100;
 const HOUR_MS = 3_600_000;
 
-/** Concurrent values, one for each time at which one expires (0: never). */
+/** A record with one concurrent value for each given expiry time (0 means no expiry). */
 function siblings(...expiryMs: readonly number[]): Bytes {
   const versions = expiryMs.map((each, i): Version => {
     const dot = { member: i + 1, start: 1, clock: 10 };
@@ -25,7 +25,7 @@ function siblings(...expiryMs: readonly number[]): Bytes {
   return encodeRecord(claims, versions);
 }
 
-/** Bytes of each version that are left, and how many were freed. */
+/** Runs the removal on `KEY`. Returns the remaining value length of each version, and the bytes freed. */
 function remove(world: OneReplica, untilMs = START_MS - HOUR_MS): { left: number[]; freed: number } {
   const server = new ExpiredServer(world.parts);
   const codes: string[] = [];

@@ -1,6 +1,6 @@
 /**
- * A member's part in `expired-values.ts`: puts tombstones in the place of values that expired long ago. What its acceptor has
- * accepted and is committed here goes too: that is a second copy of the value.
+ * The replica's side of `expired-values.ts`: replaces values that expired long ago with tombstones. It also clears the
+ * key's accepted Paxos value if that is committed here, because it is a second copy of the same bytes.
  */
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
@@ -32,23 +32,26 @@ const WHOLE = 1;
 
 export class ExpiredServer {
   readonly #parts: ExpiredServerParts;
-  /** Bytes of values that have gone here, since the start. */
+  /** Bytes of expired values freed on this member since the process started. */
   freedBytes = 0;
 
   constructor(parts: ExpiredServerParts) {
     this.#parts = parts;
   }
 
-  /** `untilMs`: what expired later stays, as does what is alive by the clock of this member. Keys are kept. */
+  /**
+   * Replaces the values of these keys that had expired at `untilMs` with tombstones. Values that are still live by this
+   * member's own clock stay. The key buffers are retained, so the caller must not reuse them.
+   */
   remove(storageKeys: readonly Bytes[], untilMs: number, ended: (code: OutcomeCode) => void): void {
     const { isRecovering, store, limits, clock } = this.#parts;
-    // Reads that wait are bounded, and clients come first.
+    // The store limits the number of waiting reads. Leave at least half of that limit to clients.
     const isBusy = store.waiting + storageKeys.length > limits.operationsMax / 2;
     if (isBusy || isRecovering()) {
       ended(isBusy ? "OVERLOADED" : "LOADING");
       return;
     }
-    // One more than there are, so that it does not end before all have begun.
+    // The extra count keeps `ended` from being called before all removals have started.
     let left = storageKeys.length + 1;
     const done = (freed: number): void => {
       this.freedBytes += freed;
@@ -101,7 +104,10 @@ class Removal implements RecordHandler, AcceptorHandler {
     this.#parts.acceptors.withState(acceptorKey(this.#storageKey), this);
   }
 
-  /** The row is appended after the record, so it is never without its copy before that is on disk. */
+  /**
+   * Clears the accepted Paxos value if the committed record covers it. The acceptor row is appended after the record,
+   * so a crash cannot leave the cleared row without that record.
+   */
   onState(state: AcceptorState | null): void {
     const record = state?.record ?? EMPTY_BYTES;
     const isCommitted = contextDominates(contextOf(this.#entry?.committed ?? null), contextOf(record));

@@ -1,13 +1,15 @@
 /**
- * Frees the bytes of expired values while a member is away. Until it returns nothing can be forgotten (`forgetting.ts`), and
- * a store of sessions would keep all that have ended since. So values that expired long ago become tombstones, which keep their
- * dots: a replica that still has such a value, or a copy of it under way, does not bring it back.
+ * Frees the bytes of expired values while a member is away (ADR 39). Until that member returns, no record can be
+ * forgotten (`forgetting.ts`), so a session store would keep every session that has ended since. Values that expired
+ * long ago therefore become tombstones with the same dots. A replica that still has such a value, or a copy in flight,
+ * cannot bring it back.
  *
- * This cannot be undone, so no single clock decides it. The clock that values expire by has to rest on most clocks of the
- * region, and must have called the value expired for an hour (`LongAgo`).
+ * The change cannot be undone, so no single clock decides it. The expiry clock must be based on the clocks of most
+ * members of the region, and must have shown the value as expired for an hour (`LongAgo`).
  *
- * The first replica of a slot that can be reached finds the values, and has all others that can be reached do the same at
- * the same time, so that comparisons find them equal. A slot is read when values have expired in it, and once an hour at most.
+ * The first reachable replica of a slot finds the values and has all other reachable replicas replace them at the same
+ * time, so that their hash trees stay equal. A slot is read only when values have expired in it, and at most once an
+ * hour.
  */
 import { type Bytes, copyBytes } from "../base/bytes.ts";
 import { Timer } from "../base/timer-wheel.ts";
@@ -32,24 +34,27 @@ export interface ExpiredValuesParts extends ExpiredRoundParts, SlotReadParts {
 }
 
 const LOOK_EVERY_MS = 500;
-/** Slots that are looked at each time: all of them in four seconds. */
+/** Slots examined per timer tick. A pass over all slots takes four seconds. */
 const SLOTS_AT_ONCE = 2_048;
-/** So many bytes must be gained for each row that is read. */
+/** A slot is read only if that can free at least this many bytes per row read. */
 const BYTES_PER_ROW = 8;
-/** Keys of one slot that are kept in hand. */
+/** Maximum number of expired keys collected in one read of a slot. */
 const KEYS_MAX = 10_000;
 
 export class ExpiredValues extends Timer {
   readonly #parts: ExpiredValuesParts;
   readonly #trees: HashTrees;
   readonly #longAgo: LongAgo;
-  /** By slot: not to be read before, ms by the timers. */
+  /** Per slot: the earliest time (monotonic ms) at which the slot may be read again. */
   readonly #restsUntil = new Float64Array(SLOTS);
-  /** By slot: bytes of dead records that cannot be freed. */
+  /** Per slot: bytes of dead records that cannot be freed here (keys, heads, small values), as of the last read. */
   readonly #kept = new Float64Array(SLOTS);
   #slot = 0;
   #isReading = false;
-  /** When a member was away last, and when all had been there for long enough to forget, ms by the timers. */
+  /**
+   * When a member was last unreachable (monotonic ms). `#completeMs` is the last time at which all members had been
+   * reachable long enough for a forgetting round.
+   */
   #awayMs = -Infinity;
   #completeMs = 0;
 
@@ -83,7 +88,7 @@ export class ExpiredValues extends Timer {
     return clock.expiry.clocks * 2 > near.length;
   }
 
-  /** Whether members have been away again and again, so that no round of forgetting can have ended lately. */
+  /** Whether members have been unreachable so often that no forgetting round can have finished recently. */
   #isForgettingHeldUp(nowMs: number): boolean {
     const { self, topology, peers, limits } = this.#parts;
     const isAnyoneAway = topology.members.some(
@@ -94,7 +99,7 @@ export class ExpiredValues extends Timer {
     return nowMs - this.#completeMs > limits.recordAgeMsMax;
   }
 
-  /** Replicas of a slot that can be reached. None while others take their places. */
+  /** The reachable replicas of a slot, including this member. Empty while the slot's partition is moving. */
   #present(slot: number): readonly MemberId[] {
     const { self, topology, peers } = this.#parts;
     const lists = topology.preferenceLists;
@@ -121,7 +126,7 @@ export class ExpiredValues extends Timer {
     return due;
   }
 
-  /** One slot after the other. */
+  /** Reads `slots` one at a time, and frees the expired values of each before reading the next. */
   #read(slots: number[]): void {
     const { self, timers, limits, clock } = this.#parts;
     const slot = slots.shift();
@@ -143,7 +148,7 @@ export class ExpiredValues extends Timer {
         return;
       }
       this.#kept[slot] = kept;
-      // A slot with more of them than fit goes on with its next turn.
+      // If the key limit was hit, more expired values remain, so let the slot be read again on the next pass.
       if (keys.length < KEYS_MAX) this.#restsUntil[slot] = timers.nowMs() + limits.expiredAgeMsMax;
       const others = this.#present(slot).filter((id) => id !== self);
       new ExpiredRound(this.#parts, others, keys, untilMs, () => this.#read(slots)).start();

@@ -3,7 +3,7 @@ import { ForgetClocks } from "./forget-clocks.ts";
 
 const HERE = 1;
 
-/** Questions that were answered, and orders for the region `HERE`, each as member and clock. */
+/** Builds `ForgetClocks` from answered questions and orders for region `HERE`, each given as `[member, clock]`. */
 function clocks(answered: readonly [number, number][], orders: readonly [number, number][]): ForgetClocks {
   const made = new ForgetClocks();
   for (const [member, clock] of answered) made.noteAnswered(member, clock);
@@ -14,7 +14,7 @@ function clocks(answered: readonly [number, number][], orders: readonly [number,
 test("a directory that has answered the question of an order need not have received the order", () => {
   const peer = clocks([], [[1, 10], [2, 20]]); // prettier-ignore
   expect(clocks([[1, 10], [2, 25]], []).isOutdatedBy(peer, HERE)).toBe(false); // prettier-ignore
-  // A later question of another member says nothing of this one.
+  // Answering member 2 at clock 25 does not make up for missing member 1's question at clock 10.
   expect(clocks([[1, 9], [2, 25]], []).isOutdatedBy(peer, HERE)).toBe(true); // prettier-ignore
   expect(clocks([[1, 10]], []).isOutdatedBy(peer, HERE)).toBe(true);
 });

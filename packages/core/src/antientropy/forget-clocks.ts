@@ -1,9 +1,11 @@
 /**
- * What a data directory knows about forgetting: the questions that it answered, and the orders to forget that were given.
+ * A data directory's persistent record of forgetting (the removal of tombstones, see `forgetting.ts`): which questions
+ * it has answered, and which orders to forget have been given in the cluster.
  *
- * An order goes by the clock of the first question of its round, and a member asks one question after the other. A directory
- * that answered that question already had the tombstones, so it cannot bring back what the order removed. A directory that did
- * not is *outdated*. Orders spread from member to member, so that members who join later can recognise an outdated copy too.
+ * An order is identified by the clock of its round's first question, and each member asks its questions in clock order.
+ * A directory that answered that question already had the tombstones, so it cannot bring back the keys that the order
+ * removed. A directory that did not answer it is *outdated*. Members pass orders on to each other, so that members that
+ * join later can recognise an outdated copy too (ADR 46).
  */
 import { ByteReader } from "../base/byte-reader.ts";
 import { ByteWriter } from "../base/byte-writer.ts";
@@ -11,32 +13,34 @@ import type { Bytes } from "../base/bytes.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Epoch, RegionId } from "../model/topology.ts";
 
-/** By the member that asks: the latest clock. */
+/** Maps the id of the asking member to the hybrid clock of its latest question or order. */
 type Clocks = Map<MemberId, number>;
 
-/** In place of a member: all of them. */
+/** Pseudo member id whose entry in `#answered` applies to the questions of every member. */
 const ANYONE: MemberId = 0;
 
 export class ForgetClocks {
   readonly #answered: Clocks = new Map();
-  /** By the region whose members were asked. An order says nothing about directories of regions that were not. */
+  /** Known orders, by the region whose members were asked. An order does not outdate directories in other regions. */
   readonly #orders = new Map<RegionId, Clocks>();
-  /** The epoch in which the directory was last known to hold all of its partitions; 0: it may hold none. */
+  /** The last epoch in which the directory was known to hold all of its partitions. 0 means that it may hold none. */
   intactEpoch: Epoch = 0;
   /**
-   * The clock at which any member last began a recovery in which some partition had no intact replica; 0: never. The cluster
-   * may lack keys since then that older copies of directories still have.
+   * The clock at which any member last began a recovery in which some partition had no intact replica, or 0 if that
+   * never happened. Since then the cluster may lack keys that older copies of directories still have.
    */
   lastLoss = 0;
-  /** The directory has records of partitions that are not its own any more, and their replicas may lack them. */
+  /**
+   * True if the directory has records of partitions that it no longer owns, and their current replicas may lack them.
+   */
   hasStrays = false;
 
-  /** A clock at which the directory was still in use. */
+  /** The latest clock at which the directory is known to have been in use: that of the last question it answered. */
   get lastUse(): number {
     return Math.max(0, ...this.#answered.values());
   }
 
-  /** The latest order that members of this region were asked about; 0: none. */
+  /** The clock of the latest known order for which members of `region` were asked, or 0 if there is none. */
   latestOrder(region: RegionId): number {
     return Math.max(0, ...(this.#orders.get(region)?.values() ?? []));
   }
@@ -49,7 +53,9 @@ export class ForgetClocks {
     raise(this.#answered, member, clock);
   }
 
-  /** The directory holds nothing that was forgotten until this clock: as if it had answered all questions until then. */
+  /**
+   * Records that the directory holds no key forgotten before `clock`, as if it had answered every question until then.
+   */
   noteCurrent(clock: number): void {
     this.noteAnswered(ANYONE, clock);
   }
@@ -60,14 +66,17 @@ export class ForgetClocks {
     raise(orders, member, clock);
   }
 
-  /** Takes over what another directory knows of the cluster's history. */
+  /** Merges in another directory's orders and `lastLoss`. The questions that it answered are not copied. */
   learn(other: ForgetClocks): void {
     this.lastLoss = Math.max(this.lastLoss, other.lastLoss);
     for (const [region, orders] of other.#orders)
       for (const [member, clock] of orders) this.noteOrder(region, member, clock);
   }
 
-  /** Whether `other` knows an order whose first question this directory, of this region, has not answered. */
+  /**
+   * Whether `other` knows an order whose first question this directory has not answered. `region` is this directory's
+   * region.
+   */
   isOutdatedBy(other: ForgetClocks, region: RegionId): boolean {
     const always = this.answeredTo(ANYONE);
     return [...(other.#orders.get(region) ?? [])].some(
@@ -76,8 +85,8 @@ export class ForgetClocks {
   }
 
   /**
-   * Intact epoch u32, last loss u64, strays u8, the answers, then for each region its id u32 and its orders. Answers and orders
-   * are a count u32, and as often member u32 and clock u64.
+   * Layout: `intactEpoch` u32, `lastLoss` u64, `hasStrays` u8, the answered questions, then for each region its id u32
+   * and its orders. Answers and orders are each a count u32 followed by that many pairs of member u32 and clock u64.
    */
   encode(): Bytes {
     const all = [this.#answered, ...this.#orders.values()];
@@ -93,7 +102,7 @@ export class ForgetClocks {
     return writer.copy();
   }
 
-  /** Null: the bytes make no sense. */
+  /** Returns null if the bytes are malformed. */
   static decode(bytes: Bytes): ForgetClocks | null {
     const reader = new ByteReader(bytes);
     const clocks = new ForgetClocks();

@@ -1,4 +1,7 @@
-/** Gathers records that may be forgotten into rounds, each record once, and lets one round ask at a time. */
+/**
+ * Batches records that may be forgotten into rounds (`ForgetRound`). A record is in at most one round, and only one
+ * round at a time has a question in flight.
+ */
 import { keyHash } from "../base/byte-map.ts";
 import { type Bytes, copyBytes } from "../base/bytes.ts";
 import type { Budget } from "../control/budget.ts";
@@ -18,7 +21,9 @@ export interface ForgetQueueParts extends Omit<ForgetRoundParts, "turns"> {
   readonly placement: KeyPlacement;
 }
 
-/** What the next round is to forget, in namespaces that are in the same regions. */
+/**
+ * The batch being collected for the next round. Its records belong to namespaces that are stored in the same regions.
+ */
 interface Gathering {
   readonly namespace: NamespaceInfo;
   readonly items: Forgettable[];
@@ -26,30 +31,38 @@ interface Gathering {
   bytes: number;
 }
 
-/** A round begins with so many records, or when the first has waited for so long. Members answer a question in one go. */
+/**
+ * A round starts when its batch has `ROUND_ITEMS` records or `ROUND_BYTES` bytes, or is `GATHER_MS` old. Batches are
+ * small because a member answers for the whole batch at once.
+ */
 const ROUND_ITEMS = 200;
 const ROUND_BYTES = 60_000;
 const GATHER_MS = 10_000;
-/** A live record may keep so many claims: to drop them costs more than they take. */
+/**
+ * A live record may keep this many claims (entries of its causal context). Dropping so few costs more than storing
+ * them.
+ */
 export const CLAIMS_ENOUGH = 8;
-/** So many claims of a record go at a time. */
+/** Maximum number of claims that one round drops from a record. */
 const CLAIMS_MAX = 1_000;
-/** Of rounds under way: they wait for minutes. */
+/** Limit on the total bytes of running rounds, which stay in memory for minutes. */
 const BYTES_MAX = 32 * 1024 * 1024;
 
 export class ForgetQueue {
   readonly #parts: ForgetQueueParts;
-  /** By the regions of their namespaces. */
+  /** Open batches, keyed by the comma-separated region list of their namespaces. */
   readonly #gathered = new Map<string, Gathering>();
-  /** Hashes of the records here. Two with the same hash take turns. */
+  /**
+   * Key hashes of the records in a batch or a running round. On a collision, the second key is left for a later round.
+   */
   readonly #hashes = new Set<number>();
-  /** By slot: records here. */
+  /** Per slot: the number of records in a batch or a running round. */
   readonly #counts = new Uint32Array(SLOTS);
   #bytes = 0;
-  /** Rounds that wait until another one has asked: each question makes every member read. */
+  /** Rounds waiting for their turn to ask. They take turns because each question makes every member read its disk. */
   readonly #turns: (() => void)[] = [];
   #isAsking = false;
-  /** Records that were forgotten, or lost claims, since the start. */
+  /** Number of records forgotten, or stripped of claims, since the process started. */
   forgotten = 0;
 
   constructor(parts: ForgetQueueParts) {
@@ -60,12 +73,12 @@ export class ForgetQueue {
     return this.#bytes >= BYTES_MAX;
   }
 
-  /** Records of a slot that are here. */
+  /** Number of records of `slot` that are in a batch or a running round. */
   countOf(slot: number): number {
     return this.#counts[slot] ?? 0;
   }
 
-  /** Takes a record with a head such as this, if there is anything to forget in it. Both are lent. */
+  /** Queues a record if its `head` shows anything to forget. Both buffers are borrowed for the duration of the call. */
   add(storageKey: Bytes, head: Bytes): void {
     const { clock, topology, placement } = this.#parts;
     const nowMs = clock.nowMs();
@@ -86,13 +99,13 @@ export class ForgetQueue {
     this.#count(slotOfRecordKey(storageKey), 1);
   }
 
-  /** Begins a round with few records when these have waited for long enough. */
+  /** Starts a round for each batch that has waited `GATHER_MS` without filling up. */
   onTick(nowMs: number): void {
     for (const [regions, gathering] of this.#gathered)
       if (nowMs - gathering.sinceMs >= GATHER_MS) this.#begin(regions, gathering);
   }
 
-  /** Calls `ask` when no other round asks; it ends with `ended`. */
+  /** Calls `ask` once no other round is asking and the background budget allows. The round must then call `ended`. */
   take(bytes: number, ask: () => void): void {
     const { budget } = this.#parts;
     const onGranted = (): void => {
@@ -109,7 +122,9 @@ export class ForgetQueue {
     next?.();
   }
 
-  /** With room for so many bytes more. */
+  /**
+   * Returns the namespace's open batch, with room for `bytes` more. A full batch is started as a round and replaced.
+   */
   #gatheringFor(namespace: NamespaceInfo, bytes: number): Gathering {
     const regions = namespace.regions?.join() ?? "";
     const known = this.#gathered.get(regions);
@@ -123,7 +138,8 @@ export class ForgetQueue {
 
   #begin(regions: string, { namespace, items, bytes }: Gathering): void {
     this.#gathered.delete(regions);
-    // Its regions may be others by now, and not those of all namespaces that had the same.
+    // A namespace's regions may have changed while the batch was collected. Keep only the records whose namespaces are
+    // still in the same regions as the round's.
     const { placement, topology } = this.#parts;
     const info = placement.namespace(namespace.id) ?? namespace;
     const isAlike = ({ storageKey }: Forgettable): boolean => {

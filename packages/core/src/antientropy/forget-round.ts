@@ -1,4 +1,7 @@
-/** One round of forgetting: asks all members that may hold the keys, waits, asks again, and has the replicas forget. See `forgetting.ts`. */
+/**
+ * Runs one forgetting round for a batch of records: asks all members that may hold the keys, waits, asks again, and
+ * then orders the replicas to forget. `forgetting.ts` explains the protocol.
+ */
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { Limits } from "../config/limits.ts";
@@ -25,23 +28,23 @@ export interface ForgetRoundParts extends OperationParts {
   readonly limits: Limits;
   readonly peers: Peers;
   readonly server: ForgetServer;
-  /** Calls `ask` when no other round asks; `ended` lets the next one. */
+  /** Lets one round ask at a time. `take` calls `ask` when it is this round's turn, and `ended` passes the turn on. */
   readonly turns: { take(bytes: number, ask: () => void): void; ended(): void };
 }
 
 const ANSWER_MS = 10_000;
-/** What has just been written reaches all replicas before they are asked. */
+/** Delay before the first question, so that a tombstone that was just written can reach all replicas. */
 const SETTLING_MS = 1_000;
-/** While replicas are not repaired, the second question is repeated so often in each `recordAgeMsMax`. */
+/** While a member answers `NOT_REPAIRED`, the second question is retried this many times per `recordAgeMsMax`. */
 const ASKS_PER_WAIT = 8;
 const TWO_32 = 2 ** 32;
 
-/** What it does, in this order. */
+/** The steps of a round, in order. */
 const STEPS = ["settle", "ask", "wait", "ask again", "forget"] as const;
 
 export class ForgetRound extends Operation<ForgetRoundParts> {
   #items: readonly Forgettable[];
-  /** The same while they wait for minutes, in less room. */
+  /** The serialized `#items`, which take less memory while the round waits for minutes. */
   #packed = EMPTY_BYTES;
   readonly #ended: (forgotten: number) => void;
   readonly #epoch: Epoch;
@@ -49,15 +52,18 @@ export class ForgetRound extends Operation<ForgetRoundParts> {
   #step = -1;
   #isAsking = false;
   #awaited = new Set<MemberId>();
-  /** By place: all have said yes so far. */
+  /** Per index of `#items`: whether every member that has answered so far said yes. */
   #agreed: boolean[] = [];
-  /** The clock of the first question. */
+  /** The hybrid clock of the first question, which also identifies the order. 0 until that question is asked. */
   #first = 0;
-  /** When all had answered the first question: by the hybrid clock, and by the timers. */
+  /** When all members had answered the first question: `#heard` by the hybrid clock, `#heardMs` in monotonic ms. */
   #heard = 0;
   #heardMs = 0;
 
-  /** `namespace`: one that the records are of. Those of others have to be in the same regions. */
+  /**
+   * `namespace` is the namespace of any one of the `items`. The others' namespaces must be stored in the same regions.
+   * `ended` receives the number of records forgotten.
+   */
   constructor(
     parts: ForgetRoundParts,
     items: readonly Forgettable[],
@@ -112,7 +118,7 @@ export class ForgetRound extends Operation<ForgetRoundParts> {
 
   #wait(): void {
     const { clock, limits, timers } = this.parts;
-    // The clock is that of events: it may be behind the timers.
+    // Measure the wait by the hybrid clock, by which replicas refuse old records. It may lag behind the timers.
     const leftMs = limits.recordAgeMsMax - (clock.reading() - this.#heard) / HLC_TICKS;
     if (leftMs >= 0) {
       timers.after(this, leftMs + 1);
@@ -127,7 +133,8 @@ export class ForgetRound extends Operation<ForgetRoundParts> {
     const { self, topology, peers, timers, server } = this.parts;
     const items = this.#items;
     this.#isAsking = true;
-    // It may have waited for its turn.
+    // Abort if the topology has changed since the round began: a member that was asked as a fallback may be a replica
+    // now.
     if (topology.epoch !== this.#epoch) {
       this.#end(0);
       return;
@@ -143,7 +150,8 @@ export class ForgetRound extends Operation<ForgetRoundParts> {
     if (this.#first === 0) this.#first = clock;
     const ids = [...halves(clock), ...(isOrder ? [] : [...halves(question.since), waitedMs])];
     const deadline = this.deadlineClock(ANSWER_MS);
-    // An order is for all of them: one that recovers may have asked others already what they have forgotten.
+    // Send only if every member is reachable, which a recovering member is not. It may already have asked its peers
+    // which orders they know, and would miss this one.
     const isComplete = others.every(({ id }) => peers.reachable(id));
     for (const { id } of others) {
       const writer = isComplete ? peers.writer(id, "bulk") : null;
@@ -180,7 +188,10 @@ export class ForgetRound extends Operation<ForgetRoundParts> {
     else this.#next();
   }
 
-  /** The first question stands. Beginning anew would never end where repairs take longer than the wait between questions. */
+  /**
+   * Schedules a retry of the second question, keeping the answers to the first. Restarting the whole round would never
+   * succeed if repairs take longer than the wait between the questions.
+   */
   #askLater(): void {
     const { timers, limits } = this.parts;
     this.retire();

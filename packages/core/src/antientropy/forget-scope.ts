@@ -1,19 +1,20 @@
 /**
- * Who forgets keys of a namespace, and whom that member asks: of the regions that have the namespace the first forgets for all.
- * Members of other regions hold none of its keys, and are not told of any. Those that remove what they had may hold some still.
+ * Decides which region forgets the deleted keys of a namespace, and which members it asks (ADR 37). The first region
+ * that stores the namespace forgets for all of them. Members of other regions hold none of its keys and must not be
+ * told any. A region that is still clearing the namespace may hold keys, so it is asked too (ADR 38).
  */
 import type { MemberId, MemberInfo } from "../model/member.ts";
 import type { NamespaceInfo } from "../model/namespace.ts";
 import type { RegionId, Topology } from "../model/topology.ts";
 import { isIn, regionOf } from "../ring/regions.ts";
 
-/** Whether the region that this is seen from forgets keys of a namespace. */
+/** Whether the local region is responsible for forgetting the keys of this namespace. */
 export function isForgottenHere({ regions = [], region }: Topology, info: NamespaceInfo): boolean {
   const [first] = regions;
   return first === undefined || (info.regions?.[0] ?? first.id) === region;
 }
 
-/** Whether members of a region may hold keys of a namespace, and so are asked. */
+/** Whether members of `region` may hold keys of the namespace, and so must be asked before any is forgotten. */
 export function isAskedIn(info: NamespaceInfo, region: RegionId): boolean {
   return isIn(info, region) || info.change?.region === region;
 }
@@ -23,7 +24,7 @@ export function othersWith(topology: Topology, self: MemberId, info: NamespaceIn
   return othersWithAny(topology, self, [info]);
 }
 
-/** Other members that may hold any key that is forgotten here. */
+/** Other members that may hold keys of any namespace that the local region is responsible for forgetting. */
 export function othersAsked(topology: Topology, self: MemberId): readonly MemberInfo[] {
   const own = topology.namespaces.filter((info) => isForgottenHere(topology, info));
   return othersWithAny(topology, self, own);

@@ -16,7 +16,7 @@ import { KEY, OneReplica, START_MS } from "./one-replica.fixture.ts";
 const EMPTY = new Uint8Array(0);
 const AGE_MS = DEFAULT_LIMITS.recordAgeMsMax;
 
-/** By member 1, above what is in `over`. */
+/** A record that member 1 wrote at `clock`, superseding the record `over`. */
 function version(over: Bytes | null, clock: number, isTombstone: boolean): Bytes {
   const context = contextWith(contextOf(over), 1, 1, clock);
   return encodeSingle(context, 1, 1, clock, isTombstone, 0, isTombstone ? EMPTY : latin1Encode("v"));
@@ -72,7 +72,7 @@ test("a replica can do without what it has deleted, and not without what is aliv
 test("a replica can do without what a key had before, however often it is written", () => {
   const world = new World(version(TOMBSTONE, 30, false));
   expect(world.ask()).toBe("OK 1");
-  // All is in memory by now, and the next write is under way to the disk.
+  // Ask while the record and the acceptor row are both cached and a further write has not reached the disk yet.
   const onEntry = (_: number, entry: KeyEntry): void =>
     world.store.put(entry, version(entry.latest, 40, false), "fsync", handler, 0);
   const handler = { onEntry, onCommitted: () => undefined };
@@ -89,7 +89,7 @@ test("what a member was told to forget last is not undone by a question that com
   const next = new ForgetServer(parts);
   next.start();
   const codes: string[] = [];
-  // Of records that it does not hold, it need not read anything.
+  // An empty question needs no record reads, so only the check that the clocks are loaded can stop an early answer.
   next.ask([], { asker: 1, clock: 9, since: 0, waitedMs: 0 }, (code) => codes.push(code));
   while (storage.pump());
   const last = new ForgetServer(parts);
@@ -128,7 +128,7 @@ test("a ballot that may still count is not forgotten, nor a value that was accep
   expect(new World(TOMBSTONE, { promised: old, accepted: old, record: newer }).ask()).toBe("OK 0");
   const settled = new World(TOMBSTONE, { promised: old, accepted: old, record: VALUE });
   expect(settled.ask()).toBe("OK 1");
-  // With its row, or the next proposer would refuse what is older.
+  // The acceptor row must go with the record. Otherwise its ballot would make the next proposer refuse older values.
   expect(settled.forget()).toBe("OK 1");
   expect(settled.keys).toEqual([]);
   expect(settled.server.forgotten).toBe(5);
@@ -187,7 +187,7 @@ test("a record that was read before others may have forgotten it is not stored",
   };
   merge(clock.reading() - (AGE_MS / 3) * HLC_TICKS - 1);
   const deadline = clock.reading();
-  // The disk answers late.
+  // This merge starts in time, but its disk read completes too late.
   merge(deadline);
   wall.pass(AGE_MS / 3 + 1);
   while (storage.pump());

@@ -1,6 +1,6 @@
 /**
- * A member's part in forgetting (see `forgetting.ts`): says of which records it can do without some claims, and removes them
- * when all can.
+ * The answering side of forgetting (see `forgetting.ts`). Tells the asker, for each record, whether this member can do
+ * without the given claims, and drops those claims when the order comes.
  */
 import { ByteReader } from "../base/byte-reader.ts";
 import { ByteWriter } from "../base/byte-writer.ts";
@@ -26,7 +26,7 @@ import { versionCount } from "../version/record-layout.ts";
 import { ForgetClocks } from "./forget-clocks.ts";
 import { isAskedIn } from "./forget-scope.ts";
 
-/** A record, and claims that nothing live in it needs. */
+/** A record's key, and the claims (entries of its causal context) to drop because they cover no live value. */
 export interface Forgettable {
   readonly storageKey: Bytes;
   readonly claims: Bytes;
@@ -48,13 +48,13 @@ export interface ForgetServerParts {
   };
   readonly storable: () => OutcomeCode;
   readonly isRecovering: () => boolean;
-  /** Whether all that this member held so many ms ago has reached all replicas since. */
+  /** Whether everything that this member held `ms` milliseconds ago has since reached all replicas. */
   readonly isRepairedWithin: (ms: number) => boolean;
-  /** There was nothing in it when this member started. */
+  /** True if the data directory was empty when this member started. */
   readonly isNewDirectory: boolean;
 }
 
-/** Given by `asker`, whose first question about these records had this clock. */
+/** An order to forget, given by `asker`. `clock` is the clock of the round's first question. */
 export interface Order {
   readonly asker: MemberId;
   readonly clock: number;
@@ -63,27 +63,30 @@ export interface Order {
 export interface Question {
   readonly asker: MemberId;
   readonly clock: number;
-  /** The clock of the first question about these records; 0: this is the first. */
+  /** The clock of the round's first question, or 0 if this is the first question. */
   readonly since: number;
-  /** Time since all members had answered that one. */
+  /** Milliseconds since all members had answered the first question. */
   readonly waitedMs: number;
 }
 
-/** The answer of a member whose replicas have not been repaired since the first question. The asker asks again later. */
+/**
+ * Reply to the second question from a member whose data has not reached all replicas since the first. The asker
+ * retries.
+ */
 export const NOT_REPAIRED: OutcomeCode = "QUORUM";
 
-/** One byte for each, 1: yes. */
+/** Callback for a question or an order. `answers` has one byte per item: 1 for yes (or forgotten), 0 for no. */
 export type ForgetAnswer = (code: OutcomeCode, answers: Uint8Array) => void;
 
-/** Of a round. */
+/** The step of a forgetting round that a request belongs to. */
 type Step = "ask" | "ask again" | "forget";
 
 const HEADS_SUFFICE = 0;
 const WHOLE = 1;
-/** As `ForgetClocks` writes it. */
+/** Storage key of the encoded `ForgetClocks`. */
 const FORGOTTEN_KEY = metadataKey("forgotten");
 
-/** Key (u16 length) and claims (u16 length) of each. */
+/** Serializes items. Each is its key followed by its claims, both prefixed with a u16 length. */
 export function writeForgettable(items: readonly Forgettable[]): Bytes {
   const writer = new ByteWriter(items.reduce((sum, item) => sum + forgettableBytes(item), 0));
   for (const { storageKey, claims } of items) {
@@ -99,7 +102,7 @@ export function forgettableBytes({ storageKey, claims }: Forgettable): number {
   return 4 + storageKey.length + claims.length;
 }
 
-/** Null: no member writes that. The bytes are lent. */
+/** Parses the output of `writeForgettable`. Returns null if it is malformed. The items are copied out of `bytes`. */
 export function readForgettable(bytes: Bytes): Forgettable[] | null {
   const reader = new ByteReader(bytes);
   const items: Forgettable[] = [];
@@ -114,11 +117,11 @@ export function readForgettable(bytes: Bytes): Forgettable[] | null {
 
 export class ForgetServer {
   readonly #parts: ForgetServerParts;
-  /** The directory's record of forgetting, valid once `isLoaded`. Whoever changes it calls `save`. */
+  /** The directory's record of forgetting, valid once `isLoaded` is true. Call `save` after changing it. */
   clocks = new ForgetClocks();
-  /** The same when this member started. */
+  /** Snapshot of `clocks` as loaded at startup, to recognise questions that were answered before the restart. */
   #before = new ForgetClocks();
-  /** The clock of the last order to forget. */
+  /** The clock of the latest known order to forget for this region, or 0 if there is none. */
   forgotten = 0;
   isLoaded = false;
 
@@ -134,8 +137,9 @@ export class ForgetServer {
       this.clocks = stored ?? this.clocks;
       this.#before = (row ? ForgetClocks.decode(row) : null) ?? this.#before;
       const isUnreadable = error !== null || (Boolean(row) && stored === null);
-      // An unreadable row may have held an order as late as now, so restored members count as outdated. That assumed order
-      // proves no repair, so it also counts as a loss: they ask the operator instead of removing their data.
+      // An unreadable row may have held an order as late as now, so assume one: restored members then count as
+      // outdated. The assumed order proves no repair, so also record a loss. That makes those members ask the operator
+      // instead of removing their data.
       if (isUnreadable) {
         this.clocks.lastLoss = clock.reading();
         this.clocks.noteOrder(region, self, clock.reading());
@@ -149,16 +153,19 @@ export class ForgetServer {
     storage.get(FORGOTTEN_KEY, { onStored: () => undefined, onRows }, 0);
   }
 
-  /** The clock of this member's next question: later than that of any before. */
+  /** Returns the clock for this member's next question, later than that of any earlier question. */
   nextQuestion(): number {
     const { self, clock } = this.#parts;
     const next = Math.max(clock.reading(), this.clocks.answeredTo(self) + 1);
-    // What happens here from now on is later.
+    // Advance the hybrid clock, so that no later local event appears to precede the question.
     clock.observe(next);
     return next;
   }
 
-  /** `ended`: the clocks are durable, with all that was appended before. `isIntact`: the directory holds all of its partitions. */
+  /**
+   * Persists `clocks`. `ended` is called when they, and all earlier appends, are fsynced. `isIntact` says that the
+   * directory holds all of its partitions, which updates `intactEpoch`.
+   */
   save(ended: () => void, isIntact = !this.#parts.isRecovering()): void {
     const { topology, storage } = this.#parts;
     const { regions = [], region = 0, epoch } = topology;
@@ -175,12 +182,15 @@ export class ForgetServer {
   }
 
   /**
-   * Whether it claims all of this, has nothing live of it, and keeps no copy in place of a replica; and, if it was asked
-   * before at the clock `since`, has kept none since then. What it says rests on what is synced.
+   * Answers a round's first or second question. The answer for an item is yes if the local record has all the item's
+   * claims, they cover no live value, and this member keeps no copy of the key as a fallback. For the second question
+   * it must also have kept no such copy since the first. The reply is sent after an fsync, so a crash cannot invalidate
+   * it.
    */
   ask(items: readonly Forgettable[], { asker, clock, since, waitedMs }: Question, ended: ForgetAnswer): void {
     const code = this.#parts.hints.isKnown ? this.#able(items) : "LOADING";
-    // What was kept before a restart is not remembered.
+    // Refuse the second question if this member has restarted since the first: it no longer knows which fallback copies
+    // it kept in between.
     if (code !== "OK" || (since > 0 && this.#before.answeredTo(asker) >= since)) {
       ended(code === "OK" ? "CONFLICT" : code, new Uint8Array(0));
       return;
@@ -195,7 +205,10 @@ export class ForgetServer {
     });
   }
 
-  /** All can do without, as they said when `asker` asked at this clock. What has changed since stays. */
+  /**
+   * Executes an order: drops the claims that all members agreed to, with the tombstones and expired values under them.
+   * Each record is checked again, so versions written since the questions stay.
+   */
   forget(items: readonly Forgettable[], { asker, clock }: Order, ended: ForgetAnswer): void {
     const code = this.#able(items);
     if (code !== "OK") {
@@ -207,7 +220,9 @@ export class ForgetServer {
     this.#each(items, "forget", 0, (answers) => ended("OK", answers));
   }
 
-  /** The records of one order are all in the same regions. */
+  /**
+   * The regions whose members were asked about an order. The first item decides, as all items are in the same regions.
+   */
   #regionsAsked([item]: readonly Forgettable[]): number[] {
     const { topology, placement } = this.#parts;
     const info = item === undefined ? null : placement.namespace(namespaceOfRecordKey(item.storageKey));
@@ -215,13 +230,16 @@ export class ForgetServer {
     return [topology.region ?? 0, ...others.map(({ id }) => id)];
   }
 
-  /** A full disk is no reason to keep what is dead: the reserve is for such work. */
+  /**
+   * Returns `OK` if this member can take part in a round now, else the reason why not. A full disk is no obstacle: the
+   * disk reserve exists for work that frees space.
+   */
   #able(items: readonly Forgettable[]): OutcomeCode {
     const { storable, isRecovering, store, limits } = this.#parts;
-    // Reads that wait are bounded, and clients come first.
+    // The store limits the number of waiting reads. Leave at least half of that limit to clients.
     if (store.waiting + items.length > limits.operationsMax / 2) return "OVERLOADED";
-    // An answer is noted with all that is known of orders, and must not undo what has not been read yet.
-    // Stray records are yet to be handed over, and would bring back what is forgotten before that.
+    // Answering saves all of `clocks`, which would overwrite the stored orders if they were not loaded yet. Stray
+    // records are still to be handed over, and would bring back keys that are forgotten before then.
     const code = isRecovering() || !this.isLoaded || this.clocks.hasStrays ? "LOADING" : storable();
     return code === "DISKFULL" ? "OK" : code;
   }
@@ -234,7 +252,7 @@ export class ForgetServer {
   ): void {
     const { hints } = this.#parts;
     const answers = new Uint8Array(items.length);
-    // One more than there are, so that it does not end before all have begun.
+    // The extra count keeps `ended` from being called before all checks have started.
     let left = items.length + 1;
     const checked = (): void => {
       if (--left === 0) ended(answers);
@@ -274,14 +292,19 @@ class RecordCheck implements RecordHandler, AcceptorHandler {
     else store.withEntry(storageKey, false, this, HEADS_SUFFICE);
   }
 
-  /** The entry is held, and so stays as it is now, until the acceptor's row is here too. */
+  /**
+   * Pins the record's entry in memory until the key's acceptor row is loaded too, so that both are checked together.
+   */
   onEntry(_tag: number, entry: KeyEntry): void {
     this.#entry = entry;
     this.#parts.store.hold(entry);
     this.#parts.acceptors.withState(acceptorKey(this.#item.storageKey), this);
   }
 
-  /** An acceptor with a corrupt row takes part in nothing: by the second question all that it promised is old. */
+  /**
+   * Checks the record and the acceptor row, and carries out the step. A corrupt row (`found` is null) counts as empty:
+   * such an acceptor does not vote, so by the second question all its promises are too old to matter.
+   */
   onState(found: AcceptorState | null): void {
     const entry = this.#entry;
     if (entry === null) return;
@@ -303,8 +326,9 @@ class RecordCheck implements RecordHandler, AcceptorHandler {
   #isDispensable(entry: KeyEntry, { promised, record }: AcceptorState): boolean {
     const { clock, limits } = this.#parts;
     const { latest } = entry;
-    // A ballot counts for so long, and what was accepted by then is committed as long after it, or by no member any more. No client
-    // was told of that.
+    // A ballot is valid for `recordAgeMsMax`. A value accepted in that time is committed within another
+    // `recordAgeMsMax` or never. After that an uncommitted value can go, because no client was told that it was
+    // written.
     const isCommitted = record.length === 0 || contextDominates(contextOf(latest), contextOf(record));
     const neededMs = (isCommitted ? 1 : 2) * limits.recordAgeMsMax;
     return (
@@ -315,8 +339,9 @@ class RecordCheck implements RecordHandler, AcceptorHandler {
   }
 
   /**
-   * Before any replica drops the claims that say it is history, none has what was accepted any more. A replica that the order does
-   * not reach may lose its record, and would take that for a proposal to be finished.
+   * Clears the accepted Paxos value at the second question, before any replica drops the claims that show it is
+   * obsolete. Otherwise a replica that misses the order and then loses its record would take the value for an
+   * unfinished proposal and bring it back.
    */
   #empty(state: AcceptorState): void {
     this.#parts.acceptors.put(acceptorKey(this.#item.storageKey), { ...state, record: EMPTY_BYTES }, this);

@@ -1,19 +1,24 @@
 /**
- * Removes what is deleted, expired or superseded from all replicas, so that space and work follow what is there. There is no
- * grace period: each record needs proof. Its first replica notes it when it is stored; what has expired, or was not noted, it
- * finds by reading slots that have dead records. Then it
+ * Forgetting removes tombstones, expired values and obsolete claims (entries of a causal context) from all replicas, so
+ * that disk space and scan work depend only on live data. There is no grace period: each record needs proof that no
+ * member can bring its old value back.
  *
- * 1. asks every member whose region has the namespace: does your record claim all of this and hold nothing live that it covers,
- *    has your acceptor accepted nothing beyond it, and do you keep no copy of it in place of a replica? Then no store has what
- *    was deleted;
- * 2. waits for `recordAgeMsMax`, after which nothing is stored any more that was read from a store before (`isTooOld`);
- * 3. asks again, since a record that was on its way at the first question may have arrived; and acceptors let go of what is history;
- *    A member answers only when all that it held at the first question has reached all replicas. So a copy of a directory from
- *    before the first question is never the last copy of a key while a directory from after the order exists (`last-copy.ts`);
- * 4. has the replicas drop the claims, with the tombstones and expired values under them.
+ * A record's first replica queues it when it is committed. It finds expired and missed records by reading slots that
+ * have dead records. Then it runs a round:
  *
- * No round begins while a member cannot be reached. Rounds are idempotent: what one replica missed comes back to the others as
- * a tombstone, and is forgotten later. docs/adr has the schedules that each of these rules forbids.
+ * 1. It asks every member whose region has the namespace: does your record have all these claims and no live value
+ *    under them, has your acceptor accepted nothing beyond the record, and do you keep no copy of the key as a
+ *    fallback? If all say yes, no store has the deleted value.
+ * 2. It waits for `recordAgeMsMax`. After that, replicas refuse any record that was read from a store before the
+ *    answers (`isTooOld`).
+ * 3. It asks again, because a record that was in flight during the first question may have arrived. Acceptors clear
+ *    their obsolete values. A member answers only when everything it held at the first question has reached all
+ *    replicas. So a copy of a directory from before the first question is never the last copy of a key while a
+ *    directory from after the order exists (`last-copy.ts`).
+ * 4. It orders the replicas to drop the claims, with the tombstones and expired values under them.
+ *
+ * No round proceeds while a member is unreachable. Rounds are idempotent: a replica that misses the order returns the
+ * tombstone to the others, and a later round removes it. ADR 27 lists the failure that each of these rules prevents.
  */
 import type { Bytes } from "../base/bytes.ts";
 import { Timer } from "../base/timer-wheel.ts";
@@ -33,45 +38,53 @@ export interface ForgettingParts extends ForgetQueueParts, SlotReadParts {
   readonly isRecovering: () => boolean;
 }
 
-/** Plain data. */
+/** Progress of forgetting, as plain data for the member's status. */
 export interface ForgettingStatus {
-  /** Deleted and expired records in the partitions of which this member is the first replica. */
+  /** Number of deleted and expired records in the partitions whose first replica is this member. */
   readonly waiting: number;
-  /** Bytes of these records. */
+  /** Total bytes of the `waiting` records. */
   readonly waitingBytes: number;
-  /** For how long some could not be forgotten because members were missing, if only now and then, in ms; 0: they can. */
+  /** How long (ms) waiting records have been held up by unreachable members, even intermittently. 0 if not held up. */
   readonly blockedMs: number;
-  /** Names of members that are missing, or were last. */
+  /** Names of the unreachable members that hold up forgetting, or that did so most recently. */
   readonly awaited: readonly string[];
-  /** Records that were forgotten, or lost claims, since the start. */
+  /** Number of records forgotten, or stripped of claims, since the process started. */
   readonly forgotten: number;
-  /** Bytes of expired values that this member has freed since the start, without those records being forgotten. */
+  /** Bytes of expired values that this member has replaced with tombstones since it started (`expired-values.ts`). */
   readonly freedBytes: number;
 }
 
 const LOOK_EVERY_MS = 500;
-/** Slots that are looked at each time: all of them in four seconds. */
+/** Slots examined per timer tick. A pass over all slots takes four seconds. */
 const SLOTS_AT_ONCE = 2_048;
-/** So many rows may be read to find one dead record. A larger slot waits until it has more of them, or for a day. */
+/**
+ * Maximum number of rows worth reading to find one dead record. A slot with a lower share of dead records is read only
+ * once a day, unless it fits in one page.
+ */
 const ROWS_OF_DEAD = 32;
 const DAY_MS = 24 * 3600 * 1000;
-/** In so many times `recordAgeMsMax` a round that nothing holds up has ended. */
+/** A round that is not held up finishes within this many times `recordAgeMsMax`. */
 const ROUND_AGES = 2;
 
 export class Forgetting extends Timer {
   readonly #parts: ForgettingParts;
   readonly #trees: HashTrees;
   readonly #queue: ForgetQueue;
-  /** By slot: not to be read before, ms by the timers. */
+  /** Per slot: the earliest time (monotonic ms) at which the slot may be read again. */
   readonly #restsUntil = new Float64Array(SLOTS);
   #slot = 0;
-  /** Dead records and their bytes when all slots had been looked at last, and those of the slots since. */
+  /**
+   * Dead records and their bytes: `#waiting` from the last complete pass over the slots, `#counted` from the current
+   * pass.
+   */
   #waiting = { records: 0, bytes: 0 };
   #counted = { records: 0, bytes: 0 };
   #isBlocked = false;
-  /** Since when no round can have ended, as members were missing again and again; 0: one can. */
+  /**
+   * Since when (monotonic ms) members have been unreachable too often for a round to finish. 0 if rounds can finish.
+   */
   #heldUpSinceMs = 0;
-  /** When members were missing last, and their names. */
+  /** When forgetting was last blocked, and the names of the members that were unreachable then. */
   #missing: { atMs: number; names: readonly string[] } = { atMs: 0, names: [] };
   #isReading = false;
 
@@ -102,7 +115,10 @@ export class Forgetting extends Timer {
     this.#read(due);
   }
 
-  /** This is committed here now; whole or a head, lent. On the path of each write. */
+  /**
+   * Queues a newly committed record if it is dead or has too many claims. Runs on every write, so it must be cheap.
+   * `record` is a whole record or a head, borrowed for the duration of the call.
+   */
   onCommitted(storageKey: Bytes, record: Bytes): void {
     if (lastExpiryMs(record) > 0 && contextCount(record) <= CLAIMS_ENOUGH) return;
     if (!this.#isBlocked && this.#isOwn(slotOfRecordKey(storageKey))) this.#queue.add(storageKey, record);
@@ -128,7 +144,10 @@ export class Forgetting extends Timer {
       .map(({ name }) => name);
   }
 
-  /** One member forgets for all, in one region of each namespace. A partition that moves is left in peace. */
+  /**
+   * Whether this member runs the rounds for `slot`: it is the first replica, its region is responsible for some
+   * namespace, and the partition is not moving.
+   */
   #isOwn(slot: number): boolean {
     const { self, topology } = this.#parts;
     if (!topology.namespaces.some((info) => isForgottenHere(topology, info))) return false;
@@ -137,7 +156,7 @@ export class Forgetting extends Timer {
     return replicas?.[0] === self && guest === undefined;
   }
 
-  /** Counts dead records in the next slots, and gives those slots that are to be read. */
+  /** Counts the dead records in the next `SLOTS_AT_ONCE` slots, and returns the slots that are worth reading. */
   #look(nowMs: number): number[] {
     const { trees } = this.#trees;
     const atMs = this.#parts.clock.nowMs();
@@ -159,7 +178,9 @@ export class Forgetting extends Timer {
     return due;
   }
 
-  /** What a read costs follows the records of a slot, and what it brings the dead ones. */
+  /**
+   * Weighs the cost of reading a slot (its rows) against the gain (`missed`, its dead records that are not queued yet).
+   */
   #isWorthReading(slot: number, missed: number, nowMs: number): boolean {
     const restsUntil = this.#restsUntil[slot] ?? 0;
     const rows = this.#trees.trees.records[slot] ?? 0;
@@ -167,7 +188,7 @@ export class Forgetting extends Timer {
     return rows <= Math.max(SLOT_PAGE_ROWS, missed * ROWS_OF_DEAD) || nowMs >= restsUntil + DAY_MS;
   }
 
-  /** One slot after the other. */
+  /** Reads `slots` one at a time and queues their dead records. Stops when the queue is full or a read fails. */
   #read(slots: number[]): void {
     const { timers, limits } = this.#parts;
     const slot = this.#queue.isFull ? undefined : slots.shift();

@@ -1,9 +1,9 @@
 /**
- * Rebuilds the hash sums of slots by reading their records from the engine, page by page, while records change:
+ * Rebuilds the hash sums of slots by reading their records from the engine, page by page, while writes continue:
  *
- * - A change behind the current position updates the sums directly. A change ahead of it is read later.
- * - A change that completes while a page is being read may or may not be in that page, so it is kept and overrides the
- *   page. For uncommitted records on the page, memory says what is committed.
+ * - A change behind the read position updates the sums directly. A change ahead of it is picked up by a later page.
+ * - A change that commits while a page is being read may or may not be in that page, so it is buffered and overrides
+ *   the page. If a key on the page has an uncommitted write, the committed record in memory is used instead.
  */
 import { assert } from "../base/assert.ts";
 import { type Bytes, compareBytes, copyBytes } from "../base/bytes.ts";
@@ -28,11 +28,13 @@ export interface HashTreeRebuildParts {
 
 const PAGE_ROWS = 512;
 const PAGE_BYTES = 1024 * 1024;
-/** Between two pages, so that requests come first. */
+/** Pause between two pages, so that client requests come first. */
 const PAUSE_MS = 1;
-/** After a finding of corruption: there may be more, and the same may be found again and again. */
+/**
+ * Delay before rereading a slot with a corrupt record. More may turn up, or the same one may be found again and again.
+ */
 const CORRUPT_MS = 100;
-/** After a page that could not be read. */
+/** Delay before retrying a page that could not be read. */
 const AGAIN_MS = 1_000;
 
 interface Change {
@@ -44,18 +46,18 @@ export class HashTreeRebuild extends Timer implements StorageHandler, RecordHand
   readonly #parts: HashTreeRebuildParts;
   readonly #trees: SlotTrees;
   readonly #ended: () => void;
-  /** The next key to be read; null: nothing is to be found out. */
+  /** The next storage key to read, or null while no rebuild is running. */
   #from: Bytes | null = null;
-  /** The run of unknown slots that is being read ends before this one. */
+  /** Exclusive end of the run of consecutive unknown slots that is being read. */
   #until = 0;
-  /** Names the page under way; 0: none is. */
+  /** Tag of the page read in flight, or 0 if there is none. Replies with another tag are stale. */
   #page = 0;
   #pages = 0;
   #seeks = 0;
-  /** What has completed while the page is under way, by key. */
+  /** Changes that committed while the current page read was in flight, by key. */
   readonly #meanwhile = new Map<string, Change>();
 
-  /** `ended` is called whenever everything is known. */
+  /** `ended` is called each time the rebuild finishes with all slots exact. */
   constructor(parts: HashTreeRebuildParts, trees: SlotTrees, ended: () => void) {
     super();
     this.#parts = parts;
@@ -63,18 +65,21 @@ export class HashTreeRebuild extends Timer implements StorageHandler, RecordHand
     this.#ended = ended;
   }
 
-  /** Reads all slots that are not exact. */
+  /** Starts reading all slots whose sums are not exact. */
   start(): void {
     this.#seek(0);
   }
 
-  /** A slot is to be read, perhaps once more: soon, or when the run that is under way has passed it. */
+  /**
+   * Schedules another read of `slot`, which the caller has marked as not exact. If a pass is running, a slot that is
+   * being read restarts, and any other waits until this pass or the next reaches it.
+   */
   again(slot: number): void {
     if (this.#from === null) this.#parts.timers.after(this, CORRUPT_MS);
     else if (slot === slotOfRecordKey(this.#from)) this.#seek(slot, CORRUPT_MS);
   }
 
-  /** A change in a slot that is not exact. */
+  /** Handles a committed change in a slot whose sums are not exact yet. */
   onChanged(key: Bytes, before: Bytes | null, after: Bytes | null): void {
     if (this.#from === null) return;
     const slot = slotOfRecordKey(key);
@@ -108,7 +113,7 @@ export class HashTreeRebuild extends Timer implements StorageHandler, RecordHand
     const seeks = this.#seeks;
     for (const [i, key] of keys.entries()) {
       this.#add(key, values[i] ?? null);
-      // Looking at one key may take a corrupt one out of memory: then its slot begins anew, and this page is void.
+      // `#add` may evict a corrupt record from memory, which restarts its slot. The rest of this page is then stale.
       if (this.#seeks !== seeks) return;
     }
     for (const { key, after } of this.#meanwhile.values())
@@ -121,7 +126,10 @@ export class HashTreeRebuild extends Timer implements StorageHandler, RecordHand
     assert(false, "a scan appends nothing");
   }
 
-  /** The store has looked at a record that looked corrupt. Now it is known, and its slot is read once more. */
+  /**
+   * Called when the record store has loaded a record that looked corrupt on a page. The store now knows its state, so
+   * the slot is read again.
+   */
   onEntry(_tag: number, entry: KeyEntry): void {
     if (entry.corrupt) this.#parts.repairer().repair(entry, null);
     const slot = slotOfRecordKey(entry.key);
@@ -133,7 +141,7 @@ export class HashTreeRebuild extends Timer implements StorageHandler, RecordHand
     assert(false, "a scan appends nothing");
   }
 
-  /** Goes on at the first slot from this one on that is not exact, after a while. */
+  /** Continues the rebuild, after `pauseMs`, at the first slot from `slot` on whose sums are not exact. */
   #seek(slot: number, pauseMs = 0): void {
     this.#seeks++;
     const { exact } = this.#trees;
@@ -157,7 +165,10 @@ export class HashTreeRebuild extends Timer implements StorageHandler, RecordHand
     else this.#read();
   }
 
-  /** Once through. What was found corrupt behind the place reached is read again, but not at once: it may stay so. */
+  /**
+   * Ends a pass. Slots in which corruption was found behind the read position need another pass. That pass is delayed,
+   * because the corruption may persist.
+   */
   #end(): void {
     this.#from = null;
     if (this.#trees.unknown > 0) this.#parts.timers.after(this, CORRUPT_MS);
@@ -175,7 +186,7 @@ export class HashTreeRebuild extends Timer implements StorageHandler, RecordHand
     if (this.#meanwhile.size > 0 && this.#meanwhile.has(latin1Decode(key))) return;
     const entry = this.#parts.store().peek(key);
     const isKnown = entry !== null && entry.loaded;
-    // An earlier attempt may have found no replica to ask.
+    // Retry the repair: an earlier attempt may have found no replica to ask.
     if (isKnown && entry.corrupt) this.#parts.repairer().repair(entry, null);
     if (isKnown ? entry.corrupt : stored !== null && !isRecord(stored))
       this.#trees.flawed[slotOfRecordKey(key)] = 1;
@@ -184,7 +195,7 @@ export class HashTreeRebuild extends Timer implements StorageHandler, RecordHand
     else if (stored !== null) this.#parts.store().withEntry(copyBytes(key), false, this, 0);
   }
 
-  /** All before this key is known. */
+  /** Advances the read position to `next`, and marks the slots that are now fully read as exact. */
   #reach(next: Bytes): void {
     if (this.#from === null) return;
     const slot = slotOfRecordKey(next);

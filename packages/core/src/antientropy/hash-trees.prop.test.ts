@@ -22,7 +22,7 @@ import { SlotTrees } from "./slot-trees.ts";
 
 const SEED = 7;
 const FORMED = topologyOf([1]);
-/** Namespaces 2 and 3 are in one region, 4 in two: their sums are kept apart. */
+/** Namespaces 2 and 3 are stored in one region and namespace 4 in two, so they have sums of their own. */
 const APART = [[1], [1], [1, 2]].map((regions, i) => ({
   id: i + 2,
   name: `apart-${i}`,
@@ -32,14 +32,14 @@ const APART = [[1], [1], [1, 2]].map((regions, i) => ({
 }));
 
 const TOPOLOGY = { ...FORMED, namespaces: [...FORMED.namespaces, ...APART] };
-/** Some share a slot, some a leaf, some a namespace. */
+/** Twelve keys, chosen so that some share a slot, some a leaf and some a namespace. */
 const KEYS = Array.from({ length: 12 }, (_, i) => {
   const name = latin1Encode(`{${i % 3}}${i}`);
   return recordKey(slotOf(name), 1 + (i % 4), name);
 });
 const SLOTS_USED = [...new Set(KEYS.map(slotOfRecordKey))];
 
-/** A member's records and trees, on a disk that outlives it. */
+/** A member's record store and hash trees during one process run. The storage survives restarts. */
 class Life {
   readonly storage: HeldStorage;
   readonly clock: ManualClock;
@@ -72,9 +72,9 @@ class Life {
     this.hashTrees.start();
   }
 
-  /** Whether another replica can be asked for what is corrupt here. */
+  /** Whether another replica is available to repair a corrupt record. */
   hasPeers = true;
-  /** Puts something in the place of a corrupt record at once, or waits for another replica. */
+  /** Fake repairer: replaces a corrupt record at once, or keeps it pinned in memory while `hasPeers` is false. */
   readonly #repairer: RecordRepairer = {
     repair: (entry) => {
       if (!this.hasPeers) this.store.hold(entry);
@@ -97,12 +97,12 @@ class Life {
     this.store.withEntry(key, false, writer, 0);
   }
 
-  /** The same directory, started again. */
+  /** Restarts the member on the same storage. */
   next(isDoubted = false): Life {
     return new Life(this.storage, this.clock, this.#lives + 1, isDoubted);
   }
 
-  /** Reads are answered; appends are not. */
+  /** Completes pending reads, and holds appends back. */
   answer(): void {
     this.storage.held = true;
     this.storage.pump();
@@ -124,7 +124,7 @@ class Life {
 
 const NO_HANDLER: RecordHandler = { onEntry: () => undefined, onCommitted: () => undefined };
 
-/** The sums of the leaves of the slots used, and how much is in them, as they should be. */
+/** The expected leaf sums and counts of `SLOTS_USED`, computed from the stored rows. */
 function sumsOfRows(rows: ReadonlyMap<string, Uint8Array>): string[] {
   const trees = new SlotTrees(TOPOLOGY, SEED);
   for (const [name, row] of rows) {
@@ -137,7 +137,7 @@ function sumsOfRows(rows: ReadonlyMap<string, Uint8Array>): string[] {
 function sumsOf(trees: SlotTrees): string[] {
   return SLOTS_USED.flatMap((slot) => [
     `${slot}. ${trees.records[slot] ?? 0} records, ${trees.bytes[slot] ?? 0} bytes, ${trees.liveKeys(slot, 1, 0)} live`,
-    // Those of all, and those that another region shares.
+    // Region 0 gives the sums of all namespaces, region 2 those of the namespaces that it shares.
     ...[0, 2].flatMap((region) =>
       trees
         .sumsOfLeaves(slot, 0, region)
@@ -191,13 +191,13 @@ test("whatever happens, once all is calm the sums are those of the records", () 
   fc.assert(
     fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
       const life = run(steps, () => true);
-      // The next read of a corrupt record finds that out.
+      // Write every key, because a corrupt record is only detected when it is next read.
       life.settle();
       for (const key of KEYS) life.write(key);
       life.settle();
       expect(life.hashTrees.unknown).toBe(0);
       expect(sumsOf(life.hashTrees.trees)).toEqual(sumsOfRows(life.storage.rows));
-      // And so they are after a crash, without anything having been read again.
+      // The sums must also be right after a crash, and need no rebuild unless a slot has a dirty mark.
       life.storage.lose();
       const next = life.next();
       next.answer();
@@ -226,7 +226,7 @@ test("where it says that they are exact, they are, at any time", () => {
   );
 });
 
-/** A life that has one record, committed, and whose scan has just asked for its first page. */
+/** A restarted member with one committed record and no marker row, so that it is about to rebuild its sums. */
 function reading(): Life {
   const first = run([["write", 0]], () => true);
   first.settle();
@@ -241,7 +241,7 @@ function expectRight({ hashTrees, storage }: Life): void {
   expectWhole(hashTrees);
 }
 
-/** What is kept of partitions is what their slots say. */
+/** Checks that the cached sums and exactness of each partition agree with those of its slots. */
 function expectWhole({ trees }: HashTrees): void {
   const partitions = TOPOLOGY.preferenceLists.length;
   for (const partition of new Set(SLOTS_USED.map((slot) => partitionOfSlot(slot, partitions)))) {
@@ -282,7 +282,7 @@ test("keys of a slot that has not been read do not count, though one of them has
 test("what completes while a page is under way counts once, whatever the page shows", () => {
   const life = reading();
   life.write(KEYS[0] ?? new Uint8Array());
-  // The marker, and the record: the page is asked for, the append begins.
+  // Answer the reads of the marker and the record. This starts the page read and the append.
   life.answer();
   while (life.storage.completeFirst() !== "");
   expect(life.hashTrees.unknown).toBeGreaterThan(0);
@@ -299,7 +299,7 @@ test("what a page shows before it has completed counts when it has", () => {
   life.answer();
   expect(life.hashTrees.unknown).toBe(0);
   life.storage.showAppends();
-  // Its slot is read once more, while the append is under way.
+  // Force a rebuild of the key's slot while the append is in flight.
   life.hashTrees.onCorrupt(key);
   life.pass(200);
   life.answer();
@@ -319,7 +319,7 @@ test("a slot that was not at rest when the sums were written for the first time 
   next.write(KEYS[0] ?? new Uint8Array());
   for (let i = 0; i < 4; i++) next.answer();
   expect(next.hashTrees.unknown).toBe(0);
-  // The append is under way, and all is written that can be.
+  // With the append still in flight, let the trees write every sum that they can.
   next.pass(DEFAULT_LIMITS.treeWriteEveryMs);
   for (let i = 0; i < 100; i++) next.pass(20);
   while (next.storage.completeFirst() !== "");
@@ -336,12 +336,12 @@ test("what was not to be believed is not believed by the next life either", () =
     life.pass(DEFAULT_LIMITS.treeWriteEveryMs + 1);
   }
   expect(life.storage.rows.has("\u0001trees")).toBe(true);
-  // A corrupt block had the sums of a slot.
+  // Simulate a corrupt block that held the sums of one slot.
   life.storage.rows.delete(latin1Decode(treeKey(SLOTS_USED[0] ?? 0)));
   const doubted = life.next(true);
   while (doubted.storage.pump());
   expectRight(doubted);
-  // It has recovered, and stops before it has written all sums anew.
+  // Restart after the recovery, before all sums have been written again.
   const next = doubted.next();
   next.settle();
   expectRight(next);

@@ -1,14 +1,14 @@
 /**
- * The hash trees of one member, exact after every commit and every crash:
+ * Keeps a member's hash trees exact after every commit and across crashes (ADR 13):
  *
- * - Before the first change of a slot whose sums are on disk, a mark is appended ahead of the record. It says that the
- *   stored sums are out of date.
- * - Sums of slots that have not changed for a while are written periodically, and all of them at an orderly stop.
- *   That removes the mark.
- * - After a start, stored sums are trusted, and only marked slots are read again. If the directory may have lost
- *   records, all slots are.
+ * - Before the first change of a slot whose sums are on disk, a dirty mark is appended ahead of the record. It says
+ *   that the stored sums are out of date.
+ * - The sums of slots that have not changed for a while are written periodically, and all sums at an orderly stop.
+ *   Writing them replaces the mark.
+ * - At startup, stored sums are trusted, and only marked slots are rebuilt from their records. If the directory may
+ *   have lost records, all slots are rebuilt.
  *
- * A slot with a corrupt record is read again, because its sum is unknown.
+ * A slot with a corrupt record is rebuilt too, because its sum is unknown.
  */
 import { assert } from "../base/assert.ts";
 import { ByteReader } from "../base/byte-reader.ts";
@@ -42,23 +42,23 @@ import { AT_REST, CHANGED, SlotTrees, WORTHLESS, WRITTEN } from "./slot-trees.ts
 export interface HashTreesParts {
   readonly storage: Storage;
   readonly timers: Timers;
-  /** Starts of this member, this one too. */
+  /** How many times this member has started, including the current start. */
   readonly lives: number;
-  /** Records may be missing that sums on disk tell of. */
+  /** True if the directory may have lost records that the stored sums still include. */
   readonly isDoubted: boolean;
   readonly limits: Limits;
   readonly topology: Topology;
-  /** The cluster's, so that all members have the same digests. */
+  /** Hash seed, the same throughout the cluster so that all members compute the same digests. */
   readonly seed: number;
-  /** By which expiry is judged. */
+  /** The clock that values expire by. */
   readonly nowMs: () => number;
   readonly store: () => RecordStore;
   readonly repairer: () => RecordRepairer;
-  /** A record, whole or its head, is what is committed of a key from now on; both are lent. */
+  /** Called when a key has a new committed record (whole, or only its head). Both buffers are borrowed for the call. */
   readonly onCommitted: (storageKey: Bytes, record: Bytes) => void;
 }
 
-/** Of the slots of a partition that are known: keys with a record, deleted ones too, and the bytes of both. */
+/** Size of a partition, counting only the slots with exact sums. `keys` and `bytes` include deleted records. */
 export interface PartitionSize {
   readonly slots: number;
   readonly slotsKnown: number;
@@ -67,45 +67,51 @@ export interface PartitionSize {
 }
 
 /**
- * Says that what has no row has no records, from which sequence on rows are to be believed (u64), what sequences are
- * made of (once clocks, which a restart may set back), and which digests the sums are made of.
+ * Key of the marker row. While it exists, a slot without a row of sums is known to be empty. Its value is the lowest
+ * valid row sequence (u64), followed by the signature of the digests that the sums were built from. Sequences count the
+ * member's starts; they used to be clocks, which a restart may set back.
  */
 const MARKER_KEY = metadataKey("trees");
 const MARKER_TAG = 0;
 const ROWS_TAG = 1;
 const PAGE_ROWS = 1_000;
 const PAGE_BYTES = 1024 * 1024;
-/** Rows of sums that are written in one turn. */
+/** Maximum number of rows of sums written per event loop turn. */
 const WRITTEN_MAX = 256;
-/** Slots that are looked at in a turn: each has a few counts to bring up to date. */
+/** Maximum number of slots visited per event loop turn. Each visit has to compact the slot's key counts. */
 const VISITED_MAX = 2_048;
 const WRITE_AGAIN_MS = 10;
 const SLOTS_OF_WORD = 4;
-/** Room for 1,000 rows a second for two years, and for 131,072 lives. */
+/** Sequence numbers per process start: enough for 1,000 rows a second for two years, and for 131,072 starts. */
 const SEQUENCES_OF_LIFE = 2 ** 36;
 
 export class HashTrees extends Timer implements RecordWatcher, StorageHandler {
   readonly trees: SlotTrees;
   readonly counts: SlotCounts;
-  /** `trees.changed`, several slots at a time: nearly all are `WRITTEN`, which is 0, and are passed over. */
+  /**
+   * `trees.changed` viewed as 32-bit words, to skip four slots at a time. Nearly all slots are `WRITTEN`, which is 0.
+   */
   readonly #changedWords: Int32Array;
   readonly #parts: HashTreesParts;
-  /** Of the digests that sums are made of, and of which records are in one sum. */
+  /**
+   * Identifies how digests are computed and which namespaces share a sum. Stored sums with another signature are
+   * invalid.
+   */
   #signature: Bytes;
   readonly #scan: HashTreeRebuild;
-  /** On disk, what has no row has no records. */
+  /** True once the marker row (`MARKER_KEY`) is written: slots without a stored row are then known to be empty. */
   #isMarked = false;
-  /** One sum may have records that are in different regions by now. */
+  /** True if namespaces that share a sum are now in different regions, so that all sums must be rebuilt. */
   #isMixed = false;
-  /** Rows with a lower sequence are not to be believed. */
+  /** The lowest valid sequence number. Stored rows with a lower one are ignored. */
   #era = 0;
-  /** Slots whose row says nothing, while rows are read. */
+  /** Slots that turn out to need a rebuild while the stored sums are being loaded. */
   readonly #unknown = new Set<number>();
-  /** Ranges of slots that are being removed, and slots that appends have completed in meanwhile. */
+  /** Number of range removals in flight. `#written` has the slots in which an append completed during them. */
   #removals = 0;
   readonly #written = new Set<number>();
   #sequence = 0;
-  /** Where the next writing of sums begins. */
+  /** The slot at which `#write` continues. */
   #next = 0;
 
   constructor(parts: HashTreesParts) {
@@ -124,7 +130,7 @@ export class HashTrees extends Timer implements RecordWatcher, StorageHandler {
     this.#parts.timers.after(this, this.#parts.limits.treeWriteEveryMs);
   }
 
-  /** The regions of a namespace may have changed, and with them what is in one sum. */
+  /** Reacts to a new topology. If a namespace's regions have changed, the sums may have to be regrouped and rebuilt. */
   onTopology(): void {
     const isGrouped = this.trees.onTopology();
     const signature = utf8Encode(this.trees.signature);
@@ -160,7 +166,7 @@ export class HashTrees extends Timer implements RecordWatcher, StorageHandler {
     if (this.#removals > 0) this.#written.add(slot);
     if (before === after) return;
     if (after !== null) this.#parts.onCommitted(storageKey, after);
-    // Before the rows are read it is a change of what they will say.
+    // Until the stored sums are loaded, changes accumulate as a delta that is added to them.
     if (exact[slot] === 1 || !this.trees.isLoaded) this.trees.change(storageKey, before, after);
     else this.#scan.onChanged(storageKey, before, after);
   }
@@ -187,13 +193,13 @@ export class HashTrees extends Timer implements RecordWatcher, StorageHandler {
       else this.trees.setExact(slot, false);
     }
     if (--this.#removals === 0) this.#written.clear();
-    // What was written meanwhile is there, or is not: the disk knows.
+    // Rebuild the slots that were written during the removal: only the disk can tell which of those writes survived.
     if (isLoaded && (unknown > 0 || this.trees.unknown > 0)) this.#scan.start();
   }
 
   /**
-   * Writes the sums of all slots now, also of those that change all the time, so that the next start need not read their
-   * records. It is safe at any moment: a later change marks its slot again.
+   * Writes the sums of all slots now, including busy ones, so that the next start need not read their records. Safe to
+   * call at any time, because a later change marks its slot dirty again.
    */
   save(): void {
     const { changed } = this.trees;
@@ -202,17 +208,17 @@ export class HashTrees extends Timer implements RecordWatcher, StorageHandler {
     for (let isDone = false; !isDone;) isDone = this.#write();
   }
 
-  /** Whether all slots of a partition are exact. */
+  /** Whether the sums of all slots of the partition are exact. */
   isExact(partition: number): boolean {
     return this.trees.isPartitionExact(partition);
   }
 
-  /** The sum of all that a partition holds of namespaces whose keys have more than `position` replicas in both regions. */
+  /** The partition's hash sum over the namespaces that have more than `position` replicas both here and in `region`. */
   sumOfPartition(partition: number, position: number, region: RegionId): Sum {
     return this.trees.sumOfPartition(partition, position, region);
   }
 
-  /** What this member holds of a partition, as far as its slots are exact. */
+  /** The size of the partition on this member, counting only slots with exact sums. */
   sizeOf(partition: number): PartitionSize {
     const { exact, records, bytes } = this.trees;
     const { first, last } = this.#slotsOf(partition);
@@ -226,13 +232,13 @@ export class HashTrees extends Timer implements RecordWatcher, StorageHandler {
     return size;
   }
 
-  /** False only if it is known that this member has no record of the partition. */
+  /** Whether this member may have records of the partition. False only if it is known to have none. */
   mayHold(partition: number): boolean {
     const { slots, slotsKnown, keys } = this.sizeOf(partition);
     return keys > 0 || slotsKnown < slots;
   }
 
-  /** What the average partition holds of those that hold anything here. */
+  /** Average size in bytes of the partitions that have any data on this member. */
   averageBytes(): number {
     const partitions = this.#parts.topology.preferenceLists.map(
       (_, partition) => this.sizeOf(partition).bytes,
@@ -241,7 +247,7 @@ export class HashTrees extends Timer implements RecordWatcher, StorageHandler {
     return filled.reduce((sum, bytes) => sum + bytes, 0) / Math.max(1, filled.length);
   }
 
-  /** Slots whose sums are being found out. */
+  /** Number of slots whose sums are still being loaded or rebuilt. */
   get unknown(): number {
     return this.trees.unknown;
   }
@@ -306,13 +312,14 @@ export class HashTrees extends Timer implements RecordWatcher, StorageHandler {
       return;
     }
     this.#unknown.add(slot);
-    // Its sums may be written as soon as they are known.
+    // Mark the slot as idle, so that its sums are written as soon as they are rebuilt.
     this.trees.changed[slot] = AT_REST;
   }
 
   /**
-   * No row on disk is to be believed that is there by now. They need not go: the next marker is younger than they are. The one
-   * that is there goes, or the next life would believe them if this one ends before it has written its own.
+   * Invalidates all stored sums and rebuilds them. The old rows can stay, because the next marker has a higher
+   * sequence. The current marker must be deleted: after a crash before the new one is written, the next start would
+   * trust them.
    */
   #distrust(): void {
     this.#isMarked = false;
@@ -334,7 +341,7 @@ export class HashTrees extends Timer implements RecordWatcher, StorageHandler {
     this.#parts.timers.after(this, WRITE_AGAIN_MS);
   }
 
-  /** Writes the sums of slots at rest, some of them; true when it has come round. */
+  /** Writes the sums of a limited number of idle slots. Returns true when a pass over all slots is complete. */
   #write(): boolean {
     if (!this.trees.isLoaded) return true;
     const { changed, exact, pending, flawed } = this.trees;
@@ -350,7 +357,7 @@ export class HashTrees extends Timer implements RecordWatcher, StorageHandler {
       this.trees.compact(slot, nowMs);
       if (changed[slot] === WRITTEN || exact[slot] === 0 || pending[slot] !== 0) continue;
       if (changed[slot] === CHANGED) {
-        // It may be written to all the time: its row would be worth nothing in a moment.
+        // Wait one more pass: if the slot is written constantly, its stored sums would be stale at once.
         changed[slot] = AT_REST;
         continue;
       }
@@ -361,7 +368,7 @@ export class HashTrees extends Timer implements RecordWatcher, StorageHandler {
       }
       const needsRow = changed[slot] === AT_REST || this.trees.sums(slot) !== null;
       changed[slot] = WRITTEN;
-      // Where there never was a record there need not be a row.
+      // A slot that has never had a record needs no row.
       if (!needsRow) continue;
       this.#put(slot, exactRow(this.#nextSequence(), this.trees.totals(slot)));
       written++;
@@ -376,12 +383,12 @@ export class HashTrees extends Timer implements RecordWatcher, StorageHandler {
     this.#parts.storage.append(treeKey(slot), row, "os", this, 0);
   }
 
-  /** Higher than those of earlier lives, whatever has become of the clock. */
+  /** Returns a row sequence above those of all earlier starts, even if the clock has gone back. */
   #nextSequence(): number {
     return this.#parts.lives * SEQUENCES_OF_LIFE + ++this.#sequence;
   }
 
-  /** Once every slot that needs one has a row that is to be believed, what has none has no records. */
+  /** Writes the marker once every non-empty slot has a valid row. From then on, a missing row means an empty slot. */
   #mark(): void {
     if (this.#isMarked || this.unknown > 0 || this.trees.changed.includes(WORTHLESS)) return;
     this.#isMarked = true;

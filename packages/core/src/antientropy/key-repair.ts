@@ -22,11 +22,11 @@ export interface RepairParts extends OperationParts, MergeParts {
 }
 
 export interface KeyRepairHandler {
-  /** `bytes`: of records that went over the wire. Not OK: the two may differ still. */
+  /** `bytes` is the size of the records sent and received. Unless `code` is `OK`, the two replicas may still differ. */
   onRepaired(code: OutcomeCode, bytes: number): void;
 }
 
-/** Longer than any disk takes; what does not end by then is left for the next time. */
+/** Timeout of a repair, longer than any disk should take. A key that times out is left for the next exchange. */
 const REPAIR_MS = 10_000;
 
 export class KeyRepair extends PeerOperation<RepairParts> implements RecordHandler {
@@ -37,7 +37,10 @@ export class KeyRepair extends PeerOperation<RepairParts> implements RecordHandl
   #deadline = 0;
   #bytes = 0;
 
-  /** `isThere`: the other holds something of the key that this member may lack. The key is kept. */
+  /**
+   * `isThere` says that the peer may have versions that this member lacks, so its record is fetched first. `key` is
+   * retained, so the caller must not reuse the buffer.
+   */
   constructor(parts: RepairParts, peer: MemberId, key: Bytes, isThere: boolean, handler: KeyRepairHandler) {
     super(parts, peer);
     this.#key = key;
@@ -67,7 +70,7 @@ export class KeyRepair extends PeerOperation<RepairParts> implements RecordHandl
     }
   }
 
-  /** What is held here, after the merge. */
+  /** Receives the local record after the merge, and sends it to the peer if it differs from the peer's. */
   onEntry(_tag: number, entry: KeyEntry): void {
     if (this.id === 0) return;
     const { latest } = entry;
@@ -79,7 +82,7 @@ export class KeyRepair extends PeerOperation<RepairParts> implements RecordHandl
   }
 
   onCommitted(): void {
-    // The merge appends, not this.
+    // Never called: `LocalMerge` does the appending and has its own callback.
   }
 
   override onReplicated(peer: MemberId, code: OutcomeCode): void {
@@ -98,7 +101,8 @@ export class KeyRepair extends PeerOperation<RepairParts> implements RecordHandl
   }
 
   #compare(): void {
-    // What was dropped here and is not yet in the ledger for good must not leave before it is.
+    // Wait for a settled entry. If the merge dropped a version, the record must not be sent before that version is
+    // durable in the conflict ledger.
     if (this.id !== 0) this.parts.store.withEntry(this.#key, true, this, 0, true);
   }
 

@@ -1,4 +1,4 @@
-/** Decides whether other members have all that an outdated directory holds of a partition, so that it may be removed there. */
+/** Decides whether an outdated directory may delete a partition, because other members have all its data (ADR 46). */
 import type { MemberId } from "../model/member.ts";
 import type { PreferenceList, RegionId, Topology } from "../model/topology.ts";
 import { isServedIn, otherRegions } from "../ring/regions.ts";
@@ -8,14 +8,17 @@ import { isAskedIn } from "./forget-scope.ts";
 /** A peer's answer about the age and state of its directory. */
 export interface Testimony {
   readonly clocks: ForgetClocks;
-  /** The peer counted in quorums when it was asked, so its directory had lost nothing. */
+  /** True if the peer counted in quorums when it was asked, which means that its directory had lost nothing. */
   readonly isIntact: boolean;
 }
 
 /**
+ * Whether other members have all the data that the outdated directory (`own`) holds of `partition`.
+ *
  * An order to forget proves that everything stored anywhere before its first question had reached all replicas (see
- * `forgetting.ts`). So a replica whose directory is from after an order that `own` missed has all that `own` holds, or a newer
- * version, or has rightly forgotten it. Every namespace needs such a replica here, or a majority of them in another region.
+ * `forgetting.ts`). So a replica whose directory is from after an order that `own` missed has each key of `own`, or a
+ * newer version, or has rightly forgotten it. Every namespace needs one such replica (or an intact one) in this region,
+ * or a majority of them in another region.
  */
 export function isKeptElsewhere(
   topology: Topology,

@@ -18,9 +18,14 @@ export interface LeafParts extends OperationParts {
 }
 
 export interface LeafHandler {
-  /** Of one page; keys are lent. `bytes`: what the peer sent for it. */
+  /**
+   * Reports the differences in one page. The keys are borrowed for the call. `bytes` is the size of the peer's reply.
+   */
   onDifferences(found: readonly Difference[], bytes: number): void;
-  /** `INVALID`: it cannot be looked into now. With another failure the peer is of no use now. */
+  /**
+   * Reports the end of a comparison. `INVALID` means that only this leaf cannot be compared now. Any other failure
+   * means that the exchange with this peer cannot go on.
+   */
   onLeafEnd(comparison: LeafComparison, code: OutcomeCode): void;
 }
 
@@ -34,7 +39,7 @@ interface LeafPage {
 export class LeafComparison extends PeerOperation<LeafParts> implements ScanPageHandler {
   readonly leaf: number;
   readonly #handler: LeafHandler;
-  /** Where the page at hand begins, and where the leaf ends. */
+  /** First key of the current page. `#to` is the exclusive end of the leaf. */
   #from: Bytes;
   readonly #to: Bytes;
   #own: LeafPage | null = null;
@@ -51,12 +56,12 @@ export class LeafComparison extends PeerOperation<LeafParts> implements ScanPage
     this.#to = to;
   }
 
-  /** Every page costs the other one a look at its disk. */
+  /** Requests the next page once the background budget allows, because each page makes the peer read its disk. */
   start(): void {
     this.parts.budget.request("exchange", { onGranted: () => this.#send() });
   }
 
-  /** Ends it without a word. */
+  /** Cancels the comparison without calling the handler. */
   stop(): void {
     this.#done = true;
     this.retire();
@@ -70,7 +75,7 @@ export class LeafComparison extends PeerOperation<LeafParts> implements ScanPage
     const isForward =
       next.length === 0 || (compareBytes(next, this.#from) > 0 && compareBytes(next, this.#to) < 0);
     if (rows === null || !isForward || !rows.every(isInside)) {
-      // With OVERLOADED there is no room for this page now; there may be for others.
+      // `OVERLOADED` means that the peer has no capacity for this page now. Skip only this leaf: others may succeed.
       this.end(code === "OK" ? "CORRUPT" : code === "OVERLOADED" ? "INVALID" : code);
       return;
     }
@@ -78,7 +83,7 @@ export class LeafComparison extends PeerOperation<LeafParts> implements ScanPage
     this.#compare(bytes.length);
   }
 
-  /** This member's own page. */
+  /** Receives this member's own page of record heads. */
   onScanPage(page: number, code: OutcomeCode, next: Bytes, rows: Bytes): void {
     if (this.#done || page !== this.#page) return;
     const read = code === "OK" ? readScanRows(copyBytes(rows), ROWS_MAX) : null;
@@ -107,7 +112,7 @@ export class LeafComparison extends PeerOperation<LeafParts> implements ScanPage
     else this.end("INVALID");
   }
 
-  /** As far as both pages go. */
+  /** Once both pages have arrived, compares them up to the end of the shorter key range, and continues from there. */
   #compare(bytes: number): void {
     const own = this.#own;
     const theirs = this.#theirs;

@@ -6,7 +6,7 @@ import { differingKeys } from "./leaf-difference.ts";
 
 const key = latin1Encode("key");
 
-/** The head of a value that member 1 wrote at this clock, over all that it wrote before. */
+/** The head of a value that member 1 wrote at `clock`, superseding all its earlier writes. */
 function written(clock: number): Uint8Array {
   const context = contextWith(new Uint8Array(0), 1, 1, clock);
   return headOf(encodeSingle(context, 1, 1, clock, false, 0, latin1Encode("v")));

@@ -1,17 +1,19 @@
-/** Finds the keys of a leaf that two replicas hold differently, by comparing record heads. */
+/** Finds the keys of a leaf that differ between two replicas, by comparing record heads. */
 import { type Bytes, compareBytes } from "../base/bytes.ts";
 import { sameRecord, supersedes } from "../version/reconcile.ts";
 import type { ScanRow } from "../wire/scan-rows.ts";
 
 export interface Difference {
   readonly key: Bytes;
-  /** The other holds something that this member may lack. */
+  /** True if the peer may have versions that this member lacks. */
   readonly isThere: boolean;
-  /** One of the two cannot say what it holds. */
+  /** True if the record is unreadable on at least one of the two replicas. */
   readonly isCorrupt: boolean;
 }
 
-/** Both in order of storage keys; of those below `end` only (null: all). */
+/**
+ * Compares two lists of heads, both sorted by storage key. Only keys below `end` are compared, or all if `end` is null.
+ */
 export function differingKeys(
   own: readonly ScanRow[],
   theirs: readonly ScanRow[],

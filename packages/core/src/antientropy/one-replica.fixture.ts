@@ -1,4 +1,4 @@
-/** The stores of one replica with one key, for tests of what it answers to questions about its records. */
+/** Test fixture: the record and acceptor stores of one replica that holds a single key. */
 import type { Bytes } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import { DEFAULT_LIMITS } from "../config/limits.ts";
@@ -52,7 +52,7 @@ export class OneReplica {
       rows.set(latin1Decode(acceptorKey(KEY)), encodeAcceptorRow({ ...NEW_ACCEPTOR, ...accepted }));
   }
 
-  /** What is stored at a key. */
+  /** The row stored under `key`, or null if there is none. */
   rowOf(key: Bytes): Bytes | null {
     return this.storage.rows.get(latin1Decode(key)) ?? null;
   }

@@ -1,4 +1,7 @@
-/** Copies all records of a range of slots from one peer to a member that has few there: a newcomer, or one that lost its disk. */
+/**
+ * Bulk-copies all records of a range of slots from one peer. Used when this member has few records there, because it is
+ * new or has lost its disk.
+ */
 import { type Bytes, bytesEqual } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { MemberId } from "../model/member.ts";
@@ -13,12 +16,15 @@ import { RECORDS } from "./tree-parts.ts";
 
 export interface RecordCopyParts extends RowFetchParts, MergeParts {}
 
-/** Both slots inclusive, and in one partition. */
+/** The key range of the records in slots `first` to `last`, inclusive. Both slots must be in the same partition. */
 export function recordsOf(first: number, last: number): RowRange {
   return { ids: [first, last], from: slotStart(first), to: slotStart(last + 1) };
 }
 
-/** What is committed under a key for which the engine showed `stored`; null: nothing, or it cannot be told here. */
+/**
+ * Returns the committed record of `key`, given the row `stored` that the engine returned, which may be uncommitted.
+ * Null if the key has no committed record, is corrupt, or only its head is in memory and `stored` does not match it.
+ */
 export function committedRecord(store: RecordStore, key: Bytes, stored: Bytes): Bytes | null {
   const entry = store.peek(key);
   if (entry === null || !entry.loaded) return stored;
@@ -29,7 +35,7 @@ export function committedRecord(store: RecordStore, key: Bytes, stored: Bytes): 
 }
 
 export class RecordCopy extends RowFetch<RecordCopyParts> {
-  /** What has come so far. */
+  /** Number of records received so far. */
   records = 0;
 
   constructor(
@@ -41,7 +47,7 @@ export class RecordCopy extends RowFetch<RecordCopyParts> {
     super(parts, peer, RECORDS, ranges, onEnd);
   }
 
-  /** What is corrupt there is left to the comparison that follows. */
+  /** Merges one copied record. Corrupt records are skipped and left to the comparison that follows the copy. */
   protected override take(key: Bytes, value: Bytes, taken: RowTaken): void {
     if (!isRecord(value)) taken("OK");
     else if (!this.parts.clock.observe(latestClock(value))) taken("CLOCK");
@@ -53,7 +59,10 @@ export class RecordCopy extends RowFetch<RecordCopyParts> {
   }
 }
 
-/** What clients ask for keeps its place in the caches, however much is copied. */
+/**
+ * A merge that keeps copied values out of the value cache, so that a bulk copy does not evict the keys that clients
+ * read.
+ */
 class CopyMerge extends LocalMerge {
   override onEntry(tag: number, entry: KeyEntry): void {
     entry.isUnasked = entry.latest === null;

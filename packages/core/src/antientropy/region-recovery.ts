@@ -1,6 +1,7 @@
 /**
- * A recovering member gets its data from the other replicas of its region. When too many of them have lost theirs too, writes may be
- * left in other regions alone. Then the member also compares itself with replicas there before it counts again.
+ * Recovers data from other regions. A recovering member normally gets its data from the other replicas in its region.
+ * If too many of them have lost theirs too, an acknowledged write may survive only in other regions. The member then
+ * also runs exchanges with replicas there before it counts in quorums again (ADR 22).
  */
 import { Timer } from "../base/timer-wheel.ts";
 import type { MemberId } from "../model/member.ts";
@@ -15,15 +16,15 @@ import { mostShared } from "./tree-parts.ts";
 
 export interface RegionRecoveryParts extends ExchangeParts {
   readonly isRecovering: () => boolean;
-  /** With the other replicas of its region. */
+  /** The exchanges with the other replicas in this member's own region. */
   readonly exchanges: Pick<Exchanges, "isSoundSince" | "unequalSince">;
   readonly isOutdated: () => boolean;
 }
 
-/** Since when a partition is known to be the same here and there. */
+/** Records that an exchange, begun at `beganMs`, left a partition in sync with a replica in another region. */
 interface Proof {
   readonly beganMs: number;
-  /** The other one had lost nothing. */
+  /** True if the peer had lost no data itself when the exchange began. */
   readonly isSound: boolean;
 }
 
@@ -31,12 +32,12 @@ const LOOK_EVERY_MS = 50;
 
 export class RegionRecovery extends Timer implements ExchangeHandler {
   readonly #parts: RegionRecoveryParts;
-  /** By member of another region, and partition. */
+  /** Results of finished exchanges, by remote member and then by partition. */
   readonly #proofs = new Map<MemberId, Map<number, Proof>>();
   #sinceMs = 0;
-  /** How many partitions there were when the proofs were made. */
+  /** Number of partitions in the topology when the proofs were made, to detect a split. */
   #count = 0;
-  /** The exchange that is under way. */
+  /** The proof that the running exchange will yield, or null if none is running. */
   #proof: Proof | null = null;
 
   constructor(parts: RegionRecoveryParts) {
@@ -44,7 +45,7 @@ export class RegionRecovery extends Timer implements ExchangeHandler {
     this.#parts = parts;
   }
 
-  /** What was proven before counts no more. */
+  /** Starts the comparison with other regions, and discards all earlier proofs. */
   start(): void {
     const { timers } = this.#parts;
     this.#sinceMs = timers.nowMs();
@@ -52,7 +53,7 @@ export class RegionRecovery extends Timer implements ExchangeHandler {
     timers.after(this, LOOK_EVERY_MS);
   }
 
-  /** Members of other regions that this one must be compared with. */
+  /** Members of other regions that this member must still be compared with. */
   lacking(): MemberId[] {
     return [...new Set([...this.#lacking().values()].flat())];
   }
@@ -62,7 +63,7 @@ export class RegionRecovery extends Timer implements ExchangeHandler {
     if (!isRecovering()) return;
     timers.after(this, LOOK_EVERY_MS);
     if (this.#proof !== null || this.#parts.isOutdated() || hashTrees.trees.unknown > 0) return;
-    // What is left in this region need not come from far away.
+    // Finish the exchanges within this region first, so that data that survives nearby is not fetched from far away.
     if (exchanges.unequalSince(this.#sinceMs).length > 0) return;
     const next = mostShared(this.#lacking(), (member) => peers.linked(member));
     if (next === null) return;
@@ -79,10 +80,13 @@ export class RegionRecovery extends Timer implements ExchangeHandler {
     for (const partition of inSync) proofs.set(partition, proof);
   }
 
-  /** Partitions whose data may be elsewhere alone, with those that they are still to be compared with. */
+  /**
+   * Maps each partition whose data may survive only in other regions to the remote replicas still to be compared with.
+   */
   #lacking(): ReadonlyMap<number, readonly MemberId[]> {
     const { topology, self } = this.#parts;
-    // After a split a number means other slots, so earlier proofs count no more. `Exchange` drops those that are under way.
+    // A split renumbers the partitions, which invalidates earlier proofs. `Exchange` discards the results of running
+    // exchanges.
     if (this.#count !== topology.preferenceLists.length) this.#proofs.clear();
     this.#count = topology.preferenceLists.length;
     const lacking = new Map<number, readonly MemberId[]>();
@@ -101,7 +105,9 @@ export class RegionRecovery extends Timer implements ExchangeHandler {
     return lacking;
   }
 
-  /** Each write quorum of these has a replica that has lost nothing. */
+  /**
+   * Whether every write quorum of `replicas` includes one that has lost nothing and that this member is in sync with.
+   */
   #isWhole(partition: number, replicas: readonly MemberId[]): boolean {
     const { exchanges } = this.#parts;
     const sound = replicas.filter((replica) =>
@@ -110,7 +116,10 @@ export class RegionRecovery extends Timer implements ExchangeHandler {
     return sound > replicas.length - replicasNeeded(QUORUM, replicas.length);
   }
 
-  /** A majority of one region that has lost nothing is enough. Else all replicas in all regions, whatever they have lost. */
+  /**
+   * The remote replicas still to be compared with for a partition. A majority of intact replicas in one region is
+   * enough, unless `isLast` is set. Failing that, all replicas in all regions are needed, whatever they have lost.
+   */
   #leftOf(partition: number, { n, regions, isLast }: Need): readonly MemberId[] {
     const { topology, peers } = this.#parts;
     const proofOf = (replica: MemberId): Proof | null => this.#proofs.get(replica)?.get(partition) ?? null;
@@ -123,7 +132,8 @@ export class RegionRecovery extends Timer implements ExchangeHandler {
     const lefts = lists.map((replicas) =>
       replicas.filter((replica) => {
         const proof = proofOf(replica);
-        // One that was recovering too may have more by now.
+        // Compare again with a replica that was recovering at the time and has finished since: it may have more data
+        // now.
         const isOpen = proof === null || (!proof.isSound && peers.reachable(replica));
         return isOpen && !isGone(topology, replica);
       }),
@@ -132,22 +142,28 @@ export class RegionRecovery extends Timer implements ExchangeHandler {
   }
 }
 
-/** Data of this region that others have too. */
+/** Describes data that this member must have and can get from other regions. */
 interface Need {
-  /** It has so many replicas in each region. */
+  /** Number of replicas of the data in each region. */
   readonly n: number;
-  /** Each has all of it. */
+  /** The other regions that each hold all of the data. */
   readonly regions: readonly Region[];
-  /** What this member is to have cannot be told from the other replicas here. */
+  /**
+   * True if the replicas in this region may not have the data even when intact, so a remote comparison is always
+   * needed.
+   */
   readonly isElsewhere: boolean;
-  /** Every replica there is to be compared with. */
+  /**
+   * True if the source region is giving the data up, so that every replica there must be compared, not just a majority.
+   */
   readonly isLast: boolean;
 }
 
 function needsOf(topology: Topology, self: MemberId): readonly Need[] {
   const { region: here = 0, namespaces } = topology;
   const others = otherRegions(topology);
-  // The topology says that this member has all that another region had, though its neighbours may not.
+  // If the topology lists this member as ready in a handover, it must again get all the data of the source region. The
+  // other replicas here may not have that data yet.
   const needs: Need[] = awaitedHere(topology)
     .filter(({ to, ready }) => to === here && ready.includes(self))
     .map(({ from, n, isLast }) => {

@@ -1,11 +1,13 @@
 /**
- * Decides what becomes of the data in a directory that may be an older copy, before the member shares or stores anything.
+ * Decides what happens to the data in a directory that may be an older copy, before the member shares or stores
+ * anything.
  *
  * 1. The member asks the others which orders to forget they know. If its directory missed none, it keeps everything.
- * 2. Otherwise the directory is outdated: it may hold keys that were deleted, and whose tombstones are gone. It removes each
- *    partition that a newer replica has (`last-copy.ts`), and copies it back like a member that lost its disk.
- * 3. A partition that no newer replica has may be the last copy of its keys. Then the member *holds*: it removes nothing, serves
- *    nothing, and waits until such a replica appears or the operator says to keep the data, at the risk that deleted keys return.
+ * 2. Otherwise the directory is outdated: it may hold keys that were deleted and whose tombstones are gone. The member
+ *    removes each partition that a newer replica has (`last-copy.ts`), and copies it back as after a lost disk.
+ * 3. A partition that no newer replica has may be the last copy of its keys. Then the member *holds*: it removes
+ *    nothing, serves nothing, and waits until such a replica appears or the operator says to keep the data, at the risk
+ *    that deleted keys return.
  *
  * See docs/adr/0046-keep-the-last-copy.md.
  */
@@ -34,28 +36,42 @@ export interface RestoreCheckParts extends OrderFetchParts, RangeRemovalParts {
     copiedKeys(): readonly Bytes[];
     removeCopies(isKept: (storageKey: Bytes) => boolean, ended: () => void): void;
   };
-  /** Members with which this one shares a partition. */
+  /** The members that share a partition with this member. */
   readonly partners: () => readonly MemberId[];
   /** The directory was empty when the member started. */
   readonly isNewDirectory: boolean;
 }
 
-/** `checking`: the data may still be removed. `current`: it stays, unless a member that has not been asked yet appears. */
+/**
+ * Progress of the check. In `checking`, the data may still be removed. In `current` it stays, unless a member that has
+ * not been asked yet appears.
+ */
 type Phase = "idle" | "checking" | "removing" | "current";
 
 const LOOK_EVERY_MS = 50;
-/** While partitions are held, peers are asked again: one may have been started with a newer directory. */
+/**
+ * Interval at which peers are asked again while partitions are held. A peer may have restarted with a newer directory.
+ */
 const ASK_AGAIN_MS = 1_000;
 
 export class RestoreCheck extends Timer {
   readonly #parts: RestoreCheckParts;
   #phase: Phase = "idle";
-  /** With the process that spoke: another process of that member may have another directory. */
+  /**
+   * Each peer's answer, with the `session` of the process that gave it: after a restart the peer may have another
+   * directory.
+   */
   readonly #heard = new Map<MemberId, Testimony & { readonly session: number; readonly atMs: number }>();
   readonly #asking = new Set<MemberId>();
-  /** Everything in the directory has been copied from peers since this process started, so it is as new as they are. */
+  /**
+   * True if the directory was empty when this process started, until its first recovery ends. Data that was copied from
+   * peers since the start cannot be outdated.
+   */
   #isFresh: boolean;
-  /** Members that share no partition with this one are waited for too, until they have been away for long. */
+  /**
+   * Whether to wait also for disconnected members that share no partition with this one. Cleared when the recovery has
+   * met them or has stopped waiting for them.
+   */
   #awaitsAll = false;
   #beganClock = 0;
   #held: readonly number[] = [];
@@ -66,18 +82,21 @@ export class RestoreCheck extends Timer {
     this.#isFresh = parts.isNewDirectory;
   }
 
-  /** The directory may hold what others have forgotten. The member shares none of it, and acknowledges nothing it might remove. */
+  /**
+   * True while the directory may hold keys that other members have forgotten. Meanwhile the member shares no data, and
+   * acknowledges no write, because it might still remove it.
+   */
   get isPending(): boolean {
     if (this.#phase === "idle" || this.#isFresh) return false;
     return this.#phase !== "current" || this.unasked().length > 0;
   }
 
-  /** How many partitions wait for the operator. */
+  /** Number of partitions that may be the last copy, and wait for a newer replica or the operator. */
   get held(): number {
     return this.#held.length;
   }
 
-  /** A recovery begins (`isMet` false), or has met all members that it waits for. */
+  /** Called when a recovery begins (`isMet` is false), and again when it has met all members that it waits for. */
   recover(isMet: boolean): void {
     this.#awaitsAll = !isMet;
     if (isMet) return;
@@ -96,7 +115,7 @@ export class RestoreCheck extends Timer {
     return this.#others().filter((id) => !this.#heard.has(id) && isAwaited(id));
   }
 
-  /** The operator keeps the held partitions. Returns how many these are. */
+  /** Keeps the held partitions on the operator's command, and removes the others. Returns how many were held. */
   keep(): number {
     this.#decide();
     const { length } = this.#held;
@@ -107,7 +126,10 @@ export class RestoreCheck extends Timer {
     return length;
   }
 
-  /** The recovery ends. `isLossy`: some partition had no intact replica to recover from. */
+  /**
+   * Ends the check when the recovery ends, and saves the orders learned from peers. `isLossy` says that some partition
+   * had no intact replica to recover from.
+   */
   end(isLossy: boolean): void {
     const { self, topology, forgetServer, clock, timers, hashTrees } = this.#parts;
     assert(!this.isPending, "a recovery ends only when it is known that nothing forgotten returns");
@@ -175,7 +197,7 @@ export class RestoreCheck extends Timer {
     else if (!wasHeld) events.event("error", "copy-held", heldText(this.held), { partitions: this.held });
   }
 
-  /** Partitions of which this directory has data that no newer replica is known to have. */
+  /** The partitions in which this directory has data (or fallback copies) that no newer replica is known to have. */
   #lastCopies(): number[] {
     const { topology, peers, hints, hashTrees, forgetServer } = this.#parts;
     const { length } = topology.preferenceLists;
@@ -185,7 +207,8 @@ export class RestoreCheck extends Timer {
       return heard !== undefined && peers.linked(id) && heard.session === peers.session(id) ? heard : null;
     };
     const { clocks: own } = forgetServer;
-    // After a loss of all replicas of a partition, members count again without keys that only an older copy may have.
+    // If a partition lost all its replicas after this copy was made, even intact members may lack keys that only this
+    // copy has. In that case no partition is safe to remove.
     const isBeforeLoss = [own, ...[...this.#heard.values()].map(({ clocks }) => clocks)].some(
       ({ lastLoss }) => lastLoss > own.lastUse,
     );
@@ -218,18 +241,19 @@ export class RestoreCheck extends Timer {
       if (slots !== undefined) new RangeRemoval(this.#parts, slots, () => false, next).start();
       else hints.removeCopies((key) => isKept.has(partitionOfSlot(slotOfRecordKey(key), length)), removed);
     };
-    // Save first: from now on no other outdated member may remove its data because this directory seems to have it.
+    // Save `intactEpoch = 0` before removing anything. Otherwise another outdated member could remove its own data
+    // because this directory still seems to have it.
     forgetServer.clocks.intactEpoch = 0;
     forgetServer.save(next);
   }
 }
 
-/** Why a member holds, for its log and its status. */
+/** The message for the log and the status that explains why a member holds partitions. */
 export function heldText(partitions: number): string {
   return `its data directory is older than deletions that the cluster has forgotten, and no newer replica of ${partitions} of its partitions answers, so it may have the last copy of their keys and has removed nothing; start any member that has newer data, or see: kvorum recovery keep`;
 }
 
-/** The slots of all other partitions, in as few ranges as possible. */
+/** The slots of all partitions that are not in `kept`, merged into as few ranges as possible. */
 function rangesWithout(kept: ReadonlySet<number>, partitions: number): SlotRange[] {
   const ranges: SlotRange[] = [];
   for (let partition = 0; partition < partitions; partition++) {

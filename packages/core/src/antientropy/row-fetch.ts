@@ -1,4 +1,7 @@
-/** Fetches ranges of stored rows from one peer. The next page is on its way while the last one is taken in. */
+/**
+ * Base class that fetches ranges of stored rows from one peer. It requests the next page while the previous one is
+ * being stored.
+ */
 import { type Bytes, EMPTY_BYTES, compareBytes, copyBytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { Budget } from "../control/budget.ts";
@@ -13,7 +16,10 @@ export interface RowFetchParts extends OperationParts {
   readonly budget: Budget;
 }
 
-/** What a question names, and the storage keys that the answer may have: from the first on, below the second. */
+/**
+ * A range to fetch: the `ids` sent in the request, and the keys allowed in the reply (`from` inclusive, `to`
+ * exclusive).
+ */
 export interface RowRange {
   readonly ids: readonly number[];
   readonly from: Bytes;
@@ -21,27 +27,30 @@ export interface RowRange {
 }
 
 const ANSWER_MS = 10_000;
-/** Pages that are taken in at a time: a page may be one large record. */
+/** Maximum number of pages being stored at a time. Kept low because a page may be one large record. */
 const PAGES_MAX = 2;
 
-/** `OK`: a row is on disk, or not wanted. Else nothing more can be taken in now. To be called once for each row. */
+/**
+ * Callback to call exactly once per row: with `OK` when the row is on disk or not wanted. Any other code ends the
+ * fetch.
+ */
 export type RowTaken = (code: OutcomeCode) => void;
 
 export abstract class RowFetch<Parts extends RowFetchParts> extends PeerOperation<Parts> {
   readonly #level: number;
   readonly #ranges: RowRange[];
   readonly #onEnd: (code: OutcomeCode) => void;
-  /** Of the pages so far. */
+  /** Total bytes of the pages received so far. */
   bytes = 0;
   #from: Bytes = EMPTY_BYTES;
-  /** Of the page asked for last, a clock. */
+  /** Deadline of the latest page request, as a hybrid clock. */
   protected deadline = 0;
   #isAsking = false;
-  /** Pages that are not wholly on disk yet. */
+  /** Number of received pages that are not completely on disk yet. */
   #pages = 0;
   #done = false;
 
-  /** `ranges`: in any order. `onEnd`: `OK` when all rows are on disk. */
+  /** `ranges` may be in any order. `onEnd` is called with `OK` once all rows are on disk, or with the first failure. */
   constructor(
     parts: Parts,
     peer: MemberId,
@@ -62,11 +71,11 @@ export abstract class RowFetch<Parts extends RowFetchParts> extends PeerOperatio
       return;
     }
     this.#isAsking = true;
-    // Every page costs the other one a look at its disk.
+    // Wait for the background budget, because each page makes the peer read its disk.
     this.parts.budget.request("exchange", { onGranted: () => this.#ask() });
   }
 
-  /** Key and value are parts of the page, which lives as long as they do. */
+  /** Stores one row. `key` and `value` are views into the page: retaining either keeps the whole page in memory. */
   protected abstract take(key: Bytes, value: Bytes, taken: RowTaken): void;
 
   override onTreeReply(peer: MemberId, code: OutcomeCode, next: Bytes, bytes: Bytes): void {
@@ -75,7 +84,7 @@ export abstract class RowFetch<Parts extends RowFetchParts> extends PeerOperatio
     const isInside = (key: Bytes): boolean =>
       compareBytes(key, range.from) >= 0 && compareBytes(key, range.to) < 0;
     const isForward = next.length === 0 || (isInside(next) && compareBytes(next, this.#from) > 0);
-    // One copy costs less than one for each row.
+    // Copy the whole reply once, which is cheaper than copying each row.
     const rows = code === "OK" ? readRowPage(copyBytes(bytes)) : null;
     if (rows === null || !isForward || !rows.every(({ key }) => isInside(key))) {
       this.end(code === "OK" ? "CORRUPT" : code);
@@ -88,7 +97,7 @@ export abstract class RowFetch<Parts extends RowFetchParts> extends PeerOperatio
     this.#from = copyBytes(next);
     if (next.length === 0) this.#ranges.shift();
     this.#pages++;
-    // One more than there are, so that the page does not end before all have begun.
+    // The extra count keeps the page from completing before all its rows have been passed to `take`.
     let waiting = rows.length + 1;
     const taken: RowTaken = (outcome) => {
       if (outcome !== "OK") this.end(outcome);
@@ -115,7 +124,7 @@ export abstract class RowFetch<Parts extends RowFetchParts> extends PeerOperatio
     }
   }
 
-  /** Ends it without a word. */
+  /** Cancels the fetch without calling `onEnd`. */
   stop(): void {
     this.#done = true;
     this.retire();

@@ -1,4 +1,4 @@
-/** What a member knows of its keys without reading any: how many there are, and in which slots some may be. */
+/** Answers from in-memory counts, without reading records, how many keys a member has and which slots may hold any. */
 import type { NamespaceId } from "../model/namespace.ts";
 import type { RegionId, Topology } from "../model/topology.ts";
 import { type SlotRange, slotsOfPartition } from "../ring/placement.ts";
@@ -9,19 +9,19 @@ export class SlotCounts {
   readonly #topology: Topology;
   readonly #nowMs: () => number;
 
-  /** `nowMs`: the clock that values expire by. */
+  /** `nowMs` is the clock that values expire by. */
   constructor(trees: SlotTrees, topology: Topology, nowMs: () => number) {
     this.#trees = trees;
     this.#topology = topology;
     this.#nowMs = nowMs;
   }
 
-  /** Whether there may be records in a slot, deleted ones too. */
+  /** Whether the slot may hold records, including tombstones. */
   mayHold(slot: number): boolean {
     return !this.#isKnown(slot) || this.#trees.records[slot] !== 0;
   }
 
-  /** Whether there may be keys of a namespace in a slot that have a value. */
+  /** Whether the slot may hold live keys of the namespace. */
   mayLive(slot: number, namespace: NamespaceId): boolean {
     const { keys } = this.#trees;
     return !this.#isKnown(slot) || (keys.of(slot).get(namespace)?.mayBeAny(this.#nowMs()) ?? false);
@@ -31,7 +31,7 @@ export class SlotCounts {
     return this.#trees.isPartitionCounted(partition);
   }
 
-  /** Keys of a namespace in a partition that have a value, as far as its slots are counted. */
+  /** Number of live keys of a namespace in a partition. Slots that are not counted yet are left out. */
   liveKeys(partition: number, namespace: NamespaceId): number {
     const nowMs = this.#nowMs();
     const { first, last } = slotsOfPartition(partition, this.#topology.preferenceLists.length);
@@ -41,13 +41,18 @@ export class SlotCounts {
     return keys;
   }
 
-  /** Every record of the slot is counted, and none is being written. One that could not be read is not counted. */
+  /**
+   * Whether the slot's counts are complete: its sums are exact, no record was unreadable, and no append is in flight.
+   */
   #isKnown(slot: number): boolean {
     const { exact, flawed, pending } = this.#trees;
     return exact[slot] === 1 && flawed[slot] === 0 && pending[slot] === 0;
   }
 
-  /** Keys of a slot that have a value, of the namespaces that `SlotTrees.sumOfSlot` adds up for this position and region. */
+  /**
+   * Number of live keys in a slot, over the namespaces that `SlotTrees.sumOfSlot` includes for this position and
+   * region.
+   */
   sharedKeys(slot: number, position: number, region: RegionId): number {
     let count = 0;
     for (const [namespace, keys] of this.#trees.keys.of(slot))
@@ -56,8 +61,8 @@ export class SlotCounts {
   }
 
   /**
-   * Whether this member has less than half of the `theirs` shared keys that a peer has in a slot. Deleted keys count here
-   * and not at the peer, so that a slot full of tombstones is not copied for a few new keys.
+   * Whether this member has less than half of the `theirs` live shared keys that a peer has in the slot. Deleted keys
+   * count on this side only, so that a slot full of tombstones is not copied whole for a few new keys.
    */
   isSparse(slot: number, position: number, region: RegionId, theirs: number): boolean {
     if (theirs === 0) return false;
@@ -66,7 +71,10 @@ export class SlotCounts {
     );
   }
 
-  /** Bytes of the records of these slots with their storage keys; null while a slot is still being read. */
+  /**
+   * Total bytes of the records in the slot range, including their storage keys. Null while any of the slots is being
+   * rebuilt.
+   */
   bytesOf({ first, last }: SlotRange): number | null {
     const { exact, bytes } = this.#trees;
     let sum = 0;

@@ -1,4 +1,7 @@
-/** Keys that have a value, by slot and namespace. While all slots are read anew, counts of before stand in for those to come. */
+/**
+ * Counts live keys by slot and namespace. While all slots are being rebuilt, the previous counts stand in for the new
+ * ones.
+ */
 import { LiveKeys } from "../merkle/live-keys.ts";
 import type { NamespaceId } from "../model/namespace.ts";
 import { SLOTS } from "../ring/slot.ts";
@@ -6,7 +9,7 @@ import type { Bytes } from "../base/bytes.ts";
 import { lastExpiryMs } from "../version/record.ts";
 import { recordLength } from "../version/record-layout.ts";
 
-/** Whether one record can replace the other without a change of any count. */
+/** Whether replacing record `a` with `b` leaves all counts unchanged. */
 export function countAlike(a: Bytes, b: Bytes): boolean {
   return recordLength(a) === recordLength(b) && lastExpiryMs(a) === lastExpiryMs(b);
 }
@@ -14,7 +17,7 @@ export function countAlike(a: Bytes, b: Bytes): boolean {
 type KeysOfSlot = Map<NamespaceId, LiveKeys>;
 
 export class SlotKeys {
-  /** Null: there have been none. */
+  /** Per slot: the counts by namespace, or null if the slot has had no live key. */
   #slots: (KeysOfSlot | null)[] = new Array<KeysOfSlot | null>(SLOTS).fill(null);
   #before: readonly (KeysOfSlot | null)[] | null = null;
 
@@ -22,7 +25,7 @@ export class SlotKeys {
     return this.#slots[slot] ?? new Map<NamespaceId, LiveKeys>();
   }
 
-  /** What was on disk; what has changed since is here already, as a difference. */
+  /** Installs a slot's counts from disk, and adds the changes that have accumulated since startup. */
   load(slot: number, stored: KeysOfSlot): void {
     for (const [namespace, keys] of this.of(slot)) {
       const loaded = stored.get(namespace);
@@ -36,7 +39,7 @@ export class SlotKeys {
     this.#slots[slot] = null;
   }
 
-  /** So that they can be changed. */
+  /** Returns the mutable counts of a namespace in a slot, creating them if necessary. */
   in(slot: number, namespace: NamespaceId): LiveKeys {
     const live = (this.#slots[slot] ??= new Map<NamespaceId, LiveKeys>());
     let keys = live.get(namespace);
@@ -44,7 +47,9 @@ export class SlotKeys {
     return keys;
   }
 
-  /** All slots are known, and are to be read anew. */
+  /**
+   * Begins a full recount, keeping the current counts as stand-ins. Call only while the counts of all slots are exact.
+   */
   beginAnew(): void {
     this.#before = this.#slots;
     this.#slots = new Array<KeysOfSlot | null>(SLOTS).fill(null);
@@ -54,14 +59,14 @@ export class SlotKeys {
     this.#before = null;
   }
 
-  /** Whether there are counts of slots that are not known. */
+  /** Whether stand-in counts from before a full recount are available for slots that have not been read yet. */
   get hasBefore(): boolean {
     return this.#before !== null;
   }
 
   /**
-   * How many there are at `nowMs`, or were when all was known last. `isKnown`: the slot has been read. Until then its counts are
-   * differences where there are none of before, and may be below 0.
+   * Number of live keys of a namespace in a slot at `nowMs`. `isKnown` says that the slot has been read. If it has not,
+   * the result is the count from before the recount or, failing that, only a delta, which may be negative.
    */
   at(slot: number, namespace: NamespaceId, nowMs: number, isKnown: boolean): number {
     const slots = isKnown ? this.#slots : (this.#before ?? this.#slots);

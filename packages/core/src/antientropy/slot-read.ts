@@ -1,4 +1,4 @@
-/** Reads the heads of a slot, page by page, within the background budget. */
+/** Reads the record heads of a slot, page by page, within the background budget. */
 import { type Bytes, copyBytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { Budget } from "../control/budget.ts";
@@ -19,7 +19,10 @@ export class SlotRead implements ScanPageHandler {
   readonly #found: (storageKey: Bytes, head: Bytes) => void;
   readonly #ended: (isWhole: boolean) => void;
 
-  /** What `found` is given is lent. Corrupt records are passed over. */
+  /**
+   * `found` is called for each readable record, with buffers borrowed for the call. Corrupt records are skipped.
+   * `ended` receives false if a page could not be read.
+   */
   constructor(
     parts: SlotReadParts,
     slot: number,

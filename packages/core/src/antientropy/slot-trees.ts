@@ -1,10 +1,11 @@
 /**
- * In-memory hash sums of all leaves, with the state of each slot and how much is in it. Namespaces can have different
- * numbers of replicas, so each slot has one sum per number (a *rank*): two members compare the ranks that both hold.
- * Namespaces that are in some of the regions only have further ranks, one for each list of regions, from the first record on.
- * What is compared is the sum of all shared ranks, so members need not have the same ones.
+ * The in-memory hash sums of all leaves, with each slot's state and record counts.
  *
- * Sums of whole partitions are cached, because every exchange asks for them and mostly for nothing else.
+ * Namespaces can have different numbers of replicas, so each slot has one set of sums per replica count, called a
+ * *rank*. Namespaces that are stored in only some regions get extra ranks, one for each list of regions, created with
+ * their first record. Two members compare the total of the ranks that both hold, so they need not have the same ranks.
+ *
+ * The sums of whole partitions are cached, because every exchange asks for them and usually for nothing else.
  */
 import type { Bytes } from "../base/bytes.ts";
 import { assert } from "../base/assert.ts";
@@ -30,7 +31,13 @@ import { listOf, staysGrouped } from "../topology/namespace-regions.ts";
 import { lastExpiryMs } from "../version/record.ts";
 import { headLength, recordLength } from "../version/record-layout.ts";
 
-/** What is on disk of a slot: its sums; a mark that they have changed, lately or before the last pass; or an invalid row. */
+/**
+ * States of a slot's row on disk:
+ * - `WRITTEN`: the row has the current sums.
+ * - `CHANGED`: the row is a dirty mark, and the slot has changed since the last write pass.
+ * - `AT_REST`: the row is a dirty mark, and the slot has not changed since that pass.
+ * - `WORTHLESS`: the row, if there is one, is invalid.
+ */
 export const WRITTEN = 0;
 export const CHANGED = 1;
 export const AT_REST = 2;
@@ -40,41 +47,51 @@ const RANK_NUMBERS = LEAVES_PER_SLOT * LANES;
 
 export class SlotTrees {
   readonly #seed: number;
-  /** By slot; then by rank, leaf and lane. Null: all zero. */
+  /** Per slot: its sums, laid out by rank, leaf and lane. Null stands for all zeros. */
   readonly #sums: (Sum | null)[] = new Array<Sum | null>(SLOTS).fill(null);
   readonly #exact = new Uint8Array(SLOTS);
-  /** By slot, 1: its sums are those of what is committed. `setExact` says so. */
+  /** Per slot: 1 if its sums match its committed records. Change it only through `setExact`. */
   readonly exact: Readonly<Uint8Array> = this.#exact;
-  /** By slot: `WRITTEN`, `CHANGED`, `AT_REST` or `WORTHLESS`. */
+  /** Per slot: the state of its row on disk (`WRITTEN`, `CHANGED`, `AT_REST` or `WORTHLESS`). */
   readonly changed = new Uint8Array(SLOTS);
-  /** By slot, 1: its sums lack a record that could not be read. It may be sound when it is read again. */
+  /** Per slot: 1 if its sums omit a record that could not be read. A later read of that record may succeed. */
   readonly flawed = new Uint8Array(SLOTS);
-  /** By slot: records that are committed, tombstones too, and the bytes of these with their storage keys. */
+  /**
+   * Per slot: the number of committed records, including tombstones. `bytes` has their size, including storage keys.
+   */
   readonly records = new Float64Array(SLOTS);
   readonly bytes = new Float64Array(SLOTS);
-  /** All rows have been read: until then, what is counted here is a difference to them. */
+  /**
+   * True once the stored sums have been loaded. Until then, the sums and counts here are only deltas to the stored
+   * ones.
+   */
   isLoaded = false;
   readonly keys = new SlotKeys();
-  /** By slot: appends that have not completed. */
+  /** Per slot: the number of appends in flight. */
   readonly pending = new Uint32Array(SLOTS);
   #partitions = 0;
-  /** By partition: its slots that are exact. */
+  /** Per partition: the number of its slots that are exact. */
   #exactOf = new Uint32Array(0);
-  /** By rank: the sums of all slots of each partition. */
+  /** Per rank: the cached sum of each partition. */
   #sumsOf: Sum[] = [];
   #unknown = SLOTS;
   readonly #topology: Topology;
   readonly #rankOf = new Map<NamespaceId, number>();
   readonly #digest = newSum();
-  /** Replicas of a key in each rank, ascending; fewer while there are fewer hosts. */
+  /** The replica count of each ordinary rank, ascending. A cluster with too few hosts has fewer actual replicas. */
   readonly replicasOfRank: readonly number[];
-  /** For each further rank one of its namespaces: all have the same replicas and regions. */
+  /**
+   * A representative namespace for each extra rank. The namespaces of a rank have the same replica count and regions.
+   */
   readonly #apart: NamespaceId[] = [];
   readonly #placement: KeyPlacement;
-  /** As they were when this was asked last. */
+  /** The namespaces as of the last call to `onTopology`. */
   #namespaces: readonly NamespaceInfo[] = [];
 
-  /** Namespaces that are created later have as many replicas as one of the first. */
+  /**
+   * The ordinary ranks are fixed here: a namespace created later must have the replica count of an existing one (ADR
+   * 24).
+   */
   constructor(topology: Topology, seed: number) {
     const { namespaces } = topology;
     this.#seed = seed;
@@ -85,8 +102,8 @@ export class SlotTrees {
   }
 
   /**
-   * Sums of partitions are added up anew when these were split. False: namespaces that may be in one sum are in different regions
-   * from now on, so everything has to be summed anew.
+   * Adapts to a new topology, and recomputes the partition sums after a split. Returns false if namespaces that may
+   * share a sum are now in different regions, in which case all sums must be rebuilt.
    */
   onTopology(): boolean {
     this.#onSplit();
@@ -95,7 +112,10 @@ export class SlotTrees {
     return staysGrouped(before, this.#namespaces);
   }
 
-  /** Of digests, and of which records are in one sum. The first word changes with what is summed, so that all is summed anew. */
+  /**
+   * Identifies how digests are computed and which namespaces share a sum. The first word is a format version: change it
+   * when the summed data changes, so that stored sums are rebuilt.
+   */
   get signature(): string {
     const apart = this.#topology.namespaces.filter(({ regions }) => regions !== undefined);
     return [
@@ -105,7 +125,9 @@ export class SlotTrees {
     ].join(" ");
   }
 
-  /** Nothing is known of any slot, nor which namespaces are in one sum. Keys count as before until they are counted anew. */
+  /**
+   * Discards all sums and the assignment of namespaces to ranks. The old key counts stand in until the recount is done.
+   */
   regroup(): void {
     if (this.#unknown === 0) this.keys.beginAnew();
     for (let slot = 0; slot < SLOTS; slot++) this.clear(slot);
@@ -129,12 +151,12 @@ export class SlotTrees {
     }
   }
 
-  /** How many numbers a slot's sums are, without further ranks. */
+  /** Number of 32-bit integers in a slot's sums, not counting extra ranks. */
   get width(): number {
     return this.replicasOfRank.length * RANK_NUMBERS;
   }
 
-  /** Slots whose sums are not known. */
+  /** Number of slots whose sums are not exact. */
   get unknown(): number {
     return this.#unknown;
   }
@@ -156,27 +178,27 @@ export class SlotTrees {
     this.#unknown = isExact ? 0 : SLOTS;
   }
 
-  /** Whether the keys of a partition are known, or how many there were a while ago. */
+  /** Whether key counts are available for the partition, either exact or from before a running recount. */
   isPartitionCounted(partition: number): boolean {
     return this.keys.hasBefore || this.isPartitionExact(partition);
   }
 
-  /** The same of a slot. */
+  /** Whether key counts are available for the slot, either exact or from before a running recount. */
   isSlotCounted(slot: number): boolean {
     return this.keys.hasBefore || this.#exact[slot] === 1;
   }
 
-  /** Whether all slots of a partition are exact. */
+  /** Whether the sums of all slots of the partition are exact. */
   isPartitionExact(partition: number): boolean {
     return this.#exactOf[partition] === SLOTS / this.#partitions;
   }
 
-  /** Null: all zero. */
+  /** The slot's leaf sums, or null if they are all zero. */
   sums(slot: number): Sum | null {
     return this.#sums[slot] ?? null;
   }
 
-  /** What was on disk of a slot: what has changed since the start is here already, as a difference. */
+  /** Installs a slot's totals from disk, and adds the changes that have accumulated since startup. */
   load(slot: number, { records, bytes, sums, apart, live }: SlotTotals): void {
     const changes = this.#sums[slot] ?? new Int32Array(0);
     this.#addToPartition(slot, changes, -1);
@@ -188,7 +210,7 @@ export class SlotTrees {
     this.keys.load(slot, live);
   }
 
-  /** Nothing is known of a slot. */
+  /** Resets a slot's sums and counts to zero. */
   clear(slot: number): void {
     const sums = this.#sums[slot] ?? null;
     if (sums !== null) this.#addToPartition(slot, sums, -1);
@@ -210,17 +232,17 @@ export class SlotTrees {
     return { records, bytes, sums: sums.subarray(0, this.width), apart, live };
   }
 
-  /** Whether sums on disk of this namespace, and of those like it, can be loaded. */
+  /** Whether the namespace has a rank, so that sums stored under its id can be loaded. */
   isKnown(namespace: NamespaceId): boolean {
     return this.#rank(namespace) >= 0;
   }
 
-  /** Keys of a namespace in a slot that have a value at `nowMs`, as `LiveKeys` counts them. */
+  /** Number of live keys of a namespace in a slot at `nowMs`, as `LiveKeys` counts them. */
   liveKeys(slot: number, namespace: NamespaceId, nowMs: number): number {
     return this.keys.at(slot, namespace, nowMs, this.#exact[slot] === 1);
   }
 
-  /** Records of a slot that have no value at `nowMs`. */
+  /** Number of records in a slot that are deleted or expired at `nowMs`. */
   deadRecords(slot: number, nowMs: number): number {
     let dead = this.records[slot] ?? 0;
     if (dead === 0) return 0;
@@ -228,19 +250,22 @@ export class SlotTrees {
     return dead;
   }
 
-  /** Bytes of these records, with their storage keys. */
+  /** Bytes of the slot's deleted and expired records, including their storage keys. */
   deadBytes(slot: number, nowMs: number): number {
     let dead = this.bytes[slot] ?? 0;
     for (const keys of this.keys.of(slot).values()) dead -= keys.bytesAt(nowMs);
     return dead;
   }
 
-  /** Counts of keys that expire take no more room than they must. Not before the slot is loaded. */
+  /** Shrinks the slot's counts of expiring keys to save memory. Must not be called before the slot is loaded. */
   compact(slot: number, nowMs: number): void {
     for (const keys of this.keys.of(slot).values()) keys.compact(nowMs);
   }
 
-  /** A record came to be in the place of another (null: none), whole or heads. */
+  /**
+   * Updates sums and counts when record `before` is replaced by `after`. Each is a whole record, a head, or null for
+   * none.
+   */
   change(storageKey: Bytes, before: Bytes | null, after: Bytes | null): void {
     const rank = this.#rank(namespaceOfRecordKey(storageKey));
     if (rank < 0 || before === after) return;
@@ -250,7 +275,7 @@ export class SlotTrees {
     const totals = this.#totalsOf(rank);
     const total = partitionOfSlot(slot, this.#partitions) * LANES;
     const seed = hash32(storageKey, 0, storageKey.length, this.#seed);
-    // Many overwrites change no count, and the counts of a slot are rarely in the processor's cache.
+    // Skip the counts if the overwrite leaves them unchanged, as many do. Touching them is usually a CPU cache miss.
     const isCounted = before !== null && after !== null && countAlike(before, after);
     if (before !== null) {
       const digest = this.#digestOf(seed, before);
@@ -266,7 +291,10 @@ export class SlotTrees {
     }
   }
 
-  /** The sum of a partition, of namespaces whose keys have more than `position` replicas and that `region` has too. */
+  /**
+   * The partition's hash sum over the namespaces that have more than `position` replicas and are also stored in
+   * `region`.
+   */
   sumOfPartition(partition: number, position: number, region: RegionId): Sum {
     const sum = newSum();
     for (const [rank, totals] of this.#sumsOf.entries())
@@ -274,7 +302,7 @@ export class SlotTrees {
     return sum;
   }
 
-  /** The same of a slot. */
+  /** The slot's hash sum, over the same namespaces as `sumOfPartition`. */
   sumOfSlot(slot: number, position: number, region: RegionId): Sum {
     const sum = newSum();
     const sums = this.sums(slot);
@@ -286,7 +314,7 @@ export class SlotTrees {
     return sum;
   }
 
-  /** The same of each leaf. */
+  /** The hash sum of each leaf of the slot, over the same namespaces as `sumOfPartition`. */
   sumsOfLeaves(slot: number, position: number, region: RegionId): Sum[] {
     const leaves = Array.from({ length: LEAVES_PER_SLOT }, newSum);
     const sums = this.sums(slot);
@@ -298,7 +326,10 @@ export class SlotTrees {
     return leaves;
   }
 
-  /** Whether a namespace's keys have a replica at this position of their list, here and in a region; 0: the only one. */
+  /**
+   * Whether the namespace has a replica at `position` of the preference list, both in this region and in `region`.
+   * Region 0 stands for the only region of a cluster that has just one.
+   */
   isShared(namespace: NamespaceId, position: number, region: RegionId): boolean {
     const { region: here = 0, replicas } = this.#topology;
     const { n = 0 } = this.#placement.namespace(namespace) ?? {};
@@ -313,20 +344,20 @@ export class SlotTrees {
     return this.isShared(namespace, position, region);
   }
 
-  /** -1: the topology has no such namespace. */
+  /** The rank of a namespace, or -1 if the topology has no such namespace. */
   #rank(namespace: NamespaceId): number {
     const known = this.#rankOf.get(namespace);
     if (known !== undefined) return known;
     const info = this.#placement.namespace(namespace);
     if (info === null) return -1;
-    // The system's has the most replicas that there can be: more and more, while a small cluster grows.
+    // The system namespace always takes the highest rank, because its replica count rises while a small cluster grows.
     const n = namespace === SYSTEM_NAMESPACE ? Math.max(...this.replicasOfRank) : info.n;
     const rank = info.regions === undefined ? this.replicasOfRank.indexOf(n) : this.#rankApart(info);
     this.#rankOf.set(namespace, rank);
     return rank;
   }
 
-  /** The further rank of namespaces with the same replicas and regions. */
+  /** Returns the extra rank for namespaces with the replica count and regions of `info`, creating it if necessary. */
   #rankApart(info: NamespaceInfo): number {
     const isLike = (other: NamespaceId): boolean => {
       const known = this.#placement.namespace(other);
@@ -338,14 +369,14 @@ export class SlotTrees {
     return this.replicasOfRank.length + this.#apart.push(info.id) - 1;
   }
 
-  /** Of each partition. */
+  /** The cached sums of all partitions for one rank. */
   #totalsOf(rank: number): Sum {
     const totals = this.#sumsOf[rank];
     assert(totals !== undefined, "each rank has sums");
     return totals;
   }
 
-  /** A slot's sums, with room for so many numbers at least. */
+  /** Returns the slot's sums, allocated or grown to at least `numbers` integers. */
   #roomFor(slot: number, numbers: number): Sum {
     const known = this.#sums[slot] ?? null;
     if (known !== null && known.length >= numbers) return known;
@@ -360,7 +391,7 @@ export class SlotTrees {
     for (const [i, number] of numbers.entries()) sums[from + i] = (sums[from + i] ?? 0) + number;
   }
 
-  /** Adds the sums of a slot's leaves to those of its partition, or takes them away. */
+  /** Adds a slot's leaf sums to the cached sums of its partition, or subtracts them if `sign` is -1. */
   #addToPartition(slot: number, sums: Sum, sign: 1 | -1): void {
     const total = partitionOfSlot(slot, this.#partitions) * LANES;
     for (let rank = 0; rank * RANK_NUMBERS < sums.length; rank++) {
@@ -388,8 +419,9 @@ export class SlotTrees {
   }
 
   /**
-   * Of the hash of a storage key and the head of its record. The head names every dot and carries a CRC of the whole, so equal heads
-   * mean equal records; and a record need not be read from the disk to be taken out of a sum.
+   * Digests a record's head, seeded with the hash of its storage key. The head names every dot and has a CRC of the
+   * whole record, so equal heads mean equal records. A record can thus be subtracted from a sum without reading its
+   * value from disk.
    */
   #digestOf(seed: number, record: Bytes): Sum {
     digestLanes(record, headLength(record), seed, this.#digest);

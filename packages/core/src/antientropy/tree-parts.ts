@@ -1,20 +1,23 @@
 /**
- * What members ask of each other's trees:
+ * Request types ("levels") and shared helpers of the anti-entropy protocol:
  *
- * | level    | ids                          | reply, for each id                                                |
- * | -------- | ---------------------------- | ----------------------------------------------------------------- |
- * | `ROOTS`  | partitions, by `partitionId` | state u8 (1: not known now), sum (16 bytes)                       |
- * | `SLOTS`  | slots                        | the same; after all sums, for each id its live keys (u32)         |
- * | `LEAVES` | slots                        | state u8, the sums of its sixteen leaves                          |
- * | `ROWS`   | one: slot * 16 + leaf        | heads of the leaf's records from `from` on, as in `scan-rows.ts`  |
- * | `ACCEPTORS` | partitions, ascending     | rows of their acceptors from `from` on, as in `row-pages.ts`      |
- * | `RECORDS` | first and last slot, of one partition | whole records from `from` on, as in `row-pages.ts`      |
- * | `FORGETTABLE` | clocks of this question and of the first, each as two halves; ms since all answered that | u8 for each claim in `from`: 1 yes; see `forget-server.ts` |
- * | `FORGET` | the clock of the first question | the same: 1 forgotten                                           |
- * | `FORGOTTEN` | 0                         | the orders that are known, as `ForgetClocks` writes them          |
- * | `EXPIRED` | an instant in ms, as two halves | nothing: values that had expired by then, of the keys in `from`, are tombstones |
+ * | level         | ids                                   | reply, for each id                                               |
+ * | ------------- | ------------------------------------- | ---------------------------------------------------------------- |
+ * | `ROOTS`       | partitions, by `partitionId`          | state u8 (1: not known now), sum (16 bytes)                      |
+ * | `SLOT_SUMS`   | slots                                 | as `ROOTS`; after all sums, each slot's live keys (u32)          |
+ * | `LEAVES`      | slots                                 | state u8, the sums of its sixteen leaves                         |
+ * | `ROWS`        | one: slot * 16 + leaf                 | heads of the leaf's records from `from` on, as in `scan-rows.ts` |
+ * | `ACCEPTORS`   | partitions, ascending                 | their acceptor rows from `from` on, as in `row-pages.ts`         |
+ * | `RECORDS`     | first and last slot, of one partition | whole records from `from` on, as in `row-pages.ts`               |
+ * | `FORGETTABLE` | this question's clock, the first      | u8 for each record in `from` (1: yes); see `forget-server.ts`    |
+ * |               | one's, ms since all answered that     |                                                                  |
+ * | `FORGET`      | the clock of the first question       | u8 for each record in `from` (1: forgotten)                      |
+ * | `FORGOTTEN`   | 0                                     | the known orders to forget, as `ForgetClocks` encodes them       |
+ * | `EXPIRED`     | an instant in ms                      | empty; values of the keys in `from` that had expired by then     |
+ * |               |                                       | have been replaced with tombstones                               |
  *
- * A sum is that of the namespaces whose keys have both members as replicas.
+ * Clocks and instants are sent as two 32-bit halves. A sum covers only the namespaces of which both members are
+ * replicas.
  */
 import { ByteReader } from "../base/byte-reader.ts";
 import type { ByteWriter } from "../base/byte-writer.ts";
@@ -36,19 +39,20 @@ export const FORGET = 7;
 export const FORGOTTEN = 8;
 export const EXPIRED = 9;
 
-/** Ids of one question. */
+/** Maximum number of ids in one request. */
 export const IDS_MAX = 1_024;
-/** Ids of one question for leaves: 257 bytes each in the reply. */
+/** Maximum number of slots in one `LEAVES` request. Each takes 257 bytes in the reply. */
 export const LEAVES_MAX = 64;
-/** Rows of one page of a leaf. */
+/** Maximum number of rows in one page of a leaf. */
 export const ROWS_MAX = 512;
 
 const KNOWN = 0;
 const UNKNOWN = 1;
 
 /**
- * The later of the two members' places among a partition's replicas; -1 where one is no replica. A guest has the place that
- * it takes or had.
+ * The higher of the two members' positions in a partition's replica list, or -1 if either is not a replica. Both hold
+ * the namespaces that have more replicas than this. A guest (a member moving in or out) has the position it takes or
+ * had.
  */
 export function sharedPosition(
   topology: Topology,
@@ -61,7 +65,7 @@ export function sharedPosition(
   return ones < 0 || others < 0 ? -1 : Math.max(ones, others);
 }
 
-/** In its own region. Those that move there are no business of other regions. */
+/** A member's position among the partition's replicas in its own region, or -1. Guests of other regions are ignored. */
 function placeOf(topology: Topology, partition: number, member: MemberId): number {
   const { replicas = [], guest } = topology.preferenceLists[partition] ?? {};
   const place = guest?.member === member ? guest.position : replicas.indexOf(member);
@@ -73,7 +77,7 @@ function placeOf(topology: Topology, partition: number, member: MemberId): numbe
   return -1;
 }
 
-/** The partitions that both members have; `among`: only these are looked at. */
+/** The partitions that both members hold. If `among` is given, only those partitions are considered. */
 export function sharedPartitions(
   topology: Topology,
   one: MemberId,
@@ -83,7 +87,10 @@ export function sharedPartitions(
   return among.filter((partition) => sharedPosition(topology, partition, one, other) >= 0);
 }
 
-/** Those in which a member compares itself with another. One that still copies a partition does that by itself. */
+/**
+ * The shared partitions that `self` compares with `peer`. Leaves out those that `peer` is still copying, because `peer`
+ * runs these exchanges itself.
+ */
 export function comparedPartitions(
   topology: Topology,
   self: MemberId,
@@ -96,7 +103,11 @@ export function comparedPartitions(
   });
 }
 
-/** Of partitions with those that they are to be compared with: the peer that is to be compared in most of them, and these. */
+/**
+ * Picks the next peer for an exchange. `lacking` maps each partition to the members it must still be compared with.
+ * Returns the member that passes `isAble` and has the most such partitions, with those partitions, or null if none
+ * passes.
+ */
 export function mostShared(
   lacking: ReadonlyMap<number, readonly MemberId[]>,
   isAble: (member: MemberId) => boolean,
@@ -110,14 +121,14 @@ export function mostShared(
 }
 
 /**
- * Names a partition between members that may know different numbers of them: its number in a binary tree over all slots, in
- * which the parts of node i are 2i and 2i + 1.
+ * The wire id of a partition, unambiguous even between members that disagree on the number of partitions. It is the
+ * partition's node number in a binary tree over all slots, in which node i has the children 2i and 2i + 1.
  */
 export function partitionId(topology: Topology, partition: number): number {
   return topology.preferenceLists.length + partition;
 }
 
-/** Below 0 or too high: this topology has no such partition. */
+/** Inverse of `partitionId`. The result is out of range if this topology has no such partition. */
 export function partitionOfId(topology: Topology, id: number): number {
   return id - topology.preferenceLists.length;
 }
@@ -134,7 +145,7 @@ export function slotOfLeafId(id: number): number {
   return Math.floor(id / LEAVES_PER_SLOT);
 }
 
-/** The storage keys of a leaf's records: from the first on, below the second. */
+/** The range of storage keys of a leaf's records: `from` inclusive, `to` exclusive. */
 export function rangeOfLeaf(id: number): { readonly from: Bytes; readonly to: Bytes } {
   const slot = slotOfLeafId(id);
   const leaf = id % LEAVES_PER_SLOT;
@@ -143,7 +154,7 @@ export function rangeOfLeaf(id: number): { readonly from: Bytes; readonly to: By
   return { from, to: isLast ? slotStart(slot + 1) : bucketStart(slot, firstHashOfLeaf(leaf + 1), 0) };
 }
 
-/** `sums` null: not known now. */
+/** Writes a state byte and `count` sums. If `sums` is null, writes the state `UNKNOWN` and zeros. */
 export function putSums(out: ByteWriter, sums: readonly Sum[] | null, count: number): void {
   out.u8(sums === null ? UNKNOWN : KNOWN);
   for (let i = 0; i < count; i++) {
@@ -152,17 +163,19 @@ export function putSums(out: ByteWriter, sums: readonly Sum[] | null, count: num
   }
 }
 
-/** Bytes that follow the sums of slots for each of them: how many keys with a value it has, of the namespaces that both share. */
+/**
+ * Size of the per-slot count that follows the sums in a `SLOT_SUMS` reply: the live keys in namespaces that both share.
+ */
 export const SLOT_KEYS_BYTES = 4;
 
-/** The sums of several ids, one behind the other. There may be a thousand, so they are no objects of their own. */
+/** The decoded sums of several ids, packed into flat arrays to avoid allocating up to a thousand objects. */
 export interface SumsRead {
-  /** By id, 0: not known now. */
+  /** Per id: 1 if the peer knows the sum, 0 if it does not at present. */
   readonly known: Uint8Array;
   readonly sums: Sum;
 }
 
-/** So many sums of each id; null when the bytes make no sense. */
+/** Decodes `count` sums for each of `ids` ids. Returns null if the bytes are malformed. */
 export function readSums(bytes: Bytes, ids: number, count: number): SumsRead | null {
   const reader = new ByteReader(bytes);
   const known = new Uint8Array(ids);

@@ -13,7 +13,7 @@ export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new AssertionError(message);
 }
 
-/** For the arm of a switch or a lookup that cannot be reached. */
+/** Throws an `AssertionError`. Marks a switch arm or a failed lookup that correct code never reaches. */
 export function unreachable(message: string): never {
   throw new AssertionError(message);
 }

@@ -1,13 +1,13 @@
 /**
- * Base64 with the alphabet that is safe in URLs and without padding (RFC 4648, section 5). Decoding is strict: each
- * byte string has exactly one text, so a token cannot be altered without becoming another one.
+ * URL-safe base64 without padding (RFC 4648, section 5). Decoding is strict: each byte string has exactly one encoding,
+ * so two different token strings never decode to the same bytes.
  */
 import type { Bytes } from "./bytes.ts";
 
 const ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 const NOT_A_DIGIT = 255;
 
-/** The value of each ASCII character. */
+/** Maps an ASCII code to its base64 digit value, or to `NOT_A_DIGIT`. */
 const VALUES = new Uint8Array(128).fill(NOT_A_DIGIT);
 for (let value = 0; value < 64; value++) VALUES[ALPHABET.charCodeAt(value)] = value;
 
@@ -23,7 +23,7 @@ export function base64urlEncode(bytes: Bytes): string {
   return text;
 }
 
-/** Null for anything that `base64urlEncode` does not write. */
+/** Decodes `text`. Returns null for any text that `base64urlEncode` would not produce. */
 export function base64urlDecode(text: string): Bytes | null {
   if (text.length % 4 === 1) return null;
   const out = new Uint8Array(Math.floor((text.length * 3) / 4));

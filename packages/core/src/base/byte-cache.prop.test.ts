@@ -27,7 +27,7 @@ interface Item {
   value: Bytes;
 }
 
-/** All in the order in which they came: the first is the next to go. */
+/** Reference model of the cache: items in insertion order, so the first item is the next to be evicted. */
 class Model {
   readonly items: Item[] = [];
 
@@ -37,7 +37,7 @@ class Model {
   }
 }
 
-/** Whether everybody forgets what hash it is, so that all have the same. */
+/** True gives every key the same hash, to force collisions in the cache's index. */
 const hashes = fc.boolean();
 
 test("it holds what came in last, and tells who had to go, oldest first", () => {
@@ -113,7 +113,7 @@ test("items lie in as many segments as are needed, and none across two", () => {
     expect(cache.put(Uint8Array.of(name), name, new Uint8Array(1.5 * mebibyte).fill(name))).toBe(true);
   };
   for (let name = 0; name < 7; name++) put(name);
-  // Two segments of four, in each of which two have room.
+  // The cache has two segments of 4 MiB, and each holds two items. So three of the seven items are evicted.
   expect(evicted).toEqual([0, 1, 2]);
   for (let name = 3; name < 7; name++) {
     const value = cache.view(cache.find(Uint8Array.of(name), name));

@@ -1,24 +1,27 @@
 /**
- * Cache of byte strings by byte keys, outside the garbage collector: items lie in a ring of large segments, and an
- * index of numbers finds them. The oldest item is overwritten first; an old item that is read is copied to the front.
- * An item costs 32 bytes beyond key and value, where objects would cost 700. After Rumble, Kejriwal, Ousterhout,
- * "Log-structured Memory for DRAM-based Storage" (FAST 2014), without the cleaner.
+ * Cache from byte keys to byte values that the garbage collector does not have to trace: items are stored in a ring
+ * buffer of large segments, and found through a hash index in typed arrays. The oldest item is overwritten first;
+ * callers keep an old item that they read by putting it again (see `isOld`). An item costs 32 bytes beyond key and
+ * value, where objects would cost 700. After Rumble, Kejriwal, Ousterhout, "Log-structured Memory for DRAM-based
+ * Storage" (FAST 2014), without the cleaner.
  */
 import { assert } from "./assert.ts";
 import type { Bytes } from "./bytes.ts";
 
-/** Hears of an item that makes room for another. Key and value are lent for the call. */
+/** Callback for an item that is evicted to make room. `key` and `value` are valid only during the call. */
 export interface EvictionHandler {
   onEvicted(key: Bytes, hash: number, value: Bytes): void;
 }
 
-/** An item is not longer than a segment. */
+/** Size of a segment of the ring. Items never span segments, so this is also the largest item. */
 const SEGMENT_BYTES = 4 * 1024 * 1024;
-/** A segment's memory begins with this and doubles as it fills: who has little to remember takes little. */
+/**
+ * Initial allocation of a segment. The allocation doubles as the segment fills, so a nearly empty cache stays small.
+ */
 const SEGMENT_BYTES_MIN = 16 * 1024;
-/** In words: hash, bytes of the key, bytes of the value. */
+/** Size of an item's header, three 32-bit words: hash, key length, value length. */
 const HEADER_BYTES = 12;
-/** In the place of a hash: the rest of the segment holds nothing. */
+/** Marker stored in the hash word of a header: the rest of the segment is unused. */
 const SKIP = -1;
 const SKIP_BYTES = 4;
 const NOWHERE = -1;
@@ -29,7 +32,7 @@ interface Segment {
   readonly words: Int32Array;
 }
 
-/** What an item takes of a cache's `bytesMax`. */
+/** Bytes that an item counts against the cache's `bytesMax`: header, key and value, rounded up to a multiple of 4. */
 export function cachedBytes(keyBytes: number, valueBytes: number): number {
   return (HEADER_BYTES + keyBytes + valueBytes + 3) & ~3;
 }
@@ -39,17 +42,23 @@ export class ByteCache {
   readonly #capacity: number;
   readonly #evicted: EvictionHandler | null;
   readonly #segments: Segment[] = [];
-  /** Where the next item goes, and where the oldest is; bytes from here to there are taken. */
+  /**
+   * Ring offsets: the next item is written at `#head`, and the oldest starts at `#tail`. `#taken` bytes lie between
+   * them.
+   */
   #head = 0;
   #tail = 0;
   #taken = 0;
   #size = 0;
   #valueBytes = 0;
-  /** By linear probing: hash + 1 (0: free), and the place of the item. */
+  /** Hash index with linear probing. `#marks` holds hash + 1 (0 for a free slot), `#places` the item's ring offset. */
   #marks = new Int32Array(1 << INDEX_BITS_MIN);
   #places = new Float64Array(1 << INDEX_BITS_MIN);
 
-  /** Holds items of `bytesMax` together, as `cachedBytes` counts them, less what is left over at the ends of segments. */
+  /**
+   * `bytesMax` bounds the total size of the items, as `cachedBytes` counts them. Gaps at the ends of segments count
+   * too.
+   */
   constructor(bytesMax: number, evicted: EvictionHandler | null) {
     this.#segmentBytes = Math.min(SEGMENT_BYTES, Math.floor(bytesMax / 4) * 4);
     const segments = this.#segmentBytes === 0 ? 0 : Math.floor(bytesMax / this.#segmentBytes);
@@ -61,18 +70,20 @@ export class ByteCache {
     return this.#size;
   }
 
-  /** Of all values, without their keys. */
+  /** Total bytes of the cached values, without keys and headers. */
   get valueBytes(): number {
     return this.#valueBytes;
   }
 
-  /** Where the item of a key is, until the next `put`; -1: nowhere. The hash is that of `keyHash`. */
+  /**
+   * Returns the ring offset of the key's item, valid until the next `put`, or -1 if absent. `hash` is `keyHash(key)`.
+   */
   find(key: Bytes, hash: number): number {
     const at = this.#slotOf(key, hash);
     return at === NOWHERE ? NOWHERE : (this.#places[at] ?? NOWHERE);
   }
 
-  /** The value at a place: a view, lent until the next `put`. */
+  /** Returns a view of the value at ring offset `place`. The view is valid until the next `put`. */
   view(place: number): Bytes {
     const { bytes, words } = this.#segmentAt(place);
     const at = place % this.#segmentBytes;
@@ -80,13 +91,16 @@ export class ByteCache {
     return bytes.subarray(from, from + (words[(at >> 2) + 2] ?? 0));
   }
 
-  /** Whether its turn to go comes soon: within the last quarter of the ring. */
+  /** Whether the item at `place` is close to eviction, that is, in the oldest quarter of the ring. */
   isOld(place: number): boolean {
     const age = this.#head > place ? this.#head - place : this.#head + this.#capacity - place;
     return age > this.#capacity * 0.75;
   }
 
-  /** Puts bytes that are not its own in the place of what there was of the key. False: they are too many, and it has none. */
+  /**
+   * Stores a copy of `value` and replaces the key's old item. `key` and `value` must not be views into this cache.
+   * Returns false if the item is larger than a segment; the key is then absent.
+   */
   put(key: Bytes, hash: number, value: Bytes): boolean {
     const size = cachedBytes(key.length, value.length);
     const there = this.#slotOf(key, hash);
@@ -113,7 +127,7 @@ export class ByteCache {
     return true;
   }
 
-  /** Removes the oldest items silently. */
+  /** Removes the key's item, if there is one, without calling the eviction handler. */
   remove(key: Bytes, hash: number): void {
     const slot = this.#slotOf(key, hash);
     if (slot !== NOWHERE) this.#removeAt(slot);
@@ -145,7 +159,7 @@ export class ByteCache {
     return segment;
   }
 
-  /** The segment of a place, with memory for so many bytes from there on. */
+  /** Returns the segment that contains `place`, allocated or grown so that `size` bytes fit from `place` on. */
   #roomAt(place: number, size: number): Segment {
     const number = Math.floor(place / this.#segmentBytes);
     const end = (place % this.#segmentBytes) + size;
@@ -156,7 +170,7 @@ export class ByteCache {
     const bytes = new Uint8Array(Math.min(length, this.#segmentBytes));
     if (there !== undefined) bytes.set(there.bytes);
     const segment = { bytes, words: new Int32Array(bytes.buffer) };
-    // They are entered one after the other.
+    // Segments are first used in order, so this leaves no holes in the array.
     this.#segments[number] = segment;
     return segment;
   }
@@ -167,7 +181,7 @@ export class ByteCache {
     if (this.#head === this.#capacity) this.#head = 0;
   }
 
-  /** The next item begins the next segment. */
+  /** Marks the remaining `left` bytes of the current segment as unused, so that the next item starts a new segment. */
   #skip(left: number): void {
     while (this.#capacity - this.#taken < left) this.#evictOldest();
     const at = this.#head % this.#segmentBytes;
@@ -256,7 +270,7 @@ export class ByteCache {
     }
   }
 
-  /** What was put behind the place because that was taken moves up (Knuth, volume 3, 6.4, algorithm R). */
+  /** Frees an index slot, and shifts back the entries that had probed past it (Knuth, volume 3, 6.4, algorithm R). */
   #closeGap(slot: number): void {
     const marks = this.#marks;
     const mask = marks.length - 1;

@@ -25,7 +25,7 @@ function read(reader: ByteReader, all: readonly Field[]): (number | Uint8Array)[
   return all.map((each) => (each[0] === "bytes" ? reader.bytes(each[1].length) : reader[each[0]]()));
 }
 
-/** By DataView, which is surely big-endian. */
+/** Reference encoding of the fields, made with `DataView`, which is big-endian by default. */
 function expected(all: readonly Field[]): Uint8Array {
   const parts = all.map(([kind, value]) => {
     if (kind === "bytes") return value;

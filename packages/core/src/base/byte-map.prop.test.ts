@@ -7,7 +7,10 @@ interface Entry extends ByteKeyed {
   readonly serial: number;
 }
 
-/** Few distinct hashes, high ones among them, so that runs are long, hashes collide and the margin is used. */
+/**
+ * Few distinct hashes, to force collisions and long probe runs. The highest ones spill into the table's overflow
+ * margin.
+ */
 const HASHES = [0, 1, 2 ** 20, 2 ** 29, 2 ** 30 - 2 ** 24, 2 ** 30 - 2, 2 ** 30 - 1];
 
 function crowdedHash(key: Uint8Array): number {
@@ -24,7 +27,7 @@ const steps = fc.array(
   { maxLength: 60 },
 );
 
-/** One step stands for `times` keys in a row, so that tables grow and shrink several times. */
+/** Expands one test step into `times` consecutive keys, so that the table grows and shrinks several times. */
 function keysOf(first: Uint8Array, times: number): Uint8Array[] {
   return Array.from({ length: times }, (_, i) => new Uint8Array([...first, i]));
 }

@@ -2,10 +2,11 @@
  * A hash table keyed by bytes, for the lookups on every request's path. Values carry their own key and hash, so an
  * entry costs two array cells and no object.
  *
- * Open addressing with ordered linear probing (Amble and Knuth, "Ordered hash tables", 1974): the home of a hash
- * is its top bits, runs are kept in order of hash, and a run that passes the end goes on in a margin instead of
- * wrapping around. So the table as a whole is in order of (hash, key): a search for what is absent stops early,
- * deletion shifts back without tombstones, and iteration depends on the contents alone, not on their history.
+ * Open addressing with ordered linear probing (Amble and Knuth, "Ordered hash tables", 1974): the top bits of a hash
+ * give its home slot, probe runs are kept sorted by hash, and a run that passes the end continues in an overflow margin
+ * instead of wrapping around. The whole table is therefore sorted by (hash, key): a search for an absent key stops
+ * early, deletion shifts entries back without tombstones, and iteration order depends only on the contents, not on the
+ * order of insertion.
  */
 import { assert } from "./assert.ts";
 import { type Bytes, bytesEqual, compareBytes } from "./bytes.ts";
@@ -13,11 +14,11 @@ import { hash32 } from "./hash.ts";
 
 export interface ByteKeyed {
   readonly key: Bytes;
-  /** `keyHash(key)`. */
+  /** Must equal `keyHash(key)`. */
   readonly hash: number;
 }
 
-/** 30 bits, so that V8 keeps a hash inside the object that holds it. */
+/** Hashes have 30 bits, so that V8 stores them inline as small integers instead of allocating heap numbers. */
 const HASH_BITS = 30;
 const KEY_SEED = 0x6b76_6f72;
 
@@ -25,7 +26,7 @@ const BITS_MIN = 4;
 const BITS_MAX = 26;
 const MARGIN_MIN = 16;
 
-/** The hash by which `ByteMap` files a key: 0 .. 2^30 - 1. */
+/** The hash of a key for `ByteMap`: 0 .. 2^30 - 1. */
 export function keyHash(key: Bytes): number {
   return hash32(key, 0, key.length, KEY_SEED) >>> (32 - HASH_BITS);
 }
@@ -33,7 +34,7 @@ export function keyHash(key: Bytes): number {
 export class ByteMap<V extends ByteKeyed> {
   #bits = BITS_MIN;
   #size = 0;
-  /** hash + 1 of the value in the same place, 0 where there is none. */
+  /** For each slot, hash + 1 of the entry in `#values`, or 0 if the slot is empty. */
   #marks = new Int32Array((1 << BITS_MIN) + MARGIN_MIN);
   #values: (V | null)[] = emptyValues<V>((1 << BITS_MIN) + MARGIN_MIN);
 
@@ -54,7 +55,7 @@ export class ByteMap<V extends ByteKeyed> {
     return null;
   }
 
-  /** Files a value, and returns the one with the same key that it replaces, or null. */
+  /** Inserts `value`. Returns the entry with the same key that it replaces, or null. */
   set(value: V): V | null {
     const mark = value.hash + 1;
     const at = this.#find(value.key, value.hash);
@@ -71,7 +72,7 @@ export class ByteMap<V extends ByteKeyed> {
     return null;
   }
 
-  /** Takes a key's value out and returns it, or null when there is none. */
+  /** Removes the key's entry and returns it, or returns null if the key is absent. */
   delete(key: Bytes, hash: number): V | null {
     const at = this.#find(key, hash);
     const value = this.#values[at] ?? null;
@@ -82,12 +83,15 @@ export class ByteMap<V extends ByteKeyed> {
     return value;
   }
 
-  /** In order of hash, then of key. The map must not change meanwhile. */
+  /** Iterates in order of hash, then of key. The map must not change during the iteration. */
   *[Symbol.iterator](): Generator<V, void, undefined> {
     for (const value of this.#values) if (value !== null) yield value;
   }
 
-  /** Where a key is, or else where it belongs: the first place of its run that is empty or orders after it. */
+  /**
+   * Returns the key's slot or, if the key is absent, the slot to insert it at: the first that is empty or sorts after
+   * it.
+   */
   #find(key: Bytes, hash: number): number {
     const marks = this.#marks;
     const mark = hash + 1;
@@ -101,7 +105,7 @@ export class ByteMap<V extends ByteKeyed> {
     return at;
   }
 
-  /** Moves the rest of a run one place on. */
+  /** Frees slot `at` for an insertion by shifting the rest of the probe run up by one slot. */
   #openGap(at: number): void {
     let end = at;
     while ((this.#marks[end] ?? 0) !== 0) end++;
@@ -109,7 +113,7 @@ export class ByteMap<V extends ByteKeyed> {
     for (let to = end; to > at; to--) this.#move(to - 1, to);
   }
 
-  /** Moves what is not at home in the rest of a run one place back. */
+  /** Deletes slot `at` by shifting back the following entries of the probe run that are past their home slots. */
   #closeGap(at: number): void {
     const shift = HASH_BITS - this.#bits;
     let end = at + 1;
@@ -121,7 +125,7 @@ export class ByteMap<V extends ByteKeyed> {
     this.#values[end - 1] = null;
   }
 
-  /** Runs are short, and `copyWithin` is slow to call. */
+  /** Moves one entry. Callers loop over this, because runs are short and a call of `copyWithin` costs more. */
   #move(from: number, to: number): void {
     this.#marks[to] = this.#marks[from] ?? 0;
     this.#values[to] = this.#values[from] ?? null;

@@ -4,7 +4,7 @@
  */
 import { type Bytes, EMPTY_BYTES } from "./bytes.ts";
 
-/** Numbers are unsigned and big-endian. */
+/** Reader over a range of bytes. Numbers are unsigned and big-endian. */
 export class ByteReader {
   #bytes: Bytes = EMPTY_BYTES;
   #at = 0;
@@ -15,7 +15,7 @@ export class ByteReader {
     this.reset(bytes, from, to);
   }
 
-  /** Begins anew with `bytes[from .. to)`, so that one reader serves many messages. */
+  /** Restarts the reader on `bytes[from .. to)`, so that one reader can be reused for many messages. */
   reset(bytes: Bytes, from: number, to: number): void {
     this.#bytes = bytes;
     this.#at = from;
@@ -23,12 +23,14 @@ export class ByteReader {
     this.#failed = false;
   }
 
-  /** Whether anything was missing or out of range. Once set it stays, and everything reads as zero. */
+  /**
+   * Whether a read ran past the end or found an invalid value. Stays set until `reset`; all later reads return zero.
+   */
   get failed(): boolean {
     return this.#failed;
   }
 
-  /** The offset in the bytes handed in at which the next read begins. */
+  /** Offset of the next read in the underlying buffer (not relative to `from`). */
   get at(): number {
     return this.#at;
   }
@@ -38,12 +40,12 @@ export class ByteReader {
     return this.#failed ? 0 : this.#end - this.#at;
   }
 
-  /** All was read, and nothing was missing. */
+  /** Whether the input was consumed exactly to its end, without a failure. */
   get complete(): boolean {
     return !this.#failed && this.#at === this.#end;
   }
 
-  /** For callers that find the content invalid. */
+  /** Marks the reader as failed. For callers that find the content invalid. */
   fail(): void {
     this.#failed = true;
   }
@@ -67,7 +69,7 @@ export class ByteReader {
     return high * 0x10000 + (((bytes[at + 2] ?? 0) << 8) | (bytes[at + 3] ?? 0));
   }
 
-  /** A safe integer; above 2^53 - 1 is a failure. */
+  /** Reads a u64 as a number. A value above 2^53 - 1 fails the reader. */
   u64(): number {
     const high = this.u32();
     const low = this.u32();
@@ -75,7 +77,7 @@ export class ByteReader {
     return this.#failed ? 0 : high * 0x1_0000_0000 + low;
   }
 
-  /** A view of the next `count` bytes: lent, as the bytes handed in are. */
+  /** Returns the next `count` bytes as a view, which is valid only as long as the underlying buffer. */
   bytes(count: number): Bytes {
     const at = this.#take(count);
     return at < 0 ? EMPTY_BYTES : this.#bytes.subarray(at, at + count);

@@ -1,4 +1,4 @@
-/** The counterpart of `ByteReader`: bytes that grow as they are written. Numbers are unsigned and big-endian. */
+/** Growable output buffer, the counterpart of `ByteReader`. Numbers are unsigned and big-endian. */
 import { assert } from "./assert.ts";
 import { type Bytes, copyBytes } from "./bytes.ts";
 
@@ -14,17 +14,17 @@ export class ByteWriter {
     return this.#end;
   }
 
-  /** Forgets what was written and keeps the memory. */
+  /** Discards the content and keeps the allocated buffer for reuse. */
   reset(): void {
     this.#end = 0;
   }
 
-  /** What was written, lent until the next call. */
+  /** Returns the content as a view, valid until the writer is next changed. */
   view(): Bytes {
     return this.#bytes.subarray(0, this.#end);
   }
 
-  /** What was written, given away. */
+  /** Returns a copy of the content, which the caller owns. */
   copy(): Bytes {
     return copyBytes(this.view());
   }
@@ -52,7 +52,7 @@ export class ByteWriter {
     bytes[at + 3] = value;
   }
 
-  /** A safe integer from 0. */
+  /** Writes a non-negative safe integer as eight bytes. */
   u64(value: number): void {
     assert(value >= 0 && value <= Number.MAX_SAFE_INTEGER, "a u64 is a safe integer from 0");
     this.u32(Math.floor(value / 0x1_0000_0000));
@@ -64,7 +64,7 @@ export class ByteWriter {
     this.#bytes.set(bytes, at);
   }
 
-  /** Overwrites four bytes written before, such as a length or a sum that is known only at the end. */
+  /** Overwrites four bytes written before, such as a length or a checksum that is known only at the end. */
   patchU32(at: number, value: number): void {
     assert(at >= 0 && at + 4 <= this.#end, "a patch lies within what was written");
     const end = this.#end;
@@ -73,7 +73,7 @@ export class ByteWriter {
     this.#end = end;
   }
 
-  /** Makes room and returns where it begins. */
+  /** Reserves `count` bytes at the end, growing the buffer if needed, and returns their offset. */
   #grow(count: number): number {
     const at = this.#end;
     const end = at + count;

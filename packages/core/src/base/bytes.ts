@@ -6,7 +6,6 @@ export type Bytes = Uint8Array;
 
 export const EMPTY_BYTES: Bytes = new Uint8Array(0);
 
-/** Whether two byte strings are the same. */
 export function bytesEqual(a: Bytes, b: Bytes): boolean {
   const length = a.length;
   if (length !== b.length) return false;
@@ -24,7 +23,7 @@ export function compareBytes(a: Bytes, b: Bytes): number {
   return a.length - b.length;
 }
 
-/** A copy that owns its memory, for bytes that were only lent. */
+/** Returns a copy with its own buffer. Use it to keep bytes that are valid only during a call. */
 export function copyBytes(bytes: Bytes): Bytes {
   const copy = new Uint8Array(bytes.length);
   copy.set(bytes);

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { crc32c } from "./crc32c.ts";
 
-/** Bit by bit, straight from the definition. */
+/** Reference CRC-32C, computed bit by bit from the definition. */
 function naive(bytes: Uint8Array): number {
   let crc = 0xffffffff;
   for (const byte of bytes) {

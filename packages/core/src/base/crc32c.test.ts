@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { crc32c, sumNatively } from "./crc32c.ts";
 
-/** RFC 3720 (iSCSI), appendix B.4, and the customary check value. */
+/** Test vectors from RFC 3720 (iSCSI), appendix B.4, and the standard check value of "123456789". */
 const VECTORS: readonly [string, Uint8Array, number][] = [
   ["nothing", new Uint8Array(0), 0],
   ["123456789", new Uint8Array([49, 50, 51, 52, 53, 54, 55, 56, 57]), 0xe3069283],
@@ -15,7 +15,7 @@ test.each(VECTORS)("the sum of %s is as published", (_, bytes, expected) => {
   expect(crc32c(bytes, 0, bytes.length)).toBe(expected);
 });
 
-/** Bit by bit. */
+/** Reference CRC-32C, computed bit by bit. */
 function plainSum(bytes: Uint8Array, seed: number): number {
   let crc = ~seed;
   for (const byte of bytes) {

@@ -1,19 +1,21 @@
 /**
- * CRC-32C (Castagnoli, reflected polynomial 0x82F63B78), the checksum of everything kvorum stores or sends.
- * Eight bytes at a time from eight tables ("slicing-by-8": Kounavis and Berry, Intel, 2005). In plain JavaScript
- * because a call into native code costs more than the sum of a whole small record. Large ones are summed by the processor's own
- * instruction, where the environment has given a way to it.
+ * CRC-32C (Castagnoli, reflected polynomial 0x82F63B78), the checksum of everything kvorum stores or sends. Processes
+ * eight bytes at a time with eight tables ("slicing-by-8": Kounavis and Berry, Intel, 2005). It is plain JavaScript
+ * because a call into native code costs more than checksumming a whole small record. Large inputs use the CPU's CRC
+ * instruction if the host has registered a native function (`sumNatively`).
  */
 import type { Bytes } from "./bytes.ts";
 
-/** The sum of all bytes; `seed` as in `crc32c`. */
+/** A native CRC-32C of all of `bytes`. `seed` has the same meaning as in `crc32c`. */
 export type NativeSum = (bytes: Bytes, seed: number) => number;
 
-/** Less is summed sooner than native code is called. */
+/** Smallest input for the native CRC. For shorter inputs, JavaScript is faster than the call into native code. */
 const NATIVE_BYTES_MIN = 1_024;
 let native: NativeSum | null = null;
 
-/** From now on large texts are summed by `sum`, if that gives what it must; null: none are. */
+/**
+ * Registers a native CRC-32C for large inputs. `sum` is ignored if it fails a self-test. Null turns native CRCs off.
+ */
 export function sumNatively(sum: NativeSum | null): void {
   const sample = new Uint8Array(64).map((_, i) => 7 * i);
   const half = sum?.(sample.subarray(0, 32), 0) ?? 0;
@@ -23,7 +25,7 @@ export function sumNatively(sum: NativeSum | null): void {
 const POLYNOMIAL = 0x82f63b78;
 const TABLES = 8;
 
-/** Table k at `k * 256`: entry b is the CRC of byte b followed by k zero bytes. */
+/** Slicing tables, concatenated: entry `k * 256 + b` is the CRC of byte b followed by k zero bytes. */
 const TABLE = buildTable();
 
 function buildTable(): Int32Array {
@@ -41,8 +43,8 @@ function buildTable(): Int32Array {
 }
 
 /**
- * The CRC-32C of `bytes[from .. to)`, unsigned. With `seed`, the sum of a text whose beginning has the sum `seed`
- * and which goes on with these bytes: `crc32c(b, 0, n) === crc32c(b, k, n, crc32c(b, 0, k))`.
+ * The CRC-32C of `bytes[from .. to)`, unsigned. Pass the CRC of the preceding bytes as `seed` to checksum data in
+ * pieces: `crc32c(b, 0, n) === crc32c(b, k, n, crc32c(b, 0, k))`.
  */
 export function crc32c(bytes: Bytes, from: number, to: number, seed = 0): number {
   if (native !== null && to - from >= NATIVE_BYTES_MIN) return native(bytes.subarray(from, to), seed);

@@ -1,4 +1,4 @@
-/** Numbers as INCR and INCRBYFLOAT read and write them. */
+/** Tests the parsing and addition of numbers stored as text, as used by INCR and INCRBYFLOAT. */
 import fc from "fast-check";
 import { describe, expect, it, test } from "vitest";
 import { addDecimals, isInt64, parseInt64 } from "./decimal.ts";

@@ -1,19 +1,20 @@
 /**
- * Numbers that are stored as text, as INCR and INCRBYFLOAT have them: whole numbers of 64 bits, and decimal fractions that
- * are added exactly (where Redis adds 80-bit floats and prints 17 places, 0.1 and 0.2 make 0.3 here too).
+ * Numbers stored as text, for INCR and INCRBYFLOAT: 64-bit integers, and decimal fractions that are added exactly.
+ * Redis adds 80-bit floats and prints 17 decimal places, so 0.1 + 0.2 gives 0.3 there; exact addition gives the same
+ * result.
  */
 import { type Bytes } from "./bytes.ts";
 import { latin1Decode, latin1Encode } from "./utf8.ts";
 
 const INT64_MIN = -(1n << 63n);
 const INT64_MAX = (1n << 63n) - 1n;
-/** Of the 17 that Redis prints. */
+/** Decimal places of a result, the same number as Redis prints. */
 const PLACES = 17;
-/** Beyond it Redis knows only infinity. */
+/** Largest decimal exponent of an 80-bit float. Redis treats larger numbers as infinite. */
 const EXPONENT_MAX = 4_932;
 const BINARY_EXPONENT_MAX = 16_384;
 
-/** Null: no whole number in its one form, or beyond 64 bits. */
+/** Parses a 64-bit integer. Null if it is out of range or not canonical (a plus sign, leading zeros, "-0", spaces). */
 export function parseInt64(bytes: Bytes): bigint | null {
   if (bytes.length === 0 || bytes.length > 20) return null;
   const text = latin1Decode(bytes);
@@ -26,18 +27,18 @@ export function isInt64(number: bigint): boolean {
   return number >= INT64_MIN && number <= INT64_MAX;
 }
 
-/** `digits` times ten to the power of minus `places`. */
+/** The number `digits * 10^-places`. */
 interface Decimal {
   readonly digits: bigint;
   readonly places: number;
 }
 
-/** Why there is no sum: one of the two is no number, or is infinite. */
+/** Why an addition failed: an operand is not a number, or is infinite. */
 export type NoSum = "invalid" | "infinite";
 
 const INFINITE = /^[+-]?inf(inity)?$/i;
 
-/** What `strtold` reads, by which Redis does it, but `nan`. */
+/** Parses the same formats as `strtold`, which Redis uses, except `nan`. */
 function parseNumber(bytes: Bytes): Decimal | NoSum {
   if (bytes.length > 512) return "invalid";
   const text = latin1Decode(bytes);
@@ -45,7 +46,7 @@ function parseNumber(bytes: Bytes): Decimal | NoSum {
   return parseDecimal(text) ?? parseHexadecimal(text) ?? "invalid";
 }
 
-/** Such as `0x1.8p-3`: digits, of which some follow the point, times a power of two. */
+/** Parses a hexadecimal float such as `0x1.8p-3`. Null if the text is malformed or out of range. */
 function parseHexadecimal(text: string): Decimal | null {
   const match = /^([+-]?)0[xX]([0-9a-fA-F]*)(?:\.([0-9a-fA-F]*))?(?:[pP]([+-]?[0-9]{1,6}))?$/.exec(text);
   if (match === null) return null;
@@ -54,12 +55,12 @@ function parseHexadecimal(text: string): Decimal | null {
   const power = Number(exponent) - 4 * fraction.length;
   if (Math.abs(power) + 4 * whole.length > BINARY_EXPONENT_MAX) return null;
   const digits = BigInt(`0x${whole}${fraction}`) * (sign === "-" ? -1n : 1n);
-  // Half of something is five tenths of it.
+  // 2^-n equals 5^n / 10^n, so a negative power of two has an exact decimal form.
   if (power < 0) return { digits: digits * (tenTo(-power) >> BigInt(-power)), places: -power };
   return { digits: digits << BigInt(power), places: 0 };
 }
 
-/** Null: no finite decimal number. */
+/** Parses a decimal number with an optional exponent. Null if the text is malformed or out of range. */
 function parseDecimal(text: string): Decimal | null {
   const match = /^([+-]?)([0-9]*)(?:\.([0-9]*))?(?:[eE]([+-]?[0-9]{1,6}))?$/.exec(text);
   if (match === null) return null;
@@ -72,7 +73,7 @@ function parseDecimal(text: string): Decimal | null {
   return places >= 0 ? { digits, places } : { digits: digits * tenTo(-places), places: 0 };
 }
 
-/** The sum as text with as many places as it needs, 17 at most. */
+/** Adds two numbers given as text. The result has no trailing zeros and at most 17 decimal places. */
 export function addDecimals(a: Bytes, b: Bytes): Bytes | NoSum {
   const [x, y] = [parseNumber(a), parseNumber(b)];
   if (x === "invalid" || y === "invalid") return "invalid";
@@ -82,7 +83,7 @@ export function addDecimals(a: Bytes, b: Bytes): Bytes | NoSum {
   return latin1Encode(decimalText(rounded(sum, places), Math.min(places, PLACES)));
 }
 
-/** To `PLACES` places, halves away from zero. */
+/** Rounds `digits` to `PLACES` decimal places, with halves rounded away from zero. */
 function rounded(digits: bigint, places: number): bigint {
   if (places <= PLACES) return digits;
   const unit = tenTo(places - PLACES);

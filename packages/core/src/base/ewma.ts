@@ -11,7 +11,7 @@ export class Ewma {
     this.#share = oneMinusHalfToThe(1 / halfLifeSamples);
   }
 
-  /** 0 before the first sample. */
+  /** The current mean; 0 before the first sample. */
   get value(): number {
     return this.#value;
   }
@@ -23,7 +23,7 @@ export class Ewma {
   }
 }
 
-/** 1 - 2^-x by its series, since the last digits of the built-in powers depend on the engine. */
+/** Computes 1 - 2^-x by its Taylor series, because the last digits of `Math.pow` differ between JavaScript engines. */
 function oneMinusHalfToThe(x: number): number {
   const exponent = x * Math.LN2;
   let term = 1;

@@ -30,7 +30,10 @@ export function digest16(bytes: Bytes, seed = 0): Bytes {
   return out;
 }
 
-/** The same of the first `length` bytes, as four signed numbers: these V8 keeps in registers, and unsigned ones it may not. */
+/**
+ * MurmurHash3_x86_128 of the first `length` bytes, written to `out` as four signed 32-bit lanes. They are signed
+ * because V8 keeps signed integers in registers, and may not keep unsigned ones there.
+ */
 export function digestLanes(bytes: Bytes, length: number, seed: number, out: Int32Array): void {
   let a = seed | 0;
   let b = a;
@@ -70,7 +73,7 @@ function mixLanes(a: number, b: number, c: number, d: number, out: Int32Array): 
   out[3] = (d + a) | 0;
 }
 
-/** Four bytes, little-endian. */
+/** Reads a little-endian 32-bit word at `at`. */
 function word(bytes: Bytes, at: number): number {
   return (
     (bytes[at] ?? 0) |
@@ -80,7 +83,7 @@ function word(bytes: Bytes, at: number): number {
   );
 }
 
-/** The last one to four bytes of a lane. */
+/** Reads the last one to four bytes of the input, `bytes[from .. to)`, as a little-endian word. */
 function tail(bytes: Bytes, from: number, to: number): number {
   let value = 0;
   for (let at = to - 1; at >= from; at--) value = (value << 8) | (bytes[at] ?? 0);

@@ -11,12 +11,12 @@ export class LruList<T extends LruNode<T>> {
   #newest: T | null = null;
   #oldest: T | null = null;
 
-  /** The item that has not been touched for longest. */
+  /** The least recently used item; null if the list is empty. */
   get oldest(): T | null {
     return this.#oldest;
   }
 
-  /** Makes an item the newest; one that is not in the list joins it. */
+  /** Marks `item` as the most recently used, and inserts it if it is not in the list. */
   touch(item: T): void {
     const newest = this.#newest;
     if (newest === item) return;
@@ -27,7 +27,7 @@ export class LruList<T extends LruNode<T>> {
     this.#newest = item;
   }
 
-  /** Does nothing to an item that is not in the list. */
+  /** Unlinks `item`. Does nothing if it is not in the list. */
   remove(item: T): void {
     const { newer, older } = item;
     if (newer !== null) newer.older = older;

@@ -1,12 +1,12 @@
 /**
- * The one table of outcomes. Every operation ends in exactly one of these codes; RESP, HTTP and the wire take
- * their forms from here.
+ * The table of outcome codes. Every operation ends in exactly one of these codes, and RESP, HTTP and the peer protocol
+ * all take their encodings from here.
  *
- * - `definite`: the caller knows what happened. A definite failure wrote nothing anywhere.
- *   An indefinite one may have been written, and may become visible later.
- * - `retriable`: the same request may succeed if it is sent again (for an indefinite one: if the caller can
- *   bear it being applied twice).
- * - `wire`: the number that travels between members; never reused.
+ * - `definite`: the caller knows what happened. A definite failure wrote nothing anywhere. After an indefinite failure
+ *   the write may have been stored, and may become visible later.
+ * - `retriable`: the same request may succeed if it is sent again. After an indefinite failure, a retry may apply it
+ *   twice.
+ * - `wire`: the code's number in messages between members; never reused.
  * - `resp`: the first word of a RESP error.
  */
 const FORMS = {
@@ -30,7 +30,7 @@ const FORMS = {
 
 export type OutcomeCode = keyof typeof FORMS;
 
-/** What a person reads when the operation has no more exact words of its own. */
+/** Default message for each code, used when the operation supplies no more specific text. */
 const TEXTS: Readonly<Record<OutcomeCode, string>> = {
   OK: "done",
   QUORUM: "fewer replicas of this key can be reached than were asked for; nothing was written",

@@ -38,7 +38,7 @@ test("every bit is set half of the time, and follows itself half of the time", (
     }
     before = drawn;
   }
-  // Five standard deviations of a fair coin.
+  // The tolerance of 354 is five standard deviations for 20,000 tosses of a fair coin.
   for (const count of [...set, ...same]) expect(Math.abs(count - 10_000)).toBeLessThan(354);
 });
 

@@ -8,7 +8,7 @@ import { utf8Encode } from "./utf8.ts";
 
 const TWO_32 = 2 ** 32;
 
-/** Its shape is that of the port `Random`. */
+/** A seeded generator that satisfies the `Random` port. */
 export class Prng {
   readonly #seed: number;
   #a: number;
@@ -16,7 +16,7 @@ export class Prng {
   #c: number;
   #d: number;
 
-  /** Any safe integer from 0 makes a stream of its own. */
+  /** `seed` is any non-negative safe integer. Different seeds give different streams. */
   constructor(seed: number) {
     assert(Number.isSafeInteger(seed) && seed >= 0, "a seed is a safe integer, not negative");
     this.#seed = seed;
@@ -25,7 +25,7 @@ export class Prng {
     this.#a = mix(low + 0x9e3779b9);
     this.#b = mix(high + this.#a);
     this.#c = mix(low + this.#b);
-    // Four zeros would stay zeros for ever.
+    // Set one bit, because xoshiro never leaves the all-zero state.
     this.#d = mix(high + this.#c) | 1;
   }
 
@@ -60,8 +60,8 @@ export class Prng {
   }
 
   /**
-   * An independent stream for this name. It depends on the seed and the name alone, not on what has
-   * been drawn, so that adding a consumer changes no other stream.
+   * Derives an independent stream for `name`. The stream depends only on the seed and the name, not on earlier draws,
+   * so adding a consumer changes no other stream.
    */
   fork(name: string): Prng {
     const bytes = utf8Encode(name);

@@ -1,6 +1,6 @@
 /**
- * Table of pending requests by id. An id combines a place and its generation, so a late answer to an old id finds
- * nothing. Freed places are reused first-in first-out, and only when `REST` others are free: an id repeats after 134
+ * Table of pending requests by id. An id combines a slot and its generation, so a late reply to an old id finds
+ * nothing. Freed slots are reused first-in first-out, and only once `REST` slots are free: an id repeats after 134
  * million insertions, most of an hour at 50,000 per second. Generations have 15 bits, so that V8 stores ids without
  * allocating.
  */
@@ -15,7 +15,7 @@ const EMPTY = -1;
 export class SlotTable<T extends object> {
   readonly #items: (T | null)[] = [];
   readonly #generations: number[] = [];
-  /** For a free slot the next one to be reused. */
+  /** Free list: for each free slot, the slot to be reused after it. */
   readonly #next: number[] = [];
   #firstFree = EMPTY;
   #lastFree = EMPTY;
@@ -25,7 +25,7 @@ export class SlotTable<T extends object> {
     return this.#size;
   }
 
-  /** The item's id: 1 .. 2^31 - 1, `generation << 16 | slot`. 0 when the table is full. */
+  /** Inserts `item` and returns its id, `generation << 16 | slot`, in 1 .. 2^31 - 1. Returns 0 if the table is full. */
   insert(item: T): number {
     const slots = this.#items.length;
     const free = slots - this.#size;
@@ -38,19 +38,19 @@ export class SlotTable<T extends object> {
     return (1 << 16) | slots;
   }
 
-  /** The item with this id; null for one that has left, and for any other number. */
+  /** Returns the item with this id, or null if it was removed or the id was never issued. */
   get(id: number): T | null {
     const slot = id & 0xffff;
     return this.#generations[slot] === id >>> 16 ? (this.#items[slot] ?? null) : null;
   }
 
-  /** Puts another item in the place of the one with this id, which must be there. */
+  /** Replaces the item with this id, which must be in the table. */
   replace(id: number, item: T): void {
     assert(this.get(id) !== null, "only what is there is replaced");
     this.#items[id & 0xffff] = item;
   }
 
-  /** Takes an item out and returns it; null when nothing has this id. */
+  /** Removes the item with this id and returns it, or returns null if there is none. */
   remove(id: number): T | null {
     const item = this.get(id);
     if (item === null) return null;
@@ -66,7 +66,7 @@ export class SlotTable<T extends object> {
     return item;
   }
 
-  /** In order of slot. The visitor may remove the item it is shown. */
+  /** Visits all items in slot order. `visit` may remove the item that it is given. */
   forEach(visit: (item: T, id: number) => void): void {
     for (let slot = 0; slot < this.#items.length; slot++) {
       const item = this.#items[slot] ?? null;

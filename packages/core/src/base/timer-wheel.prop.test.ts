@@ -9,7 +9,10 @@ interface Planned {
 
 type Reaction = readonly (["schedule", number, number] | ["cancel", number])[];
 
-/** The contract, word by word: all that was scheduled before, in order of (due, order), unless it is touched. */
+/**
+ * Reference model of the wheel: `advance` fires the due timers in order of (due time, scheduling order), and skips
+ * timers that an earlier callback cancelled or rescheduled.
+ */
 class Model {
   readonly planned = new Map<number, Planned>();
   order = 0;
@@ -54,7 +57,7 @@ class Logged extends Timer {
 
 const TIMERS = 12;
 const id = fc.nat(TIMERS - 1);
-/** Relative to now: the past, the same bucket, the same turn of the wheel, and several turns on. */
+/** Delays in ms that cover the past, the current bucket, the current turn of the wheel, and later turns. */
 const delay = fc.oneof(
   fc.integer({ min: -50, max: 50 }),
   fc.integer({ min: 0, max: 70_000 }),

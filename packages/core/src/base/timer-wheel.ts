@@ -1,30 +1,30 @@
 /**
- * One wheel for all timers of a member: setting and cancelling cost the same few steps however many there are, and
- * allocate nothing, for nearly every timer (a request's deadline) is cancelled long before it is due.
+ * The timer wheel that holds all timers of a member. Scheduling and cancelling take constant time and allocate nothing,
+ * which matters because nearly every timer (a request's deadline) is cancelled long before it is due.
  *
- * A hashed wheel (Varghese and Lauck, "Hashed and Hierarchical Timing Wheels", SOSP 1987, scheme 6): a timer hangs
- * in the bucket of its due time modulo one turn, and a visit of the bucket skips timers of later turns. A
- * bucket is wider than a millisecond, but no timer fires early, nor late by a bucket: due times are compared.
+ * A hashed wheel (Varghese and Lauck, "Hashed and Hierarchical Timing Wheels", SOSP 1987, scheme 6): a timer is linked
+ * into the bucket of its due time modulo one turn, and a visit of the bucket skips timers of later turns. A bucket is
+ * wider than a millisecond, but exact due times are compared, so no timer fires early or a bucket late.
  */
 import { assert } from "./assert.ts";
 
 const BUCKET_MS = 8;
-/** One turn is 65 s: longer than any request may take. */
+/** Buckets of the wheel. A full turn takes 65 s, longer than any request may take. */
 const BUCKETS = 8192;
 
 const IDLE = -1;
-/** Taken from its bucket by an `advance` that has not come to it yet. */
+/** `bucket` value of a due timer that the running `advance` has unlinked but not fired yet. */
 const FIRING = -2;
 
 /**
- * What an operation object is, or has several of. `place` belongs to the wheel; others may read `dueMs` and `scheduled`.
- * It is one object of one class behind one field, for a field of a base class is set slowly in classes of many shapes:
- * with the five of a place here, beginning a timer took 2 us.
+ * Base class of timers: an operation extends it, or owns several. `place` is for the wheel alone; other code may read
+ * `dueMs` and `scheduled`. The wheel's fields live in a separate `Place` object because V8 sets base-class fields
+ * slowly when there are many subclasses: with those five fields in this class, creating a timer took 2 us.
  */
 export abstract class Timer {
   readonly place: Place = new Place(this);
 
-  /** 0 before it was scheduled. */
+  /** The monotonic time for which the timer was last scheduled; 0 if it never was. */
   get dueMs(): number {
     return this.place.dueMs;
   }
@@ -33,11 +33,11 @@ export abstract class Timer {
     return this.place.bucket !== IDLE;
   }
 
-  /** It is no longer scheduled by then, so it may be scheduled again. */
+  /** Called when the timer fires. The timer is no longer scheduled by then, so the callback may schedule it again. */
   abstract onTimer(nowMs: number): void;
 }
 
-/** Where a timer hangs in the wheel. */
+/** A timer's node in the linked list of its bucket. */
 class Place {
   dueMs = 0;
   bucket = IDLE;
@@ -53,10 +53,10 @@ class Place {
 
 export class TimerWheel {
   readonly #heads = new Array<Place | null>(BUCKETS).fill(null);
-  /** One bit for each bucket that is not empty. */
+  /** Bitmap with one bit set for each non-empty bucket. */
   readonly #occupied = new Int32Array(BUCKETS / 32);
   readonly #firing: Place[] = [];
-  /** Everything due in earlier ticks (of `BUCKET_MS`) has fired. */
+  /** The current tick, in units of `BUCKET_MS`. Timers due in earlier ticks have fired. */
   #tick: number;
   #order = 0;
   #size = 0;
@@ -67,12 +67,12 @@ export class TimerWheel {
     this.#tick = Math.floor(nowMs / BUCKET_MS);
   }
 
-  /** How many timers are scheduled. */
+  /** Number of scheduled timers. */
   get size(): number {
     return this.#size;
   }
 
-  /** Sets a timer, or sets it anew. One that is due already fires at the next `advance`. */
+  /** Schedules or reschedules `timer`. If `dueMs` has passed already, the timer fires at the next `advance`. */
   schedule(timer: Timer, dueMs: number): void {
     assert(dueMs > -Infinity && dueMs < Infinity, "a timer has a finite due time");
     this.cancel(timer);
@@ -90,7 +90,7 @@ export class TimerWheel {
     this.#size++;
   }
 
-  /** Does nothing to a timer that is not scheduled. */
+  /** Cancels `timer`. Does nothing if it is not scheduled. */
   cancel(timer: Timer): void {
     const { place } = timer;
     const { bucket } = place;
@@ -101,8 +101,8 @@ export class TimerWheel {
   }
 
   /**
-   * Fires, in order of (due, order of scheduling), every timer due at `nowMs` that was scheduled before this call
-   * and is not cancelled or set anew by those that fire before it.
+   * Fires every timer that is due at `nowMs` and was scheduled before this call, in order of (due time, scheduling
+   * order). Skips timers that an earlier callback cancels or reschedules.
    */
   advance(nowMs: number): void {
     assert(!this.#advancing, "no timer advances the wheel that it fires from");
@@ -166,7 +166,7 @@ export class TimerWheel {
     place.previous = null;
   }
 
-  /** The first tick at or after this one whose bucket is not empty, or one turn on. */
+  /** Returns the first tick at or after `tick` whose bucket is not empty, or `tick + BUCKETS` if all are empty. */
   #nextOccupied(tick: number): number {
     const end = tick + BUCKETS;
     let at = tick;

@@ -6,15 +6,16 @@ import type { Bytes } from "./bytes.ts";
 
 const SLAB_BYTES = 64 * 1024;
 /**
- * Larger ones have a buffer of their own. The smallest are pieces too: V8 would keep them on its heap, and move them out
- * at great cost when a view is made of them or native code reads them.
+ * Largest array that is cut from the slab; larger arrays get their own buffer. Tiny arrays use the slab too: V8 would
+ * otherwise keep them on its heap, and move them out at great cost when a view is made of them or native code reads
+ * them.
  */
 const PIECE_BYTES_MAX = 4 * 1024;
 
 let slab = new ArrayBuffer(SLAB_BYTES);
 let used = 0;
 
-/** All zero. */
+/** Allocates a short-lived, zero-filled byte array. */
 export function transientBytes(length: number): Bytes {
   if (length > PIECE_BYTES_MAX) return new Uint8Array(length);
   if (used + length > SLAB_BYTES) {
@@ -26,7 +27,7 @@ export function transientBytes(length: number): Bytes {
   return piece;
 }
 
-/** A copy of bytes that were only lent. */
+/** Returns a short-lived copy of `bytes`, for input that is valid only during a call. */
 export function transientCopy(bytes: Bytes): Bytes {
   const copy = transientBytes(bytes.length);
   copy.set(bytes);

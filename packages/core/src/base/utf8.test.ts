@@ -2,11 +2,13 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { hex, latin1Decode, latin1Encode, utf8Decode, utf8Encode } from "./utf8.ts";
 
-/** The host's own, which the language lacks; without skipping a byte order mark. */
+/**
+ * The host's codecs serve as the reference. `ignoreBOM` keeps a byte order mark in the output, as `utf8Decode` does.
+ */
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** Texts with every width of character, and surrogates on their own. */
+/** Strings with characters of every UTF-8 length, and with unpaired surrogates. */
 const texts = fc.oneof(
   fc.string({ unit: "binary" }),
   fc.string({ unit: "grapheme" }),
@@ -14,7 +16,7 @@ const texts = fc.oneof(
   fc.array(fc.integer({ min: 0xd7fe, max: 0xe001 })).map((units) => String.fromCharCode(...units)),
 );
 
-/** Bytes near every boundary of the definition, and any others. */
+/** Byte values at the boundaries of UTF-8's valid ranges, where decoders are most likely to be wrong. */
 const EDGES = Uint8Array.from([
   0x00, 0x41, 0x7f, 0x80, 0x8f, 0x90, 0x9f, 0xa0, 0xbf, 0xc0, 0xc1, 0xc2, 0xdf, 0xe0, 0xe1, 0xec, 0xed, 0xee,
   0xef, 0xf0, 0xf1, 0xf3, 0xf4, 0xf5, 0xff, 0xbb,

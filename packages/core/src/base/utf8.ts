@@ -1,14 +1,15 @@
 /**
- * Text and bytes. Core has no TextEncoder: it is the host's, not the language's. The results are the same, byte
- * for byte (WHATWG Encoding Standard, without its byte order mark).
+ * Conversions between strings and bytes. Core cannot use `TextEncoder`, which is a host API and not part of the
+ * language. The results are the same, byte for byte (WHATWG Encoding Standard, without its handling of the byte order
+ * mark).
  */
 import type { Bytes } from "./bytes.ts";
 
 const REPLACEMENT = 0xfffd;
-/** How many characters `String.fromCharCode` is handed at a time. */
+/** Number of code units passed to one call of `String.fromCharCode`. */
 const CHUNK = 4096;
 
-/** A surrogate without its partner becomes U+FFFD. */
+/** Encodes `text` as UTF-8. An unpaired surrogate becomes U+FFFD. */
 export function utf8Encode(text: string): Bytes {
   const out = new Uint8Array(text.length * 3);
   let end = 0;
@@ -43,7 +44,7 @@ export function utf8Encode(text: string): Bytes {
   return out.slice(0, end);
 }
 
-/** What is not valid becomes U+FFFD, one for each longest beginning of a valid sequence. */
+/** Decodes UTF-8. Invalid input becomes U+FFFD, once for each longest prefix of a valid sequence. */
 export function utf8Decode(bytes: Bytes): string {
   let text = "";
   let units: number[] = [];
@@ -73,13 +74,15 @@ export function utf8Decode(bytes: Bytes): string {
   return text + String.fromCharCode(...units);
 }
 
-/** How many bytes a sequence has that begins with this one; 0: none does. */
+/** Length in bytes of the UTF-8 sequence that starts with byte `first`; 0 if no sequence starts with that byte. */
 function sequenceLength(first: number): number {
   if (first < 0xc2 || first > 0xf4) return 0;
   return first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4;
 }
 
-/** Whether `byte` may be the one at `index`: nothing overlong, no surrogate, nothing above U+10FFFF. */
+/**
+ * Whether `byte` is valid at `index` of a sequence. Rejects overlong forms, surrogates and code points above U+10FFFF.
+ */
 function continues(first: number, index: number, byte: number): boolean {
   let low = 0x80;
   let high = 0xbf;
@@ -92,14 +95,14 @@ function continues(first: number, index: number, byte: number): boolean {
   return byte >= low && byte <= high;
 }
 
-/** One byte for each character; those above U+00FF keep their low byte. */
+/** Encodes each character as one byte. Characters above U+00FF keep only their low byte. */
 export function latin1Encode(text: string): Bytes {
   const out = new Uint8Array(text.length);
   for (let at = 0; at < text.length; at++) out[at] = text.charCodeAt(at);
   return out;
 }
 
-/** One character for each byte. */
+/** Decodes each byte as one character. */
 export function latin1Decode(bytes: Bytes): string {
   let text = "";
   for (let at = 0; at < bytes.length; at += CHUNK) {
@@ -108,7 +111,7 @@ export function latin1Decode(bytes: Bytes): string {
   return text;
 }
 
-/** Two lower-case digits for each byte. */
+/** Formats `bytes` as lower-case hexadecimal, two digits for each byte. */
 export function hex(bytes: Bytes): string {
   let text = "";
   for (const byte of bytes) text += (byte < 16 ? "0" : "") + byte.toString(16);

@@ -1,4 +1,7 @@
-/** XXH3 against the reference implementation: bytes `(7 i + n) mod 256`, of every way through the algorithm. */
+/**
+ * Checks XXH3 against digests from the reference implementation. Byte i of an n-byte input is `(7 i + n) mod 256`, and
+ * the lengths cover every code path of the algorithm.
+ */
 import { expect, it } from "vitest";
 import { xxh3Hex } from "./xxh3.ts";
 
@@ -28,6 +31,6 @@ it.each([
 ])("%i bytes", (length, digest) => {
   const bytes = Uint8Array.from({ length }, (_, i) => (7 * i + length) & 0xff);
   expect(xxh3Hex(bytes)).toBe(digest);
-  // Wherever they lie.
+  // The digest must be the same for a view at a non-zero offset of its buffer.
   expect(xxh3Hex(new Uint8Array([1, 2, 3, ...bytes]).subarray(3))).toBe(digest);
 });

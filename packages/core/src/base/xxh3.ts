@@ -1,6 +1,6 @@
 /**
- * XXH3 with 64 bits and seed 0, the digest of a value that Redis's DIGEST and IFDEQ speak of. After the specification of
- * xxHash, section "XXH3" (Collet). Not a fast one: it is asked for rarely, and big integers are plain.
+ * XXH3 with 64 bits and seed 0, the value digest of Redis's DIGEST and IFDEQ. Follows the xxHash specification, section
+ * "XXH3" (Collet). It is rarely needed, so it uses BigInt and favours simplicity over speed.
  */
 import type { Bytes } from "./bytes.ts";
 
@@ -26,7 +26,7 @@ const SECRET = Uint8Array.from(
   (pair) => parseInt(pair, 16),
 );
 
-/** 16 digits, as `DIGEST` prints it. */
+/** Returns the digest as 16 hexadecimal digits, as `DIGEST` prints it. */
 export function xxh3Hex(bytes: Bytes): string {
   return xxh3(bytes).toString(16).padStart(16, "0");
 }
@@ -155,7 +155,7 @@ function avalanche(value: bigint): bigint {
   return hash ^ (hash >> 32n);
 }
 
-/** That of XXH64. */
+/** The avalanche (final mixing) step of XXH64. */
 function avalanche64(value: bigint): bigint {
   let hash = value ^ (value >> 33n);
   hash = (hash * P64[1]) & MASK;

@@ -1,17 +1,20 @@
 /**
- * All limits of a member, with the relations between them asserted at start. Units end each name. A request beyond a
- * limit fails with a definite error that names it.
+ * Limits of a member. `checkLimits` asserts the relations between them at start. Names include the unit. A request
+ * beyond a limit fails with a definite error that names the limit.
  */
 import { assert } from "../base/assert.ts";
 
 export interface Limits {
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
-  /** Live versions of one record, tombstones included; at the bound a write is refused, a merge never. */
+  /** Most versions in one record, tombstones included. A write beyond the limit is refused; a merge never is. */
   readonly siblingsMax: number;
-  /** Runs that one record's context may name; as above. */
+  /**
+   * Most entries (one for each run of dots) in a record's causal context. A write beyond the limit is refused; a merge
+   * never is.
+   */
   readonly contextEntriesMax: number;
-  /** A whole record; a write that would exceed it is refused. */
+  /** Largest record, with all siblings and its context. A write that would exceed it is refused. */
   readonly recordBytesMax: number;
   readonly ttlMsMax: number;
   readonly membersMax: number;
@@ -22,40 +25,47 @@ export interface Limits {
   readonly partitionsMax: number;
   readonly fallbacksMax: number;
 
-  /** One frame between members. */
+  /** Largest frame between members. */
   readonly frameBytesMax: number;
   /** Records at least this large travel on the bulk link. */
   readonly bulkBytesMin: number;
-  /** Bytes for one peer that the network has not taken; beyond it the peer counts as not reachable. */
+  /** Most unsent bytes buffered for one peer. Beyond this the peer counts as unreachable. */
   readonly peerUnsentBytesMax: number;
-  /** Operations that one member coordinates at a time, appends that wait for its disk, reads that wait for it. */
+  /**
+   * Most operations that a member coordinates at a time. Also bounds the appends and the reads that wait for its disk.
+   */
   readonly operationsMax: number;
-  /** Conditional writes that wait for one key, at its coordinator. */
+  /** Most conditional writes that may queue for one key at its proposer. */
   readonly conditionalQueueMax: number;
-  /** Keys whose next ballot a coordinator remembers, so that it need not prepare. */
+  /** Most keys for which a proposer remembers a promised ballot, which lets it skip the Paxos prepare phase. */
   readonly proposersMax: number;
-  /** Of what acceptors know of keys, in memory. */
+  /** Size of the in-memory cache of Paxos acceptor state. */
   readonly acceptorCacheBytesMax: number;
-  /** Writes that wait until one corrupt record has been replaced; more are refused. */
+  /** Most writes that may wait for the repair of one corrupt record; further writes are refused. */
   readonly repairWaitersMax: number;
-  /** Bytes of records that wait for the disk. */
+  /** Most bytes of records that may wait to be written to disk. */
   readonly pendingBytesMax: number;
 
-  /** Rows that a replica looks at for one page of a scan, and bytes that it reads for it (a row at least). */
+  /** Most rows that a replica examines, and bytes that it reads, for one page of a scan. It reads at least one row. */
   readonly scanPageRowsMax: number;
   readonly scanPageBytesMax: number;
-  /** Rounds of pages after which one call of a scan ends where it is. */
+  /** Most rounds of page requests in one scan call. The call then returns with the cursor that it has reached. */
   readonly scanRoundsMax: number;
-  /** Keys of one slot and hash that one call of a scan keeps in hand. */
+  /** Most keys with the same slot and hash that one scan call buffers. Beyond this the call fails with `LIMIT`. */
   readonly scanBucketKeysMax: number;
-  /** Scans that one member coordinates at a time, and pages that it reads for them at a time. */
+  /** Most scans that a member coordinates at a time, and most scan pages that it reads at a time as a replica. */
   readonly scansMax: number;
 
   readonly timeoutMsDefault: number;
   readonly timeoutMsMax: number;
-  /** No record is stored that was read from a store longer ago than this: see `forgetting`. */
+  /**
+   * A replica refuses a record that was read from a store longer ago than this, so that a delayed message cannot bring
+   * back a key whose tombstone was removed. See `antientropy/forgetting.ts`.
+   */
   readonly recordAgeMsMax: number;
-  /** Values that expired longer ago become tombstones while a member is away. */
+  /**
+   * While a member is away, values that expired longer ago than this are replaced by tombstones to free their bytes.
+   */
   readonly expiredAgeMsMax: number;
   /** The longest delay before a slow read may ask the other replicas too (`ReadHedges`). */
   readonly readHedgeMs: number;
@@ -67,7 +77,9 @@ export interface Limits {
   readonly redialMsMax: number;
 
   readonly maxClockDriftMs: number;
-  /** How far ahead the clock's ceiling is reserved; a restart may jump ahead by as much. */
+  /**
+   * How far ahead of the hybrid clock its persisted ceiling is set. A restart may move the clock ahead by this much.
+   */
   readonly clockReserveMs: number;
 
   readonly valueCacheBytesMax: number;
@@ -77,56 +89,65 @@ export interface Limits {
   /** A member whose disk has not answered a call for this long counts as absent until it does. */
   readonly diskStallMs: number;
 
-  /** How often the sums of slots at rest are written; what changed since is read again after a crash. */
+  /** Interval for saving the hash-tree sums of idle slots. Slots that changed since are read again after a crash. */
   readonly treeWriteEveryMs: number;
-  /** In this time a member compares its trees with those of every peer with which it shares partitions. */
+  /** Period in which a member compares its hash trees once with every peer that shares partitions with it. */
   readonly exchangeEveryMs: number;
 
-  /** Keys that a member repairs at a time because a read found replicas behind; 0: none. */
+  /** Most read repairs that a member runs at a time; 0 turns read repair off. */
   readonly readRepairsMax: number;
-  /** In this time a member reads all its records, to find corruption before anybody needs them; 0: never. */
+  /**
+   * Duration of one scrub pass, which reads all records to find corruption before a client does; 0 turns the scrub off.
+   */
   readonly scrubPassMs: number;
-  /** What a member does in the background, per second: at least and at most. */
+  /** Floor and ceiling of the budget for background work, in operations and bytes per second. */
   readonly backgroundOpsMin: number;
   readonly backgroundOpsMax: number;
   readonly backgroundBytesMax: number;
-  /** Hints alone, delivered or taken, per second: at least. */
+  /** Floor of the background budget for hints, sent or received, per second. */
   readonly backgroundHintsMin: number;
-  /** Background work is halved while requests are slower than this at their 99th percentile, or timers later. */
+  /**
+   * The background budget halves while the p99 of requests exceeds `backgroundP99Ms`, or timers fire more than
+   * `backgroundLateMs` late.
+   */
   readonly backgroundP99Ms: number;
   readonly backgroundLateMs: number;
 
   /**
-   * Hints for one member, of each kind (0: hints are off), and bytes of them; beyond it a replica counts, and a fallback
-   * refuses.
+   * Most hints, and bytes of hints, of each kind for one target member; a `hintsMax` of 0 turns hints off. Beyond the
+   * limits a replica drops the hint and counts the drop, and a fallback refuses the write.
    */
   readonly hintsMax: number;
   readonly hintBytesMax: number;
-  /** The same for all members together and of both kinds: what they take of this one's memory and disk. */
+  /**
+   * Most hints, and bytes of hints, over all targets and both kinds. Bounds their use of this member's memory and disk.
+   */
   readonly hintsTotalMax: number;
   readonly hintBytesTotalMax: number;
-  /** Keys of which another region may lack something: beyond it exchanges find the difference. */
+  /** Most keys queued for replication to one other region. Further keys are dropped and left to anti-entropy. */
   readonly regionHintsMax: number;
-  /** Records that are on their way to another region at a time: an answer takes a round trip. */
+  /** Most records in flight to another region. Each acknowledgement takes a round trip between the regions. */
   readonly regionHintsInFlightMax: number;
-  /** In this time a partition is compared once with the same partition in each other region. */
+  /** Period in which each partition is compared once with the same partition in each other region. */
   readonly regionExchangeEveryMs: number;
-  /** Hints that are on their way to one member at a time. */
+  /** Most hints in flight to one member. */
   readonly hintsInFlightMax: number;
-  /** Hints that go on failing are tried again after so long, at first and at most. */
+  /** First and longest backoff before a failed hint delivery is retried. */
   readonly hintRetryMsMin: number;
   readonly hintRetryMsMax: number;
-  /** A hint older than this is alarmed. */
+  /** A hint older than this raises a warning. */
   readonly hintAgeMsMax: number;
 
   /** How long an entry of the conflict ledger is kept, if there is room. */
   readonly conflictRetentionMs: number;
-  /** Room of one member's conflict ledger. */
+  /** Capacity of one member's conflict ledger, in bytes and in entries. */
   readonly conflictBytesMax: number;
   readonly conflictEntriesMax: number;
-  /** A larger value is in the ledger by its length and digest only. */
+  /**
+   * Largest value that the conflict ledger stores in full. For a larger value it stores only the length and a digest.
+   */
   readonly conflictValueBytesMax: number;
-  /** Entries of one answer. */
+  /** Most conflict ledger entries in one reply. */
   readonly conflictPageMax: number;
 }
 
@@ -211,7 +232,7 @@ export const DEFAULT_LIMITS: Limits = {
   conflictPageMax: 100,
 };
 
-/** No configuration may raise a value above this, whatever it says. */
+/** Hard upper bound on `valueBytesMax`, which no configuration can raise. */
 export const VALUE_BYTES_CEILING = 8 * 1024 * 1024;
 
 /** Asserts the relations that the rest of the code relies on; call it wherever limits are put together. */

@@ -20,7 +20,7 @@ let lateMs: number;
 let timers: Timers;
 let budget: Budget;
 let granted: string[];
-/** Whether there are clients, with requests that are on time. */
+/** Whether `run` reports a fast client request to the budget at each alarm. */
 let hasClients: boolean;
 
 beforeEach(() => {
@@ -34,7 +34,7 @@ beforeEach(() => {
   budget = new Budget({ timers, limits, lateMs: () => lateMs, isRecovering: () => isRecovering });
 });
 
-/** Time passes; the alarm rings so much too late. */
+/** Advances time by `forMs`. Each alarm fires `tooLateMs` after it was due. */
 function run(forMs: number, tooLateMs = 0): void {
   const endMs = nowMs + forMs;
   while (alarmMs + tooLateMs <= endMs) {
@@ -51,7 +51,7 @@ function want(claim: Claim, count: number): void {
   for (let i = 0; i < count; i++) budget.request(claim, waiter);
 }
 
-/** Somebody always waits. */
+/** Keeps one waiter queued for `claim` at all times, by requesting again after each grant. */
 function insatiable(claim: Claim): void {
   const waiter: BudgetWaiter = {
     onGranted: () => {
@@ -96,7 +96,7 @@ describe("a budget", () => {
       want("regions", 5);
       run(100);
     }
-    // Otherwise what comes next would begin all at once.
+    // An unused budget must stay low, or the next burst of work would start all at once.
     expect(rate()).toBeLessThanOrEqual(200);
   });
 
@@ -150,7 +150,7 @@ describe("a budget", () => {
     expect(budget.status().halvings).toBeGreaterThan(4);
   });
 
-  /** So many steps, with 20 requests of that duration in each. */
+  /** Runs `steps` control intervals, each with 20 client requests that take `durationMs`. */
   function serve(durationMs: number, steps: number): void {
     for (let i = 0; i < steps; i++) {
       for (let n = 0; n < 20; n++) budget.onForeground(durationMs);
@@ -168,7 +168,7 @@ describe("a budget", () => {
     serve(8, 200);
     expect(rate()).toBe(4_000);
     serve(15, 8);
-    // The tracker's buckets are up to a quarter too high.
+    // The expected limit reflects the latency tracker's buckets, which round up by as much as 25 %.
     expect(budget.status()).toMatchObject({ operationsRate: after, foregroundTailMsMax: tailMs });
   });
 
@@ -236,7 +236,7 @@ describe("a budget", () => {
     const count = (claim: Claim): number => granted.filter((each) => each === claim).length;
     expect(count("hints")).toBeGreaterThan(14 * count("scrub"));
     expect(count("scrub")).toBeGreaterThan(granted.length / 20);
-    // The one grant of each before anybody else waited.
+    // The middle priorities get at most one grant each, made before other claims were queued.
     expect(count("exchange") + count("readRepair")).toBeLessThanOrEqual(2);
   });
 
@@ -284,7 +284,7 @@ describe("a budget", () => {
       budget.request("hints", waiter);
       run(1);
     }
-    // 500 hints a second, and what was saved up before.
+    // Grants are batched: half a second at 500 hints a second, plus the saved-up burst, takes fewer than 20 steps.
     expect(steps.size).toBeLessThan(20);
   });
 

@@ -1,89 +1,93 @@
 /**
- * Budget of a member's background work, in operations and bytes per second. Additive increase, multiplicative decrease
- * (Chiu and Jain, 1989): it grows while requests and timers are on time, and halves when they are late, down to a
- * floor. It grows only while something waits for it (as RFC 7661 has it for TCP), so that bursts stay small. While there are no
- * requests it doubles at each step, and timers may be late: background work delays only itself. The first request after that
- * brings back the rate that was in force beside requests.
+ * Rate limiter for a member's background work, in operations and bytes per second. Additive increase, multiplicative
+ * decrease (Chiu and Jain, 1989): the rate grows while requests and timers are on time, and halves when they are late,
+ * down to a floor. It grows only while work is waiting for it (as in RFC 7661 for TCP), so that bursts stay small.
+ * Without client requests it doubles at each step and tolerates late timers, since background work then delays only
+ * itself. The next request restores the last rate that was in force beside requests.
  *
- * What other regions have missed delays requests less than other work may, since no copy is missing meanwhile. As in LEDBAT
- * (RFC 6817), the delay that it adds is what counts: requests are late when they take longer than they did while the budget was at
- * its floor.
+ * Catching up another region may delay requests less than other work may, since no copy is missing meanwhile. As in
+ * LEDBAT (RFC 6817), the added delay counts: requests are late when they take longer than they did while the budget was
+ * at its floor.
  *
- * Waiters are queued, never refused, and served in the order of `CLAIMS`. The last claim gets one of 16 turns, so that
- * it never starves. Hints have a higher floor, since a replica that is behind is a missing copy; it does not apply
- * while timers are late. What clients write crosses to other regions as hints do, so that these do not fall behind. What one
- * has missed has no such floor: all copies are there, in the other regions.
+ * Waiters are queued, never refused, and served in the order of `CLAIMS`. The least urgent waiting claim gets one of 16
+ * turns, so that it never starves. Hints have a higher floor, since a replica that is behind is a missing copy; that
+ * floor does not apply while timers are late. Fresh client writes are sent to other regions at the priority of hints,
+ * so that those regions do not fall behind. A region's older backlog has no such floor, because the other regions hold
+ * all its copies.
  *
- * What waits gets its turn in steps, so that about twenty operations share frames and journal writes: one by one they cost
- * several times as much.
+ * Waiters are released in batches, so that about twenty operations share frames and journal writes: one by one they
+ * cost several times as much.
  *
- * Operations are charged before they begin, bytes when their number is known. The budget has no timer while nothing
- * waits.
+ * Operations are charged before they begin, bytes once their number is known. The budget runs no timer while it is
+ * unused.
  */
 import { Timer } from "../base/timer-wheel.ts";
 import type { Limits } from "../config/limits.ts";
 import { LatencyTracker } from "./latency-tracker.ts";
 import type { Timers } from "./timers.ts";
 
-/** Most urgent first. */
+/** Kinds of background work, in order of priority, highest first. */
 export const CLAIMS = ["hints", "readRepair", "exchange", "regions", "scrub"] as const;
 
 export type Claim = (typeof CLAIMS)[number];
 
 export interface BudgetWaiter {
-  /** It may begin now, and has been counted as one operation. Called once for each `request`, possibly inside it. */
+  /** The waiter may start one operation, already charged. Called once for each `request`, possibly inside that call. */
   onGranted(claim: Claim): void;
 }
 
 export interface BudgetParts {
   readonly timers: Timers;
   readonly limits: Limits;
-  /** By how much what comes in now may have been delayed here, in ms. */
+  /** How long current input may have waited unread because this member stalled, in ms (see `StallWatch`). */
   readonly lateMs: () => number;
-  /** The member recovers lost data: then all work is as urgent as hints. */
+  /** Whether the member is recovering lost data. During recovery all background work gets the higher floor of hints. */
   readonly isRecovering: () => boolean;
 }
 
-/** Plain data. Rates are per second. */
+/** Snapshot of the budget for status reports. Rates are per second. */
 export interface BudgetStatus {
   readonly operationsRate: number;
   readonly operationsRateMax: number;
   readonly bytesRate: number;
   readonly bytesRateMax: number;
-  /** The 99th percentile of the requests that this member coordinated lately; 0 without any. */
+  /** The p99 latency of the requests that this member coordinated recently; 0 if there were none. */
   readonly foregroundTailMs: number;
-  /** Above this, the rates are halved. */
+  /** The p99 latency above which the rates are halved. */
   readonly foregroundTailMsMax: number;
-  /** How often it was halved. */
+  /** Number of times that the rates were halved. */
   readonly halvings: number;
-  /** Who waits for his turn, what was begun and what it came to in bytes. */
+  /** For each kind of work: queued waiters, operations started, and bytes charged. */
   readonly waiting: Readonly<Record<Claim, number>>;
   readonly operations: Readonly<Record<Claim, number>>;
   readonly bytes: Readonly<Record<Claim, number>>;
 }
 
-/** How often it grows or halves. */
+/** Control interval: the rate is raised or halved at most this often. */
 const CONTROL_MS = 250;
-/** After so long without a request there is none to be careful with. */
+/** After this long without a client request, the member counts as idle and background work may speed up faster. */
 const ALONE_MS = 5_000;
-/** How late timers may be then: other members suspect one that is silent for longer. */
+/** Timer lateness that an idle member tolerates. It is bounded because peers suspect a member that stays silent. */
 const ALONE_LATE_MS = 200;
-/** The others are compared with the latest requests at the floor: with so many, up to twice as many. */
+/**
+ * Window size of the baseline p99, which covers the latest 1,000 to 2,000 requests made while the budget was at its
+ * floor.
+ */
 const UNDISTURBED_COUNT = 1_000;
-/** So much longer may the others take, and always so long. */
+/** While another region catches up, the p99 may reach `SLOWDOWN_MAX` times the baseline, and always `TAIL_MS_MIN`. */
 const SLOWDOWN_MAX = 1.5;
 const TAIL_MS_MIN = 5;
-/** Steps differ in length, so the floor is taken for that much higher. */
+/** Work up to this multiple of the floor still counts as at the floor, because control intervals vary in length. */
 const FLOOR_FACTOR = 1.5;
-/** After more work than that, requests are disturbed for so long. */
+/** For this long after background work exceeded the floor, requests are left out of the baseline p99. */
 const AFTERMATH_MS = 2_000;
-/** From nothing to all of it takes so many steps, when nothing speaks against it. */
+/** Number of additive increases that take the rate from zero to its maximum. */
 const STEPS = 160;
-/** The queue is looked at as often as so many operations get their turn, but within these bounds. */
+/** Waiters are released in batches of about this many operations, at intervals from `PACE_MS_MIN` to `PACE_MS_MAX`. */
 const STEP_OPERATIONS = 20;
 const PACE_MS_MIN = 10;
 const PACE_MS_MAX = 50;
-/** Of so many turns the least urgent has one. */
+/** The lowest-priority waiting claim gets one grant out of this many, so that it never starves. */
 const TURNS = 16;
 
 class Account {
@@ -100,7 +104,7 @@ class Account {
 export class Budget extends Timer {
   readonly #parts: BudgetParts;
   readonly #latencies: LatencyTracker;
-  /** Of requests while the budget was at its floor, or not used. */
+  /** Baseline latencies: requests served while background work was at or below the floor. */
   readonly #undisturbed: LatencyTracker;
   #tailMsMax: number;
   readonly #accounts: Readonly<Record<Claim, Account>> = {
@@ -110,7 +114,7 @@ export class Budget extends Timer {
     regions: new Account("regions"),
     scrub: new Account("scrub"),
   };
-  /** Operations per second, now and at most; bytes go with it. */
+  /** Current and maximum rate in operations per second. The byte rate scales in proportion. */
   #rate: number;
   #rateMax: number;
   #bytesRateMax: number;
@@ -118,23 +122,23 @@ export class Budget extends Timer {
   #byteTokens = 1;
   #filledMs: number;
   #controlMs: number;
-  /** When this member last had to do with a request. */
+  /** When this member last coordinated a client request or served a part of one. */
   #requestMs = -Infinity;
-  /** The last rate beside requests. */
+  /** The last rate in force while clients were active. Restored when a request ends an idle period. */
   #sharedRate: number;
-  /** The latest that a timer has fired since the last step. */
+  /** The worst lateness of this timer in the current control interval. */
   #lateMs = 0;
   #wasLate = false;
   #halvings = 0;
-  /** Operations since the last step, and those among them that were for other regions, at their cost. */
+  /** Tokens spent in the current control interval: in total, and on catching up other regions. */
   #spent = 0;
   #spentOnRegions = 0;
-  /** When they last came to more than the floor. */
+  /** When the spending of a control interval last exceeded the floor. */
   #aboveFloorMs = -Infinity;
   #turns = 0;
-  /** Something was asked for since the last step. */
+  /** Whether any work was requested or granted in the current control interval. */
   #isUsed = false;
-  /** More was asked for than there was room for. */
+  /** Whether demand exceeded the budget in the current control interval. The rate grows only then. */
   #isShort = false;
   #isGranting = false;
 
@@ -153,7 +157,10 @@ export class Budget extends Timer {
     this.#sharedRate = this.#rate;
   }
 
-  /** How long a request took that ended well; those that failed say more of others than of this machine. */
+  /**
+   * Records the latency of a successful client request. Failed requests are left out: they say more about peers than
+   * about this machine's load.
+   */
   onForeground(durationMs: number): void {
     this.onPart();
     this.#latencies.add(durationMs, this.#requestMs);
@@ -161,14 +168,16 @@ export class Budget extends Timer {
     if (!isDisturbed) this.#undisturbed.add(durationMs, this.#requestMs);
   }
 
-  /** This member answers a part of a request that another one coordinates. How long that takes is measured there. */
+  /**
+   * Notes that this member serves a part of a client request, so it is not idle. The coordinator measures the latency.
+   */
   onPart(): void {
     const nowMs = this.#parts.timers.nowMs();
     if (this.#isAlone(nowMs)) this.#rate = Math.min(this.#rate, this.#sharedRate);
     this.#requestMs = nowMs;
   }
 
-  /** One operation, when it is its turn. */
+  /** Queues `waiter` for one operation. `onGranted` is called when the budget has room, possibly inside this call. */
   request(claim: Claim, waiter: BudgetWaiter): void {
     const isFirst = this.#awaited().length === 0;
     this.#accounts[claim].waiting.push(waiter);
@@ -176,12 +185,15 @@ export class Budget extends Timer {
     if (isFirst) this.#grant();
   }
 
-  /** How many wait for their turn. */
+  /** Number of waiters queued for `claim`. */
   waiting(claim: Claim): number {
     return this.#accounts[claim].waiting.length;
   }
 
-  /** One operation of so many bytes, now or not at all: false when there is no room, or others wait for it. */
+  /**
+   * Charges one operation of `bytes` bytes without waiting. Returns false if the budget has no room or waiters are
+   * queued.
+   */
   tryTake(claim: Claim, bytes: number): boolean {
     this.#wake();
     if (this.#awaited().length > 0 || !this.#hasRoom()) {
@@ -193,13 +205,13 @@ export class Budget extends Timer {
     return true;
   }
 
-  /** What an operation came to. */
+  /** Charges the bytes of an operation once their number is known. */
   charge(claim: Claim, bytes: number): void {
     this.#accounts[claim].bytes += bytes;
     this.#byteTokens -= bytes;
   }
 
-  /** Sets the most that it may come to, per second, until the next start. Both at least 1. */
+  /** Sets the maximum rates per second, until the member restarts. Both must be at least 1. */
   adjust(operations: number, bytes: number): void {
     this.#rateMax = operations;
     this.#bytesRateMax = bytes;
@@ -244,7 +256,10 @@ export class Budget extends Timer {
     return Math.min(this.#parts.limits.backgroundOpsMin, this.#rateMax);
   }
 
-  /** In operations. */
+  /**
+   * Tokens charged for one hint. Below 1 while the rate is under `backgroundHintsMin`, which gives hints their higher
+   * floor.
+   */
   get #hintCost(): number {
     if (this.#wasLate) return 1;
     return Math.min(1, this.#rate / Math.min(this.#parts.limits.backgroundHintsMin, this.#rateMax));
@@ -261,7 +276,7 @@ export class Budget extends Timer {
     );
   }
 
-  /** Claims with waiters, the most urgent first. */
+  /** Returns the accounts that have waiters, highest priority first. */
   #awaited(): Account[] {
     return CLAIMS.map((claim) => this.#accounts[claim]).filter(({ waiting }) => waiting.length > 0);
   }
@@ -271,7 +286,7 @@ export class Budget extends Timer {
     if (this.scheduled) return;
     const { timers } = this.#parts;
     const nowMs = timers.nowMs();
-    // It was idle, so the percentile is out of date.
+    // The budget was idle, so the p99 is stale. Wait a full control interval before adjusting the rate.
     if (nowMs >= this.#controlMs) this.#controlMs = nowMs + CONTROL_MS;
     timers.at(this, Math.min(this.#controlMs, nowMs + this.#paceMs));
   }
@@ -280,7 +295,7 @@ export class Budget extends Timer {
     return nowMs - this.#requestMs > ALONE_MS;
   }
 
-  /** The percentile above which requests are slow. */
+  /** The p99 latency above which requests count as slow. It is lower while most work is catching up other regions. */
   #tailMsAllowed(nowMs: number): number {
     const { backgroundP99Ms } = this.#parts.limits;
     const undisturbedMs = this.#undisturbed.p99Ms(nowMs);
@@ -299,7 +314,7 @@ export class Budget extends Timer {
     if (isLate || isSlow) {
       if (this.#rate > this.#rateMin) this.#halvings++;
       this.#rate = Math.max(this.#rateMin, this.#rate / 2);
-      // What comes of it shows in requests from now on; those before must not halve it once more.
+      // Drop the latency samples from before this halving, or the same slow requests would halve the rate again.
       this.#latencies.forget(nowMs);
     } else if (this.#isShort) {
       const more = isAlone ? this.#rate : this.#rateMax / STEPS;
@@ -339,7 +354,7 @@ export class Budget extends Timer {
     const nowMs = this.#parts.timers.nowMs();
     const seconds = (nowMs - this.#filledMs) / 1000;
     this.#filledMs = nowMs;
-    // What was not used is kept for two steps: timers may be late.
+    // Unused tokens accumulate for up to two pacing intervals, so that a late timer loses no budget.
     const burstSeconds = (2 * this.#paceMs) / 1000;
     const burst = Math.max(1, this.#rate * burstSeconds);
     const byteBurst = Math.max(1, this.#bytesRate * burstSeconds);

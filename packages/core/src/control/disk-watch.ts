@@ -16,7 +16,7 @@ export interface DiskWatchParts {
 }
 
 export interface DiskStatus {
-  /** The disk call that is overdue and for how long, as a clause; empty while it is not stalled. */
+  /** Text that names the overdue disk call and its wait so far; empty while the disk is not stalled. */
   readonly stall: string;
   /** For how long the overdue call has waited, in ms; 0 while the disk is not stalled. */
   readonly stalledMs: number;

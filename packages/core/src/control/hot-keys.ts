@@ -1,15 +1,15 @@
 /**
- * Finds the keys that are asked for most, with Space-Saving (Metwally, Agrawal and El Abbadi, "Efficient computation of
- * frequent and top-k elements in data streams", 2005): a key without a counter takes over the lowest. As in a processor's
- * cache, a key may only have a counter of its own set, so none is searched for. No rate is too high, and a key with more
- * than one in `WAYS` requests is always found; in practice one in a few hundred is enough.
+ * Finds the most requested keys with Space-Saving (Metwally, Agrawal and El Abbadi, "Efficient computation of frequent
+ * and top-k elements in data streams", 2005): a key without a counter takes over the lowest counter. The counters are
+ * set-associative, like a CPU cache, so a key is only looked for in its own set. Rates are never overestimated, and a
+ * key with more than one in `WAYS` requests is always found; in practice one in a few hundred is enough.
  */
 import { type Bytes, bytesEqual, compareBytes } from "../base/bytes.ts";
 import { latin1Decode } from "../base/utf8.ts";
 
 const SETS = 64;
 const WAYS = 8;
-/** Rates are those of the window that is being filled and of the one before: of a second at most, under load. */
+/** Length of a counting window. Rates cover the current and the previous window, so at most a second under load. */
 const WINDOW_MS = 500;
 
 interface HotKey {
@@ -21,7 +21,7 @@ class Sketch {
   readonly #keys: (Bytes | null)[] = new Array<Bytes | null>(SETS * WAYS).fill(null);
   readonly #hashes = new Int32Array(SETS * WAYS);
   readonly #counts = new Int32Array(SETS * WAYS);
-  /** What of each count may belong to keys that had the counter before. */
+  /** The part of each count that was inherited from the counter's previous keys: the largest possible overestimate. */
   readonly #inherited = new Int32Array(SETS * WAYS);
   #isEmpty = true;
 
@@ -50,7 +50,7 @@ class Sketch {
     this.#isEmpty = true;
   }
 
-  /** Adds for each key what certainly belongs to it. */
+  /** Adds each key's guaranteed count (its count minus the inherited part) to `sums`. */
   addTo(sums: Map<string, { key: Bytes; count: number }>): void {
     for (const [at, key] of this.#keys.entries()) {
       if (key === null) continue;
@@ -70,20 +70,22 @@ export class HotKeys {
   #current = new Sketch();
   #before = new Sketch();
   #beganMs: number;
-  /** How long the window before was. */
+  /** Length of the previous window. */
   #beforeMs = WINDOW_MS;
 
   constructor(nowMs: number) {
     this.#beganMs = nowMs;
   }
 
-  /** Keeps the key's bytes. `hash`: a whole number from 0 that is always the same for a key. */
+  /**
+   * Counts one request and keeps `key` without copying it. `hash` is a non-negative integer, always the same for a key.
+   */
   add(key: Bytes, hash: number, nowMs: number): void {
     if (nowMs - this.#beganMs >= WINDOW_MS) this.#turn(nowMs);
     this.#current.add(key, hash);
   }
 
-  /** The highest rates first. */
+  /** Returns up to `most` keys with their request rates, highest rate first. */
   hottest(most: number, nowMs: number): HotKey[] {
     if (nowMs - this.#beganMs >= WINDOW_MS) this.#turn(nowMs);
     const seconds = (this.#beforeMs + nowMs - this.#beganMs) / 1_000;
@@ -104,7 +106,7 @@ export class HotKeys {
     this.#current = spare;
     this.#beforeMs = lengthMs;
     this.#beganMs = nowMs;
-    // Nothing has come for so long that the window before is empty.
+    // If the window ended more than a window's length ago, its counts are stale: use an empty previous window instead.
     if (lengthMs < 2 * WINDOW_MS) return;
     this.#before.clear();
     this.#beforeMs = WINDOW_MS;

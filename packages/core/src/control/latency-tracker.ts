@@ -3,15 +3,15 @@
  * most 25 % too high. Computed without `Math.log`, whose last digits differ between engines.
  */
 
-/** Up to 2^32 µs, more than an hour. */
+/** Four buckets for each power of two up to 2^32 µs, which is more than an hour. */
 const BUCKETS = 128;
-/** So many make a percentile that means something; then a new window begins. */
+/** Samples in a window: enough for a meaningful p99. A full window is followed by a new one. */
 const WINDOW_COUNT = 200;
-/** Or what there is after so long. */
+/** A window also ends after this long, however few samples it has. */
 const WINDOW_MS = 2_000;
 
 export class LatencyTracker {
-  /** The window that is being filled, and the one before. */
+  /** Histograms of the current and the previous window. */
   #current = new Uint32Array(BUCKETS);
   #before = new Uint32Array(BUCKETS);
   #count = 0;
@@ -20,7 +20,7 @@ export class LatencyTracker {
   readonly #windowCount: number;
   readonly #windowMs: number;
 
-  /** A window ends after so many requests, or after so long. */
+  /** A window ends after `windowCount` samples or after `windowMs`. */
   constructor(nowMs: number, windowCount = WINDOW_COUNT, windowMs = WINDOW_MS) {
     this.#beganMs = nowMs;
     this.#windowCount = windowCount;
@@ -35,8 +35,8 @@ export class LatencyTracker {
   }
 
   /**
-   * In ms; 0 when nothing was added lately. One slow request alone says nothing, so with fewer than two hundred it is
-   * the second slowest at most.
+   * The p99 in ms; 0 with fewer than two recent samples. A single slow request is treated as an outlier, so with fewer
+   * than two hundred samples the result is the second slowest.
    */
   p99Ms(nowMs: number): number {
     if (nowMs - this.#beganMs >= this.#windowMs) this.#turn(nowMs);
@@ -50,7 +50,7 @@ export class LatencyTracker {
     return 0;
   }
 
-  /** What was before something changed says nothing about after it. */
+  /** Discards all samples. For use after a change of conditions, when older samples would mislead. */
   forget(nowMs: number): void {
     this.#turn(nowMs);
     this.#turn(nowMs);
@@ -67,7 +67,7 @@ export class LatencyTracker {
   }
 }
 
-/** A number of µs by its highest bit and the two after it. */
+/** Maps a duration to its bucket, by the highest set bit of its value in µs and the two bits after it. */
 function bucketOf(durationMs: number): number {
   const us = Math.min(Math.max(Math.round(durationMs * 1000), 4), 0xffff_ffff) >>> 0;
   const exponent = 31 - Math.clz32(us);

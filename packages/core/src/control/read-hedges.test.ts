@@ -4,7 +4,7 @@ import { ReadHedges } from "./read-hedges.ts";
 
 const READS = 100_000;
 
-/** The share of reads that hedge, when each takes between these times. */
+/** Returns the fraction of reads that hedge when read latency is uniform between `fromMs` and `toMs`. */
 function hedgedShare(fromMs: number, toMs: number): number {
   const hedges = new ReadHedges(25);
   const random = new Prng(1);

@@ -7,20 +7,20 @@
  */
 import type { MemberId } from "../model/member.ts";
 
-/** Timers are not finer. */
+/** Shortest hedge delay. Timers have no finer resolution. */
 const DELAY_MS_MIN = 2;
 const LATE_SHARE = 0.03;
-/** A late read lengthens the delay by this part. */
+/** A late read lengthens the hedge delay by this fraction. */
 const STEP = 0.05;
 const READS_PER_HEDGE = 20;
-/** Enough for the reads that are under way when a replica stalls. */
+/** Capacity of the token bucket: enough hedges for the reads in flight when a replica stalls. */
 const BURST_HEDGES = 100;
 const PASS_OVER_MS = 250;
 
 export class ReadHedges {
   readonly #delayMsMax: number;
   #delayMs: number;
-  /** In reads. */
+  /** Tokens in the bucket. Each read adds one, and a hedge costs `READS_PER_HEDGE`. */
   #credit = BURST_HEDGES * READS_PER_HEDGE;
   readonly #passedOverUntilMs = new Map<MemberId, number>();
 
@@ -29,7 +29,7 @@ export class ReadHedges {
     this.#delayMs = delayMsMax;
   }
 
-  /** A read begins. Returns after how many ms it is late. */
+  /** Records the start of a read. Returns the delay in ms after which the read counts as late and may hedge. */
   onRead(): number {
     this.#credit = Math.min(BURST_HEDGES * READS_PER_HEDGE, this.#credit + 1);
     const delayMs = this.#delayMs;
@@ -37,24 +37,24 @@ export class ReadHedges {
     return delayMs;
   }
 
-  /** Once for each read that is late. */
+  /** Lengthens the hedge delay. Call it once for each late read. */
   onLate(): void {
     this.#delayMs = Math.min(this.#delayMsMax, this.#delayMs * (1 + STEP));
   }
 
-  /** Counts one hedge; false: there have been too many. */
+  /** Takes the tokens for one hedge. Returns false if the rate limit forbids hedging now. */
   tryHedge(): boolean {
     if (this.#credit < READS_PER_HEDGE) return false;
     this.#credit -= READS_PER_HEDGE;
     return true;
   }
 
-  /** A replica that was asked later has answered before this one. */
+  /** Penalizes `replica` for a while, because a replica that was asked later answered before it. */
   onOvertaken(replica: MemberId, nowMs: number): void {
     this.#passedOverUntilMs.set(replica, nowMs + PASS_OVER_MS);
   }
 
-  /** What to add to a replica's round trip when replicas are chosen, in ms. It falls to 0 as time passes. */
+  /** Penalty in ms to add to a replica's round-trip time when choosing replicas for a read. Decays to 0 over time. */
   penaltyMs(replica: MemberId, nowMs: number): number {
     return Math.max(0, (this.#passedOverUntilMs.get(replica) ?? 0) - nowMs);
   }

@@ -1,6 +1,6 @@
 /**
- * A shorter delay is none: writes may be applied a second after the deadline of their client. Otherwise a pipeline that runs
- * for longer than its timeout would lose all its later writes to one short stall.
+ * Delays below this are ignored, since a write may be applied up to a second after its client's deadline. Otherwise a
+ * pipeline that runs for longer than its timeout would lose all its later writes to one short stall.
  */
 const EXCUSED_MS = 900;
 
@@ -14,8 +14,8 @@ export class RequestAge {
   #readMs = 0;
 
   /**
-   * Bytes came in. `delayMs`: by how much they may have been delayed (`MemberApi.lateMs`). `isDrained`: nothing that was
-   * sent before them is still unread or has not begun.
+   * Records a read from the socket. `delayMs` is how long the bytes may have waited unread (`MemberApi.lateMs`).
+   * `isDrained` says that all earlier requests of the connection have been read and started.
    */
   onRead(nowMs: number, delayMs: number, isDrained: boolean): void {
     const lateMs = delayMs < EXCUSED_MS ? 0 : delayMs;
@@ -29,7 +29,7 @@ export class RequestAge {
     return this.#lateMs > 0;
   }
 
-  /** The most that a request which begins now may have waited, whole ms; 0 unless the member was held up. */
+  /** Upper bound, in whole ms, on how long a request that starts now has waited; 0 unless the member stalled. */
   ms(nowMs: number): number {
     return this.#lateMs === 0 ? 0 : Math.ceil(this.#lateMs + nowMs - this.#readMs);
   }

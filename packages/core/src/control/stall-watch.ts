@@ -3,9 +3,9 @@
  * reveal it: the sender's clock may be ahead. The member measures for how long it did not run.
  */
 
-/** Shorter gaps are the ordinary life of an event loop. */
+/** Shortest gap between beats that counts as a stall. Shorter gaps are normal for an event loop. */
 const STALL_MS = 250;
-/** What piled up during a stall takes many reads to come in; for so long all of it counts as late. */
+/** For this long after a stall all input counts as late, because the backlog takes many socket reads to drain. */
 const DRAIN_MS = 1_000;
 
 export class StallWatch {
@@ -17,7 +17,7 @@ export class StallWatch {
     this.#aliveMs = nowMs;
   }
 
-  /** The member runs. To be called at every input, at least every 100 ms or so. */
+  /** Records that the process is running. Call it on every input, and at least about every 100 ms. */
   beat(nowMs: number): void {
     const gapMs = nowMs - this.#aliveMs;
     this.#aliveMs = nowMs;
@@ -26,7 +26,7 @@ export class StallWatch {
     this.#lateUntilMs = nowMs + DRAIN_MS;
   }
 
-  /** By how much what comes in now may have been delayed here, in ms. */
+  /** How long input that arrives now may have waited because this member stalled, in ms. */
   lateMs(nowMs: number): number {
     return nowMs < this.#lateUntilMs ? this.#lateMs : 0;
   }

@@ -1,6 +1,6 @@
 /**
- * All timers of a member on one alarm of the environment. The alarm moves only to an earlier time; a needless wake-up
- * costs one look at the wheel.
+ * Multiplexes all timers of a member onto the host's single alarm. A pending alarm is only ever moved earlier, since a
+ * needless wake-up costs just one look at the timer wheel.
  */
 import { type Timer, TimerWheel } from "../base/timer-wheel.ts";
 import type { Alarm, Clock } from "../ports/clock.ts";
@@ -19,12 +19,12 @@ export class Timers {
     this.#wheel = new TimerWheel(clock.monoMs());
   }
 
-  /** By the clock that all due times refer to. */
+  /** The current monotonic time, which all due times refer to. */
   nowMs(): number {
     return this.#clock.monoMs();
   }
 
-  /** Sets a timer, or sets it anew, for an instant of `nowMs`. */
+  /** Schedules or reschedules `timer` for the monotonic time `dueMs`. */
   at(timer: Timer, dueMs: number): void {
     this.#wheel.schedule(timer, dueMs);
     if (!this.#firing && dueMs < this.#alarmMs) this.#wakeAt(dueMs);
@@ -38,7 +38,7 @@ export class Timers {
     this.#wheel.cancel(timer);
   }
 
-  /** The alarm has rung, or should have. */
+  /** Fires the due timers and sets the alarm for the next one. Called when the alarm rings or is overdue. */
   onAlarm(): void {
     this.#alarmMs = Infinity;
     this.#firing = true;

@@ -1,6 +1,6 @@
 /**
- * Entry point for requests of frontends and of members that forward them: checks limits, finds the replicas, and
- * starts an operation. Its only state is the number of operations in flight.
+ * Entry point for requests from frontends (RESP, HTTP) and from peers that forward them: checks limits, finds the key's
+ * replicas, and starts an operation for each request.
  */
 import { type Bytes, EMPTY_BYTES, copyBytes } from "../base/bytes.ts";
 import { OUTCOMES, type OutcomeCode } from "../base/outcome.ts";
@@ -67,7 +67,7 @@ export class Coordinator {
 
   get(request: GetRequest, handler: GetHandler, tag: number): void {
     const parts = this.#parts;
-    // Members look there all the time.
+    // Members read the system namespace all the time, so those reads do not count as gets.
     if (request.namespace !== SYSTEM_NAMESPACE) parts.counters.gets++;
     if (request.plain !== true && parts.placement.policyOf(request.namespace) === "strong") {
       this.#conditionals.begin(
@@ -114,7 +114,10 @@ export class Coordinator {
     return replicas > 0 && replicasNeeded(w, replicas) > replicasNeeded(QUORUM, replicas);
   }
 
-  /** A write that a peer forwarded: this member coordinates it itself, or refuses. Bytes are lent. */
+  /**
+   * Handles a write that a peer forwarded. This member coordinates or refuses it, and never forwards it again. The
+   * request's bytes are valid only during the call.
+   */
   onWrite(peer: MemberId, id: number, deadline: number, request: PutRequest): void {
     const timeoutMs = this.#checks.timeLeftMs(deadline);
     if (timeoutMs <= 0) {
@@ -126,7 +129,10 @@ export class Coordinator {
     this.#writes.begin(kept, new RemoteWriteHandler(this.#parts, peer, id), false);
   }
 
-  /** A coordinator that keeps no copy asks this replica to bring a write to others: see `MessageHandler.onKeep`. The key is lent. */
+  /**
+   * Handles KEEP: a coordinator that stores no copy of a write asks this replica to keep a hint for `target`, or to
+   * send the key to the other regions (see `MessageHandler.onKeep`). `key` is valid only during the call.
+   */
   onKeep(peer: MemberId, id: number, deadline: number, target: MemberId, key: Bytes): void {
     const { self, placement, hints, regions, timers } = this.#parts;
     const isHeld = isSoundRecordKey(key) && placement.holds(self, key);
@@ -146,7 +152,11 @@ export class Coordinator {
     crossing.onWriteEnd({ code: "OK", text: "", existed: false, coordinator: self, written: null });
   }
 
-  /** Another region has written this record; `claim`: for what its turn is; null: a client there waits for it. Bytes are lent. */
+  /**
+   * Handles a record that another region wrote, and passes it on to this region's replicas. `claim` is the class of
+   * background work that it is charged to, or null if a client is waiting for it. `key` and `record` are valid only
+   * during the call.
+   */
   onOwed(peer: MemberId, id: number, deadline: number, claim: Claim | null, key: Bytes, record: Bytes): void {
     new PassOnOperation(this.#parts, peer, id, deadline, claim, key, record).start();
   }
@@ -257,7 +267,8 @@ export class Coordinator {
       return;
     }
     const region = regionOf(topology, peer);
-    // A region is told nothing of namespaces that it does not have.
+    // Hide ledger entries of namespaces that the peer's region does not store: such data must not reach that region
+    // (ADR 37).
     const isShown = ({ row }: ConflictRow): boolean =>
       placement.isIn(region, decodeConflict(row)?.namespace ?? 0);
     const handler: ConflictPageHandler = {
@@ -291,14 +302,14 @@ export class Coordinator {
 const MAJORITY_DECIDES =
   "a majority of the replicas in one region decides writes of a strong namespace, so W cannot ask for more; nothing was written; leave W out";
 
-/** Pages of its conflict ledger that a member reads at a time. */
+/** Maximum number of conflict ledger pages that a member reads concurrently. */
 const CONFLICT_READERS_MAX = 64;
 
 const NOTHING_VERIFIED = { keys: 0, compared: 0, different: 0, differences: [], unasked: [] };
 
-/** Whether bytes from a client can be where a walk over storage keys goes on. */
+/** Whether `from`, which a client supplied, is a valid storage key position at which to resume a verify request. */
 function isPlace(from: Bytes, keyBytesMax: number): boolean {
-  // A page ends behind a key: one byte more than the longest.
+  // A page resumes just after its last key, so the position can be one byte longer than the longest storage key.
   const longest = recordKey(0, 0, EMPTY_BYTES).length + keyBytesMax + 1;
   return isRecordKey(from) && from.length <= longest && slotOfRecordKey(from) < SLOTS;
 }

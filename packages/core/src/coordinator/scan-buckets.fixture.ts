@@ -1,11 +1,14 @@
-/** Storage keys that share slot and hash, for tests of scans: such keys are rare, and have to be looked for. */
+/**
+ * Finds storage keys that collide in slot and hash (one scan bucket), for scan tests. Collisions are rare, so they take
+ * a brute-force search.
+ */
 import type { Bytes } from "../base/bytes.ts";
 import { latin1Encode } from "../base/utf8.ts";
 import { slotOf } from "../ring/slot.ts";
 import { recordKey } from "../storage/keyspace.ts";
 import { bucketOf } from "./scan/scan-cursor.ts";
 
-/** Keys in one slot, in few buckets: `perBucket` in each of `buckets` of them, in order. */
+/** Returns `perBucket` storage keys for each of `buckets` buckets, all in one slot, grouped by bucket. */
 export function crowdedKeys(buckets: number, perBucket: number, namespace = 1): Bytes[] {
   const byBucket = new Map<number, Bytes[]>();
   const wanted = new Set<number>();

@@ -31,7 +31,7 @@ export class CopyRemoval implements RecordHandler {
   }
 
   onCommitted(): void {
-    // The next start would find it gone, or deliver it once more.
+    // The removal need not be synced: if a crash loses it, the copy is just delivered once more.
     this.#ended();
   }
 }

@@ -1,8 +1,10 @@
-/** Finds the oldest of millions of times without looking at each of them: they are counted by second. */
+/**
+ * Tracks the oldest of millions of hint timestamps without visiting each, by counting them in buckets of one second.
+ */
 
 interface Second {
   count: number;
-  /** The earliest that was ever added. */
+  /** The earliest timestamp ever added to this bucket, even if it was removed since. */
   earliestMs: number;
 }
 
@@ -19,14 +21,14 @@ export class HintAges {
     }
   }
 
-  /** One that was added. */
+  /** Removes a timestamp that was added before. */
   remove(ms: number): void {
     const key = Math.floor(ms / 1000);
     const second = this.#seconds.get(key);
     if (second !== undefined && --second.count === 0) this.#seconds.delete(key);
   }
 
-  /** In ms, as it was added; at most a second too early. Infinity when there is none. */
+  /** The oldest timestamp in ms, up to a second too early; Infinity if there is none. */
   get oldestMs(): number {
     let oldest = Infinity;
     for (const key of this.#seconds.keys()) if (key < oldest) oldest = key;

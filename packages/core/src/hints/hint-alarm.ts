@@ -1,4 +1,7 @@
-/** Reports writes that fallbacks hold, hints that are old or had no room, and targets that have received everything. */
+/**
+ * Logs events for operators: a write is held by fallbacks, hints are too old or hit their limits, or a target has
+ * received all its hints.
+ */
 import type { Timers } from "../control/timers.ts";
 import type { Limits } from "../config/limits.ts";
 import type { MemberId } from "../model/member.ts";
@@ -14,14 +17,14 @@ export interface AlarmParts {
   readonly events: Events;
 }
 
-/** An alarm that goes on is repeated after so long. */
+/** Interval at which a persisting alarm is repeated. */
 const AGAIN_MS = 60_000;
 
 export class HintAlarm {
   readonly #parts: AlarmParts;
   readonly #index: HintIndex;
   readonly #tally: HintTally;
-  /** What was told of each target, and when, by the timers' clock. */
+  /** When `hints-full` was last logged for each target, in monotonic ms. `#oldMs` does likewise for `hints-old`. */
   readonly #fullMs = new Map<MemberId, number>();
   readonly #oldMs = new Map<MemberId, number>();
   readonly #lacked = new Map<MemberId, number>();

@@ -1,7 +1,7 @@
 /**
  * Sends one hint to its target as a HINT message. The target merges it like any write, when its own background budget
- * allows. A record that a client waits for may go to several replicas of a region at once; the first firm answer ends the
- * delivery.
+ * allows. A record that a client waits for may go to several replicas of a region at once; the first *firm* reply,
+ * which confirms a durable majority there, ends the delivery.
  */
 import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
@@ -18,19 +18,20 @@ import type { Hint } from "./hint-index.ts";
 export interface DeliveryParts extends OperationParts {
   readonly peers: Peers;
   readonly budget: Budget;
-  /** Where the records are that references and copies name, and who replaces them when they are corrupt. */
+  /** For each kind of hint, the store that holds its record, and the repairer to call if that record is corrupt. */
   readonly sources: Readonly<Record<Hint["kind"], Pick<MergeParts, "store" | "repairer">>>;
 }
 
 export interface DeliveryHandler {
   /**
-   * `OK`: the target holds durably what the hint was for when it left, at `revision`; or there is nothing to send. Of a region
-   * a majority holds it (`isFirm`), or it is not known how many do.
+   * Called when a delivery has ended. `OK` means that the target durably holds the hint's record as of `revision`, or
+   * that there was nothing to send. For a region, `isFirm` means that a majority of its replicas holds the record;
+   * otherwise their number is unknown.
    */
   onDelivered(hint: Hint, revision: number, receiver: MemberId, code: OutcomeCode, isFirm: boolean): void;
 }
 
-/** Longer than any disk takes; what does not end by then is sent again later. */
+/** Timeout of a delivery, longer than any disk should take. A hint that times out is sent again later. */
 const DELIVERY_MS = 10_000;
 
 export class HintDelivery extends Operation<DeliveryParts> implements RecordHandler {
@@ -38,14 +39,14 @@ export class HintDelivery extends Operation<DeliveryParts> implements RecordHand
   readonly #revision: number;
   readonly #handler: DeliveryHandler;
   readonly #claim: Claim | null;
-  /** Those that have not answered yet. */
+  /** The receivers that have not replied yet. */
   #receivers: readonly MemberId[];
-  /** A receiver that holds the record, although no majority of its region does; 0: none has said so. */
+  /** A receiver that has confirmed the record, possibly without a majority of its region; 0 if none has. */
   #holder: MemberId = 0;
 
   /**
-   * `receivers`: the target, or at least one replica in the target's region. `claim`: what let it begin; null: a client waits
-   * for it.
+   * `receivers` is the target member, or at least one replica in the target region. `claim` is the class of background
+   * budget that admitted the delivery; null if a client waits for it.
    */
   constructor(
     parts: DeliveryParts,
@@ -62,7 +63,7 @@ export class HintDelivery extends Operation<DeliveryParts> implements RecordHand
     this.#handler = handler;
   }
 
-  /** Whether it is background work, which no client waited for when it began. */
+  /** True if the delivery began as background work, with no client waiting for it. */
   get isBackground(): boolean {
     return this.#claim !== null;
   }
@@ -72,11 +73,12 @@ export class HintDelivery extends Operation<DeliveryParts> implements RecordHand
     this.parts.timers.after(this, DELIVERY_MS);
     const { kind, key, storageKey } = this.#hint;
     const from = kind === "record" ? key : storageKey;
-    // What was dropped here and is not yet in the ledger for good must not leave before it is.
+    // Wait until versions dropped from the record are durable in the conflict ledger. The record must not be sent
+    // before that.
     this.parts.sources[kind].store.withEntry(from, true, this, 0, true);
   }
 
-  /** Ignores further answers. The handler hears nothing. */
+  /** Cancels the delivery: further replies are ignored, and the handler is not called. */
   abandon(): void {
     this.retire();
   }
@@ -87,7 +89,8 @@ export class HintDelivery extends Operation<DeliveryParts> implements RecordHand
       this.parts.sources[this.#hint.kind].repairer.repair(entry, null);
       this.#endAll("CORRUPT");
     } else if (entry.latest === null) {
-      // This member has handed the key over: nothing says that others have it.
+      // This member has handed the key over, so there is nothing to send. End with `OK`, but not firm: nothing proves
+      // that the target has the record.
       this.#endAll("OK");
     } else for (const receiver of this.#receivers) this.#send(receiver, entry.latest);
   }

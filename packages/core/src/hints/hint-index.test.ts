@@ -25,10 +25,10 @@ test("the oldest is known, whatever has gone", () => {
   const index = new HintIndex();
   const target = index.targetOf(2);
   expect(target.oldestMs).toBe(Infinity);
-  // Rows that are read at the start come in any order.
+  // Hints loaded from disk at startup come in any order of age.
   const sinceMs = [5_000, 1_500, 1_700, 90_000, 3_000];
   for (const since of sinceMs) index.note(keyOf(String(since)), 10, since);
-  // Another write of a key does not make it younger.
+  // Another write of the same key does not reset its hint's age.
   index.note(keyOf("1500"), 10, 99_000);
   const found = sinceMs
     .toSorted((a, b) => a - b)
@@ -37,7 +37,7 @@ test("the oldest is known, whatever has gone", () => {
       index.forget(keyOf(String(since)));
       return oldestMs;
     });
-  // 1,700 is of the same second as 1,500.
+  // 1,500 appears twice, because 1,700 falls in the same one-second bucket.
   expect(found).toEqual([1_500, 1_500, 3_000, 5_000, 90_000]);
   expect(target.oldestMs).toBe(Infinity);
 });

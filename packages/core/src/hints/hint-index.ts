@@ -13,17 +13,20 @@ export class Hint implements ByteKeyed, LruNode<Hint> {
   readonly hash: number;
   readonly kind: HintKind;
   readonly target: MemberId;
-  /** Of the record: a view. */
+  /** Storage key of the hinted record: a view into `key`. */
   readonly storageKey: Bytes;
-  /** When the first write came that it is for, ms since 1970. */
+  /** Time of the first write that this hint covers, in ms since 1970. */
   readonly sinceMs: number;
-  /** On disk, its key included. */
+  /** Size of the hint on disk, including its key. */
   bytes: number;
-  /** Grows with every write that it is for. */
+  /** Incremented by every write that this hint covers, so that a delivery can tell whether it sent the latest. */
   revision = 0;
   /** See `HintKeeper.actorOf`. */
   actorStart = 0;
-  /** It is out of the index, though it may be on its way still. Its key may have another one. */
+  /**
+   * True once the hint is removed from the index. A delivery may still be in flight, and a new `Hint` may exist for the
+   * same key.
+   */
   isForgotten = false;
 
   constructor(key: Bytes, { kind, target, storageKey }: HintPlace, bytes: number, sinceMs: number) {
@@ -40,11 +43,11 @@ export class Hint implements ByteKeyed, LruNode<Hint> {
 /** The hints for one member, or for one region. */
 export class TargetHints {
   readonly target: MemberId;
-  /** Those that are not on their way; the oldest goes next. */
+  /** Hints waiting to be sent, oldest first. Hints in flight are not in the queue. */
   readonly queue = new LruList<Hint>();
   /**
-   * Those that nothing takes that can be reached, and those whose records are refused. They are not in the queue, and hold up no
-   * others. The next write of the same key brings them back.
+   * Hints set aside because no reachable replica can take them, or because their record was refused. They stay out of
+   * the queue so that they block no other hints. The next write of the key, or `refloat`, queues them again.
    */
   readonly stranded = new Set<Hint>();
   readonly counts: Record<HintKind, number> = { reference: 0, region: 0, record: 0 };
@@ -59,7 +62,7 @@ export class TargetHints {
     return this.counts.reference + this.counts.region + this.counts.record;
   }
 
-  /** When the first write came that one of them is for, ms since 1970; Infinity when there is none. */
+  /** The oldest `sinceMs` among these hints, in ms since 1970; Infinity if there are none. */
   get oldestMs(): number {
     return this.#ages.oldestMs;
   }
@@ -75,12 +78,12 @@ export class TargetHints {
     this.#ages.remove(sinceMs);
   }
 
-  /** Those that can be delivered, or are on their way. */
+  /** Number of hints that are queued or in flight, as opposed to stranded. */
   get deliverable(): number {
     return this.size - this.stranded.size;
   }
 
-  /** Something may take them now. */
+  /** Moves all stranded hints back into the queue, because a receiver may take them now. */
   refloat(): void {
     for (const hint of this.stranded) this.queue.touch(hint);
     this.stranded.clear();
@@ -101,7 +104,7 @@ export class HintIndex {
     return target;
   }
 
-  /** Of all targets. */
+  /** Number of hints for all targets together. */
   get size(): number {
     return this.#hints.size;
   }
@@ -118,7 +121,7 @@ export class HintIndex {
     return this.#hints.get(key, keyHash(key));
   }
 
-  /** Notes a hint, or that it has changed; null for a key that is none. */
+  /** Adds a hint, or updates the size and revision of an existing one. Returns null if `key` is not a hint key. */
   note(key: Bytes, bytes: number, sinceMs: number): Hint | null {
     const place = placeOfHintKey(key);
     if (place === null) return null;
@@ -147,7 +150,7 @@ export class HintIndex {
     this.#bytes -= hint.bytes;
   }
 
-  /** All for one member. */
+  /** Returns all hints for one target, by scanning the whole index. */
   of(member: MemberId): Hint[] {
     return [...this.#hints].filter(({ target }) => target === member);
   }

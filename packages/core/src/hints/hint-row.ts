@@ -7,14 +7,14 @@ import { contextMaxClock } from "../version/causal-context.ts";
 import { msOfHlc } from "../version/hlc.ts";
 import { contextOf, isRecord, versionsOf } from "../version/record.ts";
 
-/** An instant (HLC) u64. */
+/** Encodes the row of a reference hint: its creation time by the hybrid logical clock (HLC), as a u64. */
 export function referenceRow(instant: number): Bytes {
   const writer = new ByteWriter(8);
   writer.u64(instant);
   return writer.copy();
 }
 
-/** When the write came that the hint is for, ms since 1970; 0 where the row does not make sense. */
+/** Time of the write that a stored hint is for, in ms since 1970; 0 if the row is malformed. */
 export function sinceOfRow(kind: HintKind, row: Bytes): number {
   if (kind === "record") return isRecord(row) ? sinceOfRecord(row) : 0;
   const reader = new ByteReader(row, 0, row.length);
@@ -22,7 +22,7 @@ export function sinceOfRow(kind: HintKind, row: Bytes): number {
   return reader.complete ? msOfHlc(instant) : 0;
 }
 
-/** The oldest write that a copy shows. */
+/** Time of the oldest version in a hinted copy, in ms since 1970. */
 export function sinceOfRecord(record: Bytes): number {
   const clocks = versionsOf(record).map(({ dot }) => dot.clock);
   return msOfHlc(clocks.length > 0 ? Math.min(...clocks) : contextMaxClock(contextOf(record)));

@@ -74,7 +74,7 @@ class Bench {
     this.sender = new HintSender(parts, this.hints, route, (hint) => this.index.forget(hint.key));
   }
 
-  /** The key of the hint. */
+  /** Stores a record called `name` and a hint for it. Returns the hint's key. */
   write(name: string): Bytes {
     const storageKey = recordKey(7, 1, latin1Encode(name));
     const record = encodeSingle(
@@ -102,7 +102,10 @@ class Bench {
     this.#storage.pump();
   }
 
-  /** The keys of what is sent within a second. The target refuses the first of these names, and takes all others. */
+  /**
+   * Runs for one second, and returns the names of the keys sent. The target refuses the key `refused` with `code`, and
+   * accepts all others.
+   */
   deliver(refused: string, code: OutcomeCode): string[] {
     const sent: string[] = [];
     for (let i = 0; i < 100; i++) {
@@ -113,7 +116,7 @@ class Bench {
         const end = reader.u32() + reader.at;
         reader.u8();
         const id = reader.u32();
-        // The deadline, the flags and the target.
+        // Skip the deadline, the flags and the target.
         reader.bytes(13);
         const name = latin1Decode(keyOfRecordKey(reader.bytes(reader.u16())));
         reader.bytes(end - reader.at);
@@ -131,7 +134,7 @@ test("a hint that was forgotten while it was on its way does not come back", () 
   bench.isLinked = false;
   const key = bench.write("key");
   bench.pass(10);
-  // Its record is being read. Meanwhile the hint goes, such as to another replica.
+  // Remove the hint while its record is being read, as when it is moved to another replica.
   bench.index.forget(key);
   bench.pump();
   expect([bench.refused, bench.hints.queue.oldest]).toEqual([[TARGET], null]);
@@ -145,7 +148,7 @@ test.each(["CLOCK", "INVALID"] as const)("a record that is refused with %s holds
     expect(bench.deliver("bad", code)).toEqual(i === 0 ? ["bad", "good 0"] : [`good ${i}`]);
   }
   expect([bench.hints.size, bench.refused]).toEqual([1, []]);
-  // Later, and with the next write of its key, it is tried again.
+  // The refused hint is retried after a minute, and again on the next write of its key.
   bench.pass(60_000);
   bench.sender.look();
   expect(bench.deliver("bad", code)).toEqual(["bad"]);

@@ -1,8 +1,10 @@
 /**
- * Delivers the hints for one member or region. Credit window, as in TCP slow start: each acknowledgement allows one more hint in
- * flight, each failure halves the window and backs off with jitter. Each delivery waits for the background budget.
+ * Delivers the hints for one member or region. Uses a credit window, as in TCP slow start: each acknowledgement allows
+ * one more hint in flight, and each failure halves the window and backs off with jitter. Each delivery waits for the
+ * background budget.
  *
- * A record that is refused for what is in it says nothing about the target. It is set aside, and tried again later.
+ * A record that is refused for its content says nothing about the target's health. Its hint is set aside (*stranded*)
+ * and retried later.
  */
 import { Timer } from "../base/timer-wheel.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
@@ -18,37 +20,39 @@ export interface HintSenderParts extends DeliveryParts {
   readonly random: Random;
 }
 
-/** How hints reach their target. */
+/** The parts of delivery that differ between a target member and a target region. */
 export interface HintRoute {
-  /** For what was written before the target came back. Later writes count as hints. */
+  /** The budget class for hints written before the target came back. Later writes use the class `hints`. */
   readonly backlogClaim: Claim;
-  /** So many are on their way at a time, at most. */
+  /** Maximum number of deliveries in flight. */
   readonly inFlightMax: number;
-  /** What comes while there is room goes out after so long, ms; 0: after the first pause between two attempts. */
+  /**
+   * Delay in ms before a new hint is sent, if the credit window has room. With 0, the retry backoff is used instead.
+   */
   readonly pauseMs: number;
-  /** Whether a replica there can be reached. */
+  /** Whether the target, or any member of a target region, can be sent hints now. */
   isOpen(): boolean;
-  /** Whether the target is to get it still. */
+  /** Whether the target still needs this hint. */
   isNeeded(hint: Hint): boolean;
   /** The reachable replicas that can take this hint, best first. */
   receiversOf(hint: Hint): readonly MemberId[];
-  /** The receiver has what the hint was for at this revision; `isFirm` as for `DeliveryHandler`. */
+  /** Called when the target has the hint's record as of `revision`. For `isFirm` see `DeliveryHandler`. */
   onArrived(hint: Hint, revision: number, isFirm: boolean): void;
-  /** The receiver did not take what it was brought. */
+  /** Called when a delivery to `receiver` failed for a reason other than the record's content. */
   onRefused(receiver: MemberId): void;
 }
 
-/** So many in a row, and its target does not take what it is brought. */
+/** After this many failed deliveries in a row, the target no longer counts as catching up. */
 const FAILURES_MAX = 3;
-/** What is wrong is the record, such as a clock that is far ahead: others may arrive. */
+/** Refusals caused by the record itself, such as a clock far ahead. Other hints may still get through. */
 const REFUSALS: ReadonlySet<OutcomeCode> = new Set<OutcomeCode>(["INVALID", "CLOCK"]);
-/** What was set aside is tried again after so long. */
+/** Interval at which stranded hints are retried. */
 const AGAIN_MS = 60_000;
-/** Of hints that nothing takes so many are passed over in one turn. */
+/** Maximum number of hints without a reachable receiver that one budget grant sets aside before yielding. */
 const STRANDED_MAX = 100;
 /**
- * A record that a client waits for goes to two replicas. To ask the second only when the first is late would cost another round
- * trip between regions.
+ * A record that a client waits for goes to two replicas at once. Asking the second only when the first is late would
+ * cost another round trip between regions.
  */
 const URGENT_RECEIVERS = 2;
 
@@ -59,21 +63,21 @@ export class HintSender extends Timer implements DeliveryHandler, BudgetWaiter {
   readonly #delivered: (hint: Hint) => void;
   #credits = 1;
   readonly #underWay = new Map<Hint, HintDelivery>();
-  /** Turns that are waited for. */
+  /** Number of budget requests that have not been granted yet. */
   #asked = 0;
-  /** Writes since the target came back for which no turn has been asked. */
+  /** Number of writes since the target came back for which no budget has been requested yet. */
   #recent = 0;
   #retryMs: number;
-  /** A failure waits for the timer. */
+  /** True while sending is paused until the backoff timer fires. */
   #isResting = false;
   #isSending = false;
   #lastCode: OutcomeCode | "" = "";
-  /** In a row, since the target came back. */
+  /** Number of failed deliveries in a row since the target came back. */
   #failures = 0;
-  /** When there was last nothing to try again, or it was. */
+  /** When stranded hints were last retried, or last found to be none. */
   #triedMs = 0;
 
-  /** `delivered`: the target holds it durably, so it may go. */
+  /** `delivered` is called when the target durably holds a hint's record, so that the hint can be removed. */
   constructor(parts: HintSenderParts, hints: TargetHints, route: HintRoute, delivered: (hint: Hint) => void) {
     super();
     this.#parts = parts;
@@ -83,17 +87,19 @@ export class HintSender extends Timer implements DeliveryHandler, BudgetWaiter {
     this.#retryMs = parts.limits.hintRetryMsMin;
   }
 
-  /** How the last delivery ended; empty before there was one. */
+  /** Outcome of the last delivery; empty before the first. */
   get lastCode(): OutcomeCode | "" {
     return this.#lastCode;
   }
 
-  /** There is more than can be under way at a time, and nothing says that it does not arrive. */
+  /** True if more hints remain than fit in flight at once, and deliveries are not failing repeatedly. */
   get isCatchingUp(): boolean {
     return this.#hints.deliverable > this.#route.inFlightMax && this.#failures < FAILURES_MAX;
   }
 
-  /** There are hints to deliver, once they are stored; `isMore`: one more than before. */
+  /**
+   * Schedules delivery after a delay, by which new hints are stored. `isMore` is true if a new write adds a delivery.
+   */
   wake(isMore: boolean): void {
     const { pauseMs } = this.#route;
     if (isMore) this.#recent++;
@@ -101,7 +107,10 @@ export class HintSender extends Timer implements DeliveryHandler, BudgetWaiter {
     else if (this.#underWay.size + this.#asked === 0 && this.#hints.deliverable > 0) this.#rest();
   }
 
-  /** The target is back, or a replica there: begin soon, after a random delay. */
+  /**
+   * Called when the target, or a member of a target region, is back. Resets the backoff and resumes after a short
+   * random delay.
+   */
   hurry(): void {
     this.#hints.refloat();
     this.#recent = 0;
@@ -111,7 +120,7 @@ export class HintSender extends Timer implements DeliveryHandler, BudgetWaiter {
     if (this.#hints.size > 0) this.#rest();
   }
 
-  /** Called now and then. */
+  /** Retries stranded hints every `AGAIN_MS`. Must be called periodically. */
   look(): void {
     const { stranded } = this.#hints;
     const nowMs = this.#parts.timers.nowMs();
@@ -127,8 +136,8 @@ export class HintSender extends Timer implements DeliveryHandler, BudgetWaiter {
   }
 
   /**
-   * A client waits for this hint, so it takes no turn of the background's. It replaces a background delivery that is under way,
-   * which depends on one replica and on that replica's budget.
+   * Sends a hint that a client waits for at once, bypassing the background budget. Replaces a background delivery in
+   * flight, which depends on a single replica and on that replica's budget.
    */
   deliverNow(hint: Hint): void {
     if (hint.isForgotten || this.#hints.stranded.has(hint) || !this.#route.isOpen()) return;
@@ -188,7 +197,7 @@ export class HintSender extends Timer implements DeliveryHandler, BudgetWaiter {
 
   onGranted(claim: Claim): void {
     this.#asked--;
-    // A delivery failed meanwhile; the next one begins anew.
+    // A delivery failed while this grant was pending. Skip it: budget is requested again after the backoff.
     if (this.#isResting) return;
     const { queue, stranded } = this.#hints;
     for (let i = 0; i < STRANDED_MAX; i++) {
@@ -201,10 +210,10 @@ export class HintSender extends Timer implements DeliveryHandler, BudgetWaiter {
     if (!this.scheduled) this.#parts.timers.after(this, 1);
   }
 
-  /** False: nothing takes it. */
+  /** Starts the delivery of a hint. Returns false if no reachable replica can take it. */
   #deliver(hint: Hint, claim: Claim | null): boolean {
     if (!this.#route.isNeeded(hint)) {
-      // What does not belong there any more is not missing there.
+      // The target no longer needs this record, so treat the hint as delivered.
       this.onDelivered(hint, hint.revision, 0, "OK", true);
       return true;
     }
@@ -221,7 +230,10 @@ export class HintSender extends Timer implements DeliveryHandler, BudgetWaiter {
     return busy < this.#credits && busy < this.#hints.deliverable;
   }
 
-  /** What else fails meanwhile was sent before. */
+  /**
+   * Starts the backoff timer. Failures during a backoff do not extend it, because those deliveries were sent before it
+   * began.
+   */
   #rest(): void {
     if (this.#isResting) return;
     this.#isResting = true;

@@ -1,28 +1,31 @@
-/** Counters of hints per target since the start. */
+/** Counters of hints for each target, since this process started. */
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { MemberId } from "../model/member.ts";
 import type { HintIndex } from "./hint-index.ts";
 
-/** The hints for one member, and what has come of them since the start. */
+/** Status of the hints for one member. The counters run since this process started. */
 export interface TargetStatus {
   readonly target: MemberId;
-  /** Keys of which it may lack what this member holds as a replica, and records kept here in its place. */
+  /**
+   * Number of reference hints: keys replicated here that the target may lack. `copies` counts whole records kept on its
+   * behalf.
+   */
   readonly references: number;
   readonly copies: number;
   readonly bytes: number;
-  /** Age of the oldest, in ms; 0 when there is none. Up to ten seconds too old when the oldest has just gone. */
+  /** Age of the oldest hint, in ms; 0 if there is none. May be up to a second too high (see `HintAges`). */
   readonly oldestMs: number;
   readonly noted: number;
   readonly delivered: number;
-  /** References that found no room: exchanges will find what they were for. */
+  /** Number of references dropped at the hint limits. Anti-entropy repairs their keys later. */
   readonly dropped: number;
-  /** Copies that found no room: they were not acknowledged. */
+  /** Number of copies refused at the hint limits. This member did not acknowledge those writes. */
   readonly refused: number;
-  /** How the last delivery ended; empty before there was one. */
+  /** Outcome of the last delivery; empty before the first. */
   readonly lastCode: OutcomeCode | "";
 }
 
-/** All hints of a member together. */
+/** Totals of this member's hints over all targets. */
 export type HintTotals = Omit<TargetStatus, "target" | "lastCode">;
 
 export function hintTotals(targets: readonly TargetStatus[]): HintTotals {
@@ -54,7 +57,7 @@ export class HintTally {
     return counts;
   }
 
-  /** In order of member. */
+  /** The status of each target, sorted by member id. */
   status(index: HintIndex, nowMs: number, codeOf: (target: MemberId) => OutcomeCode | ""): TargetStatus[] {
     const all = [...index.targets].map((hints) => ({
       target: hints.target,

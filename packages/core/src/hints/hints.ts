@@ -40,7 +40,10 @@ import { HintTally, type TargetStatus } from "./hint-tally.ts";
 export interface HintsParts extends Omit<HintSenderParts, "sources">, ReaddressParts {
   readonly storage: Storage;
   readonly events: Events;
-  /** What this member holds may be older than what others have forgotten: nothing of it is delivered. */
+  /**
+   * True while this member recovers. No hints are delivered then, because they could bring back deleted data that other
+   * members have forgotten.
+   */
   readonly isRecovering: () => boolean;
 }
 
@@ -55,11 +58,14 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
   readonly #hintSenders = new Map<MemberId, HintSender>();
   readonly #tally = new HintTally();
   readonly #alarm: HintAlarm;
-  /** What was on disk at the start has been read. */
+  /** True once the hints on disk have been loaded into the index. */
   #isRead = false;
-  /** Some should have gone to other replicas, such as when the disk was full. */
+  /** True if moving a hint to a key's new replicas failed, for example on a full disk, and must be retried. */
   #mustMove = false;
-  /** By slot: the clock when it last came to keep a copy of a record, or stopped to; 0: not since the start. */
+  /**
+   * For each slot, the hybrid clock when a hinted copy was last written or removed; 0 if not since this process
+   * started.
+   */
   readonly #copiesChanged = new Float64Array(SLOTS);
 
   constructor(parts: HintsParts) {
@@ -78,14 +84,14 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
     this.#alarm = new HintAlarm(parts, this.#index, this.#tally);
   }
 
-  /** Reads what is on disk, and then begins to deliver. Where none may be kept, none is looked for. */
+  /** Loads the hints on disk, then begins to deliver them. Skips loading if hints are disabled (`hintsMax` is 0). */
   start(): void {
     this.#parts.timers.after(this, LOOK_EVERY_MS);
     if (this.#parts.limits.hintsMax === 0) this.#isRead = true;
     else new RowScan(this.#parts.storage, [hintSpace("record"), hintSpace("reference")], this).start();
   }
 
-  /** Hints whose target is no replica any more go to those that are. */
+  /** Moves hints whose target is no longer a replica of their key to the key's current replicas. */
   readdress(): void {
     const { limits, isRecovering } = this.#parts;
     if (limits.hintsMax === 0 || this.#index.size === 0 || isRecovering()) return;
@@ -99,7 +105,7 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
     new RowScan(this.#parts.storage, [hintSpace("record"), hintSpace("reference")], handler).start();
   }
 
-  /** Whether it knows of all that it keeps. */
+  /** True once the hints on disk are loaded, so that the index is complete. */
   get isKnown(): boolean {
     return this.#isRead;
   }
@@ -108,14 +114,17 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
     return this.#isRead && this.#index.size === 0;
   }
 
-  /** Whether it keeps a copy of a record in place of any replica. */
+  /** Whether this member keeps a hinted copy of the record for any replica. */
   keepsCopy(storageKey: Bytes): boolean {
     for (const { target, counts } of this.#index.targets)
       if (counts.record > 0 && this.#index.get(hintKey("record", target, storageKey)) !== null) return true;
     return false;
   }
 
-  /** Whether it has kept a copy at or after this clock, since this member started, or may have: of a record of the same slot. */
+  /**
+   * Whether a hinted copy of this record may have been written or removed at or after `clock`, during this process.
+   * Tracked per slot, so other keys can cause a false positive.
+   */
   mayHaveKeptSince(storageKey: Bytes, clock: number): boolean {
     return (this.#copiesChanged[slotOfRecordKey(storageKey)] ?? 0) >= clock;
   }
@@ -131,7 +140,10 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
       .filter(({ kind }) => kind === "record");
   }
 
-  /** Removes copies of records that others may have forgotten. `ended`: they are gone. */
+  /**
+   * Removes all hinted copies for which `isKept` is false, because other members may have forgotten those records.
+   * Calls `ended` when done.
+   */
   removeCopies(isKept: (storageKey: Bytes) => boolean, ended: () => void): void {
     const copies = this.#copyHints().filter((copy) => !isKept(storageKeyOf(copy)));
     const next = (): void => {
@@ -146,7 +158,7 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
     this.#hintSenders.get(peer)?.hurry();
   }
 
-  /** It has missed much, and is being brought it. */
+  /** Whether `target` has a large backlog of hints that is being delivered. */
   isCatchingUp(target: MemberId): boolean {
     return this.#hintSenders.get(target)?.isCatchingUp ?? false;
   }
@@ -196,7 +208,7 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
     return this.#tally.status(this.#index, nowMs, (target) => this.#hintSenders.get(target)?.lastCode ?? "");
   }
 
-  /** A copy is appended, or removed. */
+  /** Updates the index when a hinted copy is appended or, if `record` is null, removed. */
   onAppending(key: Bytes, record: Bytes | null): void {
     const place = placeOfHintKey(key);
     if (place !== null) this.#copiesChanged[slotOfRecordKey(place.storageKey)] = this.#parts.clock.reading();
@@ -205,11 +217,11 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
   }
 
   onAppended(): void {
-    // What is appended was counted before.
+    // The index was already updated in `onAppending`.
   }
 
   onCorrupt(): void {
-    // Its reader notices that and drops it.
+    // No action needed: the reader of a corrupt copy notices the corruption and drops it.
   }
 
   onStored(_tag: number, error: StorageError | null): void {
@@ -222,7 +234,7 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
 
   onRow(key: Bytes, row: Bytes): void {
     const place = placeOfHintKey(key);
-    // What was appended since the start is known better.
+    // Skip hints already in the index: they were written since startup, and are newer than this row.
     if (place === null || this.#index.get(key) !== null) return;
     const hint = this.#index.note(key, key.length + row.length, sinceOfRow(place.kind, row));
     if (hint === null || (place.kind === "record" && !isRecord(row)) || this.#parts.isRecovering()) return;
@@ -248,7 +260,10 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
     this.readdress();
   }
 
-  /** Whether the next hint for some member is of a key that has moved away from it. A write that began before may have left it. */
+  /**
+   * Whether the next hint for some target is for a key that the target no longer replicates. A write that began before
+   * the partition moved can leave such a hint.
+   */
   #isAnyAstray(): boolean {
     const { placement } = this.#parts;
     return [...this.#index.targets].some(({ target, queue: { oldest } }) => {
@@ -264,7 +279,10 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
     });
   }
 
-  /** For so many more of a kind, and so many bytes. */
+  /**
+   * Whether `count` more hints of `bytes` in total fit within the limits for this target and kind, and within the
+   * overall limits.
+   */
   #hasRoom(kind: HintKind, target: MemberId, count: number, bytes: number): boolean {
     const { limits } = this.#parts;
     const held = this.#index.targetOf(target);

@@ -1,7 +1,13 @@
-/** Where hints go when their target is no longer a replica of the partition: to its successor, or to all replicas. */
+/**
+ * Chooses new targets for a hint whose target is no longer a replica of the partition: its successor if known,
+ * otherwise all replicas.
+ */
 import type { MemberId } from "../model/member.ts";
 
-/** `before`: the replicas by which the hint was made, in order; empty when not known. */
+/**
+ * `before` lists the replicas when the hint was made, in order, or is empty if they are unknown. `now` lists the
+ * current replicas.
+ */
 export function readdress(
   target: MemberId,
   before: readonly MemberId[],

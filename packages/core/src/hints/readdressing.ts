@@ -14,11 +14,15 @@ export interface ReaddressParts {
   readonly storable: MergeParts["storable"];
   readonly clock: MergeParts["clock"];
   readonly limits: MergeParts["limits"];
-  /** This member's own records. */
+  /** The store of this member's own records, and its repairer. */
   readonly records: Pick<MergeParts, "store" | "repairer">;
 }
 
-/** `row` is what the hint holds. `ended`: whether others have it on disk, or it is not to be here. If not, it stays, and is to be moved later. */
+/**
+ * Moves a hint, whose stored value is `row`, to the key's current replicas. Calls `ended(true)` when the old hint can
+ * be removed, because it has been re-stored for them or its namespace has left this region, and `ended(false)` if it
+ * must be moved again later. Does not call `ended` if the hint needs no move.
+ */
 export function moveHint(
   parts: ReaddressParts,
   hints: HintKeeper,
@@ -32,7 +36,7 @@ export function moveHint(
     ended(true);
     return;
   }
-  // Its former replicas are not known any more. A removed namespace has none.
+  // The former replicas are unknown here, so the hint goes to all current ones. A removed namespace has no replicas.
   const targets = readdress(target, [], replicas);
   if (targets.length === 0 || targets.includes(target)) return;
   const key = copyBytes(storageKey);

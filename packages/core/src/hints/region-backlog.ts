@@ -1,10 +1,10 @@
 /**
- * What other regions are still to get. A write owes each of them one *reference* to its record, and the record is sent as it is
- * by then: a key that is written a thousand times while a region is cut off crosses once. One replica there takes it and passes
- * it on to the others.
+ * The backlog of writes to replicate to other regions (ADR 30). A write queues one *reference* to its record for each
+ * other region, and the record is read only when it is sent: a key written a thousand times while a region is cut off
+ * is sent once. One replica there receives it and passes it on to the others.
  *
- * References are on disk with the write. At the limit they are dropped, because exchanges between regions find the difference
- * later.
+ * References are stored on disk with the write. At the limit they are dropped, because anti-entropy between regions
+ * finds the difference later.
  */
 import { assert } from "../base/assert.ts";
 import { Timer } from "../base/timer-wheel.ts";
@@ -36,24 +36,27 @@ export interface RegionBacklogParts extends Omit<HintSenderParts, "sources"> {
   readonly placement: KeyPlacement;
   readonly storage: Storage;
   readonly events: Events;
-  /** This member's own records. */
+  /** The store of this member's own records, and its repairer. */
   readonly records: Pick<MergeParts, "store" | "repairer">;
-  /** What this member holds may be older than what others have forgotten. */
+  /**
+   * True while this member recovers. Its records are not sent then, because they could bring back deleted data that
+   * other members have forgotten.
+   */
   readonly isRecovering: () => boolean;
 }
 
-/** Plain data: what one region is still to get from this member. */
+/** Status of this member's backlog for one other region. */
 export interface RegionBacklogStatus {
   readonly name: string;
   readonly keys: number;
-  /** Of references, on disk. */
+  /** Size of the queued references on disk. */
   readonly bytes: number;
-  /** Age of the oldest, in ms; 0 when there is none. */
+  /** Age of the oldest reference, in ms; 0 if there is none. */
   readonly oldestMs: number;
   readonly delivered: number;
-  /** References that found no room: exchanges will find what they were for. */
+  /** Number of references dropped at the limit. Anti-entropy repairs their keys later. */
   readonly dropped: number;
-  /** How the last delivery ended; empty before there was one. */
+  /** Outcome of the last delivery; empty before the first. */
   readonly lastCode: string;
 }
 
@@ -62,20 +65,20 @@ interface Debt {
   readonly sender: HintSender;
   delivered: number;
   dropped: number;
-  /** Of these so many have been reported. */
+  /** The value of `dropped` at the last `#report`. */
   reported: number;
   isBehind: boolean;
 }
 
-/** A region is told to be behind after so long. */
+/** A region is reported as behind when its oldest reference reaches this age. */
 const BEHIND_MS = 30_000;
 const LOOK_EVERY_MS = 10_000;
-/** Writes of one turn go out together, after they are appended. */
+/** Delay before sending, so that the writes of one turn go out together, after they are appended. */
 const PAUSE_MS = 1;
-/** For so long other replicas are asked before one that has refused something. */
+/** For this long after a failed delivery to a replica, other replicas are preferred. */
 const REFUSED_MS = 10_000;
 
-/** Delivers what clients wait for, after it is appended. */
+/** Delivers the hints that clients wait for, after a delay of `PAUSE_MS` in which their records are appended. */
 class Urgent extends Timer {
   readonly #timers: Timers;
   readonly #deliver: (hint: Hint) => void;
@@ -103,14 +106,14 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
   readonly #parts: RegionBacklogParts;
   readonly #senderParts: HintSenderParts;
   readonly #index = new HintIndex();
-  /** Writes that wait until others have them, with what they wait for. */
+  /** For each hint, the writes that wait for its delivery, and the hint revision that each needs. */
   readonly #awaited = new Map<Hint, readonly { readonly crossing: Crossing; readonly revision: number }[]>();
   readonly #urgent: Urgent;
-  /** Members that have refused something, and when, by the timers' clock. */
+  /** When a delivery to each member last failed, in monotonic ms. */
   readonly #refusedMs = new Map<MemberId, number>();
   #debts: readonly Debt[] = [];
   #isStarted = false;
-  /** Of the topology that these regions are from. */
+  /** The topology epoch for which `#debts` was computed. */
   #epoch: Epoch = 0;
 
   constructor(parts: RegionBacklogParts) {
@@ -125,7 +128,10 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
     this.#senderParts = { ...parts, sources: { reference: records, region: records, record: records } };
   }
 
-  /** At the start, and whenever another topology is in force. Reads what is on disk, and then begins to deliver. */
+  /**
+   * Loads the references on disk, then begins to deliver them. Call at startup and after each topology change; it runs
+   * once, as soon as there is another region.
+   */
   start(): void {
     const debts = this.#owed();
     if (this.#isStarted || debts.length === 0) return;
@@ -147,19 +153,19 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
   owe(storageKey: Bytes, crossing: Crossing | null = null): void {
     const debts = this.#owed();
     const namespace = namespaceOfRecordKey(storageKey);
-    // Members learn of topologies without it.
+    // Skip the system namespace: members learn of topologies without the backlog.
     if (debts.length === 0 || namespace === SYSTEM_NAMESPACE) return;
     for (const debt of debts)
       if (this.#parts.placement.isIn(debt.region.id, namespace)) this.#oweTo(debt, storageKey, crossing);
   }
 
-  /** The region is not to get this any more: its key in the storage. */
+  /** Removes a reference from the index and from disk. `key` is the hint's key, not the record's. */
   drop(key: Bytes): void {
     this.#index.forget(key);
     this.#parts.storage.append(key, null, "os", this, 0);
   }
 
-  /** It has missed much, and is being brought it. */
+  /** Whether `region` has a large backlog that is being delivered. */
   isCatchingUp(region: RegionId): boolean {
     return this.#owed().find((debt) => debt.region.id === region)?.sender.isCatchingUp ?? false;
   }
@@ -188,7 +194,7 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
     }
   }
 
-  /** Once when a region falls behind, and once when it has caught up. */
+  /** Logs one event when a region falls behind, and one when it has caught up. */
   #report(debt: Debt): void {
     const { events, clock, limits } = this.#parts;
     const { name, id } = debt.region;
@@ -208,12 +214,12 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
   }
 
   onRow(key: Bytes, row: Bytes): void {
-    // What was appended since the start is known better.
+    // Skip references already in the index: they were written since startup, and are newer than this row.
     if (placeOfHintKey(key) === null || this.#index.get(key) !== null) return;
     this.#index.note(key, key.length + row.length, sinceOfRow("region", row));
   }
 
-  /** What could not be read is found by exchanges. */
+  /** Begins delivery even if some references could not be read: anti-entropy repairs their keys. */
   onRowsRead(): void {
     for (const { sender } of this.#owed()) sender.wake(false);
   }
@@ -239,11 +245,11 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
       storage.append(key, row, "os", this, 0);
     }
     if (crossing !== null) this.#follow(region, crossing, this.#index.get(key));
-    // What is on its way goes once more.
+    // A hint in flight must be sent again with this write, so it counts as a new delivery.
     sender.wake(known === null || sender.isUnderWay(known));
   }
 
-  /** `hint` null: there was no room. */
+  /** Makes `crossing` wait for the delivery of `hint`. `hint` is null if the reference was dropped at the limit. */
   #follow({ name }: Region, crossing: Crossing, hint: Hint | null): void {
     crossing.onOwed(name);
     if (hint === null) {
@@ -268,7 +274,7 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
     for (const each of awaited) if (each.revision <= revision) each.crossing.onCrossed(name, isFirm);
   }
 
-  /** Regions but this one. */
+  /** The backlog state of each other region, updated first if the topology has changed. */
   #owed(): readonly Debt[] {
     const { topology } = this.#parts;
     if (this.#epoch === topology.epoch) return this.#debts;
@@ -279,12 +285,12 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
       const known = this.#debts.find((debt) => isSame(debt.region, region));
       return known ?? this.#newDebt(region);
     });
-    // Keys may have other replicas now.
+    // Retry soon, including stranded hints: their keys may have other replicas now.
     for (const { sender } of this.#debts) sender.hurry();
     return this.#debts;
   }
 
-  /** The region has gone, so no write waits for it. */
+  /** Drops the backlog of a region that has left the topology, and releases the writes that wait for it. */
   #release(region: Region): void {
     for (const hint of this.#index.of(region.id)) {
       this.#onArrived(region, hint, hint.revision, true);
@@ -333,7 +339,7 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
   }
 }
 
-/** A new region may have the number of one that has gone. */
+/** Compares names as well as ids, because a new region may reuse the id of a removed one. */
 function isSame(a: Region, b: Region): boolean {
   return a.id === b.id && a.name === b.name;
 }

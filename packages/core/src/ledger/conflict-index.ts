@@ -2,18 +2,18 @@
 import type { ConflictPlace } from "../storage/keyspace.ts";
 
 export interface IndexedConflict extends ConflictPlace {
-  /** A hash of the storage key of the record it is about. */
+  /** Hash of the storage key of the record in which the conflict occurred. */
   readonly keyHash: number;
-  /** Of key and row on disk. */
+  /** Size of the entry on disk, key and row together. */
   readonly bytes: number;
 }
 
-/** Room at the front is given back when it is at least so much. */
+/** Number of removed items at the front of the array below which it is not compacted. */
 const SLACK = 1024;
 
 export class ConflictIndex {
   #items: IndexedConflict[] = [];
-  /** Items before this one are gone. */
+  /** Index of the oldest live item. Earlier items have been removed. */
   #from = 0;
   #bytes = 0;
 
@@ -33,13 +33,13 @@ export class ConflictIndex {
     return this.size === 0 ? null : (this.#items.at(-1) ?? null);
   }
 
-  /** `item` is newer than all others. */
+  /** Appends `item`, which must be newer than all items in the index. */
   add(item: IndexedConflict): void {
     this.#items.push(item);
     this.#bytes += item.bytes;
   }
 
-  /** What was on disk before the member started; only what it has added itself may be there already. */
+  /** Adds the entries that were on disk at startup. `items` must not include entries that are in the index already. */
   addEarlier(items: readonly IndexedConflict[]): void {
     this.#items = [...items, ...this.#items.slice(this.#from)].toSorted(comparePlaces);
     this.#from = 0;
@@ -65,7 +65,8 @@ export class ConflictIndex {
   }
 
   /**
-   * The newest entries below a place (null: from the newest on), at most `count`; of one key only if a hash is given.
+   * Returns up to `count` entries older than `place`, newest first; a null `place` starts at the newest entry. A
+   * non-null `keyHash` selects the entries of one key.
    */
   below(place: ConflictPlace | null, keyHash: number | null, count: number): IndexedConflict[] {
     const found: IndexedConflict[] = [];
@@ -90,7 +91,7 @@ export class ConflictIndex {
   }
 }
 
-/** Oldest first. */
+/** Orders ledger positions, oldest first. */
 export function comparePlaces(a: ConflictPlace, b: ConflictPlace): number {
   return a.instant - b.instant || a.number - b.number;
 }

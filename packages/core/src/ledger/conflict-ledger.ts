@@ -30,17 +30,17 @@ import { versionCount } from "../version/record-layout.ts";
 import { ConflictIndex, type IndexedConflict } from "./conflict-index.ts";
 import { ConflictScan } from "./conflict-scan.ts";
 
-/** Numbers, ready for a status. */
+/** Ledger statistics for status reports. */
 export interface ConflictStatus {
-  /** False until what was there at the start has been counted. */
+  /** False until the entries that were on disk at startup have been loaded into the index. */
   readonly counted: boolean;
   readonly entries: number;
   readonly bytes: number;
-  /** Of the oldest entry, ms since 1970; 0 when there is none. */
+  /** Time of the oldest entry in ms since 1970; 0 if the ledger is empty. */
   readonly oldestMs: number;
-  /** Entries written since the start. */
+  /** Entries written since the member started. */
   readonly noted: number;
-  /** Entries that had to go before their time, since the start. */
+  /** Entries evicted for lack of room before their retention ended, since the member started. */
   readonly overflowed: number;
 }
 
@@ -54,10 +54,10 @@ export interface LedgerParts {
 }
 
 const LOOK_EVERY_MS = 60_000;
-/** So many entries go in one turn; more go in turns soon after. */
+/** Most entries removed in one turn. Trimming continues after `TRIM_AGAIN_MS`. */
 const TRIM_MAX = 1_000;
 const TRIM_AGAIN_MS = 10;
-/** The tag of a removal. That of an entry is its number. */
+/** Storage tag of an append that deletes an entry. An append that adds an entry is tagged with the entry's number. */
 const REMOVAL = -1;
 
 export class ConflictLedger extends Timer implements Reducer, StorageHandler {
@@ -65,7 +65,7 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
   readonly #index = new ConflictIndex();
   /** Rows whose append has not completed, by their number. */
   readonly #unstored = new Map<number, Bytes>();
-  /** Pages that are being read. */
+  /** Number of `ConflictPage` reads in progress. */
   readers = 0;
   #counted = false;
   #waiting: (() => void)[] = [];
@@ -78,16 +78,17 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
   constructor(parts: LedgerParts) {
     super();
     this.#parts = parts;
-    // Two lives of a member hardly ever give one instant the same number.
+    // Start numbering from the clock, so that entries from before and after a restart hardly ever share instant and
+    // number.
     this.#number = parts.clock.reading() % 0x1_0000_0000;
   }
 
-  /** Counts what is on disk, in the background. */
+  /** Loads the index of the entries on disk in the background, and starts periodic trimming. */
   start(): void {
     const { storage, timers } = this.#parts;
     timers.after(this, LOOK_EVERY_MS);
     new ConflictScan(storage, (items) => {
-      // What was added meanwhile may have been read as well.
+      // The scan may also have read entries that were added while it ran. Do not index those twice.
       const own = new Set(this.#index.below(null, null, Infinity).map(placeName));
       this.#index.addEarlier(items.filter((item) => !own.has(placeName(item))));
       this.#counted = true;
@@ -98,7 +99,7 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
     }).start();
   }
 
-  /** Calls back when it is known what is on disk: at once, except soon after the start. */
+  /** Calls `resume` once the index has been loaded from disk: immediately, except shortly after startup. */
   whenCounted(resume: () => void): void {
     if (this.#counted) resume();
     else this.#waiting.push(resume);
@@ -108,12 +109,18 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
     return this.#index;
   }
 
-  /** An entry that the storage may not show yet. Other replicas can acknowledge a write before this member has stored it. */
+  /**
+   * Returns the row of an entry whose append is still in flight, or null. Readers need it because other replicas can
+   * acknowledge a write before this member has stored it.
+   */
   unstoredRow({ number }: ConflictPlace): Bytes | null {
     return this.#unstored.get(number) ?? null;
   }
 
-  /** Under `lww` a record goes into the store with its winner alone, and its losers into the ledger. */
+  /**
+   * Under `lww`, logs the record's losing versions and returns the record with only its winner. Otherwise returns it
+   * unchanged.
+   */
   reduce(storageKey: Bytes, record: Bytes): Bytes {
     if (versionCount(record) < 2) return record;
     if (this.#parts.placement.policyOf(namespaceOfRecordKey(storageKey)) !== "lww") return record;
@@ -123,7 +130,10 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
     return keepWinner(record);
   }
 
-  /** Siblings that an overwrite replaces without their author having read them; to be called before it is stored. */
+  /**
+   * Logs siblings that an overwrite replaces although its client has not read them. Call it before the overwrite is
+   * stored.
+   */
   noteOverwritten(
     storageKey: Bytes,
     siblings: readonly Version[],
@@ -137,7 +147,7 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
     this.#enter(storageKey, "concurrent", version, by, "fsync");
   }
 
-  /** An entry that is not to be kept here any longer. */
+  /** Deletes an entry from the index and from disk. */
   remove(place: ConflictPlace): void {
     this.#index.remove(place);
     this.#parts.storage.append(conflictKey(place), null, "os", this, REMOVAL);
@@ -201,7 +211,10 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
     if (this.#counted) this.#trim();
   }
 
-  /** The oldest go, some at a time: those that are old enough, and as many more as there is no room for. */
+  /**
+   * Removes the oldest entries while they are past retention or the ledger is over its limits, up to `TRIM_MAX` in one
+   * call.
+   */
   #trim(): void {
     const { storage, clock, limits } = this.#parts;
     const keptFrom = clock.reading() - limits.conflictRetentionMs * HLC_TICKS;
@@ -223,7 +236,7 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
     this.#alarm();
   }
 
-  /** At most once a minute. */
+  /** Reports entries that were evicted early, at most once a minute. */
   #alarm(): void {
     const nowMs = this.#parts.timers.nowMs();
     if (this.#overflowed === this.#alarmed || nowMs < this.#alarmedMs + LOOK_EVERY_MS) return;

@@ -12,7 +12,7 @@ import type { IndexedConflict } from "./conflict-index.ts";
 import type { ConflictLedger } from "./conflict-ledger.ts";
 
 export interface ConflictPageHandler {
-  /** As in `MessageHandler.onConflictsPage`. Rows that cannot be read are left out. */
+  /** Receives the page; the arguments are as in `MessageHandler.onConflictsPage`. Unreadable rows are left out. */
   onConflictPage(rows: readonly ConflictRow[], through: ConflictCursor | null): void;
 }
 
@@ -35,7 +35,7 @@ export class ConflictPage implements StorageHandler {
   readonly #rows = new Map<number, Bytes>();
   #open = 0;
 
-  /** The query's key is kept. */
+  /** Keeps `query.key` without copying it, so the bytes must stay valid. */
   constructor(parts: ConflictPageParts, query: ConflictQuery, handler: ConflictPageHandler) {
     this.#parts = parts;
     this.#query = query;
@@ -96,7 +96,9 @@ export class ConflictPage implements StorageHandler {
   }
 }
 
-/** Where, among a member's own entries, those begin that are not below a place among all members'. */
+/**
+ * Converts a cluster-wide cursor (instant, member, number) to the position in this member's ledger below which to read.
+ */
 function ownPlace(below: ConflictCursor | null, self: MemberId): ConflictPlace | null {
   if (below === null) return null;
   const { instant, member, number } = below;

@@ -13,7 +13,10 @@ export class ConflictScan implements RowScanHandler {
   readonly #ended: (items: readonly IndexedConflict[]) => void;
   readonly #items: IndexedConflict[] = [];
 
-  /** `ended` gets what is on disk, the oldest first: corrupt rows too, so that they take up room until they go. */
+  /**
+   * `ended` receives the entries on disk, oldest first. Corrupt rows are included, so that they count towards the
+   * limits until trimmed.
+   */
   constructor(storage: Storage, ended: (items: readonly IndexedConflict[]) => void) {
     this.#storage = storage;
     this.#ended = ended;
@@ -36,7 +39,7 @@ export class ConflictScan implements RowScanHandler {
     });
   }
 
-  /** What cannot be read now is not counted; the member's records have nothing to do with it. */
+  /** Read errors are ignored: unreadable ledger rows just go uncounted, and do not affect the member's records. */
   onRowsRead(): void {
     this.#ended(this.#items);
   }

@@ -1,4 +1,4 @@
-/** Decides whether this member accepts another write: memory, disk space, links. */
+/** Decides whether this member accepts another write, given its pending appends, its free disk space and its clock. */
 import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { Limits } from "../config/limits.ts";
@@ -18,12 +18,16 @@ export interface AdmissionParts {
   readonly freeDiskBytes: () => number;
 }
 
-/** The last quarter of the reserve, but no more than this, stays free for the journal and for compactions of the engine. */
+/**
+ * The last quarter of the disk reserve, up to this many bytes, is kept free for the journal and the engine's
+ * compactions.
+ */
 const LAST_BYTES_MAX = 64 * 1024 * 1024;
 
 /**
- * The reserve of a disk exists for the writes that end the shortage: deletes, changes of the topology, and the repairs without
- * which a partition cannot move to another member. All other writes are refused once the disk is down to the reserve.
+ * Admission control for writes. The disk reserve exists for the writes that end a shortage of space: deletes, topology
+ * changes, and the repairs that a partition needs to move to another member. Other writes are refused once free space
+ * is down to the reserve.
  */
 export class Admission {
   readonly #parts: AdmissionParts;
@@ -40,14 +44,17 @@ export class Admission {
     return this.#parts.freeDiskBytes() <= this.#parts.limits.diskReserveBytes;
   }
 
-  /** See `Storable`. */
+  /** Returns `OK` if this member may store a row now, else the reason why not. `Storable` describes the arguments. */
   storable(key?: Bytes, record?: Bytes, sender = this.#parts.self): OutcomeCode {
     const isRefused =
       this.isDiskFull && !(key !== undefined && this.#hasReserve && this.#isRelief(key, record, sender));
     return isRefused ? "DISKFULL" : this.#load();
   }
 
-  /** A write for which this member mints. `isRelief`: it stores no client's value, so it may use the reserve. */
+  /**
+   * Returns `OK` if this member may create a new version now, else the reason why not. `isRelief` says that the write
+   * stores no client value, so it may use the disk reserve.
+   */
   writable(isRelief: boolean): OutcomeCode {
     if (this.#links.clockSuspended()) return "CLOCK";
     return this.isDiskFull && !(isRelief && this.#hasReserve) ? "DISKFULL" : this.#load();
@@ -62,8 +69,9 @@ export class Admission {
     if (record === undefined || !hasLive(record, 0)) return true;
     if (!isRecordKey(key)) return false;
     if (namespaceOfRecordKey(key) === SYSTEM_NAMESPACE) return true;
-    // A move goes on only when its guest has made each replica equal to itself, and disks do not fill up at the same write.
-    // A newcomer must not copy whole partitions into its own reserve, though.
+    // Repairs sent by a move's guest may use the reserve: the move advances only when every replica equals the guest,
+    // and replicas whose disks filled up at different writes differ. A newcomer must not copy whole partitions into its
+    // own reserve, though.
     const { self, topology } = this.#parts;
     const { guest } = preferenceListOf(topology, slotOfRecordKey(key));
     return guest?.member === sender && (sender !== self || guest.stage === "leaves");

@@ -1,6 +1,7 @@
 /**
- * Decides what an operator has to do when a cluster cannot get well by itself. `kvorum status` and `kvorum moves` print the advice
- * as commands, and the simulator's operator follows it (`sim/src/storms/operator.ts`). A new kind needs a case in both.
+ * Decides what an operator has to do when a cluster cannot heal by itself (ADR 54). `kvorum status` and `kvorum moves`
+ * print the advice as commands, and the simulator's operator follows it (`sim/src/storms/operator.ts`). A new kind of
+ * advice needs a case in both.
  */
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { MemberId, MemberInfo } from "../model/member.ts";
@@ -11,13 +12,19 @@ import { votersOf } from "../ring/placement.ts";
 import { fromAll, localMembers, regionNames } from "../ring/regions.ts";
 import { lostAmong } from "../topology/lost-replicas.ts";
 
-/** Plain data, ready for JSON. Members and regions are given by name, as commands take them. */
+/** A piece of advice, as plain data for JSON. Members and regions are given by name, as the commands expect them. */
 export type Advice =
-  /** These members do not answer. Start them. If they are lost for ever, replace or remove them one by one. */
+  /** The `members` do not answer. Start them, or if they are lost for good, replace or remove them one by one. */
   | { readonly kind: "remove-lost"; readonly members: readonly string[] }
-  /** The same, but too few members are left to decide a removal: if they are lost for ever, abandon all of them at once. */
+  /**
+   * The `members` do not answer, and too few are left to decide a removal. If they are lost for good, abandon them all
+   * at once.
+   */
   | { readonly kind: "abandon"; readonly members: readonly string[] }
-  /** The region needs members on `count` more hosts before every key can have its `replicas` again. Some have only `left` now. */
+  /**
+   * The region needs members on `count` more hosts before every key has `replicas` replicas again. Some keys have only
+   * `left` now.
+   */
   | {
       readonly kind: "add-members";
       readonly region: string;
@@ -25,15 +32,15 @@ export type Advice =
       readonly replicas: number;
       readonly left: number;
     }
-  /** Other members are copying what these lost members had. */
+  /** Other members are re-replicating the data of the lost `members`. The operator only has to wait. */
   | { readonly kind: "await-repair"; readonly members: readonly string[] }
-  /** The same, but moves are paused. */
+  /** The data of the lost `members` must be re-replicated, but moves are paused. */
   | { readonly kind: "resume-moves"; readonly members: readonly string[] }
-  /** This member was restored from an outdated copy, which may be the last one of `partitions` partitions. */
+  /** The member was restored from an outdated copy, which may be the last copy of `partitions` partitions. */
   | { readonly kind: "keep-copy"; readonly member: string; readonly partitions: number }
-  /** The disk of this member is down to its reserve. */
+  /** The member's free disk space is down to the reserve. */
   | { readonly kind: "free-disk"; readonly member: string }
-  /** This member has been proposing the next step of a change for some time, in vain. */
+  /** The member has been proposing the next step of a topology change for some time, and keeps being refused. */
   | ({ readonly kind: "step-refused"; readonly member: string } & StepRefusal);
 
 export interface StepRefusal {
@@ -45,16 +52,22 @@ export interface StepRefusal {
 export interface AdviceSources {
   readonly self: MemberId;
   readonly topology: Topology;
-  /** Whether a peer answers at all, and whether it counts in quorums: one that recovers its data does not. */
+  /**
+   * `linked` says whether a peer is connected, `reachable` whether it also counts in quorums. A recovering peer does
+   * not.
+   */
   readonly links: { linked(peer: MemberId): boolean; reachable(peer: MemberId): boolean };
   readonly isRecovering: boolean;
-  /** Partitions that this member holds after a restore. */
+  /**
+   * Number of partitions that this member holds back after a restore because they may be the last copy
+   * (`RestoreCheck`).
+   */
   readonly held: number;
   readonly isDiskFull: boolean;
   readonly refusal: StepRefusal | null;
 }
 
-/** In the order in which it is to be followed; empty when nothing needs an operator. */
+/** Returns the advice in the order in which to follow it. Empty when nothing needs an operator. */
 export function adviceOf(sources: AdviceSources): Advice[] {
   const { self, topology, held, isDiskFull, refusal } = sources;
   const member = topology.members.find(({ id }) => id === self)?.name ?? "";
@@ -79,7 +92,10 @@ function aboutSilentMembers(sources: AdviceSources): Advice[] {
   return [{ kind, members: namesOf(silent) }];
 }
 
-/** Whether any number of epochs can be decided. Each has a key of its own, which may be in any partition of the first region. */
+/**
+ * Whether a whole series of topology changes can be decided. Each epoch has its own key, which may fall into any
+ * partition of the first region, so every partition there needs a quorum.
+ */
 function canDecide({ self, topology, links, isRecovering }: AdviceSources): boolean {
   const [deciding = topology] = fromAll(topology);
   const lost = lostAmong(topology.members);
@@ -92,7 +108,7 @@ function canDecide({ self, topology, links, isRecovering }: AdviceSources): bool
   });
 }
 
-/** Of the region that the topology is seen from. A region that is being removed needs no replicas any more. */
+/** Advice on missing replicas in the topology's local region. A region that is being removed needs no new replicas. */
 function aboutMissingReplicas(topology: Topology): Advice[] {
   const here = topology.regions?.find(({ id }) => id === topology.region);
   const members = localMembers(topology);
@@ -112,7 +128,7 @@ function aboutMissingReplicas(topology: Topology): Advice[] {
   return count > 0 ? advice : [{ kind: "await-repair", members: lost }];
 }
 
-/** The lowest number of replicas of any partition, without those on members that were given up. */
+/** The lowest replica count of any partition, not counting replicas on members that were given up as lost. */
 function fewestReplicas({ members, preferenceLists, replicas: all }: Topology): number {
   const lost = lostAmong(members);
   return preferenceLists.reduce(

@@ -33,77 +33,109 @@ import type { Advice } from "./advice.ts";
 
 export interface MemberApi {
   readonly id: MemberId;
-  /** The one in force: it changes while the member runs. */
+  /** The current topology. It changes while the member runs. */
   readonly topology: Topology;
   readonly limits: Limits;
-  /** Which keys clients ask this member for most. */
+  /** The keys that clients request most often from this member. */
   readonly hotRequests: Pick<HotRequests, "hottest">;
-  /** Answers exactly once, possibly inside the call, at the latest at the deadline. */
+  /**
+   * Reads a key. Like `put`, it calls the handler exactly once, by the request's deadline and possibly before
+   * returning.
+   */
   get(request: GetRequest, handler: GetHandler, tag: number): void;
   put(request: PutRequest, handler: PutHandler, tag: number): void;
-  /** A conditional write or a serial read. Answers as above. */
+  /**
+   * Runs a conditional write or a serial read. Calls the handler exactly once, by the deadline and possibly before
+   * returning.
+   */
   conditional(request: ConditionalRequest, handler: ConditionalHandler, tag: number): void;
   explain(namespace: NamespaceId, key: Bytes, timeoutMs: number, handler: ExplainHandler, tag: number): void;
   count(namespace: NamespaceId, timeoutMs: number, handler: CountHandler, tag: number): void;
-  /** One step through a namespace's keys: a bounded number of rows and rounds, whatever it finds. */
+  /**
+   * Scans the next part of a namespace's keys. Each call reads a bounded number of rows in a bounded number of round
+   * trips, however few keys match.
+   */
   scan(request: ScanRequest, handler: ScanHandler, tag: number): void;
-  /** One page of the conflict ledgers of all members that can be reached. Answers at the latest at the deadline. */
+  /** Reads one page of the conflict ledgers of all reachable members. Calls the handler by the deadline. */
   conflicts(request: ConflictsRequest, handler: ConflictsHandler, tag: number): void;
-  /** One stretch of a comparison of all replicas of all keys. Answers at the latest at the deadline. */
+  /** Runs the next part of a comparison of all replicas of all keys. Calls the handler by the deadline. */
   verify(request: VerifyRequest, handler: VerifyHandler, tag: number): void;
-  /** A namespace that all members have from then on. Answers at the latest at the deadline. */
+  /** Creates a namespace for the whole cluster. Calls the handler by the deadline. */
   createNamespace(request: NamespaceRequest, handler: NamespaceHandler, tag: number): void;
-  /** Of `count` partitions from `first` on, those that this member is a replica of, as it sees them. */
+  /**
+   * The local status of the partitions that this member replicates, among the `count` partitions starting at `first`.
+   */
   partitions(first: number, count: number): readonly PartitionStatus[];
   /** The time by which values expire, in ms since 1970. Use it to turn a TTL into an instant. */
   nowMs(): number;
-  /** By how much what comes in now may have been delayed because the process did not run, ms. To be asked at every input. */
+  /**
+   * How long (ms) input that arrives now may have been delayed because the process was not running. Call it for every
+   * input: gaps between calls are how stalls are detected.
+   */
   lateMs(): number;
-  /** Whether this member believes it can reach that one now (itself: unless its disk has stalled). */
+  /** Whether this member believes that it can reach `member` now. For its own id, true unless its disk has stalled. */
   reachable(member: MemberId): boolean;
   status(): MemberStatus;
-  /** Before a planned stop: other members ask it nothing new, and what is under way goes on. */
+  /** Prepares a planned stop: tells other members to send no new requests, and lets running ones finish. */
   leave(): void;
-  /** After `leave`: nothing is under way that a request waits for, and no peer asks anything more. */
+  /**
+   * True once it is safe to stop after `leave`: this member coordinates no request, and no peer will send a new one.
+   */
   readonly hasLeft: boolean;
   /**
-   * Founds the cluster: to be called once, at one member, when all members of the configuration run with empty directories. Returns
-   * why that cannot be done now; empty when the cluster is founded, by this call or before. Members serve a moment later.
+   * Founds the cluster. Call it once, on one member, when all configured members run with empty directories. Returns
+   * the reason why that is not possible now, or an empty string if the cluster is founded, by this call or before.
+   * Members start to serve a moment later.
    */
   found(): string;
   /**
-   * Keeps the partitions that this member holds after a restore because no newer replica has them. Keys that were deleted since
-   * its copy was made may return. Returns how many partitions these are; 0: it holds none, and nothing was changed.
+   * Keeps the partitions that this member holds back after a restore because no newer replica has them. Keys that were
+   * deleted since its copy was made may return. Returns the number of these partitions; if that is 0, nothing was
+   * changed.
    */
   keepCopy(): number;
-  /** `ended`: once, within `timeoutMs`; then it is in the topology in force, and partitions move while requests go on. */
+  /**
+   * Changes the cluster's membership. Calls `ended` once, within `timeoutMs`. On success the change is decided, and
+   * partitions then move in the background while requests are served.
+   */
   changeMembers(change: MemberChange, timeoutMs: number, ended: ChangeEnded): void;
-  /** What is to move: as things are, or (`change`) if that were done. A text says why it cannot be. */
+  /**
+   * Returns the outstanding partition moves, or those that `change` would cause. Returns an error text if `change` is
+   * not possible.
+   */
   planMoves(change: MemberChange | null): MovePlan | string;
-  /** What an operator has to do, as far as this member can see; empty: nothing. */
+  /** The actions that an operator has to take, as far as this member can tell. Empty if there are none. */
   advice(): readonly Advice[];
-  /** What may be done in the background per second, at most, until the next start; whole numbers from 1. */
+  /**
+   * Sets the maximum operations and bytes per second for background work, until the next restart. Both are integers
+   * from 1.
+   */
   adjustBudget(operations: number, bytes: number): void;
 }
 
 /**
- * `recovering`: it may have lost acknowledged data, and does not serve until it has recovered. `leaving`: it is about to
- * stop, and takes no new requests of other members. `stalled`: its disk does not answer, and it refuses requests until it does.
+ * The lifecycle state of a member.
+ * - `recovering`: it may have lost acknowledged data, and does not serve until it has recovered.
+ * - `leaving`: it is about to stop, and takes no new requests from other members.
+ * - `stalled`: its disk does not respond, and it refuses requests until the disk does.
  */
 export type MemberState = "starting" | "serving" | "recovering" | "leaving" | "stalled";
 
-/** Plain data, ready for JSON. */
+/** A snapshot of a member's state, as plain data for JSON. */
 export interface MemberStatus {
   readonly id: MemberId;
   readonly name: string;
   readonly state: MemberState;
-  /** Why it is recovering, and what it waits for; else empty. */
+  /** Why the member is recovering and what it waits for. Empty if it is not recovering. */
   readonly recovery: string;
   readonly cluster: string;
-  /** False: its directory is empty, and waits for `found` or for a member of a founded cluster. */
+  /**
+   * False while the member has an empty directory and waits for `found`, or for a member of a founded cluster to
+   * connect.
+   */
   readonly isFounded: boolean;
   readonly epoch: number;
-  /** The topology's digest in hex: equal on members that agree. */
+  /** The topology's digest in hex. It is equal on members that have the same topology. */
   readonly topologyDigest: string;
   readonly peers: readonly PeerStatus[];
   readonly storage: StorageSizes;
@@ -115,7 +147,7 @@ export interface MemberStatus {
   readonly conflicts: ConflictStatus;
   readonly maintenance: MaintenanceStatus;
   readonly budget: BudgetStatus;
-  /** What `maintenance.hints` says of each target, together. */
+  /** The totals of `maintenance.hints` over all targets. */
   readonly hints: HintTotals;
   readonly scrub: ScrubStatus;
   readonly forgetting: ForgettingStatus;
@@ -126,24 +158,33 @@ export interface PeerStatus {
   readonly id: MemberId;
   readonly name: string;
   /**
-   * `up`; `suspect`: linked but silent; `down`: no link; `refused`: linked but of another opinion (see `reason`);
-   * `recovering`: linked, but it catches up; `leaving`: it stops; `stalled`: linked, but its disk does not answer.
+   * The state of the link to the peer.
+   * - `up`: connected and serving.
+   * - `suspect`: connected but silent.
+   * - `down`: not connected.
+   * - `refused`: not connected, because one side rejected the handshake (see `reason`).
+   * - `recovering`: connected, but recovering its data.
+   * - `leaving`: about to stop.
+   * - `stalled`: connected, but its disk does not respond.
    */
   readonly state: "up" | "suspect" | "down" | "refused" | "recovering" | "leaving" | "stalled";
   readonly reason: string;
   /** Smoothed round trip in ms; 0 when unknown. */
   readonly roundTripMs: number;
-  /** Its wall clock minus ours in ms; 0 when unknown. */
+  /** The peer's wall clock minus this member's, in ms; 0 when unknown. */
   readonly clockOffsetMs: number;
 }
 
 export interface ClockStatus {
-  /** The time by which values expire. */
+  /** The time by which values expire, in ms since 1970. */
   readonly nowMs: number;
-  /** How far the hybrid clock, which orders writes, is ahead of that: it follows the member whose clock is furthest. */
+  /**
+   * How far the hybrid clock, which orders writes, is ahead of `nowMs`. It follows the member whose clock is furthest
+   * ahead.
+   */
   readonly aheadMs: number;
   readonly driftRefusals: number;
-  /** True when this member finds itself too far ahead of its peers and coordinates no writes. */
+  /** True while this member coordinates no writes because its clock is too far ahead of its peers' clocks. */
   readonly suspended: boolean;
 }
 
@@ -156,17 +197,20 @@ export interface MemberCounters {
   readonly forwarded: number;
   readonly slowdowns: number;
   readonly repeatedConditionals: number;
-  /** Overwrites that had to cover what other replicas held. */
+  /** Overwrites that needed a second round to supersede versions that other replicas held. */
   readonly secondRounds: number;
-  /** Reads and writes that were served by the round of another one of their key. */
+  /** Reads and writes that shared a round of messages with another request for the same key. */
   readonly sharedReads: number;
   readonly sharedWrites: number;
   /** Reads that asked further replicas because one was slow. */
   readonly hedgedReads: number;
-  /** Acknowledged writes that fewer than W replicas held: fallbacks held the rest, so reads may miss them for a while. */
+  /**
+   * Acknowledged writes that reached fewer than W replicas. Fallbacks made up the rest, so reads may miss them for a
+   * while.
+   */
   readonly fallbackWrites: number;
   readonly divergentReads: number;
-  /** Keys that were repaired after a read, that could not be at every replica, and that there was no room for. */
+  /** Read repairs that succeeded, that did not succeed at every replica, and that were skipped for lack of capacity. */
   readonly readRepairs: number;
   readonly readRepairsFailed: number;
   readonly readRepairsSkipped: number;
@@ -180,13 +224,13 @@ export interface CacheStatus {
   readonly misses: number;
 }
 
-/** What is under way at this moment. */
+/** The work in flight at this moment. */
 export interface InFlightStatus {
   /** Requests that this member coordinates or has forwarded. */
   readonly operations: number;
-  /** Records that wait for the disk, and their bytes. */
+  /** Number of records waiting to be written to disk, and their bytes. */
   readonly pendingAppends: number;
   readonly pendingBytes: number;
-  /** Reads that wait for the disk. */
+  /** Number of reads waiting for the disk. */
   readonly waitingReads: number;
 }

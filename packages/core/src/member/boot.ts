@@ -1,6 +1,6 @@
 /**
- * Creates a member from an opened storage: loads its clock memory and the topology of its data, increments the start
- * counter, and gives a new directory its id.
+ * Creates a member from an opened storage: loads its clock memory and stored topology, increments the start counter,
+ * and gives a new or recovering directory a fresh id.
  */
 import { assert } from "../base/assert.ts";
 import type { Bytes } from "../base/bytes.ts";
@@ -28,19 +28,21 @@ import type { MemberParts } from "./parts.ts";
 import { REMOVED } from "./topology-changes.ts";
 
 export interface BootParts extends Omit<MemberParts, "memory" | "startRound" | "topology" | "addresses"> {
-  /** That of the configuration. */
+  /** The topology described by the configuration. */
   readonly topology: Topology;
 }
 
 export interface BootHandler {
-  /** The member is there; `start` it. */
+  /** Receives the new member. The handler must call `start` on it. */
   onBooted(member: Member): void;
 }
 
 /**
- * Answers once, or reports as fatal what forbids to start: a memory that cannot be read (a member that does not know
- * its ceiling might mint a dot twice), or a topology other than the one the data was placed by (keys would be looked
- * for where they are not). The turn must end for the reads to be sent, and again for what the answers make it write.
+ * Boots a member, and calls `handler` once. Reports a fatal event instead if the member must not start:
+ * - The clock memory is unreadable. A member that does not know its clock ceiling might issue a dot twice.
+ * - The configured topology is not the one that placed the data. Keys would be looked for on the wrong members.
+ *
+ * The caller must end the storage's turn for the reads to be sent, and again for the writes that follow them.
  */
 export function bootMember(parts: BootParts, handler: BootHandler): void {
   const boot = new Boot(parts, handler);
@@ -59,19 +61,28 @@ const ADDRESSES = 4;
 class Boot implements StorageHandler {
   readonly #parts: BootParts;
   readonly #handler: BootHandler;
-  /** What this boot appends is in later rounds. */
+  /** The last synced journal round when the storage was opened. This boot's own appends are in later rounds. */
   readonly #startRound: number;
   #memory: ClockMemory | null = null;
-  /** The text of the topology that the directory was configured with; null: none. Undefined: not read yet. */
+  /**
+   * Text of the topology that the directory was first configured with. Null if none is stored, undefined until it is
+   * read.
+   */
   #placedBy: string | null | undefined;
-  /** The text of the latest topology that the member has adopted since, likewise. */
+  /** Text of the latest topology that the member has adopted. Null if none is stored, undefined until it is read. */
   #latest: string | null | undefined;
   #isPlaced = false;
-  /** That of the configuration, or one that members have decided since. Null: not known yet. */
+  /**
+   * The topology to start with: the configured one, or a later one that the cluster has decided. Null until it is
+   * known.
+   */
   #topology: Topology | null = null;
-  /** Undefined: not read yet. One that cannot be read is as none. */
+  /** The stored address book. Null if it is missing or unreadable, undefined until it is read. */
   #addresses: Bytes | null | undefined;
-  /** The directory id and the start counter are on disk. Peers must not hear of them earlier: a crash could undo them. */
+  /**
+   * True once the directory id and the start counter are on disk. Peers must not learn them earlier: a crash could undo
+   * them.
+   */
   #isBorn = false;
 
   constructor(parts: BootParts, handler: BootHandler) {
@@ -103,14 +114,15 @@ class Boot implements StorageHandler {
     assert(error === null, "a failed append stops the member before it is answered");
     if (tag !== CLOCKS) return;
     this.#isBorn = true;
-    // The engine's mark now says again how far it reaches, so that a loss is recovered from once.
+    // Flush, so that the round number stored in the engine catches up with the journal. Otherwise the next start would
+    // detect the same loss and recover again.
     if (this.#memory?.isRecovering === true) this.#parts.storage.flush(this, FLUSHED);
     this.#finish();
   }
 
   #finish(): void {
     if (this.#memory === null || this.#placedBy === undefined || this.#latest === undefined) return;
-    // Until the cluster is founded nothing is placed, so a mistake in the list of members can still be corrected.
+    // Until the cluster is founded no data is placed, so the configured member list may still be corrected.
     const isOpen = this.#memory.clusterId === 0 && this.#latest === null;
     if (!this.#isPlaced) this.#place(isOpen ? null : this.#placedBy, this.#latest);
     if (!this.#isBorn || this.#topology === null || this.#addresses === undefined) return;
@@ -136,10 +148,11 @@ class Boot implements StorageHandler {
   #remember(memory: ClockMemory): void {
     const { random, storage, doubt } = this.#parts;
     const { directoryId, formerDirectoryIds } = memory;
-    // A directory that belongs to no cluster holds no data, also if it is a copy.
+    // A directory that belongs to no cluster holds no data, so it has nothing to recover even if it is a copy.
     const isUnfounded = memory.clusterId === 0;
     const isRecovering = !isUnfounded && (memory.isRecovering || doubt !== null);
-    // What a member in recovery has acknowledged counts no more when it starts again: its directory may be older than that.
+    // A recovering member takes a new directory id at every start. That voids the acknowledgements it gave during the
+    // recovery, which its directory may have lost too.
     const isNew = directoryId === 0 || isRecovering || doubt !== null;
     this.#memory = {
       ...memory,

@@ -1,4 +1,6 @@
-/** Reads all that this member has on disk once, and removes what is of some namespaces. */
+/**
+ * Scans this member's records, acceptor rows, conflicts and hints once, and removes the rows of the given namespaces.
+ */
 import { type Bytes, copyBytes } from "../base/bytes.ts";
 import type { Budget } from "../control/budget.ts";
 import type { Hints } from "../hints/hints.ts";
@@ -52,11 +54,14 @@ export class ClearingPass implements StorageHandler, RecordHandler {
     hintSpace("record"),
   ];
   #found = 0;
-  /** Records of this page that are still there, and one more until all have been looked at. */
+  /** Record removals in flight for the current page, plus one until all rows of the page have been examined. */
   #left = 0;
   #next: Bytes | null = null;
 
-  /** `ended` hears how many rows of these namespaces were found: none may be left when there were none. */
+  /**
+   * `isGone` selects the namespaces to remove. `ended` receives the number of their rows that were found. Only a pass
+   * that finds 0 proves that none is left.
+   */
   constructor(
     parts: ClearingPassParts,
     isGone: (namespace: NamespaceId) => boolean,
@@ -68,7 +73,7 @@ export class ClearingPass implements StorageHandler, RecordHandler {
   }
 
   start(): void {
-    // What is counted later would be counted though it is gone.
+    // Wait until the ledger has counted its rows on disk. Otherwise it could count rows that this pass removes.
     this.#parts.ledger.whenCounted(() => this.#read());
   }
 
@@ -79,7 +84,7 @@ export class ClearingPass implements StorageHandler, RecordHandler {
     values: readonly (Bytes | null)[],
     more: boolean,
   ): void {
-    // What cannot be read now is looked for again.
+    // Count a read error as a found row, so that another pass follows.
     if (error !== null) {
       this.#ended(this.#found + 1);
       return;
@@ -102,7 +107,7 @@ export class ClearingPass implements StorageHandler, RecordHandler {
   }
 
   onStored(): void {
-    // Nothing waits for it: the next pass looks.
+    // No append waits for this callback. The next pass checks that the rows are gone.
   }
 
   onEntry(_tag: number, entry: KeyEntry): void {
@@ -115,7 +120,7 @@ export class ClearingPass implements StorageHandler, RecordHandler {
     if (--this.#left === 0) this.#read();
   }
 
-  /** The next page. */
+  /** Reads the next page, or ends the pass after the last key space. */
   #read(): void {
     const [space] = this.#spaces;
     if (space === undefined) {
@@ -140,7 +145,7 @@ export class ClearingPass implements StorageHandler, RecordHandler {
   }
 }
 
-/** 0: of none. */
+/** The namespace that a stored row belongs to, or 0 if it belongs to none. */
 function namespaceOfRow(key: Bytes, value: Bytes): NamespaceId {
   if (isRecordKey(key) || isAcceptorKey(key)) return namespaceOfRecordKey(key);
   const hint = placeOfHintKey(key);

@@ -1,8 +1,9 @@
 /**
- * Removes what this member has of namespaces that its region has no part in: it had one before, or the member's directory is from
- * a time when it had. What other regions wait for stands in the topology (`topology/place-change.ts`).
+ * Removes this member's data of namespaces that its region no longer stores (ADR 38). Such data exists when a namespace
+ * has left the region, or when the directory is a copy from before it left. Other regions follow the progress in the
+ * topology (`topology/place-change.ts`).
  *
- * Which namespaces have nothing here is on disk, so a member that was killed goes on, and one that was restored begins anew.
+ * The set of cleared namespaces is stored on disk, so a member resumes after a crash, and clears again after a restore.
  */
 import { assert } from "../base/assert.ts";
 import { ByteReader } from "../base/byte-reader.ts";
@@ -30,19 +31,19 @@ export interface ClearingParts extends ClearingPassParts {
 }
 
 const LOOK_EVERY_MS = 1_000;
-/** Namespaces that have nothing here, u16 each. */
+/** Storage key of the list of namespaces that have no data on this member, one u16 each. */
 const CLEARED_KEY = metadataKey("cleared");
 const LOADED = 0;
 
 export class Clearing extends Timer implements StorageHandler {
   readonly #parts: ClearingParts;
-  /** Null: it has not been read. */
+  /** The namespaces known to have no data on this member. Null until loaded from disk. */
   #cleared: Set<NamespaceId> | null = null;
-  /** Of the topology before; null: there was none. */
+  /** The namespaces of the previous topology, or null before the first one. */
   #known: ReadonlySet<NamespaceId> | null = null;
-  /** Namespaces that may have something here, and since when they are not to. */
+  /** The namespaces still to be cleared, each with the time (monotonic ms) at which this member noticed that. */
   readonly #sinceMs = new Map<NamespaceId, number>();
-  /** When all is to be read next. */
+  /** When the next `ClearingPass` is due (monotonic ms). */
   #passMs = 0;
   #isBusy = false;
   #isProposing = false;
@@ -52,7 +53,7 @@ export class Clearing extends Timer implements StorageHandler {
     this.#parts = parts;
   }
 
-  /** At the start, and whenever another topology is in force. */
+  /** Called at startup and after every topology change. */
   onTopology(): void {
     const { topology, storage, timers } = this.#parts;
     const cleared = this.#cleared;
@@ -63,15 +64,16 @@ export class Clearing extends Timer implements StorageHandler {
     const before = [...cleared].join();
     const absent = new Set(this.#absent());
     for (const namespace of cleared) if (!absent.has(namespace)) cleared.delete(namespace);
-    // One that was created elsewhere has never been here.
+    // A namespace that was just created for other regions has never had data here, so it needs no pass.
     for (const namespace of absent) if (this.#known?.has(namespace) === false) cleared.add(namespace);
-    // Before anything of a namespace that is here again.
+    // Save first: if a namespace returns to this region, its 'cleared' mark must be gone before its first record is
+    // stored.
     if ([...cleared].join() !== before) this.#save("os");
     this.#known = new Set(topology.namespaces.map(({ id }) => id));
     for (const namespace of this.#sinceMs.keys()) if (!absent.has(namespace)) this.#sinceMs.delete(namespace);
     for (const namespace of absent)
       if (!cleared.has(namespace) && !this.#sinceMs.has(namespace)) this.#notice(namespace);
-    // Topologies that change often do not put it off.
+    // Leave a running timer alone, or frequent topology changes would postpone it forever.
     if (!this.scheduled && this.#isNeeded()) timers.after(this, LOOK_EVERY_MS);
   }
 
@@ -108,14 +110,14 @@ export class Clearing extends Timer implements StorageHandler {
     return this.#sinceMs.size > 0 || this.#awaited().length > 0;
   }
 
-  /** Namespaces that this region is not in. */
+  /** The namespaces that this member's region does not store. */
   #absent(): readonly NamespaceId[] {
     const { topology, self } = this.#parts;
     const region = regionOf(topology, self);
     return topology.namespaces.filter((info) => !isIn(info, region)).map(({ id }) => id);
   }
 
-  /** Namespaces of which others wait until nothing is left in this region. */
+  /** The namespaces for which other regions are waiting until this region has cleared them. */
   #awaited(): readonly NamespaceId[] {
     const { topology, self } = this.#parts;
     const region = regionOf(topology, self);
@@ -128,7 +130,8 @@ export class Clearing extends Timer implements StorageHandler {
     const { hints, limits } = this.#parts;
     const gone = new Map(this.#sinceMs);
     const isGone = (namespace: NamespaceId): boolean => gone.has(namespace) && this.#sinceMs.has(namespace);
-    // What was on its way when the region lost its part may have been stored since; nothing older is.
+    // Records that were in flight when the namespace left may still be stored for up to `recordAgeMsMax`. Only a pass
+    // that begins after that proves the namespace clear.
     const endsMs = (sinceMs: number): number => sinceMs + limits.recordAgeMsMax + 1;
     const ended = (found: number): void => {
       this.#isBusy = false;
@@ -145,7 +148,7 @@ export class Clearing extends Timer implements StorageHandler {
     new ClearingPass(this.#parts, isGone, ended).start();
   }
 
-  /** It is on disk that nothing of them is left. */
+  /** Marks namespaces as cleared. Call only after the removal of their rows has been fsynced. */
   #clear(namespaces: readonly NamespaceId[]): void {
     for (const namespace of namespaces) if (this.#sinceMs.delete(namespace)) this.#cleared?.add(namespace);
     this.#save("os");

@@ -49,7 +49,7 @@ export interface SharedParts {
   readonly disk: DiskWatch;
   readonly lateMs: () => number;
   readonly isRecovering: () => boolean;
-  /** The directory is empty, and may store nothing yet. See `founding.ts`. */
+  /** True while the directory is empty and must not store anything yet. See `founding.ts`. */
   readonly isEmpty: () => boolean;
   readonly maintenance: () => Pick<Maintenance, "forgotten" | "mayRemoveAll">;
 }
@@ -153,7 +153,7 @@ export function coordinationOf(shared: SharedParts): Coordination {
   return { ...parts, hints, regions, acceptors, isNewDirectory: memory.isEmpty };
 }
 
-/** Names the cluster in tokens and digests. */
+/** Hash of the cluster's name. It identifies the cluster in context tokens and seeds the record digests. */
 function clusterHashOf({ cluster }: Topology): number {
   const name = latin1Encode(cluster);
   return hash32(name, 0, name.length, 0);

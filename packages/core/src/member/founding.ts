@@ -1,10 +1,10 @@
 /**
- * Decides what an empty data directory is: one of the first of a new cluster, or the replacement of one that was lost.
+ * Decides whether an empty data directory belongs to a new cluster or replaces a directory that was lost.
  *
- * An empty directory cannot tell by itself, so it serves nothing until an operator founds the cluster (`kvorum init`) or a
- * member of a founded cluster meets it. Founding needs every configured member to be linked and empty. The cluster's id is a
- * hash of the ids of these directories. So each founder can check that its own directory took part, and a directory that was
- * wiped later finds that it did not. See docs/adr/0045-found-a-cluster-once.md.
+ * An empty directory cannot tell by itself, so it serves nothing until an operator founds the cluster (`kvorum init`)
+ * or a member of a founded cluster connects. Founding needs every configured member to be connected and empty. The
+ * cluster's id is a hash of the ids of these directories. So each founder can check that its own directory took part,
+ * and a directory that was wiped later finds that it did not. See docs/adr/0045-found-a-cluster-once.md.
  */
 import { digest16 } from "../base/hash.ts";
 import { latin1Encode } from "../base/utf8.ts";
@@ -15,16 +15,20 @@ import type { Memory } from "../peers/memory.ts";
 type Known = Pick<Memory, "clusterId" | "directoryId" | "directoryIds">;
 
 /**
+ * The verdict on an empty data directory:
  * - `unfounded`: no cluster is known.
  * - `undecided`: the cluster is founded, but this member has not met all founders yet.
- * - `new`: no earlier directory of this member can have held data that counts.
- * - `lost`: an earlier directory may have, so the member has to recover.
+ * - `new`: no earlier directory of this member can have held data that quorums rely on.
+ * - `lost`: an earlier directory may have held such data, so the member has to recover.
  */
 export type EmptyVerdict = "unfounded" | "undecided" | "new" | "lost";
 
 const CLUSTER_ID_BYTES = 6;
 
-/** The id of a cluster founded by the directories that this member knows: 1 to 2^48. 0: it has not met every member. */
+/**
+ * The id (1 to 2^48) of a cluster founded by the directories that this member knows, or 0 if it has not met every
+ * member.
+ */
 export function clusterIdOf({ members }: Topology, self: MemberId, known: Known): number {
   const ids = members.map(({ id }) => (id === self ? known.directoryId : known.directoryIds.get(id)));
   if (ids.includes(undefined)) return 0;

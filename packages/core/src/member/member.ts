@@ -66,7 +66,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   readonly topology: LiveTopology;
   readonly limits: Limits;
   readonly hotRequests: HotRequests;
-  /** Where what peers say goes. */
+  /** The handler for messages from peers. */
   readonly messages: MessageHandler;
   readonly #parts: MemberParts;
   readonly #clock: HybridClock;
@@ -89,7 +89,10 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   readonly #changes: TopologyChanges;
   readonly #moves: Moves;
   readonly #budget: Budget;
-  /** For the host: it saves the sums before an orderly stop, and compares the size of records with that of their files. */
+  /**
+   * Exposed so that the host can save the sums before an orderly stop, and compare the size of the records with that of
+   * their files.
+   */
   readonly hashTrees: Pick<HashTrees, "save" | "counts">;
   readonly #counters: Counters = newCounters();
   #state: MemberState = "starting";
@@ -198,7 +201,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     });
   }
 
-  /** Begins to dial peers and to serve. Writes wait until the first ceiling of the clock is on disk. */
+  /** Starts dialling peers and serving. Writes wait until the first clock ceiling is on disk. */
   start(): void {
     const { doubt, memory } = this.#parts;
     if (memory.isRecovering)
@@ -209,7 +212,8 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#moves.onTopology();
     this.#maintenance.start();
     this.#minter.start();
-    // No peer will agree with the clock of a lone member.
+    // The first clock ceiling is normally reserved when a peer has accepted our clock. A lone member has no peer to
+    // wait for.
     if (this.topology.members.length === 1) this.#minter.reserve();
     if (this.#recovery.isActive) this.#state = "recovering";
     else this.#serve();
@@ -305,7 +309,8 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   }
 
   advice(): Advice[] {
-    // An empty directory knows nothing of its cluster yet, and its status says what it waits for.
+    // An empty directory knows nothing of its cluster yet, so it gives no advice. The status says what the member waits
+    // for.
     if (this.#recovery.isEmpty) return [];
     return adviceOf({
       self: this.id,
@@ -364,7 +369,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#timers.onAlarm();
   }
 
-  /** After a burst of inputs: start a journal round, close the frames that were written to. */
+  /** Called after each batch of inputs: starts a journal round, and finishes the frames written to peers. */
   onTurnEnd(): void {
     this.#parts.storage.onTurnEnd();
     this.#links.onTurnEnd();
@@ -387,10 +392,10 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#links.onLinkDown(link, reason);
   }
 
-  /** Running operations check reachability when they need it. */
+  /** Handles a newly connected peer. Running operations are not notified: they check reachability when they need to. */
   onPeerUp(peer: MemberId): void {
     this.#minter.reserve();
-    // A member that has just started is cold.
+    // Treat the peer as slow for a while: if it has just started, it is still cold.
     this.#probes.passOver(peer);
     this.#maintenance.onPeerUp(peer);
   }
@@ -417,12 +422,12 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     else this.#maintenance.onPeerUp(peer);
   }
 
-  /** What is saved with the ceiling of the clock. */
+  /** The state that is persisted together with the clock ceiling. */
   #remembered(): Omit<ClockMemory, "ceiling"> {
     return { ...this.#links.remembered(), lives: this.#parts.memory.lives };
   }
 
-  /** How late what comes in now may be. */
+  /** How long (ms) input that arrives now may have been delayed by a stall of this process. */
   #lateMs(): number {
     return this.#stalls.lateMs(this.#parts.clock.monoMs());
   }

@@ -1,5 +1,5 @@
 /**
- * Routes messages of peers to the replica, acceptor, coordinator or maintenance, and answers to the operations that
+ * Routes requests from peers to the replica, acceptor, coordinator or maintenance, and replies to the operations that
  * wait for them.
  */
 import type { SlotTable } from "../base/slot-table.ts";
@@ -26,10 +26,14 @@ export interface Receivers {
   readonly maintenance: Maintenance;
 }
 
-/** `parts`: they are put together after the links that hear of messages. */
+/**
+ * Builds the handler for peer messages. `parts` is a function because the receivers are constructed after the peer
+ * links, which need this handler.
+ */
 export function routeMessages(operations: SlotTable<AnyOperation>, parts: () => Receivers): MessageHandler {
   return {
-    // One that is a little late is merged all the same: it is somewhere else already, and this replica will need it.
+    // A replicated record is merged even if it arrives a little after its deadline: another replica has it already, so
+    // this one will need it too.
     onReplicate: (...message) => parts().replica.onReplicate(...message),
     onHint: (peer, id, deadline, fsync, overwrite, target, key, record) =>
       target === ANY_REPLICA

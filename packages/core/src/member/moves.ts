@@ -1,13 +1,15 @@
 /**
- * Moves partitions to other members while the cluster serves. One replica of a partition changes at a time, in steps that
- * stand in the topology, so any member can stop at any moment and go on later:
+ * Moves partitions to other members while the cluster serves (ADR 26). One replica of a partition changes at a time.
+ * The member that moves in or out is the partition's *guest*. Its stage is recorded in the topology, so any member can
+ * stop at any moment and resume later:
  *
  * 1. `fills`: the newcomer copies the partition by exchanges with its replicas. It counts in no quorum.
- * 2. `joins`: it counts beside the replica that it replaces. Quorums have one member more, so they meet those of before and
- *    of after. No acknowledgement placed before this step is given any more (`PreferenceList.since`). If the replica
- *    that it replaces is lost, quorums stay as they are (`electorateOf`).
- * 3. `leaves`: the newcomer has found itself equal to each replica since all of them refuse what was placed before. It has
- *    replaced the other one. That one hands over what only it may hold, takes no more hints, and deletes the rest.
+ * 2. `joins`: the newcomer counts beside the replica that it replaces. Quorums need one more member, so they overlap
+ *    both the old and the new quorums. Requests routed by an earlier topology are no longer acknowledged
+ *    (`PreferenceList.since`). If the replaced replica is lost, quorums stay as they are (`electorateOf`).
+ * 3. `leaves`: the newcomer has verified that it is in sync with each replica, after all of them began to refuse such
+ *    requests, and has taken the old replica's place. The old replica hands over any data that only it may hold, takes
+ *    no more hints, and deletes the partition.
  */
 import { Timer } from "../base/timer-wheel.ts";
 import type { Limits } from "../config/limits.ts";
@@ -30,22 +32,36 @@ export interface MovesParts extends RangeRemovalParts, TakeoversParts, ClearingP
 }
 
 const LOOK_EVERY_MS = 100;
-/** One member plans for all. Another one does when that is away. */
+/**
+ * Interval between planning attempts. One member plans for its whole region, and another takes over while it is
+ * unreachable.
+ */
 const PLAN_EVERY_MS = 1_000;
 
-/** A member copies about so much before it counts for it; meanwhile it misses what is written. */
+/**
+ * Approximate bytes that a newcomer copies before it starts to count for them. Bounded because it misses all writes to
+ * those partitions while it copies.
+ */
 const ROUND_BYTES = 1024 ** 3;
 
-/** After that no write that was under way reaches a partition that was left. */
+/**
+ * Delay before sweeping a partition that this member has left. By then no write that was in flight can still arrive.
+ */
 const SWEEP_MS = 5_000;
 
-/** Partitions that are deleted side by side: each has sums to be marked, and requests come first. */
+/**
+ * Maximum number of partitions deleted at a time. Each deletion marks the sums of all its slots, and requests come
+ * first.
+ */
 const REMOVALS_MAX = 8;
 
-/** What this member waits for in a partition. */
+/** This member's progress through the current stage of one partition's move. */
 interface Step {
   readonly guest: Guest;
-  /** When the members to be compared with all used the topology of this step; null: not yet. */
+  /**
+   * When the members involved were first all seen to use this stage's topology, or null until then. Only exchanges that
+   * began later count.
+   */
   sinceMs: number | null;
   isRemoving: boolean;
   isRemoved: boolean;
@@ -57,21 +73,24 @@ export class Moves extends Timer {
   readonly #parts: MovesParts;
   readonly #takeovers: Takeovers;
   readonly #clearing: Clearing;
-  /** By partition: where this member is a guest. */
+  /** The moves in which this member is the guest, by partition. */
   readonly #steps = new Map<number, Step>();
   #isProposing = false;
   #hasLeft = false;
   #planMs = 0;
-  /** Partitions of which this member was a replica or a guest by the last topology that it knew. */
+  /** The partitions of which this member was a replica or a guest in the last topology that it saw. */
   readonly #held = new Set<number>();
-  /** Partitions that were left, and when what has come since is removed. */
+  /**
+   * The partitions that this member no longer holds, each with the time (monotonic ms) at which to delete leftover
+   * records.
+   */
   readonly #left = new Map<number, number>();
-  /** Partitions whose data is to be deleted here. */
+  /** Queue of slot ranges waiting to be deleted on this member. */
   readonly #removals: { readonly slots: SlotRange; readonly ended: () => void }[] = [];
   #removing = 0;
-  /** How many partitions there are. */
+  /** Number of partitions in the last topology seen, to detect a split. */
   #count = 0;
-  /** In which nothing is to be moved. */
+  /** The last epoch for which planning found nothing to move, so that it need not be planned again. */
   #plannedEpoch: Epoch = 0;
 
   constructor(parts: MovesParts) {
@@ -82,12 +101,12 @@ export class Moves extends Timer {
     this.#goals = new Goals(parts.limits.fallbacksMax);
   }
 
-  /** This member fills partitions, or hands them over: exchanges should not wait. */
+  /** True while this member is copying or handing over partitions. Exchanges then run back to back. */
   get isActive(): boolean {
     return this.#steps.size > 0;
   }
 
-  /** At the start, and whenever another topology is in force. */
+  /** Called at startup and after every topology change. */
   onTopology(): void {
     const { self, topology, timers } = this.#parts;
     if (this.#count !== topology.preferenceLists.length) this.#begin();
@@ -96,7 +115,8 @@ export class Moves extends Timer {
       if (replicas.includes(self) || guest?.member === self) {
         this.#held.add(partition);
         this.#left.delete(partition);
-        // A member whose disk was restored may hear of no step in between.
+        // Sweep every partition that this member no longer holds: after a restore it may never have seen the `leaves`
+        // stage.
       } else if (this.#held.delete(partition)) this.#left.set(partition, timers.nowMs() + SWEEP_MS);
       if (guest === undefined || guest.member !== self) this.#steps.delete(partition);
       else if (known?.stage !== guest.stage || known.position !== guest.position)
@@ -107,7 +127,10 @@ export class Moves extends Timer {
     this.#clearing.onTopology();
   }
 
-  /** After a start or a split. A process that was killed may have left what it was to remove. */
+  /**
+   * Resets the state after a start or a split. Schedules a sweep of every partition that this member does not hold,
+   * because a crash may have interrupted its deletion.
+   */
   #begin(): void {
     const { self, topology, timers } = this.#parts;
     const { preferenceLists: lists } = topology;
@@ -115,7 +138,7 @@ export class Moves extends Timer {
     this.#steps.clear();
     this.#held.clear();
     this.#left.clear();
-    // Nothing was ever to be copied.
+    // In the first epoch no partition has ever moved, so there are no leftovers.
     if (topology.epoch === 1) return;
     for (const [partition, { replicas, guest }] of lists.entries())
       if (!replicas.includes(self) && guest?.member !== self)
@@ -140,8 +163,9 @@ export class Moves extends Timer {
   }
 
   /**
-   * Removes what is left of partitions that are not this member's any more. A restored member may have skipped the handover, and
-   * the new replicas may be restored from before they had the data. So it hands such strays over first, as a replica that leaves.
+   * Deletes leftover records of partitions that this member no longer holds. A restored member may have skipped the
+   * handover, and the new replicas may have been restored from before they had the data. So it first hands such stray
+   * records over, by becoming a leaving replica (ADR 46).
    */
   #sweep(nowMs: number): void {
     const { self, maintenance, isRecovering, hashTrees } = this.#parts;
@@ -165,7 +189,10 @@ export class Moves extends Timer {
     }
   }
 
-  /** Each region plans for itself; others only want to know. */
+  /**
+   * The placement goals of a region. Each region plans its own moves; the goals of other regions are only used for
+   * reporting.
+   */
   #goalsOf(region: RegionId): Goals {
     const { topology, limits } = this.#parts;
     if (region === (topology.region ?? 0)) return this.#goals;
@@ -174,7 +201,10 @@ export class Moves extends Timer {
     return known;
   }
 
-  /** What is to move, or would be after a change; a text says why that cannot be. */
+  /**
+   * Returns the outstanding moves, or those that `change` would cause. Returns an error text if `change` is not
+   * possible.
+   */
   planned(change: MemberChange | null): MovePlan | string {
     const { self, topology, links, limits, maintenance, changes } = this.#parts;
     const bytes = maintenance().partitionBytes();
@@ -185,12 +215,15 @@ export class Moves extends Timer {
     return movePlan(next.topology, () => new Goals(limits.fallbacksMax), isReachable, bytes);
   }
 
-  /** The first reachable member that stays plans the moves of its region. */
+  /**
+   * Proposes the next moves if this member is the region's planner: the first reachable member that is not leaving. A
+   * member that is leaving proposes its own removal here, and stops once that is known.
+   */
   #plan(): void {
     const { self, topology, links } = this.#parts;
     if (this.#isProposing || this.#hasLeft) return;
     if (topology.members.find(({ id }) => id === self)?.state === "left") {
-      // One that stays knows it, and tells the others.
+      // Stop only when a remaining member has this topology too, so that it can tell the others.
       this.#hasLeft = topology.members.some(
         ({ id, state }) => state === undefined && links.epochOf(id) >= topology.epoch,
       );
@@ -198,7 +231,8 @@ export class Moves extends Timer {
       return;
     }
     if (afterLeaving(topology, self) !== null) {
-      // Hints are deleted with this member's directory, and a member with an older topology may send some.
+      // Leave only with no hints or strays, which would be deleted with this directory, and only when all members have
+      // this topology, because one with an older topology may still send hints.
       const { clocks } = this.#parts.maintenance().forgetServer;
       const isLast = this.#parts.hints.isEmpty && !clocks.hasStrays && this.#areAllAt(topology.epoch);
       if (isLast) this.#propose((current) => afterLeaving(current, self));
@@ -208,7 +242,8 @@ export class Moves extends Timer {
       ({ id, state }) => state === undefined && (id === self || links.reachable(id)),
     );
     if (first?.id !== self || this.#plannedEpoch === topology.epoch) return;
-    // A removed member that is stopping still answers its last clients. Dropping it now would close its links under them.
+    // A removed member that is stopping still answers its last clients. Dropping it from the topology while it is
+    // connected would close the links that those requests need.
     const isReachable = (member: MemberId): boolean => links.linked(member);
     const atOnce = Math.max(
       1,
@@ -220,8 +255,8 @@ export class Moves extends Timer {
   }
 
   /**
-   * Of this region: others send nothing to a member that is no replica by their topology, and what they send by an older one is
-   * refused. Those that have left, or are lost, are not waited for.
+   * Whether all members of this region, except those that have left or are lost, use `epoch` or a later one. Other
+   * regions need not be waited for: they send only to replicas, and writes sent by an older topology are refused.
    */
   #areAllAt(epoch: Epoch): boolean {
     const { self, topology, links } = this.#parts;
@@ -241,7 +276,8 @@ export class Moves extends Timer {
     const { replicas = [], since = 1 } = topology.preferenceLists[partition] ?? {};
     const others = replicas.filter((replica) => replica !== self && !isGone(topology, replica));
     if (step.sinceMs === null) {
-      // A replica that leaves waits for all members: a coordinator that does not know yet may still send it writes.
+      // A leaving replica waits for all members of the region, because a coordinator with an older topology may still
+      // send it writes.
       const isInUse =
         step.guest.stage === "leaves"
           ? this.#areAllAt(topology.epoch)
@@ -258,11 +294,13 @@ export class Moves extends Timer {
       step.isRemoving = true;
       this.#remove(partition, () => (step.isRemoved = true));
     }
-    // All of them together, in one epoch.
+    // Wait until all deletions have finished, so that the partitions advance together in one epoch.
     return step.isRemoved && this.#removing === 0;
   }
 
-  /** This member has handed a partition over, and deletes what it has of it: that is not to be compared. */
+  /**
+   * Whether this member has handed the partition over and begun to delete it. Exchanges must then skip the partition.
+   */
   isEmptied(partition: number): boolean {
     return this.#steps.get(partition)?.isRemoving ?? false;
   }
@@ -279,7 +317,7 @@ export class Moves extends Timer {
     this.#removing++;
     const { self, topology } = this.#parts;
     const { slots } = next;
-    // A split may have made several partitions of it.
+    // Tells the removal whether this member needs these slots again. After a split they may span several partitions.
     const isNeeded = (): boolean => {
       const lists = topology.preferenceLists;
       const [first, last] = [slots.first, slots.last].map((slot) => partitionOfSlot(slot, lists.length));
@@ -303,7 +341,10 @@ function isAway({ state }: MemberInfo): boolean {
   return state === "left" || state === "lost";
 }
 
-/** `member` hands over those of these partitions, of `count`, that do not move already; null: there is none. */
+/**
+ * Returns the next topology, with `member` as a leaving guest of those `partitions` that are not already moving. Null
+ * if there are none, or if a split has changed the number of partitions from `count`.
+ */
 function withLeaving(
   topology: Topology,
   member: MemberId,
@@ -313,14 +354,17 @@ function withLeaving(
   const lists = topology.preferenceLists.map((list, partition): PreferenceList => {
     if (!partitions.has(partition) || list.guest !== undefined || list.replicas.includes(member)) return list;
     const fallbacks = list.fallbacks.filter((id) => id !== member);
-    // The first position shares every namespace with the replicas.
+    // Use position 0, which holds every namespace, so that all stray records are handed over.
     return { ...list, fallbacks, guest: { member, position: 0, stage: "leaves" } };
   });
   const isChanged = lists.length === count && lists.some((list, at) => list !== topology.preferenceLists[at]);
   return isChanged ? followedBy(topology, { preferenceLists: lists }) : null;
 }
 
-/** These partitions one step further; null: others have moved them meanwhile. */
+/**
+ * Returns the preference lists with the moves in `guests` advanced by one stage. Skips moves that have changed
+ * meanwhile, and returns null if all have.
+ */
 function advanced(topology: Topology, guests: ReadonlyMap<number, Guest>): readonly PreferenceList[] | null {
   let isChanged = false;
   const lists = topology.preferenceLists.map((list, partition) => {
@@ -336,7 +380,7 @@ function advanced(topology: Topology, guests: ReadonlyMap<number, Guest>): reado
     isChanged = true;
     const next = afterStep(list, guest, topology.epoch + 1);
     const leaver = topology.members.find(({ id }) => id === next.guest?.member);
-    // A lost member hands nothing over.
+    // A lost member has nothing to hand over, so skip its `leaves` stage.
     if (next.guest?.stage !== "leaves" || leaver?.state !== "lost") return next;
     return afterStep(next, next.guest, topology.epoch + 1);
   });

@@ -1,4 +1,4 @@
-/** What an environment (a process or the simulator) provides to a member. */
+/** The dependencies that an environment (a real process or the simulator) provides to a member. */
 import type { Bytes } from "../base/bytes.ts";
 import type { Limits } from "../config/limits.ts";
 import type { MemberId } from "../model/member.ts";
@@ -20,22 +20,22 @@ export interface MemberParts {
   readonly storage: Storage;
   readonly transport: Transport;
   readonly events: Events;
-  /** What the storage remembers of clocks and of directories (`loadClockMemory`). */
+  /** The clocks and directory ids that were loaded from storage (`loadClockMemory`). */
   readonly memory: ClockMemory;
-  /** Where members could be reached, as this one last knew (`loadAddresses`). */
+  /** The last known addresses of the members, as loaded from storage (`loadAddresses`). Null if none are stored. */
   readonly addresses: Bytes | null;
   /** The last journal round that the storage held when it was opened. */
   readonly startRound: number;
-  /** Null: as far as the environment can tell the directory holds all that the member has acknowledged. */
+  /** A reason to suspect that the directory lacks acknowledged data, or null if the environment sees none. */
   readonly doubt: Doubt | null;
   /** Free bytes on the disk that holds the data, as last measured. */
   readonly freeDiskBytes: () => number;
 }
 
-/** A reason to believe that a directory lacks some of what its member has acknowledged, such as that it is a copy. */
+/** A reason to believe that a directory lacks data that its member has acknowledged, for example that it is a copy. */
 export interface Doubt {
-  /** A clause. */
+  /** The reason, worded as a clause for the recovery's status text. */
   readonly text: string;
-  /** The member has caught up. */
+  /** Called when the member has recovered its data. */
   resolve(): void;
 }

@@ -1,17 +1,20 @@
 /**
- * Recovers acknowledged data that a member's directory may lack: it was wiped, restored from an older copy, or its
- * disk lost writes. Until recovery ends, peers count the member towards no quorum, and clients get LOADING.
+ * Recovers acknowledged data that a member's directory may lack because it was wiped, was restored from an older copy,
+ * or its disk lost writes (ADR 22). Until recovery ends, peers count the member towards no quorum, and clients get
+ * LOADING.
  *
- * 1. The directory gets a new id. Peers that hear of it stop counting earlier acknowledgements of the member in writes
- *    still in flight. When all peers have heard, every acknowledged write is on disk at another replica.
- * 2. The acceptor state of the other replicas is copied. Ballots below the clock at the end of recovery are refused,
- *    because the member may have promised any of them.
- * 3. Exchanges that began after step 1 make every partition equal to each other replica.
+ * 1. The directory gets a new id. Peers that hear of it stop counting the member's earlier acknowledgements for writes
+ *    still in flight. Once all peers have heard, every acknowledged write is on disk at another replica.
+ * 2. The Paxos acceptor state of the other replicas is copied. Ballots below the clock at the end of recovery are
+ *    refused, because the member may have promised any of them.
+ * 3. Exchanges that began after step 1 bring every partition in sync with every other replica.
  *
- * An empty directory does not show whether there was an earlier one. The member serves nothing until `founding.ts` has decided that.
+ * An empty directory does not show whether it replaces an earlier one. The member serves nothing until `founding.ts`
+ * has decided that.
  *
- * Exchanges also run during step 1, to leave little for step 3, but do not count: a vote from before may still
- * complete a write. An old directory shares nothing before all others have said what they have forgotten (`RestoreCheck`).
+ * Exchanges also run during step 1, to leave little work for step 3. They do not count, because an earlier
+ * acknowledgement may still complete a write. An old directory shares no data until all other members have said what
+ * they have forgotten (`RestoreCheck`).
  */
 import { type RestoreCheck, heldText } from "../antientropy/restore-check.ts";
 import { assert } from "../base/assert.ts";
@@ -37,27 +40,34 @@ export interface RecoveryParts {
   readonly links: PeerLinks;
   readonly minter: Minter;
   readonly acceptors: AcceptorStore;
-  /** Members with which not every shared partition was found the same in an exchange that began since then. */
+  /** The members with which some shared partition has not been verified by an exchange that began since `sinceMs`. */
   readonly unequalSince: (sinceMs: number) => readonly MemberId[];
   /**
-   * Exchanges with all other replicas begin, each with what the other acceptor has accepted. `isMet`: all members that are to hear
-   * of the new directory have.
+   * Starts exchanges with all other replicas, each preceded by a fetch of that replica's acceptor state. `isMet` is
+   * true once all members that must learn the new directory id have learned it.
    */
   readonly exchange: (isMet: boolean) => void;
   readonly restore: () => Pick<RestoreCheck, "isPending" | "held" | "unasked">;
-  /** Everything has been compared, by exchanges that began since then. What is appended now is durable before the member counts. */
+  /**
+   * Called when exchanges begun since `sinceMs` have verified all partitions. Rows that the callback appends are
+   * durable before the member counts in quorums.
+   */
   readonly onCompared: (sinceMs: number) => void;
   readonly onRecovered: () => void;
 }
 
-/** `empty`: it is not known yet whether the directory replaces a lost one. `accepting`: it does not, and that is being saved. */
+/**
+ * Progress of a recovery. `meeting` is step 1, `comparing` is steps 2 and 3, and `ending` saves the result. In `empty`
+ * it is not known yet whether the directory replaces a lost one. In `accepting` it does not, and that is being saved.
+ */
 type Phase = "none" | "empty" | "accepting" | "meeting" | "comparing" | "ending";
 
 const LOOK_EVERY_MS = 50;
 
 /**
- * If no member that this one knows has kept its data, its topology may be outdated too: the copy of a cluster's first member
- * lists that member alone. Members that joined later call it once in `redialMsMax`, so it waits for so many of these periods.
+ * Number of `redialMsMax` periods to wait for calls from unlisted members, which redial once per period. If no listed
+ * member has kept its data, the member list may be outdated too: an early copy of a cluster's first member lists only
+ * that member.
  */
 const CALLS_AWAITED = 5;
 
@@ -77,15 +87,18 @@ export class Recovery extends Timer implements MintWaiter {
     return this.#phase !== "none";
   }
 
-  /** The directory is empty, and stays so until it is known which cluster it belongs to and whether it has to recover. */
+  /**
+   * True while the directory is empty and must stay so, because its cluster or its need to recover is not known yet.
+   */
   get isEmpty(): boolean {
     return this.#phase === "empty" || this.#phase === "accepting";
   }
 
-  /** Why the member does not count, and what it waits for; empty when it does. */
+  /** Status text that says why the member does not count in quorums and what it waits for. Empty when it does count. */
   get text(): string {
     if (!this.isActive) return "";
-    // A member that is refused, as for its release, runs and has its data. It must not be emptied, nor a second cluster founded.
+    // Report a refused handshake first. A peer that is refused, for example for its release, is running and has its
+    // data, so the operator must not be advised to wipe it or to found a second cluster.
     if (this.isEmpty) {
       const refusal = this.#refusalAtStart();
       return refusal === "" ? this.#emptyText() : `its data directory is empty, and ${refusal}`;
@@ -103,7 +116,7 @@ export class Recovery extends Timer implements MintWaiter {
     return `${this.#why}; this member recovers its data from the other replicas and counts towards no quorum until then${waits}`;
   }
 
-  /** At the start of the member: its directory has a new directoryId already. */
+  /** Starts a recovery. The directory must already have its new id. `why` is the reason shown to the operator. */
   start(why: string): void {
     const { events, timers, exchange } = this.#parts;
     this.#phase = "meeting";
@@ -114,7 +127,10 @@ export class Recovery extends Timer implements MintWaiter {
     events.event("error", "recovering", this.text, {});
   }
 
-  /** At the start of a member that is not recovering. */
+  /**
+   * Called at startup instead of `start`. If the directory is empty, keeps the member from serving until `founding.ts`
+   * has a verdict.
+   */
   checkDirectory(): void {
     const { links, timers, events } = this.#parts;
     if (!links.remembered().isEmpty) return;
@@ -123,7 +139,10 @@ export class Recovery extends Timer implements MintWaiter {
     events.event("info", "directory-empty", this.text, {});
   }
 
-  /** Founds the cluster, unless this member belongs to one already. Returns why it cannot be founded now; empty: it is. */
+  /**
+   * Founds the cluster, unless this member already belongs to one. Returns the reason why it cannot be founded now, or
+   * an empty string if it is founded.
+   */
   found(): string {
     const { self, topology, links, events } = this.#parts;
     if (links.remembered().clusterId !== 0) return "";
@@ -143,12 +162,12 @@ export class Recovery extends Timer implements MintWaiter {
     return "";
   }
 
-  /** While the member runs. */
+  /** Starts a recovery in a member that is already running, and gives its directory a new id. */
   begin(why: string): void {
     if (this.isActive && !this.isEmpty) return;
     const { links, minter } = this.#parts;
     links.beginRecovery();
-    // Nothing waits for that: a member that is killed before it is on disk finds out once more.
+    // No need to wait for this save: a member that crashes before it is durable detects the data loss again.
     minter.saveNow({ onMintable: () => undefined });
     this.start(why);
   }
@@ -159,7 +178,7 @@ export class Recovery extends Timer implements MintWaiter {
     if (this.isActive && this.#phase !== "ending") this.#parts.timers.after(this, LOOK_EVERY_MS);
   }
 
-  /** The end is on disk. */
+  /** Called when the end of the recovery is durable. The member then counts in quorums again. */
   onMintable(): void {
     const { links, minter, events } = this.#parts;
     minter.beginActor();
@@ -190,7 +209,7 @@ export class Recovery extends Timer implements MintWaiter {
     links.acceptEmpty();
     minter.saveNow({
       onMintable: () => {
-        // A peer may have remembered an earlier directory meanwhile.
+        // A recovery may have begun during the save, if a peer remembered an earlier directory of this member.
         if (this.#phase !== "accepting") return;
         links.reconnect("this member has had no other data directory");
         this.#end();
@@ -198,7 +217,10 @@ export class Recovery extends Timer implements MintWaiter {
     });
   }
 
-  /** A clause that names the first of these members that runs and is refused, with the reason; empty: there is none. */
+  /**
+   * Names the first member in `ids` whose handshake with this one is refused, with the reason, as a clause for a status
+   * text. Empty if there is none.
+   */
   #refusalAmong(ids: readonly MemberId[]): string {
     const { self, links } = this.#parts;
     const refused = ids.find((id) => links.state(id) === "refused");
@@ -207,8 +229,9 @@ export class Recovery extends Timer implements MintWaiter {
   }
 
   /**
-   * The same for an empty directory, which also minds callers that its own configuration does not list. Otherwise a member that
-   * lists only itself by mistake would found a cluster of one, while the members that list it are calling.
+   * Like `#refusalAmong` for an empty directory, but also reports callers that the configuration does not list.
+   * Otherwise a member that lists only itself by mistake would found a cluster of one while the members that list it
+   * are calling.
    */
   #refusalAtStart(): string {
     const { self, topology, links, limits, timers } = this.#parts;
@@ -255,8 +278,8 @@ export class Recovery extends Timer implements MintWaiter {
   }
 
   /**
-   * A member that shares no partition with this one may be away: no write that it coordinates lasts longer than the
-   * longest timeout.
+   * The members that the current phase still waits for. An absent member that shares no partition with this one is
+   * waited for only until `timeoutMsMax` has passed, because by then every write that it coordinated has ended.
    */
   #waitsFor(): readonly MemberId[] {
     const { links, limits, timers, unequalSince } = this.#parts;

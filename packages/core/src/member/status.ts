@@ -30,7 +30,7 @@ export interface StatusSources {
   readonly conflicts: ConflictStatus;
   readonly maintenance: Maintenance;
   readonly budget: BudgetStatus;
-  /** Operations under way. */
+  /** Number of operations in flight. */
   readonly operations: number;
 }
 

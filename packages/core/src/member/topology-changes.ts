@@ -1,7 +1,7 @@
 /**
- * Changes of the topology while the cluster serves. The topology of the next epoch is one value, decided by a conditional
- * write under a key of that epoch, so no epoch has two. A member that learns it saves it, then uses it, and sends it to each
- * linked peer that is behind.
+ * Changes the topology while the cluster serves (ADR 24). Each epoch's topology is decided by a conditional write to a
+ * key of its own, so no epoch can have two. A member that learns a new topology saves it, then uses it, and sends it to
+ * each connected peer that is behind.
  */
 import { OUTCOMES, type OutcomeCode } from "../base/outcome.ts";
 import { Timer } from "../base/timer-wheel.ts";
@@ -45,16 +45,16 @@ export interface NamespaceRequest extends PlacedWish {
 
 export interface NamespaceHandler {
   /**
-   * Once, at the latest at the deadline. A namespace that is as asked for already is a success, so a request can be
-   * repeated. `text`: why not.
+   * Called once, by the deadline. An existing namespace with the requested settings counts as success, so a request can
+   * be retried. On failure, `text` gives the reason.
    */
   onNamespaceCreated(tag: number, code: OutcomeCode, text: string, namespace: NamespaceInfo | null): void;
 }
 
-/** What is to follow the topology in force; null: that one is as wanted. */
+/** Computes the successor of the current topology. Returns null if the current one is already as wanted. */
 export type TopologyChange = (topology: Topology) => NextTopology | null;
 
-/** `text`: why not. */
+/** Callback with the outcome of a topology change. On failure, `text` gives the reason. */
 export type ChangeEnded = (code: OutcomeCode, text: string) => void;
 
 export interface TopologyChangesParts {
@@ -65,11 +65,11 @@ export interface TopologyChangesParts {
   readonly storage: Storage;
   readonly events: Events;
   readonly links: PeerLinks;
-  /** Another topology is in force. */
+  /** Called after this member has switched to a new topology. */
   readonly onAdopted: () => void;
 }
 
-/** Also what a removed member says when it is started again. */
+/** Fatal message of a member that learns of its removal. It is shown again if that member is restarted. */
 export const REMOVED =
   "this member was removed from the cluster; its data directory can be deleted, but if the member was given up as lost, the directory may hold writes that no other member has";
 
@@ -79,20 +79,20 @@ const LOOK_EVERY_MS = 10;
 const EMPTY_WITHIN_MS = 5_000;
 const STEP_MS = 5_000;
 
-/** A step that was refused for so long is reported. A refusal that has not been repeated for as long is over. */
+/** A step that has been refused for this long is reported. A refusal that has not recurred for this long is dropped. */
 const LASTING_MS = 3_000;
 
-/** More than members that were given up can have decided meanwhile. */
+/** Number of epochs that `#abandon` skips: more than the abandoned members can have decided on their own meanwhile. */
 const EPOCHS_PASSED_OVER = 1_000_000;
 
 export class TopologyChanges {
   readonly parts: TopologyChangesParts;
   readonly coordinator: Coordinator;
-  /** The latest epoch whose text has been given to the storage. */
+  /** The latest epoch whose topology has been passed to the storage. The write may not be durable yet. */
   #savedEpoch: Epoch;
-  /** Its text, until it is in use: several peers send it. Null: it is in use. */
+  /** Text of the topology being saved, to recognise duplicates from other peers. Null once that topology is in use. */
   #savedText: string | null = null;
-  /** Why the steps that this member proposes have failed since `sinceMs`; null: the last one has not. */
+  /** Why the steps that this member proposes have been failing since `sinceMs`. Null if the last one succeeded. */
   #refusal: (StepRefusal & { readonly sinceMs: number; readonly lastMs: number }) | null = null;
   #stepsUnderWay = 0;
 
@@ -119,7 +119,7 @@ export class TopologyChanges {
       ({ id, state }) => state !== "lost" && this.#isHere(id) && givenUpBy(change).includes(id),
     );
     const double = change.kind === "add" ? this.#runningElsewhere(change.wish) : undefined;
-    // What only they have would be gone, though nothing has failed but the choice of a name.
+    // Refuse to give up members that still answer. A mistyped name would otherwise lose the data that only they have.
     if (alive.length > 0) ended("INVALID", `these answer still: ${namesOf(alive)}; stop them first`);
     else if (double !== undefined)
       ended(
@@ -131,7 +131,7 @@ export class TopologyChanges {
       change.kind === "decide" &&
       !holdsForMost(this.parts.topology, change.region, (member) => this.#isHere(member))
     )
-      // The region before would stop deciding, and this one could not begin.
+      // Refuse, because the current region would stop deciding conditional writes and the new one could not start.
       ended(
         "INVALID",
         `most members of region ${change.region} cannot be reached from here, so it could not decide anything; nothing was changed; try again when they can`,
@@ -145,7 +145,7 @@ export class TopologyChanges {
       );
   }
 
-  /** The member of this name, if it answers at another address. */
+  /** The existing member with the wished name, if it is running at a different address. */
   #runningElsewhere({ name, peer }: MemberWish): MemberInfo | undefined {
     return this.parts.topology.members.find(
       (member) =>
@@ -159,8 +159,9 @@ export class TopologyChanges {
   }
 
   /**
-   * Decided by this member alone, so only if the others of the cluster are here to hear of it. A part that was given up and
-   * yet lives may have decided epochs of its own: those are passed over.
+   * Gives up the `lost` members without a quorum. This member decides alone, so all remaining members must be connected
+   * to hear of it. The new epoch skips far ahead, because abandoned members that still run may have decided epochs of
+   * their own.
    */
   #abandon(lost: readonly MemberId[], timeoutMs: number, ended: ChangeEnded): void {
     const { self, topology, limits, links } = this.parts;
@@ -176,7 +177,8 @@ export class TopologyChanges {
       ended("EPOCH", "this member has not heard of the latest change yet; nothing was changed; try again");
       return;
     }
-    // Two members that do this at once decide two epochs, and the later one counts.
+    // Add this member's index to the epoch. Two members that abandon at once then pick different epochs, and the higher
+    // one wins.
     const rank = topology.members.findIndex(({ id }) => id === self);
     const epoch = topology.epoch + EPOCHS_PASSED_OVER + rank;
     const next = checked(topology, withoutMajority(topology.current, lost, limits, epoch));
@@ -184,14 +186,18 @@ export class TopologyChanges {
     else ended("INVALID", next.text);
   }
 
-  /** `ended`: once, at the latest after `timeoutMs`. `OK`: all linked peers use a topology that is as wanted. */
+  /**
+   * Proposes a topology change, and calls `ended` once, within `timeoutMs`. `OK` means that the change is decided or
+   * was not needed. After deciding it, waits until all connected peers use the new topology or the time is up.
+   */
   propose(change: TopologyChange, timeoutMs: number, ended: ChangeEnded): void {
     new Proposal(this, change, timeoutMs, ended).propose();
   }
 
   /**
-   * Proposes the next step of a change that members carry out by themselves, such as a move. `step` returns null if the step is not
-   * due any more. No operator waits for the result, so a refusal is kept for `refusal`. The caller tries again after `ended`.
+   * Proposes the next step of a change that members carry out by themselves, such as a move. `step` returns null if the
+   * step is no longer due. No operator waits for the result, so a failure is recorded for `refusal`. The caller may
+   * retry after `ended`.
    */
   proposeStep(step: (topology: Topology) => Topology | null, ended: () => void): void {
     const change = (current: Topology): NextTopology | null => {
@@ -207,7 +213,7 @@ export class TopologyChanges {
     });
   }
 
-  /** Why this member's steps have been failing for some time; null: they have not. */
+  /** Why this member's proposed steps have been failing for at least `LASTING_MS`, or null if they have not. */
   get refusal(): StepRefusal | null {
     const refusal = this.#currentRefusal();
     if (refusal === null || refusal.lastMs - refusal.sinceMs < LASTING_MS) return null;
@@ -232,15 +238,18 @@ export class TopologyChanges {
   }
 
   /**
-   * The text of the epoch before takes no more room: a member that is behind hears the latest from its peers. The key stays, so
-   * that no epoch is decided twice.
+   * Empties the stored topology of the epoch before `epoch` to free its space. A member that is behind gets the latest
+   * one from its peers. The key stays, so that no epoch can be decided twice.
    */
   emptyBefore(epoch: Epoch): void {
     const request = writeOf(epoch - 1, "present", EMPTY_BYTES, EMPTY_WITHIN_MS);
     this.coordinator.conditional({ ...request, want: "nothing" }, { onConditional: () => undefined }, 0);
   }
 
-  /** The text of a topology that members have decided. One that follows ours is adopted soon, unless it is unsound. */
+  /**
+   * Handles the text of a decided topology, and returns how it relates to the current one. A newer topology is saved
+   * and then adopted. An unsound one is logged and ignored.
+   */
   hear(text: string): Relation["kind"] {
     const { topology, events } = this.parts;
     if (text === this.#savedText) return "newer";
@@ -267,7 +276,7 @@ export class TopologyChanges {
 
   #use(next: Topology): void {
     const { topology, events, links, onAdopted } = this.parts;
-    // The epoch of a frame says by which topology its requests were placed.
+    // Finish open frames before switching, because a frame's epoch must name the topology that routed its requests.
     links.onTurnEnd();
     topology.replace(next);
     if (next.epoch === this.#savedEpoch) this.#savedText = null;
@@ -278,7 +287,10 @@ export class TopologyChanges {
   }
 }
 
-/** Proposes until an epoch is as wanted, then waits until all linked peers use it. */
+/**
+ * Drives one topology change: proposes it for each next epoch until it is decided, then waits until all connected peers
+ * use it.
+ */
 class Proposal extends Timer implements ConditionalHandler {
   readonly #changes: TopologyChanges;
   readonly #change: TopologyChange;
@@ -315,7 +327,7 @@ class Proposal extends Timer implements ConditionalHandler {
     this.#changes.coordinator.conditional(writeOf(next.topology.epoch, "absent", text, timeoutMs), this, 0);
   }
 
-  /** Without asking anybody. */
+  /** Adopts `next` without a conditional write, for when no quorum is left. */
   decree(next: Topology): void {
     this.#proposed = next;
     this.#isDecided = true;
@@ -329,7 +341,8 @@ class Proposal extends Timer implements ConditionalHandler {
     if (this.#isDecided) this.#changes.hear(topologyText(this.#proposed));
     else if (code === "CONDITION" && bytes !== null) this.#changes.hear(utf8Decode(bytes));
     else if (code === "UNKNOWN" && timers.nowMs() + LOOK_EVERY_MS < this.#deadlineMs) {
-      // Who coordinated it has died. Whatever came of it, the next proposal finds it decided or open.
+      // The proposer failed, so the outcome is unknown. Retrying is safe: the next attempt finds the epoch either
+      // decided or open.
       this.#proposed = topology.current;
       timers.after(this, LOOK_EVERY_MS);
       return;
@@ -352,7 +365,10 @@ class Proposal extends Timer implements ConditionalHandler {
   }
 }
 
-/** An epoch is decided only once, so an unsound topology, which no member would adopt, must never be proposed. */
+/**
+ * Turns an unsound successor into an error. An epoch is decided only once, so a topology that no member would adopt
+ * must never be proposed.
+ */
 function checked(topology: Topology, next: NextTopology): NextTopology {
   const fault = next.ok ? successorFault(topology, next.topology) : null;
   if (fault === null) return next;
@@ -362,7 +378,7 @@ function checked(topology: Topology, next: NextTopology): NextTopology {
   };
 }
 
-/** The topology of an epoch is the first value of a key of its own. */
+/** Builds a conditional write to the key of `epoch`. The first value written to that key is the epoch's topology. */
 function writeOf(
   epoch: Epoch,
   condition: "absent" | "present",
@@ -385,7 +401,7 @@ function writeOf(
   };
 }
 
-/** Members of which it is said that they are lost. */
+/** The members that `change` declares lost. */
 function givenUpBy(change: MemberChange): readonly MemberId[] {
   if (change.kind === "abandon") return change.members;
   if (change.kind === "remove" && change.state === "lost") return [change.member];

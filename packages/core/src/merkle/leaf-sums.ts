@@ -1,47 +1,47 @@
 /**
- * The sums of which the trees are made. A *leaf* is one sixteenth of a slot, by the hash of the key: what is in it is
- * one contiguous range of the engine, whatever the number of partitions. Its sum is that of the digests of its records,
- * in four lanes of 32 bits that are added each for itself. So it does not depend on the order in which records come,
- * and a change costs one subtraction and one addition. The sum of a slot is that of its leaves, and the sum of a
- * partition that of its slots: a tree whose inner nodes need not be kept. After Merkle, "A Digital Signature Based on a
- * Conventional Encryption Function", 1987, with sums of hashes in the place of hashes of hashes (Bellare and Micciancio,
- * "A New Paradigm for Collision-free Hashing", 1997).
+ * The sums that make up the hash trees. A *leaf* is one sixteenth of a slot, chosen by the hash of the key; its records
+ * are one contiguous key range of the engine, whatever the number of partitions. A leaf's sum is the sum of its
+ * records' digests, in four 32-bit lanes that are added independently. So it does not depend on the order in which
+ * records arrive, and a change costs one subtraction and one addition. A slot's sum is the sum of its leaves, and a
+ * partition's is the sum of its slots, so inner nodes need not be stored. After Merkle, "A Digital Signature Based on a
+ * Conventional Encryption Function", 1987, with sums of hashes instead of hashes of hashes (Bellare and Micciancio, "A
+ * New Paradigm for Collision-free Hashing", 1997).
  */
 export const LEAVES_PER_SLOT = 16;
 export const LANES = 4;
-/** Bits of a key's 16-bit hash below those that name its leaf. */
+/** Low bits of a key's 16-bit hash. The four bits above them select the key's leaf. */
 const BITS_IN_LEAF = 12;
 
-/** Numbers of one leaf, slot or partition. */
+/** The hash sum of a leaf, slot or partition: `LANES` 32-bit integers. */
 export type Sum = Int32Array;
 
 export function newSum(): Sum {
   return new Int32Array(LANES);
 }
 
-/** Which leaf of its slot a key with this hash is in. */
+/** Returns the leaf (0 .. 15) within its slot of a key with this 16-bit hash. */
 export function leafOfHash(hash: number): number {
   return hash >>> BITS_IN_LEAF;
 }
 
-/** The first hash of a leaf; that of leaf 16 ends the slot. */
+/** Returns the lowest key hash in `leaf`. Leaf 16 gives the exclusive end of the slot. */
 export function firstHashOfLeaf(leaf: number): number {
   return leaf << BITS_IN_LEAF;
 }
 
-/** `sums[at..] += digest[from..]`. */
+/** Adds a digest to a sum, lane by lane: `sums[at..] += digest[from..]`. */
 export function addTo(sums: Sum, at: number, digest: Sum, from = 0): void {
   for (let lane = 0; lane < LANES; lane++)
     sums[at + lane] = ((sums[at + lane] ?? 0) + (digest[from + lane] ?? 0)) | 0;
 }
 
-/** `sums[at..] -= digest`. */
+/** Subtracts a digest from a sum, lane by lane: `sums[at..] -= digest`. */
 export function takeFrom(sums: Sum, at: number, digest: Sum): void {
   for (let lane = 0; lane < LANES; lane++)
     sums[at + lane] = ((sums[at + lane] ?? 0) - (digest[lane] ?? 0)) | 0;
 }
 
-/** Whether `a` is the sum at `at` in `b`. */
+/** Whether sum `a` equals the sum that starts at index `at` of `b`. */
 export function sameSum(a: Sum, b: Sum, at: number): boolean {
   return a[0] === b[at] && a[1] === b[at + 1] && a[2] === b[at + 2] && a[3] === b[at + 3];
 }

@@ -58,7 +58,7 @@ test("changes made before the row was read are of what it says", () => {
   for (let i = 1; i <= 100; i++) loaded.add(i * 5_000, 1, BYTES);
   loaded.compact(250_000);
   const changes = new LiveKeys();
-  // One that the row does not count any more, and one that it does.
+  // Remove two keys: one that had expired before the counts were compacted, and one that is still counted.
   changes.add(5_000, -1, -BYTES);
   changes.add(500_000, -1, -BYTES);
   const before = loaded.at(250_000);

@@ -1,9 +1,10 @@
 /**
- * Counts the keys of one namespace in one slot that have a value, and the bytes of their records, beside the slot's sums: kept
- * with every change, so that nothing is read to count keys.
+ * Counts the live keys of one namespace in one slot, and the bytes of their records. The counts are kept beside the
+ * slot's hash sums and updated on every change, so counting keys needs no reads.
  *
- * Keys that expire are counted by when they do, in buckets whose width doubles while there are many. So a key may count a
- * little longer than it lives: by one bucket, at most an eighth of the time over which the keys of its slot expire.
+ * Keys with an expiry are counted in buckets by expiry time, and the bucket width doubles when there are too many
+ * buckets. So a key may be counted a little longer than it lives: by one bucket, at most an eighth of the time span
+ * over which the slot's keys expire.
  */
 import type { ByteReader } from "../base/byte-reader.ts";
 import type { ByteWriter } from "../base/byte-writer.ts";
@@ -17,15 +18,18 @@ interface Count {
 }
 
 export class LiveKeys {
-  /** Those with a value that never expires. */
+  /** Counts of the keys that never expire. */
   readonly #lasting: Count = { keys: 0, bytes: 0 };
-  /** The others, by the end of their bucket. */
+  /** Counts of the keys with an expiry, by the end time of their bucket. */
   readonly #expiring = new Map<number, Count>();
   #widthMs = WIDTH_MS_MIN;
-  /** Keys that had expired by then are in no bucket. */
+  /** Keys that expired at or before this time have been dropped from the buckets. */
   #pastMs = 0;
 
-  /** `keys` more or fewer, with so many bytes, whose last value expires at `untilMs`; `Infinity`: never. */
+  /**
+   * Adds `keys` and `bytes` (negative to remove) for keys whose last value expires at `untilMs`; `Infinity` means
+   * never.
+   */
   add(untilMs: number, keys: number, bytes: number): void {
     if (untilMs === Infinity) {
       this.#lasting.keys += keys;
@@ -43,14 +47,14 @@ export class LiveKeys {
   }
 
   /**
-   * Bounds the number of buckets. Not before `merge`: in a wider bucket, a key that is taken away would end later than the row
-   * has it, and be taken from others.
+   * Widens the buckets until there are few enough. Do not call it on changes that are still to be passed to `merge`: a
+   * removal in a widened bucket would be subtracted from a later bucket than the one that counts the key on disk.
    */
   bound(): void {
     while (this.#expiring.size > 2 * BUCKETS_MAX) this.#widen();
   }
 
-  /** How many there are at an instant. */
+  /** Returns the number of live keys at `nowMs`. */
   at(nowMs: number): number {
     let { keys } = this.#lasting;
     if (this.#expiring.size > 0)
@@ -58,25 +62,31 @@ export class LiveKeys {
     return keys;
   }
 
-  /** Whether there may be any. What has expired by a clock that was ahead is not counted, and may be there after all. */
+  /**
+   * Whether any key may be live at `nowMs`. Also true if `compact` ran with a clock that was ahead, because the keys
+   * that it dropped from the count may still be live.
+   */
   mayBeAny(nowMs: number): boolean {
     return this.#pastMs > nowMs || this.at(nowMs) > 0;
   }
 
-  /** The bytes of their records. */
+  /** Returns the record bytes of the keys that are live at `nowMs`. */
   bytesAt(nowMs: number): number {
     let { bytes } = this.#lasting;
     for (const [end, count] of this.#expiring) if (end > nowMs) bytes += count.bytes;
     return bytes;
   }
 
-  /** Adds changes that were counted before this was read from the disk, in the narrowest buckets. */
+  /**
+   * Adds the changes that were counted before this object was loaded from disk. `changes` must have the narrowest
+   * buckets.
+   */
   merge(changes: LiveKeys): void {
     this.add(Infinity, changes.#lasting.keys, changes.#lasting.bytes);
     for (const [end, { keys, bytes }] of changes.#expiring) this.add(end, keys, bytes);
   }
 
-  /** Drops what has expired, and makes buckets wider as long as there are too many. */
+  /** Drops the expired buckets, and widens the rest until at most `BUCKETS_MAX` are left. */
   compact(nowMs: number): void {
     if (this.#expiring.size === 0) return;
     this.#pastMs = Math.max(this.#pastMs, Math.floor(nowMs / this.#widthMs) * this.#widthMs);
@@ -93,8 +103,9 @@ export class LiveKeys {
   }
 
   /**
-   * An estimate that went wrong must not stop a member, so no number is written below 0. Lasting keys, width in ms u64, past
-   * in ms u64, buckets (u32 count; end in ms u64 and keys each). Keys are their number u32 and their bytes u64.
+   * Serializes the counts. Negative counts are written as 0, so that a wrong estimate cannot stop the member. Layout:
+   * counts of the lasting keys, width in ms u64, past in ms u64, number of buckets u32, then each bucket's end in ms
+   * u64 and counts. Counts are keys u32 and bytes u64.
    */
   write(out: ByteWriter): void {
     writeCount(out, this.#lasting);

@@ -1,13 +1,16 @@
 /** A member's id: u32, at least 1, issued by the agreed topology and never reused. */
 export type MemberId = number;
 
-/** Stands for conditional writes in dots. The highest id: no member of a topology has it. */
+/** Pseudo member id in the dots of conditional writes. It is the highest u32, which no real member has. */
 export const CAS_MEMBER: MemberId = 0xffff_ffff;
 
-/** Stands for a region's shared run in dots (`sharedDot`). Members of a topology have lower ids. */
+/** Pseudo member id in the dots of a region's shared run (`sharedDot`). Real members have lower ids. */
 export const SHARED_MEMBER: MemberId = 0xffff_fffe;
 
-/** The last journal round that a process of a member told of. Rounds of one process can be compared. */
+/**
+ * The last synced journal round that a peer reported, and the id of the process (`session`) that reported it. Rounds of
+ * the same process can be compared.
+ */
 export interface HeardRound {
   readonly session: number;
   readonly round: number;
@@ -30,7 +33,7 @@ export interface MemberAddresses {
   readonly http: Address;
 }
 
-/** Of a member that has not said yet where it is: names that no resolver knows (RFC 2606). */
+/** Placeholder addresses for a member that has not announced its own yet. `.invalid` names never resolve (RFC 2606). */
 export function unknownAddresses(member: MemberId): MemberAddresses {
   const host = `member-${member}.invalid`;
   return { peer: { host, port: 1 }, resp: { host, port: 2 }, http: { host, port: 3 } };
@@ -38,10 +41,10 @@ export function unknownAddresses(member: MemberId): MemberAddresses {
 
 export type MemberFuture = "leaves" | "left" | "lost";
 
-/** What the agreed topology says of one member, and where it is now. */
+/** A member's entry in the agreed topology, together with its current addresses. */
 export interface MemberInfo extends MemberAddresses {
   readonly id: MemberId;
-  /** 1 to 64 of `[A-Za-z0-9._-]`, unique in the cluster. */
+  /** The member's name: 1 to 64 characters of `[A-Za-z0-9._-]`, unique in the cluster. */
   readonly name: string;
   /** Failure domains, small to large. Two replicas of a partition never share a host. */
   readonly host: string;
@@ -50,8 +53,8 @@ export interface MemberInfo extends MemberAddresses {
   /** Relative share of the data, 1 to 1,000. */
   readonly weight: number;
   /**
-   * `leaves`: it hands its partitions over. `left`: it has nothing any more and stops. `lost`: it will never answer again.
-   * Missing: it stays.
+   * Set once the member is being removed. `leaves`: it is handing its partitions over. `left`: it holds no data any
+   * more and stops. `lost`: it was given up and will never answer again.
    */
   readonly state?: MemberFuture;
 }

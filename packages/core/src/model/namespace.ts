@@ -3,63 +3,73 @@ import type { MemberId } from "./member.ts";
 export type NamespaceId = number;
 
 /**
- * Holds what members agree on among themselves: the topology of each epoch after the first. It is in no list of namespaces,
- * so no client finds it. Its keys have all replicas of their partition, and each write is decided by a majority of these.
+ * Internal namespace for values that members agree on, such as the topology of each epoch after the first. It is in no
+ * list of namespaces, so clients cannot find it. Its keys use all replicas of their partition, and a majority of these
+ * decides each write.
  */
 export const SYSTEM_NAMESPACE: NamespaceId = 0xffff;
 
 /**
- * What happens to concurrent versions. `siblings` keeps them all; under `lww` the highest dot stays, and every other
- * is written to the conflict ledger. Under `strong` there are none: every write is decided by a majority of the replicas, and
- * reads are serial unless they say otherwise.
+ * How a namespace treats concurrent versions. `siblings` keeps them all. `lww` keeps the highest dot and logs the
+ * others in the conflict ledger. `strong` has no concurrent versions: a majority of the replicas decides every write,
+ * and reads are serial by default.
  */
 export type ConflictPolicy = "siblings" | "lww" | "strong";
 
 export const CONFLICT_POLICIES: readonly ConflictPolicy[] = ["siblings", "lww", "strong"];
 
-/** Which region decides the conditional writes of a namespace. Regions by their ids, times as epochs. */
+/** Names the region that decides a namespace's conditional writes. Regions are given by id, and times as epochs. */
 export interface Decision {
   readonly region: number;
-  /** What acceptors there accepted in earlier epochs counts no more. */
+  /** The epoch since which `region` decides. Proposals that its acceptors accepted in earlier epochs are void. */
   readonly since: number;
-  /** With which the run of these writes began (`version/cas-actor.ts`); 0: the first. */
+  /** The epoch in which the current run of conditional dots began (`version/cas-actor.ts`); 0 for the first run. */
   readonly run: number;
-  /** While it takes over: the region that decided before. None decides meanwhile. */
+  /** Set during a takeover: the region that decided before. No region decides until the takeover ends. */
   readonly from?: number;
-  /** Its members that have what the other one acknowledged, in order of id. */
+  /**
+   * During a takeover: the members of `region` that have caught up with all writes acknowledged in `from`, sorted by
+   * id.
+   */
   readonly ready?: readonly MemberId[];
 }
 
 /**
- * One region comes to have a namespace while others serve it, or has it no more. Meanwhile it does not serve the namespace.
+ * The addition of one region to a namespace, or its removal. During the change, that region does not serve the
+ * namespace.
  *
- * - `fills`: it is owed what is written, and its members copy the rest from the other region.
- * - `leaves`: members of the other region get what it has.
- * - `clears`: it is none of the namespace's regions any more, and its members remove what they have.
+ * - `fills`: the region receives new writes, and its members copy the older data from region `other`.
+ * - `leaves`: the members of region `other` copy the region's data.
+ * - `clears`: the region is no longer one of the namespace's regions, and its members delete their data.
  */
 export interface PlaceChange {
   readonly kind: "fills" | "leaves" | "clears";
   readonly region: number;
-  /** 0: none. */
+  /** The region that supplies the data (`fills`) or receives it (`leaves`); 0 for `clears`. */
   readonly other: number;
-  /** Nothing that was placed before this epoch is acknowledged any more where data comes from. */
+  /**
+   * The epoch in which the change began. The source region no longer acknowledges requests routed in an earlier epoch.
+   */
   readonly since: number;
-  /** Members that have all of it, or nothing any more, in order of id. */
+  /** Members that have finished copying the data (for `clears`: deleting it), sorted by id. */
   readonly ready: readonly MemberId[];
 }
 
 export interface NamespaceInfo {
-  /** u16, at least 1, issued by the agreed topology. */
+  /** The namespace's id: u16, at least 1, issued by the agreed topology. */
   readonly id: NamespaceId;
-  /** 1 to 64 of `[A-Za-z0-9._-]`. */
+  /** The namespace's name: 1 to 64 characters of `[A-Za-z0-9._-]`. */
   readonly name: string;
   readonly policy: ConflictPolicy;
   /** How many replicas a key of this namespace has: the first `n` of its partition's preference list. */
   readonly n: number;
-  /** Missing: the first region decides. */
+  /** The region that decides conditional writes. If absent, the cluster's first region decides. */
   readonly decision?: Decision;
-  /** Ids of the regions that it is in, ascending. Missing: all, also those to come. None: they are lost, and its data with them. */
+  /**
+   * Ids of the regions that hold the namespace, ascending. Absent means all regions, including future ones. Empty means
+   * that its regions were lost, and its data with them.
+   */
   readonly regions?: readonly number[];
-  /** Missing: all its regions serve it. */
+  /** The addition or removal of a region that is in progress. If absent, all the namespace's regions serve it. */
   readonly change?: PlaceChange;
 }

@@ -9,27 +9,33 @@ import type { NamespaceInfo } from "./namespace.ts";
 export type Epoch = number;
 
 /**
- * How far a partition has moved. `fills`: the guest copies it, and counts in no quorum. `joins`: the guest counts beside the
- * replica that it replaces, so each quorum has one member more. `leaves`: it has been replaced, and hands over what only
- * it may have.
+ * The stage of a partition's move. `fills`: the guest copies the data, and counts in no quorum. `joins`: the guest
+ * counts beside the replica that it replaces, so each quorum needs one member more. `leaves`: the guest is now the
+ * replaced replica, which hands over any writes that only it has.
  */
 export type MoveStage = "fills" | "joins" | "leaves";
 
-/** A member that is about to become a replica of a partition, or was one. */
+/** A member that is about to become a replica of a partition, or has just been replaced as one. */
 export interface Guest {
   readonly member: MemberId;
-  /** Its place among the replicas: the one that it takes, or had; that after the last: the partition gets one replica more. */
+  /**
+   * The index in `replicas` that the guest will take, or had. `replicas.length` means that the partition gains a
+   * replica.
+   */
   readonly position: number;
   readonly stage: MoveStage;
 }
 
-/** A partition's replicas in order (the first is the usual coordinator), then its fallbacks. */
+/** A partition's replicas in order (the first is the usual proposer of conditional writes), then its fallbacks. */
 export interface PreferenceList {
   readonly replicas: readonly MemberId[];
   readonly fallbacks: readonly MemberId[];
-  /** Requests that were placed in an earlier epoch are refused: other members formed their quorums. Missing: the first. */
+  /**
+   * Fencing epoch: replicas refuse requests routed in an earlier epoch, whose quorums had other members. Absent means
+   * 1.
+   */
   readonly since?: Epoch;
-  /** Missing: the partition does not move. */
+  /** The member that is moving in or out. Absent if the partition is not moving. */
   readonly guest?: Guest;
 }
 
@@ -37,54 +43,67 @@ export interface PreferenceList {
 export type RegionId = number;
 
 /**
- * What a region waits for. `fills`: its members get the data of the other region. `leaves`: those of the other one get its data.
- * Meanwhile it serves no clients.
+ * The addition or removal of a region, during which it serves no clients. `fills`: its members copy the data of region
+ * `other`. `leaves`: the members of region `other` copy its data.
  */
 export interface RegionChange {
   readonly kind: "fills" | "leaves";
   readonly other: RegionId;
-  /** Nothing that was placed before this epoch is acknowledged any more where data comes from. */
+  /**
+   * The epoch in which the change began. The source region no longer acknowledges requests routed in an earlier epoch.
+   */
   readonly since: Epoch;
-  /** Members that have all of it, in order of id. */
+  /** Members that have finished their part of the handover, sorted by id. */
   readonly ready: readonly MemberId[];
 }
 
 /** Each region has all partitions, with replicas of its own. */
 export interface Region {
   readonly id: RegionId;
-  /** As members say it. */
+  /** The region's name, as in `MemberInfo.region`. */
   readonly name: string;
   readonly preferenceLists: readonly PreferenceList[];
-  /** Missing: it serves clients. */
+  /** Set while the region is being added or removed. If absent, the region serves clients. */
   readonly change?: RegionChange;
 }
 
 export interface Topology {
-  /** The cluster's name: 1 to 64 of `[A-Za-z0-9._-]`. */
+  /** The cluster's name: 1 to 64 characters of `[A-Za-z0-9._-]`. */
   readonly cluster: string;
   readonly epoch: Epoch;
-  /** The digest of the cluster's first topology, hexadecimal; missing or empty in that one itself. */
+  /** Hexadecimal digest of the cluster's first topology; absent or empty in the first topology itself. */
   readonly origin?: string;
-  /** The highest id that was ever given to a member: none is given twice. Missing: that of the last member. */
+  /** The highest member id ever issued, kept so that no id is reused. If absent, the id of the last member. */
   readonly lastId?: MemberId;
-  /** In order of id. */
+  /** The members of all regions, sorted by id. */
   readonly members: readonly MemberInfo[];
-  /** In order of id. */
+  /** The namespaces, sorted by id. */
   readonly namespaces: readonly NamespaceInfo[];
-  /** Replicas per partition and region: the largest n of any namespace, or fewer when there were never so many hosts. */
+  /**
+   * Replicas per partition and region: the largest n of any namespace, or fewer if there have never been enough hosts.
+   */
   readonly replicas: number;
-  /** One per partition; a power of two of them, 16 to 16,384. With several regions those of `region`. */
+  /**
+   * The preference list of each partition: 16 to 16,384 lists, a power of two. With several regions, the lists of
+   * `region`.
+   */
   readonly preferenceLists: readonly PreferenceList[];
-  /** In order of id, where there are several, or were or will be; missing or empty: all members are in one. */
+  /**
+   * The regions, sorted by id, if the cluster has, had or is about to have several. Absent or empty for a single
+   * region.
+   */
   readonly regions?: readonly Region[];
-  /** Members of a region with this name may join. It has no partitions before there are enough of them. */
+  /** Name of a new region that members may join. The region gets partitions only once it has enough hosts. */
   readonly announced?: string;
-  /** The region that this is seen from, where there are several: that of the member. See `ring/regions.ts`. */
+  /** With several regions: the region whose view this is, normally the local member's. See `ring/regions.ts`. */
   readonly region?: RegionId;
-  /** No partition begins to move; those that move already arrive. */
+  /** Whether moves are paused: no partition starts to move, but moves in progress finish. */
   readonly isPaused?: boolean;
-  /** Since when the region decides conditional writes that does; missing or 0: from the beginning. See `version/cas-actor.ts`. */
+  /**
+   * The epoch since which the first region has decided conditional writes; absent or 0 if it has from the start. See
+   * `version/cas-actor.ts`.
+   */
   readonly decidesSince?: Epoch;
-  /** 16 bytes over the canonical text of everything above. */
+  /** A 16-byte digest of the topology's canonical text (`topologyText`). */
   readonly digest: Uint8Array;
 }

@@ -1,13 +1,11 @@
 /**
- * What an acceptor has on disk of one key, in a key space of its own:
+ * An acceptor's on-disk state for one key, stored in a separate key space:
  *
- * ```
- * format u8 (3), promised ballot, accepted ballot, length of the outcomes u32, CRC-32C of all before and after u32,
- * the outcomes, the accepted record (the rest; empty: none)
- * ```
+ *     format u8 (3), promised ballot, accepted ballot, length of the outcomes u32, CRC-32C of all before and after u32,
+ *     the outcomes, the accepted record (the rest; empty: none)
  *
- * Nothing here is ever taken back: a promise only rises, and what was accepted is replaced only by what a later ballot
- * proposed, or let go once it is in a record that is committed here. So of two rows of a key the join is the later one.
+ * The state never goes back: a promise only rises, and an accepted record is only replaced by the proposal of a later
+ * ballot, or dropped once a record committed here includes it. So of two rows of a key, the later one is their join.
  */
 import { ByteReader } from "../base/byte-reader.ts";
 import { ByteWriter } from "../base/byte-writer.ts";
@@ -19,12 +17,12 @@ const FORMAT = 3;
 const CRC_AT = 5 + 2 * BALLOT_BYTES;
 
 export interface AcceptorState {
-  /** Ballots below it are refused. */
+  /** The highest ballot promised. The acceptor refuses lower ballots. */
   readonly promised: Ballot;
   readonly accepted: Ballot;
-  /** Accepted with the record, and kept when that is let go: see `Outcomes`. */
+  /** Encoded `Outcomes`, accepted together with `record`. They stay when `record` is dropped. */
   readonly outcomes: Bytes;
-  /** Whole; empty: nothing was accepted. */
+  /** The whole accepted record; empty if none was accepted, or if it has been dropped. */
   readonly record: Bytes;
 }
 
@@ -48,7 +46,9 @@ export function encodeAcceptorRow({ promised, accepted, outcomes, record }: Acce
   return writer.copy();
 }
 
-/** Null: corrupt, or of no form we write. Outcomes and record are views. */
+/**
+ * Decodes a row. Returns null if it is corrupt or has an unknown format. `outcomes` and `record` are views into `row`.
+ */
 export function decodeAcceptorRow(row: Bytes): AcceptorState | null {
   const reader = new ByteReader(row);
   const format = reader.u8();

@@ -1,4 +1,4 @@
-/** Acceptors as functions, and their rows. */
+/** Tests the acceptor's pure state transitions and the encoding of its rows. */
 import fc from "fast-check";
 import { describe, expect, it, test } from "vitest";
 import { type AcceptorState, NEW_ACCEPTOR, decodeAcceptorRow, encodeAcceptorRow } from "./acceptor-row.ts";

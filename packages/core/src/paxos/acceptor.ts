@@ -9,19 +9,21 @@ import { type Ballot, compareBallots, isBallot } from "./ballot.ts";
 /** A record that is to become the value of a key. */
 export interface Proposal {
   readonly ballot: Ballot;
-  /** See `Outcomes`. Acceptors do not look into them. */
+  /** Encoded `Outcomes`, which are opaque to acceptors. */
   readonly outcomes: Bytes;
   readonly record: Bytes;
-  /** Promised along with it, so that its proposer need not prepare the next time; `NO_BALLOT`: nothing. */
+  /** A ballot to promise on acceptance, so that the proposer can skip its next prepare phase; `NO_BALLOT` for none. */
   readonly next: Ballot;
 }
 
-/** Null: a higher ballot, or this very one, has been promised. */
+/**
+ * Paxos phase 1: returns the state with `ballot` promised, or null if this ballot or a higher one was promised already.
+ */
 export function promiseTo(state: AcceptorState, ballot: Ballot): AcceptorState | null {
   return compareBallots(ballot, state.promised) > 0 ? { ...state, promised: ballot } : null;
 }
 
-/** Null: a higher ballot has been promised. */
+/** Paxos phase 2: returns the state with `proposal` accepted, or null if a higher ballot was promised. */
 export function acceptInto(state: AcceptorState, proposal: Proposal): AcceptorState | null {
   const { ballot, outcomes, record, next } = proposal;
   if (compareBallots(ballot, state.promised) < 0) return null;
@@ -29,14 +31,20 @@ export function acceptInto(state: AcceptorState, proposal: Proposal): AcceptorSt
   return { promised, accepted: ballot, outcomes, record };
 }
 
-/** With what another acceptor has accepted; null: that is no news. Its own promise stays, because a proposer may count on it. */
+/**
+ * Adopts the proposal that another acceptor has accepted; returns null unless its ballot is higher. The higher of the
+ * two promises is kept, because a proposer may rely on this acceptor's promise.
+ */
 export function learnInto(state: AcceptorState, other: AcceptorState): AcceptorState | null {
   if (compareBallots(state.accepted, other.accepted) >= 0) return null;
   const isHigher = compareBallots(state.promised, other.promised) > 0;
   return isHigher ? { ...other, promised: state.promised } : other;
 }
 
-/** Whether another record was accepted at the very same ballot, which no proposer of ours does. One let go is not compared. */
+/**
+ * Whether a different record was accepted at the same ballot, which a correct proposer never causes. False if the
+ * accepted record has been dropped.
+ */
 export function isSecondValue(state: AcceptorState, { ballot, record }: Proposal): boolean {
   if (compareBallots(state.accepted, ballot) !== 0 || state.record.length === 0) return false;
   return !bytesEqual(state.record, record);

@@ -5,7 +5,10 @@ import { ANSWERS_BYTES_MAX, ANSWER_BYTES_MAX, type Outcome, Outcomes } from "./o
 
 const OK: Outcome = { code: "OK", text: "", existed: false, bytes: null, isLeftOut: false, clock: 7 };
 
-/** What the next proposer reads; `oldest` is the lowest id that it still decides. */
+/**
+ * Encodes and decodes `outcomes`, as the next proposer would read them. `oldest` is the lowest id that it still
+ * decides.
+ */
 function agreed(outcomes: Outcomes, oldest = 0): Outcomes {
   return new Outcomes(outcomes.encode(), oldest);
 }
@@ -46,7 +49,7 @@ test("a floor drops the lower outcomes of its member, and keeps their requests f
   const outcomes = new Outcomes(EMPTY_BYTES, 0);
   for (const asker of [1, 2]) for (const id of [10, 11]) outcomes.add(asker, id, OK);
   outcomes.raiseFloor(1, 11);
-  // A late copy brings an earlier floor.
+  // A delayed copy of a request carries an older floor, which must not lower the current one.
   outcomes.raiseFloor(1, 10);
   const next = agreed(outcomes);
   expect([next.find(1, 10), next.find(1, 11), next.find(2, 10)]).toEqual([null, OK, OK]);

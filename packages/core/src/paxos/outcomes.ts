@@ -1,16 +1,14 @@
 /**
- * The outcomes of recent conditional writes of one key. They are part of the value that Paxos agrees on, so a request that is sent to a
- * second proposer takes effect once: that proposer finds the outcome and repeats it (ADR 57; compare the client sessions of Ongaro,
- * "Consensus: Bridging Theory and Practice", 2014, section 6.3).
+ * The outcomes of recent conditional writes of one key. They are part of the value that Paxos agrees on, so a request
+ * that is sent to a second proposer takes effect once: that proposer finds the outcome and repeats it (ADR 57; compare
+ * the client sessions of Ongaro, "Consensus: Bridging Theory and Practice", 2014, section 6.3).
  *
- * A request is named by the member that was asked and an id, which is a clock of that member. Each request brings a *floor*: the
- * lowest id that its member still waits for on this key. Outcomes below the floor are dropped, and late copies of those requests are
- * ignored.
+ * A request is identified by the member that the client asked and an id, which is a clock of that member. Each request
+ * carries a *floor*: the lowest id that its member still waits for on this key. Outcomes below the floor are dropped,
+ * and late copies of those requests are ignored.
  *
- * ```
- * for each member: member u32, floor u64, count u32, and so many outcomes:
- *   id u64, code u8, flags u8 (1 existed, 2 has bytes, 4 bytes left out), clock u64, text and bytes (u16 lengths)
- * ```
+ *     for each member: member u32, floor u64, count u32, and `count` outcomes:
+ *       id u64, code u8, flags u8 (1 existed, 2 has bytes, 4 bytes left out), clock u64, text and bytes (u16 lengths)
  */
 import { ByteReader } from "../base/byte-reader.ts";
 import { ByteWriter } from "../base/byte-writer.ts";
@@ -19,9 +17,14 @@ import { OUTCOMES, type OutcomeCode, outcomeOfWire } from "../base/outcome.ts";
 import { utf8Decode, utf8Encode } from "../base/utf8.ts";
 import type { MemberId } from "../model/member.ts";
 
-/** A larger answer is left out: it would be written again with every round. */
+/**
+ * Largest reply value that an outcome records. A larger one is left out, since it would be rewritten in every Paxos
+ * round.
+ */
 export const ANSWER_BYTES_MAX = 4 * 1024;
-/** The same for all answers of a key together, of which a pipeline may have thousands open. */
+/**
+ * Limit on all recorded reply values of one key together, since a pipeline may have thousands of requests in flight.
+ */
 export const ANSWERS_BYTES_MAX = 256 * 1024;
 /** Answers up to this size, such as those of counters, are always kept. */
 const SHORT_ANSWER_BYTES = 32;
@@ -29,12 +32,12 @@ const SHORT_ANSWER_BYTES = 32;
 export interface Outcome {
   readonly code: OutcomeCode;
   readonly text: string;
-  /** A live value was there before. */
+  /** Whether the key had a live value before the request. */
   readonly existed: boolean;
-  /** What the request wanted returned; null: there was nothing, or it is left out. */
+  /** The value that the request asked to have returned; null if there was none, or if it was left out (`isLeftOut`). */
   readonly bytes: Bytes | null;
   readonly isLeftOut: boolean;
-  /** Of the dot that the request wrote; 0: it wrote nothing. */
+  /** Clock of the dot that the request wrote; 0 if it wrote nothing. */
   readonly clock: number;
 }
 
@@ -51,7 +54,10 @@ export class Outcomes {
   readonly #members = new Map<MemberId, OfMember>();
   readonly #oldest: number;
 
-  /** `bytes`: as `encode` wrote them; they are kept. Requests with an id below `oldest` are over, whichever member was asked. */
+  /**
+   * Decodes `bytes` from `encode`, and keeps views into them. Any member's requests with an id below `oldest` count as
+   * over.
+   */
   constructor(bytes: Bytes, oldest: number) {
     this.#oldest = oldest;
     const reader = new ByteReader(bytes);
@@ -68,7 +74,10 @@ export class Outcomes {
     member.floor = Math.max(member.floor, floor);
   }
 
-  /** Whether nobody waits for this request any more. It may have taken effect, and must not do so now. */
+  /**
+   * Whether the asking member no longer waits for this request. The request may have taken effect, and must not be
+   * applied now.
+   */
   isOver(asker: MemberId, id: number): boolean {
     return id < Math.max(this.#oldest, this.#members.get(asker)?.floor ?? 0);
   }

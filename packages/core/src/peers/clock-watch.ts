@@ -4,7 +4,10 @@
  */
 import type { MemberId } from "../model/member.ts";
 
-/** How long a peer's clock is known after it was last seen: longer than any backoff, shorter than a repair of the clock. */
+/**
+ * How long a sample of a peer's clock stays valid: longer than any redial backoff, shorter than it takes to fix a
+ * clock.
+ */
 const KNOWN_MS = 60_000;
 
 interface Sighting {
@@ -17,18 +20,18 @@ export class ClockWatch {
   readonly #maxClockDriftMs: number;
   readonly #sightings = new Map<MemberId, Sighting>();
 
-  /** `peers`: how many other members there are. */
+  /** `peers` returns the number of other members. */
   constructor(peers: () => number, maxClockDriftMs: number) {
     this.#peers = peers;
     this.#maxClockDriftMs = maxClockDriftMs;
   }
 
-  /** A peer's clock was seen: `offsetMs` is its clock minus ours. */
+  /** Records a sample of a peer's clock. `offsetMs` is the peer's clock minus ours. */
   note(peer: MemberId, offsetMs: number, nowMs: number): void {
     this.#sightings.set(peer, { offsetMs, atMs: nowMs });
   }
 
-  /** Whether we are more than the allowed drift ahead of a majority of all other members. */
+  /** Whether our clock is more than `maxClockDriftMs` ahead of a majority of the other members. */
   ahead(nowMs: number): boolean {
     let behind = 0;
     for (const { offsetMs, atMs } of this.#sightings.values()) {

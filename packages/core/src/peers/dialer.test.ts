@@ -5,7 +5,10 @@ import { Dialer } from "./dialer.ts";
 
 const { redialMsMin, redialMsMax } = DEFAULT_LIMITS;
 
-/** A dialer whose chance is always the same, and what it waits after each failure. */
+/**
+ * Returns a dialer's delay after each of `failures` failures, with the random number fixed at `u32`. If `upMs` is
+ * given, each link first stays up that long.
+ */
 function waits(u32: number, failures: number, upMs = -1): number[] {
   let nowMs = 0;
   let dials = 0;

@@ -22,12 +22,12 @@ export class Dialer extends Timer {
   readonly #parts: DialerParts;
   readonly #peer: MemberId;
   readonly #lane: Lane;
-  /** How long the peer has, before each call, to call itself. */
+  /** Extra delay before each retry, which gives the peer time to dial us first. */
   readonly #patienceMs: number;
   #calls = 0;
   #isCalling = false;
   #failures = 0;
-  /** When both sides agreed on the link; -1 when there is none. */
+  /** When the link's handshake completed; -1 while there is no link. */
   #upAtMs = -1;
 
   constructor(parts: DialerParts, peer: MemberId, lane: Lane, patienceMs = 0) {
@@ -38,7 +38,7 @@ export class Dialer extends Timer {
     this.#patienceMs = patienceMs;
   }
 
-  /** Calls at once, unless a call is under way or the link is up. */
+  /** Dials now, unless a dial is in flight or the link is up. */
   dial(): void {
     if (this.#isCalling || this.#upAtMs >= 0) return;
     const { timers, transport, addresses } = this.#parts;
@@ -53,13 +53,13 @@ export class Dialer extends Timer {
     this.dial();
   }
 
-  /** Both sides have agreed on the link. */
+  /** Must be called when the link's handshake has completed. */
   connected(nowMs: number): void {
     this.#isCalling = false;
     this.#upAtMs = nowMs;
   }
 
-  /** The call failed, or the link it made is gone: call again later. */
+  /** Schedules the next dial with backoff, after a dial has failed or its link was lost. */
   retry(nowMs: number): void {
     const { limits, timers } = this.#parts;
     this.#isCalling = false;
@@ -70,7 +70,7 @@ export class Dialer extends Timer {
     this.#failures++;
   }
 
-  /** The peer answers: the next call need not wait for long. */
+  /** Resets the backoff, because the peer is known to respond. */
   onAnswered(): void {
     this.#failures = 0;
   }

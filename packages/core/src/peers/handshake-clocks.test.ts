@@ -1,4 +1,4 @@
-/** Clocks that are too far ahead, and whose fault it is. */
+/** Tests that a clock too far ahead is refused, and that the right member is blamed. */
 import { expect, test } from "vitest";
 import { DEFAULT_LIMITS } from "../config/limits.ts";
 import { HLC_TICKS, hlcOfMs } from "../version/hlc.ts";

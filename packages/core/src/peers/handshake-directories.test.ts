@@ -1,4 +1,4 @@
-/** Members whose data directory is not the one that the others know them by. */
+/** Tests handshakes of members whose data directory is not the one that their peers remember. */
 import { describe, expect, test } from "vitest";
 import { encodePing } from "../wire/encode-link.ts";
 import { Stranger, aloneMember2 } from "./stranger.fixture.ts";
@@ -8,7 +8,7 @@ import { type TestMember, type TestMemberOptions, World, directoryIdOf } from ".
 const topology = topologyOf([1, 2]);
 const WIPED = 7;
 
-/** Members 1 and 2, which have met. */
+/** A world in which members 1 and 2 have linked and learnt each other's directory ids. */
 function pair(): World {
   const world = new World(3);
   for (const id of [1, 2]) world.start(id, { topology });
@@ -16,7 +16,7 @@ function pair(): World {
   return world;
 }
 
-/** Dies and comes back over what its disk held, or over something else. */
+/** Crashes a member and restarts it with its persisted state, overridden by `change`. */
 function restart(member: TestMember, change: Partial<TestMemberOptions>): TestMember {
   const { world, id, links } = member;
   const { directoryId, heard, directoryIds, rounds } = links.remembered();
@@ -32,7 +32,7 @@ function fatals(member: TestMember): string[] {
   return member.told.filter(({ level }) => level === "fatal").map(({ name }) => name);
 }
 
-// Member 1 calls, member 2 is called.
+// Test both roles: member 1 dials, and member 2 accepts.
 describe.each([
   [1, 2],
   [2, 1],

@@ -30,7 +30,7 @@ test("two members with different lists refuse each other, and both name the diff
     expect(textOf(member, "peer-refused")).toContain("member-3");
     expect(member.peerEvents).toEqual([]);
     expect(member.links.reachable(peer)).toBe(false);
-    // Called again and again, told once.
+    // The refusal is logged once, although the peer is dialled repeatedly.
     expect(member.toldNames().filter((name) => name === "peer-refused")).toHaveLength(1);
   }
   expect(a.transport.dials).toBeGreaterThan(4);
@@ -223,7 +223,7 @@ test("a caller that adopts a later topology during a handshake still agrees", ()
   const first = topologyOf([1, 2]);
   const a = world.start(1, { topology: first });
   world.start(2, { topology: first });
-  // The calls reach member 2, and its answers are on their way.
+  // Run until member 1's HELLOs have reached member 2, and its replies are in flight.
   world.run(2 * world.delayMs);
   a.input(() => a.topology.replace(followedBy(first, { isPaused: true })));
   world.run(2 * world.delayMs);
@@ -235,7 +235,7 @@ test("a member that adopts a later topology is called again soon", () => {
   const world = new World(14);
   const first = topologyOf([1, 2]);
   const a = world.start(1, { topology: first });
-  // Calls come ever more rarely.
+  // Let the redial backoff grow to its maximum.
   world.run(10 * DEFAULT_LIMITS.redialMsMax);
   const next = followedBy(first, { isPaused: true });
   const b = world.start(2, { topology: next });

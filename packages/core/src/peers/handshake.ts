@@ -1,8 +1,10 @@
 /**
- * The handshake of a new link. The caller sends HELLO, the other side checks it and answers with its own, the caller
- * checks that and sends the first ping, which confirms the link for both. If only the topologies differ, both sides
- * exchange theirs and report the difference. A side that refuses sends REFUSE and closes; the caller retries later.
- * A caller with the higher id is called back instead: it may have moved to another address.
+ * The handshake of a new link. The dialling side sends HELLO, the other side checks it and replies with its own, and
+ * the dialler checks that and sends the first ping, which confirms the link for both.
+ *
+ * If only the topologies differ, the two sides exchange them and report the difference. A side that refuses sends
+ * REFUSE and closes; the dialler retries later. A dialler with the higher id gets no link but is called back, because
+ * it may have moved to another address.
  */
 import type { Bytes } from "../base/bytes.ts";
 import { utf8Decode, utf8Encode } from "../base/utf8.ts";
@@ -21,24 +23,27 @@ import type { Memory } from "./memory.ts";
 import type { Notices } from "./notices.ts";
 import type { Peer } from "./peer.ts";
 
-/** A HELLO is a few hundred bytes; a stranger gets no more than this. */
+/** Frame size limit for a connection that has not identified itself. A HELLO takes a few hundred bytes. */
 const STRANGER_BYTES_MAX = 4 * 1024;
 const TOPOLOGY_FRAME_BYTES_MAX = TOPOLOGY_TEXT_BYTES_MAX + 2 * STRANGER_BYTES_MAX;
 
-/** Accepted links whose topology is awaited at a time: each may take megabytes before it has identified itself. */
+/**
+ * Limit on accepted links that await the other side's topology at once: each may buffer megabytes from an unidentified
+ * sender.
+ */
 const NAMING_MAX = 2;
 
-/** What a terminal would obey instead of showing. */
+/** Control and format characters. They are masked in a peer's text, because a terminal would interpret them. */
 const UNSEEN = /[\p{Cc}\p{Cf}]/gu;
 
 export interface HandshakeHandler {
-  /** Takes notice of the clock in the frame at hand. False: it is refused, and the link is closed. */
+  /** Merges the current frame's clock into ours. Returns false, after closing the link, if that clock is refused. */
   adoptClock(link: PeerLink): boolean;
-  /** The clock in the frame at hand is the peer's, whether or not we adopt it. */
+  /** Records the current frame's clock as a sample of the peer's clock, without adopting it. */
   noteClock(link: PeerLink): void;
-  /** Both sides agree: the link is this peer's from now on. */
+  /** Called when the handshake has succeeded: `link` becomes the peer's active link on its lane. */
   attach(link: PeerLink): void;
-  /** The peer at the other end can be reached there, and waits for a call. */
+  /** Called when a peer with a higher id has dialled us to be called back at `addresses`. */
   callBack(link: PeerLink, addresses: Bytes): void;
   drop(link: PeerLink, reason: string): void;
   violation(link: PeerLink, reason: string): void;
@@ -58,16 +63,18 @@ export interface HandshakeParts {
 
 export class Handshake implements LinkGreeter {
   readonly #parts: HandshakeParts;
-  /** Accepted links that may still be in phase `naming`. */
+  /** Accepted links that may still be in phase `naming`, waiting for the other side's topology. */
   readonly #naming = new Set<PeerLink>();
-  /** The latest refusal of a caller that this member's topology does not list, though the caller's lists this member. */
+  /**
+   * Text and time of the latest refusal of a caller that is missing from our topology, although its topology lists us.
+   */
   unlistedCaller = { text: "", atMs: -Infinity };
 
   constructor(parts: HandshakeParts) {
     this.#parts = parts;
   }
 
-  /** A connection has come to be. */
+  /** Starts the handshake on a new connection. */
   begin(link: PeerLink): void {
     const { timers, limits } = this.#parts;
     timers.after(link, limits.handshakeMsMax);
@@ -75,12 +82,12 @@ export class Handshake implements LinkGreeter {
     if (link.dialled) this.#sendHello(link);
   }
 
-  /** The caller's first ping: it has agreed too. */
+  /** Completes the handshake of an accepted link: the dialler's first ping shows that it agrees too. */
   confirm(link: PeerLink): void {
     this.#up(link);
   }
 
-  /** Tells the other side why not, and closes. */
+  /** Sends REFUSE with the reason, and closes the link. */
   refuse(link: PeerLink, code: RefuseCode, text: string): void {
     this.#noteRefusal(link, text, code);
     const writer = link.writer();
@@ -134,19 +141,22 @@ export class Handshake implements LinkGreeter {
       handler.violation(link, "a topology that was not asked for");
       return;
     }
-    // A peer that belongs to no cluster yet may have heard its topology from another cluster of this name.
+    // Compare but never adopt the topology of a peer without a cluster id: it may have learnt it from another cluster
+    // of the same name.
     const isTrusted = link.up || link.clusterId !== 0 || memory.clusterId === 0;
     const relation = isTrusted ? peerEvents.onTopology(text) : relationOf(topology, text).kind;
-    // The same text, though the HELLOs were of two epochs: one side has adopted it meanwhile.
+    // Equal texts are an error only if the HELLOs named the same epoch. Otherwise one side has adopted the other's
+    // topology meanwhile.
     if (relation === "other" || (relation === "same" && link.phase === "naming" && link.isAtOdds)) {
       const differences = describeDifference(topologyText(this.#parts.topology), text);
-      // The same text under another digest: the peer does not make digests as we do.
+      // Equal texts with different digests mean that the peer computes digests differently.
       const words = differences.length === 0 ? "only in their digests" : differences.join("; ");
       this.refuse(link, "TOPOLOGY", `the topologies differ: ${words}`);
     } else if (link.phase === "naming") {
       const peer = peers.get(link.peer);
       const who = peer?.title ?? "a stranger";
-      // While partitions move, a late call would meet the epoch after next.
+      // Reset the backoff: while partitions move, epochs change quickly, and a late redial would find the topologies
+      // differing again.
       peer?.dialers[link.lane]?.onAnswered();
       const behind = relation === "older" ? who : "this member";
       handler.drop(link, `${behind} adopts a later topology first`);
@@ -156,7 +166,7 @@ export class Handshake implements LinkGreeter {
   onRefuse(link: PeerLink, code: string, text: string): void {
     const { handler } = this.#parts;
     const said = text.replaceAll(UNSEEN, "?");
-    // One whose clock is refused hears nothing else of the other's clock, and it may be the one that is wrong.
+    // Record the peer's clock although it refused us: this is our only sample, and the wrong clock may be ours.
     if (code === "CLOCK") handler.noteClock(link);
     this.#noteRefusal(link, `the other side refused: ${said}`, code.replaceAll(UNSEEN, "?"));
     handler.drop(link, `refused: ${said}`);
@@ -184,8 +194,9 @@ export class Handshake implements LinkGreeter {
   }
 
   /**
-   * A peer that has restarted leaves no link that still speaks; two processes under one id do. The second is refused when
-   * it speaks from another directory: what one of them acknowledges the other does not have.
+   * Detects two processes with one member id: the peer's existing link is still active, which a restart would not
+   * explain. Refuses the new link and returns true if the second process uses another data directory, since each would
+   * lack the writes that the other acknowledges.
    */
   #isSecond(link: PeerLink): boolean {
     const { peers, notices, limits, timers } = this.#parts;
@@ -231,7 +242,10 @@ export class Handshake implements LinkGreeter {
     else link.believe(TOPOLOGY_FRAME_BYTES_MAX);
   }
 
-  /** Whether there is room for what it would send; if not, it can still name the difference on its side. */
+  /**
+   * Reserves one of the `NAMING_MAX` places for receiving a topology. Returns false if all are taken; the other side
+   * can still report the difference, since it gets our topology.
+   */
   #mayName(link: PeerLink): boolean {
     for (const other of this.#naming) if (other.phase !== "naming") this.#naming.delete(other);
     if (this.#naming.size >= NAMING_MAX) return false;

@@ -1,6 +1,6 @@
 /**
- * Pings linked peers and suspects those that stop answering, or that do not receive our pings (a one-way partition).
- * Silence counts only while this member itself runs: after a pause of its own it would suspect everyone.
+ * Pings linked peers, and suspects a peer that goes silent or does not receive our pings (a one-way partition). Silence
+ * counts only while this process runs: otherwise it would suspect every peer after a pause of its own.
  */
 import { Timer } from "../base/timer-wheel.ts";
 import type { Limits } from "../config/limits.ts";
@@ -8,9 +8,9 @@ import type { Timers } from "../control/timers.ts";
 import type { PeerLink } from "./link.ts";
 import type { Peer } from "./peer.ts";
 
-/** A link that has been silent for this many times `suspectAfterMs` is taken for dead, whatever TCP says. */
+/** A link that has been silent for this many times `suspectAfterMs` is closed, even if TCP reports no error. */
 const DEAD_AFTER_SUSPICIONS = 10;
-/** The bulk link is pinged at every so manieth beat. */
+/** The bulk link is pinged only once in this many heartbeats. */
 const BULK_EVERY_BEATS = 10;
 
 export interface HeartbeatHandler {
@@ -56,7 +56,10 @@ export class Heartbeat extends Timer {
     this.#handler.onBeat(nowMs);
   }
 
-  /** Nothing that was not heard while we were away counts as silence. */
+  /**
+   * Moves all links' timestamps forward by the length of this process's pause, so that the pause does not count as
+   * silence of the peers.
+   */
   #excuse(latenessMs: number, nowMs: number): void {
     for (const { links } of this.#peers) {
       for (const link of [links.foreground, links.bulk]) {

@@ -1,4 +1,7 @@
-/** What is said of data directories and of memory; all else a HELLO may be refused for is tested over links. */
+/**
+ * Tests the HELLO checks of directory ids, clocks and journal rounds. The other reasons for refusal are tested over
+ * links.
+ */
 import { describe, expect, it } from "vitest";
 import { EMPTY_BYTES } from "../base/bytes.ts";
 import { DEFAULT_LIMITS } from "../config/limits.ts";
@@ -13,15 +16,18 @@ import { directoryIdOf } from "./world.fixture.ts";
 const NOON = Date.UTC(2026, 4, 9, 12);
 const CEILING = hlcOfMs(NOON - 3_600_000);
 const OTHER = 7;
-/** Of a directory whose data member 2 has recovered. */
+/** The id of a directory whose data member 2 has recovered. */
 const FORMER = 6;
 
 const START_ROUND = 40;
 
-/** A clock and a journal round that member 2 lacks. */
+/** HELLO fields with a clock and a journal round that are newer than member 2's directory. */
 const LATER = { heard: CEILING + 1, heardSession: 8, heardRound: START_ROUND + 1 };
 
-/** Of member 2 of two, which may know member 1 by some directory. */
+/**
+ * The persisted state of member 2 of two. `directoryIdOf1` is the directory id that it remembers for member 1, or 0 for
+ * none.
+ */
 function memoryOf2(directoryIdOf1: number, isRecovering = false): PeerMemory {
   return new PeerMemory({
     ceiling: CEILING,

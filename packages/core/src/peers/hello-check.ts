@@ -1,7 +1,7 @@
 /**
  * Checks a peer's HELLO: cluster, protocol, topology, identity, then what each side remembers of the other. The first
- * mismatch is reported. Topology comes before identity, since the difference between the member lists explains most
- * strangers.
+ * mismatch is reported. Topology comes before identity, because a difference between the member lists explains most
+ * unknown callers.
  */
 import { type Bytes, bytesEqual } from "../base/bytes.ts";
 import type { MemberId } from "../model/member.ts";
@@ -11,19 +11,27 @@ import type { HybridClock } from "../version/hlc.ts";
 import { type Hello, PROTOCOL_MAX, PROTOCOL_MIN } from "../wire/messages.ts";
 import type { PeerMemory } from "./memory.ts";
 
-/** Stable codes of REFUSE. */
+/** The reason codes of a REFUSE message. They must stay stable. */
 export type RefuseCode = "CLUSTER" | "PROTOCOL" | "SAMEID" | "MEMBER" | "TOPOLOGY" | "EPOCH" | "CLOCK";
 
 /**
- * `agreed`: go on. `differs`: the topologies do, so exchange them to name the difference. `call-back`: a member with a
- * higher id lacks a link, and links are for this one to make. `refused`: `code` and `text` say why. `behind`: this member's directory is older than what the member has acknowledged.
+ * The result of checking a HELLO.
+ *
+ * - `agreed`: continue the handshake.
+ * - `differs`: the topologies differ, so exchange them to report the difference.
+ * - `call-back`: a member with a higher id lacks a link, and this member must dial it.
+ * - `refused`: `code` and `text` say why.
+ * - `behind`: this member's data directory lacks writes that the member has acknowledged.
  */
 export type Verdict =
   | { readonly outcome: "agreed" | "differs" | "call-back" }
   | { readonly outcome: "refused"; readonly code: RefuseCode; readonly text: string }
   | { readonly outcome: "behind"; readonly text: string };
 
-/** Why this member and one whose newest protocol is `protocol` do not talk. Both sides show the same sentence. */
+/**
+ * The refusal text for a peer whose newest protocol version, `protocol`, is incompatible. Both sides produce the same
+ * text.
+ */
 export function otherProtocolText(protocol: number): string {
   const [older, newer] = [Math.min(protocol, PROTOCOL_MAX), Math.max(protocol, PROTOCOL_MAX)];
   return `their releases cannot work together (peer protocols ${older} and ${newer}): run the same release on all members, and keep every data directory as it is`;
@@ -32,20 +40,20 @@ export function otherProtocolText(protocol: number): string {
 export interface HelloCheckParts {
   readonly self: MemberId;
   readonly topology: Topology;
-  /** Where this member can be reached, as `AddressBook` writes it. */
+  /** Returns this member's addresses, as encoded by `AddressBook`. */
   readonly addresses: () => Bytes;
   readonly hlc: HybridClock;
-  /** Drawn by chance when this process started: no other shares it. */
+  /** Random id of this process, drawn at startup. */
   readonly session: number;
   /** The last journal round that the directory held when this process started. */
   readonly startRound: number;
-  /** All but the ceiling changes as peers are met, or as this member recovers. */
+  /** Persistent state. Every field except `ceiling` changes as peers are met or as this member recovers. */
   readonly memory: PeerMemory;
 }
 
 export class HelloCheck {
   readonly #parts: HelloCheckParts;
-  /** Nothing minted since the start is below this. */
+  /** The hybrid clock at startup: a lower bound of every clock that this process has minted. */
   readonly #boot: number;
 
   constructor(parts: HelloCheckParts) {
@@ -53,7 +61,7 @@ export class HelloCheck {
     this.#boot = parts.hlc.reading();
   }
 
-  /** Our HELLO to this member. */
+  /** Builds the HELLO that we send to `peer`. */
   hello(lane: Lane, peer: MemberId): Hello {
     const { self, topology, addresses, session, memory } = this.#parts;
     return {
@@ -78,9 +86,13 @@ export class HelloCheck {
   }
 
   /**
-   * Judges their HELLO. `dialled`: whom we meant to call; 0 when it is they who call. `lane`: of that call. `certified`: the
-   * members that their certificate names; null: they need none. `told`: the digest that our HELLO named, if it is sent: both sides
-   * compare the same two, though one may use a later topology by now.
+   * Checks the peer's HELLO.
+   *
+   * - `dialled`: the member that we dialled; 0 if the peer dialled us.
+   * - `lane`: the lane that we dialled.
+   * - `certified`: the member names in the peer's certificate; null if it needs no certificate.
+   * - `told`: the topology digest in our HELLO, if that was sent already. Both sides thus compare the same two digests,
+   *   even if one has adopted a later topology since.
    */
   judge(
     hello: Hello,
@@ -119,9 +131,11 @@ export class HelloCheck {
     if (!bytesEqual(hello.digest, told)) return { outcome: "differs" };
     const wrong = this.#judgeIdentity(hello, dialled, lane);
     if (wrong !== null) return wrong;
-    // A member that belongs to no cluster has met empty directories only, so what it remembers of them proves nothing.
+    // Skip the directory checks: a member without a cluster has met only empty directories, so its memory of them
+    // proves nothing.
     if (hello.clusterId === 0) return { outcome: "agreed" };
-    // Only now that the topologies are equal: the topology decides whether an empty directory has to recover.
+    // Adopt the cluster id only now that the topologies are equal, because the topology decides whether an empty
+    // directory must recover.
     memory.clusterId = hello.clusterId;
     return this.#judgeDirectory(hello) ?? this.#judgeMemory(hello);
   }
@@ -142,15 +156,17 @@ export class HelloCheck {
   }
 
   /**
-   * A peer that knows this member by a directory of which this one has nothing has met a state that is lost here. If this member
-   * knows the peer by such a directory too, their histories have forked, as when a second cluster was started from copies of the
-   * first. They have the same cluster id then, and still must not merge.
+   * Checks the directory id that the peer remembers for us. An id unknown here means that the peer has met a state that
+   * we have lost. If we also remember an id that the peer does not know, the histories have forked, as when a second
+   * cluster was started from copies of the first. Such members share a cluster id, but must not merge. Returns null if
+   * the peer remembers our current id, or none.
    */
   #judgeDirectory({ member, directoryId, formerDirectoryIds, known, heard }: Hello): Verdict | null {
     const { self, memory, hlc } = this.#parts;
     if (known === 0 || known === memory.directoryId) return null;
     if (memory.formerDirectoryIds.includes(known)) {
-      // What an earlier self has minted must not be minted again.
+      // Move our clock past the highest one that the peer heard from our former directory, so that no clock is minted
+      // twice.
       hlc.observe(heard);
       if (memory.isRecovering || member <= memory.recoveredLastId) return { outcome: "agreed" };
       const text = `member ${self} recovered from a copy that is older than member ${member}, and so without that member's data`;
@@ -175,8 +191,9 @@ export class HelloCheck {
   }
 
   /**
-   * A clock that a peer heard from us, that our storage does not cover and that we have not minted since the start,
-   * was minted by an earlier self whose storage is gone.
+   * Checks that our directory is not older than the peer remembers it. The directory has lost data if the peer heard a
+   * later journal round from an earlier process, or a clock that is above our stored ceiling and was not minted by this
+   * process.
    */
   #judgeMemory({ heard, member, heardRound, heardSession }: Hello): Verdict {
     const { self, hlc, memory, session, startRound } = this.#parts;

@@ -1,12 +1,12 @@
 /**
- * One connection to another member: parses incoming frames, collects outgoing messages, and tracks the state of the
+ * A connection to another member: parses incoming frames, collects outgoing messages, and tracks the phase of the
  * handshake.
  *
- * - `hello`: waiting for their HELLO.
- * - `naming`: the topologies differ; waiting for theirs, to report the difference.
- * - `confirming` (accepted links): our HELLO is sent; waiting for their first ping.
+ * - `hello`: waiting for the peer's HELLO.
+ * - `naming`: the topologies differ; waiting for the peer's topology, to report the difference.
+ * - `confirming` (accepted links only): our HELLO is sent; waiting for the peer's first ping.
  * - `up`: requests and replies pass.
- * - `closed`.
+ * - `closed`: the connection has ended.
  */
 import type { Bytes } from "../base/bytes.ts";
 import { Timer } from "../base/timer-wheel.ts";
@@ -23,31 +23,31 @@ import type { Hello } from "../wire/messages.ts";
 
 export type LinkPhase = "hello" | "naming" | "confirming" | "up" | "closed";
 
-/** Who decides what a link means. */
+/** Receives a link's frames, control messages and protocol errors. */
 export interface LinkOwner {
-  /** A frame has arrived whole; before its messages are looked at. False: it is not to be. */
+  /** Called when a whole frame has arrived, before its messages are decoded. Return false to discard the frame. */
   onLinkFrame(link: PeerLink, header: Readonly<FrameHeader>): boolean;
   onLinkPing(link: PeerLink, echo: number, minted: number, isStalled: boolean): void;
   onLinkPong(link: PeerLink, echo: number, minted: number): void;
   onLinkLeave(link: PeerLink): void;
   onLinkAddresses(link: PeerLink, rows: Bytes): void;
-  /** The bytes break the protocol. */
+  /** Called when the received bytes violate the protocol. */
   violation(link: PeerLink, reason: string): void;
-  /** A frame was opened that must be finished when the turn ends. */
+  /** Called when the link has opened an outgoing frame, which the owner must finish at the end of the turn. */
   onFrameOpened(link: PeerLink): void;
 }
 
-/** Who brings the two sides to agree, or not. */
+/** Receives a link's handshake messages and its handshake timeout. */
 export interface LinkGreeter {
   onHello(link: PeerLink, hello: Hello): void;
   onOtherProtocol(link: PeerLink, protocol: number): void;
   onTopology(link: PeerLink, text: Bytes): void;
   onRefuse(link: PeerLink, code: string, text: string): void;
-  /** The two sides have not come to agree in time. */
+  /** Called when the handshake has timed out. */
   onLate(link: PeerLink): void;
 }
 
-/** What all links of a member share. */
+/** Dependencies shared by all links of a member. */
 export interface LinkParts {
   readonly owner: LinkOwner;
   readonly greeter: LinkGreeter;
@@ -55,58 +55,62 @@ export interface LinkParts {
   readonly decoder: MessageDecoder;
   readonly clock: HybridClock;
   readonly topology: Topology;
-  /** The last journal round that is on stable storage here. */
+  /** Returns the last journal round that this member has synced. */
   readonly syncedRound: () => number;
 }
 
-/** Its timer is the handshake's. */
+/** A connection to a peer. The inherited timer is the handshake timeout. */
 export class PeerLink extends Timer implements FrameHandler, LinkHandler {
   readonly id: LinkId;
   readonly dialled: boolean;
-  /** Who is at the other end: as dialled, or as it said; 0 before. */
+  /** The member at the other end: the one we dialled, or the one named in its HELLO. 0 while unknown. */
   peer: MemberId;
   lane: Lane;
   phase: LinkPhase = "hello";
-  /** The members named in the certificate that the other end has shown; null: it needed none. */
+  /** The member names in the peer's certificate; null if it needed no certificate. */
   certified: readonly string[] | null = null;
-  /** Names the process at the other end, as it said. */
+  /** Random id of the peer's process, from its HELLO. */
   session = 0;
-  /** Of the cluster that the peer belongs to, as it said; 0: none yet. */
+  /** The peer's cluster id, from its HELLO; 0 if it has not joined a cluster yet. */
   clusterId = 0;
-  /** Of the directory that it speaks from, as it said. */
+  /** The id of the peer's data directory, from its HELLO. */
   directoryId = 0;
-  /** By which directory we said that we know the other side; 0: by none. */
+  /** The directory id that our HELLO said we remember for the peer; 0 if we remembered none. */
   toldKnown = 0;
-  /** The topology that our HELLO named; null: none was sent. */
+  /** The epoch and topology digest in our HELLO; null until that is sent. */
   toldTopology: Pick<Topology, "epoch" | "digest"> | null = null;
-  /** The two HELLOs named different topologies of one epoch. */
+  /** True if the two HELLOs named different topologies for the same epoch. */
   isAtOdds = false;
-  /** The other side recovers what it has forgotten, as it said. */
+  /** True if the peer's HELLO said that it is recovering lost data. */
   isRecovering = false;
-  /** The other side knows that this member stops, and sends nothing new. */
+  /** True once the peer has acknowledged that this member is shutting down. The peer then sends no new requests. */
   isLeft = false;
-  /** When the link came to be. */
+  /** When the connection was established, in monotonic ms. */
   readonly bornMs: number;
-  /** When anything arrived last. */
+  /** When bytes last arrived, in monotonic ms. */
   heardMs: number;
-  /** When it answered a ping last, or came up. A peer that is heard may still not hear us. */
+  /**
+   * When the peer last answered a ping, or the link came up. Separate from `heardMs`, because a peer that we hear may
+   * not hear us.
+   */
   answeredMs: number;
-  /** The clock in the frame that is being looked at, and how far it was ahead of ours, in ms. */
+  /** The sender's hybrid clock in the frame being processed. */
   frameClock = 0;
-  /** The last journal round that the sender had synced, as the frame said. */
+  /** The sender's last synced journal round, from the frame being processed. */
   frameRound = 0;
+  /** How far `frameClock` was ahead of our clock on arrival, in ms. */
   frameAheadMs = 0;
-  /** That of the sender's topology, as the last frame said. */
+  /** The peer's topology epoch, from its last frame. */
   epoch: Epoch = 0;
-  /** Of the last topology that was sent to the other side. */
+  /** Epoch of the last topology that we announced to the peer. */
   toldEpoch: Epoch = 0;
   frameWallMs = 0;
-  /** Numbers the frame that was opened last for writing, among all frames of this member. */
+  /** Serial number of this link's latest outgoing frame, counted across all links of this member. */
   openFrame = 0;
   readonly #parts: LinkParts;
   readonly #parser: FrameParser;
   readonly #builder = new FrameBuilder();
-  /** What the open frame is written to. */
+  /** The writer that holds the open outgoing frame; null if no frame is open. */
   #writer: LinkWriter | null = null;
 
   constructor(parts: LinkParts, id: LinkId, dialled: boolean, peer: MemberId, lane: Lane, nowMs: number) {
@@ -130,7 +134,7 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
     return this.phase !== "closed";
   }
 
-  /** How long a frame may be from now on. */
+  /** Sets the maximum payload size of incoming frames from now on. */
   believe(payloadBytesMax: number): void {
     this.#parser.payloadBytesMax = payloadBytesMax;
   }
@@ -142,7 +146,10 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
     }
   }
 
-  /** Where to write a message now; null: the link is closed or holds too much already. */
+  /**
+   * Returns the writer for an outgoing message, opening a frame if needed; null if the link is closed or its send
+   * buffer is full.
+   */
   writer(): LinkWriter | null {
     if (this.phase === "closed") return null;
     const writer = this.#parts.transport.writer(this.id);
@@ -156,7 +163,7 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
     return writer;
   }
 
-  /** Does nothing when no frame is open. */
+  /** Completes the open outgoing frame by filling in its header. Does nothing if no frame is open. */
   finishFrame(): void {
     const writer = this.#writer;
     if (writer === null) return;
@@ -173,14 +180,14 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
     );
   }
 
-  /** What is written still goes out. */
+  /** Closes the link. Messages already written are still sent. */
   close(): void {
     this.finishFrame();
     this.phase = "closed";
     this.#parts.transport.close(this.id);
   }
 
-  /** The connection is gone. */
+  /** Marks the link closed after its connection was lost, and discards the open frame. */
   lost(): void {
     this.phase = "closed";
     this.#writer = null;

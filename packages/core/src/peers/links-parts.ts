@@ -14,20 +14,25 @@ import type { AddressBook } from "../topology/address-book.ts";
 import type { Relation } from "../topology/succession.ts";
 import type { Memory } from "./memory.ts";
 
-/** What the rest of the member wants to know of its peers. */
+/** Callbacks by which the links tell the rest of the member about its peers. */
 export interface PeerEvents {
   onPeerUp(peer: MemberId): void;
-  /** Its foreground link is gone: what was asked of it on that link gets no answer. */
+  /** The peer's foreground link is gone: requests sent on that link will get no reply. */
   onPeerDown(peer: MemberId): void;
-  /** It speaks from another data directory than before: what it acknowledged may be lost there. */
+  /** The peer uses another data directory than before, so it may have lost writes that it acknowledged. */
   onPeerForgot(peer: MemberId): void;
-  /** Its bulk link is gone, and what was under way on it; the other one may be as it was. */
+  /** The peer's bulk link is gone, with the messages in flight on it. The foreground link may still be up. */
   onBulkDown(peer: MemberId): void;
-  /** The peer has gone silent or says that its disk has stalled (true); or that is over (false). */
+  /** `suspect` is true when the peer has gone silent or reports a stalled disk, and false when that has ended. */
   onSuspect(peer: MemberId, suspect: boolean): void;
-  /** A peer has told the text of its topology. How that is related to ours; if it follows ours, it is adopted soon. */
+  /**
+   * A peer has sent its topology as text. Returns how that relates to ours; a topology that follows ours is adopted
+   * soon.
+   */
   onTopology(text: string): Relation["kind"];
-  /** A peer knows a later state of this member than its directory holds; `why` is a sentence. */
+  /**
+   * A peer remembers a later state of this member than its data directory holds. `why` explains this to the operator.
+   */
   onBehind(why: string): void;
 }
 
@@ -42,12 +47,12 @@ export interface PeerLinksParts {
   readonly transport: Transport;
   readonly addresses: AddressBook;
   readonly events: Events;
-  /** What the storage held at the start. */
+  /** The persistent state as read from storage at startup. */
   readonly memory: Memory;
-  /** The last journal round that the directory held at the start, and the last one that is on stable storage now. */
+  /** The last journal round in the directory at startup. `syncedRound` returns the last one synced by now. */
   readonly startRound: number;
   readonly syncedRound: () => number;
-  /** Looks at this member's disk at every heartbeat. Pings tell peers what it has found. */
+  /** Checks this member's disk for a stall at every heartbeat. Pings report the result to peers. */
   readonly disk: Pick<DiskWatch, "isStalled" | "onBeat">;
   readonly handler: MessageHandler;
   readonly peerEvents: PeerEvents;

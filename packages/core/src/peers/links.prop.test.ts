@@ -7,7 +7,7 @@ import { topologyOf } from "./topology.fixture.ts";
 
 const IDS = [1, 2, 3];
 const topology = topologyOf(IDS);
-/** Long enough for what is silent to be given up, called again and agreed upon. */
+/** Time without faults that suffices for a silent link to be dropped, redialled and confirmed. */
 const CALM_MS =
   12 * DEFAULT_LIMITS.suspectAfterMs + 2 * DEFAULT_LIMITS.redialMsMax + DEFAULT_LIMITS.handshakeMsMax;
 
@@ -28,7 +28,7 @@ function start(world: World, id: number): void {
   world.start(id, { topology });
 }
 
-/** Everybody talks to everybody, so that faults meet frames under way. */
+/** Keeps every member sending to all others until `untilMs`, so that faults hit frames in flight. */
 function chatter(world: World, untilMs: number): void {
   for (const member of world.members.values()) {
     member.input((links) => {

@@ -1,7 +1,7 @@
 /**
- * All links to other members. Each pair has two, one for requests and one for bulk data, dialled by the member with
- * the lower id. A member that misses such a call, since it has moved, calls the other to be called back. Answers which
- * members can be reached.
+ * Manages all links to other members, and knows which members are reachable. Each pair of members has two links,
+ * *foreground* for requests and *bulk* for large data, both dialled by the member with the lower id. A member that gets
+ * no such call, for example because its address changed, dials the other and asks to be called back.
  */
 import type { Bytes } from "../base/bytes.ts";
 import { utf8Encode } from "../base/utf8.ts";
@@ -36,10 +36,13 @@ import { PeerTable } from "./peer-table.ts";
 import { Peer } from "./peer.ts";
 import { spread } from "./spread.ts";
 
-/** A member that stops is gone by then. One that is not may be asked again, on a new link. */
+/**
+ * Time within which a peer that announced its shutdown should be gone. After that its link is dropped, so that it can
+ * take requests again on a new link.
+ */
 const LEAVING_MS = 10_000;
 
-/** Peers that one member tells of a new topology at a time. */
+/** Maximum number of peers to which one `announceTopology` call sends the topology. */
 const TOLD_MAX = 4;
 
 export class PeerLinks
@@ -101,7 +104,7 @@ export class PeerLinks
     };
   }
 
-  /** Begins to call the members that are ours to call. */
+  /** Starts the heartbeat and begins to dial peers. */
   start(): void {
     this.#heartbeat.start();
     this.#started = true;
@@ -120,7 +123,10 @@ export class PeerLinks
     this.#call(id);
   }
 
-  /** Tells all peers to ask nothing new. What they have asked is still answered. No new links. */
+  /**
+   * Begins a graceful shutdown: tells all peers to send no new requests, and makes no new links. Requests already sent
+   * are still answered.
+   */
   leave(): void {
     this.#stopDialling();
     for (const link of this.#links.values()) {
@@ -130,7 +136,7 @@ export class PeerLinks
     }
   }
 
-  /** After `leave`: all peers that answer have heard, so no more requests can come in. */
+  /** True after `leave` once every responsive peer has acknowledged it, so that no more requests can arrive. */
   get hasLeft(): boolean {
     for (const link of this.#links.values())
       if (link.open && !link.isLeft && this.peers.get(link.peer)?.suspect !== true) return false;
@@ -144,39 +150,52 @@ export class PeerLinks
     for (const link of this.#links.values()) this.drop(link, "this member stops");
   }
 
-  /** This member may have forgotten what it acknowledged: peers hear so on new links, and of a new directoryId. */
+  /**
+   * Enters recovery, because this member may have lost acknowledged writes. Draws a new directory id and reconnects, so
+   * that peers learn both from the next HELLO.
+   */
   beginRecovery(): void {
     this.#memory.beginRecovery(drawNumber(this.#parts.random));
     this.reconnect("this member recovers its data");
   }
 
-  /** It has recovered that. Peers hear so when it reconnects, and that is when this is on disk. */
+  /**
+   * Marks recovery as finished. Peers learn this on the next `reconnect`, which must wait until the change is on disk.
+   */
   endRecovery(acceptorFloor: number): void {
     this.#memory.endRecovery(acceptorFloor, lastIdOf(this.#parts.topology));
   }
 
-  /** Why a caller that the topology does not list was refused since that instant; empty: none was. */
+  /**
+   * The reason for the latest refusal of a caller missing from our topology; empty if there was none since `sinceMs`.
+   */
   unlistedCallerSince(sinceMs: number): string {
     const { text, atMs } = this.#handshake.unlistedCaller;
     return atMs >= sinceMs ? text : "";
   }
 
-  /** This member founds the cluster. Peers hear the id when it reconnects. */
+  /** Sets the id of the cluster that this member founds. Peers learn it on the next `reconnect`. */
   found(clusterId: number): void {
     this.#memory.clusterId = clusterId;
   }
 
-  /** The empty directory replaces none that had data. Peers hear so when this member reconnects. */
+  /**
+   * Records that this member's empty directory does not replace one that held data. Peers learn this on the next
+   * `reconnect`.
+   */
   acceptEmpty(): void {
     this.#memory.isEmpty = false;
   }
 
-  /** Ends all links; the members that are ours to call are called again. */
+  /** Drops all links. They are dialled again, with a new handshake. */
   reconnect(reason: string): void {
     for (const link of this.#links.values()) this.drop(link, reason);
   }
 
-  /** Members that have not heard yet from which directory this one speaks now. One that is lost never will. */
+  /**
+   * Members that have not yet learnt our current directory id. Members in state `lost` are left out, because they never
+   * will.
+   */
   unmet(): MemberId[] {
     const { directoryId } = this.#memory;
     return this.#parts.topology.members
@@ -187,12 +206,14 @@ export class PeerLinks
       .map(({ id }) => id);
   }
 
-  /** Its wall clock minus ours, in ms; 0 when unknown. */
+  /** The peer's wall clock minus ours, in ms; 0 when unknown. */
   clockOffsetMs(peer: MemberId): number {
     return this.#clocks.offsetMs(peer);
   }
 
-  /** Whether our own clock is far ahead of most other members': then we must not coordinate. */
+  /**
+   * Whether our clock is far ahead of most other members' clocks. While it is, this member must not coordinate writes.
+   */
   clockSuspended(): boolean {
     return this.#clocks.isSuspended;
   }
@@ -206,8 +227,8 @@ export class PeerLinks
   }
 
   /**
-   * Sends it to some of these, once on each link that takes it; those pass it on. To all of them at once, a large cluster
-   * would send its long text from every member to nearly every other.
+   * Sends our topology to up to `TOLD_MAX` peers that are behind, once per link; they pass it on. If every member told
+   * all its peers at once, a large cluster would send the long text between nearly every pair.
    */
   announceTopology(): void {
     const { self, topology } = this.#parts;
@@ -224,20 +245,23 @@ export class PeerLinks
     }
   }
 
-  /** A new topology is in force: peers that are behind get it, and all hear of it by the epoch of a frame. */
+  /**
+   * Must be called when a new topology is adopted. Sends it to peers that are behind, and pings all peers so that they
+   * see the new epoch in a frame header.
+   */
   onAdopted(): void {
-    // Also to a member that is none any more: it stops when it hears that.
+    // Announce before dropping links: a removed member must get the topology too, because that makes it stop.
     this.announceTopology();
     this.#matchPeers();
     this.pingAll();
   }
 
-  /** Tells all peers now what the next heartbeat would tell them. */
+  /** Pings all peers now, without waiting for the next heartbeat. */
   pingAll(): void {
     for (const { links } of this.peers.values()) if (links.foreground !== null) this.ping(links.foreground);
   }
 
-  /** Members that have come are called, and links to those that are none any more end. */
+  /** Updates the peer table from the topology: dials new members, and drops the links to removed ones. */
   #matchPeers(): void {
     const { self, topology } = this.#parts;
     const ids = new Set(topology.members.map(({ id }) => id));
@@ -258,12 +282,12 @@ export class PeerLinks
     }
   }
 
-  /** What is to be remembered over restarts. */
+  /** The state that must be persisted across restarts. */
   remembered(): Omit<Memory, "ceiling"> {
     return this.#memory;
   }
 
-  /** Finishes the frames that were written to. */
+  /** Finishes the outgoing frames opened in this turn. */
   onTurnEnd(): void {
     for (const link of this.#written) link.finishFrame();
     this.#written.length = 0;
@@ -327,7 +351,8 @@ export class PeerLinks
     const writer = link.writer();
     if (writer !== null) encodePong(writer, echo, this.#parts.hlc.minted);
     const peer = this.peers.get(link.peer);
-    // Only the foreground link counts: a ping on the bulk link may be older than the last one here.
+    // Take `isStalled` only from the foreground link: a ping on the bulk link may be older than the last foreground
+    // ping.
     if (peer?.links.foreground !== link || peer.isStalled === isStalled) return;
     peer.isStalled = isStalled;
     if (isStalled)
@@ -341,12 +366,12 @@ export class PeerLinks
     const peer = this.peers.get(link.peer);
     const roundTripMs = this.#nowMs() - echo / 1000;
     link.answeredMs = this.#nowMs();
-    // It has taken the link as its own before it answered on it.
+    // A pong proves that the peer has attached this link, and so has learnt our directory id.
     if (peer !== undefined) peer.metDirectoryId = this.#memory.directoryId;
     if (peer === undefined || link.lane !== "foreground" || roundTripMs < 0) return;
     peer.roundTripMs.add(roundTripMs);
     this.#clocks.onAnswer(link, roundTripMs);
-    // An answer that was held up on its way tells nothing of now: the peer may have died since.
+    // A long-delayed pong does not clear the suspicion: the peer may have died since sending it.
     if (!peer.suspect || roundTripMs > this.#parts.limits.suspectAfterMs) return;
     peer.suspect = false;
     this.#tell("info", "peer-speaks", peer, `${peer.title} answers again`);
@@ -363,7 +388,10 @@ export class PeerLinks
     if (writer !== null) encodeLeaveReply(writer);
   }
 
-  /** A peer that calls back says first where it believes members to be, this one too. */
+  /**
+   * Handles a peer's list of member addresses. The list may precede the HELLO on a link that we dialled, because a peer
+   * that will call back first sends the addresses it knows, including ours.
+   */
   onLinkAddresses(link: PeerLink, rows: Bytes): void {
     if (link.up || (link.dialled && link.phase === "hello")) this.#learnAddresses(link, rows);
     else this.violation(link, "unexpected addresses");
@@ -423,14 +451,16 @@ export class PeerLinks
     peer.links[lane] = link;
     link.answeredMs = this.#nowMs();
     peer.dialers[lane]?.connected(this.#nowMs());
-    // A link to or from a member that does not count yet ends on purpose when it does, which is no reason to back off.
+    // Reset the backoff: the links of a recovering or empty member are dropped on purpose once it counts towards
+    // quorums, and that is no failure.
     if (link.isRecovering || this.#memory.isRecovering || this.#memory.isEmpty)
       peer.dialers[lane]?.onAnswered();
-    // The caller's first ping tells the other side that it agrees. In a frame of its own: until then the other side
-    // takes no frame that is longer than a handshake.
+    // The dialler's first ping confirms the handshake. Send it in a frame of its own, because until then the other side
+    // rejects frames longer than a handshake needs.
     this.ping(link);
     link.finishFrame();
-    // What its earlier processes asked is not answered any more, and the other link may still lead to one of them.
+    // A new session means that the peer has restarted. Switch to it, so that requests of its old process get no reply,
+    // and drop the other lane's link if it still leads to that process.
     if (peer.session !== link.session) {
       peer.told = { session: link.session, round: link.frameRound };
       this.#memory.rounds.set(peer.id, peer.told);
@@ -478,7 +508,10 @@ export class PeerLinks
     this.announceTopology();
   }
 
-  /** False: what the peer said on this link is out of date, and the link is closed. */
+  /**
+   * Records the peer's directory id. Returns false, after closing the link, if the id in this link's HELLO is out of
+   * date.
+   */
   #learnDirectory(peer: Peer, link: PeerLink): boolean {
     const learnt = this.#memory.learnDirectory(peer.id, link.directoryId, link.toldKnown);
     if (learnt === "outdated") this.drop(link, `${peer.title} speaks from another data directory by now`);
@@ -486,7 +519,10 @@ export class PeerLinks
     return learnt !== "outdated";
   }
 
-  /** What is news is passed on; a member that is missed is called at once. */
+  /**
+   * Merges received addresses into the address book, forwards the new ones to other peers, and dials their members at
+   * once if they are not linked.
+   */
   #learnAddresses(link: PeerLink, rows: Bytes): void {
     const { addresses, topology } = this.#parts;
     const before = topology.members;
@@ -516,7 +552,7 @@ export class PeerLinks
       this.#tell("info", "peer-moved", peer, `${peer.title} is at ${is} now, no longer at ${was}`);
   }
 
-  /** Unless it is linked. */
+  /** Dials the peer on each lane that has no link yet. */
   #call(id: MemberId): void {
     const dialers = this.peers.get(id)?.dialers;
     dialers?.foreground?.dial();
@@ -543,7 +579,10 @@ export class PeerLinks
     peerEvents.onPeerDown(peer.id);
   }
 
-  /** Remembers what a peer has minted. False: it cannot be, and the link is closed. */
+  /**
+   * Records the highest clock that a peer has minted, from its ping or pong. Returns false, after closing the link, if
+   * the link is not up or that clock exceeds the frame's.
+   */
   #noteMinted(link: PeerLink, minted: number): boolean {
     if (!link.up || minted > link.frameClock) {
       this.violation(link, "a ping or pong that cannot be");

@@ -1,20 +1,23 @@
-/** What a member remembers over restarts: of its own data directory, and of those of its peers. */
+/** State that a member keeps across restarts, about its own data directory and those of its peers. */
 import type { HeardRound, MemberId } from "../model/member.ts";
 import { FORMER_DIRECTORIES_MAX } from "../wire/messages.ts";
 
-/** What outlives a process. */
+/** The persistent state that the links need, mainly to detect lost or replaced data directories. */
 export interface Memory {
-  /** Of our clock, as the storage held it when this process started. */
+  /** Upper bound of the clocks that this member has minted, as stored when this process started. */
   readonly ceiling: number;
-  /** Tells this cluster from others of the same name; 0: this member belongs to none yet. See `member/founding.ts`. */
+  /**
+   * Distinguishes this cluster from others of the same name; 0 if this member has not joined one yet. See
+   * `member/founding.ts`.
+   */
   readonly clusterId: number;
-  /** Of our data directory: chosen by chance when it was first used, and anew with each recovery. */
+  /** Random id of our data directory, drawn on first use and again at each recovery. */
   readonly directoryId: number;
-  /** Of directories whose data this one has recovered, or recovers now. The newest is last. */
+  /** Ids of the directories whose data this directory has recovered or is recovering. Newest last. */
   readonly formerDirectoryIds: readonly number[];
-  /** The last journal round that each peer's process told of. */
+  /** The last synced journal round that each peer reported, with the session of the process that reported it. */
   readonly rounds: ReadonlyMap<MemberId, HeardRound>;
-  /** This member may have forgotten what it acknowledged, and recovers that. */
+  /** True while this member may have lost acknowledged writes and is copying them back from peers. */
   readonly isRecovering: boolean;
   /** The directory is empty, and may replace one that had data. Peers do not count this member until that is known. */
   readonly isEmpty: boolean;
@@ -23,11 +26,11 @@ export interface Memory {
   readonly acceptorFloor: number;
   /** The highest clock that each peer is known to have minted. */
   readonly heard: ReadonlyMap<MemberId, number>;
-  /** The id of the directory that each peer spoke from when a link with it was up. */
+  /** The id of each peer's data directory, as of the last link that came up. */
   readonly directoryIds: ReadonlyMap<MemberId, number>;
 }
 
-/** The oldest ones are forgotten. */
+/** Appends `directoryId` to a list of former ids, keeping only the newest `FORMER_DIRECTORIES_MAX`. */
 export function withDirectoryId(directoryIds: readonly number[], directoryId: number): readonly number[] {
   return [...directoryIds, directoryId].slice(-FORMER_DIRECTORIES_MAX);
 }
@@ -59,7 +62,9 @@ export class PeerMemory implements Memory {
     this.directoryIds = new Map(stored.directoryIds);
   }
 
-  /** The directory may lack what this member has acknowledged: it is another one from now on. */
+  /**
+   * Gives the directory a new id and marks it as recovering, because it may lack writes that this member acknowledged.
+   */
   beginRecovery(directoryId: number): void {
     this.noteFormer(this.directoryId);
     this.directoryId = directoryId;
@@ -82,8 +87,9 @@ export class PeerMemory implements Memory {
   }
 
   /**
-   * A peer said in its HELLO from which directory it speaks, when this member had told it that it knew `toldKnown`. `outdated`:
-   * it has come to speak from another one since, and its other lane was faster to say so.
+   * Records the directory id from a peer's HELLO, and returns how it relates to the remembered one. `toldKnown` is the
+   * id that we remembered when we sent our own HELLO on that link. `outdated` means that the peer has changed
+   * directories since, and its other lane has already told us.
    */
   learnDirectory(
     peer: MemberId,

@@ -1,4 +1,4 @@
-/** Members that come back at another address, while nobody else's configuration changes. */
+/** Tests members that restart at a new address while the other members' configurations stay unchanged. */
 import { expect, test } from "vitest";
 import { DEFAULT_LIMITS } from "../config/limits.ts";
 import type { MemberId } from "../model/member.ts";

@@ -1,6 +1,6 @@
 /**
- * Rate-limits events about peers: each problem is reported once, when it changes (at most once a second), and now and
- * then while it lasts.
+ * Rate-limits log events about peers. A problem is reported when it first occurs, when its text changes (at most once a
+ * second), and once a minute while it lasts.
  */
 import type { MemberId } from "../model/member.ts";
 import type { EventFields, EventLevel, Events } from "../ports/events.ts";
@@ -22,7 +22,7 @@ export class Notices {
     this.#events = events;
   }
 
-  /** `about`: the peer, or 0 for a stranger. */
+  /** Emits the event unless it is rate-limited. `about` is the peer's id, or 0 for an unidentified caller. */
   note(
     nowMs: number,
     level: EventLevel,

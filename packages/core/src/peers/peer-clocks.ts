@@ -1,6 +1,6 @@
 /**
- * What links tell of other members' clocks: whether this member's own hybrid clock is wrong (`ClockWatch`), and what most
- * wall clocks say (`WallClocks`).
+ * Collects samples of peers' clocks from the links, to detect that this member's hybrid clock is wrong (`ClockWatch`)
+ * and to find the median wall clock (`WallClocks`).
  */
 import type { Limits } from "../config/limits.ts";
 import type { MemberId } from "../model/member.ts";
@@ -20,13 +20,13 @@ interface PeerClocksParts {
 }
 
 export class PeerClocks {
-  /** Our clock is far ahead of most other members': then we must not coordinate. */
+  /** True while our clock is far ahead of most other members' clocks. This member must then not coordinate writes. */
   isSuspended = false;
   readonly #parts: PeerClocksParts;
   readonly #watch: ClockWatch;
   readonly #wallClocks: WallClocks;
 
-  /** `peers`: how many other members there are. */
+  /** `peers` returns the number of other members. */
   constructor(parts: PeerClocksParts, peers: () => number) {
     const { clock, hlc, limits, events } = parts;
     this.#parts = parts;
@@ -43,20 +43,21 @@ export class PeerClocks {
     this.#wallClocks.note(link.peer, link.frameWallMs, link.bornMs);
   }
 
-  /** The frame at hand is the first of its link. */
+  /** Samples the peer's clocks from the first frame of a link. */
   onFirstFrame(link: PeerLink): void {
     this.onAhead(link.peer, link.frameAheadMs);
-    // What a caller says first may have waited for us, and with it the reading of its clock.
+    // On an accepted link the age of this sample is unbounded: the caller's first frame may have waited long before we
+    // read it.
     this.#wallClocks.note(link.peer, link.frameWallMs, link.dialled ? link.bornMs : -Infinity);
   }
 
-  /** The frame at hand answers what was asked `roundTripMs` ago. */
+  /** Samples the peer's clocks from the current frame, which answers a ping sent `roundTripMs` ago. */
   onAnswer(link: PeerLink, roundTripMs: number): void {
     this.#wallClocks.note(link.peer, link.frameWallMs, this.#parts.clock.monoMs() - roundTripMs);
     this.onAhead(link.peer, link.frameAheadMs + roundTripMs / 2);
   }
 
-  /** A peer's hybrid clock minus ours, in ms. */
+  /** Records a sample: `aheadMs` is the peer's hybrid clock minus ours. */
   onAhead(peer: MemberId, aheadMs: number): void {
     this.#watch.note(peer, aheadMs, this.#parts.clock.monoMs());
     this.#judgeOwn();

@@ -1,4 +1,4 @@
-/** The other members of a cluster: which of them can be reached, and where to write to them. */
+/** Table of the other members: which are reachable, and the writers for sending them messages. */
 import type { MemberId } from "../model/member.ts";
 import type { Epoch } from "../model/topology.ts";
 import type { Lane, LinkWriter } from "../ports/transport.ts";
@@ -7,27 +7,29 @@ import type { Peer, PeerState } from "./peer.ts";
 export class PeerTable {
   protected readonly peers = new Map<MemberId, Peer>();
   /**
-   * Members that were given up. One that lives after all is told the topology and nothing else: an answer of it must count in no
-   * quorum, because the member that replaces it would not know of that write (`electorateOf`).
+   * Members that were declared lost. If such a member is alive after all, it is sent only the topology. Its replies
+   * must not count in any quorum, because its replacement would not know of the write (`electorateOf`).
    */
   protected lost: ReadonlySet<MemberId> = new Set();
 
-  /** Linked, heard from lately, with a disk that answers, holding all that it has acknowledged, and not about to stop. */
+  /** Whether a peer can serve requests: it is `linked`, and is not lost, recovering or shutting down. */
   reachable(peer: MemberId): boolean {
     const known = this.peers.get(peer);
     if (known === undefined || this.lost.has(peer)) return false;
     return this.linked(peer) && !known.isRecovering && known.leavingMs === Infinity;
   }
 
-  /** The same, though it may be recovering that. */
+  /**
+   * Whether a peer has a foreground link, was heard recently and has a working disk. The peer may still be recovering.
+   */
   linked(peer: MemberId): boolean {
     const known = this.peers.get(peer);
     return known !== undefined && known.links.foreground !== null && !known.suspect && !known.isStalled;
   }
 
   /**
-   * Where to write a message to a peer; null: it is surely not sent. What is written goes out when the turn ends.
-   * While there is no bulk link the other one serves for both.
+   * Returns the writer for a message to `peer`; null if the message cannot be sent. Written messages go out at the end
+   * of the turn. Without a bulk link, the foreground link serves both lanes.
    */
   writer(peer: MemberId, lane: Lane): LinkWriter | null {
     const links = this.peers.get(peer)?.links;
@@ -35,17 +37,17 @@ export class PeerTable {
     return ((lane === "bulk" ? links.bulk : null) ?? links.foreground)?.writer() ?? null;
   }
 
-  /** After `writer`: the number of the frame that the foreground link is writing. Later frames have higher numbers. */
+  /** Serial number of the foreground link's open frame; call `writer` first. Later frames have higher numbers. */
   openFrame(peer: MemberId): number {
     return this.peers.get(peer)?.links.foreground?.openFrame ?? 0;
   }
 
-  /** Smoothed, in ms; 0 when unknown. */
+  /** Smoothed round-trip time to a peer, in ms; 0 when unknown. */
   roundTripMs(peer: MemberId): number {
     return this.peers.get(peer)?.roundTripMs.value ?? 0;
   }
 
-  /** The clock at which the peer's process started, which no other process of it shares; 0 when unknown. */
+  /** Random id of the peer's current process; 0 when unknown. */
   session(peer: MemberId): number {
     return this.peers.get(peer)?.session ?? 0;
   }
@@ -54,12 +56,12 @@ export class PeerTable {
     return this.peers.get(peer)?.state ?? "down";
   }
 
-  /** Why a peer is not up; empty when it is. */
+  /** Why a peer is not `up`, for operators; empty when it is. */
   reason(peer: MemberId): string {
     return this.peers.get(peer)?.reason ?? "not a member";
   }
 
-  /** The epoch that the peer's last frame named; 0 while it is not linked. */
+  /** The topology epoch in the peer's last frame; 0 while it has no foreground link. */
   epochOf(peer: MemberId): Epoch {
     return this.peers.get(peer)?.links.foreground?.epoch ?? 0;
   }

@@ -6,9 +6,15 @@ import type { Dialer } from "./dialer.ts";
 import type { PeerLink } from "./link.ts";
 
 /**
- * `up`; `suspect`: linked but silent; `down`: no link; `refused`: it answers, but is of another opinion (or we are,
- * in its eyes); `recovering`: linked, and it catches up before it counts; `leaving`: it stops, and is asked nothing new;
- * `stalled`: it answers pings, but its disk hangs.
+ * A peer's state as seen from this member.
+ *
+ * - `up`: serves requests.
+ * - `suspect`: linked but silent.
+ * - `down`: no link.
+ * - `refused`: responds, but one side rejects the other's handshake.
+ * - `recovering`: linked, but must catch up before it counts towards quorums.
+ * - `leaving`: shutting down, and gets no new requests.
+ * - `stalled`: answers pings, but its disk hangs.
  */
 export type PeerState = "up" | "suspect" | "down" | "refused" | "recovering" | "leaving" | "stalled";
 
@@ -17,24 +23,30 @@ const ROUND_TRIP_HALF_LIFE = 8;
 export class Peer {
   readonly id: MemberId;
   readonly name: string;
-  /** Links that are up. */
+  /** The established link on each lane; null if there is none. */
   readonly links: Record<Lane, PeerLink | null> = { foreground: null, bulk: null };
   /** Accepted links that await the peer's first ping. */
   readonly confirming: Record<Lane, PeerLink | null> = { foreground: null, bulk: null };
-  /** No links come of calls to a peer with a lower id, but it calls back. That takes one lane. */
+  /**
+   * The dialer of each lane. A peer with a lower id gets only a foreground dialer, whose calls just ask it to call
+   * back.
+   */
   readonly dialers: Record<Lane, Dialer | null> = { foreground: null, bulk: null };
   suspect = false;
   isRecovering = false;
-  /** Its last ping said that its disk does not answer. */
+  /** True if the peer's last ping reported a stalled disk. */
   isStalled = false;
-  /** When it said that it stops, a time of the monotonic clock; Infinity: it has not. */
+  /** When the peer announced its shutdown, in monotonic ms; Infinity if it has not. */
   leavingMs = Infinity;
-  /** The id of this member's directory that the peer has heard of; 0: none since the start. */
+  /** The id of our directory that the peer is known to have learnt; 0 if none since this process started. */
   metDirectoryId = 0;
-  /** Why the two do not talk although they could; empty when that is not so. */
+  /** Why the last handshake with this peer was refused, by either side; empty if it was not. */
   refusal = "";
   downReason = "not connected yet";
-  /** The process that the newest link leads to, and the last journal round that it told of; 0 before the first. */
+  /**
+   * The session (random process id) of the peer's newest link, and the last synced journal round that this process
+   * reported. Both are 0 before the first link.
+   */
   told: { readonly session: number; round: number } = { session: 0, round: 0 };
   readonly roundTripMs = new Ewma(ROUND_TRIP_HALF_LIFE);
 
@@ -43,7 +55,7 @@ export class Peer {
     this.name = name;
   }
 
-  /** Names the process that the newest link leads to; 0 before the first. */
+  /** Random id of the peer's process on its newest link; 0 before the first link. */
   get session(): number {
     return this.told.session;
   }
@@ -58,7 +70,7 @@ export class Peer {
     return this.refusal === "" ? "down" : "refused";
   }
 
-  /** Why it is not up; empty when it is. */
+  /** Why the peer is not `up`, for operators; empty when it is. */
   get reason(): string {
     switch (this.state) {
       case "up":
@@ -78,12 +90,12 @@ export class Peer {
     }
   }
 
-  /** For people: its name and id. */
+  /** The peer's id and name, for log messages. */
   get title(): string {
     return `member ${this.id} (${this.name})`;
   }
 
-  /** A frame of one of its processes told of a journal round. */
+  /** Records the synced journal round from a frame, unless an earlier process of the peer sent it. */
   hear(session: number, round: number): void {
     if (this.told.session === session && this.told.round < round) this.told.round = round;
   }

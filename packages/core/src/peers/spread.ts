@@ -1,8 +1,8 @@
 import type { MemberId } from "../model/member.ts";
 
 /**
- * All of these links, in the order in which one member passes something on that others pass on as well: first `count` that are as
- * far apart as can be, by the ids of the peers, counted from this member on.
+ * Orders `links` for gossip. The first `count` are spaced evenly around the ring of peer ids, starting after `self`, so
+ * that different members pick different peers. The remaining links follow.
  */
 export function spread<Link extends { readonly peer: MemberId }>(
   links: readonly Link[],

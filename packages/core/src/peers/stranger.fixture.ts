@@ -1,4 +1,4 @@
-/** Speaks the member protocol by hand over an accepted connection. */
+/** A fake peer that connects to a member and sends hand-written protocol messages. */
 import { EMPTY_BYTES } from "../base/bytes.ts";
 import { encodeHello } from "../wire/encode-link.ts";
 import { FrameBuilder } from "../wire/frame-builder.ts";
@@ -64,7 +64,7 @@ export class Stranger {
     return this.send((writer) => encodeHello(writer, hello), 1, clock);
   }
 
-  /** What the member has said so far. */
+  /** The messages that the member has sent on this connection so far. */
   heard(): PlainMessage[] {
     const { received } = this.#connection;
     for (; this.#read < received.length; this.#read++)
@@ -88,12 +88,12 @@ export class Stranger {
   }
 }
 
-/** Member 2 of three, and nobody else. */
+/** Starts member 2 of a three-member topology, with the other two absent. */
 export function aloneMember2(options: Partial<TestMemberOptions> = {}): TestMember {
   return new World(5).start(2, { topology: topologyOf([1, 2, 3]), ...options });
 }
 
-/** What the operator was told first under this name. */
+/** The text of the first event called `name` that the member logged; "" if there is none. */
 export function textOf(member: TestMember, name: string): string {
   return member.told.find((told) => told.name === name)?.text ?? "";
 }

@@ -17,7 +17,9 @@ class Clocks {
     fatal: () => undefined,
   });
 
-  /** A peer whose clock is ahead by so much answers what was asked so long ago; half of that the answer took. */
+  /**
+   * Simulates a reply from a peer whose clock is `aheadMs` ahead, read halfway through a round trip of `roundTripMs`.
+   */
   answers(peer: number, aheadMs: number, roundTripMs = 0): void {
     const { wall, mono } = this.clock;
     this.walls.note(peer, Math.floor(wall + aheadMs - roundTripMs / 2), mono - roundTripMs);
@@ -30,7 +32,7 @@ class Clocks {
 
 test.each([
   [[], 0],
-  // Of two the slower one is believed.
+  // With only two clocks, the slower one decides.
   [[8_000], 0],
   [[-8_000], -7_999],
   [[0, 8_000], 0],
@@ -71,7 +73,7 @@ test("clocks that are surely a second apart are reported once, and once when the
   clocks.answers(2, 999);
   clocks.answers(3, -1_001);
   clocks.answers(4, 1_000);
-  // It may be apart by that, or not.
+  // A 100 ms round trip leaves it uncertain whether this clock is a full second off, so it is not reported.
   clocks.answers(5, 1_000, 100);
   for (let i = 0; i < 2; i++) clocks.walls.compare(PEERS);
   expect(clocks.told).toEqual([
@@ -86,7 +88,7 @@ test("clocks that are surely a second apart are reported once, and once when the
 test("drift is followed without a moment in which our own clock counts alone", () => {
   const clocks = new Clocks();
   for (const peer of [2, 3]) clocks.answers(peer, -8_000);
-  // A frame on a link that is an hour old says little of when it was sent.
+  // A frame on an hour-old link gives only a vague reading: it may have been sent at any time in that hour.
   const { wall, mono } = clocks.clock;
   clocks.walls.note(2, wall - 8_000 + 2, mono - 3_600_000);
   expect(clocks.walls.offsetMs(2)).toBeCloseTo(-7_950, -2);

@@ -1,6 +1,6 @@
 /**
- * What the wall clocks of the other members say. A peer's clock that was read between two instants of our monotonic
- * clock is known to within their distance, however slow the network is; frames bring such readings all the time.
+ * Estimates the other members' wall clocks (ADR 23). If a peer read its clock between two instants of our monotonic
+ * clock, its offset is known to within that interval, however slow the network is. Every frame brings such a reading.
  */
 import type { MemberId } from "../model/member.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -8,18 +8,24 @@ import type { Events } from "../ports/events.ts";
 import type { ExpiryClock } from "../version/expiry-clock.ts";
 import type { Peer } from "./peer.ts";
 
-/** Synchronised clocks differ by milliseconds. At `maxClockDriftMs` members refuse each other. */
+/**
+ * A peer's wall clock that differs by this much is reported. Synchronised clocks differ by milliseconds; at
+ * `maxClockDriftMs` members refuse each other.
+ */
 const APART_MS = 1_000;
 
-/** By how much more than a sighting says a clock may have come to differ since: clocks drift. */
+/** Allowance for clock drift: an estimate is widened by this much when a new reading contradicts it. */
 const DRIFT_MS = 100;
 
-/** The peer's wall clock minus our monotonic clock lies between these, in ms. */
+/** Bounds on the peer's wall clock minus our monotonic clock, in ms. */
 interface Sighting {
   lowMs: number;
-  /** `Infinity`: only the first words of a caller have come. They may have waited here for long, while this member was paused. */
+  /**
+   * `Infinity` while the only reading is from a caller's first frame, which may have waited long if this process was
+   * paused.
+   */
   highMs: number;
-  /** It is so far from ours that this was reported. */
+  /** True while the peer's clock is reported as `APART_MS` or more from ours. */
   isApart: boolean;
 }
 
@@ -36,9 +42,12 @@ export class WallClocks {
   }
 
   /**
-   * The peer's wall clock showed `wallMs` (whole) at some instant of our monotonic clock from `sinceMs` until now. A
-   * reading that contradicts the earlier ones replaces them: one of the clocks was set, or has drifted. It is taken to be as
-   * exact as those were, because a vague one would let this member judge by its own clock for a moment.
+   * Records that the peer's wall clock showed `wallMs` (whole ms) at some time between `sinceMs` and now, by our
+   * monotonic clock.
+   *
+   * A reading that contradicts the estimate replaces it, since a clock was set or has drifted. The new estimate stays
+   * about as narrow as the old one, because with a wide one this member would briefly expire values by its own clock
+   * alone.
    */
   note(peer: MemberId, wallMs: number, sinceMs: number): void {
     const lowMs = wallMs - this.#clock.monoMs();
@@ -57,7 +66,7 @@ export class WallClocks {
     this.#keepExpiryWithin();
   }
 
-  /** The peer's wall clock minus ours, in ms, as near as it is known; 0 when it is not. */
+  /** Best estimate of the peer's wall clock minus ours, in ms; 0 when unknown. */
   offsetMs(peer: MemberId): number {
     const known = this.#sightings.get(peer);
     if (known === undefined) return 0;
@@ -65,13 +74,13 @@ export class WallClocks {
     return (highMs === Infinity ? lowMs : (lowMs + highMs) / 2) - this.#ownMs();
   }
 
-  /** Reports clocks that have come apart, or together. */
+  /** Logs an event for each peer whose wall clock has diverged from ours, or agrees again. */
   compare(peers: Iterable<Peer>): void {
     const ownMs = this.#ownMs();
     for (const { id, name, title } of peers) {
       const known = this.#sightings.get(id);
       if (known === undefined) continue;
-      // The least that the two surely differ by.
+      // Use the smallest offset that the bounds allow, so that uncertainty alone raises no warning.
       const apartMs = Math.round(Math.max(0, known.lowMs - ownMs) + Math.min(0, known.highMs - ownMs));
       const isApart = Math.abs(apartMs) >= APART_MS;
       if (isApart === known.isApart) continue;
@@ -90,8 +99,8 @@ export class WallClocks {
   }
 
   /**
-   * Values expire by the middle one of all wall clocks, ours included. Of two in the middle it is the slower: a value
-   * that lives too long does less harm than a lock that two hold.
+   * Keeps the expiry clock at the median of all wall clocks, ours included. With an even count the slower middle clock
+   * is used: a value that lives too long does less harm than a lock that two clients hold.
    */
   #keepExpiryWithin(): void {
     const sightings = [...this.#sightings.values()].filter(({ highMs }) => highMs < Infinity);

@@ -1,6 +1,6 @@
 /**
- * A small world for tests of membership: members in virtual time, connected by links that pass bytes, cut at random
- * places. The same seed gives the same run.
+ * A small simulator for membership tests: members run in virtual time, connected by byte streams that are split into
+ * chunks at random. The same seed gives the same run.
  */
 import { Prng } from "../base/prng.ts";
 import { DEFAULT_LIMITS, type Limits } from "../config/limits.ts";
@@ -29,11 +29,13 @@ export class World {
   nowMs = 1000;
   delayMs = 1;
   readonly random: Prng;
-  /** How many have been started. */
+  /** Number of member processes started so far. */
   processes = 0;
   readonly members = new Map<MemberId, TestMember>();
   readonly #cut = new Set<string>();
-  /** The next one last; what is due at the same time runs in the order in which it was planned. */
+  /**
+   * Pending events, with the next one last. Events due at the same time run in the order in which they were scheduled.
+   */
   readonly #events: Event[] = [];
   #links = 0;
 
@@ -60,7 +62,7 @@ export class World {
     events.splice(low, 0, { atMs, run });
   }
 
-  /** Runs everything that is due within this many ms. */
+  /** Advances virtual time by `ms`, running the events that fall due. */
   run(ms: number): void {
     const endMs = this.nowMs + ms;
     for (
@@ -79,10 +81,10 @@ export class World {
     return ++this.#links;
   }
 
-  /** Damages bytes on their way, when set. */
+  /** If set, this function may corrupt bytes in transit. */
   corruption: ((bytes: Uint8Array) => void) | null = null;
 
-  /** Bytes from `a` to `b` vanish, as on a cut cable: nobody is told. */
+  /** Silently drops all bytes from `a` to `b`, as a cut cable would. */
   cut(a: MemberId, b: MemberId): void {
     this.#cut.add(`${a}-${b}`);
   }
@@ -102,14 +104,14 @@ export class World {
   }
 }
 
-/** One end of a connection. */
+/** An endpoint of a simulated connection. */
 class End implements LinkWriter {
   readonly id: LinkId;
   readonly owner: WorldTransport;
   readonly #writer = new TestWriter();
   other: End | null = null;
   open = true;
-  /** TCP keeps order whatever the delays. */
+  /** Delivery time of the last chunk. Later chunks never arrive earlier, because TCP preserves order. */
   lastAtMs = 0;
 
   constructor(id: LinkId, owner: WorldTransport) {
@@ -148,7 +150,7 @@ export class WorldTransport implements Transport {
   readonly #world: World;
   readonly #member: TestMember;
   readonly ends = new Map<LinkId, End>();
-  /** Addresses that lead elsewhere, as a wrong configuration has them. */
+  /** Redirects dials of one member to another, as a wrong address in a configuration would. */
   readonly overrides = new Map<MemberId, MemberId>();
   full = false;
   dials = 0;
@@ -183,7 +185,10 @@ export class WorldTransport implements Transport {
     });
   }
 
-  /** A connection from somebody who is no member: returns what it can send with. */
+  /**
+   * Opens an incoming connection from a non-member. Returns a function to send on it, the chunks that it receives, and
+   * its link id.
+   */
   accept(): { send: (bytes: Uint8Array) => void; received: Uint8Array[]; id: LinkId } {
     const here = new End(this.#world.newLinkId(), this);
     this.ends.set(here.id, here);
@@ -221,7 +226,7 @@ export class WorldTransport implements Transport {
     for (const end of this.ends.values()) this.#send(end);
   }
 
-  /** The process is gone: its connections are reset. */
+  /** Simulates the death of the process: all its connections are reset. */
   crash(): void {
     for (const end of this.ends.values()) {
       this.ends.delete(end.id);
@@ -276,15 +281,15 @@ export interface TestMemberOptions {
   readonly wallOffsetMs?: number;
   readonly ceiling?: number;
   readonly heard?: ReadonlyMap<MemberId, number>;
-  /** Of its directory: the same for each member unless said. */
+  /** The id of the member's data directory; `directoryIdOf(id)` by default. */
   readonly directoryId?: number;
   readonly directoryIds?: ReadonlyMap<MemberId, number>;
   readonly rounds?: ReadonlyMap<MemberId, HeardRound>;
-  /** What its directory remembers of where members are. */
+  /** The member addresses stored in its directory, as encoded by `AddressBook`. */
   readonly addresses?: Uint8Array;
 }
 
-/** The id of a member's directory, unless said otherwise. */
+/** The default id of a member's data directory. */
 export function directoryIdOf(id: MemberId): number {
   return 100 + id;
 }
@@ -299,15 +304,15 @@ export class TestMember implements Events, PeerEvents, Clock {
   readonly addresses: AddressBook;
   readonly recorder = newRecorder();
   readonly told: ToldEvent[] = [];
-  /** What the rest of the member is told of peers, such as `up 2`. */
-  /** Whose bulk link has gone, each time. */
+  /** The peer of each `onBulkDown` call, in order. */
   readonly bulkDowns: MemberId[] = [];
+  /** The `PeerEvents` callbacks received, as text such as `up 2`. */
   readonly peerEvents: string[] = [];
   readonly topology: LiveTopology;
   readonly #wallOffsetMs: number;
   readonly #early: (() => void)[] = [];
   #alarmMs = Infinity;
-  /** While the event loop stalls, nothing comes in. */
+  /** The simulated event loop is stalled until this time, and processes no input. */
   #stalledUntilMs = 0;
   #alive = true;
 
@@ -364,7 +369,7 @@ export class TestMember implements Events, PeerEvents, Clock {
     });
   }
 
-  /** Where others reach it. */
+  /** The address at which peers dial this member. */
   get address(): Address {
     const own = this.topology.members.find(({ id }) => id === this.id);
     if (own === undefined) throw new Error(`member ${this.id} is not in its topology`);
@@ -388,7 +393,10 @@ export class TestMember implements Events, PeerEvents, Clock {
     return this.world.nowMs;
   }
 
-  /** One input and the end of its turn; after the stall, if there is one, and then the alarm comes first. */
+  /**
+   * Runs one input and ends the turn. During a stall the input is queued, and runs afterwards, following any due
+   * timers.
+   */
   input(run: (links: LinkInputs) => void): void {
     if (!this.#alive) return;
     if (this.world.nowMs < this.#stalledUntilMs) {
@@ -408,14 +416,14 @@ export class TestMember implements Events, PeerEvents, Clock {
     });
   }
 
-  /** Kill -9. */
+  /** Simulates `kill -9`: the process stops, and peers see their connections reset. */
   crash(): void {
     this.#alive = false;
     this.world.members.delete(this.id);
     this.transport.crash();
   }
 
-  /** Its machine loses power: nobody is told. */
+  /** Simulates a power cut: the process stops, and peers get no connection reset. */
   powerOff(): void {
     this.#alive = false;
     this.world.members.delete(this.id);

@@ -6,8 +6,8 @@ export interface Clock {
   monoMs(): number;
 }
 
-/** One wake-up per member; core's timer wheel shares it among all its timers. */
+/** The host's single wake-up timer for a member. Core's timer wheel shares it among all its timers. */
 export interface Alarm {
-  /** Call `onAlarm` at or after this instant of `monoMs`. A later call replaces an earlier one. */
+  /** Asks the host to call `onAlarm` at or after the monotonic time `monoMs`. A later call replaces an earlier one. */
   wakeAt(monoMs: number): void;
 }

@@ -1,10 +1,10 @@
 /**
- * The ordered key-value engine under the journal (RocksDB in production, memory in the simulator and in tests).
- * It may forget whatever was written since the last completed `flush` when the power goes; the journal covers
- * that. Keys are ordered by unsigned bytes.
+ * The ordered key-value engine under the journal (RocksDB in production, memory in the simulator and in tests). A power
+ * cut may lose everything written since the last completed `flush`; the journal covers that. Keys are ordered by
+ * unsigned bytes.
  *
- * - Every call is answered once, never inside the call itself. Writes are applied in call order.
- * - Bytes handed in are lent until the completion; bytes handed out belong to the receiver.
+ * - Every call gets exactly one callback, never inside the call itself. Writes are applied in call order.
+ * - Buffers passed in must stay unchanged until the callback. Buffers passed to a callback belong to the handler.
  */
 import type { Bytes } from "../base/bytes.ts";
 
@@ -14,7 +14,7 @@ export interface EngineError {
 }
 
 export interface EngineHandler {
-  /** A write, range removal or flush has ended. */
+  /** Completion callback of `write`, `deleteRange` and `flush`. */
   onEngine(tag: number, error: EngineError | null): void;
   /**
    * Answers `getMany` (values in the order of the keys asked, null where absent; `keys` is what was asked) and
@@ -30,13 +30,16 @@ export interface EngineHandler {
 }
 
 export interface Engine {
-  /** Atomic. `values[i] === null` removes `keys[i]`. */
+  /** Applies a batch atomically. `values[i] === null` deletes `keys[i]`. */
   write(keys: readonly Bytes[], values: readonly (Bytes | null)[], handler: EngineHandler, tag: number): void;
   getMany(keys: readonly Bytes[], handler: EngineHandler, tag: number): void;
-  /** One page of `from <= key < to`, ascending, of at most `rowsMax` rows and about `bytesMax` bytes (one row at least). */
+  /**
+   * Reads one page of `from <= key < to`, ascending: at most `rowsMax` rows and about `bytesMax` bytes, but at least
+   * one row.
+   */
   range(from: Bytes, to: Bytes, rowsMax: number, bytesMax: number, handler: EngineHandler, tag: number): void;
   /** Removes `from <= key < to`, ordered with writes. */
   deleteRange(from: Bytes, to: Bytes, handler: EngineHandler, tag: number): void;
-  /** When it completes without error, everything written before the call survives a power cut. */
+  /** Syncs the engine. After a successful callback, everything written before the call survives a power cut. */
   flush(handler: EngineHandler, tag: number): void;
 }

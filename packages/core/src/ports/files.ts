@@ -1,20 +1,18 @@
 /**
- * Files under the journal: few, written from front to back, flat names in one directory. The simulator and the crash tests tear
- * and lose here, so the contract says exactly what survives a power cut.
+ * The file system under the journal: a few files in one flat directory, each written sequentially. The simulator and
+ * the crash tests inject torn and lost writes here, so the contract says exactly what survives a power cut.
  *
- * - Every call is answered once by its handler's `onFile`, never inside the call itself.
- * - `write` appends at the end of the file, or goes on over what an `overwrite` has found there. What it wrote survives
- *   a power cut only after a later `datasync` of the same file has succeeded; until then any part of it may be lost, not
- *   only its end, and what was there before may stand in its place. It survives the death of the process (kill -9) once it
- *   has completed.
- * - A file that was created, renamed or removed is surely so after a power cut only when `syncDirectory` has
- *   completed afterwards.
- * - Bytes are lent until the completion.
- * - Names are 1 to 64 of `[a-z0-9.-]`.
+ * - Every call gets exactly one callback on its handler, never inside the call itself.
+ * - `write` appends to the file or, in mode `overwrite`, continues over the old content. The data survives a power cut
+ *   only after a later `datasync` of the same file has succeeded; until then any part of it may be lost, not only its
+ *   end, and the old content may reappear. It survives the death of the process (kill -9) once the write has completed.
+ * - Creating, renaming or removing a file is durable only after a later `syncDirectory` has completed.
+ * - Buffers passed in must stay valid until the callback.
+ * - Names have 1 to 64 characters of `[a-z0-9.-]`.
  */
 import type { Bytes } from "../base/bytes.ts";
 
-/** Names a file that is open. */
+/** Identifies an open file. */
 export type FileHandle = number;
 
 export interface FileError {
@@ -29,18 +27,22 @@ export interface FileHandler {
    * for `size` the size; else 0. On an error it is -1.
    */
   onFile(tag: number, error: FileError | null, result: number): void;
-  /** The answer to `list`, in byte order of names. */
+  /** Callback of `list`, with the file names sorted by bytes. */
   onNames(tag: number, error: FileError | null, names: readonly string[]): void;
 }
 
 /**
- * `overwrite`: writes begin at the file's beginning. Over blocks that were written before, a datasync has less to do. Less
- * than 4 KiB behind the last write may become zeros, also beyond the end of the file.
+ * How a file is opened. `overwrite` writes from the start of an existing file, because a datasync is cheaper on blocks
+ * that were written before. In that mode, less than 4 KiB after the last write may be zeroed, also beyond the end of
+ * the file.
  */
 export type OpenMode = "create" | "append" | "overwrite" | "read";
 
 export interface Files {
-  /** `create`: a new empty file, an error if it exists. Else an error (`ENOENT`) if it does not. */
+  /**
+   * Opens a file. Mode `create` makes an empty file and fails if it exists; the other modes fail with `ENOENT` if it
+   * does not.
+   */
   open(name: string, mode: OpenMode, handler: FileHandler, tag: number): void;
   /** Writes all of `bytes[0 .. length)`. */
   write(file: FileHandle, bytes: Bytes, length: number, handler: FileHandler, tag: number): void;

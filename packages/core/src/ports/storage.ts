@@ -1,13 +1,13 @@
 /**
  * Durable storage of one member as the replica sees it: an ordered map with group-committed appends.
  *
- * - Every call is answered once, never inside the call itself.
- * - `append` is atomic and takes effect in call order. Its completion comes in call order among appends of the
- *   same durability. `fsync`: it survives a power cut. `os`: it survives the death of the process.
- * - Keys and values handed in belong to the storage until the completion and must not change.
- * - `getMany` and `range` see every append that has *completed*, and may see one that has not. The record store hides
+ * - Every call gets exactly one callback, never inside the call itself.
+ * - `append` is atomic and takes effect in call order. Appends of the same durability complete in call order. An
+ *   `fsync` append survives a power cut; an `os` append survives the death of the process.
+ * - Keys and values passed in belong to the storage until the callback, and must not change.
+ * - `get` and `range` see every append that has *completed*, and may see one that has not. The record store hides
  *   uncommitted data.
- * - After a failed write or fsync the storage reports `fatal` through Events and answers nothing more, ever.
+ * - After a failed write or fsync, the storage reports `fatal` through `Events` and never calls back again.
  */
 import type { Bytes } from "../base/bytes.ts";
 
@@ -19,9 +19,9 @@ export interface StorageError {
 }
 
 export interface StorageHandler {
-  /** An append or a flush has ended. */
+  /** Completion callback of `append`, `deleteRange` and `flush`. */
   onStored(tag: number, error: StorageError | null): void;
-  /** As for the engine: `values[i]` is null where `keys[i]` is absent. */
+  /** Callback of `get` and `range`, like `EngineHandler.onRows`. `values[i]` is null if `keys[i]` is absent. */
   onRows(
     tag: number,
     error: StorageError | null,
@@ -31,40 +31,40 @@ export interface StorageHandler {
   ): void;
 }
 
-/** Cached numbers, read without I/O. */
+/** Storage statistics. They are cached, so reading them needs no I/O. */
 export interface StorageSizes {
   readonly journalBytes: number;
   readonly journalSegments: number;
-  /** Appends that wait for a round or for the round in flight. */
+  /** Appends that are queued for a journal round, or belong to the round in flight. */
   readonly queuedAppends: number;
   readonly rounds: number;
   readonly syncs: number;
-  /** Rounds whose engine batch has not been applied yet. */
+  /** Journal rounds that the engine has not applied yet. */
   readonly engineLag: number;
 }
 
 /**
- * The oldest call of each kind that the disk has not answered, as a number that no later call of that kind has; 0: there
- * is none. A number that stays the same for long means that the disk hangs.
+ * For each kind of disk call, an id of the oldest outstanding call, or 0 if there is none. Ids are not reused, so an id
+ * that stays the same for long means that the disk hangs.
  */
 export interface PendingCalls {
   readonly journal: number;
-  /** Point reads only: a range may take long on a healthy disk. */
+  /** Counts point reads only, because a range read may take long on a healthy disk. */
   readonly engineRead: number;
   readonly engineWrite: number;
 }
 
 export interface Storage {
   /**
-   * The number of the last journal round that was synced, or that was found at the start. It grows for as long as the
-   * storage is the same; a lower one than before means that acknowledged appends are gone.
+   * Number of the last journal round that was synced, or that was found at startup. It never decreases for the same
+   * storage, so a lower number than before means that acknowledged appends were lost.
    */
   readonly syncedRound: number;
-  /** One put (`value`) or removal (null). The key and value are given to the storage until completion. */
+  /** Puts `value`, or deletes the key if `value` is null. Key and value belong to the storage until the callback. */
   append(key: Bytes, value: Bytes | null, durability: Durability, handler: StorageHandler, tag: number): void;
-  /** Point reads; all of one turn are sent to the engine together at `onTurnEnd`. */
+  /** Reads one key. The reads of one event-loop turn are sent to the engine as a batch at `onTurnEnd`. */
   get(key: Bytes, handler: StorageHandler, tag: number): void;
-  /** One page of `from <= key < to`, ascending. */
+  /** Reads one page of `from <= key < to`, ascending. */
   range(
     from: Bytes,
     to: Bytes,
@@ -78,8 +78,8 @@ export interface Storage {
   /** Completes when everything appended before is in the engine's own durable files. */
   flush(handler: StorageHandler, tag: number): void;
   /**
-   * End of a burst of inputs: start a journal round if none is in flight, send the collected reads. Those that need not
-   * be sent may be answered in this call.
+   * Called after each burst of inputs: starts a journal round if none is in flight, and sends the batched reads to the
+   * engine. Reads that do not need the engine may be answered inside this call.
    */
   onTurnEnd(): void;
   sizes(): StorageSizes;

@@ -1,21 +1,21 @@
 /**
- * Byte links between members. The environment dials, accepts and moves bytes; core decides whom to dial and when,
- * what the bytes say, and when a link is closed.
+ * Byte-stream connections (links) between members. The host dials, accepts and moves bytes; core decides whom to dial
+ * and when, what the bytes mean, and when to close a link.
  *
  * A pair of members has at most one link per lane, dialled by the member with the lower id; both send requests and
- * replies on it. Bulk has its own link, so that it never sits in front of a request.
+ * replies on it. Bulk data has its own link, so that it never blocks a request behind it.
  */
 import type { Bytes } from "../base/bytes.ts";
 import type { Address, MemberId } from "../model/member.ts";
 
 export type Lane = "foreground" | "bulk";
 
-/** Names one connection for as long as the process lives; never reused. */
+/** Identifies one connection. Never reused within a process. */
 export type LinkId = number;
 
 /**
- * Where outgoing bytes are written. `ensure(count)` makes `bytes` have room for `count` more at `end` (`bytes` and
- * `view` may be replaced by it). Bytes in `0 .. end` go out at the end of the turn, in one write.
+ * The output buffer of a link. `ensure(count)` makes room for `count` more bytes at `end`, and may replace `bytes` and
+ * `view`. The bytes in `0 .. end` are sent in one write at the end of the event-loop turn.
  */
 export interface LinkWriter {
   bytes: Bytes;
@@ -26,25 +26,26 @@ export interface LinkWriter {
 
 export interface Transport {
   /**
-   * Dials the peer at this address, or where the environment was told to call it instead. Answered later by `onLinkUp`
+   * Dials `peer` at `address`, unless the host is configured with another address for it. Answered later by `onLinkUp`
    * with this lane and peer, or by `onDialFailed`.
    */
   dial(peer: MemberId, lane: Lane, address: Address): void;
-  /** The writer of a link that is up; null when it is down or holds more unsent bytes than its bound. */
+  /** Returns the link's output buffer, or null if the link is down or over its limit of unsent bytes. */
   writer(link: LinkId): LinkWriter | null;
-  /** Sends what is written, then closes; `onLinkDown` follows. */
+  /** Sends the buffered bytes, then closes the link; `onLinkDown` follows. */
   close(link: LinkId): void;
 }
 
-/** What the environment calls on core about links. */
+/** Callbacks through which the host reports link events to core. */
 export interface LinkInputs {
   /**
-   * A dialled link is up (`peer` and `lane` as dialled), or one was accepted (`peer` 0: it must say who it is). `certified`:
-   * the members named in the certificate that the other end has shown; missing: it needed none.
+   * A link is connected. For a dialled link, `peer` and `lane` are as dialled; for an accepted link, `peer` is 0 until
+   * the other end identifies itself. `certified` lists the members named in the other end's certificate, and is absent
+   * if none was required.
    */
   onLinkUp(link: LinkId, peer: MemberId, lane: Lane | null, certified?: readonly string[]): void;
   onDialFailed(peer: MemberId, lane: Lane, reason: string): void;
-  /** Split anywhere; lent until return. */
+  /** Delivers received bytes, split at arbitrary points. `chunk` is valid only during the call. */
   onLinkBytes(link: LinkId, chunk: Bytes): void;
   onLinkDown(link: LinkId, reason: string): void;
 }

@@ -9,8 +9,8 @@ export const ALL = -1;
 export const EACH_QUORUM = -2;
 
 /**
- * `asked` is 1 .. n, `QUORUM`, `ALL` or `EACH_QUORUM`; more than there are replicas means all of them. `extra`: how many of `replicas` are
- * beyond the n, because one is being replaced.
+ * Returns how many replicas must answer. `asked` is 1 .. n, `QUORUM`, `ALL` or `EACH_QUORUM`; a number above the
+ * replica count means all. `extra` is how many of `replicas` are joining during a move: each raises the result by one.
  */
 export function replicasNeeded(asked: number, replicas: number, extra = 0): number {
   if (extra > 0) return replicasNeeded(asked, replicas - extra) + extra;

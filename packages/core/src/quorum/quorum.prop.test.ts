@@ -1,4 +1,4 @@
-/** Both accountants beside the plainest one there is: a list of what each replica said. */
+/** Compares `WriteQuorum` and `ReadQuorum` with a trivial model: an array of each replica's answer. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { ReadQuorum } from "./read-quorum.ts";

@@ -1,6 +1,6 @@
 /**
- * Counts the answers to one read. Replicas are known by their position in the preference list. A replica may be asked
- * again (for the values behind its head), but counts once.
+ * Counts the answers to one read. Replicas are identified by their position in the preference list. A replica that
+ * answered with a record's head may be asked again for the values, but counts once.
  */
 import { assert } from "../base/assert.ts";
 import { countBits } from "../base/bits.ts";
@@ -29,8 +29,8 @@ export class ReadQuorum {
   }
 
   /**
-   * A replica will not answer: refused, corrupt, lost or never sent. One that answered with a head and then cannot
-   * give the values behind it takes its answer back.
+   * Records that a replica will not answer: it refused, its record is corrupt, its link was lost, or the request was
+   * never sent. Also withdraws an earlier answer, for a replica that sent a head and then cannot supply the values.
    */
   addFailure(replica: number): void {
     const bit = this.#bit(replica);

@@ -1,6 +1,6 @@
 /**
- * Counts the acknowledgements of one write by position in the preference list, and says whether W members hold it,
- * still may, or no longer can.
+ * Counts the acknowledgements of one write by position in the preference list, and tells whether the quorum of W is
+ * reached, still possible, or impossible.
  */
 import { assert } from "../base/assert.ts";
 import { countBits } from "../base/bits.ts";
@@ -16,14 +16,14 @@ export class WriteQuorum {
   #syncedMask = 0;
   #failed = 0;
 
-  /** `replicas` of them get the write; `needed` (1 .. replicas) must acknowledge it. */
+  /** The write goes to `replicas` members, of which `needed` (1 .. replicas) must acknowledge it. */
   constructor(replicas: number, needed: number) {
     assert(replicas <= 31 && needed >= 1 && needed <= replicas, "a write asks for 1 to n replicas");
     this.replicas = replicas;
     this.needed = needed;
   }
 
-  /** A replica holds the write. Says whether it was news: a replica counts once, whatever it sends. */
+  /** Records an acknowledgement. Returns false if the replica had answered before: only its first answer counts. */
   addAck(replica: number, fsynced: boolean): boolean {
     if (!this.#firstAnswer(replica)) return false;
     this.#acked.push(replica);
@@ -32,14 +32,17 @@ export class WriteQuorum {
     return true;
   }
 
-  /** A replica will not acknowledge: refused, lost or never sent. */
+  /**
+   * Records that a replica refused the write, lost its link or was never sent it. Returns false if it had answered
+   * before.
+   */
   addFailure(replica: number): boolean {
     if (!this.#firstAnswer(replica)) return false;
     this.#failed++;
     return true;
   }
 
-  /** What a replica has acknowledged is lost there: from now on it counts as a failure. */
+  /** Turns a replica's acknowledgement into a failure, because the replica has lost the data that it acknowledged. */
   revoke(replica: number): void {
     if (!this.hasAcked(replica)) return;
     this.#acked.splice(this.#acked.indexOf(replica), 1);

@@ -1,6 +1,6 @@
 /**
- * The acceptor of a replica: promises and accepts ballots, and reports what it has accepted and committed. It answers
- * only when its state is durable.
+ * A replica's CASPaxos acceptor (ADR 18): promises and accepts ballots, and reports its accepted and committed records.
+ * It acknowledges a promise or an accept only when the new state is durable.
  */
 import { type Bytes, EMPTY_BYTES, bytesEqual, copyBytes } from "../base/bytes.ts";
 import { OUTCOMES, type OutcomeCode } from "../base/outcome.ts";
@@ -35,11 +35,11 @@ export interface CasAcceptorParts {
   readonly peers: Peers;
   readonly repairer: RecordRepairer;
   readonly storable: Storable;
-  /** This member may have forgotten what it promised. */
+  /** True while this member is recovering, and so may have forgotten its promises. */
   readonly isRecovering: () => boolean;
 }
 
-/** Who asked: once, and possibly answered inside the call. */
+/** Receives the acceptor's reply to one request. Called once, possibly synchronously. */
 export interface AcceptorClient {
   onPrepared(code: OutcomeCode, reply: PreparedReply): void;
   onAccepted(code: OutcomeCode, promised: Ballot): void;
@@ -61,7 +61,7 @@ export class CasAcceptor {
     this.#parts = parts;
   }
 
-  /** A peer prepares. Bytes are lent. */
+  /** Handles a peer's PREPARE. `storageKey` and `head` are valid only during the call. */
   onPrepare(
     peer: MemberId,
     id: number,
@@ -79,7 +79,7 @@ export class CasAcceptor {
     else this.prepare(ballot, copyBytes(storageKey), copyBytes(head), client);
   }
 
-  /** A peer proposes. Bytes are lent. */
+  /** Handles a peer's ACCEPT. The bytes in the arguments are valid only during the call. */
   onAccept(
     peer: MemberId,
     id: number,
@@ -101,7 +101,10 @@ export class CasAcceptor {
     }
   }
 
-  /** `head`: of the record that the proposer knows; empty: none. */
+  /**
+   * Runs the prepare phase. `head` is the head of the record that the proposer has (empty if none); if ours is equal,
+   * the reply omits it.
+   */
   prepare(ballot: Ballot, storageKey: Bytes, head: Bytes, client: AcceptorClient): void {
     const refusal = this.#refusal(ballot, storageKey);
     if (refusal === "OK") new Preparation(this.#parts, ballot, storageKey, head, client).start();
@@ -127,7 +130,7 @@ export class CasAcceptor {
     return clock.observe(ballot.clock) ? storable(storageKey, record) : "CLOCK";
   }
 
-  /** Of rows that wait for the disk, and of those who wait for a row or a record to be read. */
+  /** Whether too many acceptor appends are in flight, or too many callers wait for a row or record to be read. */
   #isFull(): boolean {
     const { store, states, limits } = this.#parts;
     const isBehind = states.pending >= limits.operationsMax || states.pendingBytes >= limits.pendingBytesMax;
@@ -179,7 +182,7 @@ class Preparation implements RecordHandler, AcceptorHandler {
   }
 
   onCommitted(): void {
-    // No record is appended.
+    // Never called: a prepare appends no record.
   }
 
   onState(state: AcceptorState | null): void {
@@ -189,7 +192,8 @@ class Preparation implements RecordHandler, AcceptorHandler {
       return;
     }
     this.#state = state;
-    // What is said is what was so before.
+    // The reply reports `#state` as it was before the promise. A request without a ballot only reads, and promises
+    // nothing.
     if (!isBallot(this.#ballot)) {
       this.#reply("OK");
       return;
@@ -211,7 +215,8 @@ class Preparation implements RecordHandler, AcceptorHandler {
     const { promised, accepted, outcomes, record } = this.#state;
     const committed = this.#committed;
     const same = this.#isSame(committed);
-    // Claims alone do not tell: the accepted record may have an amendment that only its proposer's replica held.
+    // Use `supersedes`, because causal contexts alone are not enough: the accepted record may carry an expiry change
+    // that only the proposer's replica held.
     const isFinished = record.length === 0 || (committed !== null && supersedes(committed, record));
     if (isFinished && record.length > 0) this.#parts.states.settle(this.#key, this.#state);
     this.#client.onPrepared(code, {
@@ -268,7 +273,8 @@ class Acceptance implements AcceptorHandler {
 
   onDurable(): void {
     const since = this.#parts.placement.sinceOf(slotOfRecordKey(this.#storageKey));
-    // A member that has fetched what was accepted here since the partition moved does not have it.
+    // Do not acknowledge if the partition moved during the append: a new replica may already have copied our acceptor
+    // state without this value.
     this.#client.onAccepted(since === this.#proposal.ballot.epoch ? "OK" : "EPOCH", NO_BALLOT);
   }
 
@@ -286,7 +292,10 @@ class Acceptance implements AcceptorHandler {
   }
 }
 
-/** Replicas forget ballots with what was deleted, so those that are older must not come any more. */
+/**
+ * Whether a ballot is older than `recordAgeMsMax` and must be refused. Replicas forget their promises along with a
+ * deleted key (ADR 27), so such a ballot may have been superseded.
+ */
 function isOldBallot({ clock, limits }: CasAcceptorParts, ballot: Ballot): boolean {
   return clock.reading() - ballot.clock > limits.recordAgeMsMax * HLC_TICKS;
 }

@@ -1,6 +1,6 @@
 /**
- * Encodes which corruption a CORRUPT reply is about: a u64, counted since the process began. Two replies with the same
- * number mean that the record was not replaced in between.
+ * Encodes the payload of a CORRUPT reply: a u64 that numbers the detections of corruption since process start. Two
+ * replies with the same number mean that the record was not replaced in between.
  */
 import { ByteReader } from "../base/byte-reader.ts";
 import { ByteWriter } from "../base/byte-writer.ts";
@@ -12,7 +12,7 @@ export function corruptBytes(corruption: number): Bytes {
   return writer.copy();
 }
 
-/** 0 where the bytes say nothing of it. */
+/** Decodes the number written by `corruptBytes`; 0 if the bytes are malformed. */
 export function corruptOf(bytes: Bytes): number {
   const reader = new ByteReader(bytes, 0, bytes.length);
   const corruption = reader.u64();

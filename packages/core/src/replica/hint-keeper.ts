@@ -6,17 +6,23 @@ import type { RecordStore } from "../storage/records/record-store.ts";
 import type { RecordRepairer } from "./record-merge.ts";
 
 export interface HintKeeper {
-  /** Records kept in place of replicas, under keys of hints. No reader of the keys themselves ever looks here. */
+  /** Hinted copies: records kept on behalf of absent replicas, stored under hint keys. Client reads never see them. */
   readonly copies: RecordStore;
-  /** Of `copies`: no other member holds them, so a corrupt one is dropped and reported. */
+  /** Handles a corrupt record in `copies`. No other member holds that copy, so it is dropped and reported. */
   readonly repairer: RecordRepairer;
-  /** A replica may lack what this member holds as another replica. Durable no later than whatever is appended next. */
+  /**
+   * Notes that replica `target` may lack this member's record at `storageKey`. The hint is durable no later than the
+   * next append.
+   */
   refer(target: MemberId, storageKey: Bytes): void;
-  /** `OK`, or why no record of so many bytes is kept in place of this replica: then it must not be acknowledged. */
+  /** Whether a copy of `bytes` may be kept for `target`: `OK`, or the code with which the write must be refused. */
   admits(target: MemberId, storageKey: Bytes, bytes: number): OutcomeCode;
-  /** The start of the run in which dots of this copy are minted; 0 when none has been minted since it is there. */
+  /**
+   * The `start` of the actor under which this member mints dots for a hinted copy; 0 if it has minted none since the
+   * copy was created.
+   */
   actorOf(hintKey: Bytes): number;
   setActor(hintKey: Bytes, start: number): void;
-  /** A write was acknowledged that fewer than W replicas hold. Operators are told, at most once a minute. */
+  /** Warns operators, at most once a minute, that a write was acknowledged while fewer than W replicas hold it. */
   tellOfFallbackWrite(): void;
 }

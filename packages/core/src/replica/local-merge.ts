@@ -8,7 +8,10 @@ export class LocalMerge extends RecordMerge {
   readonly #storable: MergeParts["storable"];
   readonly #ended: (code: OutcomeCode) => void;
 
-  /** Key and record are kept. `deadline`: as for `isTooOld`. `ended` is called once, possibly inside `start`; `OK`: it is as durable as was asked. */
+  /**
+   * `key` and `record` are retained, not copied. For `deadline` see `isTooOld`. `ended` is called once, possibly inside
+   * `start`; `OK` means that the record is stored with the requested durability.
+   */
   constructor(
     parts: MergeParts,
     key: Bytes,
@@ -22,7 +25,10 @@ export class LocalMerge extends RecordMerge {
     this.#ended = ended;
   }
 
-  /** Nothing is stored while the disk is down to its reserve, as when a peer sends it. */
+  /**
+   * Starts the merge, unless `storable` refuses it as it would a peer's record, for example because the disk is down to
+   * its reserve.
+   */
   override start(): void {
     const storable = this.#storable(this.key, this.record);
     if (storable === "OK") super.start();

@@ -15,7 +15,7 @@ const HOUR_MS = 3_600_000;
 const RESERVE_MS = DEFAULT_LIMITS.clockReserveMs;
 const CLOCK = metadataKey("clock");
 
-/** A member reduced to its minter, on a machine whose time and disk a test moves by hand. */
+/** Test rig: a minter whose clock and storage the test drives by hand. */
 class Machine {
   readonly time = new ManualClock(NOON, 0);
   readonly heard = new Map<number, number>();
@@ -41,7 +41,7 @@ class Machine {
     return bytes === null ? 0 : (decodeClockMemory(bytes)?.ceiling ?? NaN);
   }
 
-  /** Time passes, and timers fire on it. */
+  /** Advances time by `ms`, firing the timers that fall due. */
   pass(ms: number): void {
     const { time } = this;
     const endMs = time.mono + ms;
@@ -53,7 +53,10 @@ class Machine {
     time.pass(endMs - time.mono);
   }
 
-  /** The member starts again after a crash; what was being written may have reached the disk. */
+  /**
+   * Restarts after a crash, with the wall clock moved by `wallStepMs`. `reached` says whether appends in flight reached
+   * the disk.
+   */
   reboot(wallStepMs: number, reached: boolean): void {
     const bytes = this.storage.stored(CLOCK, reached);
     this.storage = new ManualStorage();
@@ -66,7 +69,7 @@ class Machine {
     this.minter = this.#minter();
   }
 
-  /** Starts to the point where dots can be minted. */
+  /** Starts the minter and completes its first save, so that dots can be minted. */
   ready(): void {
     this.minter.start();
     this.minter.wait(this);
@@ -194,7 +197,7 @@ describe("the ceiling", () => {
     machine.directoryIds.set(2, 44);
     machine.pass(RESERVE_MS / 4);
     machine.directoryIds.set(3, 55);
-    // What is under way does not hold the second.
+    // The save in flight lacks the second directory id, so another save must follow it.
     machine.pass(RESERVE_MS / 4);
     expect(machine.storage.appends).toHaveLength(1);
     machine.storage.complete();
@@ -345,7 +348,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   }),
 );
 
-/** What a step minted: a dot's clock or a run's start; 0 for nothing. */
+/** Runs one step. Returns the clock that it minted, for a dot or for a new actor's start; 0 if none. */
 function take(world: Machine, action: Step): number {
   const { minter, clock } = world;
   if (action.kind === "pass") world.pass(action.ms);
@@ -387,13 +390,13 @@ it("through crashes, pauses and steps of the wall, all clocks rise below what is
         }
         const { actorStart } = world.minter;
         if (actorStart === 0 || actorStart === run) continue;
-        // A new run begins above every clock before it, in this boot or any other.
+        // A new actor starts above every earlier clock, including those from before a restart.
         expect(actorStart).toBeGreaterThan(before);
         expect(actorStart).toBeLessThanOrEqual(world.stored);
         run = actorStart;
         highest = Math.max(highest, actorStart);
       }
-      // A raise that was under way already may be too low by now; one that is begun at rest never is.
+      // Wait twice: a ceiling already in flight may be too low by now, but a freshly requested one never is.
       const { woken } = world;
       for (let i = 0; i < 2; i++) {
         world.minter.wait(world);

@@ -1,7 +1,7 @@
 /**
- * Mints dots: `(actor, clock)` pairs that are never repeated. A dot never exceeds the persisted ceiling, which is
- * raised in blocks of `clockReserveMs`. A new actor id begins at every start, and whenever the member may have
- * forgotten a dot.
+ * Mints dots: `(actor, clock)` pairs that identify writes and are never repeated (ADR 3). A dot's clock never exceeds
+ * the persisted *ceiling*, which is raised in steps of `clockReserveMs`. A new actor id begins at every start, and
+ * whenever the member may have forgotten a dot.
  */
 import { assert } from "../base/assert.ts";
 import type { Bytes } from "../base/bytes.ts";
@@ -15,16 +15,16 @@ import { HLC_TICKS, type HybridClock } from "../version/hlc.ts";
 import { latestClock } from "../version/record.ts";
 
 export interface MintWaiter {
-  /** Minting is possible again. */
+  /** Called when the new ceiling is on disk, so that `mint` can be retried. */
   onMintable(): void;
 }
 
-/** The ceiling is kept ahead for so long after the last dot; an idle member writes nothing. */
+/** For this long after the last dot the ceiling is raised in advance. After that an idle member stops writing it. */
 const KEEP_AHEAD_MS = 60_000;
-/** A member that mints nothing still remembers the clocks it hears, but not more often than this. */
+/** Minimum interval between saves made only to persist the clocks heard from peers. */
 const SAVE_HEARD_MS = 5_000;
 
-/** Persisted along with the ceiling. */
+/** The state that is persisted in the same row as the ceiling. */
 type Remembered = Omit<ClockMemory, "ceiling">;
 
 export class Minter extends Timer implements StorageHandler {
@@ -35,9 +35,9 @@ export class Minter extends Timer implements StorageHandler {
   readonly #limits: Limits;
   readonly #remembered: () => Remembered;
   #actorStart = 0;
-  /** The ceilings that are on their way to the disk, in order. */
+  /** Ceilings whose append is in flight, oldest first. */
   readonly #raising: number[] = [];
-  /** The highest floor asked for; the next ceiling leaves room above it. */
+  /** The highest `floor` passed to `mint`. The next ceiling leaves room above it. */
   #floor = 0;
   #saved = 0;
   #savedDirectoryIds = "";
@@ -62,7 +62,7 @@ export class Minter extends Timer implements StorageHandler {
     this.#remembered = remembered;
   }
 
-  /** The clock at which this member's current run began; 0 before the first ceiling is on disk. */
+  /** The clock at which this member's current actor began; 0 until the first ceiling is on disk. */
   get actorStart(): number {
     return this.#actorStart;
   }
@@ -72,16 +72,16 @@ export class Minter extends Timer implements StorageHandler {
   }
 
   /**
-   * Reserves the first ceiling, so that the first dot need not wait for it. To be called when a peer has agreed with this
-   * member's clock: a ceiling that was reserved by a wrong one would keep the member out until time has caught up.
+   * Persists the first ceiling, so that the first dot need not wait for it. Call only after a peer has accepted this
+   * member's clock: a ceiling from a clock that is far ahead would lock the member out until real time catches up.
    */
   reserve(): void {
     if (this.#actorStart === 0) this.#raise();
   }
 
   /**
-   * A clock for a new dot in the current run, above `floor`, which must not be too far ahead (see
-   * `HybridClock.tooFarAhead`). 0: the ceiling must be raised first; call `wait`, and mint again when it says so.
+   * Returns the clock for a new dot of the current actor, above `floor`. `floor` must not be too far ahead (see
+   * `HybridClock.tooFarAhead`). Returns 0 if the ceiling must be raised first: call `wait`, and retry in `onMintable`.
    */
   mint(floor: number): number {
     if (floor > this.#floor) this.#floor = floor;
@@ -92,9 +92,9 @@ export class Minter extends Timer implements StorageHandler {
   }
 
   /**
-   * To be called before a record is appended. A replica that restarts must not answer a clock round with less than it has
-   * acknowledged, so the ceiling is raised first if the record has a higher clock, and is kept ahead from then on. True: the
-   * record must be fsynced, which makes that ceiling durable too.
+   * Must be called before a record is appended. After a restart, a replica must not answer a clock round with less than
+   * it has acknowledged, so the ceiling is raised if the record's clock exceeds it, and is kept ahead from then on.
+   * Returns true if the record must be fsynced, which makes the new ceiling durable too.
    */
   cover(record: Bytes): boolean {
     const clock = latestClock(record);
@@ -102,7 +102,7 @@ export class Minter extends Timer implements StorageHandler {
     return this.coverClock(clock);
   }
 
-  /** Begins to raise the ceiling if this clock is above it, and says whether it is. */
+  /** Returns whether `clock` is above the persisted ceiling, and if so starts to raise the ceiling. */
   coverClock(clock: number): boolean {
     if (clock <= this.clock.ceiling) return false;
     if (clock > (this.#raising.at(-1) ?? 0))
@@ -115,16 +115,17 @@ export class Minter extends Timer implements StorageHandler {
     this.#raise();
   }
 
-  /** Persists what is remembered now; `waiter` hears when that is on disk. */
+  /** Persists the current `Remembered` state, and calls `waiter` when it is on disk. */
   saveNow(waiter: MintWaiter): void {
-    // A save under way was begun with what was remembered before.
+    // A save in flight holds older state, so wait for it and then start another.
     if (this.#raising.length === 0) this.wait(waiter);
     else this.#waiters.push({ onMintable: () => this.saveNow(waiter) });
   }
 
   /**
-   * Begins a new run for all keys: dots minted from now on claim nothing of what this member minted before. To be
-   * called whenever it may have forgotten something, such as when a corrupt record was replaced. 0 as in `mint`.
+   * Begins a new actor for all keys, so that later dots do not claim to supersede this member's earlier ones. Must be
+   * called whenever the member may have forgotten a dot, such as when a corrupt record was replaced. Returns the
+   * actor's start, or 0 as `mint` does.
    */
   beginActor(): number {
     const start = this.clock.mint(0);
@@ -155,7 +156,10 @@ export class Minter extends Timer implements StorageHandler {
     this.#busyUntilMs = this.#timers.nowMs() + KEEP_AHEAD_MS;
   }
 
-  /** A directory id is learned once for each peer, and waits for nothing: a peer forgotten is one that may be wiped unseen. */
+  /**
+   * Whether the remembered state needs saving. A peer's new directory id is saved without delay: it is learnt only
+   * once, and without it a wipe of that peer would go unnoticed.
+   */
   #hasNews(nowMs: number): boolean {
     const { heard, directoryIds } = this.#remembered();
     return (

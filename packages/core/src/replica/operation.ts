@@ -1,7 +1,7 @@
 /**
- * Base class of all operations: an id that routes replies to it, one timer, and its dependencies. An operation is the
- * whole state of one request. It allocates nothing per message and is dropped after its answer; a late reply finds no
- * operation.
+ * Base class of all operations: an id that routes replies to it, one timer, and its dependencies. An operation holds
+ * the whole state of one request. It allocates nothing per message and is dropped once it has answered, so a late reply
+ * finds no operation.
  */
 import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
@@ -15,7 +15,7 @@ import type { ConditionalOutcome } from "../wire/conditional.ts";
 import type { ConflictCursor, ConflictRow, PreparedReply } from "../wire/messages.ts";
 import type { RemoteReceipt } from "../wire/receipt.ts";
 
-/** What an operation of any kind needs. */
+/** Dependencies that every operation needs. */
 export interface OperationParts {
   readonly timers: Timers;
   readonly clock: HybridClock;
@@ -26,7 +26,7 @@ export type AnyOperation = Operation<OperationParts>;
 
 export abstract class Operation<Parts extends OperationParts> extends Timer {
   readonly parts: Parts;
-  /** 0 when not registered. */
+  /** The id by which replies find this operation; 0 while it is not registered. */
   id = 0;
 
   constructor(parts: Parts) {
@@ -34,27 +34,30 @@ export abstract class Operation<Parts extends OperationParts> extends Timer {
     this.parts = parts;
   }
 
-  /** Takes a fresh id: replies to an earlier one no longer find this operation. */
+  /** Registers under a fresh id, so that replies to an earlier id no longer find this operation. */
   protected register(): void {
     if (this.id !== 0) this.parts.operations.remove(this.id);
     this.id = this.parts.operations.insert(this);
   }
 
-  /** Neither a reply nor its timer finds it any more. */
+  /** Unregisters the operation and cancels its timer. */
   protected retire(): void {
     if (this.id !== 0) this.parts.operations.remove(this.id);
     this.id = 0;
     this.parts.timers.cancel(this);
   }
 
-  /** The clock that a deadline of `timeoutMs` from now is, as it travels in frames. */
+  /** The hybrid clock value `timeoutMs` from now, which is the form that deadlines take in messages. */
   protected deadlineClock(timeoutMs: number): number {
     return this.parts.clock.reading() + Math.ceil(timeoutMs) * HLC_TICKS;
   }
 
-  /** This member's disk has stalled. An operation that waits for it, and has written nothing yet, should end now. */
+  /**
+   * Called when this member's disk has stalled. An operation that waits for the disk and has written nothing yet should
+   * end now.
+   */
   onDiskStalled(): void {
-    // Background work waits, or ends at its deadline.
+    // By default, keep waiting: background work continues later or ends at its deadline.
   }
 
   onReplicated(
@@ -64,11 +67,11 @@ export abstract class Operation<Parts extends OperationParts> extends Timer {
     _isSibling: boolean,
     _claims: Bytes,
   ): void {
-    // Not for this kind of operation: an answer without a request.
+    // Ignored by default: only operations that send the matching request override this.
   }
 
   onReadReply(_peer: MemberId, _code: OutcomeCode, _headOnly: boolean, _bytes: Bytes): void {
-    // As above.
+    // Ignored unless the operation sends reads.
   }
 
   onWritten(
@@ -78,15 +81,15 @@ export abstract class Operation<Parts extends OperationParts> extends Timer {
     _text: string,
     _receipt: RemoteReceipt | null,
   ): void {
-    // As above.
+    // Ignored unless the operation forwards a write.
   }
 
   onCounted(_peer: MemberId, _code: OutcomeCode, _keys: number): void {
-    // As above.
+    // Ignored unless the operation asks for key counts.
   }
 
   onScanned(_peer: MemberId, _code: OutcomeCode, _next: Bytes, _rows: Bytes): void {
-    // As above.
+    // Ignored unless the operation asks for scan pages.
   }
 
   onConflictsPage(
@@ -95,55 +98,67 @@ export abstract class Operation<Parts extends OperationParts> extends Timer {
     _rows: readonly ConflictRow[],
     _through: ConflictCursor | null,
   ): void {
-    // As above.
+    // Ignored unless the operation reads a peer's conflict ledger.
   }
 
   onTreeReply(_peer: MemberId, _code: OutcomeCode, _next: Bytes, _bytes: Bytes): void {
-    // As above.
+    // Ignored unless the operation sends a request that gets a tree reply.
   }
 
   onPrepared(_peer: MemberId, _code: OutcomeCode, _reply: PreparedReply): void {
-    // As above.
+    // Ignored unless the operation sends PREPARE.
   }
 
   onAccepted(_peer: MemberId, _code: OutcomeCode, _promised: Ballot): void {
-    // As above.
+    // Ignored unless the operation sends ACCEPT.
   }
 
   onConditionalDone(_peer: MemberId, _outcome: ConditionalOutcome): void {
-    // As above.
+    // Ignored unless the operation forwards a request to a proposer.
   }
 
-  /** The link to a peer is gone: what was asked of it gets no answer. */
+  /** Called when the foreground link to a peer is lost. Requests sent to that peer will get no reply. */
   abstract onPeerDown(peer: MemberId): void;
 
-  /** The bulk link to a peer is gone: what was sent or is to come on it may be lost, what went the other way is not. */
+  /**
+   * Called when the bulk link to a peer is lost. Messages on it may be lost in both directions; the foreground link is
+   * unaffected.
+   */
   onBulkDown(_peer: MemberId): void {
-    // Only who sends or awaits something large has something to decide.
+    // Only operations that send or await large messages need to react.
   }
 
-  /** A peer has lost its disk, or part of it: what it acknowledged until now may be gone. Follows `onPeerDown`. */
+  /**
+   * Called after `onPeerDown` when a peer has lost all or part of its disk. Writes that it acknowledged so far may be
+   * gone.
+   */
   onPeerForgot(_peer: MemberId): void {
-    // Only who counts what several have on disk has something to decide.
+    // Only operations that count durable acknowledgements from several members need to react.
   }
 
-  /** Another topology is in force. What was asked under the one before may be refused: see `PreferenceList.since`. */
+  /**
+   * Called when a new topology is adopted. Requests sent under the previous one may be refused: see
+   * `PreferenceList.since`.
+   */
   onTopology(): void {
-    // Only who counts answers of several has something to decide.
+    // Only operations that count replies from several members need to react.
   }
 
-  /** A peer has not answered a probe in time (`Probes`). It will probably answer later. */
+  /** Called when a peer has not answered a probe in time (`Probes`). The peer will probably answer later. */
   onPeerSlow(_peer: MemberId): void {
-    // Only who has asked fewer replicas than there are has something to decide.
+    // Only operations that have not asked all replicas need to react.
   }
 
-  /** A peer has gone silent. It may answer yet; most operations have asked others as well and go on waiting. */
+  /**
+   * Called when a peer has gone silent. The peer may still answer; most operations have asked others as well and keep
+   * waiting.
+   */
   onPeerSilent(_peer: MemberId): void {
-    // Only who waits for this peer alone has something to decide.
+    // Only operations that wait for this peer alone need to react.
   }
 }
 
-/** An operation that waits for one peer alone, and ends with it. */
+/** An operation that waits for a single peer, and fails if a link to that peer is lost. */
 export abstract class PeerOperation<Parts extends OperationParts> extends Operation<Parts> {
   protected readonly peer: MemberId;
 
@@ -152,7 +167,7 @@ export abstract class PeerOperation<Parts extends OperationParts> extends Operat
     this.peer = peer;
   }
 
-  /** Calls after the first do nothing. */
+  /** Ends the operation with `code`. Implementations must ignore calls after the first. */
   protected abstract end(code: OutcomeCode): void;
 
   override onPeerDown(peer: MemberId): void {

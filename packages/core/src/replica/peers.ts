@@ -5,23 +5,29 @@ import type { MemberId } from "../model/member.ts";
 import type { Epoch } from "../model/topology.ts";
 import type { Lane, LinkWriter } from "../ports/transport.ts";
 
-/** Who can be reached, and where to write what they shall get. */
+/** Tells which peers are reachable, and provides the writers for sending them messages. */
 export interface Peers {
-  /** Linked, heard from lately, and level with what it has acknowledged. */
+  /** Whether a peer can serve requests: it is linked, was heard recently, and is not recovering lost data. */
   reachable(peer: MemberId): boolean;
-  /** The same, though it may be catching up: for comparing copies. */
+  /** Like `reachable`, but also true for a recovering peer. Used for comparing replicas. */
   linked(peer: MemberId): boolean;
-  /** Null: surely not sent. The frame it writes to goes out at the end of the turn. */
+  /**
+   * The writer for a message to `peer`; null if the message cannot be sent. Written messages go out at the end of the
+   * turn.
+   */
   writer(peer: MemberId, lane: Lane): LinkWriter | null;
-  /** Smoothed, in ms; 0 when unknown. */
+  /** Smoothed round-trip time to a peer, in ms; 0 when unknown. */
   roundTripMs(peer: MemberId): number;
-  /** Names the life of a peer's process that we are linked with: a reply to an earlier one must not reach this one. */
+  /**
+   * Random id of the peer's current process. Check it before replying: a reply to an earlier process must not reach a
+   * restarted one.
+   */
   session(peer: MemberId): number;
-  /** That of the sender's topology in the frame at hand: where its requests were placed. */
+  /** The sender's topology epoch in the frame being processed, by which it chose the replicas for its requests. */
   readonly frameEpoch: Epoch;
 }
 
-/** Large records travel on the bulk link, so that they never sit in front of a request. */
+/** Picks the link for a payload. Large records take the bulk link, so that they never delay small requests. */
 export function laneFor(limits: Limits, bytes: Bytes): Lane {
   return bytes.length >= limits.bulkBytesMin ? "bulk" : "foreground";
 }

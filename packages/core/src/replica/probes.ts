@@ -1,11 +1,12 @@
 /**
- * Probes: the pings that requests wait for (ADR 55). They serve two purposes.
+ * Probes are pings that requests wait for (ADR 55). They serve two purposes.
  *
- * - **Clock rounds.** Every frame carries its sender's clock. So when a peer has answered a probe that left after a request came,
- *   this member's clock is above everything that the peer had acknowledged by then. All requests that ask while one frame is open
- *   share one probe.
- * - **Slow peers.** A peer is *slow* while a probe is overdue, and for a while after. Requests pass a slow peer over long before it
- *   is suspected. The time allowed follows the peer's round trips, as TCP's retransmission timer does (RFC 6298).
+ * - **Clock rounds.** Every frame carries its sender's clock. Once a peer has answered a probe sent after a request
+ *   arrived, this member's clock is above everything that the peer had acknowledged by then. All requests that ask
+ *   while one frame is open share one probe.
+ * - **Slow peers.** A peer is *slow* while a probe is overdue, and for a while after. Requests avoid a slow peer long
+ *   before the heartbeat suspects it. The probe timeout follows the peer's round trips, as TCP's retransmission timer
+ *   does (RFC 6298).
  */
 import type { SlotTable } from "../base/slot-table.ts";
 import { Timer } from "../base/timer-wheel.ts";
@@ -19,8 +20,9 @@ import type { Peers } from "./peers.ts";
 
 export interface ProbeWaiter {
   /**
-   * Called in the frame of the answer, and never if the link is lost first. `counts`: false if the peer counts towards no quorum
-   * now. `ceiling`: the clock above which it would begin after a restart.
+   * Called while the frame with the probe's reply is processed; never called if the link is lost first. `counts` is
+   * false if the peer currently counts towards no quorum. `ceiling` is the clock above which the peer would continue
+   * after a restart.
    */
   onProbed(peer: MemberId, counts: boolean, ceiling: number): void;
 }
@@ -36,35 +38,41 @@ export interface ProbeParts {
   readonly isServing: () => boolean;
 }
 
-/** A request that has waited for a peer for so long has it probed. Most requests are over by then. */
+/** A request that has waited this long for a peer triggers a probe of it. Most requests finish sooner. */
 export const WATCH_AFTER_MS = 3;
 
-/** How long after its usual round trip a probe is overdue: so many mean deviations, within these bounds. */
+/**
+ * A probe is overdue after the smoothed round trip plus a margin of this many mean deviations, clamped to the bounds
+ * below.
+ */
 const DEVIATIONS = 8;
 const MARGIN_MS_MIN = 5;
 const MARGIN_MS_MAX = 15;
-/** A peer stays slow for so long after it has answered late, or has started. */
+/** How long a peer counts as slow after a late reply, or after it has started. */
 const SLOW_MS = 250;
-/** A timer that fires later than this shows that this member was held up itself, and the answer may be waiting in a socket. */
+/**
+ * If the probe timer fires later than this, our own process was delayed, and the reply may be waiting unread in a
+ * socket.
+ */
 const HELD_UP_MS = 2;
 
 class ProbedPeer extends Timer {
   readonly id: MemberId;
-  /** Who waits, in order, and for the probe of which frame. */
+  /** Waiters in order of arrival. `frames[i]` is the number of the frame whose probe `waiters[i]` awaits. */
   readonly waiters: ProbeWaiter[] = [];
   readonly frames: number[] = [];
-  /** The frame of the last probe. */
+  /** Number of the frame that carried the last probe. */
   lastFrame = 0;
-  /** One probe at a time is timed: its frame (0: none), and when it left. */
+  /** Frame number of the one probe being timed, or 0 if there is none. `timedMs` is when it was sent. */
   timedFrame = 0;
   timedMs = 0;
-  /** When the last timed probe left that has been answered. */
+  /** Send time of the last timed probe that was answered. */
   answeredSinceMs = -Infinity;
   smoothedMs: number;
   deviationMs = 0;
-  /** Infinity while the timed probe is overdue. */
+  /** Until when the peer counts as slow; Infinity while the timed probe is overdue. */
   slowUntilMs = 0;
-  /** The longest that a probe has taken since the peer turned slow. */
+  /** The longest round trip of a probe since the peer turned slow. */
   pausedMs = 0;
   readonly #probes: Probes;
 
@@ -79,7 +87,7 @@ class ProbedPeer extends Timer {
     return this.smoothedMs + Math.min(Math.max(DEVIATIONS * this.deviationMs, MARGIN_MS_MIN), MARGIN_MS_MAX);
   }
 
-  /** A pause of the peer must not teach that it is far away, so a late answer counts as one that was just in time. */
+  /** Adds a round-trip sample, capped at `allowedMs` so that a pause of the peer is not mistaken for a long route. */
   addRoundTrip(roundTripMs: number, movesMean: boolean): void {
     const errorMs = Math.min(roundTripMs, this.allowedMs) - this.smoothedMs;
     this.deviationMs += (Math.abs(errorMs) - this.deviationMs) / 4;
@@ -94,16 +102,25 @@ class ProbedPeer extends Timer {
 export class Probes {
   readonly #parts: ProbeParts;
   readonly #peers = new Map<MemberId, ProbedPeer>();
-  /** Peers that have just started, or were overtaken by another one, and until when they count as slow for that. */
+  /**
+   * Until when each peer counts as slow because of `passOver`: it has just started, or other replicas answered a read
+   * before it.
+   */
   readonly #passedOverUntilMs = new Map<MemberId, number>();
-  /** The usual round trip of each peer before its link was lost. The link's own estimate includes the pauses of a cold process. */
+  /**
+   * Each peer's smoothed round trip before its link was lost. Kept because the link's own estimate includes the pauses
+   * of a freshly started process.
+   */
   readonly #earlierMs = new Map<MemberId, number>();
 
   constructor(parts: ProbeParts) {
     this.#parts = parts;
   }
 
-  /** False: no probe can be sent, and the waiter hears nothing. */
+  /**
+   * Probes a peer, and calls `waiter` on the reply. Returns false if no probe can be sent; `waiter` is then never
+   * called.
+   */
   ask(id: MemberId, waiter: ProbeWaiter): boolean {
     const peer = this.#send(id);
     peer?.waiters.push(waiter);
@@ -111,19 +128,22 @@ export class Probes {
     return peer !== null;
   }
 
-  /** Something waits for this peer. If it turns slow, all operations hear `onPeerSlow`. */
+  /**
+   * Probes a peer that a request is waiting for, unless a timed probe is in flight. If the peer turns slow, all
+   * operations get `onPeerSlow`.
+   */
   watch(id: MemberId): void {
     if ((this.#peers.get(id)?.timedFrame ?? 0) === 0) this.#send(id);
   }
 
-  /** `toleratedMs`: late probes that have taken less than this do not count. */
+  /** Whether requests should avoid this peer. Late probes that took less than `toleratedMs` are ignored. */
   isSlow(id: MemberId, toleratedMs = 0): boolean {
     const peer = this.#peers.get(id);
     const passedOverUntilMs = this.#passedOverUntilMs.get(id) ?? 0;
     if (passedOverUntilMs === 0 && (peer?.slowUntilMs ?? 0) === 0) return false;
     const nowMs = this.#parts.timers.nowMs();
     if (nowMs < passedOverUntilMs) return true;
-    // Forget what has run out, so that the usual call does not read the clock.
+    // Clear expired marks, so that later calls return early without reading the clock.
     this.#passedOverUntilMs.delete(id);
     if (peer === undefined) return false;
     if (nowMs >= peer.slowUntilMs) peer.slowUntilMs = 0;
@@ -131,15 +151,17 @@ export class Probes {
     return peer.slowUntilMs > 0 && Math.max(peer.pausedMs, overdueMs) >= toleratedMs;
   }
 
-  /** The peer counts as slow for a while, although it may answer probes: it has just started, or its disk may hang. */
+  /**
+   * Treats a peer as slow for `SLOW_MS` even if it answers probes, because it has just started or its disk may hang.
+   */
   passOver(id: MemberId): void {
     this.#passedOverUntilMs.set(id, this.#parts.timers.nowMs() + SLOW_MS);
   }
 
   /**
-   * Other replicas have answered a read that this peer was asked for at `askedMs`, and it has not. If it has answered a later
-   * probe, it runs and the read waits for its disk. Then it is passed over, so that each kind of request need not find that out
-   * for itself: on one connection their delays would add up.
+   * Called when other replicas have answered a read that this peer got at `askedMs` and has not answered. If the peer
+   * has answered a later probe, its process runs and the read waits for its disk. The peer is then marked slow for all
+   * kinds of request: if each found out by itself, their delays would add up on a pipelined connection.
    */
   onOvertaken(id: MemberId, askedMs: number): void {
     const isRunning = (this.#peers.get(id)?.answeredSinceMs ?? -Infinity) > askedMs;
@@ -153,7 +175,7 @@ export class Probes {
     if (writer !== null) encodeProbed(writer, frame, isServing(), clock.ceiling);
   }
 
-  /** An answer stands for the answers to all earlier probes too. */
+  /** Handles the reply to a probe, which also counts as the reply to all earlier probes. */
   onProbed(id: MemberId, frame: number, counts: boolean, ceiling: number): void {
     const peer = this.#peers.get(id);
     if (peer === undefined || frame > peer.lastFrame) return;
@@ -182,7 +204,7 @@ export class Probes {
     }
     timers.after(peer, SLOW_MS);
     if (peer.slowUntilMs === Infinity) {
-      // The peer may have had no room for its answer.
+      // Probe again: the peer may have dropped its reply because its send buffer was full.
       this.#send(peer.id);
       return;
     }
@@ -209,8 +231,9 @@ export class Probes {
   }
 
   /**
-   * Load or a longer route delays several peers, and then more time must be allowed. A peer that is delayed alone must not earn
-   * more time, however long that lasts. Only recent answers of others show that: a member may probe nobody but one proposer.
+   * Whether the other peers answer probes on time. Load or a longer route delays several peers, and then the timeout
+   * must grow; a peer that is late alone must never earn more time. Requires a recent reply from another peer, because
+   * a member may be probing only one proposer.
    */
   #areOthersPrompt(peer: ProbedPeer): boolean {
     const nowMs = this.#parts.timers.nowMs();
@@ -221,7 +244,7 @@ export class Probes {
     );
   }
 
-  /** Null: the link is closed or full. */
+  /** Sends a probe, unless the open frame already has one. Returns null if the link is closed or full. */
   #send(id: MemberId): ProbedPeer | null {
     const { peers, timers } = this.#parts;
     const writer = peers.writer(id, "foreground");

@@ -11,7 +11,10 @@ import { RangeRemoval } from "./range-removal.ts";
 const KEY = recordKey(5, 1, latin1Encode("key"));
 const OTHER = recordKey(6, 1, latin1Encode("other"));
 
-/** What is left of two records and an acceptor when the partition of two of these returns at the look number `returnsAt`. */
+/**
+ * Stores a record and an acceptor row in slot 5 and a record in slot 6, removes slot 5, and returns the number of rows
+ * left. `isNeeded` turns true at call number `returnsAt`.
+ */
 function leftOver(returnsAt: number): number {
   const storage = new HeldStorage();
   for (const key of [KEY, OTHER, acceptorKey(KEY)]) storage.rows.set(latin1Decode(key), over(null, "v"));

@@ -1,4 +1,4 @@
-/** Removes all records of a partition, and what their acceptors know, from a member that is no replica of it any more. */
+/** Removes a partition's records and acceptor rows from a member that is no longer one of its replicas. */
 import type { Bytes } from "../base/bytes.ts";
 import type { Storage, StorageError, StorageHandler } from "../ports/storage.ts";
 import type { SlotRange } from "../ring/placement.ts";
@@ -17,10 +17,13 @@ export class RangeRemoval implements StorageHandler {
   readonly #slots: SlotRange;
   readonly #isNeeded: () => boolean;
   readonly #ended: () => void;
-  /** Where there may be something: records, and acceptors. */
+  /** Key ranges still to be checked for rows: the records, then the acceptor rows. */
   readonly #spaces: KeySpace[];
 
-  /** All slots of `slots`, or none when `isNeeded` says that this member is a replica again. */
+  /**
+   * Removes all of `slots`, or nothing if `isNeeded` reports that this member is a replica again. Calls `ended` in both
+   * cases.
+   */
   constructor(parts: RangeRemovalParts, slots: SlotRange, isNeeded: () => boolean, ended: () => void) {
     this.#parts = parts;
     this.#slots = slots;
@@ -33,7 +36,10 @@ export class RangeRemoval implements StorageHandler {
     ];
   }
 
-  /** Mostly there is nothing, such as after a start. */
+  /**
+   * Looks for a row before removing anything, because the ranges are usually empty already, for example after a
+   * restart.
+   */
   start(): void {
     const space = this.#spaces.shift();
     if (space === undefined || this.#isNeeded()) this.#ended();
@@ -47,17 +53,18 @@ export class RangeRemoval implements StorageHandler {
   }
 
   onStored(): void {
-    // It appends nothing.
+    // Never called: this handler is used only for reads.
   }
 
-  /** Both in this turn: in a later one this member may be a replica again. */
+  /** Removes acceptor rows and records in the same turn, because by a later turn this member may be a replica again. */
   #remove(): void {
     const { store, acceptors } = this.#parts;
     let open = 2;
     const ended = (): void => {
       if (--open === 0) this.#ended();
     };
-    // What was accepted must not outlive the records that say it is history.
+    // Remove the acceptor rows first: without the record that supersedes it, an accepted value would look like an
+    // unfinished proposal.
     acceptors.removeSlots(this.#slots, ended);
     store.removeSlots(this.#slots, ended);
   }

@@ -1,9 +1,9 @@
 /**
- * Merges a received record into the local one and reports when the result is committed.
+ * Merges a received record into the local one, and reports when the result is committed.
  *
- * Replicas forget what all of them have deleted. A record that was read before must not bring it back, however long a
- * message, a disk or a process was held up: so each merge has a deadline, and is refused once the record may be older than
- * `recordAgeMsMax`, in the very turn that would append it.
+ * Replicas forget a key once all of them have its tombstone (ADR 27). A record read before the delete must not bring
+ * the value back, however long a message, disk or process was delayed. Each merge therefore has a deadline, checked in
+ * the turn that would append it, and is refused if the record may be older than `recordAgeMsMax`.
  */
 import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
@@ -18,19 +18,25 @@ import { versionCount } from "../version/record-layout.ts";
 
 /** Replaces corrupt records from peers. */
 export interface RecordRepairer {
-  /** Starts to, unless it is under way; `resumed` (if any) hears when the attempt has ended. `entry` is corrupt. */
+  /**
+   * Starts repairing the corrupt `entry`, unless a repair is running. `resumed`, if given, is called when the attempt
+   * has ended.
+   */
   repair(entry: KeyEntry, resumed: Resumable | null): void;
 }
 
 export interface Resumable {
-  /** `lost`: the finding of corruption (`KeyEntry.corruption`) at which no other replica had a sound copy any more; 0: none. */
+  /**
+   * Called when a repair attempt has ended. If no other replica had a sound copy, `lost` is the `KeyEntry.corruption`
+   * number concerned; otherwise 0.
+   */
   resume(lost: number): void;
 }
 
 /**
- * `OK`, or why this member stores nothing now, such as when its disk is down to the reserve. Some writes may use the reserve
- * (`member/admission.ts`), so callers say what they have: the key in the storage, its record (none: only a promise is stored), and
- * the member that sends it (none: this one).
+ * Returns `OK`, or the reason why this member cannot store a write now, such as a disk that is down to its reserve.
+ * Some writes may use the reserve (`member/admission.ts`), so callers pass the storage key, the record (omitted for a
+ * Paxos promise) and the sending member (omitted for this member).
  */
 export type Storable = (key?: Bytes, record?: Bytes, sender?: MemberId) => OutcomeCode;
 
@@ -43,8 +49,8 @@ export interface MergeParts {
 }
 
 /**
- * Whether something may have been read from a store longer ago than `recordAgeMsMax`. `deadline` is a clock, at most two
- * thirds of that after the reading.
+ * Whether a record may have been read from its store more than `recordAgeMsMax` ago. `deadline` is a hybrid clock
+ * value, at most two thirds of `recordAgeMsMax` after that read.
  */
 export function isTooOld({ clock, limits }: Pick<MergeParts, "clock" | "limits">, deadline: number): boolean {
   return clock.reading() - deadline > (limits.recordAgeMsMax / 3) * HLC_TICKS;
@@ -59,11 +65,11 @@ export abstract class RecordMerge implements RecordHandler, Resumable {
   readonly #deadline: number;
   protected readonly key: Bytes;
   protected readonly record: Bytes;
-  /** The record is that of a write without a context, in its first round. */
+  /** True if the record comes from the first round of a write without a causal context. */
   protected isOverwrite = false;
   #awaitedRepair = false;
 
-  /** Key and record are kept. `deadline`: as for `isTooOld`. */
+  /** `key` and `record` are retained, not copied. For `deadline` see `isTooOld`. */
   constructor(parts: MergeParts, key: Bytes, record: Bytes, durability: Durability, deadline: number) {
     this.#deadline = deadline;
     this.#parts = parts;
@@ -99,7 +105,7 @@ export abstract class RecordMerge implements RecordHandler, Resumable {
     // The conflict ledger needs the values of siblings and of displaced writes.
     const hasSiblings = this.isOverwrite && held !== null && versionCount(held) > 1;
     if (merged === null || (!isWhole && (displaced.length > 0 || hasSiblings))) {
-      // Whatever happens meanwhile, it starts over from what is held then.
+      // Load the whole record and start over, merging with whatever is stored by then.
       store.withEntry(entry.key, true, this, WHOLE);
       return;
     }
@@ -109,7 +115,7 @@ export abstract class RecordMerge implements RecordHandler, Resumable {
     store.put(entry, merged, this.#durability, this, tag);
   }
 
-  /** The corrupt record has been replaced, or could not be. */
+  /** Retries the merge after a wait, such as for the attempt to repair a corrupt record. */
   resume(): void {
     const storable = this.#parts.storable(this.key, this.record);
     if (storable !== "OK") this.onMerged(storable, this.#durability);
@@ -120,11 +126,14 @@ export abstract class RecordMerge implements RecordHandler, Resumable {
     this.onMerged("OK", durability);
   }
 
-  /** An overwrite meets siblings, which are whole, or a record that it does not supersede. */
+  /**
+   * Called when an overwrite meets siblings (then `_held` includes their values) or a record that it does not
+   * supersede.
+   */
   protected onOverwriting(_held: Bytes): void {
-    // Only a peer's write can be one.
+    // No action by default: only a write replicated by a peer sets `isOverwrite`.
   }
 
-  /** It is over. `OK`: what was given is committed here, or what has seen it. */
+  /** Called when the merge has ended. `OK` means that the record, or one that supersedes it, is committed here. */
   protected abstract onMerged(code: OutcomeCode, durability: Durability): void;
 }

@@ -1,4 +1,4 @@
-/** Whether a replica takes a record that a peer sends. */
+/** Decides whether a replica accepts a record sent by a peer. */
 import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { Limits } from "../config/limits.ts";
@@ -19,7 +19,10 @@ export interface RefusalParts {
   readonly storable: Storable;
 }
 
-/** `OK`, or why it is refused. `belongsHere`: whether this member keeps records of the key. `sender`: see `Storable`. */
+/**
+ * Returns `OK`, or the code with which the record is refused. `belongsHere` tells whether this member stores the key.
+ * For `sender` see `Storable`.
+ */
 export function refusalOfRecord(
   parts: RefusalParts,
   key: Bytes,
@@ -29,7 +32,8 @@ export function refusalOfRecord(
 ): OutcomeCode {
   const { limits, clock, storable } = parts;
   if (!isSoundRecordKey(key) || !isRecord(record)) return "INVALID";
-  // What seven coordinators may have added side by side; more was never written by a member.
+  // Merges may exceed the limits of a write, so leave room for seven more concurrent coordinators. No member writes a
+  // larger record.
   const isTooLong =
     contextCount(record) > 8 * limits.contextEntriesMax || versionCount(record) > 8 * limits.siblingsMax;
   if (isTooLong) return "INVALID";
@@ -39,7 +43,7 @@ export function refusalOfRecord(
   return clock.observe(latestClock(record)) ? "OK" : "CLOCK";
 }
 
-/** Whether the sender placed the request in an epoch in which the key had other replicas. */
+/** Whether the current frame's sender routed its request by an epoch in which the key had other replicas. */
 export function isOutdated(
   { peers, placement }: Pick<RefusalParts, "peers" | "placement">,
   key: Bytes,

@@ -1,20 +1,23 @@
-/** Interface for what other regions are to get, as coordinators use it. */
+/** Interface by which coordinators queue writes for replication to other regions. */
 import type { Bytes } from "../base/bytes.ts";
 
-/** Told when other regions have what they are owed. */
+/** A write that waits for other regions (`W each_quorum`), and is told when each has received it. */
 export interface Crossing {
-  /** The write has been answered. */
+  /** True once the client has been answered. */
   readonly isOver: boolean;
-  /** From now on this region lacks it. */
+  /** Called when the write is queued for `region`, which lacks it until `onCrossed`. */
   onOwed(region: string): void;
-  /** A majority of the region has it on disk; or else one replica, or it is not known when. */
+  /**
+   * Called when the write has reached `region`. `isFirm` means that a majority there has it on disk; otherwise only one
+   * replica is known to have it, or its delivery cannot be tracked.
+   */
   onCrossed(region: string, isFirm: boolean): void;
 }
 
 export interface RegionKeeper {
   /**
-   * Other regions may lack what this member stores of this record in this turn. Durable no later than whatever is appended
-   * next. Nothing happens where there is one region.
+   * Queues for all other regions the record that this member stores at `storageKey` in this turn. The queue entries are
+   * durable no later than the next append. Does nothing if there is only one region.
    */
   owe(storageKey: Bytes, crossing: Crossing | null): void;
 }

@@ -1,6 +1,6 @@
 /**
- * The replica's side of reads and writes: merges what peers replicate to it, and serves what it has committed. It
- * knows nothing of quorums.
+ * The replica's side of reads and writes: merges records that peers replicate to it, and serves its committed records.
+ * Quorums are left to the coordinator.
  */
 import { type Bytes, EMPTY_BYTES, copyBytes } from "../base/bytes.ts";
 import { OUTCOMES, type OutcomeCode } from "../base/outcome.ts";
@@ -48,19 +48,20 @@ export interface ReplicaParts extends MergeParts {
 }
 
 /**
- * Only such a member takes hints: who delivers one deletes its copy. A replica that leaves may have handed its data over
- * before, and removes the rest; the hint then goes to the member that takes its place.
+ * Whether this member is a current replica of `key`. Only then may it accept a hint, because the sender deletes its
+ * copy afterwards. A departing replica may have handed over its data already and will remove the rest, so the hint must
+ * go to its successor.
  */
 function countsAsReplica({ self, placement }: ReplicaParts, key: Bytes): boolean {
   return placement.replicasOfRecordKey(key).includes(self);
 }
 
-/** Where a record that is replicated goes. */
+/** The store and key into which a replicated record is merged: this replica's own record, or a hinted copy. */
 interface Berth extends MergeParts {
   readonly key: Bytes;
 }
 
-/** Of deliveries that wait for their turn, so many times those that one peer may have under way. */
+/** Limit on delivered hints that wait for the background budget, as a multiple of `hintsInFlightMax`. */
 const WAITING_DELIVERIES = 8;
 
 export class Replica {
@@ -70,7 +71,7 @@ export class Replica {
     this.parts = parts;
   }
 
-  /** `key` and `record` are views that are only lent. */
+  /** Handles a REPLICATE message. `key` and `record` are valid only during the call. */
   onReplicate(
     peer: MemberId,
     request: number,
@@ -86,7 +87,10 @@ export class Replica {
     else this.#job(peer, request, deadline, fsync, overwrite, key, record).start();
   }
 
-  /** To be kept in place of a replica; otherwise as `onReplicate`. For this member itself: a hint that is delivered. */
+  /**
+   * Handles a HINT message like `onReplicate`, but keeps the record as a copy for the absent replica `target`. If
+   * `target` is this member, the message delivers a write that it missed.
+   */
   onHint(
     peer: MemberId,
     request: number,
@@ -112,7 +116,7 @@ export class Replica {
     this.#job(peer, request, deadline, fsync, overwrite, key, record, copy).start();
   }
 
-  /** `deadline` is a clock: an expired read is not begun. */
+  /** Handles a READ message. `deadline` is a hybrid clock value; an expired read is dropped without a reply. */
   onRead(
     peer: MemberId,
     request: number,
@@ -136,7 +140,7 @@ export class Replica {
     store.withEntry(copyBytes(key), !headOnly, job, 0, latest);
   }
 
-  /** `from` is only lent. */
+  /** Handles a SCAN message. `from` is valid only during the call. */
   onScan(
     peer: MemberId,
     request: number,
@@ -160,8 +164,8 @@ export class Replica {
   }
 
   /**
-   * What this member has missed. It is not urgent, and may come in large amounts from all members at once, so it is
-   * merged when it is its turn in this member's own budget, whatever they have to spare who deliver.
+   * Handles a hint for a write that this member missed. Hints are not urgent and may come in bulk from all peers at
+   * once, so each waits for this member's own background budget, however fast the senders are.
    */
   #onDelivery(
     peer: MemberId,
@@ -184,7 +188,10 @@ export class Replica {
     budget.charge("hints", key.length + record.length);
   }
 
-  /** Merges a record into what this replica holds, or (`copy`) keeps in place of another one. */
+  /**
+   * Creates the job that merges `record` into this replica's own record or, if `copy` is given, into a hinted copy for
+   * another replica.
+   */
   #job(
     peer: MemberId,
     request: number,
@@ -204,7 +211,10 @@ export class Replica {
     return new ReplicateJob(parts, peer, request, deadline, fsync, overwrite, own, berth, bytes);
   }
 
-  /** Members look into the system's namespace all the time; that is no client's request. */
+  /**
+   * Tells the background budget about client traffic. The system namespace does not count, because members poll it all
+   * the time.
+   */
   #notePart(key: Bytes): void {
     if (namespaceOfRecordKey(key) !== SYSTEM_NAMESPACE) this.parts.budget.onPart();
   }
@@ -221,7 +231,7 @@ export class Replica {
 
 const NOTHING_UNCOVERED: Uncovered = { claims: EMPTY_BYTES, isSibling: false };
 
-/** One REPLICATE or HINT, until it is committed and acknowledged. */
+/** Handles one REPLICATE or HINT message, until its record is committed and acknowledged. */
 class ReplicateJob extends RecordMerge implements BudgetWaiter {
   readonly #parts: ReplicaParts;
   readonly #peer: MemberId;
@@ -229,7 +239,7 @@ class ReplicateJob extends RecordMerge implements BudgetWaiter {
   readonly #durability: Durability;
   readonly #session: number;
   readonly #storageKey: Bytes;
-  /** Where its sender placed it. */
+  /** The topology epoch by which the sender routed this record. */
   readonly #epoch: Epoch;
   #isDelivery = false;
   #uncovered = NOTHING_UNCOVERED;
@@ -256,13 +266,19 @@ class ReplicateJob extends RecordMerge implements BudgetWaiter {
     this.#epoch = parts.peers.frameEpoch;
   }
 
-  /** A delivery has waited for its turn: there may be no room any more. */
+  /**
+   * Starts a delivered hint when the budget allows. `resume` checks the disk again, which may have filled up during the
+   * wait.
+   */
   onGranted(): void {
     this.#isDelivery = true;
     this.resume();
   }
 
-  /** The coordinator may not know of the siblings that it replaces, so each replica notes them. */
+  /**
+   * Logs the siblings that an overwrite replaces in the conflict ledger. Each replica does this, because the
+   * coordinator may not know of them.
+   */
   protected override onOverwriting(held: Bytes): void {
     const { clock, ledger } = this.#parts;
     const [written] = versionsOf(this.record);
@@ -278,7 +294,8 @@ class ReplicateJob extends RecordMerge implements BudgetWaiter {
   }
 
   protected override onMerged(code: OutcomeCode, durability: Durability): void {
-    // A member that has compared itself with this replica since the partition moved does not know of it.
+    // Do not acknowledge if the partition moved meanwhile: a new replica may already have synced from this one without
+    // this record.
     const isLate =
       this.#epoch < this.#parts.placement.sinceOf(slotOfRecordKey(this.#storageKey)) ||
       (this.#isDelivery && !countsAsReplica(this.#parts, this.#storageKey));
@@ -287,7 +304,7 @@ class ReplicateJob extends RecordMerge implements BudgetWaiter {
   }
 
   #answer(code: OutcomeCode, fsynced: boolean): void {
-    // The peer may have restarted, and then this id belongs to another request.
+    // Do not reply if the peer has restarted: the request id may now belong to another request.
     if (this.#parts.peers.session(this.#peer) !== this.#session) return;
     const writer = this.#parts.peers.writer(this.#peer, "foreground");
     if (writer === null) return;
@@ -296,7 +313,7 @@ class ReplicateJob extends RecordMerge implements BudgetWaiter {
   }
 }
 
-/** One READ. */
+/** Serves one READ message. */
 class ReadJob implements RecordHandler {
   readonly #parts: ReplicaParts;
   readonly #peer: MemberId;
@@ -316,7 +333,8 @@ class ReadJob implements RecordHandler {
 
   onEntry(_tag: number, entry: KeyEntry): void {
     const { peers, limits, repairer } = this.#parts;
-    // One corrupt replica that is asked by another to help with the same key need not ask back.
+    // Start no repair for a read of `latest`: it may come from another replica that is repairing the same key, and need
+    // not be asked back.
     if (entry.corrupt && !this.#latest) repairer.repair(entry, null);
     if (peers.session(this.#peer) !== this.#session) return;
     const code: OutcomeCode = entry.corrupt ? "CORRUPT" : "OK";
@@ -328,7 +346,7 @@ class ReadJob implements RecordHandler {
     else encodeReadReply(writer, this.#request, OUTCOMES[code].wire, this.#headOnly, bytes);
   }
 
-  /** Tells the peer to ask again: on the lane where there may be room. */
+  /** Tells the peer to retry. Uses the foreground link, which may have room when the bulk link is full. */
   refuse(code: "OVERLOADED" | "EPOCH"): void {
     const writer = this.#parts.peers.writer(this.#peer, "foreground");
     if (writer !== null)
@@ -340,7 +358,7 @@ class ReadJob implements RecordHandler {
   }
 }
 
-/** One SCAN. */
+/** Sends the reply to one SCAN message. */
 class ScanJob implements ScanPageHandler {
   readonly #parts: ReplicaParts;
   readonly #peer: MemberId;

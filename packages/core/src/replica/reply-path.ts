@@ -4,7 +4,7 @@ import type { Lane, LinkWriter } from "../ports/transport.ts";
 import type { Peers } from "./peers.ts";
 
 export class ReplyPath {
-  /** The asker's, to be given back. */
+  /** The peer's request id, to be echoed in the reply. */
   readonly id: number;
   readonly #peers: Peers;
   readonly #peer: MemberId;
@@ -17,7 +17,10 @@ export class ReplyPath {
     this.#session = peers.session(peer);
   }
 
-  /** Null: there is no room; or the peer has restarted, and then this id belongs to another request. */
+  /**
+   * The writer for the reply. Null if the link is closed or full, or if the peer has restarted and `id` may belong to
+   * another request.
+   */
   writer(lane: Lane): LinkWriter | null {
     if (this.#peers.session(this.#peer) !== this.#session) return null;
     return this.#peers.writer(this.#peer, lane);

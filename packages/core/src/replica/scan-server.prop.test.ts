@@ -14,7 +14,10 @@ import { ScanServer } from "./scan-server.ts";
 
 const RECORD = encodeSingle(contextWith(EMPTY_BYTES, 1, 1, 2), 1, 1, 2, false, 0, latin1Encode("v"));
 
-/** Slots that were found, and how many pages and engine reads it took. */
+/**
+ * Stores a record in each of `slots` and scans them page by page. Returns the slots found, and the number of pages and
+ * engine reads.
+ */
 function walk(
   slots: readonly number[],
   { first, end, rows }: Readonly<Record<"first" | "end" | "rows", number>>,
@@ -45,7 +48,7 @@ function walk(
 
 test("a walk finds every record of its range once and in order, however far they are apart", () => {
   const slot = fc.integer({ min: 0, max: SLOTS - 1 });
-  // Many are close to each other.
+  // Generate slots in clusters, so that many lie close together.
   const groups = fc.array(fc.tuple(slot, fc.array(fc.integer({ min: 0, max: 80 }), { maxLength: 6 })));
   const range = fc.record({
     first: slot,

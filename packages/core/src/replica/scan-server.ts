@@ -1,9 +1,10 @@
 /**
- * The replica's side of a scan: returns one page of committed record heads in key order. A page costs a few engine reads at
- * most. Wide gaps without records are passed over: an engine may have much there that was deleted.
+ * The replica's side of a scan: returns one page of committed record heads in key order. A page costs at most a few
+ * engine reads. Long runs of empty slots are skipped, because the engine may have to step over many deleted rows there.
  *
- * A replica must not leave out deleted records: another one may still have the value. A question for no rows is answered with the
- * first place from which on this replica may have a value. Up to the first place of all that are asked, nothing needs to be read.
+ * Pages must include tombstones, because another replica may still have the deleted value. A request for zero rows
+ * returns only the first position at which this replica may have a live value; the coordinator can skip everything
+ * before the lowest such position.
  */
 import { ByteWriter } from "../base/byte-writer.ts";
 import { type Bytes, EMPTY_BYTES, compareBytes, copyBytes } from "../base/bytes.ts";
@@ -25,36 +26,42 @@ import type { RecordStore } from "../storage/records/record-store.ts";
 import { headOf, isRecord } from "../version/record.ts";
 import { putScanRow } from "../wire/scan-rows.ts";
 
-/** A page ends when its rows take this much: it travels among requests, and must not sit in front of them. */
+/** A page ends at this size, because it shares the foreground link with requests and must not delay them. */
 const REPLY_BYTES_MAX = 48 * 1024;
 
-/** To open an engine's iterator costs as much as to pass over so many empty slots. */
+/**
+ * Gaps of more empty slots than this are skipped. Opening a new engine iterator costs as much as stepping over this
+ * many.
+ */
 const GAP_SLOTS = 64;
-/** Engine reads of one page. */
+/** Maximum number of engine range reads for one page. */
 const RUNS_MAX = 8;
 
 export interface SlotContents {
   /** Whether this member may have records in a slot. */
   mayHold(slot: number): boolean;
-  /** Whether it may have keys of a namespace there that have a value. */
+  /** Whether this member may have live (not deleted) keys of `namespace` in a slot. */
   mayLive(slot: number, namespace: NamespaceId): boolean;
 }
 
 export interface ScanPageRequest {
-  /** Null: all. */
+  /** The namespace to scan; null for all namespaces. */
   readonly namespace: NamespaceId | null;
-  /** Namespaces of which the page has nothing. */
+  /** Returns true for namespaces that the page must omit. */
   readonly isLeftOut?: (namespace: NamespaceId) => boolean;
-  /** A storage key. Kept. */
+  /** The storage key at which the page starts, inclusive. Retained, not copied. */
   readonly from: Bytes;
-  /** The page ends before this one. Kept. */
+  /** The storage key at which the range ends, exclusive. Retained, not copied. */
   readonly to: Bytes;
-  /** At most; 0: only where they begin. */
+  /** Maximum number of rows. 0 asks only for the position where live keys may begin. */
   readonly rows: number;
 }
 
 export interface ScanPageHandler {
-  /** As SCANNED. Never called inside `read`. */
+  /**
+   * Receives a page, with the fields of a SCANNED message: `next` is where the next page begins, or empty at the end of
+   * the range. Never called inside `read`.
+   */
   onScanPage(tag: number, code: OutcomeCode, next: Bytes, rows: Bytes): void;
 }
 
@@ -72,7 +79,7 @@ export class ScanServer {
     this.#slots = slots;
   }
 
-  /** `OK`: the handler will be called. Otherwise why not, and it will not. */
+  /** Starts reading a page. Returns `OK` if `handler` will be called, or else the reason for refusing. */
   read(request: ScanPageRequest, handler: ScanPageHandler, tag: number): OutcomeCode {
     const { namespace, from, to, rows } = request;
     if (!isRecordKey(from) || compareBytes(from, to) >= 0) return "INVALID";
@@ -86,7 +93,7 @@ export class ScanServer {
     const parts = { storage: this.#storage, store: this.#store, limits: this.#limits, slots: this.#slots };
     if (rows === 0 && namespace !== null) {
       const onRows = (): void => answer(tag, "OK", firstLive(this.#slots, namespace, from, to), EMPTY_BYTES);
-      // An answer never comes inside the question.
+      // The point read serves only to defer the answer: the handler must not be called inside `read`.
       this.#storage.get(from, { onRows, onStored: () => undefined }, 0);
     } else new ScanPage(parts, request, tag, answer).start();
     return "OK";
@@ -109,7 +116,7 @@ class ScanPage implements StorageHandler {
   #rowsLeft: number;
   #bytesLeft: number;
   #runs = 0;
-  /** Where the range ends that is being read. */
+  /** Exclusive end of the key range being read. */
   #runEnd = EMPTY_BYTES;
 
   constructor(
@@ -132,7 +139,8 @@ class ScanPage implements StorageHandler {
     const run = nextRun(slots, from, to);
     if (run !== null) this.#read(run);
     else {
-      // An answer never comes inside the question, and a point read does not walk over what was deleted.
+      // The range is empty, but the answer must be asynchronous. Defer it with a point read, which unlike a range read
+      // does not step over deleted rows.
       this.#runEnd = to;
       storage.get(from, this, 0);
     }
@@ -186,7 +194,10 @@ class ScanPage implements StorageHandler {
     assert(false, "a scan appends nothing");
   }
 
-  /** What memory knows of a key goes before what the engine showed: that may not be committed yet. */
+  /**
+   * Adds a row to the page. The key's in-memory entry takes precedence over `stored`, because the engine's row may not
+   * be committed yet.
+   */
   #add(key: Bytes, stored: Bytes): void {
     const out = this.#out;
     const entry = this.#parts.store.peek(key);
@@ -196,7 +207,7 @@ class ScanPage implements StorageHandler {
   }
 }
 
-/** From where on, below `to`, there may be keys that have a value; empty: nowhere. */
+/** The first position in `[from, to)` at which `namespace` may have a live key; empty if there is none. */
 function firstLive(slots: SlotContents, namespace: NamespaceId, from: Bytes, to: Bytes): Bytes {
   const first = slotOfRecordKey(from);
   const last = slotOfRecordKey(to);
@@ -206,7 +217,10 @@ function firstLive(slots: SlotContents, namespace: NamespaceId, from: Bytes, to:
   return slot > last || compareBytes(next, to) >= 0 ? EMPTY_BYTES : next;
 }
 
-/** The next keys from `from` on, below `to`, without wide gaps; null: there are none. */
+/**
+ * The next key range in `[from, to)` that may hold records, ending at the first gap of more than `GAP_SLOTS` empty
+ * slots; null if there is none.
+ */
 function nextRun(slots: SlotContents, from: Bytes, to: Bytes): KeySpace | null {
   if (compareBytes(from, to) >= 0) return null;
   const last = slotOfRecordKey(to);

@@ -10,13 +10,16 @@ export const SCRUB_KEY = metadataKey("scrub");
 const FORMAT = 1;
 
 export interface ScrubPlace {
-  /** The next storage key to be read; a slot's start, mostly not a key that is there. */
+  /**
+   * The storage key from which the scrub continues. Usually only a lower bound, such as a slot's start, not an existing
+   * key.
+   */
   readonly from: Bytes;
-  /** When the last whole pass ended, ms since 1970; 0: none has. */
+  /** When the last complete pass ended, in ms since 1970; 0 if none has. */
   readonly endedMs: number;
 }
 
-/** Format u8, end of the last pass u64, storage key to the end. */
+/** Layout: format u8, `endedMs` u64, then `from` as the remaining bytes. */
 export function encodeScrubPlace({ from, endedMs }: ScrubPlace): Bytes {
   const writer = new ByteWriter(9 + from.length);
   writer.u8(FORMAT);
@@ -25,7 +28,7 @@ export function encodeScrubPlace({ from, endedMs }: ScrubPlace): Bytes {
   return writer.copy();
 }
 
-/** Null for what this release does not read. */
+/** Decodes a stored position; null if its format is unknown or its key is outside the record key space. */
 export function decodeScrubPlace(bytes: Bytes): ScrubPlace | null {
   const reader = new ByteReader(bytes);
   if (reader.u8() !== FORMAT) return null;

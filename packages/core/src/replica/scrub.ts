@@ -39,16 +39,19 @@ export interface ScrubParts {
   readonly events: Events;
 }
 
-/** Plain data, since the start but for the end of the last pass. */
+/** Progress of the scrub. The counters start at 0 with each process; `slot` and `passEndedMs` survive restarts. */
 export interface ScrubStatus {
-  /** Where it is, of 16,384. */
+  /** The slot being scrubbed, out of 16,384. */
   readonly slot: number;
-  /** When the last whole pass ended, ms since 1970; 0: none has. */
+  /** When the last complete pass ended, in ms since 1970; 0 if none has. */
   readonly passEndedMs: number;
   readonly passes: number;
   readonly keys: number;
   readonly bytes: number;
-  /** Corrupt records that it has met, those of them that are not right yet, and ranges that could not be read. */
+  /**
+   * Number of corrupt records found. `open` counts those not repaired yet, and `unreadable` the ranges that could not
+   * be read.
+   */
   readonly corrupt: number;
   readonly open: number;
   readonly unreadable: number;
@@ -56,14 +59,14 @@ export interface ScrubStatus {
 
 const PAGE_ROWS = 256;
 const PAGE_BYTES = 1024 * 1024;
-/** The member has other things to do when it starts. */
+/** Maximum delay before the first page, so that the scrub does not compete with the member's startup. */
 const START_MS = 60_000;
-/** After a page that could not be read, which is tried so often. */
+/** Delay before retrying a page that could not be read. A page gets `TRIES` attempts. */
 const AGAIN_MS = 1_000;
 const TRIES = 3;
-/** Until a record that could not be put right is looked at again. */
+/** Delay before a corrupt record is checked again after a repair attempt. */
 const HEAL_AGAIN_MS = 10_000;
-/** With so many that are not right yet it waits. */
+/** The scrub pauses while this many corrupt records await repair. */
 const OPEN_MAX = 16;
 
 const PLACE_TAG = 0;
@@ -80,7 +83,7 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
   #open = 0;
   #unreadable = 0;
   #tries = 0;
-  /** It has to wait until more of what was found is right. */
+  /** True while the scrub is paused because `OPEN_MAX` repairs are open. */
   #waits = false;
 
   constructor(parts: ScrubParts) {
@@ -88,7 +91,7 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
     this.#parts = parts;
   }
 
-  /** It first asks where it was. */
+  /** Starts the scrub by loading its stored position. Does nothing if `scrubPassMs` is 0. */
   start(): void {
     if (this.#parts.limits.scrubPassMs > 0) this.#parts.storage.get(SCRUB_KEY, this, PLACE_TAG);
   }
@@ -131,7 +134,7 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
     assert(error === null, "a failed append stops the member before it is answered");
   }
 
-  /** For `Finding`: that record is right, or lost for good. */
+  /** Called by a `Finding` when its record is repaired or lost for good. */
   closed(): void {
     this.#open--;
     if (this.#waits) this.onTimer();
@@ -147,7 +150,10 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
     timers.after(this, Math.min(START_MS, limits.scrubPassMs / 64));
   }
 
-  /** What is in the way is counted, and the rest of its slot passed over: the rows behind it must not wait for ever. */
+  /**
+   * Retries an unreadable page. After `TRIES` attempts, reports it and skips the rest of its slot, so that later rows
+   * still get scrubbed.
+   */
   #onUnreadable(): void {
     const { timers, events } = this.#parts;
     if (++this.#tries < TRIES) {
@@ -186,7 +192,7 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
     new Finding(this.#parts, key, this).look();
   }
 
-  /** All before this key has been read. */
+  /** Advances the position to `next`, stores it, and schedules the next page. */
   #reach(next: Bytes): void {
     const { storage, timers, limits, clock } = this.#parts;
     const share = (placeOf(next) - placeOf(this.#from)) / SLOTS;
@@ -202,7 +208,7 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
   }
 }
 
-/** A record whose row did not hold, until it does. */
+/** Tracks a record that failed its checksum, until it is repaired or lost for good. */
 class Finding extends Timer implements RecordHandler, Resumable {
   readonly #parts: ScrubParts;
   readonly #key: Bytes;
@@ -220,7 +226,10 @@ class Finding extends Timer implements RecordHandler, Resumable {
     this.#parts.store.withEntry(this.#key, true, this, 0, true);
   }
 
-  /** Rewrites the record from memory. No dot was forgotten, so the actor id stays. */
+  /**
+   * Repairs the record from peers, or rewrites it if memory still has a sound copy. A rewrite forgets no dot, so the
+   * actor id stays.
+   */
   onEntry(_tag: number, entry: KeyEntry): void {
     if (entry.corrupt) {
       this.#isRepairing = true;
@@ -233,7 +242,10 @@ class Finding extends Timer implements RecordHandler, Resumable {
     this.#scrub.closed();
   }
 
-  /** Whether it was repaired shows when it is looked at. What no replica has left is lost, and was told. */
+  /**
+   * Schedules a check of whether the repair worked. If no replica had a sound copy, the record is lost, and that was
+   * reported already.
+   */
   resume(lost: number): void {
     if (lost !== 0) this.#scrub.closed();
     else this.#parts.timers.after(this, HEAL_AGAIN_MS);
@@ -244,7 +256,7 @@ class Finding extends Timer implements RecordHandler, Resumable {
   }
 }
 
-/** In slots, with the share of the slot that lies before the key. */
+/** A key's position in the key space, in slots: its slot plus the fraction of the slot that lies before it. */
 function placeOf(storageKey: Bytes): number {
   return slotOfRecordKey(storageKey) + hashOfRecordKey(storageKey) / 0x1_0000;
 }

@@ -22,7 +22,7 @@ test("any cluster of up to 200 members is placed as promised", () => {
     fc.property(clusters(200, 10), bits, copies, (members, bit, n) => {
       expect(checkPlacement(topologyOf(members, 1 << bit, n, 3))).toEqual([]);
     }),
-    // The largest take a tenth of a second each.
+    // Use fewer runs, because the largest clusters take a tenth of a second each.
     { numRuns: Math.ceil(Number(process.env["KVORUM_PROPERTY_RUNS"]) / 5) },
   );
 });

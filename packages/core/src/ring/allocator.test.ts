@@ -8,8 +8,8 @@ import { fairShares } from "./fair-share.ts";
 import { checkPlacement } from "./placement-check.ts";
 
 /**
- * Every cluster of so many members in so many zones at most, weights 1 and 2, but for names: each zone is written as
- * how many members of each weight it has, in falling order.
+ * Enumerates every cluster of `members` members with weights 1 and 2 in at most `zonesMax` zones, up to renaming. A
+ * zone is given as its numbers of members of weight 1 and of weight 2; zones are in descending order.
  */
 function* shapes(members: number, zonesMax: number): Generator<[number, number][]> {
   function* rest(
@@ -43,7 +43,10 @@ function build(
   );
 }
 
-/** How far the number of times that a member is among the first k replicas is from its share, at most. */
+/**
+ * Returns the largest deviation, over all members and all k, between a member's count among the first k replicas and
+ * its fair share.
+ */
 function worstPrefix({ members, preferenceLists: lists, replicas }: Topology): number {
   const domains = domainsOf(candidatesOf(members));
   let worst = 0;
@@ -83,7 +86,7 @@ describe("when a member dies", () => {
   test("the other replicas of its partitions are all others, nearly alike", () => {
     const pairs = meetings(lists);
     expect(pairs).toHaveLength(90);
-    // 256 * 3 * 2 / 90 = 17.07 on average.
+    // Each ordered pair of members shares 256 * 3 * 2 / 90 = 17.07 partitions on average.
     expect(Math.min(...pairs)).toBeGreaterThanOrEqual(15);
     expect(Math.max(...pairs)).toBeLessThanOrEqual(19);
   });

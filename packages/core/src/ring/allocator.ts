@@ -1,14 +1,14 @@
 /**
- * Where every partition lives, for a given set of members: a pure function, the same on every member and whatever
- * the order in which the members were listed.
+ * Places all partitions on a given set of members. This is a pure function, so every member computes the same result,
+ * in whatever order the members were listed.
  *
- * Always: the replicas of a partition are on distinct members and hosts and in min(copies, zones) distinct zones, and
- * so is every beginning of its list as far as its length goes. Replicas are within 1 of each member's fair share
- * (fair-share.ts), first replicas within 1 of its share of the weight, and the other replicas and fallbacks of the
- * partitions that a member holds are spread over all others.
+ * Guarantees: the replicas of a partition are on distinct members and hosts and in min(copies, zones) distinct zones,
+ * and the same holds for every prefix of its list. Each member's replica count is within 1 of its fair share
+ * (fair-share.ts), and its count of first replicas is within 1 of its share by weight. The other replicas and the
+ * fallbacks of a member's partitions are spread over all other members.
  *
- * How: shares, rounded to quotas; a layout that meets the quotas exactly, and is then mixed; first replicas, the
- * order of the others, fallbacks. Each step keeps what the steps before it have made true.
+ * Steps: compute the fair shares and round them to quotas; build a layout that meets the quotas exactly, and shuffle
+ * it; order each partition's replicas; choose the fallbacks. Each step preserves the guarantees of the steps before.
  */
 import { assert } from "../base/assert.ts";
 import { hash32 } from "../base/hash.ts";
@@ -22,11 +22,13 @@ import { type Replicas, layOutReplicas } from "./replica-layout.ts";
 import { orderReplicas } from "./replica-order.ts";
 import { quotasOf } from "./quota.ts";
 
-/** A layout may happen to allow no fair first replicas, about once in thousands of uneven clusters: then another is tried. */
+/** Most layouts tried. About once in thousands of uneven clusters, a layout allows no fair choice of first replicas. */
 const LAYOUTS = 8;
 
 export interface AllocationInput {
-  /** At least one; distinct ids; every host in one zone; whole weights from 1. */
+  /**
+   * At least one member. Ids must be distinct, each host must be in one zone, and weights must be positive integers.
+   */
   readonly members: readonly Candidate[];
   readonly partitions: number;
   /** Replicas wanted for each partition, at least 1. */
@@ -68,7 +70,10 @@ function placeReplicas(domains: Domains, partitions: number, copies: number, prn
   }
 }
 
-/** From what the placement depends on, so that it is repeatable and yet different for different clusters. */
+/**
+ * Derives the random seed from the placement's inputs, so that the placement is repeatable but differs between
+ * clusters.
+ */
 function seedOf(members: readonly Candidate[], partitions: number, copies: number): number {
   const text = [partitions, copies, ...members.map((member) => `${member.id}*${member.weight}`)].join(" ");
   const bytes = utf8Encode(text);

@@ -1,21 +1,24 @@
 /**
- * The shortest chain by which one place passes from a member that has too many to one that has too few, over members
- * that give one and get one (augmenting paths: Ford and Fulkerson, "Maximal flow through a network", 1956).
+ * Breadth-first search for the shortest chain of transfers that moves one replica from a member with too many to a
+ * member with too few. Each member in between gives one and gets one (augmenting paths: Ford and Fulkerson, "Maximal
+ * flow through a network", 1956).
  */
 
 export type MemberTest = (member: number) => boolean;
 
-/** What a search offers to the one that knows which members can take a place from which. */
+/** The search's interface for the `explore` callback, which knows the possible transfers between members. */
 export interface ChainSearch {
-  /** The steps that led to where the search is now, backwards. */
+  /** Returns the steps that led to the member being explored, last step first. */
   soFar(): number[];
-  /** Whether it is of use to reach a member. */
+  /** Whether `member` is worth reaching: it has not been visited, and the search is not finished. */
   wants(member: number): boolean;
-  /** A place can pass to `member` by a step, which is a number that only the caller understands. */
+  /** Reports a possible transfer to `member`. `step` identifies the transfer, and is opaque to the search. */
   reach(member: number, step: number): void;
 }
 
-/** The steps, from the one that takes back to the one that gives; none when there is no way, or no need. */
+/**
+ * Returns the steps of a shortest chain, from the taker back to the giver. Empty if there is no giver, taker or chain.
+ */
 export function shortestChain(
   members: number,
   gives: MemberTest,
@@ -31,7 +34,7 @@ export function shortestChain(
     through.set(member, null);
     queue.push(member);
   }
-  // Without anyone to find, the search would go everywhere.
+  // Stop early if no member can take a replica: the search would visit all members in vain.
   if (!mayEnd) return [];
   const stepsTo = (member: number) => {
     const steps: number[] = [];

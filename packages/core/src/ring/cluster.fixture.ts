@@ -17,7 +17,7 @@ export function memberAt(id: number, { host, zone, weight }: Place): MemberInfo 
   return { id, name: `member-${id}`, host, zone, region: "local", weight, ...addresses };
 }
 
-/** A topology around what the allocator makes. */
+/** Builds a topology whose preference lists come from the allocator. */
 export function topologyOf(
   members: readonly MemberInfo[],
   partitions: number,
@@ -47,14 +47,14 @@ export function topologyWith(
   };
 }
 
-/** Members 1, 2 … in zones in turn, each on a host of its own. */
+/** Returns members 1 to `length`, assigned to the zones round-robin, each on its own host. */
 export function row(length: number, zones: number): MemberInfo[] {
   return Array.from({ length }, (_, at) =>
     memberAt(at + 1, { host: `host-${at}`, zone: `zone-${at % zones}`, weight: 1 }),
   );
 }
 
-/** How often each pair of members that meets in a partition does, counted from both sides. */
+/** For each ordered pair of members that share a partition, the number of partitions that they share. */
 export function meetings(lists: readonly PreferenceList[]): number[] {
   return tally(
     lists.flatMap(({ replicas }) =>
@@ -63,14 +63,14 @@ export function meetings(lists: readonly PreferenceList[]): number[] {
   );
 }
 
-/** How often each pair that occurs does. */
+/** Returns the number of occurrences of each distinct pair. */
 export function tally(pairs: readonly (readonly [number, number])[]): number[] {
   const counts = new Map<string, number>();
   for (const pair of pairs) counts.set(pair.join(), (counts.get(pair.join()) ?? 0) + 1);
   return [...counts.values()];
 }
 
-/** Uneven in every way: some hosts shared, zones of different sizes, ids with gaps. */
+/** Generates irregular clusters: shared hosts, zones of different sizes, different weights, and gaps between ids. */
 export function clusters(membersMax: number, weightMax: number): fc.Arbitrary<MemberInfo[]> {
   const place = fc.record({
     gap: fc.constantFrom(1, 1, 1, 50),

@@ -2,7 +2,7 @@
 import { assert } from "../base/assert.ts";
 import type { MemberId, MemberInfo } from "../model/member.ts";
 
-/** What decides where partitions go. A host is in one zone. */
+/** The attributes of a member that placement depends on. Each host must be in a single zone. */
 export interface Candidate {
   readonly id: MemberId;
   readonly host: string;
@@ -10,18 +10,18 @@ export interface Candidate {
   readonly weight: number;
 }
 
-/** Members on one host, or hosts in one zone, with the weight of all members below. */
+/** A failure domain (a host or a zone), with its members and their total weight. */
 export interface Domain {
-  /** Indexes of members, in order. */
+  /** Indexes of the domain's members, ascending. */
   readonly members: number[];
-  /** Index of the zone; for a zone its own. */
+  /** Index of the zone that contains this host. For a zone, its own index. */
   readonly zone: number;
   weight: number;
 }
 
 /**
- * Members, hosts and zones are known by their index here. Members are in order of id, hosts and zones in order of
- * their lowest id, so nothing that follows depends on the order in which members were listed or on any name.
+ * Members, hosts and zones, each identified by its index here. Members are sorted by id, hosts and zones by their
+ * lowest member id, so placement depends neither on the order in which members were listed nor on any name.
  */
 export interface Domains {
   readonly members: readonly Candidate[];
@@ -50,7 +50,7 @@ export function domainsOf(candidates: readonly Candidate[]): Domains {
   return { members, hostOf, zoneOf, hosts, zones };
 }
 
-/** Adds a member to the domain of that name, which begins to exist if need be, and returns the domain's index. */
+/** Adds a member to the domain called `name`, creating the domain if needed, and returns the domain's index. */
 function join(
   domains: Domain[],
   index: Map<string, number>,
@@ -71,7 +71,10 @@ function join(
   return at;
 }
 
-/** Zones of the same name in two regions are two zones. */
+/**
+ * Converts members to placement candidates. Zone names get a region prefix, since two regions may use the same zone
+ * name.
+ */
 export function candidatesOf(members: readonly MemberInfo[]): Candidate[] {
   return members.map(({ id, host, region, zone, weight }) => ({
     id,
@@ -81,7 +84,7 @@ export function candidatesOf(members: readonly MemberInfo[]): Candidate[] {
   }));
 }
 
-/** On how many different hosts these members of one region are. */
+/** Counts the distinct hosts of `members`, which must be in one region. */
 export function hostCount(members: readonly Pick<MemberInfo, "host">[]): number {
   return new Set(members.map(({ host }) => host)).size;
 }

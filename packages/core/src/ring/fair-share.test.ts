@@ -8,7 +8,7 @@ function domainsAt(places: readonly Place[]): Domains {
   return domainsOf(candidatesOf(places.map((place, at) => memberAt(at + 1, place))));
 }
 
-/** Members written `zone/host*weight`. */
+/** Returns the rounded fair shares of the members in `text`, each written as `zone/host*weight`. */
 function shares(text: string, partitions: number, replicas: number): number[] {
   const places = text.split(" ").map((word) => {
     const [zone = "", host = "", weight = ""] = word.split(/[/*]/);
@@ -43,8 +43,9 @@ describe("known shares of 60 partitions", () => {
 const NEAR = 1e-6;
 
 /**
- * The definition of max-min fairness: whoever stands higher than another could give nothing to it, because the lower
- * is in a domain that is full, or the higher in one that has only what it must have (and the other is not in it).
+ * Checks the definition of max-min fairness, and returns a violation or null. A member with more replicas per weight
+ * than another must be unable to give it any: either the lower member is in a full domain, or the higher is in a domain
+ * at its minimum, and the other member is outside that domain.
  */
 function unfair(domains: Domains, found: Float64Array, partitions: number, replicas: number): string | null {
   const share = (domain: Domain) => domain.members.reduce((sum, at) => sum + (found[at] ?? 0), 0);

@@ -19,14 +19,15 @@ interface Bound {
   open: boolean;
 }
 
-/** For each member the replicas it should have, a fraction; they add up to `partitions * replicas`. */
+/** Returns each member's fair number of replicas, as a fraction. The shares add up to `partitions * replicas`. */
 export function fairShares(domains: Domains, partitions: number, replicas: number): Float64Array {
   const shares = new Float64Array(domains.members.length).fill(-1);
   const bounds = boundsOf(domains, replicas);
   let rest = partitions * replicas;
   let weight = domains.zones.reduce((sum, zone) => sum + zone.weight, 0);
   for (;;) {
-    // By how much the bounds are missed at the level rest / weight, times weight: whole numbers, so exact.
+    // Total violation of the upper and of the lower bounds at level `rest / weight`, scaled by `weight` to stay in
+    // exact integers.
     let above = 0;
     let below = 0;
     for (const bound of bounds) {
@@ -36,7 +37,8 @@ export function fairShares(domains: Domains, partitions: number, replicas: numbe
       if (bound.kind === "least" && excess < 0) below -= excess;
     }
     if (above === 0 && below === 0) break;
-    // Too much asked for above means that the level can only rise, so a domain over its bound stays over it.
+    // Pin only the side with the larger violation. If that is the upper bounds, the level can only rise, so a domain
+    // over its bound stays over it; likewise for the lower bounds.
     const level = { rest, weight };
     for (const bound of bounds) {
       if (!bound.open || (bound.kind === "most" ? above < below : below < above)) continue;

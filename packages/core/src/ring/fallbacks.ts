@@ -1,7 +1,8 @@
 /**
- * The members that take writes in place of replicas that cannot be reached: on hosts where none of the partition's
- * replicas or other fallbacks is, in zones where none is as long as there are such, and spread evenly by weight, in all
- * and behind each replica: when a member dies, its writes go to all others alike.
+ * Chooses each partition's fallbacks, the members that take writes in place of unreachable replicas. A fallback shares
+ * no host with the partition's replicas or other fallbacks, and no zone either while an unused zone is left. Fallbacks
+ * are spread evenly by weight, both overall and for each replica, so that a dead member's writes go to all other
+ * members alike.
  */
 import type { Prng } from "../base/prng.ts";
 import type { Domains } from "./domains.ts";
@@ -9,10 +10,12 @@ import type { Replicas } from "./replica-layout.ts";
 
 const NO_MEMBER = -1;
 
-/** Candidates that are compared for each place, if there are more. The least chosen of so many is nearly that of all. */
+/**
+ * Candidates compared for each choice in a large cluster. The least used of this many is nearly the least used of all.
+ */
 const ENOUGH = 64;
 
-/** For each partition its fallbacks, indexes of members, in order; as many for each. */
+/** Returns each partition's fallbacks in order, as member indexes. All partitions get the same number. */
 export function chooseFallbacks(
   domains: Domains,
   replicas: Replicas,
@@ -36,16 +39,22 @@ export function chooseFallbacks(
 
 class FallbackChooser {
   readonly #domains: Domains;
-  /** How often each member has been chosen at this position, and behind each replica at any. */
+  /**
+   * `#chosen` counts each member's picks at the current fallback position. `#behind` counts, for each (replica, member)
+   * pair, the member's picks as a fallback of that replica at any position.
+   */
   readonly #chosen: Int32Array;
   readonly #behind: Int32Array;
-  /** The round (one choice) in which a host or zone was last found taken: nothing needs clearing. */
+  /**
+   * The last round (one `choose` call) in which each host or zone was in use. Round numbers avoid clearing between
+   * rounds.
+   */
   readonly #hostTaken: Int32Array;
   readonly #zoneTaken: Int32Array;
-  /** Times chosen at this position by weight: each choice looks at all of them, so they are kept. */
+  /** Each member's picks at this position, divided by its weight. Cached, because every choice reads them. */
   readonly #levels: Float64Array;
   #round = 0;
-  /** Zones that are not taken in this round. */
+  /** Number of zones that the current partition does not use yet. */
   #zonesLeft = 0;
 
   constructor(domains: Domains) {
@@ -81,7 +90,7 @@ class FallbackChooser {
     let bestZoneTaken = true;
     let bestLevel = Infinity;
     let bestBehind = Infinity;
-    // Where the search begins decides between equals.
+    // Start the search at a random member, which breaks ties at random.
     let at = prng.below(members) - 1;
     for (let i = 0; i < members; i++) {
       if (i >= ENOUGH && best !== NO_MEMBER && (!bestZoneTaken || this.#zonesLeft === 0)) break;

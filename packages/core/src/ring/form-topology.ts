@@ -1,9 +1,9 @@
 /**
- * The first topology of a cluster whose members and namespaces are listed in a configuration. It depends on what the
- * lists say and not on their order, so members that were given the same facts arrive at the same topology, byte
- * for byte, and agree without having talked.
+ * Forms the first topology of a cluster from the members and namespaces in its configuration. The result does not
+ * depend on the order of those lists, so members with the same configuration compute the same topology, byte for byte,
+ * without communicating.
  *
- * Namespace ids are issued here: `default` is 1, the others follow in order of name.
+ * Namespace ids are issued here: `default` is 1, and the others follow in order of name.
  */
 import { compareTexts } from "../base/text-order.ts";
 import { DEFAULT_LIMITS, type Limits } from "../config/limits.ts";
@@ -63,7 +63,7 @@ function numbered(wishes: readonly NamespaceWish[]): NamespaceInfo[] {
   }));
 }
 
-/** No name is empty, so `default` comes before all others. */
+/** Sort key of a namespace. `default` maps to the empty string, which no real name is, so that it sorts first. */
 function rank(name: string): string {
   return name === "default" ? "" : name;
 }

@@ -1,6 +1,7 @@
 /**
- * The replicas of all partitions while members are moved between them: what the rules allow, and how far each member
- * is from its fair share. A place is an index of the replicas: those of partition p at `p * copies` and after.
+ * Working state of `rebalance`: the replicas of all partitions, the moves that the placement rules allow, and each
+ * member's distance from its fair share. A *place* is an index into `replicas`; the places of partition p start at `p *
+ * copies`.
  */
 import { assert } from "../base/assert.ts";
 import type { Domains } from "./domains.ts";
@@ -16,22 +17,27 @@ export class PlacedReplicas {
   readonly copies: number;
   /** How many replicas each member has above its fair share. */
   readonly surplus: Float64Array;
-  /** The same for first replicas alone. */
+  /** Each member's count of first replicas minus its fair share of them. */
   readonly firstSurplus: Float64Array;
   readonly replicas: Replicas;
   readonly #domains: Domains;
   readonly #before: Replicas;
-  /** The surplus at each position of the lists: [position * members + member]. */
+  /** Each member's surplus at each position of the preference lists, at index `position * members + member`. */
   readonly #excess: Float64Array;
-  /** So many replicas at the head of a list are in distinct zones, and when more follow, in all zones. */
+  /**
+   * Length of the list prefix whose replicas must be in distinct zones. If the list is longer, the prefix covers all
+   * zones.
+   */
   readonly #head: number;
   readonly #shares: Float64Array;
-  /** Places by position and member, as above. Some have passed to another member since. */
+  /**
+   * The places of each member at each position, indexed like `#excess`. May hold stale entries, which `placesOf` drops.
+   */
   readonly #places: number[][];
-  /** In how many partitions each pair of members meets: [a * members + b] and [b * members + a]. */
+  /** Number of partitions that members a and b share, at both `a * members + b` and `b * members + a`. */
   readonly #meetings: Int32Array;
 
-  /** `before` has NO_MEMBER for those that left. */
+  /** `before` is the current placement, with `NO_MEMBER` in the places of members that have left. */
   constructor(domains: Domains, before: Replicas, copies: number) {
     const members = domains.members.length;
     this.members = members;
@@ -64,12 +70,12 @@ export class PlacedReplicas {
     return place - (place % this.copies);
   }
 
-  /** How much more often than its share a member stands at a position of the lists. */
+  /** Returns how many more times than its fair share `member` appears at `position` of the preference lists. */
   excess(position: number, member: number): number {
     return this.#excess[position * this.members + member] ?? 0;
   }
 
-  /** Where a member stands at a position. */
+  /** Returns the places at list position `position` that `member` occupies. */
   placesOf(member: number, position: number): number[] {
     const index = position * this.members + member;
     const places = (this.#places[index] ?? []).filter((place) => this.replicas[place] === member);
@@ -77,12 +83,12 @@ export class PlacedReplicas {
     return places;
   }
 
-  /** Whether a member was a replica of the partition of this place before anything moved. */
+  /** Whether `member` was a replica of the partition of `place` before the rebalancing began. */
   wasIn(place: number, member: number): boolean {
     return this.#home(place, member) !== NO_PLACE;
   }
 
-  /** Whether the replicas at two places of a partition, the second behind the first, break a rule together. */
+  /** Whether the replicas at `place` and at the later place `behind` of one partition violate the host or zone rule. */
   clash(place: number, behind: number): boolean {
     const { hostOf, zoneOf } = this.#domains;
     const a = this.at(place);
@@ -100,8 +106,9 @@ export class PlacedReplicas {
   }
 
   /**
-   * Where a member would stand when it replaces the one at `place`: there, if it can. Else the one whose place it gets
-   * steps to `place`. So it is too for a member that comes back, to where it was before anything moved.
+   * Returns the place that `member` would get if it replaced the replica at `place`, or `NO_PLACE` if the rules forbid
+   * it. This is `place` itself if possible; otherwise the replica at the returned place moves to `place`. A member that
+   * returns to a partition gets its original place if that is allowed.
    */
   wayIn(place: number, member: number): number {
     if (!this.#hostIsFree(place, member)) return NO_PLACE;
@@ -123,7 +130,10 @@ export class PlacedReplicas {
     this.put(way, member);
   }
 
-  /** If the first replica cannot stand where this one does, it goes to where another of this one's zone makes room. */
+  /**
+   * Makes the replica at `place` the first of its list. If a direct swap would break the zone rule, it first swaps with
+   * an earlier replica of its own zone, and the old first replica ends up there.
+   */
   makeFirst(place: number): void {
     const { zoneOf } = this.#domains;
     const front = this.front(place);
@@ -151,7 +161,10 @@ export class PlacedReplicas {
     if (member !== NO_MEMBER) this.#places[(place % this.copies) * this.members + member]?.push(place);
   }
 
-  /** How often a member meets the others of a partition, on average 1 for each. */
+  /**
+   * Measures how often `member` already shares partitions with the other replicas of the partition of `place`.
+   * Normalized so that each other replica adds about 1 on average.
+   */
   crowding(place: number, member: number): number {
     const front = this.front(place);
     let sum = 0;
@@ -199,7 +212,10 @@ export class PlacedReplicas {
     return place % this.copies >= this.#head || this.#zoneIsFree(place, member);
   }
 
-  /** Whether no other replica at the head of the list is in the member's zone. */
+  /**
+   * Whether no replica in the list's distinct-zone prefix (`#head`), other than the one at `place`, is in the zone of
+   * `member`.
+   */
   #zoneIsFree(place: number, member: number): boolean {
     const { zoneOf } = this.#domains;
     const front = this.front(place);
@@ -209,7 +225,10 @@ export class PlacedReplicas {
     return true;
   }
 
-  /** Whether the head of the list stays in distinct zones when `member` comes to `home` and the one there to `place`. */
+  /**
+   * Whether the list's prefix stays in distinct zones if `member` takes `home` and the replica at `home` moves to
+   * `place`.
+   */
   #fits(place: number, home: number, member: number): boolean {
     const { zoneOf } = this.#domains;
     const front = this.front(place);

@@ -4,7 +4,7 @@ import type { PreferenceList, Topology } from "../model/topology.ts";
 import { memberAt, topologyOf } from "./cluster.fixture.ts";
 import { checkPlacement } from "./placement-check.ts";
 
-/** Members 1 to 8; zones a, b, c in turn; 7 is on the host of 1. */
+/** Members 1 to 8, assigned round-robin to zones a, b and c. Member 7 shares a host with member 1. */
 const MEMBERS: readonly MemberInfo[] = Array.from({ length: 8 }, (_, at) =>
   memberAt(at + 1, { host: `host-${at % 6 === 0 ? 0 : at}`, zone: "abc".charAt(at % 3), weight: 1 }),
 );
@@ -15,7 +15,7 @@ function withList(change: (list: PreferenceList) => PreferenceList): Topology {
   return { ...GOOD, preferenceLists: lists };
 }
 
-/** A member that has the property and is not in the list. */
+/** Returns the id of a member that satisfies `fits` and is not in `list`; 0 if there is none. */
 function other(list: PreferenceList, fits: (member: MemberInfo) => boolean): number {
   const free = MEMBERS.filter(({ id }) => !list.replicas.includes(id) && !list.fallbacks.includes(id));
   return free.find(fits)?.id ?? 0;

@@ -7,10 +7,10 @@ import { fromAll, localMembers } from "./regions.ts";
 import { SLOTS } from "./slot.ts";
 
 const PARTITIONS_MIN = 16;
-/** Shares are fractions, computed with tiny errors. */
+/** Tolerance for floating-point error in the fair shares. */
 const SLACK = 1e-7;
 
-/** What is wrong, in words; empty when nothing is. */
+/** Returns a description of each violated placement rule; empty if the placement is valid. */
 export function checkPlacement(topology: Topology): string[] {
   return fromAll(topology).flatMap(checkRegion);
 }
@@ -83,7 +83,10 @@ class ListChecker {
     return problems;
   }
 
-  /** Every beginning of the list is in as many zones as it can be, since a smaller n uses a beginning. */
+  /**
+   * Checks that every prefix of the list spans as many zones as possible, since a namespace with a smaller n uses a
+   * prefix.
+   */
   #checkReplicaZones(replicas: readonly MemberId[], problems: string[]): void {
     const used = new Set<string>();
     for (const [at, replica] of replicas.entries()) {
@@ -97,7 +100,7 @@ class ListChecker {
     }
   }
 
-  /** A fallback is in a zone where nothing of the partition is yet, as long as there is one. */
+  /** Checks that each fallback is in a zone that the partition does not use yet, as long as such a zone exists. */
   #checkFallbackZones(list: PreferenceList, problems: string[]): void {
     const used = new Set(list.replicas.map((id) => this.#zones.get(id) ?? ""));
     for (const fallback of list.fallbacks) {
@@ -110,7 +113,7 @@ class ListChecker {
   }
 }
 
-/** Each member is first replica, and replica at all, within 1 of its fair share. */
+/** Checks that each member's counts of first replicas and of all replicas are within 1 of its fair shares. */
 function checkBalance(topology: Topology, problems: string[]): void {
   const lists = topology.preferenceLists;
   const domains = domainsOf(candidatesOf(localMembers(topology)));

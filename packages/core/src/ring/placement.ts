@@ -4,14 +4,16 @@ import type { MemberId } from "../model/member.ts";
 import type { Guest, PreferenceList, Topology } from "../model/topology.ts";
 import { SLOTS } from "./slot.ts";
 
-/** Partitions are equal runs of slots; their number is a power of two, at most that of the slots. */
+/**
+ * Returns a slot's partition. Partitions are equal ranges of slots; their number is a power of two, at most `SLOTS`.
+ */
 export function partitionOfSlot(slot: number, partitions: number): number {
   return Math.floor((slot * partitions) / SLOTS);
 }
 
 export interface SlotRange {
   readonly first: number;
-  /** Inclusive. */
+  /** The last slot of the range, inclusive. */
   readonly last: number;
 }
 
@@ -24,26 +26,32 @@ export function preferenceListOf(topology: Topology, slot: number): PreferenceLi
   return listOf(topology, partitionOfSlot(slot, topology.preferenceLists.length));
 }
 
-/** The replicas of a partition for a namespace whose keys have `n`: the first `n`, or all when there are fewer. */
+/**
+ * Returns a partition's replicas for a namespace with `n` copies: the first `n` of the list, or all if there are fewer.
+ */
 export function replicasOf(topology: Topology, n: number, partition: number): readonly MemberId[] {
   const replicas = listOf(topology, partition).replicas;
   return n >= replicas.length ? replicas : replicas.slice(0, n);
 }
 
-/** The members that answer for a partition's keys in quorums. */
+/** The members that count in the quorums of a partition's keys. */
 export interface Electorate {
   readonly members: readonly MemberId[];
-  /** 1 while one of them, the last, joins: then each quorum has one member more than the replicas alone would need. */
+  /**
+   * 1 while the last of `members` is joining in a move, else 0. Each quorum then needs this many answers more than
+   * usual.
+   */
   readonly extra: 0 | 1;
 }
 
 /**
- * For a namespace whose keys have `n`. Any q + 1 of the replicas and the guest have a quorum of the old replicas and one of the new
- * ones among them, since the two sets differ in one member.
+ * Returns the members that count in a partition's quorums, for a namespace with `n` copies. While a guest joins, any q
+ * + 1 of the replicas and the guest include a quorum of the old replicas and a quorum of the new ones, since the two
+ * sets differ in one member.
  *
- * A guest that replaces a lost member does not count before it has arrived. Nothing is sent to a lost member (`PeerTable`), so each
- * quorum of the old replicas consists of members that stay, and is a quorum of the new replicas too. A repair therefore needs no more
- * answers than the loss did, and it does no harm if the guest dies (ADR 53).
+ * A guest that replaces a lost member does not count until the move is complete. No requests are sent to a lost member
+ * (`PeerTable`), so each quorum of the old replicas consists of members that stay, and is a quorum of the new replicas
+ * too. A repair therefore needs no more answers than the loss did, and it does no harm if the guest dies (ADR 53).
  */
 export function electorateOf(topology: Topology, n: number, partition: number): Electorate {
   const members = replicasOf(topology, n, partition);
@@ -54,13 +62,16 @@ export function electorateOf(topology: Topology, n: number, partition: number): 
   return { members: [...members, guest.member], extra: 1 };
 }
 
-/** Those that decide epochs. Each epoch is decided by the members of the one before alone, so none that is lost has to agree. */
+/**
+ * Returns the members that vote on the next topology. Lost members can be left out, because each epoch is decided only
+ * by the members of the epoch before.
+ */
 export function votersOf(topology: Topology, partition: number, lost: ReadonlySet<MemberId>): Electorate {
   const { members, extra } = electorateOf(topology, topology.replicas, partition);
   return { members: members.filter((member) => !lost.has(member)), extra };
 }
 
-/** The replicas when a guest has arrived: in the place of another one, or as one more. */
+/** Returns the replicas after a move is complete: the guest replaces the replica at its position, or is appended. */
 export function withArrived(replicas: readonly MemberId[], { member, position }: Guest): readonly MemberId[] {
   return position < replicas.length ? replicas.with(position, member) : [...replicas, member];
 }

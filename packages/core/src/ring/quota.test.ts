@@ -8,7 +8,7 @@ import { nearWhole, quotasOf } from "./quota.ts";
 test("the largest remainders are rounded up", () => {
   const members = [4, 3, 3].map((weight, at) => memberAt(at + 1, { host: `h${at}`, zone: "a", weight }));
   const domains = domainsOf(candidatesOf(members));
-  // 6.4, 4.8 and 4.8.
+  // The fair shares are 6.4, 4.8 and 4.8.
   expect([...quotasOf(domains, fairShares(domains, 16, 1), 16)]).toEqual([6, 5, 5]);
 });
 

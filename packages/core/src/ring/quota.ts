@@ -1,15 +1,18 @@
 /**
- * Whole numbers of replicas out of fractional shares, such that every member, every host, every zone and the total
- * gets its share rounded down or up: so the bounds, which are whole, still hold. Rounded from the top of the tree
- * to the leaves, at each step by largest remainders (Cox and Ernst, "Controlled rounding", 1982).
+ * Rounds fractional shares to whole numbers of replicas, such that every member, host and zone, and the total, gets its
+ * share rounded down or up. The host and zone bounds are integers, so they still hold. Rounding goes from zones to
+ * hosts to members, by largest remainders at each level (Cox and Ernst, "Controlled rounding", 1982).
  */
 import { assert } from "../base/assert.ts";
 import type { Domains } from "./domains.ts";
 
-/** Fractions have denominators below 2^20, so what is nearer than this to a whole number is that number. */
+/**
+ * Shares have denominators below 2^20, so a share this close to an integer differs from it only by floating-point
+ * error.
+ */
 const NEARLY = 1e-7;
 
-/** For each member the number of replicas that it gets; they add up to `total`. */
+/** Returns each member's number of replicas. The quotas add up to `total`. */
 export function quotasOf(domains: Domains, shares: Float64Array, total: number): Int32Array {
   const quotas = new Int32Array(shares.length);
   const sum = (members: readonly number[]) => members.reduce((all, at) => all + (shares[at] ?? 0), 0);
@@ -34,7 +37,9 @@ export function quotasOf(domains: Domains, shares: Float64Array, total: number):
   return quotas;
 }
 
-/** Each part rounded down or up, so that they add up to `total`, which is their sum rounded down or up. */
+/**
+ * Rounds each fraction down or up so that the results add up to `total`, which must be their sum rounded down or up.
+ */
 function apportion(total: number, fractions: readonly number[]): number[] {
   const parts = fractions.map(nearWhole);
   const whole = parts.map(Math.floor);
@@ -51,7 +56,7 @@ function apportion(total: number, fractions: readonly number[]): number[] {
   return whole;
 }
 
-/** A share that is a whole number but for errors of rounding, made whole. */
+/** Snaps a share to the nearest integer if it differs from it only by floating-point error. */
 export function nearWhole(share: number): number {
   const whole = Math.round(share);
   return Math.abs(share - whole) < NEARLY ? whole : share;

@@ -1,4 +1,6 @@
-/** Reads the canonical text of a topology. It may come from a peer, so anything else is refused. */
+/**
+ * Parses the canonical text of a topology. The text may come from a peer, so any text that is not canonical is refused.
+ */
 import type { MemberAddresses, MemberFuture, MemberId, MemberInfo } from "../model/member.ts";
 import type { NamespaceInfo } from "../model/namespace.ts";
 import type { Guest, MoveStage, PreferenceList, Region, Topology } from "../model/topology.ts";
@@ -18,8 +20,9 @@ const PLACE_CHANGES = ["fills", "leaves", "clears"] as const;
 const STAGES: readonly MoveStage[] = ["fills", "joins", "leaves"];
 
 /**
- * Null: no member of this release writes that. `addressesOf`: texts have none. `before`: lists of a topology that may have many
- * of the same, so that they are not read again. Of several regions it is seen from the first.
+ * Returns the topology, seen from its first region, or null if this release would not have written `text`.
+ * `addressesOf` supplies the members' addresses, which the text lacks. `before` has the lists of an earlier topology;
+ * unchanged ones are reused instead of parsed.
  */
 export function readTopology(
   text: string,
@@ -56,12 +59,12 @@ export function readTopology(
     namespaces,
     ...lists,
   };
-  // What was read amiss makes another text.
+  // Validate by formatting the result again: a field that was malformed or misread gives a different text.
   if (!Number.isSafeInteger(read.epoch) || read.epoch < 1 || headText(read) !== head.join("\n")) return null;
   return { ...read, digest: topologyDigest(text) };
 }
 
-/** Those of the only region, or of each. */
+/** Parses the preference lists of the only region, or of each region. Returns null if they are malformed. */
 function readLists(
   lines: readonly string[],
   from: number,

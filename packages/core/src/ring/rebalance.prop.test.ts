@@ -6,7 +6,7 @@ import { candidatesOf } from "./domains.ts";
 import { checkPlacement } from "./placement-check.ts";
 import { rebalance } from "./rebalance.ts";
 
-/** A case takes several milliseconds. */
+/** The configured number of runs. These tests use a fraction of it, because each case takes several milliseconds. */
 const runs = Number(process.env["KVORUM_PROPERTY_RUNS"]);
 const copies = fc.integer({ min: 1, max: 5 });
 const bits = fc.integer({ min: 4, max: 7 });
@@ -15,7 +15,7 @@ function hostsOf(members: readonly MemberInfo[]): number {
   return new Set(members.map((member) => member.host)).size;
 }
 
-/** Moves lists through clusters one after the other, as far as these have hosts enough. */
+/** Rebalances through each member set in `stages` and checks every result. Skips stages with too few hosts. */
 function check(stages: readonly (readonly MemberInfo[])[], partitions: number, n: number): void {
   const [first = [], ...others] = stages;
   const topology = topologyOf(first, partitions, n, 3);
@@ -34,7 +34,7 @@ test("members that come, go and change their weight one by one leave every clust
   const changes = fc.array(change, { minLength: 1, maxLength: 6 });
   fc.assert(
     fc.property(clusters(12, 10), changes, bits, copies, (all, steps, bit, n) => {
-      // Weight 0 is a member that is not there.
+      // A weight of 0 stands for a member that is not in the cluster.
       let now = all;
       const stages = steps.map(({ at, weight }) => {
         now = now.map((member, index) => (index === at % all.length ? { ...member, weight } : member));

@@ -11,7 +11,7 @@ function placed(members: readonly MemberInfo[], n = 3): readonly PreferenceList[
   return allocate({ members: candidatesOf(members), partitions: 256, n, fallbacksMax: 3 }).lists;
 }
 
-/** Lists for other members, which are checked. */
+/** Rebalances `lists` onto `members`, and asserts that the new placement is valid. */
 function changed(
   lists: readonly PreferenceList[],
   members: readonly MemberInfo[],
@@ -22,7 +22,7 @@ function changed(
   return next;
 }
 
-/** Replicas on members that had none of the partition. */
+/** Counts the replicas that must be copied: those on members that did not hold the partition before. */
 function moved(lists: readonly PreferenceList[], next: readonly PreferenceList[]): number {
   return next.reduce(
     (sum, { replicas }, at) =>
@@ -31,7 +31,7 @@ function moved(lists: readonly PreferenceList[], next: readonly PreferenceList[]
   );
 }
 
-/** In how many partitions more than one position of the list has another member. */
+/** Counts the partitions whose replica list changed in more than one position. */
 function reordered(lists: readonly PreferenceList[], next: readonly PreferenceList[]): number {
   return next.filter(
     ({ replicas }, at) => replicas.filter((id, position) => lists[at]?.replicas[position] !== id).length > 1,
@@ -42,7 +42,7 @@ function held(lists: readonly PreferenceList[], id: number): number {
   return lists.filter(({ replicas }) => replicas.includes(id)).length;
 }
 
-/** Lists of 3 members, 4 … 13, and of 12 … 3 again. */
+/** Returns the lists at each step as a cluster grows from 3 to 13 members and shrinks back to 3. */
 function growAndShrink(zones: number): { size: number; lists: readonly PreferenceList[] }[] {
   const stages = [{ size: 3, lists: placed(row(3, zones)) }];
   const to = (size: number) =>
@@ -65,7 +65,8 @@ describe("from 3 members to 13 and back", () => {
   test("the others keep their positions, and members meet all others, nearly alike", () => {
     const stages = growAndShrink(1);
     for (const [at, { size, lists }] of stages.slice(1).entries()) {
-      // The last few have to take over what is left, wherever it stands.
+      // Growing reorders no list. In shrinking, the remaining members must take the last vacancies at any position, so
+      // a few lists may be reordered.
       const mostReordered = at < 10 ? 0 : size > 4 ? 2 : 8;
       expect(reordered(stages[at]?.lists ?? [], lists)).toBeLessThanOrEqual(mostReordered);
       const pairs = meetings(lists);

@@ -1,15 +1,18 @@
 /**
- * New preference lists for other members or weights: as fair as those of the allocator, with little data moved.
+ * Computes new preference lists after members or weights have changed: as fair as the allocator's, with little data
+ * moved.
  *
- * Always: the allocator's rules for hosts and zones, then replicas within 1 of each member's fair share. First replicas
- * are within 1 of theirs too, in every cluster tried. A member that takes over takes the position of the one it replaces.
- * The others keep theirs, except where shares of first replicas or zones demand another order.
+ * Guarantees: the allocator's rules for hosts and zones, then replica counts within 1 of each member's fair share.
+ * Counts of first replicas are within 1 of their shares too, in every cluster tested. A new replica takes the position
+ * of the replica that it replaces. The other replicas keep their positions, unless zones or the shares of first
+ * replicas require another order.
  *
- * How: replicas that left or break a rule are replaced, and members with too few take some from those with too many.
- * Where that gets stuck, replicas pass along a shortest chain of members (chain.ts). Chains first use only steps that
- * move no more data, because the partition gets a new replica anyway or an old one back. That is near the flow of least
- * cost, not always equal to it. With more zones than replicas, the fewest moves can be more than a newcomer needs or a
- * leaver had: a member cannot take over where its zone has a replica already.
+ * Steps: replace the replicas that left or break a rule, then let members with too few replicas take some from members
+ * with too many. Where that gets stuck, pass replicas along a shortest chain of members (chain.ts). Chains first use
+ * only steps that move no extra data, because the partition gets a new replica anyway or an old one back. The result is
+ * close to a minimum-cost flow, but not always equal to it. With more zones than replicas, even the minimum can exceed
+ * what a new member needs or a leaving member had, because a member cannot take over a partition in which its zone has
+ * a replica already.
  */
 import { assert } from "../base/assert.ts";
 import { Prng } from "../base/prng.ts";
@@ -19,20 +22,22 @@ import { type Candidate, type Domains, domainsOf } from "./domains.ts";
 import { chooseFallbacks } from "./fallbacks.ts";
 import { NO_MEMBER, NO_PLACE, PlacedReplicas } from "./placed-replicas.ts";
 
-/** What meeting the same members again weighs against being at a position too often. */
+/**
+ * Weight of `crowding` (sharing partitions with the same members) relative to a member's surplus at a list position.
+ */
 const CROWDING_WEIGHT = 0.01;
 
 export interface RebalanceInput {
-  /** Those that may hold partitions from now on: at least as many hosts as there are replicas of a partition. */
+  /** The members that may hold partitions from now on. They must be on at least `copies` hosts. */
   readonly members: readonly Candidate[];
-  /** In force. They may name members that are not among the candidates any more. */
+  /** The current preference lists. They may name members that are no longer in `members`. */
   readonly lists: readonly PreferenceList[];
-  /** Replicas that each partition is to have; some may have fewer yet. */
+  /** Target number of replicas per partition. Current lists may be shorter. */
   readonly copies: number;
   readonly fallbacksMax: number;
 }
 
-/** The lists to move to: pure and deterministic, the same on every member. */
+/** Returns the target preference lists. Pure and deterministic, so every member computes the same result. */
 export function rebalance(input: RebalanceInput): readonly PreferenceList[] {
   const { lists, copies, fallbacksMax } = input;
   const domains = domainsOf(input.members);
@@ -61,7 +66,7 @@ export function rebalance(input: RebalanceInput): readonly PreferenceList[] {
   }));
 }
 
-/** Whether fallbacks are on hosts of their own, and in zones where nothing of the partition is while there are such. */
+/** Whether a list's fallbacks are still valid: each on its own host, and in an unused zone as long as one exists. */
 function fallbacksStand(
   { hostOf, zoneOf, zones }: Domains,
   indexes: ReadonlyMap<number, number>,
@@ -80,7 +85,7 @@ function fallbacksStand(
   });
 }
 
-/** Takes out replicas that cannot stay together because hosts or zones are others now. */
+/** Removes replicas that violate the host or zone rule, which happens after hosts or zones have changed. */
 function vacate(placed: PlacedReplicas): void {
   const { replicas, copies } = placed;
   const excessAt = (place: number) => placed.excess(place % copies, placed.at(place));
@@ -95,7 +100,7 @@ function vacate(placed: PlacedReplicas): void {
 function fillVacant(placed: PlacedReplicas): void {
   let missing = false;
   for (let place = 0; place < placed.replicas.length; place++) {
-    // One that comes back may have gone to another place that was free.
+    // Loop, because `enter` may put a returning member into its original place and leave this place vacant.
     while (placed.at(place) === NO_MEMBER) {
       placed.enter(place, bestFor(placed, place));
       missing = true;
@@ -104,7 +109,10 @@ function fillVacant(placed: PlacedReplicas): void {
   if (missing) settle(placed, "free");
 }
 
-/** Who is to take a free place: one with too few replicas, most of all at this position, and new to this company. */
+/**
+ * Picks the member for a vacant place. Prefers members below their share, then those with the least surplus at this
+ * position and the fewest partitions shared with the other replicas.
+ */
 function bestFor(placed: PlacedReplicas, place: number): number {
   const { surplus, members, copies } = placed;
   let best = NO_MEMBER;
@@ -114,7 +122,7 @@ function bestFor(placed: PlacedReplicas, place: number): number {
     const way = placed.wayIn(place, member);
     if (way === NO_PLACE) continue;
     const above = surplus[member] ?? 0;
-    // None of the others should have to change its position.
+    // A member that would force another replica to change its position ranks last.
     const rank = (above <= -1 ? 0 : above < 0 ? 1 : 2) + (way === place ? 0 : 3);
     if (rank > bestRank) continue;
     const level = placed.excess(place % copies, member) + placed.crowding(place, member) * CROWDING_WEIGHT;
@@ -127,10 +135,10 @@ function bestFor(placed: PlacedReplicas, place: number): number {
   return best;
 }
 
-/** Members with too few replicas take places of those with too many: those with the fewest first. */
+/** Moves replicas from members above their share to members below it, starting with the member furthest below. */
 function takeFromOthers(placed: PlacedReplicas): void {
   const { surplus, members } = placed;
-  /** Pairs between which nothing can pass, by the giver's position. */
+  /** Encoded (position, giver, taker) triples for which no transfer is possible. */
   const barred = new Set<number>();
   const stuck = new Set<number>();
   for (;;) {
@@ -151,7 +159,10 @@ function takeFromOthers(placed: PlacedReplicas): void {
   settle(placed, "any");
 }
 
-/** From the member and position where there is most too many, and the taker most too seldom. */
+/**
+ * Picks a place for `taker`, at the giver and position where the giver's surplus most exceeds the taker's. Returns
+ * `NO_PLACE` if there is none.
+ */
 function placeToTake(placed: PlacedReplicas, taker: number, barred: Set<number>): number {
   const { surplus, members, copies } = placed;
   const needs = (surplus[taker] ?? 0) <= -1;
@@ -181,7 +192,10 @@ function placeToTake(placed: PlacedReplicas, taker: number, barred: Set<number>)
   }
 }
 
-/** Of the places that a member can take the one that makes the meetings of members most even. */
+/**
+ * Among the `places` that `taker` may take, returns the one that spreads shared partitions most evenly over pairs of
+ * members.
+ */
 function leastCrowded(placed: PlacedReplicas, places: readonly number[], taker: number): number {
   let best = NO_PLACE;
   let least = Infinity;
@@ -195,14 +209,15 @@ function leastCrowded(placed: PlacedReplicas, places: readonly number[], taker: 
   return best;
 }
 
-/** Which steps of a chain may move more data: none, the last, or any. */
+/** Limits which steps of a chain may copy extra data: none (`free`), only the last (`once`), or all (`any`). */
 type Cost = "free" | "once" | "any";
 
 function settle(placed: PlacedReplicas, cost: Cost): void {
   const { members, surplus } = placed;
   evenOut(surplus, (gives, takes) => {
     const steps = shortestChain(members, gives, takes, (from, search) => {
-      // Where all steps are allowed, those of a shortest chain cannot hinder each other: a shorter one would exist.
+      // A chain must not visit a partition twice. With "any" no check is needed: if two steps conflicted, a shorter
+      // chain would exist.
       const passed =
         cost === "any" ? [] : search.soFar().map((step) => placed.front(Math.floor(step / members)));
       const mayCost = (member: number) => cost === "any" || (cost === "once" && takes(member));
@@ -213,7 +228,7 @@ function settle(placed: PlacedReplicas, cost: Cost): void {
   });
 }
 
-/** Who can replace a member in partitions that the chain has not passed. */
+/** Reports to `search` each member that can replace member `from` in a partition that the chain has not visited yet. */
 function findTakers(
   placed: PlacedReplicas,
   from: number,
@@ -235,7 +250,10 @@ function findTakers(
   }
 }
 
-/** Others of their partitions become first replicas: by a swap, or else with a third replica that changes position. */
+/**
+ * Balances the first replicas by promoting other replicas of the same partition: by direct swaps first, then by moves
+ * that also shift a third replica.
+ */
 function evenFirsts(placed: PlacedReplicas): void {
   for (const onlySwaps of [true, false]) {
     evenOut(placed.firstSurplus, (gives, takes) => {
@@ -249,8 +267,8 @@ function evenFirsts(placed: PlacedReplicas): void {
 }
 
 /**
- * Where no order of the replicas helps, a member that is too seldom first replaces a second replica, and is first then.
- * That happens where a zone has one member, which is in every partition.
+ * Last resort when no reordering helps: a member that is first too seldom replaces a later replica of a partition, and
+ * becomes its first. This is needed when a zone has a single member, which is then in every partition.
  */
 function replaceSecond(placed: PlacedReplicas, gives: MemberTest, takes: MemberTest): boolean {
   const { members, copies, surplus } = placed;
@@ -283,8 +301,8 @@ function findSeconds(placed: PlacedReplicas, from: number, search: ChainSearch, 
 }
 
 /**
- * Passes places on until all levels are within 1 of 0, or nothing more can pass: first from those too high to any below
- * 0, then to those too low from any above 0.
+ * Calls `passOn` until all `levels` (surpluses) are within 1 of 0, or no transfer is possible. First moves replicas
+ * from members at +1 or more to any below 0, then to members at -1 or less from any above 0.
  */
 function evenOut(levels: Float64Array, passOn: (gives: MemberTest, takes: MemberTest) => boolean): void {
   const level = (member: number) => levels[member] ?? 0;

@@ -1,16 +1,16 @@
 /**
- * Topologies of clusters in several regions. Requests, moves and fallbacks stay in one region, so nearly all code sees the
- * preference lists of its own region alone, as if there were no other. A topology is *seen from* a region; its text is the
- * same from everywhere.
+ * Helpers for topologies with several regions. Requests, moves and fallbacks stay within one region, so nearly all code
+ * sees only the preference lists of its own region, as if there were no other. A `Topology` is thus *seen from* one
+ * region; its canonical text is the same from every region.
  */
 import type { MemberId, MemberInfo } from "../model/member.ts";
 import type { Decision, NamespaceInfo } from "../model/namespace.ts";
 import type { Epoch, PreferenceList, Region, RegionId, Topology } from "../model/topology.ts";
 
-/** Where partitions are, in one region or in several. */
+/** The fields of a topology that place partitions, in one region or in several. */
 export type Lists = Pick<Topology, "preferenceLists" | "regions" | "region">;
 
-/** The same topology as a member of the region with this name sees it. */
+/** Returns the topology as seen from the region called `name`; unchanged if there is no such region. */
 export function seenFrom(topology: Topology, name: string): Topology {
   const {
     regions = [],
@@ -22,7 +22,7 @@ export function seenFrom(topology: Topology, name: string): Topology {
   } = topology;
   const region = regions.find((each) => each.name === name);
   if (region === undefined || region.id === topology.region) return topology;
-  // A live topology has no fields of its own to be spread.
+  // Copy field by field: a `LiveTopology` has only getters, which object spread would miss.
   const { cluster, epoch, members, namespaces, replicas, digest } = topology;
   const same = {
     cluster,
@@ -40,12 +40,12 @@ export function seenFrom(topology: Topology, name: string): Topology {
   return { ...same, decidesSince, region: region.id, preferenceLists: region.preferenceLists };
 }
 
-/** As above, from the region of this member. */
+/** Returns the topology as seen from the region of `member`. */
 export function seenBy(topology: Topology, member: MemberId): Topology {
   return seenFrom(topology, topology.members.find(({ id }) => id === member)?.region ?? "");
 }
 
-/** With other lists in the region that it is seen from. */
+/** Replaces the preference lists of the region that the topology is seen from. */
 export function withLists(
   { regions = [], region = 0 }: Pick<Topology, "regions" | "region">,
   preferenceLists: readonly PreferenceList[],
@@ -55,13 +55,13 @@ export function withLists(
   return { preferenceLists, regions: changed, region };
 }
 
-/** As each region sees it. */
+/** Returns one view of the topology for each region. */
 export function fromAll(topology: Topology): readonly Topology[] {
   const { regions = [] } = topology;
   return regions.length === 0 ? [topology] : regions.map(({ name }) => seenFrom(topology, name));
 }
 
-/** Other lists in each region, made from what it sees. */
+/** Replaces the preference lists of every region by the result of `change` on that region's view. */
 export function listsOfAll(topology: Topology, change: (seen: Topology) => readonly PreferenceList[]): Lists {
   const { regions = [], region = 0 } = topology;
   if (regions.length === 0) return { preferenceLists: change(topology) };
@@ -73,13 +73,13 @@ export function listsOfAll(topology: Topology, change: (seen: Topology) => reado
   return { preferenceLists, regions: changed, region };
 }
 
-/** Of those that have partitions. */
+/** Returns the names of the regions that have partitions. */
 export function regionNames({
   regions = [],
   members,
 }: Pick<Topology, "regions" | "members">): readonly string[] {
   if (regions.length > 0) return regions.map(({ name }) => name);
-  // Members of a region that has gone are listed for a while.
+  // Skip lost and departed members: those of a removed region stay listed for a while.
   const first = members.find(({ state }) => state !== "lost" && state !== "left");
   return first === undefined ? [] : [first.region];
 }
@@ -92,12 +92,15 @@ export function localMembers(topology: Lists & Pick<Topology, "members">): reado
     : topology.members.filter(({ region }) => region === here.name);
 }
 
-/** Regions but the one that the topology is seen from. */
+/** Returns all regions except the one that the topology is seen from. */
 export function otherRegions({ regions = [], region }: Lists): readonly Region[] {
   return regions.filter(({ id }) => id !== region);
 }
 
-/** Whether this holds for most members of a region, without those that are lost or have left. Where there are none, it does. */
+/**
+ * Whether `holds` is true for a majority of a region's members, ignoring those that are lost or have left. True if none
+ * remain.
+ */
 export function holdsForMost(
   { members }: Pick<Topology, "members">,
   region: string,
@@ -109,24 +112,32 @@ export function holdsForMost(
   return present.length === 0 || present.filter(({ id }) => holds(id)).length > present.length / 2;
 }
 
-/** The region of a member: 0 where there is one, -1 where its own has no partitions, or none any more. */
+/**
+ * Returns the id of a member's region: 0 in a single-region cluster, -1 if its region has no partitions yet, or no
+ * longer.
+ */
 export function regionOf({ regions = [], members }: Topology, member: MemberId): RegionId {
   const name = members.find(({ id }) => id === member)?.region;
   if (regions.length === 0) return name === regionNames({ members })[0] ? 0 : -1;
   return regions.find((region) => region.name === name)?.id ?? -1;
 }
 
-/** Whether a region has a namespace. 0: the only one. */
+/** Whether `region` holds the namespace. Region 0 stands for the only region of a single-region cluster. */
 export function isIn({ regions }: Pick<NamespaceInfo, "regions">, region: RegionId): boolean {
   return regions === undefined || regions.includes(region) || (region === 0 && regions.length > 0);
 }
 
-/** Whether a region answers requests for a namespace. One that gets its data still, or hands it over, does not. */
+/**
+ * Whether `region` serves requests for the namespace. A region that is still copying its data, or handing it over, does
+ * not.
+ */
 export function isServedIn(info: Pick<NamespaceInfo, "regions" | "change">, region: RegionId): boolean {
   return isIn(info, region) && info.change?.region !== region;
 }
 
-/** Regions that have a namespace, in order of id; with `isServed` those that answer requests for it. */
+/**
+ * Returns the names of the regions that hold a namespace, in order of id. With `isServed`, only those that serve it.
+ */
 export function regionsWith(topology: Topology, info: NamespaceInfo, isServed = false): readonly string[] {
   const { regions = [] } = topology;
   if (regions.length === 0) return isIn(info, 0) ? regionNames(topology) : [];
@@ -134,7 +145,10 @@ export function regionsWith(topology: Topology, info: NamespaceInfo, isServed = 
   return regions.filter(({ id }) => has(info, id)).map(({ name }) => name);
 }
 
-/** Why a member in another region has nothing of a namespace, and what to do. */
+/**
+ * Returns the error text for a request at a member whose region does not serve the namespace: the reason, and what to
+ * do.
+ */
 export function elsewhereText(topology: Topology, info: NamespaceInfo, member: MemberId): string {
   const names = regionsWith(topology, info, true);
   const here = topology.members.find(({ id }) => id === member)?.region ?? "";
@@ -148,7 +162,10 @@ export function elsewhereText(topology: Topology, info: NamespaceInfo, member: M
   return `namespace ${info.name} is in ${names.join(" and ")} only, not in ${here}; nothing was done; ask a member there`;
 }
 
-/** Without a namespace: of what members agree on among themselves. */
+/**
+ * Returns which region decides the conditional writes of `namespace`. The default, also for the system namespace, is
+ * the first region.
+ */
 export function decisionOf(
   { regions = [], decidesSince = 0 }: Topology,
   namespace?: NamespaceInfo,
@@ -156,7 +173,7 @@ export function decisionOf(
   return namespace?.decision ?? { region: regions[0]?.id ?? 0, since: decidesSince, run: decidesSince };
 }
 
-/** Replicas of all partitions refuse what was placed before this epoch. */
+/** Fences all partitions: sets `since` to `epoch`, so that replicas refuse requests routed in an earlier epoch. */
 export function fencedIn(lists: readonly PreferenceList[], epoch: Epoch): readonly PreferenceList[] {
   return lists.map((list) => ({ ...list, since: epoch }));
 }

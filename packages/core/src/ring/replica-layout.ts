@@ -1,23 +1,23 @@
 /**
- * Which members are the replicas of each partition, for given quotas: first any valid layout, then a good one.
+ * Assigns replicas to partitions for given quotas: first builds any valid layout, then improves it.
  *
- * The first is McNaughton's wrap-around rule ("Scheduling with deadlines and loss functions", 1959): write down
- * every member as often as its quota says, the members of a host next to each other and the hosts of a zone too,
- * and deal the row out to the partitions in turns. A host has at most Q places in the row, so no partition
- * gets two of them; a zone with at most Q places gives no partition two, one with at least Q gives each at least one.
+ * The first layout follows McNaughton's wrap-around rule ("Scheduling with deadlines and loss functions", 1959): write
+ * down every member as often as its quota says, grouped by host and hosts grouped by zone, and deal this row out to the
+ * Q partitions round-robin. A host has at most Q entries in the row, so no partition gets two of them. A zone with at
+ * most Q entries gives no partition two, and a zone with at least Q gives each partition at least one.
  *
- * It puts the same members together again and again, and when one of them died the others would have to do all
- * of its work. So replicas then trade places between partitions, at random, keeping quotas and constraints, and after
- * that only where it makes the pairs of members that share partitions more even.
+ * That layout puts the same members together again and again, so a dead member's load would fall on only a few others.
+ * Replicas are therefore swapped between partitions, preserving quotas and constraints: first at random, then only
+ * where a swap spreads shared partitions more evenly over pairs of members.
  */
 import type { Prng } from "../base/prng.ts";
 import type { Domains } from "./domains.ts";
 
-/** Trades tried for each replica, at random and then for evenness; measured: more brings little. */
+/** Swaps attempted per replica, first at random and then for evenness. In measurements, more swaps gained little. */
 const SHUFFLES = 4;
 const IMPROVEMENTS = 16;
 
-/** Replicas are indexes of members, those of partition p at `p * copies` and after. */
+/** The replicas of all partitions as member indexes. The replicas of partition p start at index `p * copies`. */
 export type Replicas = Int32Array;
 
 export function layOutReplicas(
@@ -53,11 +53,17 @@ class Trader {
   readonly #hostOf: Int32Array;
   readonly #zoneOf: Int32Array;
   readonly #members: number;
-  /** Whether no zone may have two replicas of a partition; else every zone must have one. */
+  /**
+   * True if a partition's replicas must be in distinct zones. False if zones are fewer than replicas, and each must
+   * have one.
+   */
   readonly #zonesApart: boolean;
-  /** In how many partitions each pair of members meets: [a * members + b] and [b * members + a]. */
+  /** Number of partitions that members a and b share, at both `a * members + b` and `b * members + a`. */
   readonly #meetings: Int32Array;
-  /** 1 / quota: pairs should meet in proportion to the product of their quotas. */
+  /**
+   * 1 / quota of each member, as a weight: two members should share partitions in proportion to the product of their
+   * quotas.
+   */
   readonly #scarcity: Float64Array;
 
   constructor(domains: Domains, quotas: Int32Array, replicas: Replicas, copies: number) {
@@ -75,7 +81,7 @@ class Trader {
     const count = this.#replicas.length;
     for (let i = SHUFFLES * count; i > 0; i--) this.#shuffle(prng.below(count), prng.below(count));
     for (let at = 0; at < count; at++) this.#meet(at, this.#replicas[at] ?? 0, 1);
-    // Each meeting was noted by both.
+    // Halve the counts, because both members of each pair have counted the shared partition.
     this.#meetings.forEach((meetings, pair) => (this.#meetings[pair] = meetings / 2));
     for (let i = IMPROVEMENTS * count; i > 0; i--) this.#improve(prng.below(count), prng.below(count));
   }
@@ -90,14 +96,17 @@ class Trader {
     this.#replicas[other] = member;
   }
 
-  /** Trades two replicas unless that makes the meetings less even. */
+  /** Swaps two replicas, and undoes the swap if it spreads shared partitions less evenly over pairs of members. */
   #improve(at: number, other: number): void {
     if (!this.#mayTrade(at, other)) return;
     const change = this.#trade(at, other);
     if (change > 0) this.#trade(at, other);
   }
 
-  /** Returns by how much the sum of squared meetings, each over its pair's quotas, has grown. */
+  /**
+   * Swaps two replicas and returns the change in cost. The cost sums, over all pairs of members, the square of their
+   * shared partitions divided by their quotas.
+   */
   #trade(at: number, other: number): number {
     const a = this.#replicas[at] ?? 0;
     const b = this.#replicas[other] ?? 0;
@@ -107,7 +116,10 @@ class Trader {
     return change;
   }
 
-  /** Counts the meetings of `member` with the others at its partition, `by` 1 or -1, and returns the change of the sum. */
+  /**
+   * Adds `by` (1 or -1) to the partitions that `member` shares with each other replica of the partition of `at`.
+   * Returns the change in cost.
+   */
   #meet(at: number, member: number, by: 1 | -1): number {
     const first = at - (at % this.#copies);
     let change = 0;
@@ -123,14 +135,14 @@ class Trader {
     return change * (this.#scarcity[member] ?? 0);
   }
 
-  /** Whether two replicas of different partitions may take each other's place. */
+  /** Whether swapping the replicas at `at` and `other` keeps both partitions within the host and zone rules. */
   #mayTrade(at: number, other: number): boolean {
     const a = this.#replicas[at] ?? 0;
     const b = this.#replicas[other] ?? 0;
     return a !== b && this.#mayTake(at, b) && this.#mayTake(other, a);
   }
 
-  /** Whether `member` may stand where another stands now. */
+  /** Whether `member` may replace the replica at `at` without breaking the host or zone rule. */
   #mayTake(at: number, member: number): boolean {
     const host = this.#hostOf[member];
     const zone = this.#zoneOf[member];

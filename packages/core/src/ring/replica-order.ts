@@ -1,12 +1,12 @@
 /**
- * The order of each partition's replicas. The first is the usual coordinator, the second coordinates while the first
- * is down, and a namespace with fewer copies uses the first few: so for every k the first k replicas are in as many
- * zones as k replicas can be, and each member is among them as often as its fair share for k copies says. (For k of
- * two and more nearly so: where weights are very uneven, the shares for two lengths cannot always both be met.)
+ * Orders each partition's replicas. The first is the usual proposer of conditional writes, the second takes over while
+ * the first is down, and a namespace with fewer copies uses a prefix. So for every k, the first k replicas span as many
+ * zones as possible, and each member is among them as often as its fair share for k copies says. (For k of two or more
+ * this is approximate: with very uneven weights, the shares for two lengths cannot always both be met.)
  *
- * From the last position to the second: of the replicas still unplaced, one is put there. A choice for each partition
- * alone takes some members too often; then places are passed on along a shortest chain of partitions to a member
- * that stands there too seldom (chain.ts).
+ * Positions are filled from the last to the second, each with one of the replicas not yet placed. A greedy choice for
+ * each partition picks some members too often; the excess is then passed along a shortest chain of partitions to a
+ * member that has the position too seldom (chain.ts).
  */
 import { type MemberTest, shortestChain } from "./chain.ts";
 import type { Domains } from "./domains.ts";
@@ -16,7 +16,10 @@ import { nearWhole } from "./quota.ts";
 
 const NO_MEMBER = -1;
 
-/** Whether every member is first replica as often as its share says, rounded down or up. */
+/**
+ * Sorts each partition's `replicas` in place. Returns whether every member is first replica as often as its share says,
+ * rounded down or up.
+ */
 export function orderReplicas(
   domains: Domains,
   quotas: Int32Array,
@@ -34,10 +37,10 @@ class ReplicaOrder {
   readonly #replicas: Replicas;
   readonly #copies: number;
   readonly #partitions: number;
-  /** How often each member is among the replicas that are not placed yet, and how often at the position in hand. */
+  /** For each member: how many of its replicas have no position yet, and how many have the position being filled. */
   readonly #unplaced: Int32Array;
   readonly #placed: Int32Array;
-  /** How often one member is second behind another as first: [first * members + second]. */
+  /** How often one member is second replica while another is first, at index `first * members + second`. */
   readonly #behind: Int32Array;
 
   constructor(domains: Domains, quotas: Int32Array, replicas: Replicas, copies: number) {
@@ -51,8 +54,8 @@ class ReplicaOrder {
   }
 
   /**
-   * Decides which of the replicas up to this position stands at it, so that those before it are a good shorter list.
-   * Whether each member is among those before it as often as its share says, rounded down or up.
+   * Picks each partition's replica for `position`, so that the replicas before it form a good shorter list. Returns
+   * whether each member is in those shorter lists as often as its share says, rounded down or up.
    */
   settle(position: number): boolean {
     const shares = fairShares(this.#domains, this.#partitions, position).map(nearWhole);
@@ -70,7 +73,10 @@ class ReplicaOrder {
     return this.#placed.every((placed, at) => placed >= (least[at] ?? 0) && placed <= (most[at] ?? 0));
   }
 
-  /** Of the replicas that may stand here one that is due, least often in this company, furthest below what is due. */
+  /**
+   * Greedily picks one partition's replica for `position`. Prefers a member still below its target `due`, then the
+   * rarest (first, second) pair, then the member furthest below its target.
+   */
   #choose(front: number, position: number, due: Float64Array): void {
     let best = NO_MEMBER;
     let bestFull = true;
@@ -96,7 +102,10 @@ class ReplicaOrder {
     this.#put(front, position, best);
   }
 
-  /** Whether the others up to the position are in as many zones as can be without the replica at `leaving`. */
+  /**
+   * Whether the replica at `leaving` may take `position`: the replicas before that position must still span as many
+   * zones as possible.
+   */
   #mayStand(front: number, position: number, leaving: number): boolean {
     const { zoneOf, zones } = this.#domains;
     if (position < zones.length) return true;
@@ -107,7 +116,10 @@ class ReplicaOrder {
     return false;
   }
 
-  /** How often the replica at `second` stands already behind the other of two. */
+  /**
+   * How often the replica at `second` already follows the other candidate as second after first. Always 0 beyond
+   * position 1.
+   */
   #together(front: number, position: number, second: number): number {
     if (position > 1) return 0;
     const first = second === front ? front + 1 : front;
@@ -116,7 +128,7 @@ class ReplicaOrder {
     );
   }
 
-  /** Moves the replica at `from` to the position, and counts it. */
+  /** Swaps the replica at index `from` into `position` of its list, and updates the counts. */
   #put(front: number, position: number, from: number): void {
     const member = this.#replicas[from] ?? 0;
     this.#replicas[from] = this.#replicas[front + position] ?? 0;
@@ -132,7 +144,10 @@ class ReplicaOrder {
     this.#behind[pair] = (this.#behind[pair] ?? 0) + by;
   }
 
-  /** One place less for a member that gives, one more for one that takes. False when there is no way, or no need. */
+  /**
+   * Transfers one occurrence at `position` from a member that `gives` to one that `takes`. Returns false if none is
+   * needed or possible.
+   */
   #passOn(position: number, gives: MemberTest, takes: MemberTest): boolean {
     if (!this.#placed.some((_, at) => gives(at))) return false;
     const fronts = this.#frontsByMember(position);
@@ -152,7 +167,7 @@ class ReplicaOrder {
     return steps.length > 0;
   }
 
-  /** For each member the partitions (their first index of `#replicas`) in which it stands at a position. */
+  /** For each member, the partitions in which it has `position`, each given by its first index in `#replicas`. */
   #frontsByMember(position: number): number[][] {
     const fronts = Array.from(this.#placed, (): number[] => []);
     for (let front = 0; front < this.#replicas.length; front += this.#copies) {

@@ -12,7 +12,7 @@ describe("as the Redis Cluster specification has it", () => {
     expect(slot("123456789")).toBe(0x31c3);
   });
 
-  /** What `CLUSTER KEYSLOT` of a Redis server answers. */
+  /** The expected slots are a Redis server's replies to `CLUSTER KEYSLOT`. */
   test.each([
     ["", 0],
     ["foo", 12_182],
@@ -43,7 +43,7 @@ describe("as the Redis Cluster specification has it", () => {
   });
 });
 
-/** The sum of the whole text, bit by bit. */
+/** Reference slot of the whole text, ignoring hash tags, with CRC-16 computed bit by bit. */
 function plain(text: string): number {
   let crc = 0;
   for (const byte of utf8Encode(text)) {

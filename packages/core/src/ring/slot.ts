@@ -1,6 +1,6 @@
 /**
- * Which of the 16,384 slots a key is in: exactly Redis Cluster's function (Redis Cluster specification, "Key
- * distribution model" and "Hash tags"), so every client that knows Redis Cluster knows where our keys live.
+ * Maps a key to one of 16,384 slots, exactly as Redis Cluster does (Redis Cluster specification, "Key distribution
+ * model" and "Hash tags"), so that every Redis Cluster client can route kvorum's keys.
  */
 import type { Bytes } from "../base/bytes.ts";
 
@@ -9,7 +9,7 @@ export const SLOTS = 16_384;
 const OPEN = 0x7b;
 const CLOSE = 0x7d;
 
-/** CRC-16/XMODEM: polynomial 0x1021, from zero, bits in order. Entry b is the sum of byte b. */
+/** Lookup table for CRC-16/XMODEM (polynomial 0x1021, initial value 0, not reflected). Entry b is the CRC of byte b. */
 const TABLE = new Uint16Array(256).map((_, byte) => {
   let crc = byte << 8;
   for (let bit = 0; bit < 8; bit++) crc = (crc << 1) ^ (crc & 0x8000 ? 0x1021 : 0);
@@ -17,11 +17,11 @@ const TABLE = new Uint16Array(256).map((_, byte) => {
 });
 
 /**
- * 0 .. 16,383. When the key has a `{`, and a `}` somewhere after the first of them, and something between the two,
- * only that something counts: keys that share a tag share a slot.
+ * Returns the key's slot, 0 .. 16,383. If there is text between the key's first `{` and the next `}`, only this hash
+ * tag is hashed, so keys with the same tag share a slot.
  */
 export function slotOf(key: Bytes): number {
-  // For short keys, a call of `indexOf` costs more than the search.
+  // Search with a loop: for short keys, the call overhead of `indexOf` exceeds the cost of the search.
   let open = 0;
   while (open < key.length && key[open] !== OPEN) open++;
   if (open < key.length) {

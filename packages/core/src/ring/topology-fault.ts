@@ -14,10 +14,11 @@ import { lastIdOf, printable } from "./topology-text.ts";
 
 const REGION_ID_MAX = 0xffff;
 
-/** The first rule that the topology breaks, in words; null: it is sound. */
+/** Returns a description of the first rule that the topology breaks, or null if it is sound. */
 export function topologyFault(topology: Topology, limits: Limits): string | null {
   const { cluster, namespaces, replicas, preferenceLists, regions = [], epoch, decidesSince = 0 } = topology;
-  // Addresses are no part of a topology, and a new member may have those of one that is gone.
+  // Check with placeholder addresses: addresses are not part of the agreed topology, and a new member may reuse a
+  // removed member's.
   const members = topology.members.map((member) => ({ ...member, ...unknownAddresses(member.id) }));
   const partitions = preferenceLists.length;
   const lists = { cluster, members, namespaces, partitions, fallbacksMax: 0, replicas };
@@ -49,7 +50,7 @@ function regionFault({ regions = [], epoch }: Topology, { id, name, change }: Re
 
 function namespaceFault({ epoch, regions: all = [] }: Topology, info: NamespaceInfo): string | null {
   const { name, decision, change, regions = [] } = info;
-  // A region that has gone may still be named as the one that decided or had the data before.
+  // Check region ids only for range: a removed region may still be named as the previous decider or source of data.
   const named = [...regions, decision?.region, decision?.from, change?.region, change?.other];
   const epochs = [decision?.since, decision?.run, change?.since];
   const isDecided =
@@ -62,7 +63,7 @@ function namespaceFault({ epoch, regions: all = [] }: Topology, info: NamespaceI
   return isSound ? null : `namespace ${name} names an unknown region, epoch or member`;
 }
 
-/** Of the region that the topology is seen from. */
+/** Returns the first fault in the preference lists of the region that the topology is seen from, or null. */
 function listsFault(topology: Topology): string | null {
   const known = new Set(localMembers(topology).map(({ id }) => id));
   return firstOf(topology.preferenceLists, (list, partition) => {

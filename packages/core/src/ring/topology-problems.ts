@@ -7,47 +7,50 @@ import { printable } from "./topology-text.ts";
 
 export interface NamespaceWish {
   readonly name: string;
-  /** A `ConflictPolicy`, or an invalid word. */
+  /** The policy as configured, not yet validated as a `ConflictPolicy`. */
   readonly policy: string;
   readonly n: number;
 }
 
-/** What every member of a cluster must be given alike; the order within the lists does not matter. */
+/** The configuration that must be equal on every member of a cluster. The order within the lists does not matter. */
 export interface TopologyLists {
   readonly cluster: string;
   readonly members: readonly MemberInfo[];
   readonly namespaces: readonly NamespaceWish[];
   readonly partitions: number;
   readonly fallbacksMax: number;
-  /** Of a cluster that has formed: how many replicas its partitions have in each region. Hosts may come by and by. */
+  /**
+   * Set only for an existing cluster: the replicas per partition in each region. Skips the check of each region's host
+   * count, since hosts may be added gradually.
+   */
   readonly replicas?: number;
 }
 
 export interface TopologyProblem {
-  /** Where in the lists, such as `["members", 2, "peer"]`; empty when it concerns the whole. */
+  /** Path of the offending field in `TopologyLists`, such as `["members", 2, "peer"]`; empty for a general problem. */
   readonly at: readonly (string | number)[];
   readonly text: string;
 }
 
 const NAME = /^[A-Za-z0-9._-]{1,64}$/;
-/** A name or an address of either family, without a port. */
+/** Matches a host name or an IPv4 or IPv6 address, without a port. */
 const ADDRESS_HOST = /^[A-Za-z0-9.:_-]{1,255}$/;
 const ID_MAX = 2 ** 32 - 1;
 export const WEIGHT_MAX = 1000;
-/** More would not help anybody. */
+/** Most problems reported at once. A longer list would not help the operator. */
 const PROBLEMS_MAX = 20;
 
 type At = TopologyProblem["at"];
 
-/** Whether it can be called, as far as its form tells. */
+/** Whether the host and port are well-formed. Does not test that the address can be reached. */
 export function isAddress({ host, port }: Address): boolean {
   return ADDRESS_HOST.test(host) && isWhole(port, 1, 65_535);
 }
 
-/** Empty when a topology can be formed. */
+/** Validates a configuration. Returns no problems if a topology can be formed from it. */
 export function topologyProblems(lists: TopologyLists, limits: Limits): TopologyProblem[] {
   const problems = [...settingProblems(lists, limits), ...countProblems(lists, limits)];
-  // A list that is far too long is not looked into.
+  // Check the entries of a list only if the list is within its size limit.
   if (lists.members.length <= limits.membersMax)
     problems.push(...memberProblems(lists.members), ...regionProblems(lists, limits));
   if (lists.namespaces.length <= limits.namespacesMax) problems.push(...namespaceProblems(lists, limits));
@@ -104,7 +107,8 @@ function memberProblems(members: readonly MemberInfo[]): TopologyProblem[] {
       problems.push(...nameProblem(at(field), `${title}: ${field}`, member[field]));
     }
     problems.push(...numberProblem(at("weight"), `${title}: weight`, member.weight, 1, WEIGHT_MAX));
-    // A member that has stopped for good is listed for a while, and its successor may have its addresses.
+    // Skip the addresses of lost and departed members: they stay listed for a while, and a successor may reuse their
+    // addresses.
     if (member.state === "lost" || member.state === "left") continue;
     for (const [field, kind] of [
       ["peer", "peer"],
@@ -119,7 +123,10 @@ function memberProblems(members: readonly MemberInfo[]): TopologyProblem[] {
   return problems;
 }
 
-/** `taken` remembers whose each address is. */
+/**
+ * Validates an address and checks that it is unique. `taken` maps the addresses seen so far to their owners, and is
+ * updated.
+ */
 function addressProblems(
   at: At,
   title: string,
@@ -170,7 +177,7 @@ function regionProblems(
     problems.push({ at: ["partitions"], text });
   }
   if (fixed !== undefined) return problems;
-  // A key has as many replicas in each region. So many are possible there:
+  // Keys must have the same number of replicas in every region, so compare the numbers that each region's hosts allow.
   const n = Math.max(0, ...namespaces.map((namespace) => namespace.n));
   const replicas = names.map((name) => {
     const hosts = new Set(members.filter(({ region }) => region === name).map(({ host }) => host)).size;
@@ -205,7 +212,7 @@ function namespaceProblems({ namespaces }: TopologyLists, limits: Limits): Topol
   return problems;
 }
 
-/** Null for the name of none. */
+/** Returns the conflict policy called `name`, or null if there is no such policy. */
 export function policyNamed(name: string): ConflictPolicy | null {
   return CONFLICT_POLICIES.find((policy) => policy === name) ?? null;
 }

@@ -1,10 +1,11 @@
 /**
- * The canonical text of a topology: equal for equal topologies, on every member, so that members agree when the digests
- * of their texts do, and can name the difference when they do not. Addresses are not part of it: see
+ * The canonical text of a topology. Equal topologies have equal texts on every member, so members can compare digests
+ * to see whether they agree, and compare texts to name a difference. Addresses are not part of the text: see
  * `topology/address-book.ts`.
  *
- * One fact on a line, words with one space between. Nothing in a topology can hold a space, and what comes from a
- * peer is only ever split into lines and words: no depth, no escapes, no keys chosen by the peer.
+ * Each line holds one fact, as words separated by single spaces. No field of a topology can contain a space, so a
+ * peer's text only has to be split into lines and words: there is no nesting, no escaping, and no keys chosen by the
+ * peer.
  */
 import type { Bytes } from "../base/bytes.ts";
 import { digest16 } from "../base/hash.ts";
@@ -14,7 +15,7 @@ import type { MemberId, MemberInfo } from "../model/member.ts";
 import type { NamespaceInfo, PlaceChange } from "../model/namespace.ts";
 import type { PreferenceList, Region, Topology } from "../model/topology.ts";
 
-/** Format 1 had addresses. */
+/** First line of the text, with the format version. Format 1 included addresses. */
 const FORMAT = "kvorum topology 2";
 
 export function topologyText(topology: Omit<Topology, "digest">): string {
@@ -30,7 +31,7 @@ export function regionLine({ id, name, change }: Omit<Region, "preferenceLists">
   return `${line} ${change.kind}:${change.other}:${change.since}:${change.ready.join()}`;
 }
 
-/** All but the lists, which come last, region by region where there are several. */
+/** Formats the part of the text before the preference lists, which follow it region by region. */
 export function headText(topology: Omit<Topology, "digest">): string {
   const { origin = "", isPaused = false, decidesSince = 0, announced = "" } = topology;
   const lines = [
@@ -60,7 +61,7 @@ function memberLine({ id, name, host, zone, region, weight, state }: MemberInfo)
 
 function namespaceLine({ id, name, policy, n, decision, regions, change }: NamespaceInfo): string {
   const line = `namespace ${id} ${name} ${policy} ${n}`;
-  // One that is in all regions has no more to say.
+  // A namespace that is in all regions has no region list in its line.
   const places = regions === undefined ? "" : ` ${regions.join() || "-"}${placeChangeText(change)}`;
   if (decision === undefined) return places === "" ? line : `${line} -${places}`;
   const { region, since, run, from, ready = [] } = decision;
@@ -75,25 +76,25 @@ function placeChangeText(change: PlaceChange | undefined): string {
 
 export function listLine({ replicas, fallbacks, since = 1, guest }: PreferenceList): string {
   const list = `list ${replicas.join()} ${fallbacks.join() || "-"}`;
-  // As it was formed, a partition has no more to say.
+  // A partition that is unchanged since the cluster formed omits the `since` and move fields.
   if (since === 1 && guest === undefined) return list;
   const move = guest === undefined ? "-" : `${guest.member}:${guest.position}:${guest.stage}`;
   return `${list} ${since} ${move}`;
 }
 
-/** 16 bytes that are equal for equal texts. */
+/** Returns the 16-byte digest of a topology's text. */
 export function topologyDigest(text: string): Bytes {
   return digest16(utf8Encode(text));
 }
 
-/** At least as long as any text within the limits. */
+/** Upper bound on the length of the text of any topology within the limits. */
 export const TEXT_LENGTH_MAX = 4 * 1024 * 1024;
 export const LINES_MAX = 65_536;
 const DIFFERENCES_MAX = 20;
 
 /**
- * What a person needs to know to make two members agree, in sentences with "here" and "there"; empty when the
- * texts are equal. `theirs` may be anything at all.
+ * Describes for an operator how two topology texts differ, in sentences with "here" and "there"; empty if they are
+ * equal. `theirs` is untrusted and may be any text.
  */
 export function describeDifference(mine: string, theirs: string): string[] {
   if (mine === theirs) return [];
@@ -105,7 +106,7 @@ export function describeDifference(mine: string, theirs: string): string[] {
   const differences = [...different("", SETTINGS, here.settings, there.settings)];
   differences.push(...differentEntries("member", MEMBER_FIELDS, here.members, there.members));
   differences.push(...differentEntries("namespace", NAMESPACE_FIELDS, here.namespaces, there.namespaces));
-  // What follows is derived from the rest, so it is worth a word only when the rest is equal.
+  // Placement is derived from the settings, members and namespaces, so report it only if those are equal.
   if (differences.length === 0) differences.push(...differentPlacement(here, there));
   const more = differences.length - DIFFERENCES_MAX;
   if (more <= 0) return differences;
@@ -120,7 +121,7 @@ const MEMBER_FIELDS = ["name", "host", "zone", "region", "weight", "state"];
 const NAMESPACE_FIELDS = ["policy", "n", "decision", "regions", "change"];
 
 interface Entry {
-  /** How to speak of it, such as `3 (member-3)`. */
+  /** The entry's name in messages, such as `3 (member-3)`. */
   readonly title: string;
   readonly values: readonly string[];
 }
@@ -128,15 +129,15 @@ interface Entry {
 interface Parsed {
   readonly settings: readonly string[];
   readonly replicas: string;
-  /** By id. */
+  /** The members, keyed by id. */
   readonly members: ReadonlyMap<string, Entry>;
-  /** By name. */
+  /** The namespaces, keyed by name. */
   readonly namespaces: ReadonlyMap<string, Entry>;
   readonly namespaceIds: string;
   readonly lists: readonly string[];
 }
 
-/** Null for what this release would not have written. */
+/** Splits a topology text into comparable parts. Returns null if its form is unknown to this release. */
 function parse(text: string): Parsed | null {
   if (text.length > TEXT_LENGTH_MAX || !text.startsWith(`${FORMAT}\n`)) return null;
   const lines = text.split("\n", LINES_MAX + 1);
@@ -231,7 +232,7 @@ function differentPlacement(here: Parsed, there: Parsed): string[] {
   return found.length > 0 ? found : ["the same facts are listed in another order"];
 }
 
-/** A peer's text, shortened and safe for a terminal or log. */
+/** Shortens a peer's text and replaces unprintable characters, so that it is safe for a terminal or log. */
 export function printable(text: string): string {
   const shown = text.length > 100 ? `${text.slice(0, 100)}...` : text;
   return shown === "" ? "nothing" : shown.replaceAll(/[^\x20-\x7e]/g, "?");

@@ -1,4 +1,4 @@
-/** The id of a data directory, and that nobody hears of it before it is there for good. */
+/** Tests the id of a data directory: peers must not learn it before it is durable. */
 import { describe, expect, it } from "vitest";
 import { latin1Decode } from "../base/utf8.ts";
 import { metadataKey } from "../storage/keyspace.ts";
@@ -36,7 +36,7 @@ describe("a directory's id", () => {
   it("is on disk before there is a member, and a crash before that leaves no trace with anybody", () => {
     const cluster = new TestCluster(3);
     const late = cluster.at(3);
-    // As if it had never been there.
+    // Wipe all disks, so that no member remembers the directory of member 3.
     for (const { storage } of cluster.members) storage.rows.clear();
     for (const member of cluster.members) member.crash();
     for (const id of [1, 2]) cluster.at(id).boot();
@@ -92,7 +92,7 @@ it("a member that was wiped, serves nothing while it is alone, and gets all from
   for (const id of [2, 3]) expect(cluster.at(id).member?.reachable(1)).toBe(false);
   while (member.member.status().state !== "serving") cluster.run(10);
   expect(keys.filter((key) => cluster.values(1, key, 1).join() !== "v")).toEqual([]);
-  // It may have promised any ballot up to then.
+  // The wiped member may have promised any ballot before its recovery, so it must now refuse all of those.
   expect(memoryOf(member)?.acceptorFloor).toBeGreaterThan(0);
   cluster.run(3_000);
   for (const id of [2, 3]) expect(cluster.at(id).member?.reachable(1)).toBe(true);

@@ -1,4 +1,4 @@
-/** What grows. */
+/** Tests that contexts and queues stay bounded. */
 import { describe, expect, it } from "vitest";
 import { TestCluster, keyAt } from "./cluster.fixture.ts";
 
@@ -13,9 +13,10 @@ describe("bounds", () => {
       a = cluster.set(1, key, `a${i}`, { context: a }).receipt?.token ?? a;
       b = cluster.set(1, key, `b${i}`, { context: b }).receipt?.token ?? b;
     }
-    // "read it and write once with its context", says LIMIT.
+    // Resolve the siblings as the `LIMIT` error advises: read the key, and write once with its context.
     expect(cluster.set(1, key, "resolved", { context: cluster.get(1, key).token() }).code).toBe("OK");
-    // The coordinator is lost, another replica takes over: now nobody can write or delete this key, ever.
+    // Crash the coordinator, so that a write at another replica adds a context entry. If the context were full, the key
+    // could never be written or deleted again.
     cluster.at(1).crash();
     cluster.run(1_000);
     expect(cluster.set(2, key, "after").code).toBe("OK");
@@ -30,7 +31,7 @@ describe("bounds", () => {
       for (let i = 0; i < 8; i++) cluster.put(1, `k${i}`, "v".repeat(1_000), { timeoutMs: 100 });
       cluster.run(110);
     }
-    // 8 operations at a time are allowed; the values of 400 that have long failed are still held.
+    // The limit is 8 operations at a time, so the disk queue must not still hold the 400 writes that timed out.
     expect(storage.waiting).toBeLessThan(100);
   });
 

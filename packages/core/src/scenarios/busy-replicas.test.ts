@@ -1,11 +1,11 @@
-/** Replicas that have no room for a question or for its answer: whoever asks is told, and asks them again. */
+/** Tests replicas that have no room for a request or its reply: the coordinator is told, and retries. */
 import { expect, test } from "vitest";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import { TestCluster, keyAt } from "./cluster.fixture.ts";
 
 const BIG = "x".repeat(100_000);
 
-/** A key that does not live at the last of four members. */
+/** Finds a key of which member 4 is not a replica. */
 function keyElsewhere(cluster: TestCluster): string {
   let key = "";
   for (let i = 0; cluster.explain(1, key).replicas.includes(4); i++) key = `big-${i}`;
@@ -41,7 +41,7 @@ test("a read whose own links are full for a moment waits for them, though it nee
     cluster.heal(3_000);
   }
   const answer = cluster.read(3, key, 3, "none", 4_000);
-  // The heads are asked for; the values behind them find no room.
+  // Deliver the requests for heads, then fill the links, so that the follow-up requests for values cannot be sent.
   cluster.sendFrom(3);
   cluster.at(3).fullLanes = ["foreground", "bulk"];
   cluster.pump();
@@ -109,7 +109,10 @@ test("a slow replica is not asked for its large record again because another's l
   expect([asked.get(2), asked.get(3)].map((times = 0) => times <= 2)).toEqual([true, true]);
 });
 
-/** Siblings of 60,000 bytes that an overwrite drops at all three replicas. */
+/**
+ * Writes two siblings of 60,000 bytes and deletes them unread, so that all three replicas log them in their conflict
+ * ledgers.
+ */
 function dropLarge(cluster: TestCluster): void {
   const key = keyAt(cluster, 1);
   const context = cluster.get(1, key).token();

@@ -1,4 +1,4 @@
-/** The record store's caches, seen from a member. */
+/** Tests a member whose record store caches are too small. */
 import { describe, expect, it } from "vitest";
 import { latin1Encode } from "../base/utf8.ts";
 import { ALL } from "../quorum/needed.ts";
@@ -24,10 +24,10 @@ describe("the head cache", () => {
     const cluster = new TestCluster(3, { valueCacheBytesMax: 0, contextCacheEntriesMax: 1 });
     const key = keyAt(cluster, 1);
     const nothing = cluster.get(1, key).token();
-    // Out of member 1's cache.
+    // Evict the key from member 1's cache by reading another one.
     cluster.get(1, "elsewhere", 1);
     const one = cluster.at(1);
-    // Two wait for the same load: a read, whose caller asks for another key as soon as it is answered ...
+    // Two requests wait for the same load from disk. The first is a read, whose callback at once reads another key.
     const request = {
       namespace: 1,
       key: latin1Encode(key),
@@ -37,13 +37,13 @@ describe("the head cache", () => {
       timeoutMs: 1_000,
     } as const;
     one.member?.get(request, { onGet: () => void cluster.read(1, "another", 1, "none") }, 0);
-    // ... and a write.
+    // The second request is a write of the key.
     const second = cluster.put(1, key, "second", { context: nothing });
-    // The load is answered; the write is appended to a disk that takes its time.
+    // Complete the load, but hold the write's append on member 1's disk.
     one.storage.held = true;
     cluster.pump();
     expect(second.result).toMatchObject({ code: "OK" });
-    // A sibling meanwhile: it must be built on the other.
+    // Write a sibling while that append is pending. It must be built on the record that contains "second".
     const third = cluster.put(1, key, "third", { context: nothing });
     cluster.pump();
     one.storage.held = false;

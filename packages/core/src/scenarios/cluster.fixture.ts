@@ -47,12 +47,14 @@ export class TestMember {
   alarmMs = Infinity;
   wallOffsetMs = 0;
   freeBytes = Infinity;
-  /** What its environment knows against its storage. */
+  /**
+   * If not empty, the member is told at boot that its storage may be outdated, for this reason, and starts recovery.
+   */
   doubt = "";
-  /** There is no room on its links of these lanes. */
+  /** Lanes on which this member's links are full and accept no messages. */
   fullLanes: readonly Lane[] = [];
   member: Member | null = null;
-  /** As after SIGSTOP: what it is sent waits until it wakes up. */
+  /** Simulates SIGSTOP: incoming messages queue in `unread` until this is false again. */
   isAsleep = false;
   readonly unread: (() => void)[] = [];
   #boots = 0;
@@ -92,13 +94,13 @@ export class TestMember {
     });
   }
 
-  /** As kill -9: what was not completed is lost, and the operating system keeps the rest. */
+  /** Simulates kill -9: writes in progress are lost, but unsynced data survives in the operating system. */
   kill(): void {
     this.storage.keepUnsynced();
     this.crash();
   }
 
-  /** As kill -9, with the power: what was not completed is lost, and what was not synced. */
+  /** Simulates a power cut: writes in progress and unsynced data are both lost. */
   crash(): void {
     this.member = null;
     this.alarmMs = Infinity;
@@ -106,7 +108,7 @@ export class TestMember {
     for (const link of Array.from(this.ends.keys())) this.cluster.cutLink(this, link);
   }
 
-  /** Flips a bit of the record that it has stored for a key. */
+  /** Flips a bit in this member's stored record of `key`. */
   corrupt(key: string): void {
     const { rows } = this.storage;
     for (const [name, row] of rows)
@@ -114,7 +116,7 @@ export class TestMember {
   }
 }
 
-/** What an answer came to; filled in while the cluster is pumped. */
+/** Holds the result of a request. `result` is null until running the cluster has produced the answer. */
 export interface Answer<T> {
   result: T | null;
 }
@@ -124,14 +126,14 @@ export class TestCluster {
   readonly limits: Limits;
   readonly members: TestMember[];
   readonly #cuts = new Set<string>();
-  /** Sees what is delivered before the receiver does: whole frames of one link. */
+  /** Hook called with whole frames of one link, just before the receiver gets them. */
   onDelivery: ((from: MemberId, to: MemberId, bytes: Bytes) => void) | null = null;
   nowMs = 1_000;
   #links = 0;
 
-  /** `regions`: so many, with as many members each. */
+  /** Starts and founds a cluster of `count` members, divided evenly among `regions` regions. */
   constructor(count: number, limits: Partial<Limits> = {}, policy: ConflictPolicy = "siblings", regions = 1) {
-    // Tests say what replicas have missed, and nobody is to mend that unless they ask for it.
+    // Turn background repair off by default, so that replicas stay as stale as a test has made them.
     const calm = { exchangeEveryMs: 1e9, regionExchangeEveryMs: 1e9, hintsMax: 0, scrubPassMs: 0 };
     this.limits = { ...DEFAULT_LIMITS, ...calm, ...limits };
     const regionOf = (index: number): string => `region-${1 + Math.floor((index * regions) / count)}`;
@@ -162,7 +164,7 @@ export class TestCluster {
     this.found();
   }
 
-  /** As `kvorum init` does; then all members serve and have met. */
+  /** Founds the cluster as `kvorum init` does, and runs until all members serve and are connected. */
   found(): void {
     do this.run(10);
     while (this.at(1).member?.found() !== "");
@@ -175,7 +177,7 @@ export class TestCluster {
     return member;
   }
 
-  /** Cuts two members from each other; nothing is dialled between them until `heal`. */
+  /** Cuts the links between two members. Dialling between them fails until `heal`. */
   cut(a: MemberId, b: MemberId): void {
     this.#cuts.add(pair(a, b));
     for (const end of Array.from(this.at(a).ends.values())) {
@@ -188,20 +190,20 @@ export class TestCluster {
     for (const id of ids) for (const other of this.members) if (other.id !== id) this.cut(id, other.id);
   }
 
-  /** Mends all cuts, and lets time pass. */
+  /** Removes all cuts, then runs the cluster for `forMs`. */
   heal(forMs = 0): void {
     this.#cuts.clear();
     if (forMs > 0) this.run(forMs);
   }
 
-  /** A power cut at these members, and their next start. */
+  /** Cuts the power of these members, boots them again, and runs the cluster for three seconds. */
   restart(...ids: readonly MemberId[]): void {
     for (const id of ids) this.at(id).crash();
     for (const id of ids) this.at(id).boot();
     this.run(3_000);
   }
 
-  /** Delivers and completes everything there is to deliver and complete, without time passing. */
+  /** Delivers messages and completes disk operations until the cluster is idle, without advancing time. */
   pump(): void {
     for (let busy = true; busy;) {
       busy = false;
@@ -221,7 +223,7 @@ export class TestCluster {
     }
   }
 
-  /** Lets time pass, in steps of 10 ms. */
+  /** Runs the cluster for `forMs` of virtual time, in steps of 10 ms. */
   run(forMs: number): void {
     for (const endMs = this.nowMs + forMs; this.nowMs < endMs;) {
       this.pump();
@@ -249,7 +251,7 @@ export class TestCluster {
     };
   }
 
-  /** What one member has to send, to one other or to all, is delivered; nobody else's is. */
+  /** Delivers only the pending messages of member `id`: those for member `to`, or all of them if `to` is 0. */
   sendFrom(id: MemberId, to: MemberId = 0): void {
     const owner = this.at(id);
     owner.member?.onTurnEnd();
@@ -300,7 +302,7 @@ export class TestCluster {
     return answer;
   }
 
-  /** Puts and waits. */
+  /** Starts a put, and runs the cluster until it is answered. */
   set(at: MemberId, key: string, value: string, options: Partial<PutRequest> = {}): PutResult {
     return this.wait(this.put(at, key, value, options));
   }
@@ -309,7 +311,7 @@ export class TestCluster {
     return this.set(at, key, "", { kind: "delete", ...options });
   }
 
-  /** Begins a read of whole records. Replicas that are found behind stay so, unless a repair is asked for. */
+  /** Starts a read of whole records. Stale replicas stay stale unless `repair` says otherwise. */
   read(at: MemberId, key: string, r: number, repair: ReadRepair, timeoutMs = 1_000): Answer<GetResult> {
     return this.#read(at, { key: latin1Encode(key), r, headOnly: false, repair, timeoutMs });
   }
@@ -320,7 +322,7 @@ export class TestCluster {
     );
   }
 
-  /** Begins to count the keys of the first namespace; the answer is its code and their number. */
+  /** Starts counting the keys of the first namespace. The result is the code and the count, such as `OK 30`. */
   count(at: MemberId): Answer<string> {
     const answer: Answer<string> = { result: null };
     const onCounted = (_tag: number, code: OutcomeCode, keys: number) => (answer.result = `${code} ${keys}`);
@@ -344,7 +346,7 @@ export class TestCluster {
     return this.wait(answer);
   }
 
-  /** The live values at a quorum, sorted. */
+  /** Reads the key from `r` replicas and returns its values without tombstones, sorted. Throws if the read fails. */
   values(at: MemberId, key: string, r = QUORUM): string[] {
     const result = this.get(at, key, r);
     if (result.code !== "OK") throw new Error(`${result.code} ${result.text}`);
@@ -352,7 +354,7 @@ export class TestCluster {
     return live.map(({ value }) => latin1Decode(value)).toSorted();
   }
 
-  /** Lets time pass until there is an answer. */
+  /** Runs the cluster until `answer` has a result. Throws after ten seconds of virtual time. */
   wait<T>(answer: Answer<T>): T {
     this.pump();
     for (let waitedMs = 0; answer.result === null && waitedMs < 10_000; waitedMs += 10) this.run(10);
@@ -387,7 +389,7 @@ function pair(a: MemberId, b: MemberId): string {
   return a < b ? `${a}:${b}` : `${b}:${a}`;
 }
 
-/** A key whose first replica (and second, if given) is this member. */
+/** Finds a key whose first replica is `first`, and whose second is `second` if that is given. */
 export function keyAt(cluster: TestCluster, first: MemberId, second: MemberId = 0): string {
   for (let i = 0; ; i++) {
     const { replicas } = cluster.explain(1, `key-${i}`);
@@ -395,7 +397,7 @@ export function keyAt(cluster: TestCluster, first: MemberId, second: MemberId = 
   }
 }
 
-/** So many keys whose first replica is this member. */
+/** Finds `count` keys whose first replica is `first`. */
 export function keysAt(cluster: TestCluster, first: MemberId, count: number): string[] {
   const keys: string[] = [];
   for (let i = 0; keys.length < count; i++)

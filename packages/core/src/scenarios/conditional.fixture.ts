@@ -1,4 +1,4 @@
-/** Conditional writes at a test cluster. */
+/** Helpers that run conditional writes and serial reads on a test cluster. */
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import type { ConditionalRequest, ConditionalResult } from "../coordinator/request/conditional.ts";
 import type { MemberId } from "../model/member.ts";
@@ -9,7 +9,7 @@ export interface Wish extends Partial<Omit<ConditionalRequest, "key" | "value" |
   readonly operand?: string;
 }
 
-/** Begins one. */
+/** Starts a conditional request at member `at`, without waiting for the answer. */
 export function propose(
   cluster: TestCluster,
   at: MemberId,
@@ -39,7 +39,7 @@ export function propose(
   return answer;
 }
 
-/** The outcome, with the value that was wanted, in words. */
+/** Formats a result as its code and returned value, such as `OK 2`. Gives `-` if there is no answer yet. */
 export function said({ result }: Answer<ConditionalResult>): string {
   if (result === null) return "-";
   const { code, bytes, read } = result;

@@ -128,7 +128,7 @@ describe("a conditional write", () => {
     expect(ask.result?.text).toContain("outcome unknown");
     for (const id of [2, 3]) cluster.at(id).storage.held = false;
     cluster.run(100);
-    // Accepted by all by now: whoever comes next finishes it, and nobody uses its ballot again.
+    // By now all replicas have accepted the timed-out increment. The next one must complete it, under a new ballot.
     expect(increment(cluster, 1, key)).toBe("OK 3");
     expect(serial(cluster, 2, key)).toBe("OK 3");
   });
@@ -160,7 +160,7 @@ describe("a namespace whose policy is strong", () => {
     cluster.run(100);
     expect(cluster.set(3, "key", "x", { w: 1 }).code).toBe("QUORUM");
     expect(cluster.get(3, "key", 1).code).toBe("QUORUM");
-    // Unless it says that any replica will do.
+    // A read with `plain` set succeeds without a majority.
     const codes: string[] = [];
     const request = {
       namespace: 1,
@@ -272,7 +272,7 @@ describe("a serial read", () => {
     increment(cluster, 1, key);
     cluster.run(100);
     const ask = propose(cluster, 1, key, { change: "increment", value: "1", want: "after" });
-    // The look; then it is accepted there, and committed nowhere.
+    // Step through the look and the accept by hand, so that member 2 accepts the increment and no replica commits it.
     cluster.at(1).storage.pump();
     cluster.sendFrom(1, 2);
     cluster.at(2).storage.pump();
@@ -326,7 +326,8 @@ it.each([
   "a value that one %s has found expired is found live by no reader after it",
   (_who, replica, wish) => {
     const cluster = new TestCluster(3);
-    // Members 1 and 3 both ask 2. Member 1 believes that most clocks are ahead, as they were before it was cut from 3.
+    // Members 1 and 3 will both read from member 2. Member 1 still believes that most clocks are ahead, because it is
+    // cut from 3 before 3's clock is corrected.
     const key = keyAt(cluster, replica);
     for (const id of [1, 3]) cluster.at(id).wallOffsetMs = 200;
     cluster.run(3_000);

@@ -6,7 +6,10 @@ import { placeOfConflictKey } from "../storage/keyspace.ts";
 import { flipped } from "../storage/held-storage.fixture.ts";
 import { TestCluster, keyAt } from "./cluster.fixture.ts";
 
-/** A cluster of one, where `count` writes of one key with the token of an absent key lose, one to the next. */
+/**
+ * Builds a one-member `lww` cluster with `count` ledger entries. All writes use the token of an absent key, so each
+ * loses to the next.
+ */
 function conflicting(count: number, limits: Partial<Limits> = {}): TestCluster {
   const cluster = new TestCluster(1, limits, "lww");
   const context = cluster.get(1, "k").token();
@@ -111,6 +114,6 @@ test("replaced siblings are listed as soon as the write is acknowledged, though 
   cluster.at(1).storage.held = true;
   expect(cluster.set(1, key, "new").code).toBe("OK");
   expect(rows(cluster)).toEqual([]);
-  // Each of the three replicas lists both.
+  // Each of the three replicas logs both siblings.
   expect(values(cluster).toSorted()).toEqual(["one", "one", "one", "two", "two", "two"]);
 });

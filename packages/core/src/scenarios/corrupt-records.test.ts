@@ -1,4 +1,4 @@
-/** Corrupt records: what a replica must not do with one, and how it gets a good one back. */
+/** Tests that a replica never serves a corrupt record, and replaces it from the other replicas. */
 import { describe, expect, it } from "vitest";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import { ALL } from "../quorum/needed.ts";
@@ -16,7 +16,7 @@ describe("a corrupt record", () => {
   it("is not served as absent while its replacement is being fsynced (R + W > N must see the ack)", () => {
     const cluster = new TestCluster(3);
     const key = keyAt(cluster, 1);
-    // Acknowledged by 1 and 2 only: 3 never heard of it.
+    // Write while member 3 is cut off, so that only members 1 and 2 have the value.
     cluster.isolate(3);
     const { receipt } = cluster.set(1, key, "acked");
     expect(receipt?.replicas.toSorted()).toEqual([1, 2]);
@@ -27,10 +27,10 @@ describe("a corrupt record", () => {
     cluster.at(1).storage.held = true;
     cluster.get(1, key, 1);
     cluster.pump();
-    // A reader at 3 that cannot reach 2 asks 3 and 1.
+    // Cut member 3 from member 2, so that its read must use members 3 and 1.
     cluster.cut(2, 3);
     const result = cluster.get(3, key, 2);
-    // Either the value, or CORRUPT/QUORUM/TIMEOUT; never "there is no such key".
+    // The read may return the value or fail (CORRUPT, QUORUM, TIMEOUT), but must never report the key as absent.
     expect(result.code === "OK" ? live(result) : ["acked"]).toEqual(["acked"]);
   });
 
@@ -45,7 +45,7 @@ describe("a corrupt record", () => {
     const answer = cluster.put(1, key, "v", { timeoutMs: 5_000 });
     cluster.pump();
     expect(answer.result).toBeNull();
-    // Its value leaves member 1's cache, and the stored record rots.
+    // Evict the value from member 1's cache, then corrupt its stored record.
     for (const name of fillers.slice(0, 10)) cluster.put(1, name, "x".repeat(50), { w: 1 });
     cluster.pump();
     cluster.at(1).corrupt(key);
@@ -58,7 +58,8 @@ describe("a corrupt record", () => {
     expect(answer.result).toMatchObject({ code: "OK" });
     cluster.at(3).boot();
     cluster.run(3_000);
-    // One disk of {1, 2} was corrupt, fewer than min(R, W): a read at R = 2 over 1 and 3 must see it.
+    // Only one of the disks of members 1 and 2 was corrupt, fewer than min(R, W), so a read of members 1 and 3 must see
+    // the write.
     cluster.cut(1, 2);
     const result = cluster.get(1, key, 2);
     expect(result.code === "OK" ? live(result) : ["v"]).toEqual(["v"]);
@@ -75,7 +76,7 @@ describe("a corrupt record", () => {
     cluster.get(1, key);
     cluster.get(2, key);
     cluster.run(10_000);
-    // Three members up, one good copy: the key must become readable and writable again, some time.
+    // With three members up and one intact copy, the key must eventually be readable and writable again.
     expect(cluster.set(1, key, "w").code).toBe("OK");
     expect(live(cluster.get(2, key))).toEqual(["w"]);
   });
@@ -100,15 +101,15 @@ describe("a corrupt record", () => {
     const { rows } = cluster.at(1).storage;
     const sound = new Map(rows);
     cluster.at(1).corrupt(key);
-    // Member 3 is slow to say what it has.
+    // Stall member 3's reads, so that a repair has to wait for its answer.
     cluster.at(3).storage.silent = true;
     cluster.at(1).member?.count(1, 1_500, { onCounted: () => undefined }, 0);
     cluster.pump();
-    // It was read badly, once.
+    // Restore the record, as if the corruption had been a transient read error.
     for (const [name, row] of sound) rows.set(name, row);
     const put = cluster.put(1, key, "v2", { w: 2 });
     cluster.pump();
-    // Other keys need its room in memory, and then it is corrupt once more.
+    // Load other keys to push this one out of memory, then corrupt its record again.
     const handler = { onExplained: () => undefined };
     for (let i = 0; i < 20; i++)
       cluster.at(1).member?.explain(1, latin1Encode(`other-${i}`), 500, handler, 0);

@@ -1,4 +1,4 @@
-/** DBSIZE: each key once, as one replica counts it, and only what is committed there. */
+/** Tests DBSIZE: each key is counted once, by one replica, and only if it is committed there. */
 import { expect, it } from "vitest";
 import { ALL } from "../quorum/needed.ts";
 import { TestCluster } from "./cluster.fixture.ts";

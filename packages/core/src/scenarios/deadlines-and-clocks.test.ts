@@ -1,4 +1,4 @@
-/** Deadlines and clocks. */
+/** Tests request deadlines and the hybrid clock, with paused members and wrong clocks. */
 import { describe, expect, it } from "vitest";
 import { EMPTY_BYTES } from "../base/bytes.ts";
 import { latin1Encode } from "../base/utf8.ts";
@@ -11,7 +11,10 @@ import type { Member } from "../member/member.ts";
 import type { PutResult } from "../coordinator/request/request.ts";
 import { type Answer, TestCluster, type TestMember, keyAt, keysAt } from "./cluster.fixture.ts";
 
-/** As SIGSTOP: what comes in waits. `wake` hands it over, storage first, as an event loop that was stopped in its poll. */
+/**
+ * Pauses a member like SIGSTOP, buffering its input. `wake` delivers the input, storage first, like an event loop that
+ * was stopped while polling.
+ */
 function pause(stopped: TestMember): { wake: () => void } {
   const { member, storage } = stopped;
   const chunks: (readonly [number, Uint8Array])[] = [];
@@ -38,13 +41,16 @@ function pause(stopped: TestMember): { wake: () => void } {
   };
 }
 
-/** What member 1 reads on the hybrid clock. */
+/** Member 1's hybrid clock, in ms. */
 function readingMs(cluster: TestCluster): number {
   const { nowMs, aheadMs } = cluster.at(1).member?.status().clock ?? { nowMs: 0, aheadMs: 0 };
   return nowMs + aheadMs;
 }
 
-/** For so many seconds a client writes with tokens that it has forged, of clocks as far ahead as members believe. */
+/**
+ * Tries to push the cluster's clock forward: once a second, writes with a forged token whose clock is nearly as far
+ * ahead as members accept.
+ */
 function creep(cluster: TestCluster, seconds: number): void {
   const name = latin1Encode("test");
   const scope = { cluster: hash32(name, 0, name.length, 0), namespace: 1 };
@@ -61,14 +67,19 @@ function creep(cluster: TestCluster, seconds: number): void {
   }
 }
 
-/** A key of which member 2 is a replica and member 1 is none, so that member 1 forwards writes with a context. */
+/**
+ * Sets up a key that has member 2 but not member 1 as a replica, so that member 1 must forward writes with a context.
+ */
 function withoutReplicaAt1(): { cluster: TestCluster; key: string; context: string } {
   const cluster = new TestCluster(4);
   const key = keysAt(cluster, 2, 40).find((each) => !cluster.explain(1, each).replicas.includes(1)) ?? "";
   return { cluster, key, context: cluster.get(1, key).token() };
 }
 
-/** Member 2 answers the probe first. The write is about to leave for it. */
+/**
+ * Starts a write at member 1 and lets member 2 answer the probe first. On return, the write is queued for member 2 but
+ * not delivered.
+ */
 function forwardTo2(cluster: TestCluster, key: string, context: string): Answer<PutResult> {
   const forwarded = (): number => cluster.at(1).member?.status().counters.forwarded ?? 0;
   const before = forwarded();
@@ -86,7 +97,7 @@ describe("deadlines", () => {
     cluster.at(2).freeBytes = 1;
     for (const id of [1, 3]) cluster.at(id).storage.held = true;
     const answer = cluster.put(1, key, "v", { timeoutMs: 999.75 });
-    // Member 2's refusal takes a while.
+    // Let 900 ms pass before member 2's refusal arrives.
     cluster.nowMs += 900;
     cluster.pump();
     cluster.run(200);
@@ -97,7 +108,7 @@ describe("deadlines", () => {
   it("a forwarded write whose deadline has passed at a paused coordinator does not undo what its author wrote since", () => {
     const { cluster, key, context } = withoutReplicaAt1();
     cluster.restart(2);
-    // The coordinator has the request, and waits for the key to be read from its disk; then it is stopped.
+    // Deliver the write to its coordinator, member 2, and pause that member while it reads the key from disk.
     const old = forwardTo2(cluster, key, context);
     cluster.sendFrom(1);
     cluster.sendFrom(2);
@@ -105,7 +116,7 @@ describe("deadlines", () => {
     const { wake } = pause(cluster.at(2));
     cluster.run(2_000);
     expect(old.result?.code).toMatch(/TIMEOUT|UNKNOWN/);
-    // Its author carries on elsewhere.
+    // The client has given up, and writes a newer value without member 2.
     expect(cluster.set(1, key, "new").code).toBe("OK");
     wake();
     cluster.run(3_000);
@@ -121,17 +132,17 @@ describe("the second round", () => {
     cluster.isolate(1);
     expect(cluster.set(2, key, "before", { context: cluster.get(2, key).token() }).code).toBe("OK");
     cluster.heal(3_000);
-    // Its clock's ceiling is ahead.
+    // Write another key first, so that member 1's clock ceiling is raised and the next write need not wait for that.
     cluster.set(1, "another", "v");
     cluster.run(100);
     const put = cluster.put(1, key, "x", { timeoutMs: 10_000 });
     for (const id of [1, 2]) cluster.sendFrom(id);
     cluster.at(1).storage.pump();
     cluster.sendFrom(1);
-    // It is stopped for a second, while the replies are on their way.
+    // Pause the coordinator for a second while the replicas' replies are in flight.
     const { wake } = pause(cluster.at(1));
     cluster.run(1_000);
-    // Somebody reads the write, deletes what he read, and is told that it is gone.
+    // Another client reads the write, deletes the versions that it read, and sees them gone.
     expect(cluster.values(2, key)).toEqual(["before", "x"]);
     expect(cluster.remove(2, key, { context: cluster.get(2, key).token() }).code).toBe("OK");
     expect(cluster.values(3, key)).toEqual([]);
@@ -151,7 +162,7 @@ describe("clocks", () => {
       cluster.at(1).wallOffsetMs = aheadMs;
       cluster.at(1).boot();
       cluster.run(3_000);
-      // The coordinator is stopped before the request reaches it.
+      // Pause the coordinator, member 2, before the forwarded write reaches it.
       const old = forwardTo2(cluster, key, context);
       const { wake } = pause(cluster.at(2));
       cluster.run(2_000);

@@ -1,9 +1,9 @@
-/** One region decides conditional writes of a namespace, until another one takes over. */
+/** Tests handing a namespace's conditional writes over from one deciding region to another. */
 import { expect, test } from "vitest";
 import { type Answer, TestCluster } from "./cluster.fixture.ts";
 import { increment, propose } from "./conditional.fixture.ts";
 
-/** Members 1 to 3 are in the first region, which decides, 4 to 6 in the second. */
+/** Members 1 to 3 are in the first region, which decides conditional writes. Members 4 to 6 are in the second. */
 function twoRegions(): TestCluster {
   return new TestCluster(6, {}, "siblings", 2);
 }
@@ -46,7 +46,7 @@ test("another region takes over, with all that was acknowledged", () => {
   });
   cluster.heal(3_000);
 
-  // And back again: what the first region accepted long ago counts no more.
+  // Hand the decision back. Values that the first region's acceptors accepted earlier must not count any more.
   expect(decides(cluster, 5, "region-1")).toBe("OK ");
   cluster.run(5_000);
   expect(cluster.at(6).member?.topology.epoch).toBeGreaterThan(epoch);

@@ -1,6 +1,6 @@
 /**
- * Three replicas that propose for one key while links come and go and disks are held up: whatever each of them finds half done
- * by the others, every append is made once if it was acknowledged, never twice, and not at all if it was refused.
+ * Three replicas propose appends to one key while links break and disks stall, and so find each other's unfinished
+ * proposals. An acknowledged append must take effect once, a refused one never, and no append twice.
  */
 import fc from "fast-check";
 import { expect, test } from "vitest";

@@ -1,4 +1,4 @@
-/** Requests of one region that ask another one, while partitions move there. */
+/** Tests requests that ask another region while that region's partitions move. */
 import { expect, test } from "vitest";
 import type { Topology } from "../model/topology.ts";
 import { EACH_QUORUM } from "../quorum/needed.ts";
@@ -6,7 +6,10 @@ import { topologyText } from "../ring/topology-text.ts";
 import { followedBy } from "../topology/succession.ts";
 import { TestCluster } from "./cluster.fixture.ts";
 
-/** All partitions of the second region are at its other three members. */
+/**
+ * Returns the next topology, in which each partition of the second region has moved to the three members that were not
+ * its replicas.
+ */
 function movedAway(topology: Topology): Topology {
   const regions = (topology.regions ?? []).map((region, i) => {
     if (i === 0) return region;
@@ -25,7 +28,7 @@ test("a read of all regions counts no answer of members that are replicas no mor
   const before = cluster.explain(7, "key").replicas;
   const text = topologyText(movedAway(cluster.at(1).member?.topology ?? cluster.topology));
   const read = cluster.read(1, "key", EACH_QUORUM, "none", 5_000);
-  // Its questions leave when the others have the next topology.
+  // Hold back member 1's requests until the second region has adopted the new topology.
   cluster.at(1).isAsleep = true;
   for (const member of [7, 8, 9, 10, 11, 12])
     expect(cluster.at(member).member?.onTopology(text)).toBe("newer");

@@ -1,4 +1,7 @@
-/** Replies to an earlier life of a member, whose operation ids begin anew at every start, must not reach the next. */
+/**
+ * Operation ids restart with every process, so replies addressed to a member's previous process must not reach its new
+ * operations.
+ */
 import { expect, it } from "vitest";
 import { latin1Decode } from "../base/utf8.ts";
 import type { GetResult } from "../coordinator/request/request.ts";
@@ -13,7 +16,7 @@ it("a reply to a write of its earlier life does not acknowledge another write", 
   cluster.put(1, old, "v", { timeoutMs: 5_000 });
   cluster.run(100);
   cluster.restart(1);
-  // What member 2 is asked to store from now on never gets to its disk.
+  // From now on, drop member 2's new appends, so that it can acknowledge none of them.
   const never: string[] = [];
   storage.append = (key) => void never.push(latin1Decode(key));
   const answers = others.map((key) => cluster.put(1, key, "w", { timeoutMs: 5_000 }));
@@ -34,7 +37,7 @@ it("a reply to a read of its earlier life is not taken for the value of another 
   );
   cluster.set(1, old, "the value of another key", { w: 3 });
   cluster.restart(2);
-  // Member 2's disk is slow.
+  // Hold member 2's disk reads, so that the test can complete them later.
   const { storage } = cluster.at(2);
   const get = storage.get.bind(storage);
   const waiting: (() => void)[] = [];

@@ -1,4 +1,4 @@
-/** Replicas that have missed something find it out by themselves, and mend it. */
+/** Tests anti-entropy: replicas detect and repair missed writes on their own. */
 import { describe, expect, test } from "vitest";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import { DEFAULT_LIMITS, type Limits } from "../config/limits.ts";
@@ -9,7 +9,7 @@ function exchanging(limits: Partial<Limits> = {}, members = 3): TestCluster {
   return new TestCluster(members, { exchangeEveryMs: 500, ...limits });
 }
 
-/** What lies on a member's disk, by key. */
+/** The records on a member's disk, by storage key. */
 function records(cluster: TestCluster, id: number): Record<string, string> {
   const rows = [...cluster.at(id).storage.rows].filter(([key]) => isRecordKey(latin1Encode(key)));
   return Object.fromEntries(rows.map(([key, row]) => [key, latin1Decode(row)]));
@@ -27,7 +27,7 @@ function expectLevel(cluster: TestCluster): void {
   for (const other of others) expect(other).toEqual(first);
 }
 
-/** Member 1 misses some writes, which are overwrites, deletes and new keys. */
+/** Builds a cluster whose member 1 has just restarted after missing overwrites, deletes and new keys. */
 function missed(limits: Partial<Limits> = {}): TestCluster {
   const cluster = exchanging(limits);
   for (let i = 0; i < 30; i++) cluster.set(1 + (i % 2), `key-${i}`, "old", { w: 3 });
@@ -40,7 +40,7 @@ function missed(limits: Partial<Limits> = {}): TestCluster {
   return cluster;
 }
 
-/** Between members 1 and 2, when all is quiet. */
+/** Average bytes of one exchange between members 1 and 2, while there are no writes. */
 function bytesPerExchange(cluster: TestCluster): number {
   const status = () => cluster.at(1).member?.status().maintenance.exchanges[0];
   cluster.run(3_000);
@@ -89,7 +89,7 @@ describe("an exchange", () => {
     const status = () => cluster.at(2).member?.status().maintenance.exchanges ?? [];
     expect(status().map(({ peer }) => peer)).toEqual([1, 3]);
     const never = new TestCluster(3).at(2).member?.status().maintenance.exchanges ?? [];
-    // Since the start, nothing is known.
+    // Without any exchange, no partition is in sync, and the age counts from the member's start.
     expect(never[0]).toMatchObject({ name: "member-1", inSync: 0, lastCode: "" });
     expect(never[0]?.verifiedAgeMs).toBeGreaterThanOrEqual(500);
     cluster.run(5_000);
@@ -109,7 +109,7 @@ describe("an exchange", () => {
     expect(bytesPerExchange(cluster)).toBeLessThan(16 * 25);
     cluster.at(1).member?.changeMembers({ kind: "split", partitions: 64 }, 1_000, () => undefined);
     cluster.run(500);
-    // It adds its sums up anew.
+    // Restart member 2, so that it recomputes its partition hash sums.
     cluster.restart(2);
     expect(bytesPerExchange(cluster)).toBeLessThan(64 * 25);
     expect(cluster.at(1).member?.status().maintenance.exchanges[0]).toMatchObject({
@@ -124,7 +124,7 @@ describe("an exchange", () => {
     for (const each of [key, "other"]) cluster.set(1, each, "v", { w: 3 });
     cluster.at(1).crash();
     cluster.at(1).corrupt(key);
-    // Its sums are not to be believed either, so that its slot is read.
+    // Delete member 1's saved hash sums too, so that it must read the slot and finds the corruption.
     cluster.at(1).storage.rows.delete("\u0001trees");
     cluster.at(1).boot();
     cluster.run(5_000);
@@ -137,7 +137,7 @@ describe("an exchange", () => {
     cluster.at(1).crash();
     cluster.run(700);
     const rows = cluster.at(2).storage.rows;
-    // One slot, and as many leaves as there are: their rows need several questions.
+    // Put all keys in one slot, so that the rows of its hash tree leaves take several requests.
     for (let i = 0; i < 1_500; i++) cluster.put(2, `{big}${i}`, "x".repeat(300), { wantReceipt: false });
     cluster.pump();
     cluster.run(200);
@@ -159,12 +159,15 @@ test("trees know after a restart what they knew before", () => {
   const before = storage.rangesRead;
   cluster.run(50);
   expect(cluster.at(1).member?.status().maintenance.slotsUnknown).toBe(0);
-  // The sums, and the conflict ledger; no records.
+  // The start reads two ranges, the hash sums and the conflict ledger, and no records.
   expect(storage.rangesRead - before).toBe(2);
 });
 
 describe("while hints bring a member what it has missed", () => {
-  /** Member 3 has missed some writes and is back; members do 20 things a second in the background. */
+  /**
+   * Builds a cluster whose member 3 is back after missing `writes` writes. Background work is limited to 20 operations
+   * a second.
+   */
   function returned(limits: Partial<Limits> = {}, writes = 200): TestCluster {
     const cluster = exchanging({
       hintsMax: DEFAULT_LIMITS.hintsMax,

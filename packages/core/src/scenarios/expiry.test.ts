@@ -1,4 +1,6 @@
-/** Times to live: one clock that is wrong changes none, and what a read has found expired stays expired. */
+/**
+ * Tests expiry: a single wrong clock changes no time to live, and a value that one read found expired stays expired.
+ */
 import { describe, expect, it } from "vitest";
 import { latin1Decode } from "../base/utf8.ts";
 import { ALL } from "../quorum/needed.ts";
@@ -22,7 +24,7 @@ describe.each([-8_000, 8_000])("while a member joins whose clock is off by %i ms
     cluster.run(100);
     const expiryMs = nowMs(cluster, 1) + 12_000;
     const lock = { condition: "absent", change: "put", value: "a", expiry: "at" } as const;
-    // The first replica of a key decides on its conditional writes.
+    // Use one lock per member: a key's first replica is the proposer of its conditional writes.
     const locks = [1, 2, 3].map((id) => keyAt(cluster, id));
     for (const key of locks) expect(decide(cluster, 1, key, { ...lock, expiryMs })).toBe("OK");
     cluster.set(2, "value", "v", { expiryMs });
@@ -46,7 +48,7 @@ describe.each([-8_000, 8_000])("while a member joins whose clock is off by %i ms
       expect(serial(cluster, id, locks[id - 1] ?? "")).toBe("OK");
       expect(walk(cluster, id).keys).toEqual([]);
     }
-    // Counts follow within a second.
+    // Key counts lag behind expiry by up to a second.
     cluster.run(1_000);
     for (const id of [1, 2, 3]) expect(cluster.wait(cluster.count(id))).toBe("OK 0");
     expect(increment(cluster, 3, "counter")).toBe("OK 1");
@@ -75,7 +77,8 @@ describe.each([-8_000, 8_000])("while a member joins whose clock is off by %i ms
 it("a value that runs out while it is read is found live by no reader after it", () => {
   const cluster = new TestCluster(3);
   const key = keyAt(cluster, 2);
-  // Member 1 has heard that the clocks of 1 and 3 are ahead; that of 3 is set right when they are cut from each other.
+  // Member 1 learns that the clocks of members 1 and 3 are ahead. It is then cut from member 3, and misses the
+  // correction of 3's clock.
   for (const id of [1, 3]) cluster.at(id).wallOffsetMs = 200;
   cluster.run(3_000);
   cluster.cut(1, 3);
@@ -89,7 +92,7 @@ it("a value that runs out while it is read is found live by no reader after it",
   cluster.at(1).storage.pump();
   cluster.sendFrom(1, 2);
   cluster.at(2).storage.pump();
-  // By the clock of member 1 it expires on the way back, and member 2 does not know.
+  // By member 1's clock the value expires while the reply is in flight. Member 2 still considers it live.
   cluster.nowMs += 50;
   cluster.sendFrom(2, 1);
   expect(first.result).toBeNull();

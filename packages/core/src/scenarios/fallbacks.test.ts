@@ -1,4 +1,4 @@
-/** Writes with fallbacks allowed: who takes them in place of replicas, what is told of it, and how replicas come to have them. */
+/** Tests sloppy quorums: which fallbacks take a write, how that is reported, and how the write reaches the replicas. */
 import { describe, expect, it } from "vitest";
 import { latin1Encode } from "../base/utf8.ts";
 import { DEFAULT_LIMITS, type Limits } from "../config/limits.ts";
@@ -44,7 +44,7 @@ describe("a replica that cannot be reached", () => {
     expect(receipt).toMatchObject({ fallbacks: [fallbacks[0]], w: 3, fsynced: 3 });
     expect(new Set(receipt?.replicas)).toEqual(new Set([a, b]));
     expect(receipt?.zones).toHaveLength(3);
-    // The status and the log tell of the second write alone: reads may miss it.
+    // Only the second write used a fallback, so only it is counted and logged as a write that reads may miss.
     expect(cluster.at(a).member?.status().counters.fallbackWrites).toBe(1);
     expect(cluster.at(a).notices.filter((name) => name === "fallback-write")).toHaveLength(1);
     expect(cluster.set(a, KEY, "x", { w: 3, fallbacks: "deny" }).code).toBe("QUORUM");
@@ -59,7 +59,7 @@ describe("a replica that cannot be reached", () => {
     expect(cluster.set(a, KEY, "v", { w: 3, ...ALLOW }).code).toBe("OK");
     expect(copiesAt(cluster, d)).toBe(1);
     expect(cluster.at(d).storage.rows.has(copyRow(c))).toBe(true);
-    // A fallback's copy is no answer to anybody, and counts towards no R.
+    // Reads never use a fallback's copy, so it does not count towards R.
     expect(cluster.get(a, KEY, ALL).code).toBe("QUORUM");
     cluster.heal(3_000);
     expect(cluster.explain(a, KEY)).toMatchObject({ equal: true });
@@ -115,7 +115,7 @@ describe("while no replica can be reached", () => {
     const { replicas, fallbacks } = placeOf(cluster);
     const [d = 0, e = 0] = fallbacks;
     cluster.isolate(...replicas);
-    // Nobody who can be asked knows whether there is something to remove.
+    // The delete is refused: no reachable member knows whether the key has a value.
     expect(cluster.remove(d, KEY, { w: 2, ...ALLOW }).code).toBe("QUORUM");
     const receipt = cluster.set(d, KEY, "v", { w: 2, ...ALLOW }).receipt;
     expect(receipt).toMatchObject({ coordinator: d, replicas: [], fallbacks: [d, e] });
@@ -135,7 +135,7 @@ describe("while no replica can be reached", () => {
     cluster.isolate(...replicas);
     const first = cluster.set(d, KEY, "first", { w: 1, ...ALLOW }).receipt?.dot;
     const second = cluster.set(d, KEY, "second", { w: 1, ...ALLOW }).receipt?.dot;
-    // One copy, one run.
+    // Both writes went to the same fallback copy, so their dots have the same actor id.
     expect(second?.start).toBe(first?.start);
     cluster.heal(5_000);
     expect(copiesAt(cluster, d)).toBe(0);
@@ -143,7 +143,7 @@ describe("while no replica can be reached", () => {
     const third = cluster.set(d, KEY, "third", { w: 1, ...ALLOW }).receipt?.dot;
     expect(third?.start).toBeGreaterThan(second?.clock ?? Infinity);
     cluster.heal(5_000);
-    // Neither had seen the other.
+    // The fallback had forgotten "second" when it wrote "third", so the two are siblings.
     expect(cluster.values(a, KEY, ALL)).toEqual(["second", "third"]);
   });
 });
@@ -203,7 +203,7 @@ describe("row 17: a hint for a member that is no replica any more", () => {
     const [d = 0, e = 0] = fallbacks;
     cluster.isolate(c);
     expect(cluster.set(a, KEY, "v", { w: 3, ...ALLOW }).code).toBe("OK");
-    // As if c had given its place to somebody since: here e, which never was a replica.
+    // Simulate a hint for a former replica: readdress the hint for `c` to `e`, which is not a replica of the key.
     const { rows } = cluster.at(d).storage;
     const row = rows.get(copyRow(c));
     expect(row).toBeDefined();

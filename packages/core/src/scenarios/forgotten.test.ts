@@ -1,4 +1,4 @@
-/** A member that may be older than what others have forgotten. */
+/** Tests a member restored from a copy that may be older than tombstones which the others have since removed. */
 import { expect, test } from "vitest";
 import { ForgetClocks } from "../antientropy/forget-clocks.ts";
 import { latin1Decode } from "../base/utf8.ts";
@@ -20,7 +20,7 @@ test("a member that recovers keeps what it has until it knows what it was told t
   const third = cluster.at(3);
   third.kill();
   third.doubt = "it was copied";
-  // The disk takes its time for this one row.
+  // Delay member 3's read of the row that records what it was told to forget.
   const { storage } = third;
   const read = storage.get.bind(storage);
   const late: (() => void)[] = [];

@@ -1,4 +1,4 @@
-/** Members that are away for a while get what they have missed from those who kept it for them. */
+/** Tests hinted handoff: a member that was away gets the writes it missed from the members that kept hints. */
 import { describe, expect, it } from "vitest";
 import { DEFAULT_LIMITS, type Limits } from "../config/limits.ts";
 import type { TargetStatus } from "../hints/hint-tally.ts";
@@ -15,7 +15,7 @@ function hintsAt(cluster: TestCluster, holder: MemberId, target: MemberId): Targ
   return all.find((hints) => hints.target === target) ?? null;
 }
 
-/** What this replica answers by itself. */
+/** Number of versions of `key` that `replica` itself stores. */
 function heldAt(cluster: TestCluster, replica: MemberId, key: string): number {
   const view = cluster.explain(replica, key).views.find(({ member }) => member === replica);
   return view?.versions.length ?? 0;
@@ -27,7 +27,7 @@ describe("a replica keeps references for another", () => {
     cluster.isolate(3);
     const keys = Array.from({ length: 200 }, (_, i) => `key-${i}`);
     for (const [i, key] of keys.entries()) expect(cluster.set(1 + (i % 2), key, "v").code).toBe("OK");
-    // Whoever coordinated a write keeps its reference.
+    // The coordinator of each write keeps its hint.
     const kept = [1, 2].map((holder) => hintsAt(cluster, holder, 3)?.references ?? 0);
     expect(kept.reduce((sum, count) => sum + count, 0)).toBe(200);
     cluster.heal(3_000);
@@ -138,7 +138,8 @@ describe("a replica keeps references for another", () => {
     cluster.isolate(3);
     cluster.set(1, key, "first");
     cluster.heal();
-    // The first is under way to member 3, whose disk does not answer, when the second comes and cannot be sent.
+    // The hint for the first write is in flight to member 3, whose disk hangs, when the second write arrives and cannot
+    // be sent.
     cluster.at(3).storage.held = true;
     cluster.run(1_500);
     cluster.isolate(3);

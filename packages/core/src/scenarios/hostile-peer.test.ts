@@ -1,4 +1,4 @@
-/** What a faulty peer can do with well-formed frames. */
+/** Tests that a faulty peer cannot do damage with well-formed frames. */
 import { expect, it } from "vitest";
 import { latin1Encode } from "../base/utf8.ts";
 import { OUTCOMES } from "../base/outcome.ts";
@@ -13,7 +13,7 @@ import { increment } from "./conditional.fixture.ts";
 import { TestCluster, keyAt } from "./cluster.fixture.ts";
 import { forge } from "./forged-messages.fixture.ts";
 
-/** A REPLICATED for each of the given ids. */
+/** Forges a REPLICATED reply with the claims `uncovered` for each of the operation `ids`. */
 function reply(cluster: TestCluster, ids: readonly number[], uncovered: Uint8Array): void {
   forge(cluster, (writer) => {
     for (const id of ids) encodeReplicated(writer, id, OUTCOMES.OK.wire, true, false, uncovered);
@@ -34,7 +34,7 @@ it.each([
     const key = keyAt(cluster, 1);
     cluster.set(1, key, "v", { w: ALL });
     const answer = cluster.put(1, key, "w", { w: 1 });
-    // One entry: member 9, whose run starts after its clock.
+    // Build an invalid context entry: member 9, with a run start (7) that is after its clock (5).
     const entry = new Uint8Array(bytes);
     entry[3] = 9;
     entry[11] = 7;

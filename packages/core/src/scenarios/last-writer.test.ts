@@ -9,7 +9,10 @@ function lww(limits = {}): TestCluster {
   return new TestCluster(3, limits, "lww");
 }
 
-/** Two writes on two sides of a partition: the first at member 1 alone, the other at members 2 and 3. */
+/**
+ * Writes "first" at member 1 alone and "second" at members 2 and 3, across a network partition. Returns the dot of
+ * "first" as text.
+ */
 function twoSides(cluster: TestCluster, key: string): string {
   cluster.isolate(1);
   cluster.run(700);
@@ -41,7 +44,7 @@ test("a read shows the highest dot, writes nothing, and its token does not pass 
   twoSides(cluster, key);
   expect(cluster.values(3, key, 3)).toEqual(["second"]);
   expect(entries(cluster)).toEqual([]);
-  // Written at member 1, which holds what the reader was not shown: it goes, and every replica of the write notes it.
+  // Write at member 1, which holds "first". The reader was not shown that version, so every replica logs it as dropped.
   const read = cluster.get(3, key, 3);
   const third = cluster.set(1, key, "third", { context: read.token(), w: 3 });
   expect(third.code).toBe("OK");
@@ -55,7 +58,8 @@ test("a replica that merges keeps one version and notes the other", () => {
   const cluster = lww();
   const key = keyAt(cluster, 1);
   const first = twoSides(cluster, key);
-  // Member 2 gets a write whose author had seen the first alone: the second has the higher dot where it is held.
+  // Delete with a token that covers only "first". Members 2 and 3 merge the tombstone with "second", which loses and is
+  // logged.
   const read = cluster.get(1, key, 1);
   expect(read.versions().map(({ dot }) => dotText(dot))).toEqual([first]);
   const deleted = cluster.remove(1, key, { context: read.token(), w: 3 });
@@ -81,7 +85,7 @@ test("a write with a context that loses is acknowledged, and stands in the ledge
   const high = cluster.set(2, key, "high", { context: token });
   cluster.heal(3_000);
   expect([low.code, high.code]).toEqual(["OK", "OK"]);
-  // Its author writes once more, and is below what the others hold in no case; an overwrite at member 2 covers all.
+  // The client that wrote "low" writes again. The new dot is the highest, so members 2 and 3 drop "high" and log it.
   const again = cluster.set(1, key, "again", { context: low.receipt?.token ?? null, w: 3 });
   expect(again.code).toBe("OK");
   expect(cluster.values(3, key, 3)).toEqual(["again"]);
@@ -117,7 +121,7 @@ test("an entry is as durable as the record that lacks the version: a power cut t
   expect(cluster.values(1, key, 1)).toEqual(["first"]);
   expect(cluster.set(1, key, "third", { context: token, w: 3 }).code).toBe("OK");
   expect(entries(cluster)).toHaveLength(3);
-  // And it is there after the next one.
+  // The ledger entries survive another power cut.
   cluster.restart(1, 2, 3);
   expect(entries(cluster)).toHaveLength(3);
   expect(cluster.at(1).member?.status().conflicts).toMatchObject({ counted: true, entries: 1, noted: 0 });
@@ -166,13 +170,13 @@ test("where siblings are kept, an overwrite of several that nobody had read is n
   const cluster = new TestCluster(3);
   const key = keyAt(cluster, 1);
   twoSides(cluster, key);
-  // With what was read of one side, both sides come to be at all replicas.
+  // Write with a token that covers only "first", so that members 2 and 3 keep "second" and "third" as siblings.
   cluster.set(1, key, "third", { context: cluster.get(1, key, 1).token(), w: 3 });
   const siblings = cluster.values(1, key, 3);
   expect(siblings).toEqual(["second", "third"]);
   expect(entries(cluster)).toEqual([]);
   cluster.set(1, key, "written after", { context: null, w: 3 });
-  // The coordinator held only one of them. The replicas that held both note them.
+  // The coordinator held only one of the siblings. Members 2 and 3 held both, and log them.
   const noted = cluster.conflicts(3).entries;
   expect(noted.map(({ member, kind }) => `${member} ${kind}`).toSorted()).toEqual([
     "2 overwritten",
@@ -183,7 +187,7 @@ test("where siblings are kept, an overwrite of several that nobody had read is n
   expect([...new Set(noted.map(({ value }) => latin1Decode(value ?? new Uint8Array())))].toSorted()).toEqual(
     siblings,
   );
-  // One value replaced by another is no news.
+  // Overwriting a single value adds no ledger entry.
   cluster.set(2, key, "once more", { w: 3 });
   expect(cluster.conflicts(3).entries).toHaveLength(4);
 });

@@ -1,4 +1,4 @@
-/** Members that are given up as lost. */
+/** Tests members that an operator declares lost. */
 import { expect, test } from "vitest";
 import type { MemberId } from "../model/member.ts";
 import { topologyText } from "../ring/topology-text.ts";
@@ -27,7 +27,7 @@ test("a member that answers is not given up, whatever name was typed", () => {
     cluster
       .at(teller)
       .member?.changeMembers(change, 2_000, (code, text) => (answer.result = `${code} ${text}`));
-    // One that was given up stops when it hears of it.
+    // A member that is declared lost stops when it learns of that, so simulate its exit.
     for (let i = 0; i < 100 && cluster.at(holder).fatals.length === 0; i++) cluster.run(10);
     if (cluster.at(holder).fatals.length > 0) cluster.at(holder).crash();
     expect(cluster.values(teller, "key", 3)).toEqual(["one"]);
@@ -35,7 +35,7 @@ test("a member that answers is not given up, whatever name was typed", () => {
   }
 });
 
-/** The member is dead, and the others know that it will never answer again. Its partitions have not moved yet. */
+/** Crashes member `lost`, and gives the others a topology that marks it as lost. Its partitions do not move. */
 function giveUp(cluster: TestCluster, lost: MemberId): void {
   const others = cluster.members.filter(({ id }) => id !== lost);
   const before = others[0]?.member?.topology.current ?? cluster.topology;

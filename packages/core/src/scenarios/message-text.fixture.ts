@@ -1,4 +1,4 @@
-/** Messages between members as lines of text, for the transcripts. */
+/** Formats messages between members as lines of text, for the transcripts. */
 import { RECORDS } from "../antientropy/tree-parts.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { latin1Decode } from "../base/utf8.ts";
@@ -13,7 +13,7 @@ import { ANY_REPLICA, type Hello, type MessageHandler, WRITE_DELETE } from "../w
 import { readScanRows } from "../wire/scan-rows.ts";
 
 const FRAME_BYTES_MAX = 2 ** 24;
-/** By the numbers in `antientropy/tree-parts.ts`. */
+/** Names of the TREE message levels, indexed by the numbers in `antientropy/tree-parts.ts`. */
 const TREE_LEVELS = [
   "partition sums",
   "slot sums",
@@ -26,7 +26,10 @@ const TREE_LEVELS = [
   "last order to forget",
 ];
 
-/** `a | b` for siblings; `(deleted)`, `(nothing)`; `(head)` where values were left out. */
+/**
+ * Formats a record: `a | b` for siblings, `(deleted)` for a tombstone, `(nothing)` for no record, `(head)` if values
+ * were left out.
+ */
 function recordText(record: Bytes): string {
   if (record.length === 0) return "(nothing)";
   const texts = versionsOf(record).map(({ kind, value, term }) => {
@@ -36,13 +39,13 @@ function recordText(record: Bytes): string {
   return isHeadOnly(record) ? "(head)" : texts.toSorted().join(" | ");
 }
 
-/** What each message says, in one line. */
+/** For each message type, a function that formats the message as one line. */
 type Texts = {
   readonly [Name in keyof MessageHandler]: (...told: Parameters<MessageHandler[Name]>) => string;
 };
 
 export class MessageText {
-  /** Prints the messages of the handshake too. */
+  /** Whether to print handshake messages too. */
   showsLinks = false;
   readonly #print: (line: string) => void;
   readonly #decoder: MessageDecoder;
@@ -57,7 +60,7 @@ export class MessageText {
     this.#decoder = new MessageDecoder(Object.fromEntries(handler) as MessageHandler);
   }
 
-  /** Whole frames. */
+  /** Decodes and prints the messages in `bytes`, which must be whole frames. */
   read(from: MemberId, to: MemberId, bytes: Bytes): void {
     this.#from = from;
     this.#to = to;

@@ -1,4 +1,4 @@
-/** What a fallback keeps for a replica that has given its place to another member. */
+/** Tests hints that are kept for a replica which another member has since replaced. */
 import { expect, test } from "vitest";
 import { latin1Encode } from "../base/utf8.ts";
 import { DEFAULT_LIMITS } from "../config/limits.ts";
@@ -41,7 +41,7 @@ test("is not given to a replica that has handed its data over", () => {
   const [holder = 0, newcomer = 0] = fallbacks;
   cluster.isolate(leaver);
   cluster.set(coordinator, "k", "v", { w: 3, fallbacks: "allow" });
-  // The copy can go nowhere, and the next step cannot be decided.
+  // Fill all disks, so that the hint cannot be delivered and the move's next step cannot be decided.
   for (const member of cluster.members) member.freeBytes = 0;
   cluster.heal(3_000);
   const at = partitionOfSlot(slotOf(latin1Encode("k")), topology.preferenceLists.length);
@@ -72,7 +72,7 @@ test("is not kept for a replica of before, though it was written down after the 
   const preferenceLists = before.preferenceLists.with(at, moved);
   const next = followedBy(before, { preferenceLists, isPaused: true });
   for (const { member } of cluster.members) member?.onTopology(topologyText(next));
-  // Until then the coordinator hopes for an answer.
+  // The coordinator waits for the late replica's answer before it writes the hint.
   cluster.run(3_000);
   const kept = (): number[] =>
     cluster

@@ -1,4 +1,4 @@
-/** Writes whose key moves to another member meanwhile. */
+/** Tests requests whose key moves to another member while they are in flight. */
 import { expect, test } from "vitest";
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
@@ -17,7 +17,7 @@ import { followedBy } from "../topology/succession.ts";
 import { TestCluster } from "./cluster.fixture.ts";
 import { increment, propose, said } from "./conditional.fixture.ts";
 
-/** A key with the replicas 1, 2 and 3. */
+/** Finds a key whose replicas are members 1, 2 and 3, in that order. */
 function movingKey(cluster: TestCluster): string {
   for (let i = 0; ; i++) if (cluster.explain(1, `key-${i}`).replicas.join() === "1,2,3") return `key-${i}`;
 }
@@ -30,7 +30,10 @@ function storageKeyOf(key: string): Bytes {
   return recordKey(slotOf(latin1Encode(key)), 1, latin1Encode(key));
 }
 
-/** Every member uses a later topology, which has this list for a partition. `isMoving`: with other members than before. */
+/**
+ * Gives every member a new topology with `list` for `partition`. With `isMoving`, the list's `since` advances, which
+ * fences earlier requests.
+ */
 function adopt(cluster: TestCluster, partition: number, list: PreferenceList, isMoving = true): void {
   const before = cluster.at(3).member?.topology.current ?? cluster.topology;
   const epoch = before.epoch + 1;
@@ -46,13 +49,15 @@ function adopt(cluster: TestCluster, partition: number, list: PreferenceList, is
   for (const { member } of cluster.members) expect(member?.topology.epoch).toBe(epoch);
 }
 
-/** Member 4 gets all records of another one. */
+/** Copies all records of member `id` to member 4's disk. */
 function copyFrom(cluster: TestCluster, id: MemberId): void {
   for (const [name, row] of cluster.at(id).storage.rows)
     if (isRecordKey(latin1Encode(name))) cluster.at(4).storage.rows.set(name, row);
 }
 
-/** Member 4 has taken the place of a replica, with all that this one had, and every member knows. */
+/**
+ * Replaces the key's replica at `position` by member 4: copies its records, and gives every member the new topology.
+ */
 function replace(cluster: TestCluster, key: string, position: number): void {
   const { topology } = cluster;
   const at = partitionOf(cluster, key);
@@ -66,7 +71,7 @@ test("a delete that was refused elsewhere goes to the replicas of now", () => {
   const cluster = new TestCluster(4);
   const key = movingKey(cluster);
   cluster.set(1, key, "old", { w: ALL });
-  // A delete may use the reserve, so only a disk without any space refuses it.
+  // A delete may use the disk's reserved space, so only a completely full disk refuses it.
   cluster.at(1).freeBytes = 0;
   const removal = cluster.put(2, key, "", { kind: "delete" });
   cluster.sendFrom(2, 1);

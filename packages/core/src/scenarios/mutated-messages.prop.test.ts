@@ -1,4 +1,4 @@
-/** Messages of a peer that is faulty or malicious, in sound frames: none of them may end a member. */
+/** Fuzzes the messages of a faulty or malicious peer, in well-formed frames. No message may crash a member. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { hex, latin1Encode } from "../base/utf8.ts";
@@ -8,18 +8,18 @@ import { increment } from "./conditional.fixture.ts";
 import { TestCluster } from "./cluster.fixture.ts";
 import { forge } from "./forged-messages.fixture.ts";
 
-/** What is there to be hit: storage keys and what they hold, as hex. */
+/** Real storage keys and rows of the cluster, in hex, and its clock: the material for plausible messages. */
 interface Real {
   readonly keys: readonly string[];
   readonly records: readonly string[];
   readonly clock: number;
 }
 
-/** Fields in which only what exists gets past the first check. */
+/** Message fields in which random bytes would fail the first check, so real keys or records are substituted. */
 const KEYS = new Set(["storageKey", "from", "next"]);
 const RECORDS = new Set(["record", "head", "unfinished", "committed", "bytes", "rows", "uncovered"]);
 
-/** Puts real keys, records and deadlines in place of most random ones, and breaks a digit of some. */
+/** Replaces most random keys, records and deadlines in a message with real ones, and changes one hex digit in some. */
 function aimed(value: unknown, name: string, real: Real, draw: () => number): unknown {
   const pick = (list: readonly string[]): string => list[draw() % list.length] ?? "";
   const broken = (text: string): string => {
@@ -59,7 +59,7 @@ it("a member outlives them, and serves afterwards", () => {
   let sent = 0;
   fc.assert(
     fc.property(anyMessage, fc.infiniteStream(fc.nat()), (message, numbers) => {
-      // A violation closes the link; it comes up again.
+      // A protocol violation closes the link, so wait until it has reconnected.
       while (!isLinked()) cluster.run(500);
       const draw = (): number => Number(numbers.next().value);
       sent += forge(cluster, (writer, clock) => {

@@ -64,7 +64,7 @@ it("the texts of earlier topologies take no room, and no epoch is decided anew",
     const texts = [...storage.rows.values()].map((row) => latin1Decode(row));
     return new Set(texts.flatMap((text) => /\nepoch (\d+)\n/.exec(text)?.[1] ?? []));
   });
-  // That in force, and the one with which the cluster was formed.
+  // Each member keeps only the current topology and the one with which the cluster was formed.
   for (const kept of epochs) expect(kept).toEqual(new Set(["1", "3"]));
   const again = propose(cluster, 1, "topology 2", {
     namespace: SYSTEM_NAMESPACE,

@@ -1,4 +1,7 @@
-/** The regions of a namespace change while it serves. Members 1 to 3 are in the first region, 4 to 6 in the second. */
+/**
+ * Tests changing the regions of a namespace while it serves requests. Members 1 to 3 are in the first region, 4 to 6 in
+ * the second.
+ */
 import { expect, test } from "vitest";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import type { Limits } from "../config/limits.ts";
@@ -20,7 +23,7 @@ function ask(cluster: TestCluster, at: MemberId, change: MemberChange): string {
 const place = (cluster: TestCluster, at: MemberId, ...regions: readonly string[]): string =>
   ask(cluster, at, { kind: "place", ...OWN, regions });
 
-/** With a namespace `own`, of number 2, in these regions. */
+/** Builds a two-region cluster with a namespace `own` (id 2) that is stored in `regions`. */
 function withOwn(limits: Partial<Limits>, ...regions: readonly string[]): TestCluster {
   const cluster = new TestCluster(6, { hintsMax: 1_000, ...limits }, "siblings", 2);
   const answer: Answer<string> = { result: null };
@@ -48,7 +51,7 @@ test("a region that is added serves when it has everything, and refuses until th
   const cluster = withOwn({}, "region-1");
   for (let i = 0; i < 30; i++) expect(cluster.set(1 + (i % 3), `key-${i}`, `${i}`, OWN).code).toBe("OK");
   for (let i = 0; i < 30; i += 3) expect(cluster.remove(1, `key-${i}`, OWN).code).toBe("OK");
-  // The first region cannot be compared with.
+  // Cut most of the first region off, so that the second cannot synchronize with a majority there.
   for (const a of [2, 3]) for (const b of [4, 5, 6]) cluster.cut(a, b);
   expect(place(cluster, 4, "region-2", "region-1")).toBe("OK ");
   cluster.run(3_000);
@@ -70,7 +73,7 @@ test("a region that is added serves when it has everything, and refuses until th
   expect(read(cluster, 1, "key-1")).toContain("back");
 });
 
-/** Members of the second region that have anything with this text on disk. */
+/** The members of the second region that store a key containing `text`. */
 const holding = (cluster: TestCluster, text: string): MemberId[] =>
   [4, 5, 6].filter((id) => [...cluster.at(id).storage.rows.keys()].some((key) => key.includes(text)));
 
@@ -80,7 +83,7 @@ test("a region that is taken away hands over what it has, and removes it", () =>
   const how = { ...OWN, timeoutMs: 500 };
   for (let i = 0; i < 30; i++) expect(cluster.set(1, `key-${i}`, "old", how).code).toBe("OK");
   cluster.run(1_000);
-  // Nothing of this has crossed.
+  // Cut the regions apart, so that the following writes exist only in the second one.
   for (const a of [1, 2, 3]) for (const b of [4, 5, 6]) cluster.cut(a, b);
   cluster.run(100);
   for (let i = 0; i < 30; i++) {
@@ -112,7 +115,7 @@ test("a region that is taken away hands over what it has, and removes it", () =>
   expect(read(cluster, 4, "new-1")).toContain("INVALID namespace own is in region-1 only, not in region-2");
   for (let i = 1; i < 30; i += 3) cluster.remove(1, `new-${i}`, how);
   cluster.run(20_000);
-  // One comes back from an old copy of its directory.
+  // Restart member 6 from an old copy of its directory, which still has the namespace's data.
   sixth.kill();
   sixth.storage.rows.clear();
   for (const [key, row] of copy) sixth.storage.rows.set(key, row);
@@ -146,7 +149,7 @@ test("regions find each other equal after namespaces that had the same regions a
   expect(cluster.wait(answer)).toBe("OK");
   for (let i = 0; i < 20; i++) cluster.set(1, `key-${i}`, `${i}`, { namespace: 3 });
   cluster.run(2_000);
-  // Disks take their time, and keys are counted all the same.
+  // Hold all range reads, so that the recount cannot finish. DBSIZE must still be right meanwhile.
   const late: (() => void)[] = [];
   for (const { storage } of cluster.members) {
     const range = storage.range.bind(storage);
@@ -160,7 +163,8 @@ test("regions find each other equal after namespaces that had the same regions a
   cluster.run(10_000);
   expect(changeOf(cluster)).toBe(undefined);
   expect(cluster.wait(cluster.count(1))).toBe("OK 20");
-  // Sums of partitions are all that is compared: 21 bytes for each. Heads of records would take a hundred times as many.
+  // Equal regions exchange only partition hash sums, 21 bytes each. Record heads would take a hundred times as many
+  // bytes.
   const bytes = (): number => {
     const regions = [1, 2, 3].flatMap((id) => cluster.at(id).member?.status().maintenance.regions ?? []);
     return regions.reduce((sum, { exchangedBytes }) => sum + exchangedBytes, 0);

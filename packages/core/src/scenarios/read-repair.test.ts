@@ -1,4 +1,4 @@
-/** Replicas that a read finds behind are sent what they lack, after the answer or before it. */
+/** Tests read repair: stale replicas get the merged record, after or before the read is answered. */
 import { describe, expect, test } from "vitest";
 import { latin1Decode } from "../base/utf8.ts";
 import type { Limits } from "../config/limits.ts";
@@ -7,7 +7,7 @@ import type { ConflictPolicy } from "../model/namespace.ts";
 import { ALL } from "../quorum/needed.ts";
 import { TestCluster, keyAt } from "./cluster.fixture.ts";
 
-/** Members 1, 2 and 3 hold `old`; only `holders` have heard of `new`. */
+/** Builds a cluster in which members 1, 2 and 3 got the value `old`, and only `holders` got the later value `new`. */
 function behind(holders: readonly number[], limits: Partial<Limits> = {}, policy?: ConflictPolicy) {
   const cluster = new TestCluster(3, limits, policy);
   const key = keyAt(cluster, 1, 2);

@@ -1,4 +1,4 @@
-/** What one region owes another one where some of its replicas cannot take it. */
+/** Tests the backlog of writes for another region when some of that region's replicas cannot take them. */
 import { expect, test } from "vitest";
 import { DEFAULT_LIMITS } from "../config/limits.ts";
 import { EACH_QUORUM } from "../quorum/needed.ts";
@@ -12,7 +12,7 @@ const backlog = (cluster: TestCluster): number =>
     .filter(({ name }) => name === "region-2")
     .reduce((sum, { keys }) => sum + keys, 0);
 
-/** A key's replicas, as a member of its region says. */
+/** The key's replicas in the region of member `at`. */
 const replicasOf = (cluster: TestCluster, at: number, key: string) => cluster.explain(at, key).replicas;
 
 test("keys whose replicas are all away do not hold up the others", () => {

@@ -1,4 +1,4 @@
-/** Regions come and go while the cluster serves. */
+/** Tests adding and removing regions while the cluster serves requests. */
 import { expect, test } from "vitest";
 import type { MemberChange } from "../topology/member-change.ts";
 import { type Answer, TestCluster } from "./cluster.fixture.ts";
@@ -22,12 +22,12 @@ test("a region leaves, with all that it has acknowledged", () => {
   expect(increment(cluster, 1, "count")).toBe("OK 1");
   expect(ask(cluster, 1, { kind: "decide", namespace: 1, region: "region-2" })).toBe("OK ");
   cluster.run(3_000);
-  // Nothing of this has crossed.
+  // Cut the regions apart, so that the following writes exist only in the first one.
   for (const a of [1, 2, 3]) for (const b of [4, 5, 6]) cluster.cut(a, b);
   cluster.run(100);
   for (let i = 0; i < 50; i++) expect(cluster.set(1 + (i % 3), `key-${i}`, `${i}`).code).toBe("OK");
   cluster.heal(0);
-  // Those that decide changes of the topology are there.
+  // Wait until member 5 reaches the first region, which decides topology changes.
   const isLinked = (): boolean => [1, 2, 3].every((id) => cluster.at(5).member?.reachable(id) === true);
   for (let ms = 0; ms < 2_000 && !isLinked(); ms++) cluster.run(1);
   expect(remove(cluster, 5, "region-1")).toBe("OK ");

@@ -1,4 +1,6 @@
-/** Namespaces that are in some of the regions only. Members 1 to 3 are in the first region, 4 to 6 in the second. */
+/**
+ * Tests namespaces that are stored in only some regions. Members 1 to 3 are in the first region, 4 to 6 in the second.
+ */
 import { expect, test } from "vitest";
 import type { Bytes } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
@@ -13,7 +15,7 @@ const OWN = { namespace: 2 } as const;
 const FAST = { regionExchangeEveryMs: 500, exchangeEveryMs: 500 };
 const ELSEWHERE = "namespace own is in region-1 only, not in region-2; nothing was done; ask a member there";
 
-/** Creates it at this member. */
+/** Creates a namespace through member `at`, and returns the result's code and text. */
 function create(cluster: TestCluster, at: MemberId, name: string, regions?: readonly string[]): string {
   const answer: Answer<string> = { result: null };
   const onNamespaceCreated = (_tag: number, code: string, text: string): void => {
@@ -24,7 +26,7 @@ function create(cluster: TestCluster, at: MemberId, name: string, regions?: read
   return cluster.wait(answer);
 }
 
-/** With a namespace `own`, of number 2, in the first region alone. */
+/** Builds a two-region cluster with a namespace `own` (id 2) that is stored only in the first region. */
 function withOwn(limits: Partial<Limits> = {}): TestCluster {
   const cluster = new TestCluster(6, { hintsMax: 1_000, ...limits }, "siblings", 2);
   expect(create(cluster, 5, "own", ["region-1"])).toBe("OK ");
@@ -44,7 +46,7 @@ function read(cluster: TestCluster, at: MemberId, key: string, r = QUORUM): stri
   return code === "OK" ? values.toSorted().join() : `${code} ${text}`;
 }
 
-/** Whether anything with this text has gone to the second region, or lies there. */
+/** Returns a function that tells whether `text` has been sent to the second region, or occurs in a key stored there. */
 function watchFor(cluster: TestCluster, text: string): () => boolean {
   let hasCrossed = false;
   cluster.onDelivery = (from, to, bytes: Bytes) => {
@@ -77,7 +79,7 @@ test("nothing of it leaves its regions, whatever is written, compared, deleted a
   cluster.run(16_000);
   const forgotten = [1, 2, 3].map((id) => cluster.at(id).member?.status().forgetting.forgotten ?? 0);
   expect(forgotten.reduce((sum, each) => sum + each, 0)).toBe(10);
-  // Both regions found each other equal, though they hold different namespaces.
+  // Anti-entropy between the regions found no new differences, although they store different namespaces.
   expect(different(cluster)).toEqual(before);
   expect(cluster.conflicts(4).unasked).toEqual([]);
   expect(isSeen()).toBe(false);
@@ -109,7 +111,7 @@ test("each_quorum means its own regions, and one of them decides", () => {
   const written = cluster.set(1, "key", "one", { ...OWN, w: EACH_QUORUM });
   expect(written).toMatchObject({ code: "OK", receipt: { regions: ["region-1"] } });
   expect(read(cluster, 2, "key", EACH_QUORUM)).toBe("one");
-  // The first region of all can not be asked.
+  // The first region is unreachable, but namespace 3 exists only in the second, which decides its conditional writes.
   expect(decide(cluster, 4, "key", { namespace: 3, condition: "absent", change: "put", value: "one" })).toBe(
     "OK",
   );
@@ -126,7 +128,8 @@ test("exchanges repair what regions share, beside what they do not, also after a
     const isOfApart = text.includes("\u0000\u0002key-") || text.includes("\u0000\u0003key-");
     if (from < 4 !== to < 4 && isOfApart) hasLeaked = true;
   };
-  // Equal keys of all namespaces are in the same leaf. When records of it differ, one region reads the heads of the other.
+  // Equal keys of all namespaces share a hash tree leaf. When that leaf differs, one region reads the other's record
+  // heads, which could leak keys.
   for (const value of ["old", "new"]) {
     for (let i = 0; i < 10; i++) {
       cluster.set(1, `key-${i}`, "own", OWN);

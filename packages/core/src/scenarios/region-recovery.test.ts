@@ -1,4 +1,7 @@
-/** A member that recovers from another region keeps its proofs by partition number, which a split gives another meaning. */
+/**
+ * A member that recovers from another region tracks its verified partitions by number. Tests that a split, which
+ * renumbers partitions, does not confuse it.
+ */
 import { expect, test } from "vitest";
 import { RegionRecovery, type RegionRecoveryParts } from "../antientropy/region-recovery.ts";
 import { LiveTopology } from "../topology/live-topology.ts";
@@ -11,7 +14,8 @@ const range = (from: number, to: number): number[] => Array.from({ length: to - 
 test("after a split, slots that were never compared are still waited for", () => {
   const cluster = new TestCluster(6, {}, "siblings", 2);
   const topology = new LiveTopology(cluster.topology, 1);
-  // No neighbour has kept its data, and exchanges never get their turn: the test says what each of them proves.
+  // Stub the parts: no replica in this region has kept its data, and no real exchange runs. The test supplies each
+  // exchange's result.
   const parts = {
     self: 1,
     topology,
@@ -35,7 +39,7 @@ test("after a split, slots that were never compared are still waited for", () =>
   const split = afterChange(topology.current, { kind: "split", partitions: 32 }, cluster.limits);
   if (split?.ok !== true) throw new Error("the partitions cannot be split");
   topology.replace(split.topology);
-  // Partition 1 is now the second half of the one that was not proven.
+  // After the split, partition 1 is the second half of the old partition 0, which was never verified.
   prove([0, ...range(2, 32)]);
   expect(new Set(recovery.lacking())).toEqual(new Set(FAR));
   prove([1]);

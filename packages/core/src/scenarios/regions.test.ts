@@ -16,7 +16,7 @@ function cutRegions(cluster: TestCluster): void {
   cluster.run(100);
 }
 
-/** How often a text goes from one region to the other. */
+/** Returns a function that tells how many deliveries between the regions have contained `text`. */
 function countCrossings(cluster: TestCluster, text: string): () => number {
   let count = 0;
   cluster.onDelivery = (from, to, bytes: Bytes) => {
@@ -136,7 +136,7 @@ test("a write can wait for all regions, and its receipt names them", () => {
   const cluster = twoRegions();
   const written = cluster.set(2, "key", "one", { w: EACH_QUORUM });
   expect(written).toMatchObject({ code: "OK", receipt: { regions: ["region-1", "region-2"] } });
-  // Without time to pass: a majority there has it already.
+  // Read without letting time pass: a majority of the second region must have the write already.
   expect(cluster.values(5, "key")).toEqual(["one"]);
   cutRegions(cluster);
   expect(cluster.set(2, "key", "two", { w: EACH_QUORUM })).toMatchObject({
@@ -155,7 +155,7 @@ test("a read can ask all regions", () => {
   const cluster = twoRegions();
   cluster.set(4, "key", "old");
   cluster.run(200);
-  // Nothing crosses any more, though all can be asked.
+  // Fill the second region's bulk links: its writes no longer reach the first region, but reads still work.
   const bulk = [4, 5, 6].map((id) => cluster.at(id));
   for (const member of bulk) member.fullLanes = ["bulk"];
   cluster.set(4, "key", "new");
@@ -174,7 +174,7 @@ test("a region that is lost for ever is given up, and the next one decides", () 
   cluster.set(1, "gone", "old");
   cluster.run(500);
   cutRegions(cluster);
-  // What has not crossed is lost with it.
+  // This increment never reaches the second region, and is lost with the first.
   expect(count(1)).toBe("OK 3");
   const answer: Answer<string> = { result: null };
   const change = { kind: "abandon", members: [1, 2, 3] } as const;
@@ -183,7 +183,7 @@ test("a region that is lost for ever is given up, and the next one decides", () 
   expect(count(5)).toBe("OK 3");
   cluster.remove(5, "gone");
 
-  // It lives after all, and stops when it hears of that.
+  // The abandoned region is alive after all. Its members must stop when they learn that it was given up.
   cluster.heal(3_000);
   for (const member of [1, 2, 3]) expect(cluster.at(member).fatals).toContain("removed");
   for (const member of [4, 5, 6]) expect(cluster.at(member).fatals).toEqual([]);

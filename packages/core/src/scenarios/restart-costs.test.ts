@@ -1,9 +1,9 @@
-/** What it costs, in counts, until a member has everything again: after an orderly stop, and after it has missed most of a slot. */
+/** Counts the work until a member is up to date again: after a clean stop, and after it has missed most of a slot. */
 import { expect, onTestFinished, test, vi } from "vitest";
 import { KeyRepair } from "../antientropy/key-repair.ts";
 import { TestCluster } from "./cluster.fixture.ts";
 
-/** Ranges that member 1 reads in the second after a restart. */
+/** Number of key ranges that member 1 reads from storage in the first second after a restart. */
 function rangesAfterRestart(beforeStop: (cluster: TestCluster) => void): number {
   const cluster = new TestCluster(3);
   cluster.run(500);

@@ -1,4 +1,4 @@
-/** Scans where it is tight: crowded buckets, long keys, other namespaces in between, and peers that make things up. */
+/** Tests edge cases of scans: crowded buckets, long keys, interleaved namespaces, and peers that send invalid pages. */
 import { describe, expect, it } from "vitest";
 import { crowdedKeys } from "../coordinator/scan-buckets.fixture.ts";
 import { bucketOf, placeOfCursor } from "../coordinator/scan/scan-cursor.ts";
@@ -22,7 +22,7 @@ describe("keys with the same slot and hash", () => {
     setAll(cluster, crowd);
     const removed = new Set<string>();
     const found = walk(cluster, 2, { count: 1 }, (pages) => {
-      // Any that go: shown before, in hand, or still to come.
+      // Delete an arbitrary key between pages: one already returned, in the current bucket, or still to come.
       const key = crowd[(5 * pages) % crowd.length] ?? "";
       cluster.remove(1, key);
       removed.add(key);
@@ -50,7 +50,7 @@ describe("a page", () => {
     const cluster = new TestCluster(3);
     const keys = setAll(
       cluster,
-      // All in one slot, so that it is not the end of a stretch that ends a page.
+      // Put all keys in one slot, so that pages end because of their size and not at the end of a range.
       Array.from({ length: 60 }, (_, i) => `{t}${i}-${"x".repeat(4_000)}`),
     );
     const found = walk(cluster, 2, { count: 1_000 });
@@ -64,7 +64,7 @@ describe("a page", () => {
       cluster,
       Array.from({ length: 6 }, (_, i) => `{t}early-${i}`),
     );
-    // Member 3 misses most, so four rows of it reach far beyond four rows of the others.
+    // Member 3 misses most keys, so its page of four rows reaches much further than the others' pages.
     cluster.isolate(3);
     const late = Array.from({ length: 50 }, (_, i) => `{t}late-${i}`);
     for (const key of late) expect(cluster.set(1, key, "v").code).toBe("OK");
@@ -87,7 +87,7 @@ describe("a page", () => {
     }
     const before = cluster.at(1).storage.rangesRead;
     page(cluster, 1, 0, { count: 1_000 });
-    // Keys are far apart: some rounds read two or three runs of slots.
+    // The keys are far apart, so some of the 14 rounds read two or three ranges of slots.
     expect(cluster.at(1).storage.rangesRead - before).toBeLessThanOrEqual(3 * 14);
     expect(walk(cluster, 1, { count: 1_000 }).keys.toSorted()).toEqual(keys);
   });
@@ -162,7 +162,7 @@ describe("a peer that asks for a page", () => {
   it("that nobody waits for any more, or one too many, is not read", () => {
     const cluster = new TestCluster(3, { scansMax: 4 });
     const from = recordKey(5, 1, EMPTY_BYTES);
-    // What is surely empty is not read at all.
+    // Store a key in the scanned slots, because slots known to be empty are not read at all.
     const isThere = (key: string): boolean =>
       slotOf(latin1Encode(key)) >= 5 && slotOf(latin1Encode(key)) < 16;
     const names = Array.from({ length: 20_000 }, (_, i) => `key-${i}`);

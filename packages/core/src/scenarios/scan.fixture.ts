@@ -1,4 +1,4 @@
-/** Whole scans of a test cluster, page by page. */
+/** Helpers that scan a test cluster page by page. */
 import { latin1Decode } from "../base/utf8.ts";
 import type { ScanRequest, ScanResult } from "../coordinator/request/request.ts";
 import { ALL } from "../quorum/needed.ts";
@@ -12,7 +12,7 @@ export interface Page {
   readonly cursor: number;
 }
 
-/** Asks for one page; it is there when the cluster has been pumped. */
+/** Starts a request for one page. The result is filled in as the cluster runs. */
 export function askPage(
   cluster: TestCluster,
   at: number,
@@ -45,7 +45,7 @@ export interface Walk {
   readonly pages: number;
 }
 
-/** From the beginning to the end; `between` is called before each page but the first, and says who is asked. */
+/** Scans the whole namespace. `between` is called before each page except the first, and returns the member to ask. */
 export function walk(
   cluster: TestCluster,
   at: number,
@@ -66,7 +66,7 @@ export function walk(
   return { keys, pages };
 }
 
-/** Writes these keys to all their replicas; gives them back in order. */
+/** Writes `keys` to all their replicas, and returns them sorted. */
 export function setAll(cluster: TestCluster, keys: readonly string[]): string[] {
   const answers = keys.map((key) => cluster.put(1, key, "v", { w: ALL }));
   cluster.run(50);

@@ -1,4 +1,4 @@
-/** Scans of whole clusters: each key once, whatever happens to members, records and clocks meanwhile. */
+/** Tests that a scan returns each key once, despite failing members, changing records and wrong clocks. */
 import { describe, expect, it, vi } from "vitest";
 import { slotCursor } from "../coordinator/scan/scan-cursor.ts";
 import { ALL } from "../quorum/needed.ts";
@@ -153,7 +153,7 @@ describe("replicas that are missing", () => {
   it("that go away in the middle of a page are replaced", () => {
     const cluster = new TestCluster(3);
     const keys = fill(cluster, 50);
-    // It asks itself and one other; that one goes before it can answer.
+    // Member 1 asks itself and one peer. Crash each peer in turn before it can answer.
     for (const gone of [2, 3]) {
       const answer = askPage(cluster, 1, 0, { count: 1_000 });
       cluster.at(gone).crash();

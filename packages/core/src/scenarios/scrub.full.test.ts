@@ -1,4 +1,4 @@
-/** Corruption that nobody has asked for yet is found by the scrub, and put right. */
+/** Tests that the scrub finds and repairs corrupt records that no client has read. */
 import { describe, expect, test } from "vitest";
 import { latin1Encode } from "../base/utf8.ts";
 import type { Limits } from "../config/limits.ts";
@@ -14,7 +14,7 @@ function scrubbing(keys: number, limits: Partial<Limits> = {}): TestCluster {
   const cluster = new TestCluster(3, { scrubPassMs: PASS_MS, ...limits });
   for (let i = 0; i < keys; i++) cluster.put(1, `key-${i}`, "v", { w: ALL, wantReceipt: false });
   cluster.pump();
-  // A pass over nothing has begun by now. The next process begins at the start.
+  // A scrub pass began while the store was empty. Restart the members, so that the scrub starts from the beginning.
   for (const member of cluster.members) member.kill();
   for (const member of cluster.members) member.boot();
   cluster.run(250);

@@ -1,4 +1,4 @@
-/** Requests that wait for one key share rounds. */
+/** Tests that concurrent requests for one key share rounds of messages. */
 import { expect, test } from "vitest";
 import { latin1Decode } from "../base/utf8.ts";
 import type { GetResult, PutResult } from "../coordinator/request/request.ts";
@@ -20,10 +20,10 @@ test("reads that wait share the next round, and see what was acknowledged before
   const key = keyAt(cluster, 2);
   cluster.set(2, key, "old", { w: ALL });
   const early = cluster.read(1, key, QUORUM, "none");
-  // The others have answered that round, and this member has not heard it.
+  // Deliver the read's requests, but not the replies, so that its round stays open.
   cluster.sendFrom(1);
   const write = cluster.put(2, key, "new");
-  // Its clock round, then its record.
+  // Complete the write between members 2 and 3 only: first its clock round, then its record.
   cluster.sendFrom(2, 3);
   cluster.sendFrom(3, 2);
   cluster.sendFrom(2, 3);
@@ -50,7 +50,7 @@ test("of writes that wait the last one stays, and each has a dot and a context o
   const newest = Math.max(...clocks.map((clock) => clock ?? 0));
   const last = clocks.indexOf(newest);
   expect(cluster.values(2, key)).toEqual([`${last}`]);
-  // Whoever wrote before has not seen the last one, and cannot replace it unread.
+  // The token of an earlier write does not cover the last one, so a write with that token must leave a sibling.
   const before = writes[(last + 1) % COUNT]?.result?.receipt?.token ?? "";
   expect(cluster.set(3, key, "beside", { context: before }).code).toBe("OK");
   expect(cluster.values(2, key)).toEqual([`${last}`, "beside"]);

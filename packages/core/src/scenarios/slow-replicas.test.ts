@@ -1,4 +1,4 @@
-/** Reads. */
+/** Tests reads and counts when a replica's disk hangs or fails. */
 import { expect, it } from "vitest";
 import { latin1Decode } from "../base/utf8.ts";
 import { ALL } from "../quorum/needed.ts";
@@ -12,7 +12,7 @@ it("a replica that sent its head and then hangs does not fail a read that anothe
   cluster.isolate(1);
   expect(cluster.set(2, key, "new").code).toBe("OK");
   cluster.heal(3_000);
-  // The value leaves the caches of 2 and 3, the head stays; then the disk of one of them hangs.
+  // Evict the value, but not the head, from the caches of members 2 and 3. Then make member 2's disk reads hang.
   for (const name of fillers) cluster.set(2, name, "x".repeat(50), { w: ALL });
   cluster.at(2).storage.get = () => undefined;
   const result = cluster.get(1, key, 2);

@@ -1,7 +1,7 @@
 /**
- * Runs the commands of a transcript at a test cluster and writes beneath each what members say to each other and what
- * the client gets. Lines that begin with a space are output; `#` begins a comment. `packages/core/transcripts` has the
- * texts, and its README the commands.
+ * Runs the commands of a transcript on a test cluster, and writes beneath each command the messages between members and
+ * the client's reply. Lines that begin with a space are output; `#` begins a comment. The transcripts are in
+ * `packages/core/transcripts`, whose README lists the commands.
  */
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import { DEFAULT_LIMITS } from "../config/limits.ts";
@@ -22,7 +22,7 @@ interface Command {
   readonly options: ReadonlyMap<string, string>;
 }
 
-/** A request under way, and how to say what became of it. */
+/** A request in flight. `text` formats its result, or returns null while there is none. */
 interface Pending {
   readonly title: string;
   readonly text: () => string | null;
@@ -38,7 +38,7 @@ export class Transcript {
   #context: string | null = null;
   #isHeld = false;
 
-  /** The transcript with its output as it is now. */
+  /** Runs the commands in `text`, and returns the transcript with freshly generated output. */
   run(text: string): string {
     for (const line of text.split("\n")) {
       if (line.startsWith(" ")) continue;
@@ -133,7 +133,7 @@ export class Transcript {
         fallbacksMax: members > 3 && !options.has("regions") ? 2 : 0,
         hintsMax: isOn("hints") ? DEFAULT_LIMITS.hintsMax : 0,
         exchangeEveryMs: isOn("exchanges") ? 4_000 : DAY_MS,
-        // Records are read from the disk, so that a corrupt one is found.
+        // Disable the caches unless asked, so that records are read from disk and corruption is found.
         ...(isOn("cache") ? {} : { valueCacheBytesMax: 0, contextCacheEntriesMax: 1 }),
       },
       (options.get("policy") ?? "siblings") as ConflictPolicy,
@@ -174,7 +174,7 @@ export class Transcript {
     this.#pending.push({ title, text });
   }
 
-  /** Everything that can happen now happens; time passes only while an answer is missing. */
+  /** Runs the cluster until all pending requests are answered. Time advances only while an answer is missing. */
   #finish(): void {
     this.#cluster.pump();
     this.#tell();
@@ -196,7 +196,7 @@ export class Transcript {
   }
 }
 
-/** A question and its answer that are repeated more than twice are written once, with their number. */
+/** Collapses a pair of lines (request and reply) that occurs three or more times in a row into one pair and a count. */
 function counted(lines: readonly string[]): string[] {
   const shown: string[] = [];
   for (let at = 0; at < lines.length; at++) {

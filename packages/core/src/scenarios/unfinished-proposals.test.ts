@@ -1,4 +1,7 @@
-/** What proposers and acceptors leave half done, lost or corrupt: nothing is made twice, and nothing is forgotten. */
+/**
+ * Tests unfinished proposals and lost or corrupt acceptor state: no write may take effect twice, and no chosen write
+ * may be lost.
+ */
 import { expect, it } from "vitest";
 import { EMPTY_BYTES } from "../base/bytes.ts";
 import { latin1Encode } from "../base/utf8.ts";
@@ -11,7 +14,10 @@ import type { MessageHandler } from "../wire/messages.ts";
 import { TestCluster, type TestMember, keyAt } from "./cluster.fixture.ts";
 import { decide, increment, propose, said, serial } from "./conditional.fixture.ts";
 
-/** Member 1 looks at member 2 under its promised ballot and proposes. Member 2 accepts, and has not said so yet. */
+/**
+ * Steps member 1's proposal through its look and its ACCEPT at member 2. On return, member 2 has accepted but its reply
+ * is not delivered.
+ */
 function acceptAt2(cluster: TestCluster): void {
   cluster.sendFrom(1, 2);
   cluster.at(2).storage.pump();
@@ -28,7 +34,7 @@ it("what was proposed and not chosen is claimed by no plain write of its propose
   const ask = propose(cluster, 1, key, { change: "put", value: "decided" });
   cluster.run(1_100);
   expect(ask.result?.code).toBe("TIMEOUT");
-  // Accepted by its proposer alone, which goes on with a plain write.
+  // Crash the other acceptors, so that only the proposer has accepted the value. Then do a plain write at the proposer.
   for (const id of [2, 3]) {
     cluster.at(id).crash();
     cluster.at(id).storage.held = false;
@@ -37,7 +43,7 @@ it("what was proposed and not chosen is claimed by no plain write of its propose
   expect(cluster.set(1, key, "plain", { w: 1 }).code).toBe("OK");
   for (const id of [2, 3]) cluster.at(id).boot();
   cluster.run(3_000);
-  // Whoever comes next finishes it, and neither has replaced the other.
+  // The next conditional write completes the proposal. The proposed and the plain value must both survive as siblings.
   expect(decide(cluster, 1, key, { condition: "absent", change: "put" })).toBe("CONDITION");
   expect(cluster.values(2, key)).toEqual(["decided", "plain"]);
 });
@@ -53,7 +59,7 @@ it("a corrupt acceptor takes part in nothing, until all others have promised", (
   const sound = rows.get(name) ?? new Uint8Array();
   expect(decodeAcceptorRow(sound)?.record.length).toBeGreaterThan(0);
   rows.set(name, flipped(sound));
-  // With one of the two others away nobody knows what it had promised.
+  // While member 3 is down, nobody can know what the corrupt acceptor had promised, so requests fail.
   for (const id of [1, 2]) cluster.at(id).boot();
   cluster.run(3_000);
   expect(increment(cluster, 1, key)).toBe("CORRUPT");
@@ -76,12 +82,12 @@ it("what others have finished and built on is not made a second time by its prop
   cluster.at(1).storage.held = true;
   const ask = propose(cluster, 1, key, { change: "increment", value: "1", want: "after", timeoutMs: 5_000 });
   acceptAt2(cluster);
-  // Accepted by 2, which cannot say so.
+  // Member 2 has accepted. Cut member 1 off before the reply arrives.
   for (const other of [2, 3]) cluster.cut(1, other);
   expect(increment(cluster, 3, key)).toBe("OK 3");
   cluster.at(1).storage.held = false;
   cluster.heal(3_000);
-  // It knows its own in what it finds.
+  // Member 1 finds its own request among the recorded outcomes, and answers without incrementing again.
   expect(said(ask)).toBe("OK 2");
   expect(serial(cluster, 2, key)).toBe("OK 3");
 });
@@ -99,7 +105,8 @@ it("what was promised and accepted outlives a power cut", () => {
   const before = acceptedAt(2);
   const ask = propose(cluster, 1, key, { change: "increment", value: "1", want: "after" });
   acceptAt2(cluster);
-  // It has answered by now, and nothing was committed since that would have taken it to the disk along.
+  // Cut the power right after member 2's accept. No later commit has synced its journal, so the accept must have been
+  // durable by itself.
   for (const id of [1, 2, 3]) cluster.at(id).crash();
   expect(said(ask)).toBe("-");
   expect(acceptedAt(2)).not.toEqual(before);
@@ -128,16 +135,16 @@ it("what was proposed together stays together when clocks run out", () => {
     cluster.sendFrom(member.id);
   }
   expect(said(ask)).toBe("OK 2");
-  // The proposer's own replica promises another ballot, and so will not accept what comes next.
+  // Make the proposer's own acceptor promise a competing ballot, so that it refuses the next proposal.
   const clock = hlcOfMs(1_700_000_000_000 + cluster.nowMs + 2);
   const storageKey = recordKey(slotOf(latin1Encode(key)), 1, latin1Encode(key));
   messagesOf(first).onPrepare(3, 1, 2 * clock, { epoch: 1, clock, member: 3 }, storageKey, EMPTY_BYTES);
-  // The other two are proposed together, and only the second replica accepts them.
+  // The two queued increments are proposed together, and only member 2 accepts them.
   acceptAt2(cluster);
   for (const other of [2, 3]) cluster.cut(1, other);
   cluster.heal();
   cluster.cut(1, 2);
-  // The third promises so late that by then the first may mint nothing.
+  // Delay member 3's promise until member 1's clock has passed its ceiling, so that member 1 cannot mint timestamps.
   const asked = messagesOf(third);
   const onPrepare = asked.onPrepare.bind(asked);
   asked.onPrepare = (...message) => {
@@ -151,7 +158,7 @@ it("what was proposed together stays together when clocks run out", () => {
   third.storage.pump();
   first.storage.held = true;
   cluster.sendFrom(3, 1);
-  // Then the second is back, and the third is not.
+  // Reconnect member 1 to member 2, and cut it from member 3.
   cluster.heal();
   cluster.cut(1, 3);
   cluster.run(2_000);
@@ -166,7 +173,7 @@ it("who was told that nothing was written is right, also when others who waited 
   const key = keyAt(cluster, 1);
   const wish = { change: "increment", value: "1", expiry: "keep", want: "after" } as const;
   for (const id of [2, 3]) cluster.at(id).storage.held = true;
-  // The last two wait for the first, and then for the replicas together.
+  // The second and third requests queue behind the first, and then share a round that waits for the replicas.
   const [, second, third] = [100, 400, 5_000].map((timeoutMs) =>
     propose(cluster, 1, key, { ...wish, timeoutMs }),
   );

@@ -1,4 +1,4 @@
-/** Topologies that a member with a bug, or a damaged disk, might present as the next one. */
+/** Tests invalid topologies that a buggy member or a damaged disk might present as the next one. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { DEFAULT_LIMITS } from "../config/limits.ts";
@@ -12,7 +12,10 @@ import { TestCluster } from "./cluster.fixture.ts";
 
 const firstList = (line: string) => (text: string) => text.replace(/^list .*$/m, line);
 
-/** Each changes the sound text of epoch 2 of a cluster of three. */
+/**
+ * Pairs of an expected error text and an edit that damages the valid topology text of a three-member cluster at epoch
+ * 2.
+ */
 const DAMAGES: readonly (readonly [fault: string, damage: (text: string) => string])[] = [
   ["names 9, which is no member", firstList("list 1,2,9 -")],
   ["names a member twice", firstList("list 1,1,1 -")],
@@ -61,7 +64,7 @@ test("a member does not start with an unsound topology from its disk", () => {
   expect([cluster.at(1).member, cluster.at(1).fatals]).toEqual([null, ["topology-unreadable"]]);
 });
 
-/** A later topology in which partitions move. */
+/** Returns a later topology in which partitions are moving. */
 function moving(first: Topology): Topology {
   const next = afterChange(first, { kind: "weigh", member: 1, weight: 1_000 }, DEFAULT_LIMITS);
   if (next?.ok !== true) throw new Error("a member can be weighed");
@@ -86,7 +89,7 @@ const WORDS = [
   "leaves",
 ];
 const mutation = fc.record({
-  // The head of a text is short, and each of its lines is of another kind.
+  // Favour the first lines of the topology text: they are few, and each is of a different kind.
   line: fc.oneof(fc.nat(20), fc.nat()),
   word: fc.nat(),
   into: fc.oneof(
@@ -100,12 +103,12 @@ function mutated(text: string, { line, word, into }: { line: number; word: numbe
   const at = line % lines.length;
   const old = lines[at] ?? "";
   if (into.includes(" ")) return lines.toSpliced(at, 1, ...(into === "no line" ? [] : [old, old])).join("\n");
-  // Words and their separators alternate, and the first word says what kind of line it is.
+  // In `parts`, words alternate with separators. Leave the first word alone, because it gives the kind of line.
   const parts = old.split(/([ ,:])/);
   return lines.with(at, parts.with(2 + 2 * (word % ((parts.length - 1) / 2)), into).join("")).join("\n");
 }
 
-/** Judged without the code that checks topologies. */
+/** Checks a topology's replica lists independently of the validation code under test. */
 function hasSoundQuorums({ members, preferenceLists, namespaces }: Topology): boolean {
   const ids = new Set(members.map(({ id }) => id));
   return (
@@ -133,15 +136,16 @@ test.each([
       const relation = relationOf(first, text);
       if (relation.kind !== "newer") return;
       expect(hasSoundQuorums(relation.topology)).toBe(true);
-      // An assertion of core would throw here.
+      // Run a cluster with the accepted topology: if it breaks an invariant, an assertion in core throws.
       const cluster = new TestCluster(members, {}, "siblings", regions);
       cluster.at(2).member?.onTopology(text);
       cluster.run(100);
-      // A namespace that was lost with its regions and created anew has another id, so such a topology is sound.
+      // Look the namespace up by name. A changed id is valid, as when a namespace was lost with its regions and created
+      // again.
       const namespace = relation.topology.namespaces.find(({ name }) => name === "default")?.id ?? 0;
       expect(cluster.set(2, "key", "one", { namespace }).code).toBe("OK");
     }),
-    // A case that is adopted takes tens of milliseconds.
+    // Use fewer runs, because each accepted topology takes tens of milliseconds.
     { numRuns: Math.ceil(Number(process.env["KVORUM_PROPERTY_RUNS"]) / 4) },
   );
 });

@@ -1,4 +1,7 @@
-/** All replicas of all keys compared, page by page: what differs is named, and who could not be asked. */
+/**
+ * Tests `verify`, which compares all replicas of all keys page by page, and reports differing keys and unreachable
+ * replicas.
+ */
 import { describe, expect, test } from "vitest";
 import { type Bytes } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
@@ -35,7 +38,7 @@ interface Whole {
   readonly pages: number;
 }
 
-/** From the beginning to the end. */
+/** Verifies the whole namespace, and sums up the pages. */
 function verify(cluster: TestCluster, at: number, request: Partial<VerifyRequest> = {}): Whole {
   const whole = { keys: 0, compared: 0, different: 0, pages: 0 };
   const named: string[] = [];
@@ -105,7 +108,7 @@ describe("a comparison of all replicas", () => {
     const cluster = filled(5, { treeWriteEveryMs: 100 });
     cluster.run(1_000);
     cluster.at(2).corrupt("key-2");
-    // A kill empties the member's cache and keeps its sums, which are not synced. With them it reads no record at its start,
+    // A kill empties the member's cache but keeps its unsynced hash sums. With those it reads no records at startup,
     // and so does not repair this one before the comparison.
     cluster.at(2).kill();
     cluster.restart(2);
@@ -183,6 +186,6 @@ test("a replica says how much of each partition it holds, and how old the proofs
   expect(of(14, 10)).toHaveLength(2);
   expect(of(16, 10)).toEqual([]);
   cluster.remove(1, "key-1", { w: ALL });
-  // A key that was deleted is a record still.
+  // The deleted key still counts, because its tombstone is a record.
   expect(of(0, 16).reduce((sum, { keys }) => sum + keys, 0)).toBe(50);
 });

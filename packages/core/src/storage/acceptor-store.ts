@@ -1,7 +1,7 @@
 /**
- * Stores acceptor state by key. A state changes in memory when it is decided, and is durable when its append
- * completes; callers wait for that before they answer. A row that fails its checksum is *corrupt*: its promises are
- * unknown, so it takes part in nothing until it is replaced.
+ * Stores the Paxos acceptor state of each key. A state changes in memory at once and is durable when its append
+ * completes; callers wait for that before they reply to the proposer. A row that fails its checksum is *corrupt*: its
+ * promises are unknown, so the acceptor does not vote on that key until the row is replaced.
  */
 import { assert } from "../base/assert.ts";
 import { ByteCache } from "../base/byte-cache.ts";
@@ -22,9 +22,9 @@ import { acceptorKey, slotStart } from "./keyspace.ts";
 import { SlotSalts } from "./slot-salts.ts";
 
 export interface AcceptorHandler {
-  /** The state is in memory. Null: it is corrupt, or could not be read. */
+  /** Called when the key's acceptor state is in memory. `state` is null if its row is corrupt or could not be read. */
   onState(state: AcceptorState | null): void;
-  /** What was put is durable. */
+  /** Called when the state given to `put` is durable. */
   onDurable(): void;
 }
 
@@ -32,9 +32,9 @@ class Place implements ByteKeyed {
   readonly key: Bytes;
   readonly hash: number;
   loaded = false;
-  /** Null: corrupt. */
+  /** The key's acceptor state; null if its row is corrupt or could not be read. */
   state: AcceptorState | null = NEW_ACCEPTOR;
-  /** The state's; empty: none. */
+  /** `state` encoded for storage; empty if the key has no row. */
   row: Bytes = EMPTY_BYTES;
   pending = 0;
   waiters: AcceptorHandler[] = [];
@@ -54,26 +54,32 @@ interface Append {
 const LOAD = 0;
 const NO_HANDLER: StorageHandler = { onStored: () => undefined, onRows: () => undefined };
 
-/** Of a key, by the topology in force. */
+/** Looks up, in the current topology, the epochs that limit which ballots of a key are valid. */
 export interface AcceptorEpochs {
-  /** Of its ballots. */
+  /** The epoch that ballots for `key` must carry: the one in which its replicas last changed. */
   readonly sinceOf: (key: Bytes) => Epoch;
-  /** Since which this region decides; what it accepted earlier was decided anew elsewhere. */
+  /**
+   * The epoch since which this region decides conditional writes of `key`. Values accepted earlier no longer count,
+   * because another region decided in between (ADR 31).
+   */
   readonly decidesSince: (key: Bytes) => Epoch;
 }
 
 export class AcceptorStore implements StorageHandler {
   readonly #storage: Storage;
   readonly #epochs: AcceptorEpochs;
-  /** Of keys that are being read or appended. */
+  /** State of the keys that have a read or an append in flight. */
   readonly #places = new ByteMap<Place>();
-  /** Rows of others; empty: the key has none. */
+  /** Encoded rows of keys with no I/O in flight. An empty value means that the key has no row. */
   readonly #cache: ByteCache;
   readonly #salts = new SlotSalts();
   readonly #appends = new SlotTable<Append>();
   #pendingBytes = 0;
   #waiting = 0;
-  /** Rows may have been lost that promised ballots up to this clock: all keys refuse those. 0: none were. */
+  /**
+   * Every key refuses ballots up to this clock, because rows that promised such ballots may have been lost. 0 if no
+   * rows were lost.
+   */
   floor: number;
 
   constructor(storage: Storage, cacheBytesMax: number, epochs: AcceptorEpochs, floor: number) {
@@ -83,7 +89,7 @@ export class AcceptorStore implements StorageHandler {
     this.#cache = new ByteCache(cacheBytesMax, null);
   }
 
-  /** Appends that have not ended, and bytes in them. */
+  /** Number of appends in flight. `pendingBytes` is their total size. */
   get pending(): number {
     return this.#appends.size;
   }
@@ -92,12 +98,15 @@ export class AcceptorStore implements StorageHandler {
     return this.#pendingBytes;
   }
 
-  /** Callers that wait for a row to be read. */
+  /** Number of callers waiting for a row to be read from storage. */
   get waiting(): number {
     return this.#waiting;
   }
 
-  /** Calls `handler.onState`, at once when it is in memory. The key is kept. */
+  /**
+   * Loads the key's state and calls `handler.onState`, synchronously if the state is in memory. `key` is retained, not
+   * copied.
+   */
   withState(key: Bytes, handler: AcceptorHandler): void {
     const hash = keyHash(key);
     const place = this.#places.get(key, hash);
@@ -109,7 +118,10 @@ export class AcceptorStore implements StorageHandler {
     else this.#wait(place, handler);
   }
 
-  /** Makes a state the key's, and appends it; `handler.onDurable` follows. In the same call as `onState`. */
+  /**
+   * Sets the key's state and appends it with fsync; `handler.onDurable` follows. Must be called from within `onState`,
+   * so that `state` builds on the current state.
+   */
   put(key: Bytes, state: AcceptorState, handler: AcceptorHandler): void {
     const hash = keyHash(key);
     const place = this.#places.get(key, hash) ?? this.#file(key, hash);
@@ -124,9 +136,9 @@ export class AcceptorStore implements StorageHandler {
   }
 
   /**
-   * What was accepted is in a record that is committed here: the row need not hold it beside. It is dropped from what is
-   * remembered now, and from the disk with the next promise. Nothing is done while the key is read or appended: `state`
-   * may be older than what is being written.
+   * Drops the accepted record from a key's acceptor state, once the local committed record contains it. The cache
+   * changes now, the row on disk with the next promise. Does nothing while the key has a read or append in flight,
+   * because `state` may be older than the row being written.
    */
   settle(key: Bytes, state: AcceptorState): void {
     const hash = keyHash(key);
@@ -134,7 +146,10 @@ export class AcceptorStore implements StorageHandler {
       this.#remember(key, hash, encodeAcceptorRow({ ...state, record: EMPTY_BYTES }));
   }
 
-  /** Durable no later than what is appended next. False: something is under way with the key. */
+  /**
+   * Deletes the key's acceptor row. The deletion is durable no later than the next append. Returns false, and deletes
+   * nothing, if the key has a read or append in flight.
+   */
   remove(key: Bytes): boolean {
     const hash = keyHash(key);
     const place = this.#places.get(key, hash);
@@ -148,16 +163,19 @@ export class AcceptorStore implements StorageHandler {
     return true;
   }
 
-  /** What is remembered of the key may rest on a record that is lost: the disk has the whole. */
+  /**
+   * Evicts the key's cached row. Needed when the committed record is lost: `settle` may have dropped the accepted
+   * record from the cache, while the row on disk still has it.
+   */
   forget(key: Bytes): void {
     this.#cache.remove(key, this.#salts.hashOf(key, keyHash(key)));
   }
 
-  /** Removes what is known of all keys of these slots. Durable when `ended` is called. */
+  /** Deletes the acceptor rows of all keys in `slots`. Calls `ended` when the deletion is durable. */
   removeSlots(slots: SlotRange, ended: () => void): void {
     this.#salts.forget(slots);
     const onStored = (): void => {
-      // A row may have been read meanwhile.
+      // Invalidate the cache again: a row may have been read while the deletion was in flight.
       this.#salts.forget(slots);
       ended();
     };
@@ -208,7 +226,10 @@ export class AcceptorStore implements StorageHandler {
     handler.onState(this.#counting(key, this.#stateOf(key, copyBytes(this.#cache.view(cached)))));
   }
 
-  /** Without what can be chosen no more. */
+  /**
+   * Returns `state` without its accepted value if that predates this region's current turn as decider, because such a
+   * value can no longer be chosen. The promise is kept.
+   */
   #counting(key: Bytes, state: AcceptorState | null): AcceptorState | null {
     if (state === null || state.accepted.epoch >= this.#epochs.decidesSince(key)) return state;
     return { ...NEW_ACCEPTOR, promised: state.promised };
@@ -232,7 +253,10 @@ export class AcceptorStore implements StorageHandler {
     return compareBallots(state.promised, promised) >= 0 ? state : { ...state, promised };
   }
 
-  /** A corrupt row is read again the next time. */
+  /**
+   * Moves a key with no I/O in flight from `#places` to the cache. A corrupt row is not cached, so the next access
+   * reads it again.
+   */
   #settle({ key, hash, loaded, state, row, pending }: Place): void {
     if (pending > 0 || !loaded) return;
     this.#places.delete(key, hash);

@@ -1,4 +1,4 @@
-/** Promises over the callback ports, for tests. A call that was answered inside itself fails. */
+/** Promise wrappers around the callback ports, for tests. A call whose callback runs synchronously is rejected. */
 import type { Bytes } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import type { Engine } from "../ports/engine.ts";
@@ -21,7 +21,9 @@ interface Failure {
   readonly text: string;
 }
 
-/** Runs a call that answers once and later; the answer becomes the promise's. */
+/**
+ * Turns a callback-style call into a promise, which is rejected if the callback runs synchronously or reports an error.
+ */
 function ask<T>(call: (answer: (error: Failure | null, result: T) => void) => void): Promise<T> {
   return new Promise((resolve, reject) => {
     let isInside = true;
@@ -56,7 +58,7 @@ export class EngineAsker {
     this.#engine = engine;
   }
 
-  /** Null removes. */
+  /** Writes `rows` as one batch. A null value removes its key. */
   write(rows: Readonly<Record<string, string | null>>): Promise<void> {
     const keys = Object.keys(rows).map(bytesOf);
     const values = Object.values(rows).map((value) => (value === null ? null : bytesOf(value)));
@@ -161,7 +163,7 @@ export class StorageAsker {
     return ask((answer) =>
       call({
         onStored: unexpected,
-        // The arrays are lent.
+        // Copy the arrays: the storage reuses them after the callback.
         onRows: (_, error, keys, values, more) =>
           answer(error, { keys: [...keys], values: [...values], more }),
       }),

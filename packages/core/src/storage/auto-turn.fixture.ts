@@ -1,4 +1,4 @@
-/** A storage whose turns end by themselves, soon after each call, as an environment would end them. */
+/** Wraps a storage so that `onTurnEnd` runs automatically soon after each call, as it would under a real event loop. */
 import type { Storage } from "../ports/storage.ts";
 
 export function autoTurn(storage: Storage): Storage {

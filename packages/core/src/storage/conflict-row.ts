@@ -1,12 +1,10 @@
 /**
- * One entry of the conflict ledger as bytes, the same on disk and between members:
+ * Encoding of a conflict ledger entry, used both on disk and between members:
  *
- * ```
- * crc u32 (CRC-32C of the rest), format u8 (1), kind u8, namespace u16, instant u64 (HLC),
- * loser: member u32, start u64, clock u64, version kind u8, expiry u64, length of its value u32,
- * winner: member u32, start u64, clock u64, then the key (u16 length),
- * then u8: 1 and the value (u32 length), or 0 and the value's 16-byte digest
- * ```
+ *     crc u32 (CRC-32C of the rest), format u8 (1), kind u8, namespace u16, instant u64 (HLC),
+ *     loser: member u32, start u64, clock u64, version kind u8, expiry u64, length of its value u32,
+ *     winner: member u32, start u64, clock u64, then the key (u16 length),
+ *     then u8: 1 and the value (u32 length), or 0 and the value's 16-byte digest
  */
 import { ByteReader } from "../base/byte-reader.ts";
 import { ByteWriter } from "../base/byte-writer.ts";
@@ -17,14 +15,18 @@ import type { NamespaceId } from "../model/namespace.ts";
 import type { Dot, VersionKind } from "../version/dot.ts";
 
 /**
- * `concurrent`: it lost against a concurrent write under `lww`, or is a conditional write that a plain one displaced. `overwritten`: it was one of
- * several siblings that an overwrite replaced without their author having read them.
+ * Why a version was dropped.
+ *
+ * - `concurrent`: the version lost against a concurrent write under `lww`, or was a conditional write that a plain
+ *   write displaced.
+ * - `overwritten`: the version was one of several siblings that an overwrite replaced without its author having read
+ *   them.
  */
 export type ConflictKind = "concurrent" | "overwritten";
 
-/** A version that was dropped, and what it was dropped for. */
+/** An entry of the conflict ledger: a dropped version, and the dot of the version that won. */
 export interface Conflict {
-  /** When (HLC), at the member that dropped it. */
+  /** When the version was dropped, by the hybrid logical clock (HLC) of the member that dropped it. */
   readonly instant: number;
   readonly namespace: NamespaceId;
   readonly key: Bytes;
@@ -33,7 +35,7 @@ export interface Conflict {
   readonly versionKind: VersionKind;
   readonly expiryMs: number;
   readonly valueBytes: number;
-  /** Null when the value is too large to be kept; then there is its digest. */
+  /** The dropped value; null if it was too large to keep, in which case `digest` is set. */
   readonly value: Bytes | null;
   readonly digest: Bytes | null;
   /** The dot of the version that stayed. */
@@ -46,7 +48,7 @@ const VERSION_KINDS: readonly VersionKind[] = ["value", "tombstone"];
 const SUM_BYTES = 4;
 const DIGEST_BYTES = 16;
 
-/** `valueBytesMax`: a larger value is left out, and its digest given instead. */
+/** Encodes a ledger entry. A value larger than `valueBytesMax` is replaced by its digest. */
 export function encodeConflict(
   conflict: Omit<Conflict, "valueBytes" | "digest" | "value"> & { readonly value: Bytes },
   valueBytesMax: number,
@@ -74,7 +76,7 @@ export function encodeConflict(
   return writer.copy();
 }
 
-/** Null for bytes that are no entry, or a corrupt one. What is returned owns its memory. */
+/** Decodes a ledger entry; null if `row` is malformed or fails its checksum. The result shares no memory with `row`. */
 export function decodeConflict(row: Bytes): Conflict | null {
   const reader = new ByteReader(row);
   const sum = reader.u32();

@@ -1,4 +1,4 @@
-/** Completions that wait until a test lets them happen, one by one: between two of them a crash can be. */
+/** A queue of I/O completions that a test runs one by one, so that it can simulate a crash between any two. */
 import type { Defer } from "./memory/memory-engine.ts";
 
 export class DeferredWork {
@@ -12,7 +12,7 @@ export class DeferredWork {
     return this.#waiting.length;
   }
 
-  /** Delivers one completion, the oldest by default; false when there is none. */
+  /** Runs the completion at `index`, the oldest by default. Returns false if there is none. */
   step(index = 0): boolean {
     const [deliver] = this.#waiting.splice(index, 1);
     if (deliver === undefined) return false;
@@ -20,7 +20,7 @@ export class DeferredWork {
     return true;
   }
 
-  /** Delivers until nothing is left. */
+  /** Runs completions until the queue is empty. */
   drain(): void {
     while (this.step());
   }

@@ -1,4 +1,4 @@
-/** What every Engine does (ports/engine.ts). */
+/** Conformance tests that every implementation of `Engine` (ports/engine.ts) must pass. */
 import type { Engine } from "../ports/engine.ts";
 import { EngineAsker } from "./askers.fixture.ts";
 import type { Suite } from "./suite.fixture.ts";

@@ -1,4 +1,4 @@
-/** What every Files does (ports/files.ts), as far as it can be seen without cutting the power. */
+/** Conformance tests that every implementation of `Files` (ports/files.ts) must pass. Power cuts are not covered. */
 import { latin1Decode } from "../base/utf8.ts";
 import type { Files } from "../ports/files.ts";
 import { bytesOf, FilesAsker } from "./askers.fixture.ts";

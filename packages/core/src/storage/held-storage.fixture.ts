@@ -1,11 +1,14 @@
-/** A storage in memory whose appends and reads complete when pumped, and can be held back, or lost. */
+/**
+ * An in-memory storage whose appends and reads complete only when a test calls `pump`. Tests can also hold them back or
+ * lose them.
+ */
 import { type Bytes, copyBytes } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import type { Durability, Storage, StorageSizes, StorageHandler } from "../ports/storage.ts";
 
 interface Append {
   readonly key: string;
-  /** Of a range that is removed. */
+  /** Exclusive end key, if this append is a range removal. */
   readonly to?: string;
   readonly value: Bytes | null;
   readonly durability: Durability;
@@ -13,21 +16,21 @@ interface Append {
   readonly tag: number;
 }
 
-/** Keys as latin1 text, so that their order is that of bytes. */
+/** Stores keys as latin1 strings, so that string order equals byte order. */
 export class HeldStorage implements Storage {
   readonly rows = new Map<string, Bytes>();
   syncedRound = 0;
-  /** While set, appends are taken and never completed. */
+  /** While true, `pump` completes no appends. */
   held = false;
-  /** While set, nothing that is read is answered. */
+  /** While true, `pump` answers no reads or flushes. */
   silent = false;
   rangesRead = 0;
   #appends: Append[] = [];
-  /** What rows were before appends that have completed without `fsync`, and that none with it has followed. */
+  /** The previous values of rows changed since the last fsynced append, which `lose` restores. */
   readonly #unsynced = new Map<string, Bytes | null>();
   #answers: (() => void)[] = [];
 
-  /** How many appends it has taken and not completed. */
+  /** Number of appends that have not completed. */
   get waiting(): number {
     return this.#appends.length;
   }
@@ -82,7 +85,7 @@ export class HeldStorage implements Storage {
   }
 
   onTurnEnd(): void {
-    // Everything waits for the pump.
+    // No action needed: only `pump` makes progress.
   }
 
   pendingCalls(): ReturnType<Storage["pendingCalls"]> {
@@ -93,7 +96,7 @@ export class HeldStorage implements Storage {
     return { journalBytes: 0, journalSegments: 0, queuedAppends: 0, rounds: 0, syncs: 0, engineLag: 0 };
   }
 
-  /** Whether anything was done. */
+  /** Answers pending reads and completes pending appends. Returns whether there was anything to do. */
   pump(): boolean {
     const answers = this.silent ? [] : this.#answers;
     if (!this.silent) this.#answers = [];
@@ -105,7 +108,7 @@ export class HeldStorage implements Storage {
     return true;
   }
 
-  /** Completes the oldest append alone; its key, or nothing where there is none. */
+  /** Completes only the oldest append. Returns its key, or "" if no append is pending. */
   completeFirst(): string {
     const first = this.#appends.shift();
     if (first !== undefined) this.#complete(first);
@@ -124,17 +127,17 @@ export class HeldStorage implements Storage {
     handler.onStored(tag, null);
   }
 
-  /** Ranges see appends that have not completed, as they may. */
+  /** Makes pending appends visible to reads without completing them, which the `Storage` port allows. */
   showAppends(): void {
     for (const { key, value } of this.#appends) if (value !== null) this.rows.set(key, value);
   }
 
-  /** What has completed is as good as synced: the power stays on. */
+  /** Treats all completed appends as synced, so that `lose` keeps them, as in a crash without a power cut. */
   keepUnsynced(): void {
     this.#unsynced.clear();
   }
 
-  /** A power cut: what was not completed is gone, and what was not synced. */
+  /** Simulates a power cut: discards pending calls, and undoes completed appends that were not synced. */
   lose(): void {
     for (const [key, value] of this.#unsynced)
       if (value === null) this.rows.delete(key);
@@ -147,7 +150,7 @@ export class HeldStorage implements Storage {
   }
 }
 
-/** A stored record with one bit flipped. */
+/** Returns a copy of `bytes` with one bit of the last byte flipped. */
 export function flipped(bytes: Bytes): Bytes {
   const broken = copyBytes(bytes);
   broken[broken.length - 1] = (broken[broken.length - 1] ?? 0) ^ 1;

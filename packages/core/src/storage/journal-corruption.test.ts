@@ -1,4 +1,7 @@
-/** What was on stable storage and is not there any more: refused, with words; never opened as if nothing were missing. */
+/**
+ * Tests that recovery refuses, with an explanation, a journal that has lost synced data, and never opens it as if
+ * nothing were missing.
+ */
 import { describe, expect, it } from "vitest";
 import { type Bytes, copyBytes } from "../base/bytes.ts";
 import { EMPTY_DISK, flipBit, type Image, type LabOptions, Ledger, Life } from "./journal-crash.fixture.ts";
@@ -14,7 +17,7 @@ import {
 
 const options: LabOptions = { segmentBytesMax: 100_000 };
 
-/** Ends the flush of the opening, and no other. */
+/** An engine that completes only the flush made while opening. Later flushes hang. */
 class FlushesOnce extends EngineRelay {
   #flushes = 0;
 
@@ -23,7 +26,7 @@ class FlushesOnce extends EngineRelay {
   }
 }
 
-/** A disk with so many fsynced rounds in its journal, none of them flushed by the engine. */
+/** Builds a disk image whose journal has `rounds` fsynced rounds, none of them flushed by the engine. */
 function disk(rounds: number, { segmentBytesMax }: LabOptions = options): Image {
   const life = new Life(EMPTY_DISK, { segmentBytesMax, wrapEngine: (engine) => new FlushesOnce(engine) });
   life.open();

@@ -1,6 +1,6 @@
 /**
- * Runs workloads in the crash laboratory, and compares what every crash leaves with a ledger of what was
- * acknowledged, kept outside the storage.
+ * Runs workloads on the crash test harness (journal-crash.fixture.ts), and checks every possible crash outcome against
+ * a separate ledger of acknowledged operations.
  */
 import {
   EMPTY_DISK,
@@ -22,13 +22,13 @@ const operations: readonly Operation[] = [
   { kind: "remove-range" },
 ];
 
-/** All sequences of exactly so many operations. */
+/** Returns all sequences of exactly `length` operations. */
 export function workloads(length: number): Operation[][] {
   if (length === 0) return [[]];
   return workloads(length - 1).flatMap((before) => operations.map((operation) => [...before, operation]));
 }
 
-/** Long enough to fill segments that were used before. */
+/** A workload long enough for the journal to overwrite spare segments. */
 export const LONG: readonly Operation[] = Array.from({ length: 12 }, (_, i) => ({
   kind: i % 5 === 4 ? "remove" : "put",
   key: i % 2 === 0 ? "a" : "b",
@@ -38,13 +38,13 @@ export const LONG: readonly Operation[] = Array.from({ length: 12 }, (_, i) => (
 export type Style = "one turn" | "a turn each" | "one after the other";
 export const styles: readonly Style[] = ["one turn", "a turn each", "one after the other"];
 
-/** What `usedDisk` holds. */
+/** The rows on the disk that `usedDisk` returns. */
 export const USED_ROWS: ReadonlyMap<string, string> = new Map([
   ["a", "a0-of-some-length"],
   ["b", "b1-of-some-length"],
 ]);
 
-/** A disk on which an earlier life was killed after it had stored both keys. */
+/** The disk image left by a process that was killed after it had stored both keys. */
 export function usedDisk(options: LabOptions): Image {
   const life = new Life(EMPTY_DISK, options);
   life.open();
@@ -60,14 +60,14 @@ export function usedDisk(options: LabOptions): Image {
   return { files: life.files.remains(KEEP_EVERYTHING), rows: life.engine.remains(0), key: "used" };
 }
 
-/** One workload, from one disk. */
+/** A workload, and the disk image on which it starts. */
 interface Run {
   readonly workload: readonly Operation[];
   readonly style: Style;
   readonly image: Image;
-  /** What the disk holds. */
+  /** The rows that `image` holds before the workload. */
   readonly start: ReadonlyMap<string, string>;
-  /** How many recoveries in a row may be cut. */
+  /** How many recoveries in a row may themselves be interrupted by a crash. */
   readonly depth: number;
 }
 
@@ -83,7 +83,7 @@ export class CrashSearch {
     this.#recoveries = new Recoveries(options);
   }
 
-  /** How many different disks were recovered. */
+  /** Number of distinct disk images that were recovered. */
   get images(): number {
     return this.#recoveries.count;
   }
@@ -135,13 +135,15 @@ export class CrashSearch {
   }
 }
 
-/** Runs all workloads of exactly so many operations, on an empty disk and on a used one, with power cuts everywhere. */
+/**
+ * Runs all workloads of exactly `length` operations, on an empty disk and on a used one, with a crash at every step.
+ */
 export function searchAll(length: number): CrashSearch {
   const options = { segmentBytesMax: 190 };
   const search = new CrashSearch(options);
   const used = usedDisk(options);
   for (const style of styles) {
-    // With three operations, those that wait for one another are cut in recovery by the soak test only.
+    // For three sequential operations, crashes during recovery are left to the soak test.
     const depth = length === 3 && style === "one after the other" ? 0 : 1;
     for (const workload of workloads(length)) {
       search.run({ workload, style, image: EMPTY_DISK, start: new Map(), depth });

@@ -1,7 +1,7 @@
 /**
- * The laboratory of crashes: runs a storage over files and an engine that forget, stops it between any two
- * completions, and says everything that the disk may then hold. What is on a disk is an *image*; recovering it is
- * a pure function, so its results are remembered by image.
+ * Crash test harness: runs a storage over files and an engine that can lose unsynced data, stops it between any two I/O
+ * completions, and lists the states that the disk may then be in. Such a state is an *image*. Recovery is a pure
+ * function of the image, so its results are memoized.
  */
 import { type Bytes, copyBytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { latin1Encode } from "../base/utf8.ts";
@@ -26,7 +26,7 @@ import {
 export interface Image {
   readonly files: DiskContents;
   readonly rows: MemoryRows;
-  /** Equal images have equal keys. */
+  /** A string that identifies the image's contents, for memoizing. */
   readonly key: string;
 }
 
@@ -34,16 +34,16 @@ export const EMPTY_DISK: Image = { files: new Map(), rows: [], key: "" };
 
 export interface LabOptions {
   readonly segmentBytesMax: number;
-  /** By default each round goes to the engine at once. */
+  /** See `JournalLimits`. The default, 0, sends each round to the engine at once. */
   readonly engineBatchBytes?: number;
-  /** Put between the storage and its files or its engine: what lies about them. */
+  /** Wraps the storage's files, as `wrapEngine` does its engine, for example to lie about durability. */
   readonly wrapFiles?: (files: Files) => Files;
   readonly wrapEngine?: (engine: Engine) => Engine;
-  /** Makes the faults of one life; a recovery has none. */
+  /** Creates the fault injector for one workload run. Recoveries run without faults. */
   readonly fault?: () => FileFault;
 }
 
-/** How the power may go. */
+/** The patterns of surviving sectors and directory changes that are tried for each power cut. */
 const survivals: readonly Survival[] = [
   KEEP_NOTHING,
   KEEP_EVERYTHING,
@@ -56,12 +56,12 @@ const survivals: readonly Survival[] = [
   { keepsSector: (_, sector) => sector >= 6, keepsChange: (index) => index % 2 === 1 },
 ];
 
-/** How many of the engine's unflushed writes its own log may have saved. */
+/** The numbers of unflushed engine writes that are tried as surviving a power cut, thanks to the engine's own log. */
 const engineWrites: readonly number[] = [0, 1, Number.POSITIVE_INFINITY];
 
 const SECTOR_BYTES = 32;
 
-/** One life of a storage, from its opening to wherever it is stopped. */
+/** A storage during one process lifetime, from opening until the test stops it. */
 export class Life {
   readonly work = new DeferredWork();
   readonly files: ForgetfulFiles;
@@ -104,17 +104,17 @@ export class Life {
     );
   }
 
-  /** Runs to the end of the opening, or until nothing is left to happen. */
+  /** Runs completions until the storage has opened or refused, or none is pending. */
   open(): void {
     while (this.storage === null && this.refusal === null && this.work.step());
   }
 
-  /** Rises whenever a crash may leave something else than before. */
+  /** A counter that rises whenever the possible outcomes of a crash change. */
   get changeCount(): number {
     return this.files.changeCount + this.engine.changeCount;
   }
 
-  /** What a crash now may leave, each with what the crash was. */
+  /** The disk images that a crash could leave now, each with the kind of crash. */
   crashes(): (readonly [after: "power cut" | "kill", image: Image])[] {
     return [
       ...this.#imagesAfterPowerCut().map((image) => ["power cut", image] as const),
@@ -141,7 +141,7 @@ export class Life {
   }
 }
 
-/** All pairs, each once. */
+/** Builds an image from each distinct pair of file contents and engine rows. */
 function combine(contents: readonly DiskContents[], engines: readonly MemoryRows[]): Image[] {
   const filesByKey = new Map(contents.map((files) => [filesKey(files), files]));
   const rowsByKey = new Map(engines.map((rows) => [rowsKey(rows), rows]));
@@ -170,7 +170,7 @@ function same<T>(it: T): T {
   return it;
 }
 
-/** What a recovered storage holds, by key; or why it was refused. */
+/** The result of a recovery: the storage's rows by key, or the reason why it refused to open. */
 export type Outcome = ReadonlyMap<string, string> | StorageRefusal;
 
 function isRefused(outcome: Outcome): outcome is StorageRefusal {
@@ -186,12 +186,12 @@ export class Recoveries {
     this.#options = options;
   }
 
-  /** How many different images were recovered. */
+  /** Number of distinct images that were recovered. */
   get count(): number {
     return this.#known.size;
   }
 
-  /** Every outcome of recovering the image when `cuts` recoveries may be cut off before one ends. */
+  /** Returns every outcome of recovering `image`, if up to `cuts` recoveries may crash before one completes. */
   outcomes(image: Image, cuts: number): readonly Outcome[] {
     const closureKey = `${cuts} ${image.key}`;
     const known = this.#closures.get(closureKey);
@@ -211,7 +211,7 @@ export class Recoveries {
     const life = new Life(image, this.#options);
     const images = new Map<string, Image>();
     let noted = -1;
-    // To the end of the opening, and on until the old segments are gone.
+    // Collect crash images at every step of the opening, and of the removal of old segments after it.
     do {
       if (life.changeCount === noted) continue;
       noted = life.changeCount;
@@ -240,7 +240,7 @@ export type Operation =
 
 const KEYS = ["a", "b"];
 
-/** What was done, and what was acknowledged: kept outside the storage, as a client would. */
+/** Records which operations were issued and which were acknowledged, outside the storage, as a client would. */
 export class Ledger {
   readonly operations: Operation[] = [];
   readonly #done: boolean[] = [];
@@ -261,7 +261,10 @@ export class Ledger {
     storage.append(latin1Encode(operation.key), value, operation.durability, handler, index);
   }
 
-  /** Which operation was answered before an earlier one of the same durability; null when none was. */
+  /**
+   * Describes the first operation that completed before an earlier one of the same durability; null if all completed in
+   * order.
+   */
   outOfTurn(): string | null {
     for (const durability of ["fsync", "os"]) {
       let isOpen = false;
@@ -285,7 +288,10 @@ export class Ledger {
     return texts.join(",");
   }
 
-  /** What an outcome lacks, as a sentence; null when nothing is missing. */
+  /**
+   * Checks a recovery outcome against the acknowledged operations. Returns a description of the violation, or null if
+   * there is none.
+   */
   complaint(
     outcome: Outcome,
     start: ReadonlyMap<string, string>,
@@ -304,7 +310,7 @@ export class Ledger {
     return `after a ${after} and [${this.key}], there is '${found.join("' and '")}', which never was at the same time`;
   }
 
-  /** Whether these were the values of all keys after some operation, or before all. */
+  /** Whether all keys had `values` at the same time: initially, or after some operation. */
   #hasBeen(values: readonly string[], start: ReadonlyMap<string, string>): boolean {
     const state = new Map(start);
     const isSame = (): boolean => KEYS.every((key, i) => (state.get(key) ?? "") === values[i]);
@@ -317,14 +323,14 @@ export class Ledger {
     );
   }
 
-  /** The last operation on the key that has been answered; -1: none. */
+  /** Index of the last acknowledged operation on `key`; -1 if there is none. */
   lastDone(key: string): number {
     return this.operations.findLastIndex(
       (operation, index) => concerns(operation, key) && this.#done[index] === true,
     );
   }
 
-  /** Whether a read may answer this value when `lastDone` was this when it was asked; "" is absent. */
+  /** Whether a read may return `value` ("" for absent), given the result of `lastDone` when the read was issued. */
   mayRead(key: string, value: string, lastDone: number): boolean {
     if (lastDone < 0 && value === "") return true;
     return this.operations.some(
@@ -333,7 +339,9 @@ export class Ledger {
     );
   }
 
-  /** The values that a key may have: that of the last operation which must not be lost, or of a later one. */
+  /**
+   * The values that `key` may have after a crash: that of the last operation that must survive, or of any later one.
+   */
   #allowed(key: string, start: string, after: "power cut" | "kill"): Set<string> {
     let allowed = new Set([start]);
     this.operations.forEach((operation, index) => {
@@ -350,7 +358,7 @@ function concerns(operation: Operation, key: string): boolean {
   return operation.kind === "remove-range" || operation.key === key;
 }
 
-/** What the keys of an operation have after it; "" when they are removed. */
+/** The value that an operation leaves in its keys; "" for a removal. */
 function valueAfter(operation: Operation, index: number): string {
   return operation.kind === "put" ? valueOf(operation.key, index) : "";
 }
@@ -364,19 +372,19 @@ function operationText(operation: Operation): string {
   return `${operation.kind} ${operation.key} ${operation.durability}`;
 }
 
-/** A fault that strikes one call, counted among all. */
+/** A fault that fails the file call with this `index`, counted among all calls. */
 export function failAt(index: number, error: FileError): FileFault {
   return (call) => (call.index === index ? error : null);
 }
 
-/** A fault that strikes the nth call of a kind. */
+/** A fault that fails the `nth` call of `operation` with EIO. */
 export function failNth(operation: keyof Files, nth: number): FileFault {
   let seen = 0;
   return (call) =>
     call.operation === operation && ++seen === nth ? { code: "EIO", text: "i/o error" } : null;
 }
 
-/** Bytes with one bit turned over. */
+/** Returns a copy of `bytes` with one bit flipped. */
 export function flipBit(bytes: Bytes, bit: number): Bytes {
   const copy = copyBytes(bytes);
   copy[bit >> 3] = (copy[bit >> 3] ?? 0) ^ (1 << (bit & 7));

@@ -1,4 +1,4 @@
-/** As journal-crash.test.ts, with all workloads of two operations. */
+/** Runs the crash search of journal-crash.test.ts with all workloads of two operations. */
 import { expect, it } from "vitest";
 import { searchAll } from "./journal-crash-search.fixture.ts";
 

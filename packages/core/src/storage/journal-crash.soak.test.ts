@@ -1,4 +1,7 @@
-/** As journal-crash.full.test.ts, but every recovery may be cut twice, and segments hold one round or two. */
+/**
+ * Runs the crash search of journal-crash.full.test.ts with up to two crashes during recovery, and with segments of one
+ * or two rounds.
+ */
 import { describe, expect, it } from "vitest";
 import { CrashSearch, styles, USED_ROWS, usedDisk, workloads } from "./journal-crash-search.fixture.ts";
 import { EMPTY_DISK } from "./journal-crash.fixture.ts";

@@ -1,7 +1,7 @@
 /**
- * The journal under power cuts and kills: all workloads of one operation, on an empty disk and on a used one, stopped
- * between any two completions, with everything that may be left on the disk then, and the recovery from that cut again at
- * any place.
+ * Tests the journal under power cuts and kills. Every workload of one operation runs on an empty disk and on a used
+ * one, and is stopped between any two I/O completions. Each disk state that may result is recovered, and that recovery
+ * is again interrupted at every step.
  */
 import { expect, it } from "vitest";
 import { CrashSearch, LONG, searchAll } from "./journal-crash-search.fixture.ts";

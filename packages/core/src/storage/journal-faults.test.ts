@@ -1,4 +1,7 @@
-/** Every call to the files fails once: then nothing is answered any more, it is said once, and nothing is lost. */
+/**
+ * Fails each file call in turn, and checks that the storage reports the failure once, acknowledges nothing afterwards,
+ * and loses no acknowledged write.
+ */
 import { describe, expect, it } from "vitest";
 import type { Bytes } from "../base/bytes.ts";
 import type { Engine, EngineHandler } from "../ports/engine.ts";
@@ -31,7 +34,10 @@ const disks: readonly (readonly [string, Image, ReadonlyMap<string, string>])[] 
   ["a used disk", usedDisk(options), USED_ROWS],
 ];
 
-/** Issues an operation a turn until all is done or all is over. */
+/**
+ * Issues the workload, one operation per turn, then runs all completions. Checks that nothing is acknowledged after a
+ * failure.
+ */
 function run(life: Life, ledger: Ledger): void {
   life.open();
   const { storage } = life;
@@ -103,7 +109,7 @@ describe("the words of a failure", () => {
   });
 });
 
-/** Fails its nth call of a kind. */
+/** An engine that fails the `nth` call of `operation`. */
 class FailingEngine extends EngineRelay {
   readonly #operation: keyof Engine;
   #left: number;
@@ -153,7 +159,7 @@ describe("an engine that fails", () => {
     run(life, ledger);
     expect(life.fatals).toHaveLength(1);
     expect(life.fatals[0]).toContain("storage engine failed (EIO: background error)");
-    // The flush is needed by nobody who waits.
+    // A failed flush may leave the whole workload acknowledged, because no append waits for a flush.
     if (operation !== "flush") expect(ledger.acknowledged).toBeLessThan(workload.length);
   });
 

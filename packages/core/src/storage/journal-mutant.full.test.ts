@@ -1,6 +1,6 @@
 /**
- * The crash checker must be able to fail: files and engines that lie about what is durable, each the bug of a
- * careless journal, are planted under the real one, and the search must find every one of them.
+ * Tests that the crash search can find bugs. The real journal runs over files and engines that lie about durability,
+ * each imitating the bug of a careless journal, and the search must detect every one.
  */
 import { describe, expect, it } from "vitest";
 import type { Bytes } from "../base/bytes.ts";
@@ -12,7 +12,7 @@ import { EMPTY_DISK, failNth, type LabOptions } from "./journal-crash.fixture.ts
 import { EngineRelay, FilesRelay } from "./memory/relays.ts";
 import { segmentNumber, segmentSeed } from "./journal/segment-header.ts";
 
-/** Acknowledges before the datasync of a segment. */
+/** Planted bug: skips the datasync of segments, so that writes are acknowledged before they are durable. */
 class NeverSyncs extends FilesRelay {
   #segment = -1;
 
@@ -31,7 +31,7 @@ class NeverSyncs extends FilesRelay {
   }
 }
 
-/** Does not sync the directory after a segment has been created, renamed or removed. */
+/** Planted bug: does not sync the directory after a segment is created, renamed or removed. */
 class NeverSyncsDirectory extends FilesRelay {
   #hasRenamed = false;
 
@@ -47,7 +47,7 @@ class NeverSyncsDirectory extends FilesRelay {
   }
 }
 
-/** Calls datasync once more when it has failed, and believes what it hears then. */
+/** Planted bug: retries a failed datasync and trusts the second result. */
 class SyncsAgain extends FilesRelay {
   override datasync(file: FileHandle, handler: FileHandler, tag: number): void {
     const onFile = (_tag: number, error: FileError | null) => {
@@ -58,7 +58,7 @@ class SyncsAgain extends FilesRelay {
   }
 }
 
-/** Trusts the tail without its checksum: makes every sum right before it is looked at. */
+/** Planted bug: accepts a torn journal tail, by fixing every round's checksum as the file is read. */
 class TrustsSums extends FilesRelay {
   override read(file: FileHandle, at: number, into: Bytes, handler: FileHandler, tag: number): void {
     const onFile = (_tag: number, error: FileError | null, result: number) => {
@@ -79,7 +79,7 @@ function repairSums(bytes: Bytes): void {
   }
 }
 
-/** Says that it has flushed. */
+/** Planted bug: reports a flush as done without flushing. */
 class NeverFlushes extends EngineRelay {
   override flush(handler: EngineHandler, tag: number): void {
     this.engine.write([], [], handler, tag);
@@ -87,10 +87,10 @@ class NeverFlushes extends EngineRelay {
 }
 
 function nothing(): void {
-  // Whoever listens here expects no answer.
+  // Placeholder for callbacks that are never expected.
 }
 
-/** The first lost write that the search finds. */
+/** Runs the crash search, and describes the first write lost in a power cut; null if none is lost. */
 function firstLoss(options: LabOptions): string | null {
   const used = usedDisk({ segmentBytesMax: options.segmentBytesMax });
   const search = new CrashSearch(options);

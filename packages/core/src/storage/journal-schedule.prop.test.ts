@@ -1,4 +1,7 @@
-/** Random workloads, completions in any order, a cut anywhere: longer and wilder than the exhaustive test. */
+/**
+ * Property test of the journal with random workloads, completions in any order, and a crash at any point. Covers longer
+ * and more varied runs than the exhaustive crash test.
+ */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import type { Bytes } from "../base/bytes.ts";
@@ -13,7 +16,7 @@ const operation: fc.Arbitrary<Operation> = fc.oneof(
   { weight: 1, arbitrary: fc.constant({ kind: "remove-range" } as const) },
 );
 
-/** Either the next operation, or a read, or the end of the turn, or the delivery of one of the completions that wait. */
+/** A step of the schedule: issue an operation, read a key, end the turn, or run one pending completion. */
 type Event =
   | { readonly operation: Operation }
   | { readonly read: string }
@@ -31,7 +34,10 @@ const run = fc.record({
   events: fc.array(event, { minLength: 1, maxLength: 80, size: "max" }),
 });
 
-/** Reads a key, by point and by range, and compares with what had been answered by the time of the call. */
+/**
+ * Reads a key by point read and by range read, and adds to `wrong` any result that misses an operation acknowledged
+ * before the read.
+ */
 function check(storage: Storage, ledger: Ledger, name: string, wrong: string[]): void {
   const lastDone = ledger.lastDone(name);
   const onRows = (_: number, __: unknown, ___: unknown, values: readonly (Bytes | null)[]) => {

@@ -16,7 +16,7 @@ import {
 
 const SLOTS = 16_384;
 
-/** Keys that sort first, last, and look like the engine's own. */
+/** Arbitrary keys, including ones that sort first or last, or that look like storage keys themselves. */
 const keys = fc.oneof(
   fc.uint8Array({ maxLength: 12 }),
   fc.constantFrom<Bytes>(
@@ -36,7 +36,7 @@ const places = fc.tuple(slots, namespaces, keys);
 
 describe("the storage key of a record", () => {
   it("is as it was when the first record was stored", () => {
-    // Space, slot 12,345, the low half of the key's hash, namespace 7, the key.
+    // Expected layout: key space byte, slot 12,345, the low 16 bits of the key's hash, namespace 7, the key.
     const expected = [0x10, 0x30, 0x39, 0x40, 0x31, 0x00, 0x07, ...latin1Encode("cart")];
     expect([...recordKey(12_345, 7, latin1Encode("cart"))]).toEqual(expected);
   });

@@ -1,18 +1,18 @@
 /**
- * How the engine's one ordered key space is divided. The first byte names a key space:
+ * Layout of the storage engine's keys. The first byte of a key selects one of these key spaces:
  *
- * - `0x00` the journal: through which round the engine has been flushed
+ * - `0x00` journal marks: the last journal rounds that the engine has applied and flushed
  * - `0x01` metadata: name
  * - `0x10` records: slot u16, hash of the key u16, namespace u16, key
  * - `0x18` conflict ledger: instant (HLC) u64, number u32
- * - `0x20` sums of the trees: slot u16
- * - `0x28` references: target u32, storage key of a record that this member holds and the target may lack
- * - `0x2c` owed: region u32, storage key of a record that this member holds and another region may lack
- * - `0x30` hints: target u32, storage key of a record that is kept in place of the target
- * - `0x38` acceptors of conditional writes: as records
+ * - `0x20` hash tree sums: slot u16
+ * - `0x28` reference hints: target u32, storage key of a record that this member holds and the target may lack
+ * - `0x2c` region backlog: region u32, storage key of a record that this member holds and another region may lack
+ * - `0x30` hinted copies: target u32, storage key of a record that is kept on behalf of the target
+ * - `0x38` acceptor state of conditional writes: same layout as records
  *
- * So a partition (a run of slots) is one contiguous range of the engine, and so is each leaf of a tree over the
- * key hashes inside it.
+ * Records sort by slot and then by key hash, so each partition (a run of slots) and each hash tree leaf is one
+ * contiguous key range.
  */
 import { ByteReader } from "../base/byte-reader.ts";
 import { ByteWriter } from "../base/byte-writer.ts";
@@ -36,17 +36,17 @@ const ACCEPTOR_SPACE = 0x38;
 const KEY_HASH_SEED = 0x6b76;
 
 /**
- * A replica refers to its own record, for another replica or for a whole region; a fallback keeps one that it has no other
- * place for.
+ * Kinds of hint. `reference` and `region` point to a replica's own record, which another replica or a whole region may
+ * lack. `record` is a full copy, kept by a fallback that does not replicate the key.
  */
 export type HintKind = "reference" | "region" | "record";
 
-/** What the storage key of a hint names. */
+/** The parts of a hint's storage key. */
 export interface HintPlace {
   readonly kind: HintKind;
-  /** For `region` the id of a region. */
+  /** The member that the hint is for; a region id if `kind` is `region`. */
   readonly target: MemberId;
-  /** Of the record: a view. */
+  /** Storage key of the hinted record: a view into the hint's key, not a copy. */
   readonly storageKey: Bytes;
 }
 
@@ -69,12 +69,15 @@ export function recordKey(slot: number, namespace: number, key: Bytes): Bytes {
   return out;
 }
 
-/** Whether bytes from elsewhere have the form of a record's storage key. */
+/** Whether `storageKey` has the key space byte and minimum length of a record's storage key. */
 export function isRecordKey(storageKey: Bytes): boolean {
   return storageKey.length >= RECORD_PREFIX_BYTES && storageKey[0] === RECORD_SPACE;
 }
 
-/** The same of bytes that a peer sent: the prefix must be that of the key. A wrong one would be stored where nothing finds it. */
+/**
+ * Validates a record's storage key received from a peer: the slot and hash in its prefix must match the key. With a
+ * wrong prefix, the record would be stored where no read finds it.
+ */
 export function isSoundRecordKey(storageKey: Bytes): boolean {
   if (!isRecordKey(storageKey)) return false;
   const key = keyOfRecordKey(storageKey);
@@ -99,30 +102,30 @@ export function hashOfRecordKey(storageKey: Bytes): number {
   return ((storageKey[3] ?? 0) << 8) | (storageKey[4] ?? 0);
 }
 
-/** The key itself: a view. */
+/** The client's key without the storage prefix: a view, not a copy. */
 export function keyOfRecordKey(storageKey: Bytes): Bytes {
   return storageKey.subarray(RECORD_PREFIX_BYTES);
 }
 
-/** Below all storage keys of a namespace with this slot and hash, and above all with a lower one. */
+/** Lower bound of the storage keys with this slot, key hash and namespace. Keys with a lower prefix sort before it. */
 export function bucketStart(slot: number, hash: number, namespace: number): Bytes {
   const prefix = [RECORD_SPACE, slot >>> 8, slot, hash >>> 8, hash, namespace >>> 8, namespace];
   return new Uint8Array(prefix);
 }
 
-/** The least storage key above this one. */
+/** The smallest key that sorts after `storageKey`. */
 export function successorOf(storageKey: Bytes): Bytes {
   const next = new Uint8Array(storageKey.length + 1);
   next.set(storageKey);
   return next;
 }
 
-/** The first storage key of a slot; that of slot 16,384 ends the key space. */
+/** Lower bound of a slot's record keys. `slotStart(16384)` is the exclusive upper bound of all records. */
 export function slotStart(slot: number): Bytes {
   return new Uint8Array([RECORD_SPACE, slot >>> 8, slot]);
 }
 
-/** Where an entry of the conflict ledger stands among all of them: by time, then by number. */
+/** Position of an entry in the conflict ledger. Entries sort by `instant`, then by `number`. */
 export interface ConflictPlace {
   readonly instant: number;
   readonly number: number;
@@ -137,7 +140,7 @@ export function conflictKey({ instant, number }: ConflictPlace): Bytes {
   return writer.copy();
 }
 
-/** The place that a storage key names; null for a key of another space, or of no form we write. */
+/** Parses the storage key of a ledger entry; null if the key is malformed or belongs to another key space. */
 export function placeOfConflictKey(storageKey: Bytes): ConflictPlace | null {
   const reader = new ByteReader(storageKey);
   const space = reader.u8();
@@ -145,34 +148,34 @@ export function placeOfConflictKey(storageKey: Bytes): ConflictPlace | null {
   return reader.complete && space === CONFLICT_SPACE ? place : null;
 }
 
-/** Keys from the one to below the other. */
+/** A range of storage keys: `from` inclusive, `to` exclusive. */
 export interface KeySpace {
   readonly from: Bytes;
   readonly to: Bytes;
 }
 
-/** Where the conflict ledger's space begins and ends. */
+/** The key range of the conflict ledger. */
 export function conflictSpace(): KeySpace {
   return { from: new Uint8Array([CONFLICT_SPACE]), to: new Uint8Array([CONFLICT_SPACE + 1]) };
 }
 
-/** The storage key of a slot's row among the sums of the trees. */
+/** The storage key of the row that holds a slot's hash tree sums. */
 export function treeKey(slot: number): Bytes {
   return new Uint8Array([TREE_SPACE, slot >>> 8, slot]);
 }
 
-/** -1 for a key of another space, or of no form we write. */
+/** The slot in a key made by `treeKey`; -1 if the key is malformed or belongs to another key space. */
 export function slotOfTreeKey(storageKey: Bytes): number {
   if (storageKey.length !== 3 || storageKey[0] !== TREE_SPACE) return -1;
   return slotOfRecordKey(storageKey);
 }
 
-/** Where the sums' space begins and ends. */
+/** The key range of the hash tree sums. */
 export function treeSpace(): { readonly from: Bytes; readonly to: Bytes } {
   return { from: new Uint8Array([TREE_SPACE]), to: new Uint8Array([TREE_SPACE + 1]) };
 }
 
-/** Where what an acceptor knows of a record's key is kept. */
+/** Maps a record's storage key to the key of its Paxos acceptor row. */
 export function acceptorKey(storageKey: Bytes): Bytes {
   const out = storageKey.slice();
   out[0] = ACCEPTOR_SPACE;
@@ -183,7 +186,7 @@ export function isAcceptorKey(storageKey: Bytes): boolean {
   return storageKey.length >= RECORD_PREFIX_BYTES && storageKey[0] === ACCEPTOR_SPACE;
 }
 
-/** The storage key of what is to reach `target` of the record with this storage key. */
+/** The storage key of a hint that the record at `storageKey` must be delivered to `target`. */
 export function hintKey(kind: HintKind, target: MemberId, storageKey: Bytes): Bytes {
   const out = new Uint8Array(HINT_PREFIX_BYTES + storageKey.length);
   out[0] = HINT_SPACES[kind];
@@ -192,7 +195,7 @@ export function hintKey(kind: HintKind, target: MemberId, storageKey: Bytes): By
   return out;
 }
 
-/** Null for a key of another space, or of no form we write. */
+/** Parses a hint's storage key; null if the key is malformed or belongs to another key space. */
 export function placeOfHintKey(key: Bytes): HintPlace | null {
   const kind = HINT_KINDS.find((each) => HINT_SPACES[each] === key[0]);
   const storageKey = key.subarray(HINT_PREFIX_BYTES);
@@ -201,7 +204,7 @@ export function placeOfHintKey(key: Bytes): HintPlace | null {
   return { kind, target, storageKey };
 }
 
-/** Where the space of one kind of hints begins and ends. */
+/** The key range of all hints of one kind. */
 export function hintSpace(kind: HintKind): KeySpace {
   const space = HINT_SPACES[kind];
   return { from: new Uint8Array([space]), to: new Uint8Array([space + 1]) };

@@ -1,21 +1,21 @@
 /**
- * A Storage whose every answer a test gives by hand, within what the port allows: appends complete in call order
- * among those of one durability, and a read sees at least what had completed when it was asked for, at most what
- * has been appended by the time it is answered.
+ * A `Storage` whose calls a test completes by hand, within the port's contract: appends of the same durability complete
+ * in call order, and a read sees at least the appends completed when it was issued, and at most those made by the time
+ * it is answered.
  */
 import { assert, unreachable } from "../base/assert.ts";
 import { type Bytes, bytesEqual, compareBytes, copyBytes } from "../base/bytes.ts";
 import type { Durability, Storage, StorageError, StorageSizes, StorageHandler } from "../ports/storage.ts";
 
-/** What happens to a stored value between the disk and the reader. */
+/** Corrupts a stored value on its way from the disk to the reader. */
 export type Harm = (stored: Bytes | null) => Bytes | null;
 
 const READ_FAILED: StorageError = { code: "EIO", text: "input/output error" };
 
 interface History {
-  /** What was there at first, then what each append made of it. */
+  /** The key's initial value, followed by its value after each append. */
   readonly values: (Bytes | null)[];
-  /** The last of them that has completed. */
+  /** Index in `values` of the newest completed append. */
   completed: number;
 }
 
@@ -26,9 +26,9 @@ export interface ManualAppend {
   readonly handler: StorageHandler;
   readonly tag: number;
   readonly position: number;
-  /** As it was handed in: until the completion it must not change. */
+  /** A copy of `value` at the time of the call, to check that the caller does not change it before completion. */
   readonly copy: Bytes | null;
-  /** Of the keys that a removed range holds. */
+  /** For a range removal: the history of each key in the range, and the removal's position in it. */
   readonly others: readonly (readonly [History, position: number])[];
 }
 
@@ -41,17 +41,20 @@ interface ManualGet {
 
 export class ManualStorage implements Storage {
   readonly syncedRound = 0;
-  /** Those under way, in call order. */
+  /** Appends in flight, in call order. */
   readonly appends: ManualAppend[] = [];
   readonly gets: ManualGet[] = [];
   readonly #histories = new Map<string, History>();
 
-  /** Puts a value there before anything happens. */
+  /** Sets a key's initial value. */
   seed(key: Bytes, value: Bytes | null): void {
     this.#histories.set(key.join(), { values: [value], completed: 0 });
   }
 
-  /** What survives the death of the process now, or all that was ever appended. */
+  /**
+   * The key's value after all completed appends, which a process crash would leave. With `all`, pending appends count
+   * too.
+   */
   stored(key: Bytes, all = false): Bytes | null {
     const { values, completed } = this.#history(key);
     return values[all ? values.length - 1 : completed] ?? null;
@@ -74,7 +77,7 @@ export class ManualStorage implements Storage {
     this.gets.push({ key, handler, tag, seesAtLeast: this.#history(key).completed });
   }
 
-  /** Completes the oldest append (of this durability, if one is named). False: there is none. */
+  /** Completes the oldest append, or the oldest with `durability` if given. Returns false if there is none. */
   complete(durability?: Durability): boolean {
     const index = this.appends.findIndex(
       (each) => durability === undefined || each.durability === durability,
@@ -96,7 +99,10 @@ export class ManualStorage implements Storage {
     while (this.complete());
   }
 
-  /** Answers a read; `late` 0: with the oldest value that it may see, 1 with the next, and so on, round about. */
+  /**
+   * Answers the pending read at `index`. `late` selects among the values that it may see: 0 is the oldest, 1 the next,
+   * wrapping around. The default is the newest.
+   */
   answer(index = 0, late = Infinity, harm: Harm = (stored) => stored): void {
     const get = this.#take(index);
     const { values } = this.#history(get.key);

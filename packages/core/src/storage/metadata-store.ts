@@ -1,7 +1,6 @@
 /**
- * The few things a member remembers about itself and its peers, in the metadata key space: the ceiling of its
- * clock, the directory id of its directory and how often it was started, the highest clock it has heard from each peer and the
- * directory id of each one's directory, the topology its data was placed by, and where members can be reached.
+ * Loads and saves a member's metadata: its clock ceiling, its directory id and number of starts, the highest clock and
+ * the directory id heard from each peer, the topology by which its data was placed, and the members' addresses.
  */
 import { type Bytes, bytesEqual } from "../base/bytes.ts";
 import { ByteReader } from "../base/byte-reader.ts";
@@ -12,7 +11,7 @@ import { utf8Encode } from "../base/utf8.ts";
 import { metadataKey } from "./keyspace.ts";
 
 const FORMAT = 6;
-/** States of a directory. */
+/** Values of the state byte that says whether the data directory is sound, recovering or empty. */
 const SOUND = 0;
 const RECOVERING = 1;
 const EMPTY = 2;
@@ -22,29 +21,29 @@ const LATEST_TOPOLOGY_KEY = metadataKey("latest-topology");
 const ADDRESSES_KEY = metadataKey("addresses");
 
 export interface ClockMemory {
-  /** Nothing was ever minted above it; 0 for a member that never minted. */
+  /** Upper bound of every clock that this member has minted for a dot; 0 if it has never minted. */
   readonly ceiling: number;
-  /** Tells this cluster from others of the same name; 0: the directory belongs to none yet. */
+  /** Distinguishes this cluster from others of the same name; 0 if the directory has not joined a cluster yet. */
   readonly clusterId: number;
-  /** Chosen by chance when a member first uses its directory; 0: not yet. */
+  /** Random id of this data directory, drawn on first use; 0 until then. */
   readonly directoryId: number;
-  /** Ids of directories whose data this one has recovered, its own earlier ones among them. The newest is last. */
+  /** Ids of the directories whose data this directory has recovered, including its own earlier ids. Newest last. */
   readonly formerDirectoryIds: readonly number[];
-  /** Starts of a member in this directory, this one too. Unlike a clock it never goes back. */
+  /** Number of starts in this directory, including the current one. Unlike a clock, this count never goes back. */
   readonly lives: number;
   /** The highest clock heard from each peer. */
   readonly heard: ReadonlyMap<MemberId, number>;
-  /** The directory id of each peer's directory. */
+  /** The id of each peer's data directory. */
   readonly directoryIds: ReadonlyMap<MemberId, number>;
-  /** The last journal round that each peer told of. */
+  /** The last synced journal round that each peer reported. */
   readonly rounds: ReadonlyMap<MemberId, HeardRound>;
-  /** The directory may lack what its member has acknowledged, and has not caught up yet. */
+  /** True while the directory may lack writes that this member acknowledged, until it has caught up. */
   readonly isRecovering: boolean;
   /** The directory is empty, and it is not known yet whether this member had data in an earlier one. */
   readonly isEmpty: boolean;
   /** The highest member id of the topology in which the last recovery ended; 0: there was none. */
   readonly recoveredLastId: MemberId;
-  /** An acceptor without a row may have promised all ballots up to this clock; 0: it has promised nothing. */
+  /** Acceptors refuse ballots up to this clock, because lost rows may have promised them; 0 if no rows were lost. */
   readonly acceptorFloor: number;
 }
 
@@ -63,17 +62,17 @@ export const NO_CLOCK_MEMORY: ClockMemory = {
   acceptorFloor: 0,
 };
 
-/** Asks the storage for the memory; `onRows` then gets one value to decode. */
+/** Reads the stored `ClockMemory`. `handler.onRows` gets one value, to be passed to `decodeClockMemory`. */
 export function loadClockMemory(storage: Storage, handler: StorageHandler, tag: number): void {
   storage.get(CLOCK_KEY, handler, tag);
 }
 
-/** Whether a row of the engine is a member's memory. */
+/** Whether `storageKey` is the key of the `ClockMemory` row. */
 export function isClockMemoryKey(storageKey: Bytes): boolean {
   return bytesEqual(storageKey, CLOCK_KEY);
 }
 
-/** Null when the bytes are not a memory of a format that this release reads. */
+/** Decodes a stored `ClockMemory`; null if the bytes are malformed or in a format that this release cannot read. */
 export function decodeClockMemory(bytes: Bytes): ClockMemory | null {
   const reader = new ByteReader(bytes, 0, bytes.length);
   if (reader.u8() !== FORMAT) return null;
@@ -109,9 +108,12 @@ export function decodeClockMemory(bytes: Bytes): ClockMemory | null {
 }
 
 /**
- * Appends the memory, fsynced; `onStored` follows. Format u8, ceiling u64, cluster id u64, directory id u64, clocks heard,
- * directory ids (these two each as count u16 and as often member u32, number u64), lives u32, sessions and rounds heard
- * (as clocks), state u8, last member id at the last recovery u32, acceptors' floor u64, former directories (count u8, as often u64).
+ * Appends `memory` with fsync; `handler.onStored` follows.
+ *
+ * Layout: format u8, ceiling u64, cluster id u64, directory id u64, map of clocks heard, map of directory ids, lives
+ * u32, map of sessions heard, map of rounds heard, state u8, last member id at the last recovery u32, acceptor floor
+ * u64, former directory ids (count u8, then u64 each). A map is a count u16, then member u32 and number u64 for each
+ * entry.
  */
 export function saveClockMemory(
   storage: Storage,
@@ -141,7 +143,7 @@ export function saveClockMemory(
   storage.append(CLOCK_KEY, writer.copy(), "fsync", handler, tag);
 }
 
-/** Asks for the text of the topology that the data was placed by, as `saveTopologyText` gave it. */
+/** Reads the text that `saveTopologyText` stored: the topology by which the data on disk was placed. */
 export function loadTopologyText(storage: Storage, handler: StorageHandler, tag: number): void {
   storage.get(TOPOLOGY_KEY, handler, tag);
 }
@@ -150,7 +152,7 @@ export function saveTopologyText(storage: Storage, text: string, handler: Storag
   storage.append(TOPOLOGY_KEY, utf8Encode(text), "fsync", handler, tag);
 }
 
-/** Asks for the text of the latest topology that the member has adopted since; there may be none. */
+/** Reads the text of the latest topology adopted since the data was placed. The row may be absent. */
 export function loadLatestTopologyText(storage: Storage, handler: StorageHandler, tag: number): void {
   storage.get(LATEST_TOPOLOGY_KEY, handler, tag);
 }
@@ -159,12 +161,12 @@ export function saveLatestTopologyText(storage: Storage, text: string, handler: 
   storage.append(LATEST_TOPOLOGY_KEY, utf8Encode(text), "fsync", handler, 0);
 }
 
-/** Asks for what `saveAddresses` was given last; there may be nothing. */
+/** Reads the members' addresses as last stored by `saveAddresses`. The row may be absent. */
 export function loadAddresses(storage: Storage, handler: StorageHandler, tag: number): void {
   storage.get(ADDRESSES_KEY, handler, tag);
 }
 
-/** What is lost of it is learnt again from other members. */
+/** Stores the members' addresses without fsync: if a crash loses them, they are learnt again from peers. */
 export function saveAddresses(storage: Storage, rows: Bytes): void {
   storage.append(ADDRESSES_KEY, rows, "os", { onStored: () => undefined, onRows: () => undefined }, 0);
 }

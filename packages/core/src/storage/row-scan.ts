@@ -1,4 +1,4 @@
-/** Reads all rows of some parts of the key space, page by page: what is on disk at a start. */
+/** Reads all rows of some key ranges, page by page, for example to load state from disk at startup. */
 import { assert } from "../base/assert.ts";
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import type { Storage, StorageError, StorageHandler } from "../ports/storage.ts";
@@ -9,7 +9,7 @@ const PAGE_BYTES = 1024 * 1024;
 
 export interface RowScanHandler {
   onRow(key: Bytes, row: Bytes): void;
-  /** Once, at the end. False: something could not be read. */
+  /** Called once, when the scan has ended. `isWhole` is false if a read failed, so that rows may be missing. */
   onRowsRead(isWhole: boolean): void;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Lets a cache forget whole slots at once. What it has of them is filed under hashes that are looked for no more, and goes when
- * its turn comes.
+ * Lets a cache invalidate whole slots at once. Key hashes are mixed with a salt for each slot; when the salt changes,
+ * the slot's old entries are no longer found and are evicted in due course.
  */
 import type { Bytes } from "../base/bytes.ts";
 import type { SlotRange } from "../ring/placement.ts";
@@ -10,7 +10,7 @@ import { slotOfRecordKey } from "./keyspace.ts";
 export class SlotSalts {
   readonly #salts = new Uint16Array(SLOTS);
 
-  /** The hash under which a key is filed: `hash` is that of `keyHash`. */
+  /** The salted hash under which a key is cached. `hash` is `keyHash(storageKey)`. */
   hashOf(storageKey: Bytes, hash: number): number {
     return hash ^ (this.#salts[slotOfRecordKey(storageKey)] ?? 0);
   }

@@ -1,4 +1,6 @@
-/** What every Storage does (ports/storage.ts), as far as it can be seen without cutting the power. */
+/**
+ * Conformance tests that every implementation of `Storage` (ports/storage.ts) must pass. Power cuts are not covered.
+ */
 import type { Storage } from "../ports/storage.ts";
 import { bytesOf, StorageAsker } from "./askers.fixture.ts";
 import type { Suite } from "./suite.fixture.ts";
@@ -8,7 +10,7 @@ export interface StorageUnderTest {
   readonly close: () => Promise<void>;
 }
 
-/** `open` opens an empty storage with small segments, whose turns end by themselves. */
+/** `open` must return an empty storage with small segments, which calls `onTurnEnd` by itself. */
 export function storageConformance(name: string, open: () => Promise<StorageUnderTest>, suite: Suite): void {
   const { describe, it, equal } = suite;
   const test = (title: string, body: (storage: StorageAsker) => Promise<void>) =>
@@ -109,7 +111,7 @@ export function storageConformance(name: string, open: () => Promise<StorageUnde
       equal(done.indexOf("append") < done.indexOf("second flush"), true);
       for (let index = 0; index < 50; index++) await storage.append(`k${index}`, "v".repeat(400));
       await storage.flush();
-      // Their removal goes on in the background; each further step of the storage gives it time.
+      // Old segments are removed in the background, so issue reads to give the removal time to finish.
       for (let index = 0; index < 500 && storage.storage.sizes().journalSegments > 1; index++)
         await storage.get("a");
       equal(storage.storage.sizes().journalSegments, 1);

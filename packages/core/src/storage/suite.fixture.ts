@@ -1,10 +1,10 @@
-/** The little that a conformance suite needs of a test runner. */
+/** The minimal test runner interface that the conformance suites need. */
 import { assert, describe, it } from "vitest";
 
 export interface Suite {
   readonly describe: (name: string, body: () => void) => void;
   readonly it: (name: string, body: () => Promise<void>) => void;
-  /** Whether two values are equal in depth; throws when not. */
+  /** Throws unless the two values are deeply equal. */
   readonly equal: (actual: unknown, expected: unknown) => void;
 }
 

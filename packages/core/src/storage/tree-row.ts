@@ -1,16 +1,19 @@
 /**
- * What is on disk of a slot's sums:
+ * On-disk format of one slot's hash tree sums:
  *
- * ```
- * format u8 (4; 3 did not count the bytes of live keys), state u8 (0: changed since its sums were written; 1: exact), sequence u64,
- * if exact: records u32, their bytes u64, the sums (u32 each), live keys (u16 namespaces, each u16 and `LiveKeys`),
- * for each rank of namespaces that are in some of the regions only: one of these (u16) and its sums, CRC-32C of all before u32
- * ```
+ *     format u8 (4; format 3 did not count the bytes of live keys)
+ *     state u8 (0: the slot has changed since its sums were written; 1: exact)
+ *     sequence u64
+ *     if exact:
+ *       records u32, their bytes u64, the sums (u32 each)
+ *       live keys: count of namespaces u16, then namespace u16 and `LiveKeys` for each
+ *       for each rank of namespaces kept in only some regions: one of its namespaces u16, its sums
+ *     CRC-32C of all preceding bytes u32
  *
- * A row of another format counts as changed: its slot is read again once.
+ * A row in another format counts as changed, so the slot's records are read once more.
  *
- * Of two rows of a slot the one with the higher sequence is the later one. A power cut may leave the engine with more
- * than the journal has: then what is replayed is older than what is there.
+ * Of two rows of a slot, the one with the higher sequence is newer. `HashTrees` uses the sequence to ignore rows
+ * written before it last discarded all sums.
  */
 import { ByteReader } from "../base/byte-reader.ts";
 import { ByteWriter } from "../base/byte-writer.ts";
@@ -25,20 +28,23 @@ const CHANGED = 0;
 const EXACT = 1;
 const CRC_BYTES = 4;
 
-/** All that is known of a slot. */
+/** The record count, size, hash tree sums and live key counts of one slot. */
 export interface SlotTotals {
   readonly records: number;
   readonly bytes: number;
-  /** By rank, leaf and lane. */
+  /** Hash tree sums, indexed by rank (a group of namespaces with the same replicas), then leaf, then 32-bit lane. */
   readonly sums: Sum;
-  /** Of namespaces that are in some of the regions only, by one of those that are in the same. By leaf and lane. */
+  /**
+   * Sums of namespaces kept in only some regions, indexed by leaf and lane. Namespaces in the same regions share an
+   * entry, keyed by one of them.
+   */
   readonly apart: ReadonlyMap<NamespaceId, Sum>;
   readonly live: Map<NamespaceId, LiveKeys>;
 }
 
 const TOTALS_BYTES = 12;
 
-/** Goes before the first change of a slot whose sums are on disk. */
+/** A row that marks a slot's stored sums as stale. Must be appended before the first change to the slot's records. */
 export function changedRow(sequence: number): Bytes {
   const writer = new ByteWriter(14);
   begin(writer, CHANGED, sequence);
@@ -63,7 +69,7 @@ export function exactRow(sequence: number, { records, bytes, sums, apart, live }
   return sealed(writer);
 }
 
-/** Null: changed since, corrupt, or of another size. */
+/** Decodes a slot's totals; null if the row is marked as changed, is corrupt, or does not hold `count` sums. */
 export function totalsOfRow(row: Bytes, count: number): SlotTotals | null {
   if (sequenceOfRow(row) === null) return null;
   const reader = new ByteReader(row, 1, row.length - CRC_BYTES);
@@ -87,7 +93,7 @@ export function totalsOfRow(row: Bytes, count: number): SlotTotals | null {
   return reader.complete ? { records, bytes, sums, apart, live } : null;
 }
 
-/** Null: corrupt, or of no form we write. */
+/** The sequence number of a row; null if the row is corrupt or in another format. */
 export function sequenceOfRow(row: Bytes): number | null {
   const reader = new ByteReader(row);
   if (row.length < CRC_BYTES || reader.u8() !== FORMAT) return null;

@@ -5,7 +5,10 @@ import { topologyOf } from "../peers/topology.fixture.ts";
 import { AddressBook } from "./address-book.ts";
 import { LiveTopology } from "./live-topology.ts";
 
-/** Of a member whose configuration has these peer addresses, and the usual ones for others. */
+/**
+ * Creates the address book of member `self`, whose configuration has the peer hosts in `hosts` and defaults for the
+ * rest.
+ */
 function bookOf(self: MemberId, hosts: Readonly<Record<MemberId, string>> = {}, stored: Bytes | null = null) {
   const topology = topologyOf([1, 2, 3]);
   const members = topology.members.map((member) => {
@@ -19,7 +22,7 @@ function bookOf(self: MemberId, hosts: Readonly<Record<MemberId, string>> = {}, 
   return { book, live, saved, hostOf };
 }
 
-/** Members tell each other all they know until nothing is news. */
+/** Exchanges all addresses between the books until no book learns anything new. */
 function gossip(...books: readonly { book: AddressBook }[]): void {
   for (let isNews = true; isNews;) {
     isNews = false;

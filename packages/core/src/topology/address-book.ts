@@ -1,7 +1,7 @@
 /**
- * Where members can be reached. Each member is the authority on its own addresses and numbers their versions. The others
- * keep the highest version that they hear of, from that member or from a third one. So a member can come back at other
- * addresses, and no other configuration has to change.
+ * Tracks the addresses of all members. Each member is the authority on its own addresses and numbers their versions.
+ * The other members keep the highest version that they hear of, directly or through a third member. So a member can
+ * come back at new addresses without a change to any other member's configuration.
  */
 import { assert } from "../base/assert.ts";
 import { ByteReader } from "../base/byte-reader.ts";
@@ -14,7 +14,7 @@ import type { LiveTopology } from "./live-topology.ts";
 
 interface Located extends MemberAddresses {
   readonly member: MemberId;
-  /** How often the member has changed its addresses. */
+  /** Version of the addresses, raised by their member on each change. The highest version wins. */
   readonly version: number;
 }
 
@@ -22,16 +22,16 @@ const KINDS = ["peer", "resp", "http"] as const;
 
 export interface AddressBookParts {
   readonly self: MemberId;
-  /** Its addresses are those of this member's configuration; the book replaces what is out of date. */
+  /** The topology, initially with the configured addresses. The address book replaces outdated ones in it. */
   readonly topology: LiveTopology;
-  /** What `save` was given last, before the member started. */
+  /** The rows last passed to `save` before this start; null if there are none. */
   readonly stored: Bytes | null;
   readonly save: (rows: Bytes) => void;
 }
 
 export class AddressBook {
   readonly #parts: AddressBookParts;
-  /** Where members were when this one was configured. */
+  /** The members' peer addresses according to this member's configuration. */
   readonly #configured: ReadonlyMap<MemberId, Address>;
   readonly #located = new Map<MemberId, Located>();
 
@@ -49,7 +49,7 @@ export class AddressBook {
     this.#save();
   }
 
-  /** All that is known, for a peer or for the disk. */
+  /** Encodes all known addresses, for a peer or for the disk. */
   all(): Bytes {
     return encoded([...this.#located.values()]);
   }
@@ -58,7 +58,10 @@ export class AddressBook {
     return encoded([...this.#located.values()].filter(({ member }) => members.includes(member)));
   }
 
-  /** Takes what another member knows. Returns whose addresses are news, to be passed on; null: it makes no sense. */
+  /**
+   * Merges a peer's address rows. Returns the members whose addresses changed, to be passed on, or null if `rows` is
+   * malformed.
+   */
   learn(rows: Bytes): MemberId[] | null {
     const heard = decoded(rows);
     if (heard === null) return null;
@@ -68,8 +71,9 @@ export class AddressBook {
   }
 
   /**
-   * Where to call a peer. Every second attempt is made at the configured address, in case that is newer. Null: it has only
-   * just joined, and will say where it is; or it is lost, and another member has its address now.
+   * Returns the address at which to dial `peer`. Every second attempt uses the configured address, in case that is
+   * newer. Returns null if the peer has just joined and not announced its address yet, or if it is lost and another
+   * member now has its address.
    */
   peerAddress(peer: MemberId, attempt: number): Address | null {
     const known = this.#located.get(peer)?.peer;
@@ -88,7 +92,8 @@ export class AddressBook {
     const { self, topology } = this.#parts;
     const known = this.#located.get(heard.member);
     if (heard.member === self && known !== undefined) {
-      // Others have learnt of more changes than this directory, which was lost since.
+      // Peers may know a higher version of this member's addresses if it lost its directory. Republish the current ones
+      // above that version.
       if (heard.version < known.version || areSame(heard, known)) return false;
       this.#keep({ ...known, version: heard.version + 1 });
       return true;
@@ -113,7 +118,10 @@ function areSame(a: MemberAddresses, b: MemberAddresses): boolean {
   return KINDS.every((kind) => addressText(a[kind]) === addressText(b[kind]));
 }
 
-/** For each member its id u32, version u64, then its peer, RESP and HTTP address: host (u8 length), port u16. */
+/**
+ * Encodes for each member: id u32, version u64, then its peer, RESP and HTTP address, each host (u8 length) and port
+ * u16.
+ */
 function encoded(rows: readonly Located[]): Bytes {
   const writer = new ByteWriter();
   for (const row of rows) {

@@ -9,7 +9,7 @@ import { followedBy } from "./succession.ts";
 const isReachable = (): boolean => true;
 const options = { goals: new Goals(3), atOnce: 8, isReachable };
 
-/** All that moves has arrived. */
+/** Returns the next topology, with all moves in progress completed. */
 function arrived(topology: Topology): Topology {
   const preferenceLists = topology.preferenceLists.map(({ guest, ...list }) =>
     guest === undefined ? list : { ...list, replicas: withArrived(list.replicas, guest) },

@@ -1,4 +1,4 @@
-/** Decides which partitions move next, so that members have their fair shares and those that leave have nothing. */
+/** Decides which partitions move next, until every member has its fair share and leaving members hold no data. */
 import type { MemberId } from "../model/member.ts";
 import type { PreferenceList, RegionId, Topology } from "../model/topology.ts";
 import { candidatesOf, hostCount } from "../ring/domains.ts";
@@ -10,13 +10,13 @@ import { lostAmong, withLostReplaced } from "./lost-replicas.ts";
 import { followedBy, isGone } from "./succession.ts";
 
 /**
- * Where partitions should be. A plan is kept while the members stay the same and partitions follow it: planned anew from
- * halfway, more would move.
+ * Computes and caches the target placement of partitions. A plan is kept while the members stay the same and the moves
+ * follow it, because replanning halfway would move more data.
  */
 export class Goals {
   readonly #fallbacksMax: number;
   #members = "";
-  /** The lists when the plan was last used. */
+  /** The preference lists passed to the last call of `of`. */
   #from: readonly PreferenceList[] = [];
   #lists: readonly PreferenceList[] = [];
 
@@ -24,12 +24,15 @@ export class Goals {
     this.#fallbacksMax = fallbacksMax;
   }
 
-  /** `lists`: as they are, or will be when what moves now has arrived. */
+  /**
+   * Returns the target preference lists. `lists` are the current lists, or those after the moves in progress have
+   * completed.
+   */
   of(topology: Topology, lists: readonly PreferenceList[]): readonly PreferenceList[] {
     const members = localMembers(topology);
     const staying = members.filter(({ state }) => state === undefined);
     if (hostCount(staying) < topology.replicas) {
-      // Members of a region that leaves may be given up without others in their place.
+      // With too few hosts, only replace lost replicas. A region that is leaving needs no replacements at all.
       const isLeaving = topology.regions?.find(({ id }) => id === topology.region)?.change?.kind === "leaves";
       return isLeaving ? lists : withLostReplaced(lists, members, staying);
     }
@@ -44,7 +47,10 @@ export class Goals {
     return this.#lists;
   }
 
-  /** False when partitions have moved by another member's plan. This plan would then move them a second time. */
+  /**
+   * Whether `lists` are consistent with the cached plan. False if partitions have moved by another member's plan, in
+   * which case this plan would move them a second time.
+   */
   #isFollowedBy(lists: readonly PreferenceList[]): boolean {
     const known = [this.#from, this.#lists];
     return lists.every(({ replicas }, partition) =>
@@ -55,19 +61,24 @@ export class Goals {
 
 export interface BalanceOptions {
   readonly goals: Goals;
-  /** So many partitions a member copies at a time: those that wait get no writes that it would have to catch up with. */
+  /**
+   * Most partitions that a member copies at a time. A small batch limits the writes that it misses while copying and
+   * must catch up on.
+   */
   readonly atOnce: number;
   readonly isReachable: (member: MemberId) => boolean;
 }
 
 /**
- * For the region that the topology is seen from. Null: nothing is to be moved, or something moves still. The next epoch has one guest at most in each partition; when these
- * have settled, it is asked again. A member that has left or is lost, and has no partition, is no member any more.
+ * Returns the next topology on the way to a balanced placement of the region that `topology` is seen from. Returns null
+ * if there is nothing to do or a move is in progress. Each step starts at most one move per partition; call again when
+ * these have finished. Also drops members that have left or are lost, once no partition lists them.
  */
 export function balanced(topology: Topology, options: BalanceOptions): Topology | null {
   const { members, preferenceLists: lists } = topology;
   if (lists.some(({ guest }) => guest !== undefined)) return null;
-  // Which members have what another region acknowledged is known of the replicas as they are.
+  // Start no moves while paused or during a handover between regions, whose `ready` list refers to the current
+  // replicas.
   const isStill = topology.isPaused === true || awaitedHere(topology).length > 0;
   const copies = isStill ? topology.replicas : replicasPossible(topology);
   if (copies > topology.replicas) return followedBy(topology, { replicas: copies });
@@ -85,8 +96,8 @@ export function balanced(topology: Topology, options: BalanceOptions): Topology 
 }
 
 /**
- * As many as the largest n of a namespace, once each region has the hosts. It never shrinks: a member on the last of so many hosts
- * can only be replaced.
+ * Returns the replicas per partition that are possible now: the largest n of any namespace, once every region has
+ * enough hosts. The number never shrinks, so with just enough hosts a member can be replaced but not removed.
  */
 function replicasPossible(topology: Topology): number {
   const { namespaces, replicas, regions = [] } = topology;
@@ -101,7 +112,7 @@ function replicasPossible(topology: Topology): number {
 function nextMoves(topology: Topology, { goals: known, atOnce }: BalanceOptions): readonly PreferenceList[] {
   const lists = topology.preferenceLists;
   const goals = known.of(topology, lists);
-  // A namespace with a smaller n has the first replicas alone, so for it another order is a move.
+  // A namespace with a smaller n uses only the first replicas, so reordering a list would move its data.
   const mayReorder = topology.namespaces.every(({ n }) => n >= topology.replicas);
   const lost = lostAmong(topology.members);
   const arriving = new Map<MemberId, number>();
@@ -127,7 +138,8 @@ function towards(
   const vacant = replicas.findIndex((each) => lost.has(each) && !goal.replicas.includes(each));
   const member = missing.find((each) => !mayReorder && each === goal.replicas[vacant]) ?? missing[0];
   const isShort = replicas.length < goal.replicas.length;
-  // It takes the place of one that leaves; with that of one that stays, that one would have to be copied back.
+  // Take the position of a replica that is not in the goal. Replacing one that stays would mean copying its data back
+  // later.
   const place = mayReorder
     ? replicas.findIndex((each) => !goal.replicas.includes(each))
     : goal.replicas.findIndex((each) => !replicas.includes(each));
@@ -140,21 +152,24 @@ function towards(
   return { ...list, replicas: ordered, fallbacks };
 }
 
-/** What is to move until every member has its share. */
+/** Summary of the moves that remain until every member has its fair share. */
 export interface MovePlan {
-  /** Replicas that members have not copied yet. */
+  /** Number of replicas that still have to be copied. */
   readonly replicas: number;
-  /** Partitions that move now, or hand over what is left. */
+  /** Number of partitions with a move in progress, including those whose replaced replica is still handing over. */
   readonly moving: number;
-  /** Members that cannot be reached and without which partitions that move now do not arrive. */
+  /** Unreachable members that hold up the moves. */
   readonly awaited: readonly MemberId[];
-  /** Of how many partitions each member is to be a replica. */
+  /** Each member's target number of partitions. */
   readonly goals: ReadonlyMap<MemberId, number>;
-  /** What the average partition holds. */
+  /** Average size of a partition in bytes. */
   readonly partitionBytes: number;
 }
 
-/** In all regions. `goalsOf`: for each of them, by its id; 0 where there is one. */
+/**
+ * Sums up the remaining moves of all regions. `goalsOf` returns a region's `Goals` by its id, which is 0 in a
+ * single-region cluster.
+ */
 export function movePlan(
   topology: Topology,
   goalsOf: (region: RegionId) => Goals,
@@ -194,7 +209,7 @@ function planOf(
     replicas++;
     return { ...list, replicas: withArrived(list.replicas, guest) };
   });
-  // Nothing begins to move here before they have answered.
+  // No move starts during a handover from another region, so that region's unreachable members hold up the moves too.
   for (const { from } of takenOver(topology)) {
     const there = topology.regions?.find(({ id }) => id === from)?.name;
     for (const { id, region } of topology.members)

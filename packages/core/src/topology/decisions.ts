@@ -1,19 +1,20 @@
 /**
- * Another region comes to decide the conditional writes of a namespace. It stands in the topology, so any member can stop at
- * any moment:
+ * Transfers the deciding of a namespace's conditional writes to another region. Each step is recorded in the topology,
+ * so any member may crash at any moment:
  *
- * 1. No region decides. Replicas refuse what was placed before this epoch, in all regions, so the region that decided can
- *    acknowledge nothing more once its members know. One that is cut off does not know, and goes on.
- * 2. Each member of the region that takes over finds its partitions equal to those of a majority of the replicas there, and is
- *    then `ready` (`member/takeovers.ts`).
- * 3. When a majority of the replicas of each partition is ready, the region decides.
+ * 1. No region decides. Replicas in all regions refuse requests routed before this epoch, so the old region can
+ *    acknowledge nothing more once its members know the epoch. If it is cut off, it does not know, and goes on
+ *    deciding.
+ * 2. Each member of the new region syncs its partitions with a majority of the old region's replicas, and is then
+ *    `ready` (`member/takeovers.ts`).
+ * 3. When a majority of each partition's replicas is ready, the new region decides.
  *
- * Acceptors of one region know nothing of what another one's have accepted. What they chose and never acknowledged may be
- * overtaken by what the next region decides, as if it had not been: its clients know of no outcome. The clocks of those that are
- * ready are beyond it, because a majority of the acceptors has told them theirs.
+ * The acceptors of one region know nothing of another region's accepted values. So the new region may override a value
+ * that was chosen but never acknowledged, which is safe because no client was told its outcome. The ready members'
+ * clocks are above that value's clock, because they have heard the clocks of a majority of the old acceptors.
  *
- * A region that decides because the others are lost may lack what was acknowledged. So the run of conditional writes begins
- * anew then, and what turns up later is a sibling.
+ * A region that takes over because the other regions are lost may lack acknowledged writes. It therefore starts a new
+ * run of conditional writes, and an old write that turns up later becomes a sibling.
  */
 import type { Decision, NamespaceId, NamespaceInfo } from "../model/namespace.ts";
 import type { Epoch, Region, Topology } from "../model/topology.ts";
@@ -21,7 +22,10 @@ import { decisionOf, fencedIn, fromAll, isIn, isServedIn, listsOfAll, regionsWit
 import { withInfo, withinRegions } from "./namespace-regions.ts";
 import { type NextTopology, followedBy } from "./succession.ts";
 
-/** The next epoch; null: that region decides already, or takes over. */
+/**
+ * Starts to make `region` decide the namespace's conditional writes. Returns null if it decides them already, or is
+ * taking over.
+ */
 export function withDecision(
   topology: Topology,
   namespace: NamespaceId,
@@ -50,13 +54,13 @@ export function withDecision(
     return { ok: false, text: "partitions are moving; wait for the end with: kvorum moves --wait" };
   const from = decision.from ?? decision.region;
   const next: Decision = { region: target.id, since: epoch + 1, run: decision.run };
-  // Back to the region that decided: no other one has done so since.
+  // Going back to the previous decider needs no handover, because no other region has decided anything since.
   const change = { ...info, decision: from === target.id ? next : { ...next, from, ready: [] } };
   const lists = listsOfAll(topology, (seen) => fencedIn(seen.preferenceLists, epoch + 1));
   return { ok: true, topology: followedBy(topology, { ...lists, namespaces: withInfo(namespaces, change) }) };
 }
 
-/** Of the regions that are left, when others are lost. */
+/** Returns the namespaces after regions were lost, each decided by one of the remaining regions `left`. */
 export function decidedWithout(
   topology: Topology,
   left: readonly Region[],
@@ -69,7 +73,7 @@ export function decidedWithout(
     const first = own.find(({ id, change }) => change === undefined && isServedIn(info, id)) ?? own[0];
     if (decision === undefined || (isLeft(decision.region) && decision.from === undefined)) return info;
     if (isLeft(decision.region) && isLeft(decision.from)) return info;
-    // A takeover ends with one of the two regions; else the first that is left decides.
+    // If a takeover was in progress, its surviving region decides. Otherwise the first remaining region does.
     const region = [decision.from, decision.region].find(isLeft) ?? first?.id ?? 0;
     const run = region === decision.from ? decision.run : epoch;
     return { ...info, decision: { region, since: epoch, run } };

@@ -1,7 +1,8 @@
 /**
- * Members of one region get to know all that another one has acknowledged: before they decide conditional writes in its place,
- * before they serve clients at all, or before it leaves. The topology says who waits for whom, and who is ready, so any
- * member can stop at any moment. `member/takeovers.ts` does the comparing.
+ * In a handover, the members of one region fetch all writes that another region has acknowledged: before they decide
+ * conditional writes in its place, before they first serve clients, or before the other region leaves. The topology
+ * records both regions and the members that are ready, so any member may crash at any moment. `member/takeovers.ts`
+ * compares the data.
  */
 import type { MemberId } from "../model/member.ts";
 import type { NamespaceInfo } from "../model/namespace.ts";
@@ -13,12 +14,18 @@ import { followedBy } from "./succession.ts";
 export interface Handover {
   readonly from: RegionId;
   readonly to: RegionId;
-  /** No two have the same. Replicas of the region before refuse what was placed earlier, or tell this one of what comes later. */
+  /**
+   * The epoch in which the handover began, which also identifies it. From this epoch on, the replicas in `from` either
+   * refuse requests routed earlier, or replicate new writes to `to`.
+   */
   readonly since: Epoch;
-  /** Of each partition so many replicas count. */
+  /** Number of each partition's replicas that take part in the handover. */
   readonly n: number;
   readonly ready: readonly MemberId[];
-  /** Each replica is to be compared with, as none of them stays. Else a majority will do. */
+  /**
+   * Whether region `from` is giving up the data. Then all its replicas must be compared; otherwise a majority is
+   * enough.
+   */
   readonly isLast: boolean;
 }
 
@@ -45,18 +52,24 @@ function handoversOf({ namespaces, regions = [], replicas: n }: Topology): reado
   return [...decisions, ...places, ...changes];
 }
 
-/** Those for which members of the region that this is seen from are compared with others. */
+/** Returns the handovers in which the region that the topology is seen from receives data. */
 export function takenOver(topology: Topology): readonly Handover[] {
   return handoversOf(topology).filter(({ to }) => to === topology.region);
 }
 
-/** Those for which members of the region that this is seen from are to get ready: also one that leaves, before it is compared. */
+/**
+ * Returns the handovers that wait for members of the region that the topology is seen from: those in which it receives
+ * data, and those in which it leaves, since its members must be ready before they are compared.
+ */
 export function awaitedHere(topology: Topology): readonly Handover[] {
   const { region } = topology;
   return handoversOf(topology).filter(({ to, from, isLast }) => to === region || (isLast && from === region));
 }
 
-/** The next epoch, in which this member has what was acknowledged before that one; null: that is no news. */
+/**
+ * Returns the next topology, with `member` marked ready in the handover begun at epoch `since`. Null if it is ready
+ * already, or the handover is over.
+ */
 export function withReady(topology: Topology, member: MemberId, since: Epoch): Topology | null {
   const handover = awaitedHere(topology).find((each) => each.since === since);
   const region = topology.regions?.find(({ id }) => id === handover?.to);
@@ -104,7 +117,7 @@ function regionAfter(each: Region, since: Epoch, ready: readonly MemberId[], isD
   return isDone ? region : { ...region, change: { ...change, ready } };
 }
 
-/** Whether these are a majority of the replicas of each partition. */
+/** Whether `members` include a majority of the first `n` replicas of every partition of the region. */
 function isMajorityOfEach({ preferenceLists }: Region, n: number, members: readonly MemberId[]): boolean {
   return preferenceLists.every(({ replicas }) => {
     const counted = replicas.slice(0, n);

@@ -28,14 +28,14 @@ export class KeyPlacement {
   #lastMove: Epoch = 1;
   #regionChange: RegionChange | null = null;
   #lost: ReadonlySet<MemberId> = new Set();
-  /** Of the topology that these were made from. */
+  /** The epoch for which the cached fields above were computed. */
   #epoch = 0;
 
   constructor(topology: Topology) {
     this.#topology = topology;
   }
 
-  /** Null: the topology has no such namespace. */
+  /** Returns the namespace with this id, or null if the topology has none. */
   namespace(id: NamespaceId): NamespaceInfo | null {
     return this.#current().get(id) ?? null;
   }
@@ -44,7 +44,9 @@ export class KeyPlacement {
     return this.#current().get(namespace)?.policy ?? "siblings";
   }
 
-  /** The members that count in quorums; none in a namespace that the topology does not have. */
+  /**
+   * Returns the members that count in the quorums of a slot. Empty if the namespace is unknown or not in this region.
+   */
   electorateOf(namespace: NamespaceId, slot: number): Electorate {
     const info = this.#current().get(namespace);
     if (info === undefined || !this.#isHere(info)) return NO_ELECTORATE;
@@ -53,7 +55,7 @@ export class KeyPlacement {
     return electorateOf(this.#topology, info.n, partition);
   }
 
-  /** The same members alone. */
+  /** Returns the members of `electorateOf`: the replicas, and a guest that is joining. */
   replicasOf(namespace: NamespaceId, slot: number): readonly MemberId[] {
     return this.electorateOf(namespace, slot).members;
   }
@@ -62,7 +64,7 @@ export class KeyPlacement {
     return this.electorateOf(namespaceOfRecordKey(storageKey), slotOfRecordKey(storageKey));
   }
 
-  /** Those of another region: they take what this one owes them. One that joins, or has been replaced, is none. */
+  /** Returns a slot's replicas in `region`, which receive writes from other regions. Excludes the guest of a move. */
   replicasIn(region: RegionId, namespace: NamespaceId, slot: number): readonly MemberId[] {
     if (!this.isIn(region, namespace)) return [];
     const { regions = [], preferenceLists } = this.#topology;
@@ -71,26 +73,34 @@ export class KeyPlacement {
     return replicas.slice(0, this.#current().get(namespace)?.n ?? 0);
   }
 
-  /** Whether a region has a namespace; 0: the only one. What it does not have must not get there. */
+  /**
+   * Whether `region` (0 in a single-region cluster) holds the namespace. If not, the namespace's data must never be
+   * sent there.
+   */
   isIn(region: RegionId, namespace: NamespaceId): boolean {
     const info = this.#current().get(namespace);
     return info !== undefined && isIn(info, region);
   }
 
-  /** Whether other regions have a namespace, and this one must not. */
+  /** Whether the namespace exists but is restricted to other regions, so that this region must not hold its data. */
   isElsewhere(namespace: NamespaceId): boolean {
     const info = this.#current().get(namespace);
     return info !== undefined && !this.#isHere(info);
   }
 
-  /** Whether this region hands over what it has of a namespace, or of all: it acknowledges nothing more. */
+  /**
+   * Whether this region is handing over the namespace, or all its data, and therefore acknowledges no more requests for
+   * it.
+   */
   isHandedOver(namespace: NamespaceId): boolean {
     if (this.regionChange?.kind === "leaves") return true;
     const { kind, region } = this.#current().get(namespace)?.change ?? {};
     return kind === "leaves" && region === this.#topology.region;
   }
 
-  /** Whether a member that is to have nothing of a namespace has said so. */
+  /**
+   * False while this region is clearing the namespace and `member` has not yet reported that it has deleted its data.
+   */
   hasCleared(member: MemberId, namespace: NamespaceId): boolean {
     const { kind, region, ready = [] } = this.#current().get(namespace)?.change ?? {};
     return kind !== "clears" || region !== this.#topology.region || ready.includes(member);
@@ -102,8 +112,8 @@ export class KeyPlacement {
   }
 
   /**
-   * Those that decide conditional writes of the key. With several regions one decides for all: majorities of two would not
-   * meet. None while another region takes over.
+   * Returns the Paxos acceptors for conditional writes in a slot; empty during a takeover. With several regions, a
+   * single region decides for all, because majorities of two regions would not intersect.
    */
   decidersOf(namespace: NamespaceId, slot: number): readonly MemberId[] {
     if (this.decidesHere(namespace)) return this.replicasOf(namespace, slot);
@@ -122,14 +132,14 @@ export class KeyPlacement {
     return this.decidersOf(namespaceOfRecordKey(storageKey), slotOfRecordKey(storageKey));
   }
 
-  /** Those of which a majority answers for a region; null: this one. */
+  /** Returns the members that form a key's quorums in `region`; null means this member's region. */
   electorateIn(region: RegionId | null, storageKey: Bytes): Electorate {
     if (region === null) return this.electorateOfRecordKey(storageKey);
     const members = this.replicasIn(region, namespaceOfRecordKey(storageKey), slotOfRecordKey(storageKey));
     return { members, extra: 0 };
   }
 
-  /** Those that may stand in for replicas of a slot, in order. */
+  /** Returns a slot's fallbacks, which may stand in for absent replicas, in order of preference. */
   fallbacksOf(slot: number): readonly MemberId[] {
     return preferenceListOf(this.#topology, slot).fallbacks;
   }
@@ -139,8 +149,9 @@ export class KeyPlacement {
   }
 
   /**
-   * Replicas that have what was acknowledged: one that joins may lack it still, one that leaves has it still. Those of other
-   * regions too, since what was acknowledged here may be there alone. None that is lost, which will never answer.
+   * Returns the members that may hold a key's acknowledged writes. Includes a replaced replica that is still handing
+   * over, and the replicas of other regions, which may have the only copy left. Excludes a joining replica, which may
+   * lack writes, and lost members, which will never answer.
    */
   keepersOf(storageKey: Bytes): readonly MemberId[] {
     return this.#allKeepersOf(storageKey).filter((member) => !this.#lost.has(member));
@@ -155,33 +166,38 @@ export class KeyPlacement {
     return guest?.stage === "leaves" && guest.position < info.n ? [...first, guest.member] : first;
   }
 
-  /** Requests that were placed in an earlier epoch are not for the replicas of today. */
+  /**
+   * Returns the slot's fencing epoch. Requests routed in an earlier epoch were meant for other replicas, and are
+   * refused.
+   */
   sinceOf(slot: number): Epoch {
     return preferenceListOf(this.#topology, slot).since ?? 1;
   }
 
-  /** The same of the replicas in another region; null: this one. */
+  /** Returns the slot's fencing epoch (see `sinceOf`) in `region`; null means this member's region. */
   sinceIn(region: RegionId | null, slot: number): Epoch {
     const { regions = [], epoch } = this.#topology;
     if (region === null) return this.sinceOf(slot);
     const lists = regions.find(({ id }) => id === region)?.preferenceLists;
-    // It may have gone.
+    // The region may have been removed. In that case fence at the current epoch.
     return lists === undefined ? epoch : (lists[partitionOfSlot(slot, lists.length)]?.since ?? 1);
   }
 
-  /** The latest epoch since which any partition has its replicas. */
+  /** The highest fencing epoch (`since`) of any partition in this region. */
   get lastMove(): Epoch {
     this.#current();
     return this.#lastMove;
   }
 
-  /** Why this region serves no clients; null: it does. */
+  /** The change (filling or leaving) that keeps this region from serving clients; null if it serves them. */
   get regionChange(): RegionChange | null {
     this.#current();
     return this.#regionChange;
   }
 
-  /** Whether a member keeps the key's record, though it may not count yet, or not any more. */
+  /**
+   * Whether `member` stores the key's record: as a replica, or as the guest of a move, which may not count in quorums.
+   */
   holds(member: MemberId, storageKey: Bytes): boolean {
     const info = this.#current().get(namespaceOfRecordKey(storageKey));
     if (info === undefined || !this.#isHere(info)) return false;
@@ -190,7 +206,10 @@ export class KeyPlacement {
     return position >= 0 && position < info.n;
   }
 
-  /** Whether this member is a fallback of a record's key, and the target one of its replicas. */
+  /**
+   * Whether `member` is a fallback of the key and `target` holds the key, so that `member` may keep a hint for
+   * `target`.
+   */
   standsInFor(member: MemberId, target: MemberId, storageKey: Bytes): boolean {
     const isFallback = this.fallbacksOf(slotOfRecordKey(storageKey)).includes(member);
     return isFallback && this.holds(target, storageKey);

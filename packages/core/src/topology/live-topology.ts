@@ -1,4 +1,6 @@
-/** The topology in force. It changes while the member runs, so ask it each time and keep nothing that it returned. */
+/**
+ * The member's current topology. It changes while the member runs, so read it at each use and do not cache its fields.
+ */
 import { assert } from "../base/assert.ts";
 import type { MemberAddresses, MemberId, MemberInfo } from "../model/member.ts";
 import type { NamespaceInfo } from "../model/namespace.ts";
@@ -13,13 +15,13 @@ export class LiveTopology implements Topology {
   readonly #addresses = new Map<MemberId, MemberAddresses>();
   readonly #member: MemberId;
 
-  /** `member`: whose it is. Of several regions it sees its own. */
+  /** With several regions, the topology is always seen from the region of `member`. */
   constructor(first: Topology, member: MemberId = 0) {
     this.#member = member;
     this.#current = seenBy(first, member);
   }
 
-  /** As it is now: another value each time that something changes. */
+  /** An immutable snapshot of the topology. Each change produces a new object. */
   get current(): Topology {
     return this.#current;
   }
@@ -40,7 +42,7 @@ export class LiveTopology implements Topology {
     return this.#current.origin ?? "";
   }
 
-  /** Another list each time that one of them changes. */
+  /** The members with their current addresses. Each change produces a new array. */
   get members(): readonly MemberInfo[] {
     return this.#current.members;
   }
@@ -87,7 +89,7 @@ export class LiveTopology implements Topology {
     this.#locate();
   }
 
-  /** A member can be reached there from now on, whatever any text or configuration says. */
+  /** Sets a member's addresses. They override the addresses in this topology and in all later ones. */
   relocate(member: MemberId, { peer, resp, http }: MemberAddresses): void {
     this.#addresses.set(member, { peer, resp, http });
     this.#locate();

@@ -1,4 +1,4 @@
-/** What becomes of partitions whose replicas are on members that were given up as lost. */
+/** Updates the placement of partitions whose replicas are on members that were given up as lost. */
 import type { MemberId, MemberInfo } from "../model/member.ts";
 import type { Epoch, PreferenceList, Topology } from "../model/topology.ts";
 import { candidatesOf, hostCount } from "../ring/domains.ts";
@@ -6,11 +6,11 @@ import { withArrived } from "../ring/placement.ts";
 import { rebalance } from "../ring/rebalance.ts";
 
 /**
- * The preference lists of one region in the epoch that declares members lost. `members` are those of the region, with their new
- * states.
+ * Returns the preference lists of one region for the epoch that declares members lost. `members` are the region's
+ * members, with their new states.
  *
- * A lost member keeps its place until a move has put another member there, so quorums keep their size. Only a partition without
- * any replica left begins anew at once, because each partition must be able to decide the epochs that follow.
+ * A lost member keeps its position until a move has replaced it, so quorums keep their size. Only a partition that has
+ * lost all its replicas gets new ones at once, because each partition must be able to decide the epochs that follow.
  */
 export function listsAfterLoss(
   { preferenceLists: lists, replicas: copies }: Topology,
@@ -31,7 +31,8 @@ export function listsAfterLoss(
       return { ...withoutGuest(next), since: epoch };
     }
     if (guest === undefined) return list;
-    // The repair comes first: any other move would enlarge quorums that have no replica to spare.
+    // Cancel a move that is still copying unless it replaces a lost replica: it would enlarge quorums that have no
+    // replica to spare.
     const isRepair = lost.has(replicas[guest.position] ?? 0);
     const isInTheWay = guest.stage === "fills" && !isRepair && replicas.some((id) => lost.has(id));
     return hasGuest && !isInTheWay ? list : withoutGuest(list);
@@ -52,8 +53,9 @@ function placedAnew(
 }
 
 /**
- * The best placement while a region has fewer hosts than keys have replicas: each of `takers` takes the place of a lost replica
- * wherever its host has none yet. Two of three replicas are a quorum, so keys are served before the last host is there.
+ * Returns the best placement while a region has fewer hosts than keys have replicas: a member of `takers` replaces a
+ * lost replica wherever its host has no replica of the partition yet. Two of three replicas are a quorum, so keys are
+ * served before the last host is added.
  */
 export function withLostReplaced(
   lists: readonly PreferenceList[],
@@ -80,12 +82,15 @@ export function withLostReplaced(
   });
 }
 
-/** The ids of the members that were given up. */
+/** Returns the ids of the members that were given up as lost. */
 export function lostAmong(members: readonly MemberInfo[]): ReadonlySet<MemberId> {
   return new Set(members.filter(({ state }) => state === "lost").map(({ id }) => id));
 }
 
-/** Cancels the move of a partition. This is safe at any stage: each quorum of a move contains one of the listed replicas. */
+/**
+ * Cancels the move of a partition. This is safe at any stage, because each quorum during a move includes a quorum of
+ * `replicas`.
+ */
 export function withoutGuest({ replicas, fallbacks, since = 1 }: PreferenceList): PreferenceList {
   return { replicas, fallbacks, since };
 }

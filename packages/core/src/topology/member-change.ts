@@ -1,4 +1,4 @@
-/** What an operator changes of the members, and of how partitions move between them. */
+/** Topology changes that an operator can request: members, their weights, partition moves, and regions. */
 import type { Limits } from "../config/limits.ts";
 import type { MemberId, MemberInfo } from "../model/member.ts";
 import type { NamespaceId, NamespaceInfo } from "../model/namespace.ts";
@@ -14,29 +14,35 @@ import { decidedAlone, withRegion, withoutRegion } from "./region-change.ts";
 import { type MemberWish, type NextTopology, followedBy, withMember } from "./succession.ts";
 
 export type MemberChange =
-  /** One member more. `replaces`: it takes the place of one that will never answer again; null: of none. */
+  /** Adds a member. `replaces` names a member that is lost for good and whose place the new one takes, or is null. */
   | { readonly kind: "add"; readonly wish: MemberWish; readonly replaces: MemberId | null }
-  /** Another share of the data. */
+  /** Changes a member's weight, and so its share of the data. */
   | { readonly kind: "weigh"; readonly member: MemberId; readonly weight: number }
-  /** `leaves`: it hands its partitions over first. `lost`: it will never answer again. */
+  /**
+   * Removes a member. With `leaves` it hands its partitions over first; with `lost` it is given up and will never
+   * answer again.
+   */
   | { readonly kind: "remove"; readonly member: MemberId; readonly state: "leaves" | "lost" }
-  /** The same for several at once, without those that would have to agree. What only they had is lost. */
+  /** Gives up several members as lost, without needing their votes. Data that only they held is lost. */
   | { readonly kind: "abandon"; readonly members: readonly MemberId[] }
-  /** A member that is being removed stays after all. */
+  /** Cancels the removal of a member that is leaving. */
   | { readonly kind: "keep"; readonly member: MemberId }
-  /** Whether partitions begin to move. */
+  /** Pauses or resumes the start of partition moves. */
   | { readonly kind: "pause"; readonly isPaused: boolean }
-  /** Into so many partitions, a power of two. No data moves. */
+  /** Splits the ring into `partitions` partitions, a power of two. No data moves. */
   | { readonly kind: "split"; readonly partitions: number }
-  /** The region with this name comes to decide conditional writes. */
+  /** Makes the named region decide the namespace's conditional writes. */
   | { readonly kind: "decide"; readonly namespace: NamespaceId; readonly region: string }
-  /** The namespace comes to be in the regions with these names alone. */
+  /** Sets the regions, by name, that hold the namespace. */
   | { readonly kind: "place"; readonly namespace: NamespaceId; readonly regions: readonly string[] }
-  /** A region of this name comes, or goes. */
+  /** Adds or removes the named region. */
   | { readonly kind: "add-region"; readonly region: string }
   | { readonly kind: "remove-region"; readonly region: string };
 
-/** The next epoch; null: the topology is as wanted already. `topology` is a plain value, not a `LiveTopology`. */
+/**
+ * Returns the next topology with `change` applied, or why it is refused; null if the change is in effect already.
+ * `topology` must be a plain value, not a `LiveTopology`.
+ */
 export function afterChange(topology: Topology, change: MemberChange, limits: Limits): NextTopology | null {
   if (change.kind === "pause") {
     const { isPaused } = change;
@@ -74,7 +80,7 @@ function withAdded(
   const marked = { ...topology, members: replaced(topology.members, { ...lost, state: "lost" }) };
   const added = withMember(marked, wish, limits);
   if (added?.ok !== true) return added;
-  // Both in one epoch, so that partitions move once.
+  // Apply the addition and the loss in the same epoch, so that partitions move only once.
   return {
     ok: true,
     topology: afterLoss(seenFrom(added.topology, wish.region), limits, added.topology.epoch),
@@ -101,14 +107,17 @@ function withoutMember(
     const text = `${hosts} hosts would be left, and keys have ${topology.replicas} replicas on different hosts; add a member first`;
     return { ok: false, text };
   }
-  // What it has not copied yet it need not copy.
+  // Cancel the moves to the leaving member that are still copying: it would only have to hand that data over again.
   const preferenceLists = topology.preferenceLists.map((list) =>
     list.guest?.member === member.id && list.guest.stage === "fills" ? withoutGuest(list) : list,
   );
   return { ok: true, topology: followedBy(topology, { members, preferenceLists }) };
 }
 
-/** The topology of this epoch. In `marked`, members of the region that it is seen from have just become lost. */
+/**
+ * Returns the topology of `epoch` after a loss. In `marked`, members of the region that it is seen from have just been
+ * marked lost.
+ */
 function afterLoss(marked: Topology, { fallbacksMax }: Limits, epoch: Epoch): Topology {
   const preferenceLists = listsAfterLoss(marked, localMembers(marked), fallbacksMax, epoch);
   return followedBy(marked, { preferenceLists }, epoch);
@@ -120,8 +129,9 @@ function hasSurvivor(topology: Topology): boolean {
 }
 
 /**
- * A later epoch in which these members are lost. Partitions of which nothing is left begin anew, so that each has a replica
- * that can decide the epochs that follow. Too few hosts are no reason to refuse: no member could be added before this is done.
+ * Returns a topology for `epoch` in which the members `lost` are given up. Partitions with no replica left get new
+ * ones, so that each can decide the epochs that follow. Too few remaining hosts are no reason to refuse, because no
+ * member can be added before this is done.
  */
 export function withoutMajority(
   topology: Topology,
@@ -142,7 +152,10 @@ export function withoutMajority(
   return { ok: true, topology: followedBy(topology, { members, ...changes }, epoch) };
 }
 
-/** Regions of which nothing is left are none any more. If their members live, what they send is refused from now on. */
+/**
+ * Drops the regions that have no member left. If members of such a region still run, their messages are refused from
+ * now on.
+ */
 function withoutRegions(
   topology: Topology,
   lists: Lists,
@@ -167,7 +180,10 @@ function withoutRegions(
   };
 }
 
-/** A region that waits for one that is lost waits for another, or for none. */
+/**
+ * If the other region of a region's handover is lost, restarts the handover with another region, or ends it if none
+ * qualifies.
+ */
 function withoutSource(
   region: Region,
   left: readonly Region[],
@@ -191,7 +207,7 @@ function withKept(topology: Topology, { state, ...member }: MemberInfo): NextTop
   if (state === undefined) return null;
   if (state === "leaves") {
     const seen = seenFrom(topology, member.region);
-    // What has not been copied from it yet stays where it is.
+    // Cancel the moves away from this member that are still copying, so that it keeps those partitions.
     const preferenceLists = seen.preferenceLists.map((list) =>
       list.guest?.stage === "fills" && list.replicas[list.guest.position] === member.id
         ? withoutGuest(list)

@@ -15,7 +15,7 @@ const memberIn = (id: number, region: string) => ({
   region,
 });
 
-/** Three members in each region. */
+/** Forms a topology with three members in each of `regions`. */
 function formed(regions = REGIONS): Topology {
   const members = regions.flatMap((region, at) => [1, 2, 3].map((i) => memberIn(3 * at + i, region)));
   const namespaces = [{ name: "default", policy: "siblings", n: 3 }];
@@ -47,7 +47,7 @@ function after(topology: Topology, change: MemberChange): Topology {
   return next;
 }
 
-/** By name: where each namespace is. */
+/** Maps each namespace's name to its regions, joined by commas. */
 const places = (topology: Topology): Record<string, string> =>
   Object.fromEntries(topology.namespaces.map((info) => [info.name, regionsWith(topology, info).join()]));
 
@@ -106,7 +106,7 @@ test("a region that comes gets no namespace with a list, though it were the seco
   }, announced);
   const two = after(joined, { kind: "add-region", region: "us" });
   expect(places(two)).toEqual({ default: "eu,us", carts: "eu" });
-  // Which is alone again, under another number.
+  // After us is lost, eu is the only region again. It is renumbered, and must keep its namespaces.
   const first = after(seenBy(having(two, "visits", ["eu"]), 1), { kind: "abandon", members: [4, 5, 6] });
   expect(places(first)).toEqual({ default: "eu", carts: "eu", visits: "eu" });
 });
@@ -135,7 +135,7 @@ test("one region after the other comes to have a namespace", () => {
     expect(changed(next, { kind: "remove-region", region })).toBe(
       "the data of carts is on its way between regions; see: kvorum namespace list",
     );
-  // What the region has by now is all that is left.
+  // If the source region is lost, the filling region becomes the only one, with the data that it has copied so far.
   expect(after(next, { kind: "abandon", members: [1, 2, 3] }).namespaces[1]).toMatchObject({ regions: [3] });
   expect(after(next, { kind: "abandon", members: [1, 2, 3] }).namespaces[1]?.change).toBe(undefined);
 });
@@ -161,7 +161,7 @@ test("a region that comes or goes can be kept as it was, and a region that is lo
   expect(carts(two)).toMatchObject({ change: { ready: [7, 8] } });
   expect(withCleared(two, 8, 2)).toBe(null);
   expect(carts(cleared(two, 9))).toEqual({ regions: [1, 2] });
-  // One that was lost has nothing any more.
+  // A lost region has no data left to clear, so its change ends.
   const without = after(two, { kind: "abandon", members: [7, 8, 9] });
   expect(carts(without)).toEqual({ regions: [1, 2] });
   expect(carts(after(seenBy(leaving, 4), { kind: "abandon", members: [1, 2, 3] }))).toEqual({ regions: [2] });

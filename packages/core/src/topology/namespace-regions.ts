@@ -1,6 +1,6 @@
 /**
- * Namespaces that are in some of the regions only. A region that such a namespace is not in has none of its data, and is owed
- * none. Without a list a namespace is in all regions, also in those that come later.
+ * Namespaces that are restricted to some regions. The other regions hold none of their data and are sent none. A
+ * namespace without a region list is in all regions, including those added later.
  */
 import type { NamespaceInfo } from "../model/namespace.ts";
 import type { Region, RegionId, Topology } from "../model/topology.ts";
@@ -8,23 +8,31 @@ import { isIn, isServedIn, regionNames } from "../ring/regions.ts";
 import type { NamespaceWish } from "../ring/topology-problems.ts";
 import { printable } from "../ring/topology-text.ts";
 
-/** What is asked for while the cluster runs. */
+/** A request to create a namespace in a running cluster. */
 export interface PlacedWish extends NamespaceWish {
-  /** Names of the regions that it is to be in. Missing: all, also those to come. */
+  /** Names of the regions that are to hold the namespace. Absent means all regions, including future ones. */
   readonly regions?: readonly string[];
 }
 
-/** The number of a region that was alone. */
+/** The id that the region of a single-region cluster has once region ids are needed. */
 export const FIRST_REGION: RegionId = 1;
-/** The region whose shared run this member mints in. A region that was alone goes on with its run when others come. */
+/**
+ * Returns the region whose shared run this member mints dots in. A single region keeps its run when other regions are
+ * added.
+ */
 export function sharedRunOf({ region = 0 }: Topology): RegionId {
   return region === 0 ? FIRST_REGION : region;
 }
 
-/** Members keep sums of their own for each list, so that regions compare only what both have. */
+/**
+ * Most distinct region lists. Members keep separate hash sums for each list, so that two regions compare only the data
+ * that both hold.
+ */
 const LISTS_MAX = 16;
 
-/** Ids of the regions with these names, ascending, or why it cannot be. */
+/**
+ * Returns the ids of the named regions, ascending, or an error text if a region is unknown or does not serve clients.
+ */
 export function regionIdsOf(topology: Topology, names: readonly string[]): readonly RegionId[] | string {
   const { regions = [] } = topology;
   const known = regionNames(topology);
@@ -38,7 +46,7 @@ export function regionIdsOf(topology: Topology, names: readonly string[]): reado
   return wanted.map(({ id }) => id);
 }
 
-/** Null: one namespace more may be in these regions alone. */
+/** Returns an error text if a namespace with this `n` and these `regions` would exceed `LISTS_MAX`, or else null. */
 export function listProblem(
   namespaces: readonly NamespaceInfo[],
   n: number,
@@ -50,12 +58,18 @@ export function listProblem(
   return `there are namespaces with ${LISTS_MAX} different lists of regions, and no more are possible; choose one of these lists`;
 }
 
-/** Those with the same have the same replicas everywhere. */
+/**
+ * Returns a key made of a namespace's `n` and region list. Namespaces with equal keys have the same replicas
+ * everywhere.
+ */
 export function listOf({ n, regions }: Pick<NamespaceInfo, "n" | "regions">): string {
   return `${n}:${regions?.join() ?? "all"}`;
 }
 
-/** Whether those that had the same list still have. Each list has sums of its own, and those without a list have others. */
+/**
+ * Whether namespaces that shared a region list (`listOf`) still share one, and none gained or lost its list. Otherwise
+ * the hash sums, which are kept for each list, must be recomputed.
+ */
 export function staysGrouped(before: readonly NamespaceInfo[], now: readonly NamespaceInfo[]): boolean {
   const listsBefore = new Map<string, string>();
   return before.every((info) => {
@@ -68,7 +82,7 @@ export function staysGrouped(before: readonly NamespaceInfo[], now: readonly Nam
   });
 }
 
-/** Namespaces that one region has and the other one has not. */
+/** Returns the namespaces that region `from` holds and region `to` does not serve. */
 export function lackingIn(
   namespaces: readonly NamespaceInfo[],
   from: Region,
@@ -77,14 +91,14 @@ export function lackingIn(
   return namespaces.filter((info) => isIn(info, from.id) && !isServedIn(info, to.id));
 }
 
-/** From where a region gets the data of a namespace; null: no other one serves it. */
+/** Returns a region other than `to` that serves the namespace and is not changing, or null if there is none. */
 export function sourceOf(info: NamespaceInfo, to: RegionId, regions: readonly Region[]): RegionId | null {
   const isSource = ({ id, change }: Region): boolean =>
     id !== to && change === undefined && isServedIn(info, id);
   return regions.find(isSource)?.id ?? null;
 }
 
-/** With one of them changed. */
+/** Returns `namespaces` with the namespace of the same id replaced by `info`. */
 export function withInfo(
   namespaces: readonly NamespaceInfo[],
   info: NamespaceInfo,
@@ -92,7 +106,10 @@ export function withInfo(
   return namespaces.map((each) => (each.id === info.id ? info : each));
 }
 
-/** When only these regions are left. One that had all copies of a namespace took it along. */
+/**
+ * Restricts the namespaces' region lists to the remaining regions `left`. A namespace that loses all its regions gets
+ * an empty list.
+ */
 export function withinRegions(
   namespaces: readonly NamespaceInfo[],
   left: readonly Region[],
@@ -105,7 +122,10 @@ export function withinRegions(
   });
 }
 
-/** A region that waits for the data of one that is lost waits for another one, or for none. */
+/**
+ * If the other region of a namespace's handover is gone, switches the handover to another region, or ends it if there
+ * is none.
+ */
 function withSource(info: NamespaceInfo, left: readonly Region[]): NamespaceInfo {
   const { change, ...rest } = info;
   const isLeft = (region: RegionId): boolean => left.some(({ id }) => id === region);

@@ -1,12 +1,12 @@
 /**
- * The regions of a namespace change while it serves, one region at a time.
+ * Changes the regions of a namespace while it serves requests, one region at a time.
  *
- * One that is added is owed what others write from that epoch on, and copies the rest, as a new region does
- * (`region-change.ts`). It serves the namespace when a majority of each partition's replicas has everything.
+ * An added region receives the other regions' writes from that epoch on, and copies the older data, as a new region
+ * does (`region-change.ts`). It serves the namespace once a majority of each partition's replicas has all the data.
  *
- * One that is taken away serves the namespace no more, until members of another region have everything that it has. Then it has
- * no part in it, and each of its members removes what is left. Until all have, it cannot be added again: deleted keys
- * would come back, since the others forget them.
+ * A removed region stops serving the namespace, and waits until members of another region have all its data. Then it
+ * drops out of the namespace, and each of its members deletes its copy. It cannot be added again until all have done
+ * so: deleted keys would come back, since the other regions remove their tombstones.
  */
 import type { MemberId } from "../model/member.ts";
 import type { NamespaceId, NamespaceInfo, PlaceChange } from "../model/namespace.ts";
@@ -25,7 +25,10 @@ import { FIRST_REGION, listProblem, regionIdsOf, sourceOf, withInfo } from "./na
 import { MOVING, isMoving, no } from "./region-change.ts";
 import { type NextTopology, followedBy } from "./succession.ts";
 
-/** The next epoch; null: the namespace is in these regions alone already, or comes to be. */
+/**
+ * Returns the next topology on the way to holding the namespace in exactly the regions `names`. Null if that is so
+ * already, or in progress.
+ */
 export function withPlaces(
   topology: Topology,
   namespace: NamespaceId,
@@ -57,7 +60,7 @@ export function withPlaces(
     const list = first.map((each) => each.name).join();
     return no(`regions change one after the other; first: kvorum namespace regions ${name} ${list}`);
   }
-  // The first region of all may be none of these one day.
+  // Pin the deciding region: the default, the cluster's first region, may one day not be among the namespace's regions.
   const decided = decisionOf(topology, info);
   const decision = { ...decided, region: decided.region || FIRST_REGION };
   const next = { ...info, decision, regions: [...new Set([...before, ...added])].toSorted((a, b) => a - b) };
@@ -90,7 +93,10 @@ function withChange(
   return { ok: true, topology: following(topology, next, lists) };
 }
 
-/** While a region comes or goes: whether that goes on, or is taken back. */
+/**
+ * Handles a request made while a region is being added or removed: the request may confirm or cancel that change, or is
+ * refused.
+ */
 function withOtherWish(
   topology: Topology,
   info: NamespaceInfo,
@@ -102,12 +108,12 @@ function withOtherWish(
   const isAll = wanted.join() === all.join();
   const isWithout = wanted.join() === without.join();
   if (kind === "leaves" && isWithout) return null;
-  // It was owed all along what others wrote.
+  // Cancelling a removal needs no copying, because the region has received the other regions' writes all along.
   if (kind === "leaves" && isAll) {
     const { change: _, ...kept } = rest;
     return { ok: true, topology: following(topology, { ...kept, regions: all }) };
   }
-  // It has acknowledged nothing to any client.
+  // Cancelling an addition needs no handover, because the filling region has acknowledged no client write.
   if (kind === "fills" && isWithout)
     return { ok: true, topology: following(topology, clearedIn(info, region, topology.epoch + 1)) };
   const there = topology.regions?.find(({ id }) => id === region)?.name ?? "";
@@ -115,13 +121,19 @@ function withOtherWish(
   return no(`${there} ${what} its data of ${info.name} still; wait for that: kvorum namespace list`);
 }
 
-/** A region has no part in a namespace from this epoch on, and removes what is left. */
+/**
+ * Removes `region` from the namespace at epoch `since`, and starts the `clears` stage, in which its members delete
+ * their data.
+ */
 export function clearedIn(info: NamespaceInfo, region: RegionId, since: Epoch): NamespaceInfo {
   const regions = info.regions?.filter((id) => id !== region) ?? [];
   return { ...info, regions, change: { kind: "clears", region, other: 0, since, ready: [] } };
 }
 
-/** The next epoch, in which this member has nothing of a namespace any more; null: that is no news. */
+/**
+ * Returns the next topology, which records that `member` has deleted its data of the namespace. Null if that changes
+ * nothing.
+ */
 export function withCleared(topology: Topology, member: MemberId, namespace: NamespaceId): Topology | null {
   const info = topology.namespaces.find(({ id }) => id === namespace);
   if (info === undefined) return null;

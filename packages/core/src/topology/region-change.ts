@@ -1,10 +1,11 @@
 /**
- * Regions come and go while the cluster serves.
+ * Adds and removes regions while the cluster serves requests.
  *
- * A new one is announced first, so that members may join it. When there are enough, it gets preference lists, and `fills`: from
- * then on it is owed what others write, and copies the rest. It serves when a majority of each partition has everything.
+ * A new region is announced first, so that members may join it. Once it has enough hosts, it gets preference lists and
+ * `fills`: from then on it receives the other regions' writes, and copies the older data. It serves clients once a
+ * majority of each partition's replicas has all the data.
  *
- * One that `leaves` serves no more, until members of another region have everything that it has. Then it is gone.
+ * A region that `leaves` stops serving clients, and is removed once members of another region have all its data.
  */
 import type { Limits } from "../config/limits.ts";
 import type { MemberInfo } from "../model/member.ts";
@@ -20,7 +21,10 @@ import { type NextTopology, followedBy } from "./succession.ts";
 const NAME = /^[A-Za-z0-9._-]{1,64}$/;
 export const MOVING = "partitions are moving; wait for the end with: kvorum moves --wait";
 
-/** Null: it is there, or waits for members. */
+/**
+ * Announces the region `name` or, once it has enough hosts, starts to fill it. Null if it exists, or is still waiting
+ * for members.
+ */
 export function withRegion(topology: Topology, name: string, limits: Limits): NextTopology | null {
   const { members, replicas, epoch, preferenceLists, announced = "" } = topology;
   const names = regionNames(topology);
@@ -60,7 +64,7 @@ export function withRegion(topology: Topology, name: string, limits: Limits): Ne
   return { ok: true, topology: followedBy(topology, { ...lists, announced: "" }) };
 }
 
-/** Null: it is none, or leaves already. */
+/** Starts to remove the region `name`. Returns null if there is no such region, or it is leaving already. */
 export function withoutRegion(topology: Topology, name: string): NextTopology | null {
   const { regions = [], epoch, namespaces, announced = "", members } = topology;
   if (announced === name) {
@@ -72,7 +76,7 @@ export function withoutRegion(topology: Topology, name: string): NextTopology | 
   if (regionNames(topology).join() === name) return no(`${name} is the only region`);
   if (region === undefined) return null;
   if (region.change?.kind === "leaves") return null;
-  // It has acknowledged nothing to any client.
+  // A filling region can be dropped at once, because it has acknowledged no client write.
   if (region.change?.kind === "fills") return { ok: true, topology: regionGone(topology, region) };
   const filled = namespaces.find(({ change }) => [change?.region, change?.other].includes(region.id));
   if (filled !== undefined)
@@ -100,7 +104,10 @@ export function withoutRegion(topology: Topology, name: string): NextTopology | 
   return { ok: true, topology: followedBy(topology, listsOf(topology, next)) };
 }
 
-/** The next epoch, without a region whose data others have. Members that still use the topology before are refused. */
+/**
+ * Returns the next topology, without a region whose data other regions have. Fences all partitions against requests of
+ * earlier epochs.
+ */
 export function regionGone(topology: Topology, gone: Region): Topology {
   const { regions = [], epoch, announced = "" } = topology;
   const left = regions
@@ -116,7 +123,10 @@ export function regionGone(topology: Topology, gone: Region): Topology {
   return followedBy(topology, { ...lists, members, namespaces, ...alone });
 }
 
-/** Why a region has to stay: no other one could take all that it has. */
+/**
+ * Explains why a region cannot leave, namely that no other region holds all its namespaces, and names the command that
+ * fixes this.
+ */
 function keptText(topology: Topology, region: Region, others: readonly Region[]): string {
   const lacking = others.map((other) => ({ other, infos: lackingIn(topology.namespaces, region, other) }));
   const [least] = lacking.toSorted((a, b) => a.infos.length - b.infos.length);
@@ -127,7 +137,10 @@ function keptText(topology: Topology, region: Region, others: readonly Region[])
   return `${least.other.name} would take the data of ${region.name}, and does not have ${all}; first: kvorum namespace regions ${info.name} ${names}`;
 }
 
-/** By the only region that is left. It is numbered anew when another one comes. */
+/**
+ * Renumbers the namespaces' regions to `FIRST_REGION` when one region is left, because it gets that id when another is
+ * added.
+ */
 export function decidedAlone(namespaces: readonly NamespaceInfo[]): readonly NamespaceInfo[] {
   return namespaces.map((info) => {
     const { change: _, ...rest } = info;
@@ -137,14 +150,16 @@ export function decidedAlone(namespaces: readonly NamespaceInfo[]): readonly Nam
   });
 }
 
-/** Also where there is one. */
+/** Returns the topology's regions, with an explicit entry also for a single-region cluster. */
 function explicit({ regions = [], preferenceLists, members }: Topology): readonly Region[] {
   if (regions.length > 0) return regions;
   const [name = ""] = regionNames({ regions, members });
   return [{ id: FIRST_REGION, name, preferenceLists }];
 }
 
-/** Seen from the same region as before, or from the first. */
+/**
+ * Returns the placement fields for `regions`, seen from the same region as before or, if that is gone, from the first.
+ */
 function listsOf(
   { region = 0 }: Topology,
   regions: readonly Region[],

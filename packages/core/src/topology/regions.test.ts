@@ -117,7 +117,8 @@ test("a region needs a host for each replica", () => {
   expect(result.ok ? [] : result.problems.map(({ text }) => text)).toEqual([
     "region us has 2 hosts, and keys have 3 replicas on different hosts in each region",
   ]);
-  // As in a cluster of one region, there may be fewer than a namespace asks for.
+  // Equally small regions are allowed: as in a single-region cluster, keys then get fewer replicas than the namespace
+  // asks for.
   const few = formed([...MEMBERS.slice(0, 2), ...MEMBERS.slice(4, 6)]);
   expect(few.ok && few.topology.replicas).toBe(2);
 });
@@ -130,7 +131,7 @@ test("a region of which nothing is left is none any more, and its members are re
   expect(topologyText(next)).not.toContain("\nregion ");
   const heard = relationOf(topologyOfTwo(), topologyText(next));
   expect(heard.kind === "newer" && heard.topology.decidesSince).toBe(next.epoch);
-  // Without the region that does not decide, the same one goes on deciding.
+  // Losing the region that does not decide leaves the deciding region, and so `decidesSince`, unchanged.
   const other = changed(topologyOfTwo(), { kind: "abandon", members: [5, 6, 7, 8] });
   expect(other.decidesSince).toBe(0);
   const options = { goals: new Goals(1), atOnce: 100, isReachable: () => false };

@@ -18,7 +18,7 @@ function withFour(): Topology {
 
 test("a member that missed the answer can ask again", () => {
   expect(withMember(withFour(), place(4), DEFAULT_LIMITS)).toBeNull();
-  // The other members do not know yet where it is.
+  // The retry also works at a member that knows only the topology's text, which lacks the new member's addresses.
   const heard = relationOf(TOPOLOGY, topologyText(withFour()));
   if (heard.kind !== "newer") throw new Error(heard.kind);
   expect(withMember(heard.topology, place(4), DEFAULT_LIMITS)).toBeNull();
@@ -56,7 +56,8 @@ test("a new member may have the addresses of a lost one, but not its name", () =
 
 test("in a partition with a lost replica, that one is replaced first", () => {
   const five = topologyOf([1, 2, 3, 4, 5].map(place), 64, 3, 0);
-  // Member 1 is to give up nearly all its partitions at the same time.
+  // Raise the other members' weights, so that member 1 gives up nearly all its partitions while member 5 is being
+  // replaced.
   const weighed = [2, 3, 4].reduce(
     (before, member) => changed(before, { kind: "weigh", member, weight: 100 }),
     five,

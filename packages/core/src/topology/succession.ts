@@ -1,4 +1,4 @@
-/** How a topology follows another of the same cluster: by a later epoch. */
+/** Builds the successor of a topology, with a later epoch, and checks the successors that peers send. */
 import { bytesEqual } from "../base/bytes.ts";
 import { hex } from "../base/utf8.ts";
 import { DEFAULT_LIMITS, type Limits } from "../config/limits.ts";
@@ -18,12 +18,12 @@ import { policyNamed, topologyProblems } from "../ring/topology-problems.ts";
 import { type PlacedWish, listProblem, regionIdsOf } from "./namespace-regions.ts";
 import { lastIdOf, printable, topologyDigest, topologyText } from "../ring/topology-text.ts";
 
-/** A successor, or why there can be none. */
+/** The next topology, or the reason why the change was refused. */
 export type NextTopology =
   | { readonly ok: true; readonly topology: Topology }
   | { readonly ok: false; readonly text: string };
 
-/** Whether a member has no part in this topology: then it stops. */
+/** Whether `member` is lost or no longer listed in the topology. Such a member stops. */
 export function isGone({ members }: Topology, member: MemberId): boolean {
   const state = members.find(({ id }) => id === member)?.state ?? null;
   return state === "lost" || !members.some(({ id }) => id === member);
@@ -41,8 +41,8 @@ type Changed =
 type Changes = Partial<Pick<Topology, Changed>>;
 
 /**
- * The next epoch, or a later one, with these changes. Lists without regions are those of the region that the topology is seen
- * from; others stay.
+ * Returns `topology` with `changes` applied, for the next epoch or the given one. `changes.preferenceLists` replaces
+ * only the lists of the region that the topology is seen from.
  */
 export function followedBy(topology: Topology, changes: Changes, epoch = topology.epoch + 1): Topology {
   const {
@@ -62,12 +62,13 @@ export function followedBy(topology: Topology, changes: Changes, epoch = topolog
   return { ...next, digest: topologyDigest(topologyText(next)) };
 }
 
-/** What a member that is to come says of itself. */
+/** A joining member's description of itself. */
 export type MemberWish = Omit<MemberInfo, "id" | "state">;
 
 /**
- * The next epoch, with one member more. It has no data before partitions move to it. Null: it is a member already. It may ask again
- * because it has missed the answer, has lost its disk, or has come to another machine with its configuration.
+ * Returns the next topology, with the member added; it holds no data until partitions move to it. Returns null if it is
+ * a member already. A member may ask again because it missed the reply, lost its disk, or moved to another machine with
+ * its configuration.
  */
 export function withMember(topology: Topology, wish: MemberWish, limits: Limits): NextTopology | null {
   const known = topology.members.find(({ name }) => name === wish.name);
@@ -103,7 +104,10 @@ export function withMember(topology: Topology, wish: MemberWish, limits: Limits)
   return { ok: true, topology: followedBy(topology, { members, lastId: id }) };
 }
 
-/** The next epoch, in which a member has nothing any more; null: it has, or others may still send it something. */
+/**
+ * Returns the next topology, with the leaving member `id` marked `left`. Null if it is not leaving, or a preference
+ * list still names it.
+ */
 export function afterLeaving(topology: Topology, id: MemberId): Topology | null {
   const { members, preferenceLists } = topology;
   const has = ({ replicas, fallbacks, guest }: PreferenceList) =>
@@ -114,11 +118,11 @@ export function afterLeaving(topology: Topology, id: MemberId): Topology | null 
   return followedBy(topology, { members: next });
 }
 
-/** The next epoch, with one namespace more. */
+/** Returns the next topology, with the namespace added, or the reason why it cannot be created. */
 export function withNamespace(topology: Topology, wish: PlacedWish, limits: Limits): NextTopology {
   const { cluster, members, preferenceLists } = topology;
   const taken = topology.namespaces.find(({ name }) => name === wish.name);
-  // One that was lost with its regions can be created anew, and has another id then.
+  // A namespace that was lost with its regions may be created again, and then gets a new id.
   const isLost = taken?.regions?.length === 0;
   const namespaces = topology.namespaces.filter((each) => each !== taken || !isLost);
   if (taken !== undefined && !isLost) {
@@ -137,7 +141,8 @@ export function withNamespace(topology: Topology, wish: PlacedWish, limits: Limi
   const [problem] = topologyProblems({ ...lists, namespaces: [...namespaces, wish] }, limits);
   if (problem !== undefined) return { ok: false, text: problem.text };
   const numbers = [...new Set(namespaces.map(({ n }) => n))].toSorted((a, b) => a - b);
-  // Sums of hash trees have a place for each of these, and partitions as many replicas as the largest.
+  // Only an existing n is allowed: hash trees have sums only for those, and partitions have only as many replicas as
+  // the largest.
   if (!numbers.includes(wish.n)) {
     const text = `n is ${wish.n}; it must be that of a namespace that the cluster was formed with: ${numbers.join(" or ")}`;
     return { ok: false, text };
@@ -149,13 +154,13 @@ export function withNamespace(topology: Topology, wish: PlacedWish, limits: Limi
   const regions = regionIdsOf(topology, wish.regions);
   const text = typeof regions === "string" ? regions : listProblem(namespaces, wish.n, regions);
   if (typeof regions === "string" || text !== null) return { ok: false, text: text ?? "" };
-  // The first region of all may be none of these.
+  // Name the deciding region explicitly: the default, the cluster's first region, may not hold this namespace.
   const decision = { region: regions[0] ?? 0, since: 0, run: 0 };
   const placed = { ...created, decision, regions };
   return { ok: true, topology: followedBy(topology, { namespaces: [...namespaces, placed] }) };
 }
 
-/** Whether a namespace is as wished for. */
+/** Whether an existing namespace has the name, policy, n and regions that `wish` asks for. */
 export function isAsWished(topology: Topology, info: NamespaceInfo, wish: PlacedWish): boolean {
   const { name, policy, n, regions } = info;
   if (name !== wish.name || policy !== wish.policy || n !== wish.n) return false;
@@ -170,15 +175,16 @@ function placesOf(topology: Topology, info: NamespaceInfo): string {
 }
 
 /**
- * How a topology's text is related to this topology. `newer` and `older`: of another epoch of this cluster; `other`: of
- * another cluster, of the same epoch and not the same text, or of a later epoch and unsound; then `fault` says why.
+ * How a topology text relates to the local topology. `newer` and `older` are other epochs of this cluster. `other` is a
+ * text of another cluster, a different text for the same epoch, or an unsound later topology; for the last, `fault`
+ * says why.
  */
 export type Relation =
   | { readonly kind: "same" | "older" }
   | { readonly kind: "other"; readonly fault?: string }
   | { readonly kind: "newer"; readonly topology: Topology };
 
-/** `text` may be anything at all. */
+/** Compares a peer's topology text with `topology`. `text` is untrusted and may be any string. */
 export function relationOf(topology: Topology, text: string): Relation {
   if (bytesEqual(topologyDigest(text), topology.digest)) return { kind: "same" };
   const addressesOf = (member: MemberId): MemberAddresses =>
@@ -193,8 +199,8 @@ export function relationOf(topology: Topology, text: string): Relation {
 }
 
 /**
- * Why a member that uses `topology` must not go on with `next`; null: it may. Limits of a configuration do not count here, so that
- * all members come to the same verdict.
+ * Returns why a member that uses `topology` must not adopt `next`, or null if it may. Uses the default limits and not
+ * the configured ones, so that all members reach the same verdict.
  */
 export function successorFault(topology: Topology, next: Topology): string | null {
   const fault = topologyFault(next, DEFAULT_LIMITS);
@@ -212,7 +218,10 @@ export function successorFault(topology: Topology, next: Topology): string | nul
   return changed === undefined ? null : `it changes the name, policy or n of namespace ${changed.name}`;
 }
 
-/** Names the cluster that was formed, whatever has become of it: another one may have its name. */
+/**
+ * Identifies the cluster across all epochs by the digest of its first topology. The name is not enough: another cluster
+ * may share it.
+ */
 function originOf({ origin = "", digest }: Topology): string {
   return origin === "" ? hex(digest) : origin;
 }

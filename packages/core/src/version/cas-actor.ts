@@ -1,13 +1,13 @@
 /**
- * The run of conditional writes. Whatever was chosen for a key is one chain: each write was built on the one before it, on
- * whichever member. So their dots belong to one run of the key, which no member owns, and a claim on it up to a clock
- * says that all conditional writes up to there were seen. A dot of a member's own run would not do: a plain write of
- * that member claims its run up to there, and a conditional write that was proposed and not yet chosen would count as
- * seen.
+ * The run (sequence of dots) of conditional writes. The values chosen for a key form one chain: each write builds on
+ * the one before, whichever member proposed it. So their dots belong to one run that no member owns, and a claim on
+ * this run up to a clock says that all conditional writes up to that clock were seen. Dots in the proposer's own run
+ * would not work: a later plain write of that member claims its whole run, so a proposal that was not yet chosen would
+ * count as seen.
  *
- * When another region comes to decide because the one that did is lost, it may lack the latest writes of the chain. So it
- * begins another run, which claims nothing of the first: what turns up later is a sibling, and not history. A region that
- * takes over while the other one is there has all that was acknowledged, and goes on with the run.
+ * A region that takes over because the deciding region is lost may lack the latest writes of the chain. So it begins a
+ * new run, which claims nothing of the old one: an old write that turns up later becomes a sibling instead of being
+ * dropped. A region that takes over from a live region has all acknowledged writes, and continues the run.
  */
 import { CAS_MEMBER } from "../model/member.ts";
 import type { Epoch } from "../model/topology.ts";
@@ -15,7 +15,10 @@ import type { Dot } from "./dot.ts";
 
 const CAS_START = 1;
 
-/** The dot of a conditional write that was minted at this clock. `run`: the epoch with which its run began, 0 for the first. */
+/**
+ * Returns the dot of a conditional write minted at `clock`. `run` is the epoch in which its run began; 0 for the first
+ * run.
+ */
 export function casDot(clock: number, run: Epoch = 0): Dot {
   return { member: CAS_MEMBER, start: Math.max(CAS_START, run), clock };
 }

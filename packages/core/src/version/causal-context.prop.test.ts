@@ -17,7 +17,7 @@ import type { Dot } from "./dot.ts";
 import { contextOfDots, dots, manyDots } from "./record-arbitraries.fixture.ts";
 import { ENTRY_BYTES, writeEntry, writeU64 } from "./record-layout.ts";
 
-/** `member.start` to the highest clock claimed. */
+/** Reference model of a context: maps `member.start` to the highest clock claimed for that run. */
 type Model = ReadonlyMap<string, number>;
 
 function nameOf({ member, start }: Dot): string {
@@ -30,7 +30,7 @@ function modelOf(...claims: Dot[]): Model {
   return model;
 }
 
-/** The bytes of a model, put together without the code under test but for the layout of an entry. */
+/** Encodes a model as context bytes. Of the code under test it uses only `writeEntry`. */
 function bytesOf(model: Model): Bytes {
   const entries = [...model].map(([name, clock]) => {
     const [member = 0, start = 0] = name.split(".").map(Number);

@@ -1,16 +1,19 @@
 /**
- * A causal context as bytes: a table `run -> clock` in order of (member, start), 20 bytes an entry. An entry
- * claims every dot of that run up to its clock, and nothing of the member's other runs.
+ * A causal context (version vector) as bytes: a table `run -> clock`, sorted by (member, start), with 20 bytes for each
+ * entry. A run is the sequence of dots minted by one actor (see `dot.ts`). An entry claims, that is, covers, every dot
+ * of its run up to its clock, and no dot of the member's other runs.
  *
- * A shared run has one entry too: its highest dot. The first half of that entry's `start` names the run, and the second half, the
- * minting member, breaks ties between equal clocks.
+ * A region's shared run has one entry too: its highest dot. The upper half of that entry's `start` is the region, which
+ * identifies the run. The lower half is the minting member, which breaks ties between equal clocks.
  */
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { SHARED_MEMBER } from "../model/member.ts";
 import { type Dot, regionOfStart } from "./dot.ts";
 import { ENTRY_BYTES, readU32, readU64, writeEntry } from "./record-layout.ts";
 
-/** Negative, zero or positive: the order of the run at `a[i]` and the run at `b[j]`. */
+/**
+ * Compares the runs of the entries at `a[i]` and `b[j]` in table order. Returns 0 if both are entries of the same run.
+ */
 function compareRuns(a: Bytes, i: number, b: Bytes, j: number): number {
   const nameBytes = readU32(a, i) === SHARED_MEMBER ? 8 : 12;
   for (let k = 0; k < nameBytes; k++) {
@@ -20,12 +23,12 @@ function compareRuns(a: Bytes, i: number, b: Bytes, j: number): number {
   return 0;
 }
 
-/** The same for how much two entries of one run claim. */
+/** Compares two entries of the same run by how much they claim: by clock, then, in a shared run, by minting member. */
 function compareClaims(a: Bytes, i: number, b: Bytes, j: number): number {
   return readU64(a, i + 12) - readU64(b, j + 12) || readU32(a, i + 8) - readU32(b, j + 8);
 }
 
-/** Where the entry of a dot's run begins; -1: there is none. */
+/** Returns the byte offset of the entry for the run (`member`, `start`), or -1 if the context has none. */
 function entryOf(context: Bytes, member: number, start: number): number {
   for (let at = 0; at < context.length; at += ENTRY_BYTES) {
     if (readU32(context, at) !== member) continue;
@@ -42,17 +45,19 @@ function entryOf(context: Bytes, member: number, start: number): number {
 export function claimedOf(context: Bytes, member: number, start: number): number {
   const at = entryOf(context, member, start);
   if (at < 0) return 0;
-  // In a shared run, a higher member's dot with the very same clock lies above the claim.
+  // A shared run is ordered by (clock, minter), so the claim does not cover a higher minter's dot with the same clock.
   return readU64(context, at + 12) - (start > readU64(context, at + 4) ? 1 : 0);
 }
 
-/** The highest dot that a context claims of the run that `dot` belongs to; null: none. */
+/**
+ * Returns the highest dot that `context` claims in the run of the given dot, or null if it has no entry for that run.
+ */
 export function claimOnRunOf(context: Bytes, { member, start }: Dot): Dot | null {
   const at = entryOf(context, member, start);
   return at < 0 ? null : { member, start: readU64(context, at + 4), clock: readU64(context, at + 12) };
 }
 
-/** Whether `a` claims everything that `b` claims. */
+/** Whether context `a` covers every dot that context `b` covers. */
 export function contextDominates(a: Bytes, b: Bytes): boolean {
   let i = 0;
   for (let j = 0; j < b.length; j += ENTRY_BYTES) {
@@ -64,7 +69,7 @@ export function contextDominates(a: Bytes, b: Bytes): boolean {
   return true;
 }
 
-/** The least context that claims what either claims. */
+/** Joins two contexts by taking the higher claim for each run. May return one of its arguments. */
 export function contextUnion(a: Bytes, b: Bytes): Bytes {
   if (b.length === 0) return a;
   if (a.length === 0) return b;
@@ -86,8 +91,8 @@ export function contextUnion(a: Bytes, b: Bytes): Bytes {
 }
 
 /**
- * What of a context's claims is not above `clock`: a context that covers an actor up to some clock covers it up to any
- * earlier one.
+ * Returns `context` with every claim capped at `clock`. This is sound because a claim up to some clock includes all
+ * earlier dots of the run.
  */
 export function contextUpTo(context: Bytes, clock: number): Bytes {
   const out = new Uint8Array(context.length);
@@ -98,14 +103,14 @@ export function contextUpTo(context: Bytes, clock: number): Bytes {
     const claimed = readU64(context, at + 12);
     if (!isInRun(member, start, clock)) continue;
     writeEntry(out, end, member, start, Math.min(claimed, clock));
-    // A shared run is claimed up to this clock for all members.
+    // A capped claim on a shared run covers the dots of all minters at `clock`, so set the minter to its maximum.
     if (member === SHARED_MEMBER && claimed > clock) out.fill(0xff, end + 8, end + 12);
     end += ENTRY_BYTES;
   }
   return out.subarray(0, end);
 }
 
-/** The entries of `a` that claim more than `b` does. */
+/** Returns, as a context, the entries of `a` that claim a higher clock than `b` does for the same run. */
 export function contextBeyond(a: Bytes, b: Bytes): Bytes {
   let out: Uint8Array | null = null;
   let end = 0;
@@ -121,14 +126,16 @@ export function contextBeyond(a: Bytes, b: Bytes): Bytes {
   return out === null ? EMPTY_BYTES : out.subarray(0, end);
 }
 
-/** `context` with the claim on one run raised to `clock`. */
+/** Returns `context` with the claim on the run (`member`, `start`) raised to at least `clock`. */
 export function contextWith(context: Bytes, member: number, start: number, clock: number): Bytes {
   const entry = new Uint8Array(ENTRY_BYTES);
   writeEntry(entry, 0, member, start, clock);
   return contextUnion(context, entry);
 }
 
-/** The position of a run among the entries, which is what versions name it by; -1 when it is not there. */
+/**
+ * Returns the index of a run's entry, by which a record's versions refer to their run; -1 if there is no such entry.
+ */
 export function runIndexOf(context: Bytes, member: number, start: number): number {
   const at = entryOf(context, member, start);
   return at < 0 ? -1 : at / ENTRY_BYTES;
@@ -141,13 +148,15 @@ export function contextMaxClock(context: Bytes): number {
   return max;
 }
 
-/** Whether a run can have a dot with this clock. */
+/**
+ * Whether (`member`, `start`, `clock`) is a well-formed dot: a safe clock that does not precede the start of its run.
+ */
 export function isInRun(member: number, start: number, clock: number): boolean {
   if (member === 0 || !Number.isSafeInteger(clock)) return false;
   return member === SHARED_MEMBER ? clock > 0 && Number.isSafeInteger(start) : start <= clock;
 }
 
-/** Whether foreign bytes are a context in its one form: whole entries, in order, safe clocks, each above its run's start. */
+/** Validates untrusted bytes as a canonical context: whole entries, strictly sorted, each a well-formed dot. */
 export function isContext(context: Bytes): boolean {
   if (context.length % ENTRY_BYTES !== 0) return false;
   for (let at = 0; at < context.length; at += ENTRY_BYTES) {
@@ -157,7 +166,7 @@ export function isContext(context: Bytes): boolean {
   return true;
 }
 
-/** The entries as data, for people. */
+/** Decodes the entries of a context, each as the highest dot that it claims. */
 export function contextDots(context: Bytes): Dot[] {
   const dots: Dot[] = [];
   for (let at = 0; at < context.length; at += ENTRY_BYTES) {

@@ -106,7 +106,7 @@ it("a token whose dots are in no order, or are no dots, is refused, whoever summ
     for (const [i, bytes] of dots.entries()) table.set(bytes, i * ENTRY_BYTES);
     return decodeToken(scope, key, encodeToken(scope, key, { claims, dots: table, isDeleted: false }));
   };
-  // A dot that the claims do not cover is what a write beside a sibling leaves its author with.
+  // A dot above the claims is valid: a client gets such a token after writing beside a sibling.
   expect(decoded(dot(1, 5, 12))).toEqual({ claims, dots: dot(1, 5, 12), isDeleted: false });
   expect(decoded(dot(1, 5, 12), dot(2, 5, 12))).not.toBeNull();
   for (const dots of [

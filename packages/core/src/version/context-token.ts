@@ -1,10 +1,12 @@
 /**
- * The context token a client carries from a read or a write to its next write. It names the cluster, the
- * namespace and the key, so that it is refused anywhere else, and carries dots and claims. A token of a read has
- * the live dots of the record and all its claims. A token of a write with a context has that context's claims and
- * the one new dot by itself: a claim on its run would cover siblings of the same run that the author never saw.
- * Base64url over: format u8 (2: the dot is that of a delete), dots u16, entries u16, cluster hash u32, namespace u16, key hash 2 x u32, dots and
- * entries (20 bytes each: member u32, start u64, clock u64), CRC-32C u32.
+ * The context token that a client carries from a read or a write to its next write. It holds dots and claims, and is
+ * bound to a cluster, namespace and key, so that it is refused anywhere else. The token of a read has the record's live
+ * dots and all its claims. The token of a write with a context has that context's claims, and the new dot as a single
+ * dot: a claim on its run would also cover siblings in that run that the client never saw.
+ *
+ * Layout, encoded as base64url: format u8 (2 if the dot is a delete's), dot count u16, entry count u16, cluster hash
+ * u32, namespace u16, key hash 2 x u32, dots and entries (20 bytes each: member u32, start u64, clock u64), CRC-32C
+ * u32.
  */
 import { base64urlDecode, base64urlEncode } from "../base/base64url.ts";
 import { type Bytes } from "../base/bytes.ts";
@@ -18,7 +20,7 @@ const TOKEN_FORMAT = 1;
 const TOKEN_OF_DELETE = 2;
 const FIXED = 19;
 
-/** Where a token belongs. */
+/** The cluster and namespace in which a token is valid. */
 export interface TokenScope {
   /** A hash of the cluster's name. */
   readonly cluster: number;
@@ -40,7 +42,7 @@ export function encodeToken(scope: TokenScope, key: Bytes, { claims, dots, isDel
   return base64urlEncode(bytes);
 }
 
-/** What a token says was seen, or null when it is not a token of this key here. */
+/** Decodes a token. Returns null if it is malformed, or was issued for another key, namespace or cluster. */
 export function decodeToken(scope: TokenScope, key: Bytes, token: string): SeenContext | null {
   const bytes = base64urlDecode(token);
   if (bytes === null || bytes.length < FIXED + 4) return null;

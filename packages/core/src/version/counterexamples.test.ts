@@ -1,7 +1,8 @@
 /**
- * Schedules that lose or revive a write in plausible designs, at the level of records. The six of kv679 are those of
- * Riak's issue 679 and its tests; the numbered ones are the project's own counterexamples. Each ends with what every
- * replica must hold, and where a rule is what saves it, with what happens to a writer who breaks the rule.
+ * Scenarios, at the level of records, that lose or resurrect a write in plausible other designs. The six "kv679" cases
+ * come from Riak's issue 679 and its tests; the numbered ones are this project's own counterexamples. Each checks what
+ * every replica must hold in the end. Where a rule prevents the loss, a case also shows the result of breaking that
+ * rule.
  */
 import { describe, expect, it } from "vitest";
 import { contextWith } from "./causal-context.ts";
@@ -9,7 +10,7 @@ import { type Copy, mergeCopies, NOTHING, valuesOf, Writer } from "./record.fixt
 import { contextOf, encodeRecord } from "./record.ts";
 import { mergeRecords, sameRecord } from "./reconcile.ts";
 
-/** All replicas exchange all they have. */
+/** Merges all copies, as full anti-entropy would, and returns the surviving values, sorted. */
 function settle(...copies: Copy[]): string[] {
   return valuesOf(copies.reduce(mergeCopies, NOTHING).record).toSorted();
 }
@@ -50,7 +51,7 @@ describe("kv679: histories that a restarted counter re-uses", () => {
     const b = new Writer(2, 20);
     const first = a.overwrite(NOTHING, "first");
     const second = b.writeSeen(first, NOTHING, "second");
-    // The third replica has nothing (its copy moved away in the meantime), takes the write, and coordinates the next.
+    // The third replica is empty (its copy has moved away). It stores the second write, then coordinates the next one.
     const c = new Writer(3, 30);
     const atThird = mergeCopies(NOTHING, second);
     const third = c.writeSeen(atThird, NOTHING, "third");
@@ -61,7 +62,8 @@ describe("kv679: histories that a restarted counter re-uses", () => {
     const a = new Writer(1, 10);
     const written = a.overwrite(NOTHING, "old");
     const deleted = tombstoneOver(a, written);
-    // Purged at the replicas: nothing is left there. Then the key is written again, by the same member in the same run.
+    // The replicas have purged the tombstone and hold nothing. The same member then writes the key again in the same
+    // run.
     const reborn = a.overwrite(NOTHING, "new");
     expect(valuesOf(mergeRecords(reborn.record, deleted.record))).toEqual(["new"]);
   });
@@ -72,7 +74,7 @@ describe("kv679: histories that a restarted counter re-uses", () => {
     const written = a.overwrite(NOTHING, "old");
     const deleted = tombstoneOver(a, written);
     const reborn = b.overwrite(NOTHING, "new");
-    // Another member wrote without having seen the tombstone: it stays beside the value, and hides nothing.
+    // The new write has not seen the tombstone, so the tombstone stays as a sibling. It must not hide the value.
     const values = valuesOf(mergeRecords(reborn.record, deleted.record)).filter((value) => value !== "");
     expect(values).toEqual(["new"]);
   });
@@ -92,7 +94,8 @@ describe("counterexamples", () => {
     const a = new Writer(1, 10);
     const first = a.overwrite(NOTHING, "first");
     const hinted = a.overwrite(first, "only in a hint");
-    // A's copy is corrupt; the peers still have the first write.
+    // Replica A's copy is corrupt, and its peers have only the first write. A refetches that write and starts a new
+    // run.
     a.newRun();
     const next = a.writeSeen(first, first, "after the repair");
     expect(settle(hinted, next)).toEqual(["after the repair", "only in a hint"]);
@@ -112,7 +115,7 @@ describe("counterexamples", () => {
     const seen = a.overwrite(NOTHING, "seen");
     const b = new Writer(2, 1);
     const later = b.overwrite(seen, "later");
-    // B's own clock stood at 1; what it mints is above everything in the record all the same.
+    // Writer B's clock started at 1, but it must mint above every clock in the record that it has seen.
     expect(b.mint(null)).toBeGreaterThan(10);
     expect(settle(seen, later)).toEqual(["later"]);
   });

@@ -1,11 +1,13 @@
 /**
- * A dot names one write, uniquely and for ever: the actor that minted it, and its clock. An actor `(member, start)` is
- * an unbroken period in which a member remembers every dot that it minted, which makes a claim of "everything up to
- * this clock" true. A member that may have forgotten something becomes a new actor.
+ * A dot identifies one write, uniquely and for ever, by the actor that minted it and a clock. An actor `(member,
+ * start)` is an unbroken period in which a member remembers every dot that it minted; its dots form a *run*. This makes
+ * a *claim* of "every dot of the run up to this clock" true. A member that may have forgotten a dot becomes a new
+ * actor.
  *
- * Two kinds of runs belong to no member: that of conditional writes (`cas-actor.ts`), and the *shared run* of each region. Any member
- * of the region mints in the shared run after a clock round. Its dots are ordered by (clock, minting member), and a claim covers all
- * lower dots, whoever minted them. So two writes of the shared run are never siblings (ADR 55).
+ * Two kinds of runs belong to no member: the run of conditional writes (`cas-actor.ts`), and the *shared run* of each
+ * region. Any member of the region mints in the shared run after a clock round. Its dots are ordered by (clock, minting
+ * member), and a claim covers all lower dots, whichever member minted them. So two writes of the shared run are never
+ * siblings (ADR 55).
  *
  * Dotted version vectors: Preguiça et al., "Dotted Version Vectors: Logical Clocks for Optimistic Replication", 2010.
  */
@@ -14,7 +16,10 @@ import type { RegionId } from "../model/topology.ts";
 
 export interface Dot {
   readonly member: MemberId;
-  /** The clock (HLC) at which the run began. In a shared run: the region and the minting member, see `sharedDot`. */
+  /**
+   * The hybrid clock (HLC) at which the run began. In a shared run, this field packs the region and the minter
+   * (`sharedDot`).
+   */
   readonly start: number;
   /** The clock (HLC) of the write. */
   readonly clock: number;
@@ -31,7 +36,7 @@ export function sharedDot(region: RegionId, minter: MemberId, clock: number): Do
   return { member: SHARED_MEMBER, start: region * TWO_32 + minter, clock };
 }
 
-/** The region that the `start` of a shared dot names. */
+/** Extracts the region from the `start` field of a shared-run dot. */
 export function regionOfStart(start: number): RegionId {
   return Math.floor(start / TWO_32);
 }
@@ -41,7 +46,10 @@ export function minterOf({ member, start }: Dot): MemberId {
   return member === SHARED_MEMBER ? start % TWO_32 : member;
 }
 
-/** For people and receipts, in decimal: `member.start.clock`, `member.region.clock` in a shared run, or `cas.clock`. */
+/**
+ * Formats a dot for display and receipts, in decimal: `member.start.clock`, `member.region.clock` in a shared run, or
+ * `cas.clock`.
+ */
 export function dotText(dot: Dot): string {
   if (dot.member === CAS_MEMBER) return `cas.${dot.clock}`;
   const start = dot.member === SHARED_MEMBER ? regionOfStart(dot.start) : dot.start;
@@ -60,16 +68,19 @@ export function stampOf(dot: Dot): Stamp {
   return { clock: dot.clock, member: minterOf(dot) };
 }
 
-/** Negative, zero or positive: by clock, then by member. */
+/** Compares stamps by clock, then by member. */
 export function compareStamps(a: Stamp, b: Stamp): number {
   return a.clock - b.clock || a.member - b.member;
 }
 
-/** Where the expiry of a version comes from (ADR 56). */
+/** The origin of a version's expiry, by which merges order concurrent changes of the expiry (ADR 56). */
 export interface Term {
-  /** The write that chose the expiry anew, such as a SET. Writes that keep the expiry, such as INCR, keep its life. */
+  /**
+   * Stamp of the write that last set the expiry afresh, such as a SET. Writes that keep the expiry, such as INCR,
+   * inherit it.
+   */
   readonly life: Stamp;
-  /** The last amendment (EXPIRE, PERSIST) in that life; `NO_STAMP`: none. */
+  /** Stamp of the last amendment (EXPIRE, PERSIST) since the write `life`; `NO_STAMP` if there was none. */
   readonly amended: Stamp;
 }
 
@@ -80,16 +91,16 @@ export interface Base extends Stamp {
 
 export type VersionKind = "value" | "tombstone";
 
-/** One version of a record, decoded. `value` is a view into the record's bytes. */
+/** A decoded version of a record. `value` is a view into the record's bytes. */
 export interface Version {
   readonly dot: Dot;
   readonly kind: VersionKind;
-  /** Milliseconds since 1970 at which it stops being visible; 0: never. */
+  /** When the version expires, in ms since 1970; 0 if it never does. */
   readonly expiryMs: number;
   readonly value: Uint8Array;
-  /** Missing: this write began the life, and nothing has amended it. */
+  /** The origin of the expiry. Absent if this write set the expiry itself and no amendment has changed it. */
   readonly term?: Term;
-  /** Only conditional writes have one. */
+  /** The version's position among plain writes. Only conditional writes have a base. */
   readonly base?: Base;
 }
 

@@ -1,7 +1,8 @@
 /**
- * Puts tombstones in the place of values that expired long ago, with the same dots: the record keeps its claims and their
- * order, and takes no more room than a deleted one. All replicas make the same record of it, and a merge keeps the tombstone.
- * The tombstone keeps the term and the expiry, so a replica that has a later amendment can still prove that the value lives.
+ * Replaces values that expired long ago by tombstones with the same dots. The record keeps its claims and the order of
+ * its versions, and shrinks to the size of a deleted record. All replicas compute the same result, and a merge prefers
+ * the tombstone. The tombstone keeps the term and the expiry, so a replica with a later amendment can still prove that
+ * the value is live.
  */
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import type { Version } from "./dot.ts";
@@ -16,10 +17,10 @@ import {
   versionValueLength,
 } from "./record-layout.ts";
 
-/** Smaller values stay: to write the record again costs more than they take. */
+/** Smallest expired value worth freeing. For a smaller one, rewriting the record costs more than it saves. */
 export const EXPIRED_BYTES_MIN = 64;
 
-/** Bytes of the values that `withoutExpired` takes away. Heads suffice. */
+/** Returns the bytes of values that `withoutExpired` would free. `record` may be a head. */
 export function expiredBytes(record: Bytes, untilMs: number): number {
   let bytes = 0;
   for (let i = versionCount(record) - 1; i >= 0; i--)
@@ -27,12 +28,15 @@ export function expiredBytes(record: Bytes, untilMs: number): number {
   return bytes;
 }
 
-/** Whether a head is enough for `withoutExpired`: no value stays. */
+/** Whether `withoutExpired` would free all values of the record. In that case it needs only the head. */
 export function isAllExpired(record: Bytes, untilMs: number): boolean {
   return expiredBytes(record, untilMs) === recordLength(record) - headLength(record);
 }
 
-/** A record in which the values that had expired at `untilMs` are tombstones. `record`: whole, unless no value stays. */
+/**
+ * Returns `record` with the values that had expired at `untilMs` replaced by tombstones. `record` may be a head only if
+ * no value remains.
+ */
 export function withoutExpired(record: Bytes, untilMs: number): Bytes {
   const versions = versionsOf(record).map((version, i): Version => {
     const isExpired = expiredAt(record, versionAt(record, i), untilMs) > 0;
@@ -41,7 +45,9 @@ export function withoutExpired(record: Bytes, untilMs: number): Bytes {
   return encodeRecord(contextOf(record), versions);
 }
 
-/** 0: it has not expired, or is not worth it. */
+/**
+ * Returns the bytes freed by dropping the value of the version at offset `at`; 0 if it has not expired or is too small.
+ */
 function expiredAt(record: Bytes, at: number, untilMs: number): number {
   const expiryMs = versionExpiryMs(record, at);
   const bytes = versionValueLength(record, at);

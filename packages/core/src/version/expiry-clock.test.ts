@@ -36,7 +36,7 @@ test("it adopts readings up to the allowance, and stands still until time has ca
   expect(expiry.nowMs()).toBe(NOON);
   expiry.observe(NOON + EXPIRY_AHEAD_MS);
   expiry.observe(NOON + 10);
-  // The allowance is not one beyond what was adopted.
+  // The allowance is measured from the wall clock, not from the adopted reading, so this reading is ignored.
   expiry.observe(NOON + EXPIRY_AHEAD_MS + 1);
   world.pass(EXPIRY_AHEAD_MS - 1);
   expect(expiry.nowMs()).toBe(NOON + EXPIRY_AHEAD_MS);

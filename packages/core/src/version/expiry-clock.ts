@@ -1,47 +1,57 @@
 /**
- * The clock by which values expire: this member's wall clock, kept within what most members' wall clocks say. So one
- * clock that is wrong changes no time to live, not even at its own member. The hybrid clock would not do: it follows
- * the furthest.
+ * The clock by which values expire: this member's wall clock, clamped to the range in which most members' wall clocks
+ * lie. So a single wrong clock changes no time to live, not even at its own member. The hybrid clock would not work
+ * here, because it follows the member that is furthest ahead.
  *
- * What has expired for one member does not come back at another: every frame carries the latest reading, and its receiver
- * judges by no earlier one. That holds up to `EXPIRY_AHEAD_MS`, beyond which one of the two clocks must be wrong.
+ * A value that has expired at one member must not be live at another. So every frame carries the sender's latest
+ * reading, and the receiver advances to it. This applies up to `EXPIRY_AHEAD_MS`; beyond that, one of the two clocks
+ * must be wrong.
  */
 import type { Clock } from "../ports/clock.ts";
 
-/** The furthest that a reading is ahead of what most wall clocks say. */
+/** How far the expiry clock may run ahead of the majority's wall-clock time. */
 export const EXPIRY_AHEAD_MS = 500;
 
 export class ExpiryClock {
   readonly #clock: Clock;
-  /** What most members' wall clocks say lies between these, as offsets from our monotonic clock. */
+  /** Bounds on the majority's wall-clock time, as offsets from this member's monotonic clock. */
   #lowMs = -Infinity;
   #highMs = Infinity;
   #latestMs = 0;
-  /** So many wall clocks this rests on, that of this member included. */
+  /** Number of wall clocks that the bounds are based on, including this member's. */
   clocks = 1;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** In whole ms since 1970. It goes back only with most wall clocks, and then when they go further than the allowance. */
+  /**
+   * The current time for expiry, in whole ms since 1970. It steps back only if the majority's time falls more than
+   * `EXPIRY_AHEAD_MS` behind it.
+   */
   nowMs(): number {
     const mostMs = this.#mostMs();
     if (this.#latestMs < mostMs || this.#latestMs > mostMs + EXPIRY_AHEAD_MS) this.#latestMs = mostMs;
     return this.#latestMs;
   }
 
-  /** The wall clock of this member as it is, in whole ms since 1970. */
+  /** This member's uncorrected wall clock, in whole ms since 1970. */
   wallMs(): number {
     return Math.floor(this.#clock.wallMs());
   }
 
-  /** The reading of another member: values that it calls expired are expired here too. */
+  /**
+   * Advances to a peer's reading, so that values that have expired there are expired here too. Ignores a reading too
+   * far ahead.
+   */
   observe(judgedMs: number): void {
     if (judgedMs > this.nowMs() && judgedMs <= this.#mostMs() + EXPIRY_AHEAD_MS) this.#latestMs = judgedMs;
   }
 
-  /** Between which offsets from our monotonic clock most of so many wall clocks surely are. */
+  /**
+   * Sets the bounds on the majority's time, as offsets from the monotonic clock. `clocks` is the number of clocks
+   * behind them.
+   */
   keepWithin(lowMs: number, highMs: number, clocks: number): void {
     this.clocks = clocks;
     this.#lowMs = lowMs;

@@ -1,13 +1,17 @@
 /**
- * What a record no longer needs, once all replicas have it: tombstones, expired values, and claims on runs of which it has
- * no live version. To *forget* them is safe only together; see `antientropy/forgetting.ts`.
+ * Finds and removes the parts of a record that are needless once all replicas have it: tombstones, expired values, and
+ * claims on runs without a live version. Removing (*forgetting*) them is safe only if all replicas agree; see
+ * `antientropy/forgetting.ts`.
  */
 import type { Bytes } from "../base/bytes.ts";
 import { claimedOf, contextDominates } from "./causal-context.ts";
 import { ENTRY_BYTES, readU32, readU64 } from "./record-layout.ts";
 import { contextOf, encodeRecord, isLiveVersion, versionsOf } from "./record.ts";
 
-/** The claims of a record that cover nothing live, a context; empty: it needs all that it has. Heads suffice. */
+/**
+ * Returns, as a context, the record's claims that cover no live version; empty if there are none. `record` may be a
+ * head.
+ */
 export function needlessClaims(record: Bytes, nowMs: number): Bytes {
   const context = contextOf(record);
   const live = versionsOf(record).filter((version) => isLiveVersion(version, nowMs));
@@ -17,7 +21,9 @@ export function needlessClaims(record: Bytes, nowMs: number): Bytes {
   );
 }
 
-/** Whether a record claims all of this, and has nothing live that it covers. Heads suffice. */
+/**
+ * Whether the record's context includes all of `claims`, and `claims` cover no live version. `record` may be a head.
+ */
 export function canForget(record: Bytes | null, claims: Bytes, nowMs: number): boolean {
   return (
     record !== null &&
@@ -31,8 +37,8 @@ export function canForget(record: Bytes | null, claims: Bytes, nowMs: number): b
 }
 
 /**
- * A record without those of these claims that still stand as they are, and without what is dead under them. Null: nothing is
- * left. `record`: whole, unless nothing in it is live.
+ * Removes from `record` the given claims, and the dead versions that they cover. A claim that has advanced meanwhile
+ * stays. Returns null if nothing is left. `record` may be a head only if it has no live value.
  */
 export function withoutClaims(record: Bytes, claims: Bytes): Bytes | null {
   const context = contextOf(record);

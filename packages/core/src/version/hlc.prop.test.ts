@@ -1,6 +1,6 @@
 /**
- * Everything that can happen to a member's clock, in any order: time passes, the wall is set, others are heard,
- * ceilings are written and (later) used, the member dies and starts again from what was written.
+ * Applies random sequences of events to a member's hybrid clock: time passes, the wall clock is set, peers' clocks are
+ * observed, ceilings are persisted and later raised, and the member restarts from the persisted ceiling.
  */
 import fc from "fast-check";
 import { expect, it } from "vitest";
@@ -33,7 +33,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   fc.record({ kind: fc.constant("restart" as const), ms: hour, mono: fc.nat(1_000_000) }),
 );
 
-/** Ticks ahead of a clock's reading: mostly a few, either way, sometimes up to this many ms. */
+/** Offsets in ticks from the clock's reading, in either direction: a few ticks, or up to `ms` milliseconds. */
 function aheads(ms: number): fc.Arbitrary<number> {
   return fc.oneof(fc.integer({ min: -5, max: 5 }), fc.integer({ min: -ms * HLC_TICKS, max: ms * HLC_TICKS }));
 }
@@ -42,7 +42,7 @@ class Member {
   readonly world = new ManualClock(NOON, 0);
   readonly minted: number[] = [];
   clock = new HybridClock(this.world, DRIFT_MS, 0);
-  /** What is on disk. */
+  /** The ceiling that is on disk. */
   persisted = 0;
 
   do(action: Step): void {

@@ -13,7 +13,7 @@ beforeEach(() => {
   world = new ManualClock(NOON, 500);
 });
 
-/** A clock with so much reserve that no ceiling is in the way. */
+/** Returns a clock whose ceiling is a day ahead, so that it never blocks minting. */
 function openClock(): HybridClock {
   const clock = new HybridClock(world, DRIFT_MS, 0);
   clock.raiseCeiling(clock.nextCeiling(24 * HOUR_MS));
@@ -178,11 +178,12 @@ describe("drift", () => {
 
   it("is measured from the later of the wall clock and the clock's own time, and not from what was adopted", () => {
     const behind = openClock();
-    // The wall was set right by an hour while the member ran: what others say at the new time is believed.
+    // The wall clock is corrected forward by an hour while the member runs. Peers' clocks near the new time are
+    // accepted.
     world.wall += HOUR_MS;
     expect(behind.tooFarAhead(hlcOfMs(world.wall + DRIFT_MS))).toBe(false);
     expect(behind.tooFarAhead(hlcOfMs(world.wall + DRIFT_MS + 1))).toBe(true);
-    // It is set back: the time since the start counts. Clocks adopted meanwhile do not, or they would add up.
+    // With the wall clock set back, monotonic time is the reference. Adopted clocks are not, or the drift would add up.
     world.wall -= 2 * HOUR_MS;
     expect(behind.observe(hlcOfMs(NOON + DRIFT_MS))).toBe(true);
     expect(behind.tooFarAhead(hlcOfMs(NOON + DRIFT_MS))).toBe(false);

@@ -14,24 +14,24 @@ import { ExpiryClock } from "./expiry-clock.ts";
 /** 2020-01-01T00:00:00Z in ms since 1970. */
 export const HLC_EPOCH_MS = 1_577_836_800_000;
 
-/** Room for 400,000 dots even when the clock stands still. */
+/** Smallest reserve of a new ceiling: room for 400,000 dots even if the clock does not advance. */
 const RESERVE_MS_MIN = 100;
 
 /** Ticks per millisecond. */
 export const HLC_TICKS = 4096;
 
-/** The clock at an instant given in ms since 1970. */
+/** Converts ms since 1970 to a hybrid clock value. */
 export function hlcOfMs(ms: number): number {
   return Math.floor(ms - HLC_EPOCH_MS) * HLC_TICKS;
 }
 
-/** The instant of a clock in whole ms since 1970. */
+/** Converts a hybrid clock value to whole ms since 1970. */
 export function msOfHlc(clock: number): number {
   return Math.floor(clock / HLC_TICKS) + HLC_EPOCH_MS;
 }
 
 export class HybridClock {
-  /** Values expire by time itself, not by the order of events. */
+  /** The separate clock for expiry, which must follow real time and not the order of events. */
   readonly expiry: ExpiryClock;
   readonly #clock: Clock;
   readonly #driftMs: number;
@@ -42,7 +42,7 @@ export class HybridClock {
   #minted = 0;
   #refusals = 0;
 
-  /** `ceiling` is the persisted one, 0 for a member that has never minted. */
+  /** `ceiling` is the persisted ceiling; 0 for a member that has never minted. */
   constructor(clock: Clock, maxClockDriftMs: number, ceiling: number) {
     this.expiry = new ExpiryClock(clock);
     this.#clock = clock;
@@ -53,23 +53,26 @@ export class HybridClock {
     this.#ceiling = ceiling;
   }
 
-  /** The latest of what this member has seen and its own time. Reading consumes nothing and promises nothing. */
+  /**
+   * The maximum of this member's own time and all clocks that it has seen. Unlike `mint`, the result is not unique or
+   * durable.
+   */
   reading(): number {
     const physical = this.#physical();
     return physical > this.#last ? physical : this.#last;
   }
 
-  /** The instant by which values expire, in whole ms since 1970. */
+  /** The current time by the expiry clock, in whole ms since 1970. */
   nowMs(): number {
     return this.expiry.nowMs();
   }
 
-  /** The reading in whole ms since 1970: for the age of what carries a clock. */
+  /** `reading()` in whole ms since 1970, for computing the age of data that is stamped with a hybrid clock. */
   readingMs(): number {
     return msOfHlc(this.reading());
   }
 
-  /** The highest clock minted in this boot; 0 when none was. */
+  /** The highest clock minted since this process started; 0 if none was. */
   get minted(): number {
     return this.#minted;
   }
@@ -83,8 +86,8 @@ export class HybridClock {
   }
 
   /**
-   * A new clock above everything seen and above `floor`, or 0 when that would pass the persisted ceiling: then
-   * raise the ceiling first. A floor that `tooFarAhead` refuses must not come here.
+   * Returns a new clock above all clocks seen and above `floor`. Returns 0 if that would exceed the persisted ceiling,
+   * which the caller must then raise first. The caller must have checked `floor` with `tooFarAhead`.
    */
   mint(floor: number): number {
     const physical = this.#physical();
@@ -99,9 +102,9 @@ export class HybridClock {
   }
 
   /**
-   * Whether a clock is so far ahead of our own time that it must not be adopted. Own time is the wall clock, the
-   * monotonic clock since the start, and what had been minted before the start; not what was adopted since, or a
-   * series of clocks, each a little ahead, would lead all members away from the time of day.
+   * Whether `clock` is too far ahead of this member's own time to be adopted. Own time is the latest of the wall clock,
+   * the monotonic time since the start, and the ceiling persisted before the start. It excludes adopted clocks:
+   * otherwise a series of clocks, each a little ahead, would lead all members away from real time.
    */
   tooFarAhead(clock: number): boolean {
     return this.aheadMs(clock) > this.#driftMs;
@@ -112,7 +115,7 @@ export class HybridClock {
     return msOfHlc(clock) - Math.max(this.#clock.wallMs(), msOfHlc(this.#physical()), this.#bootMs);
   }
 
-  /** Adopts a clock received from elsewhere. False: it was too far ahead and was not adopted. */
+  /** Adopts a clock received from a peer or client. Returns false, and adopts nothing, if it is too far ahead. */
   observe(clock: number): boolean {
     if (clock <= this.#last) return true;
     if (this.tooFarAhead(clock)) {
@@ -124,21 +127,21 @@ export class HybridClock {
   }
 
   /**
-   * The ceiling to persist so that minting above `floor` can go on for `reserveMs`. A clock that is ahead of its own
-   * time (as after a restart, which begins at the old ceiling) gets little more than it has: it stands still until
-   * time has caught up, and a series of restarts must not lead it away.
+   * Returns the ceiling to persist so that minting above `floor` can continue for `reserveMs`. A clock that is ahead of
+   * real time (as after a restart, which begins at the old ceiling) gets only `RESERVE_MS_MIN` more. It barely advances
+   * until real time catches up, and a full reserve at each restart would push it further and further ahead.
    */
   nextCeiling(reserveMs: number, floor = 0): number {
     const ample = this.#physical() + Math.ceil(reserveMs) * HLC_TICKS;
     return Math.max(ample, Math.max(floor, this.reading()) + RESERVE_MS_MIN * HLC_TICKS);
   }
 
-  /** How much of the reserve is left, in ms; negative when minting waits for a new ceiling. */
+  /** Time left until the clock reaches its ceiling, in ms; negative when minting has to wait for a new ceiling. */
   reserveLeftMs(): number {
     return (this.#ceiling - this.reading()) / HLC_TICKS;
   }
 
-  /** To be called only when the new ceiling is on stable storage. */
+  /** Allows minting up to `ceiling`. Call it only once the new ceiling is on stable storage. */
   raiseCeiling(ceiling: number): void {
     if (ceiling > this.#ceiling) this.#ceiling = ceiling;
   }

@@ -10,20 +10,20 @@ import { contextOf, encodeRecord, versionsOf } from "./record.ts";
 import { type SeenContext, knowsSeen, seenWith } from "./seen-context.ts";
 
 /**
- * Replicas of one key under `lww`, as the store has them: a replica stores the winner of what it holds and what comes, and
- * writes the losers to its ledger. Beside it each write's causal history: the dots that its author, or the replicas an
- * overwrite was built on, had seen.
+ * Model of one key's replicas under `lww`: a replica merges each incoming record, keeps the winner, and logs the losers
+ * in its ledger. `history` has each write's causal history: the dots that its client had seen or, for an overwrite,
+ * that its replica had seen.
  */
 class Replicas {
   readonly writers = [1, 2, 3].map((id) => new Writer(id, 10 * id));
   readonly records: (Bytes | null)[] = [null, null, null];
   readonly ledgers = new Set<string>();
   readonly history = new Map<string, ReadonlySet<string>>();
-  /** Every record that was ever stored, or sent. */
+  /** Every record that was ever stored or sent. */
   readonly all: (Bytes | null)[] = [null];
   readonly tokens: { seen: SeenContext; from: number; history: ReadonlySet<string> }[] = [];
 
-  /** What a replica makes of a record that comes. */
+  /** Merges `incoming` into replica `at`, which keeps the winner and logs the losers. */
   store(at: number, incoming: Bytes | null): void {
     const merged = mergeRecords(this.records[at] ?? null, incoming);
     if (merged === null) return;
@@ -41,7 +41,7 @@ class Replicas {
     this.store(at, record);
   }
 
-  /** Reads some copies, shows the winner of their merge, and gives a token. */
+  /** Simulates a read that merges the given records, and saves the token that a client gets with the winner. */
   read(from: readonly number[]): void {
     let merged: Bytes | null = null;
     for (const index of from) merged = mergeRecords(merged, this.all[index % this.all.length] ?? null);
@@ -50,7 +50,10 @@ class Replicas {
     this.tokens.push({ seen: seenOfWinner(merged), from: this.all.length - 1, history });
   }
 
-  /** Writes with a token, at a replica that looks up what it does not know. */
+  /**
+   * Writes at replica `at` with a saved token. If the replica lacks a dot of the token, it first fetches the token's
+   * record.
+   */
   write(at: number, token: number): void {
     const chosen = this.tokens[token % Math.max(1, this.tokens.length)];
     const writer = this.writers[at];
@@ -64,7 +67,7 @@ class Replicas {
       "v",
     );
     const dot = this.#wrote(copy.record, [...chosen.history]);
-    // Replicas get it whole, with whatever its author had not seen.
+    // The record is replicated before its losers are dropped, so it includes the siblings that the client had not seen.
     this.all.push(copy.record);
     if (dot !== null) {
       const history = new Set([dotText(dot), ...chosen.history]);
@@ -77,7 +80,7 @@ class Replicas {
     this.store(at, copy.record);
   }
 
-  /** What whoever is shown a record's winner has seen. */
+  /** Returns the dots that a reader of the record's winner has seen: the winner and its causal history. */
   #shownBy(record: Bytes | null): string[] {
     const shown = winnerOf(record);
     if (shown === null) return [];
@@ -191,7 +194,7 @@ it("with a clock below what its author had seen, merging would depend on the ord
   const z = encodeRecord(contextWith(contextOf(y), 3, 5, 6), [low]);
   expect(winnerOf(lww(lww(x, y), z))?.dot.member).toBe(3);
   expect(winnerOf(lww(x, lww(y, z)))?.dot.member).toBe(1);
-  // Minted as members mint, it is above what it had seen, and the order does not matter.
+  // A properly minted dot is above everything that its writer had seen, so the order of merges does not matter.
   const { record } = author.overwrite({ ...nothing, record: y }, "z");
   expect(same(lww(lww(x, y), record), lww(x, lww(y, record)))).toBe(true);
 });

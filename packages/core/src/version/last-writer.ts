@@ -1,10 +1,11 @@
 /**
- * The policy `lww`: of concurrent versions the last one stays. The others go, but their dots stay claimed, so that they cannot
- * come back; the caller logs them in the conflict ledger before it stores the result.
+ * The `lww` (last writer wins) policy: of concurrent versions, only the last one is kept. The dots of the losers stay
+ * in the context, so that they cannot come back. The caller logs the losers in the conflict ledger before it stores the
+ * result.
  *
- * Plain writes are ordered by their clocks, and a conditional write stands directly after its base. This joins like any other merge
- * because the last of all versions that two records claim is never superseded: a write stands after everything its author had
- * seen. So whatever the order, the same version is left.
+ * Plain writes are ordered by their clocks, and a conditional write sorts directly after its base. The result does not
+ * depend on the order of merges: a write sorts after everything that its writer had seen, so the last of all versions
+ * that two records claim is never superseded.
  */
 import type { Bytes } from "../base/bytes.ts";
 import { contextDots } from "./causal-context.ts";
@@ -13,35 +14,36 @@ import { contextOf, encodeRecord, isLiveVersion, versionsOf } from "./record.ts"
 import { ENTRY_BYTES, writeEntry } from "./record-layout.ts";
 import { type SeenContext, seenOf } from "./seen-context.ts";
 
-/** The versions of a record or head, the winner last. Ties stay in the order of their dots. */
+/** Returns the versions of a record or head in `lww` order, with the winner last. Ties keep the order of their dots. */
 export function rankedVersions(record: Bytes | null): Version[] {
   return versionsOf(record).sort((a, b) => compareStamps(a.base ?? stampOf(a.dot), b.base ?? stampOf(b.dot)));
 }
 
-/** The last version of a record or head; null: none. */
+/** Returns the `lww` winner of a record or head, or null if it has no versions. */
 export function winnerOf(record: Bytes | null): Version | null {
   return rankedVersions(record).at(-1) ?? null;
 }
 
-/** The winner of a record or head, if it is a value that has not expired: what a reader goes by. */
+/** Returns the `lww` winner of a record or head, or null if the winner is a tombstone or has expired. */
 export function liveWinnerOf(record: Bytes | null, nowMs: number): Version | null {
   const winner = winnerOf(record);
   return winner !== null && isLiveVersion(winner, nowMs) ? winner : null;
 }
 
-/** All the others, oldest first. */
+/** Returns all versions except the `lww` winner, oldest first. */
 export function losersOf(record: Bytes): Version[] {
   return rankedVersions(record).slice(0, -1);
 }
 
-/** A whole record with its winner alone, under the claims of all. */
+/** Returns `record` with only its `lww` winner. The context is unchanged, so it still claims the losers. */
 export function keepWinner(record: Bytes): Bytes {
   return encodeRecord(contextOf(record), rankedVersions(record).slice(-1));
 }
 
 /**
- * What the reader of a record (or of its head) has seen when he is shown the winner alone: not the losers. A write
- * with this must not pass for one that had seen them, so the claims on their runs end before them.
+ * Returns the context for a client that is shown only the winner of a record or head. The client has not seen the
+ * losers, and its next write must not replace them as if it had. So the claim on each loser's run is cut off below the
+ * loser's dot.
  */
 export function seenOfWinner(record: Bytes | null, nowMs = 0): SeenContext {
   const versions = rankedVersions(record);

@@ -3,7 +3,7 @@ import { LongAgo } from "./long-ago.ts";
 
 const AGE_MS = 100;
 
-/** What it says after these readings, one every 50 ms. */
+/** Feeds `readings` to a `LongAgo`, one every 50 ms, and returns its `instantMs`. */
 function after(...readings: readonly number[]): number {
   const longAgo = new LongAgo(AGE_MS);
   for (const [i, reading] of readings.entries()) longAgo.note(reading, 50 * i);

@@ -1,11 +1,12 @@
 /**
- * An instant that had passed long ago, by the clock that values expire by, at every moment since. What cannot
- * be undone goes by this: a clock that leapt ahead has to stay wrong for as long before it does harm.
+ * Tracks an instant that the expiry clock has been past, without interruption, for at least `ageMs`. Irreversible
+ * steps, such as freeing expired values, use this instant: a clock that jumps ahead does harm only if it stays wrong
+ * for `ageMs`.
  */
 export class LongAgo {
   readonly #ageMs: number;
   #sinceMs = 0;
-  /** The least readings since `#sinceMs`, and since `#ageMs` before that. */
+  /** The lowest reading since `#sinceMs`, and the lowest since the start of the period before that. */
   #recentMs = 0;
   #earlierMs = 0;
 
@@ -13,12 +14,15 @@ export class LongAgo {
     this.#ageMs = ageMs;
   }
 
-  /** The instant in ms since 1970; 0: none is known yet. */
+  /** The tracked instant in ms since 1970; 0 until the clock has been trusted for `ageMs`. */
   get instantMs(): number {
     return this.#earlierMs;
   }
 
-  /** What the clock says now (0: it is not to be trusted), and the time by which ages are measured. */
+  /**
+   * Records a reading of the expiry clock; 0 means that it is not trusted, and restarts the wait. `nowMs` is monotonic
+   * time.
+   */
   note(readingMs: number, nowMs: number): void {
     if (readingMs === 0 || this.#recentMs === 0) {
       this.#earlierMs = 0;

@@ -1,4 +1,7 @@
-/** A clock that tests move by hand: time passes on both hands, and only the wall's can be set. */
+/**
+ * A clock that tests control: `pass` advances both wall and monotonic time, and setting `wall` steps the wall clock
+ * alone.
+ */
 import type { Clock } from "../ports/clock.ts";
 
 export class ManualClock implements Clock {

@@ -29,7 +29,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   fc.record({ kind: fc.constant("expire" as const), at: member }),
 );
 
-/** Every copy that ever existed in a run of steps: exactly the reachable states. */
+/** Runs `steps` on a model cluster and returns every copy that existed on the way. These are the reachable states. */
 function reach(steps: readonly Step[]): Copy[] {
   const writers = Array.from({ length: MEMBERS }, (_, i) => new Writer(i + 1, 10 * (i + 1)));
   const copies: Copy[] = Array.from({ length: MEMBERS }, () => NOTHING);
@@ -53,7 +53,8 @@ function reach(steps: readonly Step[]): Copy[] {
       next = written.copy;
       tokens.push(written);
     } else if (action.kind === "again") {
-      // The author of an earlier write goes on from its receipt. A coordinator that does not know it looks it up first.
+      // A client writes again with the token of its earlier write. A coordinator that lacks that write fetches it
+      // first.
       const earlier = tokens[action.token % Math.max(1, tokens.length)];
       if (earlier === undefined) continue;
       const known = knowsSeen(copy.record, earlier.token.context) ? copy : mergeCopies(copy, earlier.copy);
@@ -63,7 +64,7 @@ function reach(steps: readonly Step[]): Copy[] {
     } else if (action.kind === "merge") next = mergeCopies(copy, pick(action.from));
     else if (action.kind === "expire") next = { ...copy, record: expired(copy.record) };
     else {
-      // What was not on disk is forgotten, so the run ends.
+      // A restart may lose unsynced writes, so the writer starts a new run.
       if (!action.keeps) next = durable[action.at] ?? NOTHING;
       writer.newRun();
     }
@@ -74,7 +75,7 @@ function reach(steps: readonly Step[]): Copy[] {
   return all;
 }
 
-/** What a replica makes of values that expired long ago. */
+/** Replaces all versions by tombstones with the same dots, as a replica does with values that expired long ago. */
 function expired(record: Bytes | null): Bytes | null {
   const isWanted = record !== null && versionsOf(record).length > 0;
   const versions = versionsOf(record).map(({ dot }) => ({ dot, ...TOMBSTONE }));
@@ -142,7 +143,7 @@ describe("merge, on reachable states", () => {
   });
 
   it("has no more siblings than writes that were truly concurrent", () => {
-    // One writer, always with the context of what it holds: never a second version.
+    // A single writer that always passes the current context must never create a sibling, even across restarts.
     fc.assert(
       fc.property(fc.array(fc.boolean(), { maxLength: 30 }), (restarts) => {
         const writer = new Writer(1, 1);

@@ -1,14 +1,15 @@
 /**
- * How two copies of a record become one, and what a write makes of the copy it finds.
+ * Merges two copies of a record, and applies writes to a record.
  *
- * merge: a version stays iff both sides have it, or the side that lacks it does not claim its dot; contexts are
- * joined. Commutative, associative and idempotent on reachable states (those where a clock minted for a key
- * exceeds everything its author had seen of it). After Almeida, Baquero et al., "Scalable and Accurate Causality
- * Tracking for Eventually Consistent Stores" (DVVSet), DAIS 2014, with runs in place of actors.
+ * In a merge, a version stays iff both sides have it, or the side that lacks it does not claim its dot; the contexts
+ * are joined. This is commutative, associative and idempotent on reachable states (where a clock minted for a key
+ * exceeds all clocks that its writer had seen of that key). After Almeida, Baquero et al., "Scalable and Accurate
+ * Causality Tracking for Eventually Consistent Stores" (DVVSet), DAIS 2014, with runs in place of actors.
  *
- * Expiries are merged apart from values (ADR 56): a value that stays takes the latest amendment that either side has in its life.
- * Of a value and a tombstone with the same dot and term the tombstone stays: the value had expired long ago (`expired.ts`). Among
- * siblings of one life this is not associative; replicas still converge, because amendments only rise.
+ * Expiries are merged separately from values (ADR 56): a surviving value takes the latest amendment that either side
+ * has for the same life (see `Term`). Of a value and a tombstone with the same dot and term, the tombstone stays, since
+ * the value had expired long ago (`expired.ts`). Among siblings of one life this is not associative; replicas still
+ * converge, because amendments only rise.
  */
 import type { Bytes } from "../base/bytes.ts";
 import {
@@ -48,7 +49,7 @@ function hasDot(record: Bytes | null, member: number, start: number, clock: numb
   return record !== null && atDot(record, member, start, clock) >= 0;
 }
 
-/** Where the version with this dot is described; -1: there is none. */
+/** Returns the byte offset of the descriptor of the version with this dot, or -1 if the record has no such version. */
 function atDot(record: Bytes, member: number, start: number, clock: number): number {
   for (let i = versionCount(record) - 1; i >= 0; i--) {
     const at = versionAt(record, i);
@@ -59,17 +60,20 @@ function atDot(record: Bytes, member: number, start: number, clock: number): num
   return -1;
 }
 
-/** Whether two records or heads name the same dots and contexts, and so are the same record. */
+/**
+ * Whether two records or heads are the same record. Comparing the heads is enough, since they name all dots and claims.
+ */
 export function sameRecord(a: Bytes | null, b: Bytes | null): boolean {
   if (a === null || b === null) return a === b;
-  // The first bytes say how long a head is.
+  // The lengths need no separate check: the first bytes of a head encode its length, and they are compared too.
   for (let i = headLength(a) - 1; i >= 0; i--) if (a[i] !== b[i]) return false;
   return true;
 }
 
 /**
  * Whether merging `held` into `incoming` gives `incoming` itself: it claims all that `held` claims, and `held` has
- * superseded none of its versions. Heads suffice. This is what lets a replica store a write without reading values.
+ * superseded none of its versions. Both may be heads, which lets a replica store a write without reading the old
+ * values.
  */
 export function supersedes(incoming: Bytes, held: Bytes | null): boolean {
   if (held === null) return true;
@@ -88,13 +92,17 @@ export function supersedes(incoming: Bytes, held: Bytes | null): boolean {
     if (there < 0) return false;
     if (!hasTerms && versionIsTombstone(held, there) && !versionIsTombstone(incoming, at)) return false;
   }
-  // What `held` has and `incoming` lacks is claimed by `incoming`, because held claims its own dots. What both have stays.
+  // A version that only `held` has is claimed by `incoming`, and so is dropped. Only the expiry terms remain to be
+  // compared.
   if (!hasTerms) return true;
   const others = versionsOf(held);
   return versionsOf(incoming).every((version) => amendedBy(others, laterCopy(others, version)) === version);
 }
 
-/** A version, or the copy with the same dot among `others` if that has a later term, or has been freed under the same one. */
+/**
+ * Returns the copy of `version` (same dot) in `others` if that has a later term, or is a tombstone with the same term.
+ * Otherwise returns `version`.
+ */
 function laterCopy(others: readonly Version[], version: Version): Version {
   const copy = others.find(({ dot }) => sameDot(dot, version.dot));
   if (copy === undefined) return version;
@@ -104,7 +112,7 @@ function laterCopy(others: readonly Version[], version: Version): Version {
   return copy.kind === version.kind ? { ...copy, value: version.value } : copy;
 }
 
-/** A value with the latest amendment that `others` have in its life. */
+/** Applies to a value the latest expiry amendment that any of `others` has for the same life (see `Term`). */
 function amendedBy(others: readonly Version[], version: Version): Version {
   let latest = version;
   for (const { term, expiryMs } of version.kind === "value" ? others : []) {
@@ -119,7 +127,9 @@ function amendedBy(others: readonly Version[], version: Version): Version {
   return latest;
 }
 
-/** The versions that stay under the joined context. Where both sides have a value, its bytes are those of `b`. */
+/**
+ * Returns the versions that survive a merge under the joined `context`. A value on both sides takes its bytes from `b`.
+ */
 function joinedVersions(a: Bytes, b: Bytes, context: Bytes): Version[] {
   const [ofA, ofB] = [versionsOf(a), versionsOf(b)];
   const kept = ofA.filter(({ dot }) => !claims(contextOf(b), dot));
@@ -132,7 +142,7 @@ function joinedVersions(a: Bytes, b: Bytes, context: Bytes): Version[] {
   return kept.filter((version) => !isOvertaken(version, context)).map((version) => amendedBy(all, version));
 }
 
-/** The join of two whole records. Gives back one of the two when it is the answer. */
+/** Merges two whole records. Returns `a` or `b` itself, without copying, if it supersedes the other. */
 export function mergeRecords(a: Bytes | null, b: Bytes | null): Bytes | null {
   if (a === null) return b;
   if (b === null || a === b) return a;
@@ -142,7 +152,10 @@ export function mergeRecords(a: Bytes | null, b: Bytes | null): Bytes | null {
   return encodeRecord(context, joinedVersions(a, b, context));
 }
 
-/** The join of a whole record with one of which the head is at hand; null: a value of that one stays, so it is needed whole. */
+/**
+ * Merges the whole record `incoming` into a record of which only `head` is available. Returns null if a value that only
+ * the held record has would survive: the caller then needs that record whole.
+ */
 export function mergeIntoHead(head: Bytes, incoming: Bytes): Bytes | null {
   const context = contextUnion(contextOf(head), contextOf(incoming));
   const kept = joinedVersions(head, incoming, context);
@@ -153,9 +166,9 @@ export function mergeIntoHead(head: Bytes, incoming: Bytes): Bytes | null {
 }
 
 /**
- * The conditional writes of `side` that a merge undoes by something older than themselves: a plain write with a lower clock
- * overtakes them, or an amendment makes them expire before they were written. Their clients may have been answered, so they belong
- * in the conflict ledger. Each comes with the dot that undid it. Heads suffice to find them.
+ * Returns the conditional writes of `side` that a merge undoes in favour of an older operation: a plain write with a
+ * lower clock overtakes them, or an amendment makes them expire before they were written. They may have been
+ * acknowledged, so they belong in the conflict ledger. `by` is the dot that undid the write. Both records may be heads.
  */
 export function displacedIn(merged: Bytes, side: Bytes | null): { version: Version; by: Dot }[] {
   if (side === null || annexLength(side) === 0) return [];
@@ -172,12 +185,16 @@ export function displacedIn(merged: Bytes, side: Bytes | null): { version: Versi
     if (now?.kind !== "value" || isLiveVersion(now, writtenMs) || !isLiveVersion(version, writtenMs))
       return [];
     const { member, clock } = termOf(now).amended;
-    // A later amendment undoes nothing. Its expiry can still lie before the write's clock, which follows the furthest member.
+    // An amendment made after the write does not displace it, even if the new expiry is below the write's hybrid clock,
+    // which follows the fastest member.
     return clock <= dot.clock ? [{ version, by: sharedDot(base.region, member, clock) }] : [];
   });
 }
 
-/** A whole record whose live values expire at `expiryMs` (0: never), by an amendment that is later than all in it. */
+/**
+ * Returns the whole `record` with its live values set to expire at `expiryMs` (0 for never). `amended` stamps the
+ * change, and must be later than every clock in the record.
+ */
 export function amend(record: Bytes, nowMs: number, expiryMs: number, amended: Stamp): Bytes {
   const versions = versionsOf(record).map((version) =>
     isLiveVersion(version, nowMs)
@@ -188,8 +205,9 @@ export function amend(record: Bytes, nowMs: number, expiryMs: number, amended: S
 }
 
 /**
- * What a write with a client's context makes: the versions he has seen go, the others stay beside the new one.
- * `held` must be whole unless he has seen all its versions. The new dot must be in no context yet.
+ * Applies a write that carries a client's context: the versions that the client has seen are dropped, and the others
+ * stay as siblings. `held` may be a head only if the client has seen all its versions. The new dot must be in no
+ * context yet.
  */
 export function writeWithContext(held: Bytes | null, seen: SeenContext, version: Version): Bytes {
   const { member, start, clock } = version.dot;
@@ -198,17 +216,20 @@ export function writeWithContext(held: Bytes | null, seen: SeenContext, version:
   return encodeRecord(contextWith(contextUnion(contextOf(held), seen.claims), member, start, clock), kept);
 }
 
-/** What a replica tells the coordinator of an overwrite. */
+/**
+ * A replica's report to the coordinator of an overwrite: older writes at the replica that the new record does not
+ * cover.
+ */
 export interface Uncovered {
-  /** The claims that it holds below the overwrite's clock and beyond its record. */
+  /** The replica's claims below the overwrite's clock that the new record lacks. */
   readonly claims: Bytes;
-  /** A version under these claims stays beside the overwrite. */
+  /** Whether a version under these claims remains as a sibling of the overwrite. */
   readonly isSibling: boolean;
 }
 
 /**
- * What `held` has that the overwrite with this dot is to replace, and its record does not claim. Only what is older counts: of two
- * overwrites that find each other, each would otherwise remove the other. Heads suffice.
+ * Finds the writes in `held` that the overwrite with this dot should replace, but its record `incoming` does not claim.
+ * Only older writes count: otherwise two concurrent overwrites would remove each other. Both records may be heads.
  */
 export function uncovered(held: Bytes, incoming: Bytes, { clock }: Dot): Uncovered {
   const context = contextOf(incoming);

@@ -1,11 +1,14 @@
-/** Contexts and records of every form, reachable or not, for tests of codecs and of what is computed on bytes. */
+/**
+ * Generators of arbitrary well-formed contexts and records, reachable or not, for tests of codecs and byte-level
+ * functions.
+ */
 import fc from "fast-check";
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { contextUnion, contextWith } from "./causal-context.ts";
 import type { Dot, Version } from "./dot.ts";
 import { encodeRecord } from "./record.ts";
 
-/** Small numbers, so that runs meet, and some as large as they may be. */
+/** Member ids and clocks are mostly small, so that runs collide, with some values at the limits of their encodings. */
 const member = fc.oneof(
   { weight: 5, arbitrary: fc.integer({ min: 1, max: 3 }) },
   fc.constantFrom(255, 256, 65_536, 2 ** 32 - 1),
@@ -15,7 +18,7 @@ const clock = fc.oneof(
   fc.constantFrom(255, 256, 2 ** 32 - 1, 2 ** 32, 2 ** 40 + 1, Number.MAX_SAFE_INTEGER),
 );
 
-/** A claim on a run; its start is not above it. */
+/** Well-formed dots: `start` is never above `clock`. */
 export const dots: fc.Arbitrary<Dot> = fc
   .tuple(member, clock, clock)
   .map(([id, a, b]) => ({ member: id, start: Math.min(a, b), clock: Math.max(a, b) }));
@@ -45,7 +48,7 @@ const version: fc.Arbitrary<Version> = fc.tuple(dots, contents).map(([dot, { kin
 
 export interface RecordParts {
   readonly context: Bytes;
-  /** In no order; their dots are distinct. */
+  /** Versions with distinct dots, unsorted. */
   readonly versions: readonly Version[];
 }
 

@@ -1,12 +1,13 @@
 /**
- * One record, one token and what they are made of. Their bytes were computed apart from this code, from the words
- * that describe the formats; members and clients hold such bytes, so they never change within a format.
+ * A golden record and token, with the parts that they are built from. The bytes were computed independently of this
+ * code, from the descriptions of the formats. Members and clients store such bytes, so they must never change within a
+ * format.
  */
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { contextWith } from "./causal-context.ts";
 import type { Version } from "./dot.ts";
 
-/** 2026-01-01T00:00Z as a clock. */
+/** 2026-01-01T00:00Z as a hybrid clock value. */
 const JANUARY = 775_736_524_800_000;
 const EXPIRY_MS = 1_767_312_000_000;
 
@@ -14,7 +15,7 @@ function claim(context: Bytes, member: number, start: number, clock: number): By
   return contextWith(context, member, JANUARY + start, JANUARY + clock);
 }
 
-/** Members 1 and 2 wrote what is there; member 3 wrote what they superseded. */
+/** Members 1 and 2 wrote the two siblings; member 3 wrote a version that they superseded. */
 export const GOLDEN_CONTEXT: Bytes = claim(
   claim(claim(EMPTY_BYTES, 3, 9, 500 * 4096), 2, 7, 2_000 * 4096 + 5),
   1,

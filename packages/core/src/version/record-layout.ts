@@ -1,21 +1,19 @@
 /**
- * Where everything lies in a record's bytes. One form only (canonical), so that equal records are equal byte for
- * byte; big-endian throughout.
+ * The byte layout of a record. The encoding is canonical, so that equal records are equal byte for byte; big-endian
+ * throughout.
  *
- * ```
- *  0 u8   format, 2            16 + 20 i   context entry i: member u32, start u64, clock u64
- *  1 u8   reserved, 0                      in order of (member, start)
- *  2 u16  context entries C    then 24 j   version j: index of its run in the context u16, kind u8 (0 value,
- *  4 u16  versions V                       1 tombstone), flags u8 (1 term, 2 base), clock u64, expiry u64 (ms, 0
- *  6 u16  annex bytes / 8                  none), value length u32; in order of (clock, run index)
- *  8 u32  length of the whole  then        the annex. For each version, as its flags say: its term (life and
- * 12 u32  CRC-32C of everything            amendment, each clock u64, member u32), then its base (clock u64, member
- *         but these four bytes             u32, region u32)
- *                              then        the values, one after the other
- * ```
+ *      0 u8   format, 2            16 + 20 i   context entry i: member u32, start u64, clock u64
+ *      1 u8   reserved, 0                      in order of (member, start)
+ *      2 u16  context entries C    then 24 j   version j: index of its run in the context u16, kind u8 (0 value,
+ *      4 u16  versions V                       1 tombstone), flags u8 (1 term, 2 base), clock u64, expiry u64 (ms, 0
+ *      6 u16  annex bytes / 8                  none), value length u32; in order of (clock, run index)
+ *      8 u32  length of the whole  then        the annex. For each version, as its flags say: its term (life and
+ *     12 u32  CRC-32C of everything            amendment, each clock u64, member u32), then its base (clock u64, member
+ *             but these four bytes             u32, region u32)
+ *                                  then        the values, one after the other
  *
- * The *head* is all of it but the values. It names every dot, so equal heads mean equal records; that is what a
- * digest read returns, and what the context cache keeps.
+ * The *head* is the record without its values. It names every dot, so equal heads mean equal records. A digest read
+ * returns the head, and the context cache keeps heads.
  */
 import { type Bytes } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
@@ -47,7 +45,9 @@ export function readU32(bytes: Bytes, at: number): number {
   );
 }
 
-/** A u64 that is a safe integer. Larger ones come out unsafe: readers of untrusted bytes must check. */
+/**
+ * Reads a u64 as a number. Values above 2^53 - 1 lose precision, so readers of untrusted bytes must check the result.
+ */
 export function readU64(bytes: Bytes, at: number): number {
   return readU32(bytes, at) * TWO_32 + readU32(bytes, at + 4);
 }
@@ -82,7 +82,7 @@ export function recordLength(record: Bytes): number {
   return readU32(record, 8);
 }
 
-/** Bytes of terms and bases. Most records have none. */
+/** Length in bytes of the annex, which holds the versions' terms and bases. It is 0 for most records. */
 export function annexLength(record: Bytes): number {
   return readU16(record, 6) * 8;
 }
@@ -96,7 +96,7 @@ export function contextTable(record: Bytes): Bytes {
   return record.subarray(FIXED_BYTES, FIXED_BYTES + contextCount(record) * ENTRY_BYTES);
 }
 
-/** Where version `index` is described. */
+/** Returns the byte offset of the descriptor of version `index`. */
 export function versionAt(record: Bytes, index: number): number {
   return FIXED_BYTES + contextCount(record) * ENTRY_BYTES + index * VERSION_BYTES;
 }
@@ -113,7 +113,7 @@ export function versionFlags(record: Bytes, at: number): number {
   return record[at + 3] ?? 0;
 }
 
-/** What a version with these flags takes of the annex. */
+/** Bytes that a version with these flags occupies in the annex. */
 export function annexBytes(flags: number): number {
   return ((flags & HAS_TERM) === 0 ? 0 : TERM_BYTES) + ((flags & HAS_BASE) === 0 ? 0 : BASE_BYTES);
 }
@@ -154,7 +154,7 @@ export function writeVersion(
   writeU32(bytes, at + 20, valueLength);
 }
 
-/** Writes the fixed part except the CRC, which comes last, with `sealRecord`. */
+/** Writes the record's fixed header except the CRC, which `sealRecord` adds last. */
 export function writeFixed(bytes: Bytes, entries: number, versions: number, annex = 0): void {
   bytes[0] = RECORD_FORMAT;
   bytes[1] = 0;
@@ -172,7 +172,7 @@ export function sealRecord(record: Bytes): void {
   writeU32(record, 12, recordCrc(record));
 }
 
-/** Whether the CRC of a whole record is right. Its length must have been checked. */
+/** Whether the CRC of a whole record is correct. The caller must have checked the record's length. */
 export function crcHolds(record: Bytes): boolean {
   return readU32(record, 12) === recordCrc(record);
 }

@@ -1,7 +1,7 @@
 /**
- * A toy cluster of record copies beside an oracle of explicit causal histories (sets of dots), for tests of the merge
- * laws. Writers here do exactly what the store's coordinator does: build on what their copy holds, mint above all of
- * it, start a new run whenever they may have forgotten something.
+ * A toy cluster of record copies with an oracle of explicit causal histories (sets of dots), for tests of the merge
+ * laws. Its writers behave like the store's coordinator: they build on their own copy, mint above all its clocks, and
+ * start a new run whenever they may have forgotten a write.
  */
 import type { Bytes } from "../base/bytes.ts";
 import { contextMaxClock, contextWith } from "./causal-context.ts";
@@ -10,18 +10,21 @@ import { contextOf, encodeRecord, versionsOf } from "./record.ts";
 import { mergeRecords, writeWithContext } from "./reconcile.ts";
 import { type SeenContext, seenMaxClock, seenOf, seenWith } from "./seen-context.ts";
 
-/** A copy of a key at one member: the record, and what causal history says should be in it. */
+/** A member's copy of a key: the real record, and the oracle's sets of dots that it must agree with. */
 export interface Copy {
   record: Bytes | null;
-  /** Every dot this copy has heard of. */
+  /** Every dot that this copy has seen. */
   known: ReadonlySet<string>;
-  /** Those that no heard-of write has superseded. */
+  /** The dots in `known` that no known write has superseded. */
   live: ReadonlySet<string>;
 }
 
 export const NOTHING: Copy = { record: null, known: new Set(), live: new Set() };
 
-/** The oracle's merge: a dot is live iff it is live on both, or live on one and unheard of on the other. */
+/**
+ * Merges two copies. In the oracle, a dot stays live iff it is live on both sides, or live on one and unknown to the
+ * other.
+ */
 export function mergeCopies(a: Copy, b: Copy): Copy {
   const live = new Set<string>();
   for (const dot of a.live) if (b.live.has(dot) || !b.known.has(dot)) live.add(dot);
@@ -40,7 +43,7 @@ export class Writer {
     this.actorStart = clock;
   }
 
-  /** A restart, a repair or a turn as fallback. */
+  /** Starts a new run, as a member does after a restart, after a repair, or when it acts as a fallback. */
   newRun(): void {
     this.actorStart = ++this.#clock;
   }
@@ -69,12 +72,14 @@ export class Writer {
     return { record, known: new Set([...copy.known, dot]), live: new Set([dot]) };
   }
 
-  /** A write with the context of what was read (`seen`), at a member that holds `copy`. */
+  /** Writes at a member that holds `copy`, with the context of a read that returned `seen`. */
   writeSeen(copy: Copy, seen: Copy, value: string): Copy {
     return this.writeWith(copy, { context: seenOf(seen.record), known: seen.known }, value).copy;
   }
 
-  /** A write with the token of a read or of another write, at a member that knows all that the token names. */
+  /**
+   * Writes with the token of a read or of an earlier write. `copy` must already know every dot that the token names.
+   */
   writeWith(copy: Copy, seen: Token, value: string): { copy: Copy; token: Token } {
     const version = this.version(Math.max(this.mint(copy.record), seenMaxClock(seen.context) + 1), value);
     this.#clock = version.dot.clock;
@@ -88,7 +93,7 @@ export class Writer {
   }
 }
 
-/** What a client has seen, and what causal history says that is. */
+/** A client's context, and the oracle's set of dots that the client has seen. */
 export interface Token {
   readonly context: SeenContext;
   readonly known: ReadonlySet<string>;

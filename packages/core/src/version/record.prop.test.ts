@@ -179,7 +179,10 @@ const actions: fc.Arbitrary<Action[]> = fc.array(
   { maxLength: 20 },
 );
 
-/** All records that three replicas ever held. Few different values, so that different writes look alike. */
+/**
+ * Returns every record that three replicas held during `steps`. Values repeat on purpose, so that different writes look
+ * alike.
+ */
 function everHeld(steps: readonly Action[]): Bytes[] {
   const writers = [new Writer(1, 10), new Writer(2, 20), new Writer(3, 30)];
   const copies: Copy[] = [NOTHING, NOTHING, NOTHING];
@@ -210,7 +213,7 @@ describe("heads of records that can come about", () => {
               versionsOf(record)
                 .map(({ dot }) => dotText(dot))
                 .join();
-            // The dots and the context alone decide: no two writes share a dot.
+            // Equal dots and contexts must mean equal records, because no two writes share a dot.
             if (dotsOf(a) === dotsOf(b) && bytesEqual(contextOf(a), contextOf(b))) {
               expect(bytesEqual(a, b)).toBe(true);
             }

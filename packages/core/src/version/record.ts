@@ -1,7 +1,7 @@
 /**
- * A record is what a replica stores for a key: a set of versions and the causal context that claims their dots and
- * those of everything they superseded. It lives as bytes (see `record-layout.ts`); this file makes, checks and
- * reads them. Null stands for the empty record: no version, no claim.
+ * A record is a replica's stored state for one key: a set of versions, and a causal context that claims their dots and
+ * the dots of all versions that they superseded. Records stay encoded as bytes (see `record-layout.ts`); this file
+ * builds, validates and reads them. Null stands for the empty record, which has no version and no claim.
  */
 import { assert } from "../base/assert.ts";
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
@@ -41,19 +41,19 @@ import {
   writeVersion,
 } from "./record-layout.ts";
 
-/** The head of a record (a view): all of it but the values. A head is its own head. */
+/** Returns a view of the record's head, which is everything except the values. `record` may be a head already. */
 export function headOf(record: Bytes): Bytes {
   return record.subarray(0, headLength(record));
 }
 
-/** Whether the values are left out. */
+/** Whether `record` is only a head, with its values left out. */
 export function isHeadOnly(record: Bytes): boolean {
   return record.length < recordLength(record);
 }
 
 /**
- * Whether a context claims a plain write that comes after this conditional one: a write of the deciding region's shared run above
- * its base. The conditional write had not seen it, so the plain one is ordered later and replaces it (ADR 56).
+ * Whether `context` claims a plain write that is ordered after this conditional write: a dot of the deciding region's
+ * shared run above its base. The conditional write had not seen that write, so the plain write replaces it (ADR 56).
  */
 export function isOvertaken({ base }: Version, context: Bytes): boolean {
   const claim = base === undefined ? null : claimOnRunOf(context, sharedDot(base.region, 0, 0));
@@ -61,8 +61,9 @@ export function isOvertaken({ base }: Version, context: Bytes): boolean {
 }
 
 /**
- * Makes the canonical record of a context and versions; the context must claim every version's dot. Versions that the context
- * overtakes are left out here, so that the rule holds wherever claims are joined.
+ * Encodes the canonical record of a context and versions; the context must claim every version's dot. Conditional
+ * writes that the context overtakes (`isOvertaken`) are dropped here, so that every caller that joins contexts applies
+ * that rule.
  */
 export function encodeRecord(context: Bytes, versions: readonly Version[]): Bytes {
   const sorted = versions.filter((version) => !isOvertaken(version, context)).sort(compareVersions);
@@ -90,7 +91,7 @@ export function encodeRecord(context: Bytes, versions: readonly Version[]): Byte
   return record;
 }
 
-/** A term that says nothing beyond the dot is not written, so that a record has one form. */
+/** Returns a version's flags. A term that only repeats the dot is omitted, to keep the encoding canonical. */
 function flagsOf({ dot, term, base }: Version): number {
   const hasTerm =
     term !== undefined && (term.amended.clock !== 0 || compareStamps(term.life, stampOf(dot)) !== 0);
@@ -124,7 +125,7 @@ function compareVersions(a: Version, b: Version): number {
   return a.dot.clock - b.dot.clock || a.dot.member - b.dot.member || a.dot.start - b.dot.start;
 }
 
-/** The record with one version and the given context: what every overwrite makes. The fast path of the store. */
+/** Encodes a record with a single version. This is the fast path for overwrites, which always produce such a record. */
 export function encodeSingle(
   context: Bytes,
   member: number,
@@ -146,12 +147,14 @@ export function encodeSingle(
   return record;
 }
 
-/** Whether bytes are a whole, intact record in its one form. */
+/** Whether `bytes` are a whole record in canonical form, with a correct CRC. */
 export function isRecord(bytes: Bytes): boolean {
   return isHeadForm(bytes) && bytes.length === recordLength(bytes) && crcHolds(bytes);
 }
 
-/** Whether bytes from elsewhere are the head of a record. Its CRC speaks of the whole, and cannot be checked here. */
+/**
+ * Whether untrusted `bytes` are a canonical record head. The CRC covers the values too, so it cannot be checked here.
+ */
 export function isHead(bytes: Bytes): boolean {
   return isHeadForm(bytes) && bytes.length === headLength(bytes);
 }
@@ -252,7 +255,7 @@ function isLive(record: Bytes, at: number, nowMs: number): boolean {
   return expiryMs === 0 || expiryMs > nowMs;
 }
 
-/** The same of a decoded version. */
+/** Whether a decoded version is a value that has not expired at `nowMs`. */
 export function isLiveVersion({ kind, expiryMs }: Version, nowMs: number): boolean {
   return kind === "value" && (expiryMs === 0 || expiryMs > nowMs);
 }
@@ -265,7 +268,10 @@ export function hasLive(record: Bytes | null, nowMs: number): boolean {
   return false;
 }
 
-/** When the last value of a record expires, in ms: 0 when it has none, `Infinity` when one never does. Works on heads. */
+/**
+ * Returns when the record's last value expires, in ms: 0 if it has no value, `Infinity` if a value never expires. Works
+ * on heads.
+ */
 export function lastExpiryMs(record: Bytes): number {
   let untilMs = 0;
   for (let i = versionCount(record) - 1; i >= 0; i--) {

@@ -1,7 +1,7 @@
 /**
- * What a client has seen of a key, as it comes back in a token: claims (a causal context), and dots by themselves.
- * Dots are needed because a claim covers an actor up to a clock. A client that wrote beside a sibling of the same run has
- * seen his own dot, but not that sibling. (Dotted version vectors keep the same distinction.)
+ * The versions of a key that a client has seen, as carried by its token: claims (a causal context), and single dots.
+ * Single dots are needed because a claim covers a whole run up to a clock, while a client that wrote beside a sibling
+ * of the same run has seen its own dot but not that sibling. (Dotted version vectors make the same distinction.)
  */
 import type { Bytes } from "../base/bytes.ts";
 import { claimedOf, contextDots, contextMaxClock, isInRun } from "./causal-context.ts";
@@ -12,15 +12,17 @@ import { ENTRY_BYTES, readU32, readU64, writeEntry } from "./record-layout.ts";
 export interface SeenContext {
   readonly claims: Bytes;
   /**
-   * Of the values that were there: dots of 20 bytes each (member u32, start u64, clock u64), in order of clock, member and
-   * start.
+   * Dots of the values that the client saw, 20 bytes each (member u32, start u64, clock u64), sorted by clock, member
+   * and start.
    */
   readonly dots: Bytes;
-  /** The one dot is that of a delete: then nothing was there. */
+  /** Whether `dots` holds the single dot of the client's own delete, in which case the client saw no value. */
   readonly isDeleted: boolean;
 }
 
-/** What the reader of a record (or of its head) has seen at `nowMs`: all of it. 0: before any of it expired. */
+/**
+ * Returns the context of a client that reads a record or head at `nowMs`. With `nowMs` 0, no value counts as expired.
+ */
 export function seenOf(record: Bytes | null, nowMs = 0): SeenContext {
   return { claims: contextOf(record), dots: dotTable(liveDots(record, nowMs)), isDeleted: false };
 }
@@ -31,14 +33,14 @@ function liveDots(record: Bytes | null, nowMs: number): Dot[] {
     .map(({ dot }) => dot);
 }
 
-/** What the author of a write with a context has seen: what the context covered, and his own dot. */
+/** Returns a client's context after its write with context `seen`: the same claims, and the dot of the new write. */
 export function seenWith(seen: SeenContext, { dot, kind }: Pick<Version, "dot" | "kind">): SeenContext {
   return { claims: seen.claims, dots: dotTable([dot]), isDeleted: kind === "tombstone" };
 }
 
 /**
- * Whether the values that were seen are those that are there now, no more and no less. Deletes do not count: replicas forget
- * them. `shown`: of the record, what a reader would be shown.
+ * Whether the live values are exactly the values that the client saw. Tombstones are ignored, because replicas remove
+ * them in time. `shown` has the record's versions that a reader would be shown.
  */
 export function isAsSeen(shown: readonly Version[], seen: SeenContext, nowMs: number): boolean {
   const live = shown.filter((version) => isLiveVersion(version, nowMs)).map(({ dot }) => dot);
@@ -68,8 +70,8 @@ export function hasSeen(seen: SeenContext, { member, start, clock }: Dot): boole
 }
 
 /**
- * Whether a record's claims cover all that was seen, so that a write built on it can supersede all of it. What was written
- * before the clock `forgotten` and is not known any more is gone.
+ * Whether every single dot in `seen` is covered by the record's claims or by the token's own, so that a write built on
+ * the record can supersede it. Dots below the clock `forgotten` pass too: if unknown, they have been removed for good.
  */
 export function knowsSeen(record: Bytes | null, seen: SeenContext, forgotten = 0): boolean {
   const context = contextOf(record);
@@ -81,12 +83,12 @@ export function knowsSeen(record: Bytes | null, seen: SeenContext, forgotten = 0
   );
 }
 
-/** The highest clock named anywhere in it. */
+/** Returns the highest clock in the claims and dots of `seen`. */
 export function seenMaxClock(seen: SeenContext): number {
   return Math.max(contextMaxClock(seen.claims), contextMaxClock(seen.dots));
 }
 
-/** Whether foreign bytes are a table of dots in its one form. */
+/** Validates untrusted bytes as a canonical table of dots: whole entries, well-formed and strictly sorted. */
 export function isDotTable(dots: Bytes): boolean {
   if (dots.length % ENTRY_BYTES !== 0) return false;
   let previous: Dot | null = null;

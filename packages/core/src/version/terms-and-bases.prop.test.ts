@@ -21,18 +21,21 @@ import {
 } from "./record.ts";
 import { seenOf } from "./seen-context.ts";
 
-/** What Redis commands do in the region that decides. */
+/** Steps that model Redis commands in the region that decides conditional writes. */
 const REDIS = ["set", "del", "incr", "getset", "expire", "merge"] as const;
-/** These also make siblings, and tombstones with the dots of values. */
+/** Adds the steps that create siblings ("far set", "put") and tombstones with the dots of values ("free"). */
 const ALL = [...REDIS, "far set", "put", "free"] as const;
 
 interface Step {
   readonly kind: (typeof ALL)[number];
   readonly member: number;
-  /** Which of the records so far it starts from, counted from the latest, and which one it merges in. */
+  /**
+   * `on` picks the earlier record that the step starts from, and `other` the record to merge in, counting back from the
+   * latest.
+   */
   readonly on: number;
   readonly other: number;
-  /** How far the member's clock is ahead. Small, so that clocks of different members meet. */
+  /** Ticks by which the member's clock is ahead. Kept small, so that different members often mint equal clocks. */
   readonly ahead: number;
   readonly expiryMs: number;
 }
@@ -41,7 +44,7 @@ interface Step {
 function reach(steps: readonly Step[]): Bytes[] {
   const records: Bytes[] = [];
   const clocks = new Map<number, number>();
-  /** Paxos builds each conditional write on the one before. */
+  /** The result of the last conditional write. As in Paxos, the next conditional write builds on it. */
   let chosen: Bytes | null = null;
   for (const [index, { kind, member, on, other, ahead, expiryMs }] of steps.entries()) {
     const pick = (back: number): Bytes | null => records.at(-1 - (back % (records.length + 1))) ?? null;
@@ -93,7 +96,7 @@ function decided(held: Bytes | null, version: Version, keepsLife: boolean): Byte
   });
 }
 
-/** Three records of one history. */
+/** Generates three records taken from one random history of steps. */
 function triples(kinds: readonly Step["kind"][]): fc.Arbitrary<[Bytes, Bytes, Bytes]> {
   const step = fc.record({
     kind: fc.constantFrom(...kinds),

@@ -1,11 +1,11 @@
-/** Conditional writes on their way to a proposer, and its answers. */
+/** Types of the messages that carry a conditional write to its proposer, and the outcome back. */
 import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { NamespaceId } from "../model/namespace.ts";
 import type { Epoch } from "../model/topology.ts";
 import type { RemoteReceipt } from "./receipt.ts";
 
-/** What a conditional write depends on. The wire has the index in each of these lists. */
+/** Conditions that a conditional write can test. Messages carry the index into this list, as for the lists below. */
 export const CONDITIONS = [
   "none",
   "absent",
@@ -23,7 +23,7 @@ export const CONDITIONS = [
 ] as const;
 export type ConditionKind = (typeof CONDITIONS)[number];
 
-/** What a conditional write does. */
+/** Operations that a conditional write can apply if its condition holds. */
 export const CHANGES = [
   "none",
   "put",
@@ -36,15 +36,18 @@ export const CHANGES = [
 ] as const;
 export type ChangeKind = (typeof CHANGES)[number];
 
-/** What becomes of the time to live: none, what it was, or the instant given. */
+/** How a write sets the expiry: `clear` removes it, `keep` leaves it unchanged, `at` sets it to the given instant. */
 export const EXPIRY_RULES = ["clear", "keep", "at"] as const;
 export type ExpiryRule = (typeof EXPIRY_RULES)[number];
 
-/** What is returned with the outcome: the value before or after, its length after in decimal, or the whole record. */
+/**
+ * The data to return with the outcome: nothing, the old or the new value, the new length in decimal, or the whole
+ * record.
+ */
 export const WANTED = ["nothing", "before", "after", "length", "record"] as const;
 export type Wanted = (typeof WANTED)[number];
 
-/** A client's conditional write on its way to the coordinator; what the fields mean stands at `ConditionalRequest`. */
+/** A client's conditional write as sent to the proposer. `ConditionalRequest` documents the fields. */
 export interface ForwardedConditional {
   readonly namespace: NamespaceId;
   readonly key: Bytes;
@@ -59,38 +62,50 @@ export interface ForwardedConditional {
   readonly wantReceipt: boolean;
 }
 
-/** What the member that a client has asked tells the proposer beside the request (ADR 57). */
+/**
+ * Metadata that the client's member sends to the proposer with a conditional request, so that it takes effect once (ADR
+ * 57).
+ */
 export interface Asking {
-  /** Names a write among the outcomes: a clock of that member. 0 for a read. */
+  /** Identifies the write in `Outcomes`: a hybrid clock value of the asking member. 0 for a read. */
   readonly id: number;
-  /** The lowest id that the member still waits for on this key. */
+  /** The lowest request id that the asking member still waits for on this key. */
   readonly floor: number;
-  /** The id of a write that must be decided first; 0: none. */
+  /** The id of a write that must be decided before this one; 0 if there is none. */
   readonly after: number;
-  /** The outcome must be chosen even if nothing changes: another copy may be under way, or another write may follow this one. */
+  /**
+   * Forces Paxos to record the outcome even if the value does not change, because another copy of the request may be in
+   * flight, or another write may follow this one.
+   */
   readonly mustRecord: boolean;
-  /** The epoch since which the proposer's region decides. */
+  /** The epoch since which the proposer's region has decided conditional writes. */
   readonly since: Epoch;
-  /** From a region that does not decide: the record that it holds, empty for none. Then the answer brings the new one. */
+  /**
+   * For a request from a region that does not decide: that region's record (empty if it has none). The reply then
+   * returns the new record. Null for a request from the deciding region.
+   */
   readonly carried: Bytes | null;
 }
 
-/** `recorded`: the outcome is part of the agreed value. `early`: not decided, because the write before it is not. */
+/**
+ * How far a request got. `recorded`: its outcome is part of the value agreed by Paxos. `early`: it was not decided,
+ * because the write that it follows has not been decided yet.
+ */
 export const STANDINGS = ["unrecorded", "recorded", "early"] as const;
 export type Standing = (typeof STANDINGS)[number];
 
-/** How a conditional write ended, for the member that forwarded it. */
+/** The result of a conditional write, as returned to the member that forwarded it. */
 export interface ConditionalOutcome {
   readonly code: OutcomeCode;
   readonly text: string;
-  /** A live value was there before. */
+  /** Whether the key had a live value before the write. */
   readonly existed: boolean;
-  /** The value or record that was wanted; null: there is none. */
+  /** The value or record that the request asked for (`want`); null if there is none. */
   readonly bytes: Bytes | null;
-  /** By which expiry was judged, ms since 1970. */
+  /** The time at which the proposer judged expiry, in ms since 1970. */
   readonly nowMs: number;
   readonly receipt: RemoteReceipt | null;
   readonly standing: Standing;
-  /** For a request that carried a record: the one that is committed now. Otherwise empty. */
+  /** The newly committed record if the request carried one (`Asking.carried`); otherwise empty. */
   readonly record: Bytes;
 }

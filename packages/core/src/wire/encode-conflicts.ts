@@ -1,4 +1,4 @@
-/** Encoders of the messages about conflict ledgers. What each argument means stands at `MessageHandler`. */
+/** Encoders of the conflict ledger messages. `MessageHandler` documents the arguments. */
 import type { Bytes } from "../base/bytes.ts";
 import { EMPTY_BYTES } from "../base/bytes.ts";
 import type { LinkWriter } from "../ports/transport.ts";
@@ -36,7 +36,10 @@ export function encodeConflicts(
   putShort(writer, bytes);
 }
 
-/** Id u32, code u8, flags u8, cursor as above, rows (u16 count, each number u32 and bytes with u32 length). */
+/**
+ * Id u32, code u8, flags u8, cursor (as in `encodeConflicts`), rows (u16 count, each number u32 and bytes with u32
+ * length).
+ */
 export function encodeConflictsPage(
   writer: LinkWriter,
   id: number,

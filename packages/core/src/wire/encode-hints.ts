@@ -1,4 +1,4 @@
-/** Encoders of what members keep for others. What each argument means stands at `MessageHandler`. */
+/** Encoders of the hinted handoff messages, HINT and KEEP. `MessageHandler` documents the arguments. */
 import type { Bytes } from "../base/bytes.ts";
 import type { MemberId } from "../model/member.ts";
 import type { LinkWriter } from "../ports/transport.ts";

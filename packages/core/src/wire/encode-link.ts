@@ -1,4 +1,7 @@
-/** The messages about a link itself: who we are, why we will not talk, and are you there. */
+/**
+ * Encoders of the messages that manage a link: handshake, refusal, topology and address exchange, heartbeats, and
+ * shutdown.
+ */
 import { assert } from "../base/assert.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { latin1Encode, utf8Encode } from "../base/utf8.ts";
@@ -24,9 +27,9 @@ import {
 } from "./messages.ts";
 
 /**
- * Protocol min u16, max u16; cluster (u8 length); member u32; lane u8; epoch u32; digest 16; session u64; heard u64;
- * directory id u64; known u64; round heard u64, its session u64; recovering u8; former directories (u8 count) u64;
- * addresses (u16 length).
+ * Protocol min u16, max u16; cluster (u8 length); cluster id u64; member u32; lane u8; epoch u32; digest 16; session
+ * u64; heard u64; directory id u64; known u64; round heard u64, its session u64; recovering u8; former directories (u8
+ * count) u64; addresses (u16 length).
  */
 export function encodeHello(writer: LinkWriter, hello: Hello): void {
   const cluster = latin1Encode(hello.cluster);
@@ -61,7 +64,7 @@ export function encodeHello(writer: LinkWriter, hello: Hello): void {
   putShort(writer, hello.addresses);
 }
 
-/** The text is all of the body. */
+/** The body is the topology's text, without a length prefix. */
 export function encodeTopology(writer: LinkWriter, text: Bytes): void {
   assert(text.length <= TOPOLOGY_TEXT_BYTES_MAX, "a topology's text is at most 4 MiB");
   beginMessage(writer, TOPOLOGY, text.length);
@@ -79,7 +82,7 @@ export function encodeRefuse(writer: LinkWriter, code: string, text: string): vo
   putShort(writer, textBytes);
 }
 
-/** The rows are all of the body. */
+/** The body is the address book's rows, without a length prefix. */
 export function encodeAddresses(writer: LinkWriter, rows: Bytes): void {
   beginMessage(writer, ADDRESSES, rows.length);
   putBytes(writer, rows);
@@ -100,12 +103,12 @@ export function encodePong(writer: LinkWriter, echo: number, minted: number): vo
   putU64(writer, minted);
 }
 
-/** No body. */
+/** Announces a planned stop. The message has no body. */
 export function encodeLeave(writer: LinkWriter): void {
   beginMessage(writer, LEAVE, 0);
 }
 
-/** No body. */
+/** Acknowledges a LEAVE. The message has no body. */
 export function encodeLeaveReply(writer: LinkWriter): void {
   beginMessage(writer, LEAVE_REPLY, 0);
 }

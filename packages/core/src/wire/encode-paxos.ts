@@ -1,6 +1,6 @@
 /**
- * Encoders of what proposers and acceptors say to each other, and of conditional writes on their way to a proposer. What
- * each argument means stands at `MessageHandler`. A ballot is epoch u32, clock u64, member u32.
+ * Encoders of the Paxos messages between proposers and acceptors, and of conditional writes sent to a proposer.
+ * `MessageHandler` documents the arguments. A ballot is epoch u32, clock u64, member u32.
  */
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { OUTCOMES } from "../base/outcome.ts";

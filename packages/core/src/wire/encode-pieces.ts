@@ -1,6 +1,6 @@
 /**
- * The pieces of which the encoders are made. They write straight into a link's buffer: a message is encoded once,
- * where it is sent from. `beginMessage` makes room for all of it, so the pieces do not ask again.
+ * Primitives of the message encoders. They write straight into a link's output buffer, so a message is never copied
+ * after encoding. `beginMessage` reserves room for the whole message, so the `put` functions do not check for space.
  */
 import { assert } from "../base/assert.ts";
 import type { Bytes } from "../base/bytes.ts";
@@ -43,7 +43,7 @@ export function putU32(writer: LinkWriter, value: number): void {
   writer.end += 4;
 }
 
-/** A safe integer from 0. */
+/** Writes a non-negative safe integer as eight bytes. */
 export function putU64(writer: LinkWriter, value: number): void {
   assert(value >= 0 && value <= Number.MAX_SAFE_INTEGER, "a u64 is a safe integer from 0");
   writer.view.setUint32(writer.end, Math.floor(value / 0x1_0000_0000));
@@ -56,21 +56,21 @@ export function putBytes(writer: LinkWriter, bytes: Bytes): void {
   writer.end += bytes.length;
 }
 
-/** With its length before it, as a u16. */
+/** Writes `bytes` with a u16 length prefix. */
 export function putShort(writer: LinkWriter, bytes: Bytes): void {
   putU16(writer, bytes.length);
   putBytes(writer, bytes);
 }
 
-/** With its length before it, as a u32. */
+/** Writes `bytes` with a u32 length prefix. */
 export function putLong(writer: LinkWriter, bytes: Bytes): void {
   putU32(writer, bytes.length);
   putBytes(writer, bytes);
 }
 
 /**
- * Latin1 text with its length before it as a u16. What does not fit is cut, and what is no latin1 becomes "?": a
- * client's token is its own affair, and such a one is refused wherever it is looked at.
+ * Writes Latin-1 text with a u16 length prefix. Excess length is cut off, and other characters become "?". This is
+ * harmless: the text is a client's token, and such a token is invalid before and after the change.
  */
 export function putLatin1(writer: LinkWriter, text: string): void {
   const length = latin1Length(text);

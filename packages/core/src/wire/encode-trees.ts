@@ -1,4 +1,4 @@
-/** Encoders of the messages about trees. What each argument means stands at `MessageHandler`. */
+/** Encoders of the anti-entropy messages about hash trees. `MessageHandler` documents the arguments. */
 import type { Bytes } from "../base/bytes.ts";
 import type { LinkWriter } from "../ports/transport.ts";
 import { beginMessage, putLong, putShort, putU16, putU32, putU64, putU8 } from "./encode-pieces.ts";

@@ -1,6 +1,6 @@
 /**
- * Encoders of requests and replies between members. What each argument means stands at `MessageHandler`; `code` is
- * the number of an outcome on the wire.
+ * Encoders of requests and replies between members. `MessageHandler` documents the arguments; `code` is an outcome's
+ * wire number (`OUTCOMES`).
  */
 import type { Bytes } from "../base/bytes.ts";
 import { utf8Encode } from "../base/utf8.ts";
@@ -84,13 +84,13 @@ export function encodeReplicated(
   putLong(writer, uncovered);
 }
 
-/** Frame u64. */
+/** Body: the probe's sequence number `frame`, u64. */
 export function encodeProbe(writer: LinkWriter, frame: number): void {
   beginMessage(writer, PROBE, 8);
   putU64(writer, frame);
 }
 
-/** Frame u64, counts u8 (0 or 1), ceiling u64. */
+/** Body: the probe's sequence number `frame` u64, `counts` u8 (0 or 1), clock ceiling u64. */
 export function encodeProbed(writer: LinkWriter, frame: number, counts: boolean, ceiling: number): void {
   beginMessage(writer, PROBED, 17);
   putU64(writer, frame);
@@ -179,13 +179,13 @@ export function encodeWritten(
   if (receipt !== null) putReceipt(writer, receipt);
 }
 
-/** How many bytes `putReceipt` writes; none for none. */
+/** Returns how many bytes `putReceipt` writes for `receipt`; 0 if it is null. */
 export function receiptBytes(receipt: RemoteReceipt | null): number {
   if (receipt === null) return 0;
   return 28 + 4 * (receipt.replicas.length + receipt.fallbacks.length) + receipt.token.length;
 }
 
-/** As it stands at the end of `encodeWritten`. */
+/** Writes a receipt in the layout given at `encodeWritten`. */
 export function putReceipt(writer: LinkWriter, receipt: RemoteReceipt): void {
   putU32(writer, receipt.dot.member);
   putU64(writer, receipt.dot.start);

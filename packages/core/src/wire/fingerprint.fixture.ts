@@ -1,4 +1,4 @@
-/** Everything that members of two releases have to agree on, as the code of today writes it. See `protocol.test.ts`. */
+/** Computes a fingerprint of every format that members of two releases must agree on. See `protocol.test.ts`. */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { OUTCOMES } from "../base/outcome.ts";
@@ -13,7 +13,10 @@ export const golden = JSON.parse(read("golden-vectors.json")) as {
   messages: (PlainMessage & { hex: string })[];
 };
 
-/** The numbered constants of a source file from one name up to the next empty line, as name and number. */
+/**
+ * Parses the numeric constants of a source file, from the constant `first` to the next empty line, as [name, value]
+ * pairs.
+ */
 function numbersIn(path: string, first: string): [string, number][] {
   const source = read(path);
   const [block = ""] = source.slice(source.indexOf(`export const ${first} =`)).split("\n\n");
@@ -32,7 +35,9 @@ export function encoded(message: PlainMessage): string {
   return hex(writer.written());
 }
 
-/** A SHA-256 in hex of what the encoders write today, not of the bytes in the file of vectors. */
+/**
+ * Returns a hexadecimal SHA-256 of the current encoders' output. The bytes stored in the golden vectors are not used.
+ */
 export function fingerprint(): string {
   const facts = [
     golden.messages.map(encoded),

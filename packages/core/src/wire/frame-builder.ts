@@ -1,19 +1,19 @@
 /**
- * Wraps what is written to one link in frames. The header's place is reserved when the first message of a turn is
- * about to be written, and filled in when the turn ends, so that messages are encoded once, where they are sent from.
+ * Wraps the messages written to one link in frames. Room for the header is reserved before the first message of a turn,
+ * and the header is filled in when the turn ends, so that messages are encoded directly into the send buffer.
  */
 import { assert } from "../base/assert.ts";
 import { crc32c } from "../base/crc32c.ts";
 import type { LinkWriter } from "../ports/transport.ts";
 import { FRAME_HEADER_BYTES, FRAME_HEADER_SUMMED, FRAME_MAGIC, FRAME_VERSION } from "./frame.ts";
 
-/** A frame that has grown past this is finished, so that the receiver can begin with it. */
+/** A frame that has grown past this size is finished early, so that the receiver can start to process it. */
 export const FRAME_BYTES_FULL = 256 * 1024;
 
 const NONE = -1;
 
 export class FrameBuilder {
-  /** Where the open frame begins in its writer. */
+  /** Offset of the open frame in the writer's buffer; `NONE` if no frame is open. */
   #start = NONE;
 
   get open(): boolean {
@@ -33,7 +33,10 @@ export class FrameBuilder {
     writer.end += FRAME_HEADER_BYTES;
   }
 
-  /** Fills in the header; a frame without messages is taken back. Does nothing when none is open. */
+  /**
+   * Fills in the header of the open frame, or removes the frame if it has no messages. Does nothing if no frame is
+   * open.
+   */
   finish(writer: LinkWriter, epoch: number, clock: number, round = 0, wallMs = 0, judgedMs = 0): void {
     const start = this.#start;
     if (start === NONE) return;
@@ -59,7 +62,7 @@ export class FrameBuilder {
     view.setUint32(start + 52, crc32c(writer.bytes, start, start + FRAME_HEADER_SUMMED));
   }
 
-  /** The link is gone, and what was written with it. */
+  /** Forgets the open frame. Call it when the link, and with it the buffer, is gone. */
   abandon(): void {
     this.#start = NONE;
   }

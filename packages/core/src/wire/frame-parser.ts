@@ -1,31 +1,32 @@
 /**
- * Cuts the bytes of one link into frames. A frame that lies inside one chunk is handed on where it lies; one that
- * arrives in pieces is collected in memory that grows with what has arrived, never with what a length claims.
+ * Splits the byte stream of one link into frames. A frame that lies within one chunk is delivered without copying. A
+ * frame that arrives in pieces is collected in a buffer that grows with the bytes received, never with the length that
+ * its header claims.
  */
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
 import { FRAME_HEADER_BYTES, FrameHeader } from "./frame.ts";
 
 const HELD_BYTES_MIN = 4 * 1024;
-/** Memory for pieces that is kept for the next frame; more than this is let go. */
+/** Largest reassembly buffer that is kept for the next frame. A larger buffer is released after use. */
 const HELD_BYTES_KEPT = 256 * 1024;
 
 export interface FrameHandler {
   /**
-   * One whole payload, `bytes[from .. to)`, lent until return like its header. False: the link is being closed, and nothing more
-   * of it is wanted.
+   * Receives one complete payload, `bytes[from .. to)`. Payload and header are valid only during the call. Return false
+   * to stop parsing because the link is being closed.
    */
   onFrame(bytes: Bytes, from: number, to: number, header: Readonly<FrameHeader>): boolean;
 }
 
 export class FrameParser {
-  /** The longest payload that is believed; a link that has not said who it is gets little. */
+  /** Largest payload accepted. Kept small until the peer has identified itself. */
   payloadBytesMax: number;
   readonly #handler: FrameHandler;
   readonly #header = new FrameHeader();
   #held: Bytes = EMPTY_BYTES;
   #heldLength = 0;
-  /** How much must be held before something can be done: a header, then header and payload. */
+  /** Bytes that must be buffered before parsing can continue: first a header, then header and payload. */
   #needed = FRAME_HEADER_BYTES;
   #failure = "";
   #stopped = false;
@@ -35,17 +36,20 @@ export class FrameParser {
     this.payloadBytesMax = payloadBytesMax;
   }
 
-  /** The violation in words; empty while there is none. */
+  /** Description of the protocol violation that stopped the parser; empty if there was none. */
   get failure(): string {
     return this.#failure;
   }
 
-  /** How much memory is held for a frame that has begun to arrive. */
+  /** Allocated size of the buffer for partly received frames. */
   get heldBytes(): number {
     return this.#held.length;
   }
 
-  /** Bytes of the link, split anywhere, lent until return. False: no more of this link is to be parsed. */
+  /**
+   * Parses the next received bytes, which may be split anywhere; `chunk` is not kept. Returns false once parsing has
+   * stopped for good.
+   */
   push(chunk: Bytes): boolean {
     let at = this.#heldLength > 0 && !this.#stopped ? this.#continueHeld(chunk) : 0;
     while (!this.#stopped && at < chunk.length) {
@@ -67,7 +71,10 @@ export class FrameParser {
     return !this.#stopped;
   }
 
-  /** Adds to the frame that has begun; returns how much of the chunk it took. */
+  /**
+   * Appends to the partly received frame, and delivers it if complete. Returns the number of bytes consumed from
+   * `chunk`.
+   */
   #continueHeld(chunk: Bytes): number {
     let at = 0;
     for (;;) {

@@ -19,7 +19,7 @@ class Frames implements FrameHandler {
   }
 }
 
-/** With the header's sum made right again. */
+/** Recomputes the header checksum of a frame that a test has modified. */
 function reseal(frame: Uint8Array): Uint8Array {
   new DataView(frame.buffer).setUint32(FRAME_HEADER_SUMMED, crc32c(frame, 0, FRAME_HEADER_SUMMED));
   return frame;

@@ -1,19 +1,17 @@
 /**
- * A frame carries everything written to one link in one turn. Its header says how long it is and has a sum of its
- * own, which is checked before the length is trusted; the payload has another.
+ * A frame carries all messages written to one link in one event-loop turn. The header has the payload's length and its
+ * own checksum, which is verified before the length is trusted; the payload has a separate checksum.
  *
- * ```
- *  0 u32  magic "KVF1"            20 u64  the last journal round that the sender has synced
- *  4 u8   frame version, 3        28 u64  the sender's wall clock, ms since 1970
- *  5 u8   flags, 0                36 u64  the instant up to which it calls values expired, ms since 1970
- *  6 u16  reserved, 0             44 u32  payload length, at least 1
- *  8 u32  the sender's epoch      48 u32  CRC-32C of the payload
- * 12 u64  clock: the sender's HLC 52 u32  CRC-32C of the 52 bytes before
- *                                 56      payload: messages
- * ```
+ *      0 u32  magic "KVF1"            20 u64  the last journal round that the sender has synced
+ *      4 u8   frame version, 3        28 u64  the sender's wall clock, ms since 1970
+ *      5 u8   flags, 0                36 u64  the instant up to which it calls values expired, ms since 1970
+ *      6 u16  reserved, 0             44 u32  payload length, at least 1
+ *      8 u32  the sender's epoch      48 u32  CRC-32C of the payload
+ *     12 u64  clock: the sender's HLC 52 u32  CRC-32C of the 52 bytes before
+ *                                     56      payload: messages
  *
- * Clocks are read when the frame is finished. Big-endian throughout. One sum of the whole would not do: a corrupt length
- * would make the receiver wait for bytes that never come, or collect gigabytes before it can tell.
+ * Clocks are read when the frame is finished. Big-endian throughout. A single checksum over the whole frame would not
+ * do: a corrupt length would make the receiver wait for bytes that never come, or buffer gigabytes before it notices.
  */
 import { ByteReader } from "../base/byte-reader.ts";
 import type { Bytes } from "../base/bytes.ts";
@@ -22,14 +20,17 @@ import { crc32c } from "../base/crc32c.ts";
 export const FRAME_MAGIC = 0x4b56_4631;
 export const FRAME_VERSION = 3;
 export const FRAME_HEADER_BYTES = 56;
-/** How much of the header its own sum covers. */
+/** Number of header bytes that the header checksum covers. */
 export const FRAME_HEADER_SUMMED = 52;
 
-/** A header as it was read last; one object for each parser. */
+/** The fields of the most recently parsed frame header. Each parser reuses one instance. */
 export class FrameHeader {
   epoch = 0;
   clock = 0;
-  /** Whatever the frame acknowledges as durable is in this round or an earlier one. */
+  /**
+   * The sender's last synced journal round. Every write that the frame acknowledges as durable is in this round or
+   * earlier.
+   */
   round = 0;
   wallMs = 0;
   judgedMs = 0;
@@ -37,7 +38,10 @@ export class FrameHeader {
   payloadCrc = 0;
   readonly #reader = new ByteReader();
 
-  /** Reads and checks the 56 bytes at `at`. Null: it is a header; else the violation in words. */
+  /**
+   * Parses and validates the 56-byte header at `at`. Returns null if it is valid, or else a description of the
+   * violation.
+   */
   read(bytes: Bytes, at: number, payloadBytesMax: number): string | null {
     const reader = this.#reader;
     reader.reset(bytes, at, at + FRAME_HEADER_BYTES);

@@ -1,6 +1,6 @@
 /**
- * The wire's bytes are a promise to other releases. `protocol.test.ts` checks that every message has a vector, and that none
- * changes without a new protocol number.
+ * Checks messages and frames against golden bytes, which other releases rely on. `protocol.test.ts` checks that every
+ * message has a vector, and that no vector changes without a new protocol number.
  */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";

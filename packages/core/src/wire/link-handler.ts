@@ -1,33 +1,36 @@
-/** What a link hears from the other end about itself. */
+/** Callbacks for the messages that manage a link, such as handshake and heartbeats. */
 import type { Bytes } from "../base/bytes.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Hello } from "./messages.ts";
 
-/** One link, as the decoder sees it: who is at the other end, and what it says about the link itself. */
+/** A link as the decoder sees it: the peer's identity, the link's state, and callbacks for link management messages. */
 export interface LinkHandler {
-  /** Who is at the other end; 0 while it has not said so. */
+  /** The member at the other end; 0 until it has identified itself. */
   readonly peer: MemberId;
-  /** Both sides have agreed to talk, so requests and replies are let through. */
+  /** Whether the handshake is complete. Requests and replies are accepted only then. */
   readonly up: boolean;
   /** False as soon as the link is being closed; the rest of a frame is then dropped. */
   readonly open: boolean;
   onHello(hello: Hello): void;
-  /** A HELLO that cannot be read, of a release whose newest protocol is this. Without this method it counts as malformed. */
+  /**
+   * Called for an unreadable HELLO of an incompatible release, whose newest protocol version is `protocol`. Without
+   * this callback, such a HELLO counts as malformed.
+   */
   onOtherProtocol?(protocol: number): void;
-  /** The sender's canonical topology text (UTF-8), since the digests differ. */
+  /** Receives the peer's canonical topology text (UTF-8), which the peer sends when the topology digests differ. */
   onTopology(text: Bytes): void;
-  /** The other side will not talk, and closes. `code` is stable, `text` is for people. */
+  /** The peer refuses the link and closes it. `code` is stable, `text` is for people. */
   onRefuse(code: string, text: string): void;
-  /** Where members can be reached, as `AddressBook` writes it. */
+  /** Receives member addresses, in the encoding of `AddressBook`. */
   onAddresses(rows: Bytes): void;
   /**
-   * `echo` comes back as it is. `minted`: the highest clock the sender has minted since it started; 0: none.
-   * `isStalled`: the sender's disk does not answer.
+   * A heartbeat. `echo` is to be returned unchanged in the PONG. `minted` is the highest clock that the sender has
+   * minted since it started, or 0. `isStalled` says that the sender's disk does not answer.
    */
   onPing(echo: number, minted: number, isStalled: boolean): void;
   onPong(echo: number, minted: number): void;
-  /** The sender is about to stop: ask it nothing new. */
+  /** The peer is about to stop, and should get no new requests. */
   onLeave(): void;
-  /** The sender has heard that, and what it asked before has come in. */
+  /** The peer acknowledges this member's LEAVE. All requests that it sent before have arrived. */
   onLeaveReply(): void;
 }

@@ -1,4 +1,4 @@
-/** Messages about a link itself: they come before it is up, and while it is. */
+/** Decodes the messages that manage a link. They arrive both during the handshake and after it. */
 import type { ByteReader } from "../base/byte-reader.ts";
 import { copyBytes } from "../base/bytes.ts";
 import { latin1Decode, utf8Decode } from "../base/utf8.ts";
@@ -23,7 +23,7 @@ import {
   TOPOLOGY_TEXT_BYTES_MAX,
 } from "./messages.ts";
 
-/** Reads one message that is about the link itself; false: it makes no sense. */
+/** Decodes one link management message and calls its handler. Returns false if it is malformed or out of place. */
 export function decodeLinkMessage(type: number, reader: ByteReader, link: LinkHandler): boolean {
   switch (type) {
     case HELLO:

@@ -1,4 +1,4 @@
-/** Any message, as plain data, for properties. */
+/** Generators of arbitrary messages as plain data, for property tests. */
 import fc from "fast-check";
 import { hex } from "../base/utf8.ts";
 import { OUTCOMES, type OutcomeCode } from "../base/outcome.ts";
@@ -10,7 +10,7 @@ const u16 = fc.integer({ min: 0, max: 0xffff });
 const u32 = fc.integer({ min: 0, max: 0xffff_ffff });
 const u64 = fc.oneof(fc.maxSafeNat(), fc.constantFrom(0, 2 ** 32 - 1, 2 ** 32, Number.MAX_SAFE_INTEGER));
 const bytes = fc.uint8Array({ maxLength: 200 }).map(hex);
-/** UTF-8 has no form for half a surrogate pair. */
+/** Strings of whole graphemes, because an unpaired surrogate would not survive a round trip through UTF-8. */
 const text = fc.string({ unit: "grapheme", maxLength: 60 });
 const code = fc.constantFrom(...(Object.keys(OUTCOMES) as OutcomeCode[]));
 const request = { id: u32, deadline: u64 };

@@ -1,7 +1,7 @@
 /**
- * Reads the messages of a frame and calls the method of each. Whatever the bytes say, nothing here throws and
- * nothing is allocated that a count claims: a message is dispatched only when all of it made sense, and the first
- * that does not ends the link.
+ * Decodes the messages of a frame and calls the handler method of each. The input is untrusted: decoding never throws,
+ * and never allocates by a count that a message claims. A message is dispatched only after all of it has been
+ * validated, and the first invalid message ends the link.
  */
 import { ByteReader } from "../base/byte-reader.ts";
 import type { Bytes } from "../base/bytes.ts";
@@ -66,14 +66,14 @@ export class MessageDecoder {
     this.#handler = handler;
   }
 
-  /** What was wrong with the payload decoded last; empty if nothing was. */
+  /** Why the last `decode` failed; empty if it succeeded. */
   get failure(): string {
     return this.#failure;
   }
 
   /**
-   * Dispatches the messages in `bytes[from .. to)`, in order, as long as the link stays open. False: one of them
-   * makes no sense; `failure` says which.
+   * Dispatches the messages in `bytes[from .. to)` in order, as long as the link stays open. Returns false at the first
+   * invalid message, which `failure` then describes.
    */
   decode(bytes: Bytes, from: number, to: number, link: LinkHandler): boolean {
     const reader = this.#reader;
@@ -369,7 +369,7 @@ export class MessageDecoder {
     return true;
   }
 
-  /** Zeros where there is none: each message has one form. */
+  /** Reads a cursor field. An absent cursor must be all zeros, so that each message has exactly one encoding. */
   #cursor(isThere: boolean): ConflictCursor | null {
     const reader = this.#reader;
     const cursor = { instant: reader.u64(), member: reader.u32(), number: reader.u32() };

@@ -1,11 +1,11 @@
-/** Bits of messages that only the encoders and the decoder know. */
+/** Flag bits of messages that are private to the encoders and the decoder. */
 export const REPLICATE_FSYNC = 1;
 export const REPLICATE_OVERWRITE = 2;
 export const REPLICATED_FSYNCED = 1;
 export const REPLICATED_SIBLING = 2;
 export const READ_HEAD_ONLY = 1;
 export const READ_LATEST = 2;
-/** Beside the WRITE_* of `messages.ts`: a token stands at the end. */
+/** Flag of WRITE, beside the `WRITE_*` flags in `messages.ts`: the message ends with a context token. */
 export const WRITE_HAS_CONTEXT = 8;
 export const CONFLICTS_HAS_CURSOR = 1;
 export const CONFLICTS_HAS_KEY = 2;

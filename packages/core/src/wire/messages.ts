@@ -1,10 +1,10 @@
 /**
- * What members say to each other. A frame's payload is a sequence of messages, each `length u32` (of what follows),
- * `type u8`, body; the bodies stand with their encoders. Big-endian throughout; clocks and instants are u64 that
+ * The messages between members. A frame's payload is a sequence of messages, each `length u32` (of what follows), `type
+ * u8`, body; each body's layout is documented at its encoder. Big-endian throughout; clocks and instants are u64 that
  * must be safe integers.
  *
- * Receivers get one method per message with plain arguments, since an object per message would keep the collector
- * busy. Byte arguments are views into the frame, **valid only during the call**: copy them to keep them.
+ * Receivers get one method per message with plain arguments, since an object per message would keep the garbage
+ * collector busy. Byte arguments are views into the frame, **valid only during the call**: copy them to keep them.
  */
 import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
@@ -21,7 +21,7 @@ import type { RemoteReceipt } from "./receipt.ts";
 export const PROTOCOL_MIN = 3;
 export const PROTOCOL_MAX = 3;
 
-/** Numbers of message types; never reused. Those from `FIRST_DATA_TYPE` need a link that is up. */
+/** Message type numbers; never reused. Types from `FIRST_DATA_TYPE` on are accepted only after the handshake. */
 export const HELLO = 1;
 export const TOPOLOGY = 2;
 export const REFUSE = 3;
@@ -56,7 +56,7 @@ export const ACCEPTED = 59;
 export const CONDITIONAL = 60;
 export const CONDITIONAL_DONE = 61;
 
-/** `length u32`, `type u8`. */
+/** Size of a message header: `length u32`, `type u8`. */
 export const MESSAGE_HEADER_BYTES = 5;
 
 export const TOPOLOGY_TEXT_BYTES_MAX = 4 * 1024 * 1024;
@@ -65,59 +65,64 @@ export const REFUSE_TEXT_BYTES_MAX = 4 * 1024;
 export const CLUSTER_BYTES_MAX = 64;
 export const DIGEST_BYTES = 16;
 
-/** Bits of WRITE that the receiver is told as they are. */
+/** Flag bits of WRITE that are passed unchanged to `MessageHandler.onWrite`. */
 export const WRITE_DELETE = 1;
 export const WRITE_FSYNC = 2;
 export const WRITE_WANT_RECEIPT = 4;
 export const WRITE_FALLBACKS = 32;
 
-/** A bit of ACCEPT: all other acceptors have promised, so a corrupt one may accept. */
+/** Flag of ACCEPT: all other acceptors have promised this ballot, so an acceptor with corrupt state may accept it. */
 export const ACCEPT_REPAIRS = 1;
 
-/** The target of a HINT that is for all replicas of the receiver's region, and of a KEEP that is for all other regions. */
+/** Wildcard target. In a HINT it means all replicas in the receiver's region; in a KEEP it means all other regions. */
 export const ANY_REPLICA: MemberId = 0;
 
-/** A member remembers so many; what it acknowledged from an older directory is recovered once more. */
+/**
+ * Most former directory ids that a member remembers. If a peer knows it by an older id, the member recovers once more.
+ */
 export const FORMER_DIRECTORIES_MAX = 32;
 
-/** Of one member: its id, a version, and three hosts with ports. */
+/** Size limit of one member's address row: its id, a version, and three hosts with ports. */
 export const ADDRESSES_BYTES_MAX = 1024;
 
-/** The first thing either side says on a link. */
+/** The handshake message, which each side sends first on a link. */
 export interface Hello {
   readonly protocolMin: number;
   readonly protocolMax: number;
   readonly cluster: string;
-  /** Tells clusters of the same name apart; 0: the sender's directory is empty, and belongs to none yet. */
+  /** Distinguishes clusters of the same name. 0 if the sender's directory is empty and belongs to no cluster yet. */
   readonly clusterId: number;
   readonly member: MemberId;
   readonly lane: Lane;
   readonly epoch: number;
-  /** The topology's, 16 bytes. */
+  /** The digest of the sender's topology, 16 bytes. */
   readonly digest: Bytes;
-  /** Drawn by chance when the sender's process started: no other process shares it. */
+  /** Random id of the sender's current process. */
   readonly session: number;
-  /** The highest clock that the sender knows the receiver to have minted; 0: none. */
+  /** The highest clock that the sender knows the receiver to have minted; 0 if it knows of none. */
   readonly heard: number;
-  /** Of the sender's data directory; never 0. */
+  /** Id of the sender's data directory; never 0. */
   readonly directoryId: number;
   /** Ids of directories whose data the sender has recovered, at most `FORMER_DIRECTORIES_MAX`. */
   readonly formerDirectoryIds: readonly number[];
-  /** The directory id of the directory that the sender knows the receiver by; 0: none. */
+  /** The receiver's directory id as the sender remembers it; 0 if it remembers none. */
   readonly known: number;
-  /** The highest journal round that a process of the receiver told the sender of, and that process's session; 0: none. */
+  /**
+   * The highest journal round that the receiver has reported to the sender, and the session that reported it; 0 if
+   * none.
+   */
   readonly heardRound: number;
   readonly heardSession: number;
-  /** The sender may have forgotten what it acknowledged, and counts towards no quorum. */
+  /** Whether the sender is recovering: it may have lost writes that it acknowledged, and counts towards no quorum. */
   readonly isRecovering: boolean;
-  /** Where the sender can be reached, as `AddressBook` writes it; at most `ADDRESSES_BYTES_MAX`. */
+  /** The sender's addresses, in the encoding of `AddressBook`; at most `ADDRESSES_BYTES_MAX` bytes. */
   readonly addresses: Bytes;
 }
 
-/** Whether fallbacks may stand in for replicas that do not answer in time. */
+/** Whether fallbacks may hold a write in place of absent replicas (sloppy quorum). */
 export type FallbackUse = "allow" | "deny";
 
-/** A client's write on its way to the coordinator; what the fields mean stands at `PutRequest`. */
+/** A client's write as forwarded to its coordinator. `PutRequest` documents the fields. */
 export interface ForwardedWrite {
   readonly kind: "put" | "delete";
   readonly namespace: NamespaceId;
@@ -131,51 +136,54 @@ export interface ForwardedWrite {
   readonly wantReceipt: boolean;
 }
 
-/** A place in all members' conflict ledgers, by instant, member and number. A page begins with the newest below it. */
+/**
+ * A position in the merged conflict ledgers of all members, ordered by instant, member and number. A page starts with
+ * the newest entry below the cursor.
+ */
 export interface ConflictCursor {
   readonly instant: number;
   readonly member: MemberId;
   readonly number: number;
 }
 
-/** What is asked of a conflict ledger. */
+/** A request for one page of a conflict ledger. */
 export interface ConflictQuery {
-  /** 0: all. */
+  /** The namespace to list; 0 for all namespaces. */
   readonly namespace: NamespaceId;
-  /** Null: all keys. */
+  /** The key to list; null for all keys. */
   readonly key: Bytes | null;
-  /** At most so many entries. */
+  /** Most entries to return. */
   readonly count: number;
-  /** Null: from the newest on. */
+  /** Return only entries older than this cursor; null to start at the newest entry. */
   readonly below: ConflictCursor | null;
 }
 
-/** An entry, as it is on the disk of the member that made it. */
+/** A conflict ledger entry in the on-disk encoding of the member that logged it. */
 export interface ConflictRow {
   readonly number: number;
   readonly row: Bytes;
 }
 
-/** What an acceptor knows of a key. Bytes are lent. */
+/** An acceptor's reply to PREPARE: its state of the key. The byte fields are valid only during the call. */
 export interface PreparedReply {
-  /** What was promised before; a CONFLICT: what stands in the way. */
+  /** The ballot promised before this request. With CONFLICT, this is the promise that blocks the proposer. */
   readonly promised: Ballot;
   readonly accepted: Ballot;
-  /** Of what is accepted; empty in the answer to a look. */
+  /** The encoded `Outcomes` of the accepted proposal; empty if the PREPARE had `NO_BALLOT` and only read the state. */
   readonly outcomes: Bytes;
-  /** What is accepted; empty: nothing, or what is committed has seen it. */
+  /** The accepted record; empty if there is none, or if the committed record already includes it. */
   readonly unfinished: Bytes;
-  /** What is committed has the head that the proposer named. */
+  /** Whether the committed record has the head that the proposer sent, in which case `committed` is omitted. */
   readonly same: boolean;
-  /** Unless `same`; empty: the key has no record. */
+  /** The committed record; empty if `same` is set or the key has no record. */
   readonly committed: Bytes;
 }
 
 /** Requests and replies between members. `id` is the requester's, returned in the reply. */
 export interface MessageHandler {
   /**
-   * Merge this record. `deadline`: a clock (HLC) after which the client has given up. `overwrite`: the writer had not
-   * read, so name in the reply what the record does not cover.
+   * Asks a replica to merge `record`. `deadline` is the hybrid clock (HLC) after which the client has given up.
+   * `overwrite` marks a write without a prior read: the reply must then name the claims that the record does not cover.
    */
   onReplicate(
     peer: MemberId,
@@ -187,10 +195,14 @@ export interface MessageHandler {
     record: Bytes,
   ): void;
   /**
-   * Keep this record in place of `target`, a replica of its key; or, when that is the receiver, what it has missed.
-   * Answered as `onReplicate` is. `ANY_REPLICA`: another region has written it; the receiver passes it on to the other
-   * replicas of its own. Then `overwrite` says that a client waits for it, and `fsync` that the region has not been without
-   * it for long; in the answer `fsynced` says that a majority of them has it on disk, and not only the receiver.
+   * Delivers a hint; answered like `onReplicate`. The meaning depends on `target`:
+   *
+   * - Another replica of the key: the receiver is a fallback, and keeps the record for `target`.
+   * - The receiver itself: the record is a write that the receiver has missed.
+   * - `ANY_REPLICA`: the record comes from another region, and the receiver passes it on to the other replicas in its
+   *   own. Then `overwrite` means that a client is waiting, and `fsync` that the write is recent rather than old
+   *   backlog. In the reply, `fsynced` means that a majority of the region's replicas has the record on disk, not only
+   *   the receiver.
    */
   onHint(
     peer: MemberId,
@@ -202,7 +214,9 @@ export interface MessageHandler {
     storageKey: Bytes,
     record: Bytes,
   ): void;
-  /** `isSibling` and `claims`, a table of context entries, answer an overwrite: see `Uncovered`. */
+  /**
+   * Reply to REPLICATE or HINT. For an overwrite, `isSibling` and `claims` (a causal context) are as in `Uncovered`.
+   */
   onReplicated(
     peer: MemberId,
     id: number,
@@ -212,14 +226,21 @@ export interface MessageHandler {
     claims: Bytes,
   ): void;
   /**
-   * The receiver has acknowledged a write of this key to a coordinator that keeps no copy. It is to keep a hint for `target`, or to
-   * owe the key to all other regions (`ANY_REPLICA`). Unless `id` is 0, it answers with WRITTEN when those have it.
+   * Sent by a coordinator that is no replica to a replica that has acknowledged its write. Asks the replica to keep a
+   * hint for `target`, or with `ANY_REPLICA` to queue the key for all other regions. Unless `id` is 0, the replica
+   * replies with WRITTEN once those regions have the write.
    */
   onKeep(peer: MemberId, id: number, deadline: number, target: MemberId, storageKey: Bytes): void;
-  /** `frame`: a number that grows from probe to probe, returned in the answer. See `Probes`. */
+  /**
+   * Asks for the peer's clock and checks that it responds. `frame` is a sequence number, echoed in the reply. See
+   * `Probes`.
+   */
   onProbe(peer: MemberId, frame: number): void;
   onProbed(peer: MemberId, frame: number, counts: boolean, ceiling: number): void;
-  /** `latest`: also what is not committed yet, for a replica that replaces a corrupt record and commits it itself. */
+  /**
+   * Asks for a key's record, or only its head. `latest` includes uncommitted writes; it is for a replica that repairs a
+   * corrupt record and commits the result itself.
+   */
   onRead(
     peer: MemberId,
     id: number,
@@ -229,11 +250,15 @@ export interface MessageHandler {
     storageKey: Bytes,
   ): void;
   /**
-   * `bytes`: a record, or its head if `headOnly`; empty where the key is absent. With CORRUPT: which finding of corruption
-   * it is (`corruption-bytes.ts`). OVERLOADED: there was no room for the answer, ask again.
+   * Reply to READ. `bytes` is the record, or its head if `headOnly`; empty if the key is absent. With CORRUPT, `bytes`
+   * identifies the finding of corruption (`corruption-bytes.ts`). OVERLOADED means that there was no room for the
+   * reply: retry.
    */
   onReadReply(peer: MemberId, id: number, code: OutcomeCode, headOnly: boolean, bytes: Bytes): void;
-  /** `flags`: WRITE_*. `w`: as in a `PutRequest`. `token` null: no context, overwrite. */
+  /**
+   * A forwarded client write. `flags` are `WRITE_*` bits, and `w` is as in `PutRequest`. A null `token` means an
+   * overwrite without a context.
+   */
   onWrite(
     peer: MemberId,
     id: number,
@@ -262,7 +287,10 @@ export interface MessageHandler {
     partitions: readonly number[],
   ): void;
   onCounted(peer: MemberId, id: number, code: OutcomeCode, keys: number): void;
-  /** Read one page of a namespace's records: storage keys from `from` to where slot `slotEnd` begins, `rows` at most. */
+  /**
+   * Asks for one page of a namespace's records: at most `rows`, from storage key `from` up to the start of slot
+   * `slotEnd`.
+   */
   onScan(
     peer: MemberId,
     id: number,
@@ -272,13 +300,17 @@ export interface MessageHandler {
     slotEnd: number,
     from: Bytes,
   ): void;
-  /** `next`: the storage key at which the next page begins; empty: the range is done. `rows`: see `scan-rows.ts`. */
+  /**
+   * Reply to SCAN. `next` is the first storage key of the next page; empty if the range is done. For `rows` see
+   * `scan-rows.ts`.
+   */
   onScanned(peer: MemberId, id: number, code: OutcomeCode, next: Bytes, rows: Bytes): void;
-  /** `query.key` is lent. */
+  /** Asks for a page of the receiver's conflict ledger. `query.key` is valid only during the call. */
   onConflicts(peer: MemberId, id: number, deadline: number, query: ConflictQuery): void;
   /**
-   * The newest first; bytes are lent. `through`: all of the peer's entries down to this place have been looked at;
-   * null: all there are. Not OK: there is no page, and no room to make or send one.
+   * Reply to CONFLICTS, newest entry first; the bytes are valid only during the call. The peer has examined its entries
+   * down to `through`, or all of them if that is null. A code other than OK means that the peer had no room to read or
+   * send a page.
    */
   onConflictsPage(
     peer: MemberId,
@@ -287,7 +319,9 @@ export interface MessageHandler {
     rows: readonly ConflictRow[],
     through: ConflictCursor | null,
   ): void;
-  /** Asks for sums of a peer's trees, or for what is in a leaf: see `tree-parts.ts`. `from` is lent. */
+  /**
+   * Asks for hash-tree sums or for the contents of a leaf: see `tree-parts.ts`. `from` is valid only during the call.
+   */
   onTree(
     peer: MemberId,
     id: number,
@@ -296,11 +330,14 @@ export interface MessageHandler {
     ids: readonly number[],
     from: Bytes,
   ): void;
-  /** `next`: where the next page of a leaf begins; empty: it is whole. `bytes` by level, lent. */
+  /**
+   * Reply to TREE. `next` is where the leaf's next page begins; empty after the last page. The format of `bytes`
+   * depends on the request's level, and they are valid only during the call.
+   */
   onTreeReply(peer: MemberId, id: number, code: OutcomeCode, next: Bytes, bytes: Bytes): void;
   /**
-   * Promise to refuse lower ballots, and say what is accepted and committed. `NO_BALLOT`: only say so. `head`: of the
-   * record that the proposer knows; empty: it knows of none.
+   * Paxos phase 1: asks the acceptor to refuse lower ballots, and to report its accepted and committed records. With
+   * `NO_BALLOT` it only reports. `head` is the head of the record that the proposer knows; empty if it knows none.
    */
   onPrepare(
     peer: MemberId,
@@ -310,9 +347,15 @@ export interface MessageHandler {
     storageKey: Bytes,
     head: Bytes,
   ): void;
-  /** CONFLICT: a higher ballot was promised. */
+  /**
+   * Reply to PREPARE. CONFLICT means that the acceptor refused the ballot, usually because it has promised a higher
+   * one.
+   */
   onPrepared(peer: MemberId, id: number, code: OutcomeCode, reply: PreparedReply): void;
-  /** `flags`: ACCEPT_*. Bytes of the proposal are lent. */
+  /**
+   * Paxos phase 2: asks the acceptor to accept `proposal`, whose bytes are valid only during the call. `flags` are
+   * `ACCEPT_*` bits.
+   */
   onAccept(
     peer: MemberId,
     id: number,
@@ -321,9 +364,12 @@ export interface MessageHandler {
     storageKey: Bytes,
     proposal: Proposal,
   ): void;
-  /** CONFLICT: a higher ballot was promised, `promised`. */
+  /**
+   * Reply to ACCEPT. CONFLICT means that the acceptor refused the ballot; `promised` is then the ballot that it has
+   * promised.
+   */
   onAccepted(peer: MemberId, id: number, code: OutcomeCode, promised: Ballot): void;
-  /** Bytes are lent. */
+  /** Asks the receiver to act as proposer for a conditional request. The byte fields are valid only during the call. */
   onConditional(
     peer: MemberId,
     id: number,

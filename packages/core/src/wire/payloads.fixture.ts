@@ -1,7 +1,8 @@
 /**
- * Samples of the formats that messages carry as plain bytes or text, which the vectors of the messages cannot look into. Each is
- * written by the real encoder from fixed values, so it changes exactly when the format does. A new format, or a new optional part
- * of one, needs a sample here. Neighbouring fields have different values, so that exchanging them shows.
+ * Samples of the formats that messages carry as opaque bytes or text, which the golden message vectors do not cover.
+ * Each is written by the real encoder from fixed values, so it changes exactly when the format does. A new format, or a
+ * new optional part of one, needs a sample here. Neighbouring fields have different values, so that swapping them
+ * changes the sample.
  */
 import { ForgetClocks } from "../antientropy/forget-clocks.ts";
 import { writeForgettable } from "../antientropy/forget-server.ts";
@@ -35,7 +36,7 @@ import { FrameParser } from "./frame-parser.ts";
 import { MessageDecoder } from "./message-decoder.ts";
 import { newRecorder } from "./wire.fixture.ts";
 
-/** A day before the clocks of a `TestCluster`. */
+/** A hybrid clock value one day before the start time of a `TestCluster`. */
 const PAST = hlcOfMs(1_700_000_000_000 - 86_400_000);
 const FUTURE_MS = 1_800_000_000_000;
 
@@ -47,7 +48,7 @@ const dotOf = (member: number): Dot => ({ member, start: PAST + member, clock: P
 const claimOf = (context: Bytes, { member, start, clock }: Dot): Bytes =>
   contextWith(context, member, start, clock);
 
-/** Members 1 to 3 wrote the versions, and member 4 wrote what they superseded. */
+/** The sample record's siblings. Its context also claims a write of member 4, which they have superseded. */
 const VERSIONS: readonly Version[] = [
   { dot: dotOf(1), kind: "value", expiryMs: 0, value: latin1Encode("apples") },
   { dot: dotOf(2), kind: "value", expiryMs: FUTURE_MS, value: latin1Encode("pears") },
@@ -66,7 +67,7 @@ const RECORD = encodeRecord(
   VERSIONS,
 );
 
-/** By name: hex, or text. */
+/** Returns a sample of each format by name, as hexadecimal or as text. */
 export function payloadSamples(): Record<string, string> {
   const conflict = {
     instant: PAST,
@@ -105,7 +106,10 @@ export function payloadSamples(): Record<string, string> {
   };
 }
 
-/** Has every optional part, whether or not they make sense together. The types refuse to compile when one is added. */
+/**
+ * Builds a topology with every optional field set, consistent or not. `Required` breaks the build when a new field is
+ * missing here.
+ */
 function fullTopology(plain: Topology): Required<Topology> {
   const list: Required<PreferenceList> = {
     replicas: [3, 1],
@@ -147,7 +151,7 @@ function fullTopology(plain: Topology): Required<Topology> {
   };
 }
 
-/** A claim that the record can do without, and one that it cannot. */
+/** Encodes two claims to forget: one that the sample record no longer needs, and one that covers a live value. */
 function forgettable(): Bytes {
   return writeForgettable(
     [4, 1].map((member) => ({ storageKey: STORAGE_KEY, claims: claimOf(EMPTY_BYTES, dotOf(member)) })),
@@ -171,8 +175,9 @@ export interface TreeReply {
 }
 
 /**
- * What a real member that holds one record answers to a fixed request of each level of TREE. The replies show the layout of sums,
- * rows and pages, and how records are hashed. A changed layout of a request shows too, since the member no longer accepts this one.
+ * Returns the replies of a real member, which holds one record, to a fixed TREE request of each level. The replies show
+ * the layout of sums, rows and pages, and how records are hashed. A changed request layout shows too, since the member
+ * then rejects the fixed request.
  */
 export function treeReplies(): TreeReply[] {
   const cluster = new TestCluster(3);
@@ -209,7 +214,8 @@ export function treeReplies(): TreeReply[] {
     cluster.run(100);
     const { fields = {} } =
       recorder.messages.find((each) => each.name === "treeReply" && each.fields["id"] === id) ?? {};
-    // That reply has readings of the member's clock. Its format is the sample `forgetClocks`.
+    // Omit the reply to FORGOTTEN, which contains readings of the member's clock. The sample `forgetClocks` covers its
+    // format.
     return { level, code: fields["code"], bytes: level === tree.FORGOTTEN ? "" : fields["bytes"] };
   });
 }

@@ -1,4 +1,7 @@
-/** The check of `protocol.test.ts` must be able to fail: a change of any format is planted in a copy of core's source. */
+/**
+ * Proves that `protocol.test.ts` can fail: changes a format in a copy of core's source, and computes that copy's
+ * fingerprint.
+ */
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -24,7 +27,7 @@ test("a change that no member can see keeps the fingerprint", async () => {
   expect(await fingerprintWith("antientropy/row-pages.ts", /\bout\b/g, "page")).toBe(fingerprint());
 });
 
-// Each change keeps the width of every field.
+// Each planted change keeps all field widths, so the fingerprint must detect more than a changed length.
 test.each([
   ["a flag of a message", "wire/messages.ts", /(?<=const WRITE_FSYNC = )[^;]+/, "128"],
   [

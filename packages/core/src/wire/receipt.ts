@@ -1,22 +1,24 @@
-/** A receipt and lists of numbers, as they stand in messages. */
+/** The wire form of write receipts, and a reader for lists of numbers. */
 import type { ByteReader } from "../base/byte-reader.ts";
 import type { Bytes } from "../base/bytes.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Dot } from "../version/dot.ts";
 
-/** What a coordinator's acknowledgement achieved, for the member that forwarded the write. */
+/**
+ * A write's dot and the members that stored it, as its coordinator reports them to the member that forwarded the write.
+ */
 export interface RemoteReceipt {
   readonly dot: Dot;
   readonly w: number;
   readonly fsynced: number;
-  /** At most 255 of each. */
+  /** The replicas and the fallbacks that acknowledged the write, at most 255 of each. */
   readonly replicas: readonly MemberId[];
   readonly fallbacks: readonly MemberId[];
   /** The context token for the client, latin1. */
   readonly token: Bytes;
 }
 
-/** As `putReceipt` writes it. */
+/** Reads a receipt written by `putReceipt`. */
 export function readReceipt(reader: ByteReader): RemoteReceipt {
   const dot = { member: reader.u32(), start: reader.u64(), clock: reader.u64() };
   const w = reader.u8();
@@ -27,7 +29,10 @@ export function readReceipt(reader: ByteReader): RemoteReceipt {
   return { dot, w, fsynced, replicas, fallbacks, token };
 }
 
-/** A list whose count may lie: nothing is made for what is not there. */
+/**
+ * Reads `count` numbers of `width` bytes each. `count` is untrusted, so it is checked against the remaining bytes
+ * first.
+ */
 export function readNumbers(reader: ByteReader, count: number, width: 2 | 4): number[] {
   const numbers: number[] = [];
   if (reader.left < count * width) reader.fail();

@@ -1,6 +1,6 @@
 /**
- * The rows of a page of a scan as they travel between members, in order of their storage keys: storage key (u16
- * length), then the head of its record (u32 length; empty: the record is corrupt there).
+ * The wire format of a scan page's rows, sorted by storage key. Each row is the storage key (u16 length), then the head
+ * of its record (u32 length; empty if the sender's record is corrupt).
  */
 import { ByteReader } from "../base/byte-reader.ts";
 import type { ByteWriter } from "../base/byte-writer.ts";
@@ -8,7 +8,7 @@ import { type Bytes, compareBytes } from "../base/bytes.ts";
 
 export interface ScanRow {
   readonly storageKey: Bytes;
-  /** Null: this replica holds something for the key and cannot say what. */
+  /** The record's head; null if the replica has a record for the key but it is corrupt. */
   readonly head: Bytes | null;
 }
 
@@ -19,7 +19,7 @@ export function putScanRow(out: ByteWriter, storageKey: Bytes, head: Bytes | nul
   if (head !== null) out.bytes(head);
 }
 
-/** The rows as views, or null when they make no sense, are out of order or more than `rowsMax`. */
+/** Decodes the rows as views into `bytes`. Returns null if they are malformed, out of order, or more than `rowsMax`. */
 export function readScanRows(bytes: Bytes, rowsMax: number): ScanRow[] | null {
   const reader = new ByteReader(bytes);
   const rows: ScanRow[] = [];

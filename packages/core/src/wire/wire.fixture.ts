@@ -20,7 +20,7 @@ import {
   WRITE_WANT_RECEIPT,
 } from "./messages.ts";
 
-/** Grows by exactly what is asked for, so that a message which asks for too little is found out. */
+/** A `LinkWriter` that grows by exactly the requested bytes, so that an encoder that reserves too little fails. */
 export class TestWriter implements LinkWriter {
   bytes = new Uint8Array(0);
   view = new DataView(this.bytes.buffer);
@@ -48,7 +48,7 @@ export class TestWriter implements LinkWriter {
     return this.bytes.slice(0, this.end);
   }
 
-  /** What was written since the last time. */
+  /** Returns the bytes written since the last `take`, and empties the buffer. */
   take(): Uint8Array {
     const bytes = this.written();
     this.end = 0;
@@ -72,7 +72,10 @@ export function frameOf(
   return writer.written();
 }
 
-/** What the callback of a message is told, by name; bytes are hex, and outcomes are their codes. */
+/**
+ * A message as plain data: the arguments of its callback by name, with bytes as hexadecimal and outcomes as their
+ * codes.
+ */
 export interface PlainMessage {
   readonly name: string;
   readonly fields: Readonly<Record<string, unknown>>;
@@ -80,7 +83,10 @@ export interface PlainMessage {
 
 type Encoder = (writer: LinkWriter, ...words: never[]) => void;
 
-/** How each message is encoded, and the names of what follows the writer there and the peer in the callback. */
+/**
+ * For each message: its encoder, and the names of its arguments (after `writer` in the encoder, after `peer` in the
+ * callback).
+ */
 const MESSAGES: Readonly<Record<string, readonly [Encoder, string]>> = {
   refuse: [link.encodeRefuse, "code text"],
   addresses: [link.encodeAddresses, "rows"],
@@ -116,7 +122,7 @@ const MESSAGES: Readonly<Record<string, readonly [Encoder, string]>> = {
 
 const LINK_MESSAGES = new Set(["refuse", "addresses", "ping", "pong", "leave", "leaveReply"]);
 
-/** Fields whose text is bytes. */
+/** Names of the fields that hold bytes, written as hexadecimal in a `PlainMessage`. */
 const BYTES = new Set(
   "storageKey record uncovered bytes key value operand token next rows row from head unfinished committed digest addresses outcomes carried".split(
     " ",
@@ -165,10 +171,10 @@ export function encodePlain(writer: LinkWriter, { name, fields }: PlainMessage):
   (encode as (to: LinkWriter, ...values: unknown[]) => void)(writer, ...values);
 }
 
-/** Writes down what is decoded. */
+/** A handler that records every decoded message. */
 export interface Recorder extends MessageHandler, LinkHandler {
   readonly messages: PlainMessage[];
-  /** Who sent them, but for those of the link itself. */
+  /** The sender of each recorded message, except for link management messages. */
   readonly peers: number[];
   up: boolean;
   open: boolean;

@@ -10,7 +10,10 @@ import { encodeAccept, encodePrepare } from "../../wire/encode-paxos.ts";
 import type { PreparedReply } from "../../wire/messages.ts";
 import type { CoordinatorParts } from "../operation/coordination.ts";
 
-/** The operation that hears the answers, under the id it has when it asks. */
+/**
+ * The operation that receives the acceptors' replies. A reply is routed by the `id` that the operation had when it sent
+ * the request.
+ */
 export interface Asker {
   readonly id: number;
   onPrepared(peer: MemberId, code: OutcomeCode, reply: PreparedReply): void;
@@ -28,7 +31,7 @@ export class Acceptors {
     this.#asker = asker;
   }
 
-  /** False: surely not sent. `deadline` is a clock. */
+  /** Sends PREPARE to `replica`. Returns false if it was definitely not sent. `deadline` is a hybrid clock value. */
   prepare(replica: MemberId, deadline: number, ballot: Ballot, head: Bytes): boolean {
     const { self, peers, acceptor } = this.#parts;
     if (replica === self) {
@@ -52,7 +55,7 @@ export class Acceptors {
   }
 }
 
-/** An answer that comes late finds another id. */
+/** Relays replies of the local acceptor to the operation. Drops a late reply: by then the operation has a new id. */
 class OwnAcceptor implements AcceptorClient {
   readonly #asker: Asker;
   readonly #self: MemberId;

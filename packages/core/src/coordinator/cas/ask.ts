@@ -1,13 +1,14 @@
 /**
- * A conditional write or serial read at the member that its client asked (ADR 57).
+ * Tracks a conditional write or serial read at the member that received it from the client (ADR 57).
  *
- * It goes to the first replica that is not slow, so that one proposer decides a hot key in batches. Nothing depends on that proposer:
- * if it turns slow, is lost, or does not answer in time, the request goes to the next one too. Both can run it, and the outcomes in
- * the agreed value let it take effect once. A proposer that writes nothing records nothing, though. So while a second copy may be
- * under way, only an answer that says "recorded" is taken.
+ * The request goes to the first replica that is not slow, so that a single proposer decides a hot key in batches. If
+ * that proposer turns slow, disconnects or does not answer in time, the request is also sent to the next one. Both may
+ * run it: the outcomes recorded in the agreed Paxos value make it take effect only once. But a proposer that writes
+ * nothing records no outcome, so while a second copy may be in flight, only an answer marked "recorded" is accepted.
  *
- * In a region that does not decide, the request carries the record that this region holds, and the answer brings the result back
- * before the client hears of it. So a client sees its own plain and conditional writes in order, in every region.
+ * If another region decides the namespace's conditional writes, the request carries this region's record, and the
+ * result is stored in this region before the client is answered. That way a client sees its own plain and conditional
+ * writes in order, in every region.
  */
 import type { ByteKeyed } from "../../base/byte-map.ts";
 import { type Bytes, EMPTY_BYTES, copyBytes } from "../../base/bytes.ts";
@@ -31,49 +32,54 @@ import { type ConditionalEndHandler, failedOutcome } from "./conditional-job.ts"
 import { importRecord } from "./import-record.ts";
 import type { ProposerHedges } from "./proposer-hedges.ts";
 
-/** The unanswered conditional writes of one key at this member. */
+/** The conditional writes of one key that this member's clients are still waiting for. */
 export interface AskLine extends ByteKeyed {
   readonly open: Ask[];
-  /** Their ids, as far as they have one, ascending. */
+  /** Request ids of the writes in `open`, ascending. A write is missing here until its id has been minted. */
   readonly ids: number[];
 }
 
 export interface AskHost {
   readonly hedges: ProposerHedges;
-  /** Proposes at this member. */
+  /** Submits the request to this member's own proposer. */
   proposeHere(ask: Ask, asking: Asking): void;
   onClosed(line: AskLine): void;
 }
 
-/** While a request waits for a proposer, that one is probed so often. */
+/** Interval between probes of the proposer that a request is waiting for. */
 const WATCH_EVERY_MS = 5;
 const WATCH_HEDGED_EVERY_MS = 25;
 
 export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler, ConditionalEndHandler {
   readonly request: ConditionalRequest;
   readonly storageKey: Bytes;
-  /** An instant of the timers. */
+  /** Deadline, on the monotonic clock of `Timers`. */
   readonly deadlineMs: number;
   readonly #host: AskHost;
-  /** Null for a read, which may run any number of times. */
+  /**
+   * The unanswered writes of the same key. Null for a read, which needs no deduplication because it can safely run
+   * twice.
+   */
   readonly #line: AskLine | null;
   readonly #handler: ConditionalEndHandler;
-  /** Names the request among the outcomes; 0: not yet. */
+  /** Request id under which proposers record the outcome. 0 for a read, or until the id is minted. */
   #name = 0;
-  /** The epoch since which the region decides that was asked. */
+  /** Epoch since which the deciding region has been in charge, as of when the request was sent. */
   #since: Epoch = 0;
-  /** The read of this region's replicas, where another region decides. */
+  /**
+   * Quorum read of this region's replicas, whose record travels with the request. Null unless another region decides.
+   */
   #local: GetOperation | null = null;
-  /** Neighbours in a client's pipeline, while they are open. */
+  /** The previous and next unanswered writes of this key in the same client's pipeline, or null. */
   #before: Ask | null = null;
   #behind: Ask | null = null;
   readonly #isFollower: boolean;
   #state: "preparing" | "parked" | "sent" | "closed" = "preparing";
-  /** Proposers that have the request and have not answered, the first one first. */
+  /** Proposers that were sent the request and have not answered, in the order they were asked. */
   readonly #awaited: MemberId[] = [];
-  /** Proposers that are not asked again. */
+  /** Proposers that failed or could not be reached, and are not asked again. */
   readonly #spent: MemberId[] = [];
-  /** A proposer that will not answer may have run it, or may yet. */
+  /** True if a proposer whose result will never be known may have run the request, or still may. */
   #isUnsure = false;
   #failure: ConditionalOutcome | null = null;
   #sentMs = 0;
@@ -120,7 +126,8 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
       }
       this.#line.ids.push(this.#name);
     }
-    // A strong namespace has no plain writes to carry, and no plain reads.
+    // Skip the read of this region's replicas if this region decides, or if the namespace is `strong`: that has no
+    // plain writes to carry along, and no plain reads.
     if (placement.decidesHere(namespace) || placement.policyOf(namespace) === "strong") {
       this.#goOn();
       return;
@@ -133,13 +140,17 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
   onGet(_tag: number, result: GetResult): void {
     if (this.#state === "closed" || !(result instanceof GetOperation)) return;
     this.#local = result;
-    // Without a majority here the request carries nothing: the deciding region can still serve it.
+    // Only a timeout is fatal. If this region has no majority, the request goes without a record: the deciding region
+    // can still serve it.
     if (result.code === "TIMEOUT")
       this.#fail(result.code, `${result.text} in this region; nothing was written`);
     else this.#goOn();
   }
 
-  /** Sends this request, unless the one before it has not left yet, and then those that were waiting for it. */
+  /**
+   * Sends this request and the parked ones behind it. Stays parked if its predecessor in the pipeline has not been sent
+   * yet.
+   */
   #goOn(): void {
     this.#state = "parked";
     const before = this.#before;
@@ -157,11 +168,14 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     }
   }
 
-  /** Asks one more proposer. With none left and none awaited, the request has failed. */
+  /**
+   * Sends the request to one more proposer. Fails the request if no proposer is left to ask and none is still awaited.
+   */
   #askNext(): void {
     const { self, peers, placement } = this.parts;
     const { since } = placement.decisionOf(this.request.namespace);
-    // Another region's acceptors do not know what the first one has decided.
+    // Switch to a new deciding region only if no earlier copy can have run: the new region's acceptors lack the old
+    // one's outcomes.
     if (this.#awaited.length === 0 && !this.#isUnsure) this.#since = since;
     const deciders = since === this.#since ? placement.decidersOfRecordKey(this.storageKey) : [];
     const isFree = (member: MemberId): boolean =>
@@ -186,7 +200,7 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     else this.#fail("QUORUM", "no replica of this key can be reached; nothing was written");
   }
 
-  /** False: surely not sent. */
+  /** Sends the request to the proposer at `member`. Returns false if it was definitely not sent. */
   #send(member: MemberId): boolean {
     const { parts, request } = this;
     const line = this.#line;
@@ -220,12 +234,15 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     return true;
   }
 
-  /** From the proposer at this member. */
+  /** Receives the outcome from this member's own proposer. */
   onConditionalEnd(outcome: ConditionalOutcome): void {
     this.#onAnswer(this.parts.self, outcome);
   }
 
-  /** The bytes are lent, and frontends may keep what they are given. */
+  /**
+   * Receives the outcome from a remote proposer. Copies its bytes, which are valid only during the call: frontends may
+   * keep them.
+   */
   override onConditionalDone(peer: MemberId, outcome: ConditionalOutcome): void {
     const bytes = outcome.bytes === null ? null : copyBytes(outcome.bytes);
     const receipt =
@@ -239,14 +256,16 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     if (this.#state === "closed" || at < 0) return;
     this.#awaited.splice(at, 1);
     const isOnlyCopy = this.#line === null || (this.#awaited.length === 0 && !this.#isUnsure);
-    // A second proposer would only make things worse for a key whose queue is full here.
+    // If the key's queue is full at the local proposer, do not retry elsewhere: a second proposer would only add
+    // contention.
     const isQueueFull = isOnlyCopy && code === "OVERLOADED" && proposer === this.parts.self;
     const isFailure = !OUTCOMES[code].definite || (mayTryElsewhere(code) && !isQueueFull);
     if (standing === "recorded" || (!isFailure && isOnlyCopy)) {
       this.#take(proposer, at, outcome);
       return;
     }
-    // A proposer's "nothing was written" speaks only of its own copy. Without a text, the code says that the outcome is unknown.
+    // A proposer's timeout text ("nothing was written") is true only of its own copy of the request. If another copy
+    // may exist, drop the text: the code's default text says that the outcome is unknown.
     const failure = isOnlyCopy || code !== "TIMEOUT" ? outcome : { ...outcome, text: "" };
     if (isFailure && standing !== "early") {
       this.#spent.push(proposer);
@@ -254,13 +273,16 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
       if (!OUTCOMES[code].definite && this.#line !== null) this.#isUnsure = true;
     }
     if (standing === "early" && this.#before !== null) {
-      // It is sent again when the request before it has ended.
+      // The preceding write is not decided yet. Park this request, and send it again when that write has ended.
       if (this.#awaited.length === 0) this.#state = "parked";
     } else if (code === "TIMEOUT" && this.#awaited.length === 0) this.#close(failure, proposer);
     else if (this.#awaited.length === 0 || this.#isHeldUp) this.#askNext();
   }
 
-  /** `at`: how many proposers had been asked before this one, and have not answered. */
+  /**
+   * Accepts `outcome` as the final answer. `at` is the number of proposers that were asked before `proposer` and have
+   * not answered.
+   */
   #take(proposer: MemberId, at: number, outcome: ConditionalOutcome): void {
     const { self, probes, timers } = this.parts;
     for (const overtaken of this.#awaited.slice(0, at)) if (overtaken !== self) probes.passOver(overtaken);
@@ -279,7 +301,7 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     );
   }
 
-  /** All proposers that have the request are slow. */
+  /** True if the request is waiting for proposers and all of them are slow. */
   get #isHeldUp(): boolean {
     return this.#awaited.length > 0 && this.#awaited.every((member) => this.#isSlow(member));
   }
@@ -288,7 +310,7 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     return this.parts.probes.isSlow(proposer, this.#host.hedges.toleratedMs);
   }
 
-  /** The round trip to another region; within one it hardly counts. */
+  /** Round-trip time to a proposer in another region. 0 within this region, where it is negligible. */
   #distanceMs(proposer: MemberId): number {
     const { placement, peers } = this.parts;
     return placement.decidesHere(this.request.namespace) ? 0 : peers.roundTripMs(proposer);
@@ -313,7 +335,10 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     if (this.#awaited.length === 0 || this.#isHeldUp) this.#askNext();
   }
 
-  /** The request or its answer may have been on that link. The peer can be asked again on the other one. */
+  /**
+   * The request or its answer may have been lost with the bulk link. The same peer may be asked again over the
+   * foreground link.
+   */
   override onBulkDown(peer: MemberId): void {
     const at = this.#awaited.indexOf(peer);
     if (at < 0) return;
@@ -329,7 +354,8 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
   override onTimer(nowMs: number): void {
     const { self, timers, probes, peers, limits } = this.parts;
     if (nowMs >= this.deadlineMs) {
-      // The job at this member's own proposer expires now too, and knows whether it was proposed.
+      // The local proposer's job expires at the same instant. Give it 1 ms to answer first, because it knows whether
+      // the write was proposed.
       if (this.#awaited.length === 1 && this.#awaited[0] === self && this.dueMs <= this.deadlineMs) {
         timers.after(this, 1);
         return;
@@ -355,7 +381,8 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     const nextMs =
       nowMs < hedgeAtMs ? Math.min(nowMs + WATCH_EVERY_MS, hedgeAtMs) : nowMs + WATCH_HEDGED_EVERY_MS;
     timers.at(this, Math.min(nextMs, this.deadlineMs));
-    // A proposer may never wake up, and no client should wait out a long deadline to learn that.
+    // Treat a proposer that stays silent as down: it may never wake up, and the client should not have to wait out a
+    // long deadline.
     if (nowMs >= this.#silentMs + SILENCES_MORE * limits.suspectAfterMs)
       for (const member of others) if (!peers.linked(member)) this.onPeerDown(member);
     if (only === undefined || !this.#awaited.includes(only) || this.#state === "closed") return;
@@ -378,7 +405,10 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     this.#handler.onConditionalEnd(outcome, proposer);
   }
 
-  /** No proposer is waited for any more, so the floor may pass this request, and the one behind it may go. */
+  /**
+   * Stops waiting for proposers and removes this request from its line. The line's floor (lowest open id) can then move
+   * past it, and the next request of the pipeline can be sent.
+   */
   #leave(): void {
     const line = this.#line;
     const behind = this.#behind;
@@ -392,7 +422,8 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     if (this.#before !== null) this.#before.#behind = behind;
     if (behind === null) return;
     behind.#before = this.#before;
-    // By its timer: a long pipeline that fails request by request would overflow the stack.
+    // Wake the next request through its timer. With direct calls, a long pipeline of failing requests would overflow
+    // the stack.
     if (behind.#state === "parked") this.parts.timers.after(behind, 0);
   }
 }

@@ -13,14 +13,17 @@ export interface Refused {
   readonly text: string;
 }
 
-/** What is to be written. */
+/** The version that a conditional write is to store. */
 export interface NextValue {
   readonly kind: VersionKind;
   readonly value: Bytes;
   readonly expiryMs: number;
 }
 
-/** `refused`: nothing is written, for this reason. `next`: null when all stays as it is. */
+/**
+ * Result of applying a change: an error in `refused`, or the version to write in `next`. Both are null if the key stays
+ * unchanged.
+ */
 export type Change =
   | { readonly refused: Refused; readonly next: null }
   | { readonly refused: null; readonly next: NextValue | null };
@@ -28,14 +31,20 @@ export type Change =
 const UNCHANGED: Change = { refused: null, next: null };
 const ZERO = latin1Encode("0");
 
-/** Whether what is asked speaks of one value, so that several siblings have no answer. */
+/**
+ * Whether the condition or change depends on the key's current value, and so is undefined if the key has several
+ * siblings.
+ */
 export function needsOneValue({ condition, change }: ForwardedConditional): boolean {
   const isOfValue =
     condition !== "none" && condition !== "absent" && condition !== "present" && condition !== "context";
   return isOfValue || (change !== "none" && change !== "put" && change !== "delete");
 }
 
-/** A condition on the live value (null: none). Not for `context`, which is one on the record. */
+/**
+ * Evaluates the request's condition on `live` (null if the key has no live value). The `context` condition needs the
+ * whole record, and is not evaluated here.
+ */
 export function conditionHolds(
   { condition, operand, expiryMs }: ForwardedConditional,
   live: Version | null,
@@ -72,7 +81,7 @@ function hasDigest(value: Bytes, digest: Bytes): boolean {
   return latin1Decode(digest).toLowerCase() === xxh3Hex(value);
 }
 
-/** `live`: null where there is no value. */
+/** Applies the request's change to `live`, which is null if the key has no live value. */
 export function changeOf(request: ForwardedConditional, live: Version | null, limits: Limits): Change {
   const expiryMs =
     request.expiry === "at" ? request.expiryMs : request.expiry === "keep" ? (live?.expiryMs ?? 0) : 0;
@@ -112,7 +121,7 @@ function incremented(before: Bytes | null, by: Bytes, expiryMs: number): Change 
   return written(latin1Encode(sum.toString()), expiryMs);
 }
 
-/** `value` put over what there was from `offset` on. */
+/** Writes `value` over a copy of `before` at `offset`, padding any gap with zeros (APPEND, SETRANGE). */
 function joined(before: Bytes, offset: number, value: Bytes, expiryMs: number, limits: Limits): Change {
   const length = Math.max(before.length, offset + value.length);
   if (length > limits.valueBytesMax) {

@@ -1,4 +1,4 @@
-/** One queued conditional write: its request, deadline, and where its result goes. */
+/** A conditional request queued at a proposer, and the handlers that deliver its result to a frontend or a peer. */
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { Timer } from "../../base/timer-wheel.ts";
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
@@ -20,17 +20,19 @@ import { receiptOf } from "../write/write-result.ts";
 import type { Verdict } from "./verdict.ts";
 
 export interface ConditionalEndHandler {
-  /** `coordinator`: 0 when it was never proposed. */
+  /**
+   * `coordinator` is the member whose proposer gave the outcome, or 0 if the request ended without a proposer's answer.
+   */
   onConditionalEnd(outcome: ConditionalOutcome, coordinator: MemberId): void;
 }
 
-/** A request at a member that is to propose it. */
+/** A conditional request, with everything that a proposer needs to decide and answer it. */
 export interface Proposable {
   readonly request: ConditionalRequest;
   readonly storageKey: Bytes;
   readonly asker: MemberId;
   readonly asking: Asking;
-  /** An instant of the timers. */
+  /** Deadline, on the monotonic clock of `Timers`. */
   readonly deadlineMs: number;
   readonly handler: ConditionalEndHandler;
 }
@@ -53,14 +55,16 @@ export function failedOutcome(
   };
 }
 
-/** A request that waits for its turn or is being decided, until it is answered or its deadline has passed. */
+/**
+ * A request that is queued at a proposer or being decided. The job lives until it is answered or its deadline passes.
+ */
 export class ConditionalJob extends Timer {
   readonly request: ConditionalRequest;
-  /** The member that the client asked, and what that one says of the request. */
+  /** The member that received the request from the client, and the request id and ordering data that it attached. */
   readonly asker: MemberId;
   readonly asking: Asking;
   readonly deadlineMs: number;
-  /** Its verdicts in proposals that may be chosen. */
+  /** This job's verdict in each proposal that was sent to acceptors and may therefore be chosen. */
   readonly proposed: Verdict[] = [];
   isDone = false;
   readonly #parts: CoordinatorParts;
@@ -82,7 +86,7 @@ export class ConditionalJob extends Timer {
     return this.request.change === "none";
   }
 
-  /** It is part of a proposal that may be chosen, so it cannot be said that nothing was written. */
+  /** True if the job is part of a proposal that may be chosen. A failure must then not report "nothing was written". */
   get isProposed(): boolean {
     return this.proposed.length > 0;
   }
@@ -95,12 +99,12 @@ export class ConditionalJob extends Timer {
     this.fail("TIMEOUT", text);
   }
 
-  /** Of a failure of members, not of the condition. */
+  /** Ends the job with an error of the cluster (timeout, no quorum), as opposed to a condition that did not hold. */
   fail(code: OutcomeCode, text: string): void {
     this.end(failedOutcome(this.#parts, code, text));
   }
 
-  /** Another operation answers in its place. */
+  /** Marks the job done without calling its handler, so that another operation can answer the request. */
   release(): void {
     this.isDone = true;
     this.#parts.deciding.count--;
@@ -111,14 +115,15 @@ export class ConditionalJob extends Timer {
     if (this.isDone) return;
     this.release();
     const { timers, self, budget } = this.#parts;
-    // Changes of the topology are no client's.
+    // Report only client latency to the background budget. The system namespace carries topology changes, which are
+    // internal.
     if (outcome.code === "OK" && this.request.namespace !== SYSTEM_NAMESPACE)
       budget.onForeground(this.request.timeoutMs - (this.deadlineMs - timers.nowMs()));
     this.#handler.onConditionalEnd(outcome, self);
   }
 }
 
-/** For a frontend. */
+/** Converts the outcome of a conditional request into the result for this member's frontend. */
 export class LocalConditionalHandler implements ConditionalEndHandler {
   readonly #parts: CoordinatorParts;
   readonly #request: ConditionalRequest;
@@ -154,7 +159,7 @@ export class LocalConditionalHandler implements ConditionalEndHandler {
   }
 }
 
-/** What a serial read has found. */
+/** Presents the record that a serial read found as a `GetResult`. */
 class SerialRead implements GetResult {
   readonly code: OutcomeCode;
   readonly text: string;
@@ -192,7 +197,7 @@ class SerialRead implements GetResult {
   }
 }
 
-/** For the member that forwarded it. */
+/** Sends the outcome of a conditional request back to the member that forwarded it. */
 export class RemoteConditionalHandler implements ConditionalEndHandler {
   readonly #limits: Limits;
   readonly #path: ReplyPath;

@@ -33,7 +33,10 @@ const QUEUE_FULL: Refusal = {
   text: "too many conditional writes wait for this key (conditionalQueueMax), or for all keys together (operationsMax); nothing was written; retry after 50 ms",
 };
 
-/** Whether a request may use the reserve of a disk, because it stores no new value of a client (`member/admission.ts`). */
+/**
+ * Whether a request may use the disk's reserved space, because it stores no new client value (see
+ * `member/admission.ts`).
+ */
 function isRelief({ namespace, change }: ConditionalRequest): boolean {
   return namespace === SYSTEM_NAMESPACE || change === "delete" || change === "none";
 }
@@ -55,7 +58,7 @@ export class Conditionals implements AskHost {
     this.ask(request, new LocalConditionalHandler(this.#parts, request, handler, tag));
   }
 
-  /** A request of this member's own client. */
+  /** Starts a conditional write or serial read for a client of this member. */
   ask(request: ConditionalRequest, handler: ConditionalEndHandler): void {
     const { self, counters, hotRequests, timers } = this.#parts;
     if (request.namespace !== SYSTEM_NAMESPACE) counters.conditionals++;
@@ -68,7 +71,10 @@ export class Conditionals implements AskHost {
     this.#lookOr(asked, () => this.#send(asked));
   }
 
-  /** A request that a peer has forwarded: this member proposes it itself, or refuses. Bytes are lent. */
+  /**
+   * Handles a request that a peer forwarded: this member proposes it itself, or refuses. The bytes in `lent` and
+   * `given` are valid only during the call.
+   */
   onForwarded(peer: MemberId, id: number, deadline: number, lent: ForwardedConditional, given: Asking): void {
     const { clock, timers } = this.#parts;
     const handler = new RemoteConditionalHandler(this.#parts, peer, id);
@@ -106,7 +112,7 @@ export class Conditionals implements AskHost {
     this.#lines.delete(key, hash);
   }
 
-  /** The key in the storage; null: the request has been refused. */
+  /** Validates the request and returns its storage key. Returns null after sending `handler` a refusal. */
   #checked(request: ConditionalRequest, handler: ConditionalEndHandler): Bytes | null {
     const { namespace, key, value, condition, operand } = request;
     const scope = { cluster: this.#parts.clusterHash, namespace };
@@ -122,7 +128,10 @@ export class Conditionals implements AskHost {
     return place?.storageKey ?? null;
   }
 
-  /** Most keys are at rest: a read needs no proposer for what a majority agrees on. */
+  /**
+   * Tries to answer a serial read without a proposer, which works for most keys because no write is in flight. Calls
+   * `otherwise` for writes, and when that fast path does not apply or fails.
+   */
   #lookOr(asked: Proposable, otherwise: () => void): void {
     const parts = this.#parts;
     const { request, storageKey, handler } = asked;
@@ -161,7 +170,10 @@ export class Conditionals implements AskHost {
     else this.#proposers.submit(storageKey, new ConditionalJob(parts, asked));
   }
 
-  /** Why no other region can be asked to decide; null: it can, or this one decides. */
+  /**
+   * Returns a refusal if the deciding region is unreachable or a takeover between regions is in progress, otherwise
+   * null.
+   */
   #absence(namespace: NamespaceId, deciders: readonly MemberId[]): Refusal | null {
     const { topology, placement, peers, self } = this.#parts;
     const { region, from } = placement.decisionOf(namespace);

@@ -17,8 +17,8 @@ import { ProposalFrame, headBytes } from "./proposal-frame.ts";
 import { Promises } from "./promises.ts";
 
 /**
- * So long after the probes, all replicas are asked. This is short because the read may have been hedged once already, by a member
- * that forwarded it to the same slow replica first.
+ * Delay between probing the awaited replicas and asking all others. Kept short because the read may have been hedged
+ * once already, by a member that first forwarded it to the same slow replica.
  */
 const ASK_ALL_AFTER_MS = 3;
 
@@ -26,17 +26,19 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
   readonly #job: ConditionalJob;
   readonly #otherwise: () => void;
   readonly #acceptors: Acceptors;
-  /** Of this member. */
+  /** This member's committed record of the key, or null if it has none. */
   #own: Bytes | null = null;
   #promises = new Promises(null);
   #isAsking = false;
   #isWatched = false;
-  /** Who was asked at first, and when. */
+  /** Replicas still awaited after the first batch of requests, and when that batch was sent. */
   #first: readonly MemberId[] = [];
   #askedMs = 0;
   #isOver = false;
 
-  /** This member is a replica. `otherwise`: called instead of an answer; the job is released. */
+  /**
+   * This member must be a replica of the key. If the fast path cannot answer, it releases `job` and calls `otherwise`.
+   */
   constructor(parts: CoordinatorParts, storageKey: Bytes, job: ConditionalJob, otherwise: () => void) {
     super(parts, storageKey);
     this.#job = job;
@@ -59,7 +61,10 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
     this.#askMajority();
   }
 
-  /** If this member's own record changes meanwhile, its acceptor says that it is another one. */
+  /**
+   * Asks a majority of acceptors whether they hold `#own`. If the local record has changed since it was read, the local
+   * acceptor reports the mismatch.
+   */
   #askMajority(): void {
     this.#promises = new Promises(this.#own);
     this.beginPhase();
@@ -74,7 +79,7 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
     this.#settle();
   }
 
-  /** This member first, then those that are prompt, slow, and away. */
+  /** The replicas in order of preference: this member, then responsive, slow and unreachable peers. */
   #replicasInOrder(): MemberId[] {
     const { self, peers, probes } = this.parts;
     const order = (replica: MemberId): number =>
@@ -83,7 +88,7 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
   }
 
   onCommitted(): void {
-    // A read appends nothing.
+    // Never called: a read appends nothing to the journal.
   }
 
   override onPrepared(peer: MemberId, code: OutcomeCode, reply: PreparedReply): void {
@@ -117,14 +122,15 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
     if (this.poll.isAwaited(peer)) this.#goOn();
   }
 
-  /** A replica is slow, or the client has given up. */
+  /** Fires when a replica is slow to answer, or when the job's deadline has passed. */
   override onTimer(): void {
     if (this.#job.isDone) {
       this.#end();
       return;
     }
     const { self, probes } = this.parts;
-    // Probes find a replica that has stopped. One whose disk hangs answers them, and is found when this timer fires again.
+    // First probe the awaited replicas, which detects a stopped process. A replica whose disk hangs still answers
+    // probes, so ask the other replicas when this timer fires again.
     this.watch(this.#isWatched ? this.parts.limits.readHedgeMs : ASK_ALL_AFTER_MS);
     for (const replica of this.where.replicas)
       if (replica !== self && this.poll.isAwaited(replica)) probes.watch(replica);
@@ -132,7 +138,10 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
     this.#isWatched = true;
   }
 
-  /** Who is silent to this replica may well answer the proposer. */
+  /**
+   * Asks the remaining replicas. If too few are reachable from here, hands the read to the proposer, which may still
+   * reach them.
+   */
   #goOn(): void {
     const { self, peers } = this.parts;
     const hopeful = this.where.replicas.filter(
@@ -153,7 +162,8 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
     this.poll.ask(replica);
     const isSent = this.#acceptors.prepare(replica, this.deadline, NO_BALLOT, headBytes(this.#own));
     if (!isSent) this.poll.onBad(replica, false);
-    // This member's own acceptor answers at once, and then others need not be asked.
+    // The local acceptor can answer synchronously. If that answer already rules out the fast path, do not ask the
+    // others.
     else if (!this.#promises.isClean) this.#giveUp();
   }
 

@@ -7,8 +7,8 @@ import type { ConditionalRequest } from "../request/conditional.ts";
 import { ReplicatedWrite, type WriteFacts } from "../write/replicated-write.ts";
 
 /**
- * `ended` is called once, also when no majority could be told: the write is decided all the same, and the deciding region owes it to
- * this one. The record is kept. `deadlineMs`: an instant of the timers.
+ * Calls `ended` exactly once, even if no majority stored the record: the write is decided regardless, and the deciding
+ * region will deliver it here later. Retains `record`. `deadlineMs` is on the monotonic clock of `Timers`.
  */
 export function importRecord(
   parts: CoordinatorParts,

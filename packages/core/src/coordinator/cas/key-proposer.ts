@@ -4,16 +4,19 @@ import type { LruNode } from "../../base/lru.ts";
 import { type Ballot, NO_BALLOT } from "../../paxos/ballot.ts";
 import type { ConditionalJob } from "./conditional-job.ts";
 
-/** A key with what its proposer remembers from round to round. */
+/** Proposer state of one key that lasts from one Paxos round to the next. */
 export class KeyProposer implements ByteKeyed, LruNode<KeyProposer> {
   readonly key: Bytes;
   readonly hash: number;
   readonly queue: ConditionalJob[] = [];
-  /** Runs the rounds; null: the key is idle. */
+  /** The operation that runs this key's rounds, or null while the key is idle. */
   operation: { onQueued(): void } | null = null;
-  /** Promised by a majority along with what was chosen last; `NO_BALLOT`: prepare first. */
+  /**
+   * Ballot that a majority promised along with the last chosen value. `NO_BALLOT` if the next write must run the
+   * prepare phase.
+   */
   ballot: Ballot = NO_BALLOT;
-  /** Of what was chosen last. */
+  /** Encoded `Outcomes` of the last chosen value. */
   outcomes: Bytes = EMPTY_BYTES;
   newer: KeyProposer | null = null;
   older: KeyProposer | null = null;

@@ -1,6 +1,6 @@
 /**
- * Decides the jobs of one round, one after the other, and makes one record of the result. A job whose outcome is in the agreed value
- * already is not decided again.
+ * Decides the jobs of one Paxos round in order, each on the result of the previous one, and builds one record to
+ * propose. A job whose outcome is already in the agreed value is not decided again.
  */
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
@@ -16,25 +16,34 @@ import { receiptFor } from "../write/write-end.ts";
 import type { ConditionalJob } from "./conditional-job.ts";
 import { type BatchRules, type Verdict, judge } from "./verdict.ts";
 
-/** What becomes of these jobs, if `record` and `outcomes` are chosen. */
+/** The results of a batch of jobs, valid if Paxos chooses `record` and `outcomes`. */
 export interface Plan {
   readonly jobs: readonly ConditionalJob[];
-  /** One for each job, in order; fewer when clocks ran out. */
+  /** Verdicts in the order of `jobs`. Shorter than `jobs` if no timestamp could be minted for a write. */
   readonly verdicts: readonly Verdict[];
   readonly record: Bytes | null;
   readonly outcomes: Outcomes;
-  /** False: nothing changes, so the jobs may be answered as soon as a majority is known to hold the record. */
+  /**
+   * False if nothing changes. The jobs can then be answered without an accept phase, once a majority is known to hold
+   * the record.
+   */
   readonly needsRound: boolean;
-  /** The instant by which expiry was judged. */
+  /** The time used to judge expiry, in ms since 1970. */
   readonly nowMs: number;
 }
 
 const OVER = unwritten("UNKNOWN", "");
-/** The request follows one that has not been decided. Its member sends it again after that one. */
+/**
+ * Verdict for a request whose predecessor in the pipeline is not decided yet. The asking member resends it after that
+ * one.
+ */
 const EARLY = unwritten("QUORUM", "");
 const OTHER_REGION = unwritten("EPOCH", "another region has come to decide; nothing was written; retry");
 
-/** `base`: whole. `agreed`: the outcomes that were accepted with it. */
+/**
+ * Decides `jobs` on `base`, which must include its values (not only the head). `agreed` is the encoded `Outcomes`
+ * accepted with `base`.
+ */
 export function planOf(
   base: Bytes | null,
   agreed: Bytes,
@@ -60,11 +69,15 @@ export function planOf(
   return { jobs, verdicts, record, outcomes, needsRound: needsRound || record !== base, nowMs: rules.nowMs };
 }
 
-/** Null: the job is to be decided now. */
+/**
+ * Returns the verdict of a job that must not run now: already decided, abandoned, too early, or meant for another
+ * deciding region. Null if the job is to be decided now.
+ */
 function knownVerdict(job: ConditionalJob, outcomes: Outcomes, rules: BatchRules): Verdict | null {
   const { asker, asking } = job;
   const { id, floor, after, since } = asking;
-  // The outcomes of another region's acceptors are not here.
+  // The deciding region has changed since the request was sent. Outcomes do not move between regions, so a duplicate
+  // would go undetected.
   if (since !== rules.since) return job.isProposed ? OVER : OTHER_REGION;
   outcomes.raiseFloor(asker, floor);
   if (outcomes.isOver(asker, id)) return OVER;
@@ -87,12 +100,14 @@ function unwritten(code: OutcomeCode, text: string): Verdict {
   return { code, text, existed: false, bytes: null, isLeftOut: false, clock: 0, written: null };
 }
 
-/** The writes that this member has decided itself. */
+/** The new versions that this plan writes. Excludes writes that another proposer had already decided. */
 export function writesOf({ verdicts }: Plan): Written[] {
   return verdicts.flatMap(({ written }) => written ?? []);
 }
 
-/** Tells each job its verdict. `replication`: of the commit; null: the plan needed no round. */
+/**
+ * Ends each job with its verdict. `replication` is that of the commit phase, or null if the plan needed no Paxos round.
+ */
 export function answerAll(parts: CoordinatorParts, plan: Plan, replication: Replication | null): void {
   for (const [i, job] of plan.jobs.entries()) {
     const verdict = plan.verdicts[i];
@@ -113,7 +128,10 @@ function standingOf(verdict: Verdict, isChosen: boolean): Standing {
   return isChosen && verdict !== OVER && verdict !== OTHER_REGION ? "recorded" : "unrecorded";
 }
 
-/** What another proposer had seen is not known, so the token names the dot alone. */
+/**
+ * Rebuilds the receipt data of a write that another proposer decided. The context that it saw is unknown, so the token
+ * covers only the write's own dot.
+ */
 function writtenElsewhere(
   { placement }: CoordinatorParts,
   { request }: ConditionalJob,
@@ -125,7 +143,10 @@ function writtenElsewhere(
   return { version, seen: seenWith(seenOf(null), version) };
 }
 
-/** What was not proposed was surely not written. */
+/**
+ * Fails all `jobs`. A job that was proposed ends in `UNKNOWN`. Any other job was definitely not written, so it never
+ * does.
+ */
 export function refuseAll(jobs: readonly ConditionalJob[], code: OutcomeCode, text: string): void {
   for (const job of jobs) {
     if (job.isProposed) job.fail("UNKNOWN", code === "UNKNOWN" ? text : "");

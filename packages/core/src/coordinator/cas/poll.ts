@@ -1,4 +1,4 @@
-/** Which acceptors were asked in a phase, and how each answered: one bit set per state. */
+/** Tracks which acceptors were asked in a Paxos phase and how each answered, with one bitmask per state. */
 import { countBits } from "../../base/bits.ts";
 import type { MemberId } from "../../model/member.ts";
 
@@ -43,31 +43,34 @@ export class Poll {
     this.#good |= this.#bitOf(replica);
   }
 
-  /** Also of one that had answered well and has lost that since. */
+  /** Records a refusal or failure of `replica`, and revokes an earlier positive answer from it. */
   onBad(replica: MemberId, isCorrupt: boolean): void {
     this.#good &= ~this.#bitOf(replica);
     this.#bad |= this.#bitOf(replica);
     if (isCorrupt) this.#corrupt |= this.#bitOf(replica);
   }
 
-  /** Enough have answered well. */
+  /** True once a quorum has answered positively. */
   get isReached(): boolean {
     return countBits(this.#good) >= this.#needed;
   }
 
-  /** Enough can no longer answer well. */
+  /** True once so many replicas have failed that a quorum is impossible. */
   get isLost(): boolean {
     return this.#replicas.length - countBits(this.#bad) < this.#needed;
   }
 
-  /** Those asked who may answer well yet, or have, are not enough. */
+  /**
+   * True if more replicas must be asked: the positive and pending answers cannot make a quorum, and some replica is
+   * still unasked.
+   */
   get wantsMore(): boolean {
     return (
       countBits(this.#asked & ~this.#bad) < this.#needed && countBits(this.#asked) < this.#replicas.length
     );
   }
 
-  /** The one replica whose acceptor is corrupt, when all others have answered well; 0: there is none. */
+  /** The only replica whose acceptor is corrupt, provided that all others answered positively. Otherwise 0. */
   get lastCorrupt(): MemberId {
     const all = (1 << this.#replicas.length) - 1;
     if (countBits(this.#corrupt) !== 1 || (this.#good | this.#corrupt) !== all) return 0;

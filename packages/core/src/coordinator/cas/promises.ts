@@ -11,7 +11,7 @@ import type { PreparedReply } from "../../wire/messages.ts";
 
 export class Promises {
   #committed: Bytes | null = null;
-  /** The records that `#committed` is the merge of. */
+  /** The individual records that were merged into `#committed`. */
   readonly #merged: Bytes[];
   #allSame = true;
   #accepted: Ballot = NO_BALLOT;
@@ -20,28 +20,33 @@ export class Promises {
   #unfinished: Bytes = EMPTY_BYTES;
   #hasUnfinished = false;
 
-  /** `own`: the record whose head the acceptors were told. */
+  /**
+   * `own` is this member's record, whose head was sent in PREPARE. Acceptors return their record only if it differs.
+   */
   constructor(own: Bytes | null) {
     this.#committed = own;
     this.#merged = own === null ? [] : [own];
   }
 
-  /** The highest ballot that any of them had promised before. */
+  /** The highest ballot that any answering acceptor had promised before this PREPARE. */
   get promised(): Ballot {
     return this.#promised;
   }
 
-  /** Of what was accepted at the highest ballot. A look does not bring them. */
+  /** Encoded `Outcomes` accepted at the highest ballot. Empty after a look (a PREPARE without a ballot). */
   get outcomes(): Bytes {
     return this.#outcomes;
   }
 
-  /** All hold the same record, and none has accepted what is not in it. */
+  /**
+   * True if all answering acceptors hold the same committed record, and none has an accepted value that this record
+   * lacks.
+   */
   get isClean(): boolean {
     return this.#allSame && !this.#hasUnfinished;
   }
 
-  /** Bytes are lent. */
+  /** Adds one acceptor's reply. Copies the bytes that it keeps, because they are valid only during the call. */
   add({ promised, accepted, outcomes, unfinished, same, committed }: PreparedReply): void {
     if (compareBallots(promised, this.#promised) > 0) this.#promised = promised;
     if (!same) this.#allSame = false;
@@ -57,15 +62,19 @@ export class Promises {
     this.#unfinished = unfinished.length === 0 ? EMPTY_BYTES : copyBytes(unfinished);
   }
 
-  /** What is built on: the accepted record of the highest ballot, and of no other, with all that is committed. */
+  /**
+   * The record to build on: all committed records, merged with the value accepted at the highest ballot. Values of
+   * lower ballots are left out, or two `SET NX` could both succeed (ADR 18).
+   */
   base(): Bytes | null {
     const { length } = this.#unfinished;
     return length === 0 ? this.#committed : mergeRecords(this.#committed, this.#unfinished);
   }
 
   /**
-   * The conditional writes that an older amendment makes expire when the committed records and those `carried` from other regions are
-   * merged. Replicas may never see that merge, but only the next write over the expired value, so the proposer tells the ledger.
+   * Finds conditional writes that an older expiry change (amendment) causes to expire when the committed records are
+   * merged with those `carried` from other regions. The proposer logs these in the conflict ledger, because replicas
+   * may never see this merge, only the next write over the expired value.
    */
   expiredByMerge(carried: readonly Bytes[]): { version: Version; by: Dot }[] {
     if (this.#allSame && carried.length === 0) return [];

@@ -19,15 +19,15 @@ const REST_MS_MAX = 100;
 export abstract class ProposalFrame extends CoordinatorOperation {
   protected where: WritePlace;
   protected poll: Poll;
-  /** Of the ballots: since when these are the replicas. */
+  /** Epoch since which the key's quorums are unchanged (`sinceOf`). Ballots carry this epoch. */
   #since: Epoch;
-  /** The epoch by which these are the replicas. */
+  /** Topology epoch in which `where` was computed. */
   #placed: Epoch;
-  /** Since when the region decides that does. */
+  /** Epoch since which the deciding region had been in charge when this batch began. */
   #run: Epoch = 0;
-  /** Those that this round is for. */
+  /** The jobs that the current round decides. */
   protected jobs: ConditionalJob[] = [];
-  /** Our clock when this phase began: replicas that answer in it have seen that clock. */
+  /** This member's expiry clock when the phase began. Replicas that answer in this phase have seen that time. */
   #askedClockMs = 0;
 
   constructor(parts: CoordinatorParts, storageKey: Bytes) {
@@ -38,7 +38,10 @@ export abstract class ProposalFrame extends CoordinatorOperation {
     this.#placed = parts.topology.epoch;
   }
 
-  /** Whether other members form majorities now. Then the next phase asks those. */
+  /**
+   * Switches to the current replicas if the key's partition has moved, so that earlier votes are void. Returns whether
+   * it has.
+   */
   protected follow(): boolean {
     if (this.#since === this.#sinceNow) return false;
     this.#take(this.#place(this.where.storageKey));
@@ -46,9 +49,9 @@ export abstract class ProposalFrame extends CoordinatorOperation {
   }
 
   /**
-   * Between two phases, so that the next one asks the replicas of now. One that has joined may stand in the place of another since:
-   * majorities with both and majorities without the other one meet, so the ballots stay good. If this member is that other one, it
-   * ends with the replicas of before what it has begun with them.
+   * Refreshes the replica set between two phases. A joining replica may have replaced an old one meanwhile. Ballots
+   * stay valid, because majorities that count both overlap majorities without the old one. If this member is the
+   * replaced replica, it keeps the old set to finish the work it began.
    */
   protected renew(): void {
     if (this.#placed === this.parts.topology.epoch) return;
@@ -63,17 +66,20 @@ export abstract class ProposalFrame extends CoordinatorOperation {
     this.#since = this.#sinceNow;
   }
 
-  /** What is proposed from now on belongs to the run of conditional writes as it is now. */
+  /** Notes which region decides, and since when, so that `isOfRun` can detect a takeover during the batch. */
   protected beginRun(): void {
     this.#run = this.#runNow;
   }
 
-  /** Whether no other region has decided since, or is to; and this one has not left. */
+  /**
+   * True if no other region has begun to take over decisions since `beginRun`, and this member is still a replica of
+   * the key.
+   */
   protected get isOfRun(): boolean {
     return this.#run === this.#runNow && this.isDecider && this.where.replicas.includes(this.parts.self);
   }
 
-  /** Whether this region decides. */
+  /** Whether this member's region decides the conditional writes of the key's namespace. */
   protected get isDecider(): boolean {
     return this.parts.placement.decidesHere(namespaceOfRecordKey(this.where.storageKey));
   }
@@ -93,7 +99,7 @@ export abstract class ProposalFrame extends CoordinatorOperation {
     return this.parts.placement.sinceOf(slotOfRecordKey(this.where.storageKey));
   }
 
-  /** Answers to what was asked before no longer find this operation. */
+  /** Starts a phase under a new operation id, so that late replies to earlier phases are dropped. */
   protected beginPhase(): void {
     this.renew();
     this.poll.reset();
@@ -102,18 +108,18 @@ export abstract class ProposalFrame extends CoordinatorOperation {
     this.watch();
   }
 
-  /** Wakes up after so long, or when all jobs have expired. */
+  /** Sets the timer to fire after `delayMs`, or just after the last job's deadline if that is sooner. */
   protected watch(delayMs = Infinity): void {
     const { timers } = this.parts;
     timers.at(this, Math.min(timers.nowMs() + delayMs, this.#lastMs + 1));
   }
 
-  /** The clock at which the last job of this round expires. */
+  /** The latest deadline of this round's jobs, as a hybrid clock value for messages. */
   protected get deadline(): number {
     return this.deadlineClock(Math.max(0, this.#lastMs - this.parts.timers.nowMs()));
   }
 
-  /** What becomes of this record when all that wait are decided on it now. `outcomes`: those that were accepted with it. */
+  /** Decides the current jobs on top of `base`. `outcomes` is the encoded `Outcomes` accepted with `base`. */
   protected decided(base: Bytes | null, outcomes: Bytes = EMPTY_BYTES): Plan {
     const { limits, placement, topology, clusterHash, clock, minter } = this.parts;
     const namespace = namespaceOfRecordKey(this.where.storageKey);
@@ -122,7 +128,7 @@ export abstract class ProposalFrame extends CoordinatorOperation {
       limits,
       policy: placement.policyOf(namespace),
       scope: { cluster: clusterHash, namespace },
-      // Our clock has adopted those of all who have answered.
+      // This time is no earlier than that of any replica that answered: clocks are adopted from incoming frames.
       nowMs: clock.nowMs(),
       run,
       region: sharedRunOf(topology),
@@ -133,15 +139,16 @@ export abstract class ProposalFrame extends CoordinatorOperation {
   }
 
   /**
-   * Whether the replicas that answered would all judge alike from now on what has expired by `nowMs`. A version that ran out
-   * between the question and the answer may have done so by one clock alone, and a later read of the others
-   * would find it live again, or an amendment may have been acknowledged meanwhile: then they must be asked once more, by this clock.
+   * Whether the replicas that answered would agree on which versions of `record` have expired by `nowMs`. False if a
+   * version expired between request and reply. Only this member's clock may say so, and a later read could then find
+   * the version live again; or a new expiry may have been acknowledged meanwhile. The caller must ask again, which
+   * passes on this member's clock.
    */
   protected isFirm(record: Bytes | null, nowMs: number): boolean {
     return !expiresWithin(record, this.#askedClockMs, nowMs);
   }
 
-  /** How long to back off after so many failures: by chance, longer each time. */
+  /** Randomized exponential backoff, in ms, after the given number of `failures`. */
   protected restMs(failures: number): number {
     const longest = Math.min(REST_MS_MIN * (1 << Math.min(failures, 10)), REST_MS_MAX);
     return 1 + Math.floor((this.parts.random.u32() / 0x1_0000_0000) * longest);
@@ -161,7 +168,7 @@ export abstract class ProposalFrame extends CoordinatorOperation {
   }
 }
 
-/** The head of a record; empty for none. */
+/** The head of `record` (everything but its values), or empty bytes for null. */
 export function headBytes(record: Bytes | null): Bytes {
   return record === null ? EMPTY_BYTES : headOf(record);
 }

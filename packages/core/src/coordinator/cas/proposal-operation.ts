@@ -1,15 +1,18 @@
 /**
- * The proposer of one key: CASPaxos rounds, one after the other while jobs are queued (Rystsov, "CASPaxos", 2018).
+ * The proposer of one key: runs CASPaxos rounds back to back while jobs are queued (Rystsov, "CASPaxos", 2018).
  *
- * 1. *Prepare*: a majority promises a ballot and reports what it has accepted and committed. When the last round brought a
- *    promise for this ballot, a *look* is enough, which waits for no disk. It cannot be left out: plain writes ask no acceptor,
- *    and only a message that left after the jobs came finds all that were acknowledged before.
- * 2. *Decide* all queued jobs, on the record accepted at the highest ballot merged with what is committed (`plan.ts`).
+ * 1. *Prepare*: a majority promises a ballot and reports its accepted and committed records. If the last round already
+ *    obtained a promise for this ballot, a *look* is enough: a PREPARE without a ballot, which needs no disk write. The
+ *    look cannot be skipped: plain writes bypass the acceptors, so only a message sent after the jobs arrived finds
+ *    every write acknowledged before them.
+ * 2. *Decide* all queued jobs, on the record accepted at the highest ballot merged with the committed records
+ *    (`plan.ts`).
  * 3. *Accept* at a majority, on disk. The record is now chosen, even if another member completes the round.
  * 4. *Commit*: replicate the record, fsynced at a majority, and answer the jobs.
  *
- * When nothing is to be written, *looking* is enough: if a majority holds the same record and has accepted nothing
- * newer, that is the answer. Otherwise a round runs with the current record, so that the next reader finds the same.
+ * If no job writes anything, a look may be all that is needed: when a majority holds the same record and has accepted
+ * nothing newer, that record is the answer. Otherwise a full round runs with the current record, so that the next
+ * reader finds the same.
  */
 import { assert, unreachable } from "../../base/assert.ts";
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
@@ -36,14 +39,18 @@ import { Promises } from "./promises.ts";
 import { ProposalFrame, headBytes } from "./proposal-frame.ts";
 
 /**
- * `opening`: its own record is read. `resting`: another proposer was faster; it tries again in a moment. `lingering`: the
- * clients of the last round are given a moment to join the next one.
+ * Phases of a round, including three outside Paxos. `opening`: reading this member's own record. `resting`: backing off
+ * before a retry, usually after losing to another proposer. `lingering`: waiting briefly for the last round's clients
+ * to join the next one.
  */
 type Phase = "opening" | "looking" | "preparing" | "accepting" | "committing" | "resting" | "lingering";
 
 const BATCH_MAX = 256;
 
-/** For requests of which nothing was proposed. What was proposed ends in UNKNOWN: the region that decides now may have it. */
+/**
+ * Error text for requests that were never proposed. A proposed request ends in UNKNOWN, because the new deciding region
+ * may have its write.
+ */
 const DECIDED_ELSEWHERE =
   "another region comes to decide conditional writes of this namespace; nothing was written; retry";
 
@@ -57,7 +64,7 @@ const ANY: readonly Phase[] = [
   "lingering",
 ];
 
-/** The phases that may come before each. */
+/** Legal transitions: for each phase, the phases that may precede it. */
 const COMES_AFTER: Readonly<Record<Phase, readonly Phase[]>> = {
   opening: ANY,
   looking: ["opening"],
@@ -73,21 +80,21 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
   readonly #ended: () => void;
   readonly #acceptors: Acceptors;
   #phase: Phase = "opening";
-  /** What is proposed in this round. */
+  /** The proposal of this round, or null until one is sent. */
   #proposed: { readonly plan: Plan; readonly record: Bytes; readonly outcomes: Bytes } | null = null;
   #ballot: Ballot = NO_BALLOT;
   #next: Ballot = NO_BALLOT;
-  /** Of this member; null: none, or it is corrupt. */
+  /** This member's committed record of the key. Null if it has none, or the record is corrupt. */
   #own: Bytes | null = null;
   #promises = new Promises(null);
-  /** The highest ballot that stood in the way. */
+  /** The highest competing ballot reported in a refusal. The next ballot must exceed it. */
   #outbid: Ballot = NO_BALLOT;
-  /** An acceptor has refused the ballot of this phase. */
+  /** True once an acceptor has refused the ballot of this phase. */
   #isContested = false;
   #refusal: OutcomeCode = "QUORUM";
   #failures = 0;
   #isAsking = false;
-  /** When the jobs of this round were taken, and how many the next one waits for. */
+  /** When this round took its jobs, and the queue length that ends lingering (Infinity when not lingering). */
   #beganMs = 0;
   #lingersFor = Infinity;
   #committing: Commit | null = null;
@@ -103,7 +110,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     this.#begin();
   }
 
-  /** A job has joined the queue. */
+  /** Called when a job joins the queue. Ends lingering once enough jobs are waiting. */
   onQueued(): void {
     if (this.#proposer.queue.length >= this.#lingersFor) this.#begin();
   }
@@ -114,17 +121,18 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     this.#own = entry.corrupt ? null : entry.committed;
     const isRead = this.jobs.every((job) => job.isRead);
     if (this.#hasProposed || (entry.corrupt && !isRead)) this.#prepare();
-    // Where nothing is to be written, no acceptor has to remember a ballot: of a key that is not there none would be forgotten.
+    // If nothing will be written, look instead of preparing. A promise is stored on disk, and for a key without a
+    // record it would never be removed.
     else if (isRead || isBallot(this.#proposer.ballot) || !this.decided(this.#own).needsRound) this.#look();
     else this.#prepare();
   }
 
   onCommitted(): void {
-    // Appends are those of a merge.
+    // Never called: the commit phase appends through its own `LocalMerge`.
   }
 
   onMintable(): void {
-    // The operation may have ended while it waited for the disk.
+    // The operation may have ended (`id` is 0) while it waited for the clock ceiling to reach the disk.
     if (this.#phase === "resting" && this.id !== 0) this.#open();
   }
 
@@ -146,12 +154,16 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
   }
 
   override onReplicated(peer: MemberId, code: OutcomeCode, fsynced: boolean): void {
-    // `EPOCH`: this member's topology is behind. It learns the next one, and commits there.
+    // `EPOCH` is no failure: this member's topology is stale. When the new one arrives, `onTopology` commits to the new
+    // replicas.
     if (code !== "EPOCH") this.#committing?.onAnswer(peer, code, fsynced);
     this.#settle();
   }
 
-  /** Votes of the acceptors before count no more. What they accepted is found, or decided anew. */
+  /**
+   * If the key's partition has moved, votes of the old acceptors no longer count. Retries with the new replicas, which
+   * either finds the value that was accepted or decides the jobs again.
+   */
   override onTopology(): void {
     const before = this.#phase;
     if (!this.follow()) return;
@@ -180,7 +192,10 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     this.#settle();
   }
 
-  /** Promises stay good: it refuses all ballots up to the clock at which it has recovered. */
+  /**
+   * Revokes the accept or commit acknowledgement of a peer that lost data. Its promises stay valid, because after
+   * recovery it refuses all ballots up to its clock at that time.
+   */
   override onPeerForgot(peer: MemberId): void {
     if (this.#phase === "committing") this.#committing?.replication.onForgotten(peer);
     else if (this.#phase === "accepting" && this.poll.hasAnsweredWell(peer))
@@ -188,7 +203,10 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     this.#settle();
   }
 
-  /** A round that has proposed something goes on, because the other replicas can decide it. The queue does not wait for it. */
+  /**
+   * Refuses the queued jobs at once. A round that has already proposed something continues, because the other replicas
+   * can decide it.
+   */
   override onDiskStalled(): void {
     refuseAll(this.#proposer.queue.splice(0), STALLED.code, STALLED.text);
     if (!this.#hasProposed && this.#phase !== "committing") this.#refuse(STALLED.code, STALLED.text);
@@ -200,7 +218,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
       return;
     }
     if (this.jobs.every(({ isDone }) => isDone)) {
-      // All have given up waiting.
+      // Every job of this round has timed out, so move on to the next batch.
       this.#refuse("TIMEOUT", "");
       return;
     }
@@ -208,12 +226,15 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     if (this.#phase === "resting" || (this.#isContested && this.#phase !== "committing")) this.#open();
   }
 
-  /** Something of these jobs may be chosen yet. Only what is chosen above it settles that. */
+  /**
+   * True if an earlier proposal for these jobs may still be chosen. Only a value chosen at a higher ballot settles
+   * their outcome.
+   */
   get #hasProposed(): boolean {
     return this.jobs.some(({ isProposed }) => isProposed);
   }
 
-  /** Takes what has queued up. */
+  /** Starts the next round with up to `BATCH_MAX` queued jobs, or ends the operation if the queue is empty. */
   #begin(): void {
     const { queue } = this.#proposer;
     this.#proposed = null;
@@ -272,7 +293,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     this.#askAll(this.ballotAt(minted));
   }
 
-  /** All replicas are asked, so that no single one is waited for. */
+  /** Sends PREPARE to all replicas rather than a bare majority, so that one slow replica cannot delay the phase. */
   #askAll(ballot: Ballot): void {
     const head = headBytes(this.#own);
     this.#ballot = ballot;
@@ -286,7 +307,10 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     });
   }
 
-  /** Answers may come while some are still to be asked. */
+  /**
+   * Runs `all`, which sends a phase's requests, and defers `#settle` until it returns: the local acceptor may answer
+   * synchronously.
+   */
   #ask(all: () => void): void {
     this.#isAsking = true;
     all();
@@ -315,9 +339,12 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     else this.#prepare();
   }
 
-  /** `ballot`: promised to this member by a majority; none: it has only looked, and does not know the outcomes. */
+  /**
+   * Decides the jobs once a majority has answered. `ballot` is the one promised to this member, or `NO_BALLOT` if it
+   * has only looked and so does not know the recorded outcomes.
+   */
   #decide(ballot: Ballot, outcomes: Bytes): void {
-    // The client of a request that timed out was told that nothing was written, or that it is not known.
+    // Drop jobs that have timed out: their clients may have been told that nothing was written.
     this.jobs = this.jobs.filter(({ isDone }) => !isDone);
     if (this.jobs.length === 0) {
       this.#refuse("TIMEOUT", "");
@@ -332,7 +359,10 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     else this.#prepare();
   }
 
-  /** Clocks ran out: those that could not be decided go back, unless a proposal may yet answer them; or all wait. */
+  /**
+   * Waits until timestamps can be minted again, then retries. Undecided jobs return to the queue, unless an earlier
+   * proposal for this batch may still be chosen: then the batch stays together.
+   */
   #postpone({ verdicts, record }: Plan): void {
     const { clock, minter } = this.parts;
     if (clock.tooFarAhead(latestClock(record))) {
@@ -344,7 +374,10 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     minter.wait(this);
   }
 
-  /** Outcomes of a key that is not there are proposed with a tombstone, so that the acceptors' rows are forgotten with it. */
+  /**
+   * Builds a tombstone to propose with the outcomes of an absent key, so that the acceptors' rows are removed when that
+   * tombstone is. Null if no timestamp can be minted now.
+   */
   #tombstone({ nowMs }: Plan): Bytes | null {
     const { placement, minter, topology } = this.parts;
     const clock = minter.mint(0);
@@ -370,7 +403,8 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     this.#proposed = { plan, record, outcomes };
     for (const [i, verdict] of plan.verdicts.entries())
       if (plan.jobs[i]?.isRead === false) plan.jobs[i].proposed.push(verdict);
-    // Where all others have promised, a corrupt acceptor may accept: nothing lower is chosen without one of them.
+    // A corrupt acceptor may accept this ballot if all others have promised it: no lower ballot can be chosen without
+    // one of them.
     const corrupt = this.#phase === "preparing" ? this.poll.lastCorrupt : 0;
     this.#proposer.forget();
     this.#enter("accepting");
@@ -388,14 +422,17 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     });
   }
 
-  /** No majority can be had any more. */
+  /**
+   * Handles a phase that can no longer reach a majority. Retries if the ballot was contested or a proposal is open, and
+   * otherwise fails the jobs.
+   */
   #onRefused(): void {
     this.#proposer.forget();
     if (this.#isContested || this.#hasProposed) this.#rest();
     else this.#refuse(this.#refusal, "");
   }
 
-  /** Backs off, longer each time. */
+  /** Backs off before retrying the round, longer after each failure. */
   #rest(): void {
     const failures = this.#isContested ? this.#failures - 1 : this.#failures++;
     this.#enter("resting");
@@ -406,15 +443,20 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     this.poll.onBad(replica, code === "CORRUPT");
     if (compareBallots(promised, this.#outbid) > 0) this.#outbid = promised;
     if ((code === "CONFLICT" || code === "EPOCH") && !this.#isContested) {
-      // The other acceptors may still make a majority. One of them may hang, though, so they get as long as a backoff takes.
+      // The other acceptors may still form a majority, but one of them may hang. Wait for them no longer than one
+      // backoff.
       this.#isContested = true;
       this.watch(this.restMs(this.#failures++));
     }
-    // An unreachable replica says less than one that refused.
+    // Remember a specific error (such as `CORRUPT`) for the client: it says more than an unreachable replica or a lost
+    // ballot does.
     if (code !== "CONFLICT" && code !== "QUORUM") this.#refusal = code;
   }
 
-  /** It may have heard the question, and will not be heard. */
+  /**
+   * Counts an awaited peer as failed after its link broke. The peer may have received the request, but its reply will
+   * not arrive.
+   */
   #lose(peer: MemberId): void {
     if (this.poll.isAwaited(peer)) this.#fail(peer, "QUORUM", NO_BALLOT);
   }
@@ -428,7 +470,10 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     this.#sendCommit(writesOf(this.#proposed.plan));
   }
 
-  /** `writes`: what they replace is still to be noted in the ledger. */
+  /**
+   * Replicates the chosen record. The siblings that `writes` overwrite are logged in the conflict ledger first; a
+   * resend passes none.
+   */
   #sendCommit(writes: readonly Written[]): void {
     assert(this.#proposed !== null, "what is committed was proposed");
     const { record } = this.#proposed;
@@ -468,7 +513,9 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     this.parts.timers.after(this, lingerMs(this.parts.timers.nowMs() - this.#beganMs));
   }
 
-  /** For all who are asked in this round. What was not proposed was surely not written. */
+  /**
+   * Fails all jobs of this round and starts the next one. Jobs that were proposed end in `UNKNOWN` (see `refuseAll`).
+   */
   #refuse(code: OutcomeCode, text: string): void {
     this.#endCommit();
     this.#proposer.forget();
@@ -476,7 +523,10 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     this.#begin();
   }
 
-  /** The straggler watch takes over replicas that have not answered, with the id of this phase. */
+  /**
+   * Ends the commit phase, if there is one. If replicas have yet to answer, a straggler watch takes over this
+   * operation's id to receive their replies.
+   */
   #endCommit(): Replication | null {
     const commit = this.#committing;
     this.#committing = null;

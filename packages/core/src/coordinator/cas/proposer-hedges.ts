@@ -1,7 +1,7 @@
 /**
- * Decides when a conditional write is sent to a second proposer although the first one answers probes: its disk may hang. Two
- * proposers get in each other's way, so this waits several times as long as answers usually take, and is rationed like the hedges of
- * reads.
+ * Decides when to send a conditional write to a second proposer although the first still answers probes (its disk may
+ * hang). Two proposers contend with each other, so the delay is several times the usual answer time, and hedges are
+ * rate-limited like those of reads.
  */
 import { ReadHedges } from "../../control/read-hedges.ts";
 
@@ -11,7 +11,7 @@ const TOLERATED_TIMES = 2;
 
 export class ProposerHedges {
   readonly #budget = new ReadHedges(DELAY_MS_MIN);
-  /** How long another member usually takes to answer. */
+  /** Moving average of the time that a remote proposer takes to answer. */
   #usualMs = 0;
 
   get delayMs(): number {
@@ -19,8 +19,9 @@ export class ProposerHedges {
   }
 
   /**
-   * A proposer whose probes take less than this is not replaced, although it counts as slow. Under load a request queues for longer
-   * than such a pause lasts, and a second proposer would cost all clients of a hot key more than it saves.
+   * A proposer whose late probes take less than this is not replaced, although it counts as slow. Under load, requests
+   * queue for longer than such a pause anyway, and a second proposer would cost the clients of a hot key more than it
+   * saves.
    */
   get toleratedMs(): number {
     return TOLERATED_TIMES * this.#usualMs;
@@ -30,12 +31,12 @@ export class ProposerHedges {
     this.#budget.onRead();
   }
 
-  /** `tookMs`: without the way to another region. */
+  /** Adds a sample to the average answer time. `tookMs` excludes the round trip to another region. */
   onAnswered(tookMs: number): void {
     this.#usualMs += (Math.min(Math.max(0, tookMs), this.delayMs) - this.#usualMs) / 32;
   }
 
-  /** Counts one hedge; false: there have been too many. */
+  /** Takes one hedge from the budget. Returns false if the budget is exhausted. */
   tryHedge(): boolean {
     return this.#budget.tryHedge();
   }

@@ -20,7 +20,7 @@ export class Proposers {
     this.#parts = parts;
   }
 
-  /** Whether so many wait, for one key or for all together, that no more may. */
+  /** Whether a new job must be refused, because this key's queue or the total over all keys is at its limit. */
   isFull(storageKey: Bytes): boolean {
     const { limits, deciding } = this.#parts;
     if (deciding.count >= limits.operationsMax) return true;
@@ -28,7 +28,7 @@ export class Proposers {
     return proposer !== null && proposer.queue.length >= limits.conditionalQueueMax;
   }
 
-  /** Whether a round of this member runs for the key. */
+  /** Whether this member is currently running a Paxos round for the key. */
   isBusy(storageKey: Bytes): boolean {
     return (this.#keys.get(storageKey, keyHash(storageKey))?.operation ?? null) !== null;
   }
@@ -53,7 +53,7 @@ export class Proposers {
     return proposer;
   }
 
-  /** The key has no queued jobs left. */
+  /** Called when a key's queue has drained. Keeps the proposer in the LRU cache only if it holds a promised ballot. */
   #rest(proposer: KeyProposer): void {
     proposer.operation = null;
     if (!isBallot(proposer.ballot)) {

@@ -13,7 +13,10 @@ export function serialRead({ namespace, key, timeoutMs }: GetRequest): Condition
   return { ...NOTHING, namespace, key, timeoutMs, want: "record" };
 }
 
-/** With a context it succeeds when nothing has changed since. An `expire` returns the value. */
+/**
+ * Converts a plain write into a conditional one. A write with a context succeeds only if the key is unchanged since
+ * that context was read. An `expire` returns the value.
+ */
 export function conditionalPut(request: PutRequest): ConditionalRequest {
   const { namespace, key, value, kind, context, expiryMs, wantReceipt, timeoutMs } = request;
   const expiry = expiryMs === 0 ? "clear" : "at";

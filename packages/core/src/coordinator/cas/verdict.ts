@@ -1,4 +1,7 @@
-/** Decides one conditional write or serial read on a record. Each write has a dot of its own, so that its context covers no later one. */
+/**
+ * Decides one conditional write or serial read against a record. Each write of a batch gets its own dot, so that the
+ * context in its receipt covers no later write.
+ */
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
@@ -23,26 +26,31 @@ export interface BatchRules {
   readonly limits: Limits;
   readonly policy: ConflictPolicy;
   readonly scope: TokenScope;
-  /** The instant by which expiry is judged, ms since 1970. */
+  /** The time used to judge expiry, in ms since 1970. */
   readonly nowMs: number;
-  /** The epoch with which the run of conditional writes began. */
+  /**
+   * Epoch in which the current run of conditional writes began. The run is part of their dots (`version/cas-actor.ts`).
+   */
   readonly run: Epoch;
-  /** The region that decides, as its shared run is named, and since which epoch it does. */
+  /** The deciding region (as `sharedRunOf` numbers it), and the epoch since which it decides. */
   readonly region: RegionId;
   readonly since: Epoch;
-  /** Requests with lower ids are too old to be decided. */
+  /** Requests with an id (a hybrid clock value) below this are too old to be decided. */
   readonly oldest: number;
-  /** A clock above `floor`; 0: none can be had now. */
+  /** Mints a timestamp above `floor`. Returns 0 if none is available right now. */
   readonly mint: (floor: number) => number;
 }
 
-/** How a request ends, if the proposal is chosen. */
+/** The outcome that a request has if the proposal is chosen. */
 export interface Verdict extends Outcome {
-  /** Null: it changes nothing, or another proposer has decided it. */
+  /** The new version and record. Null if the request changes nothing, or another proposer has already decided it. */
   readonly written: Written | null;
 }
 
-/** `record`: whole. Null: no clock could be had. */
+/**
+ * Evaluates `request` against `record`, which must include its values. Returns null if no timestamp could be minted for
+ * the write.
+ */
 export function judge(
   record: Bytes | null,
   request: ForwardedConditional,
@@ -76,7 +84,8 @@ export function judge(
   const dot = casDot(clock, rules.run);
   const base = baseOf(record, clock, rules);
   const { kind, expiryMs, value } = next;
-  // A write that stays in the life of the old value takes over a concurrent amendment of that one.
+  // A write that keeps the old value's expiry term also inherits any concurrent change of that expiry: INCR does not
+  // undo EXPIRE (ADR 56).
   const keepsLife =
     live !== null && kind === "value" && (request.expiry === "keep" || request.change === "touch");
   const version: Version = keepsLife
@@ -98,9 +107,10 @@ export function judge(
 }
 
 /**
- * A conditional write stands directly after the plain writes that it has seen (Burke, Cheng and Lloyd, "Gryff", NSDI 2020), and
- * after all that are too old to be under way. Such a write that turns up is a sibling: otherwise a SET that had reached one replica,
- * or a tombstone that the others have forgotten, would remove all conditional writes since.
+ * Computes the base of a conditional write, which orders it among plain writes: directly after those that it has seen
+ * (Burke, Cheng and Lloyd, "Gryff", NSDI 2020), and after all that are too old to be in flight. If such an old write
+ * turns up, it becomes a sibling. Otherwise a SET that reached only one replica, or a tombstone that the others have
+ * removed, would wipe out all conditional writes since.
  */
 function baseOf(record: Bytes | null, clock: number, { limits, region }: BatchRules): Base {
   const underWayMs = Math.min(
@@ -113,25 +123,28 @@ function baseOf(record: Bytes | null, clock: number, { limits, region }: BatchRu
   return { clock: base.clock, member: base.member, region };
 }
 
-/** Whether the values of a record are those that the author of a token was shown. */
+/**
+ * Evaluates the `context` condition: whether the record's values are exactly those that the holder of the token had
+ * read.
+ */
 function isExactly(
   record: Bytes | null,
   { key, operand }: ForwardedConditional,
   { scope, policy, nowMs }: BatchRules,
 ): boolean {
   const seen = decodeToken(scope, key, latin1Decode(operand));
-  // Under `lww` a reader is shown the winner alone.
+  // Under `lww` a reader sees only the winning version, so compare only that one.
   return seen !== null && isAsSeen(rankedVersions(record).slice(policy === "lww" ? -1 : 0), seen, nowMs);
 }
 
-/** What comes back when nothing is written. */
+/** The bytes to return to the client, as selected by `want`, when the request writes nothing. */
 function found(record: Bytes | null, { want }: ForwardedConditional, live: Version | null): Bytes | null {
   if (want === "record") return record;
   if (live === null) return want === "length" ? latin1Encode("0") : null;
   return want === "length" ? latin1Encode(`${live.value.length}`) : want === "nothing" ? null : live.value;
 }
 
-/** What comes back when something is. */
+/** The bytes to return to the client, as selected by `want`, when the request writes `next`. */
 function wanted({ want }: ForwardedConditional, live: Version | null, next: NextValue): Bytes | null {
   if (want === "before") return live === null ? null : live.value;
   if (want === "after") return next.value;

@@ -19,7 +19,10 @@ export class ConflictsOperation extends CoordinatorOperation implements Conflict
   readonly #waiting = new Set<MemberId>();
   readonly #unasked: MemberId[] = [];
   #found: FoundConflict[] = [];
-  /** Below this place not everything is known. */
+  /**
+   * Ledger position below which the merged result may be incomplete, and where the next page begins. Null if nothing
+   * was cut off.
+   */
   #horizon: ConflictCursor | null = null;
   #done = false;
 
@@ -44,7 +47,7 @@ export class ConflictsOperation extends CoordinatorOperation implements Conflict
     new ConflictPage(parts, this.#request, this).start();
   }
 
-  /** This member's own. */
+  /** Receives the page of this member's own ledger. */
   onConflictPage(rows: readonly ConflictRow[], through: ConflictCursor | null): void {
     this.onConflictsPage(this.parts.self, "OK", rows, through);
   }
@@ -58,7 +61,7 @@ export class ConflictsOperation extends CoordinatorOperation implements Conflict
     if (this.#done || !this.#waiting.has(peer)) return;
     const { below } = this.#request;
     const end = through === null ? null : { ...through, member: peer };
-    // A page that ends no lower than it was to begin would be asked for without end.
+    // Reject a page whose end is not below the requested start: the client would page forever without progress.
     if (code !== "OK" || (end !== null && below !== null && compareCursors(end, below) >= 0)) {
       this.#giveUp(peer);
       return;
@@ -74,7 +77,7 @@ export class ConflictsOperation extends CoordinatorOperation implements Conflict
     this.#giveUp(peer);
   }
 
-  /** Its page may have been on that link. */
+  /** Gives up on the peer, because its page may have been lost with the bulk link. */
   override onBulkDown(peer: MemberId): void {
     this.#giveUp(peer);
   }
@@ -100,7 +103,7 @@ export class ConflictsOperation extends CoordinatorOperation implements Conflict
     if (below === null || compareCursors(found, below) < 0) this.#found.push(found);
   }
 
-  /** No more is kept than is answered. */
+  /** Keeps only the newest `count` entries, and leaves the rest for the next page. */
   #cut(): void {
     const { count } = this.#request;
     this.#found.sort((a, b) => compareCursors(b, a));
@@ -130,7 +133,7 @@ function placeOf({ instant, member, number }: FoundConflict): ConflictCursor {
   return { instant, member, number };
 }
 
-/** Oldest first. */
+/** Orders ledger positions oldest first. */
 function compareCursors(a: ConflictCursor, b: ConflictCursor): number {
   return a.instant - b.instant || a.member - b.member || a.number - b.number;
 }

@@ -13,7 +13,7 @@ import { Acceptors, type Asker } from "../cas/acceptors.ts";
 import { type CoordinatorParts, CoordinatorOperation } from "../operation/coordination.ts";
 import type { AcceptorView, ExplainHandler, ReplicaView } from "../request/request.ts";
 
-/** Where a key lives; the rest of an explanation is what its replicas say. */
+/** The placement of a key: the part of an `Explanation` that is known without asking replicas. */
 export interface KeyPlace {
   readonly slot: number;
   readonly partition: number;
@@ -30,7 +30,7 @@ export class ExplainOperation extends CoordinatorOperation implements RecordHand
   readonly #tag: number;
   readonly #codes: (OutcomeCode | null)[];
   readonly #heads: (Bytes | null)[];
-  /** Undefined: it has not said. */
+  /** Acceptor state of each replica: undefined while its reply is pending, null if the request failed. */
   readonly #acceptors: (AcceptorView | null | undefined)[];
   #done = false;
 
@@ -77,7 +77,7 @@ export class ExplainOperation extends CoordinatorOperation implements RecordHand
   }
 
   onCommitted(): void {
-    // Nothing is appended.
+    // Never called: this operation appends nothing to the journal.
   }
 
   override onReadReply(peer: MemberId, code: OutcomeCode, _headOnly: boolean, bytes: Bytes): void {
@@ -94,7 +94,7 @@ export class ExplainOperation extends CoordinatorOperation implements RecordHand
   }
 
   override onAccepted(_peer: MemberId, _code: OutcomeCode, _promised: Ballot): void {
-    // Nothing is proposed.
+    // Never called: this operation sends no ACCEPT.
   }
 
   override onPeerDown(peer: MemberId): void {

@@ -25,15 +25,18 @@ import type { ScanServer, SlotContents } from "../../replica/scan-server.ts";
 import type { RecordStore } from "../../storage/records/record-store.ts";
 
 export interface ReadRepairer {
-  /** Sends a record, all that a read has found, to the replicas that answered with less. Bytes are kept. */
+  /**
+   * Sends the merged result of a read to the stale replicas in `behind`. `asked` is the hybrid clock when the read
+   * began. Retains `key` and `record`.
+   */
   repair(key: Bytes, record: Bytes, behind: readonly MemberId[], asked: number): void;
 }
 
-/** What this member keeps count of. */
+/** The key counts that this member maintains for its own data. */
 export interface KeyCounts extends SlotContents {
-  /** Whether all of a partition is counted. */
+  /** Whether the count of `partition` is complete. */
   isCounted(partition: number): boolean;
-  /** Its keys of a namespace that have a value. */
+  /** Number of keys of `namespace` in `partition` that have a live value. */
   liveKeys(partition: number, namespace: NamespaceId): number;
 }
 
@@ -44,7 +47,7 @@ export interface CoordinatorParts extends OperationParts {
   readonly events: Events;
   readonly random: Random;
   readonly minter: Minter;
-  /** This member's own. */
+  /** This member's own Paxos acceptor. */
   readonly acceptor: CasAcceptor;
   readonly storage: Storage;
   readonly store: RecordStore;
@@ -55,14 +58,14 @@ export interface CoordinatorParts extends OperationParts {
   readonly budget: Budget;
   readonly keyCounts: KeyCounts;
   readonly scans: ScanServer;
-  /** Scans that this member coordinates now. */
+  /** Number of scans and verify requests that this member is coordinating. */
   readonly scanning: { count: number };
   readonly ledger: ConflictLedger;
   readonly hints: HintKeeper;
   readonly regions: RegionKeeper;
-  /** Writes whose end is told and whose last replicas are waited for. */
+  /** Number of writes that have been answered but still wait for their last replicas (`straggler-watch.ts`). */
   readonly watching: { count: number };
-  /** Conditional writes and serial reads that wait for their turn or are being decided here. */
+  /** Number of conditional writes and serial reads that are queued or being decided at this member. */
   readonly deciding: { count: number };
   readonly placement: KeyPlacement;
   readonly counters: Counters;
@@ -70,20 +73,25 @@ export interface CoordinatorParts extends OperationParts {
   readonly hotRequests: HotRequests;
   /** A hash of the cluster's name, for context tokens. */
   readonly clusterHash: number;
-  /** By how much what comes in now may have been delayed here, in ms. */
+  /**
+   * How long input that arrives now may have waited at this member, for example during a pause of the process, in ms.
+   */
   readonly lateMs: () => number;
-  /** This member recovers lost data and does not serve. */
+  /** True while this member recovers lost data and serves no requests. */
   readonly isRecovering: () => boolean;
   readonly disk: { readonly isStalled: boolean };
-  /** The clock of the last order to forget that this member was given. */
+  /** Hybrid clock value of the last order to forget (remove tombstones, ADR 27) that this member received. */
   readonly forgotten: () => number;
-  /** `OK`, or why this member stores nothing now. */
+  /** Returns `OK`, or the reason why this member cannot store a record now. */
   readonly storable: Storable;
-  /** `OK`, or why this member takes no writes now. */
+  /**
+   * Returns `OK`, or the reason why this member coordinates no writes now. With `isRelief`, the write may use the
+   * disk's reserved space.
+   */
   readonly writable: (isRelief: boolean) => OutcomeCode;
 }
 
-/** What the coordinator has done since the start. */
+/** Statistics of the coordinator since the process started. */
 export interface Counters {
   gets: number;
   puts: number;
@@ -91,10 +99,10 @@ export interface Counters {
   conditionals: number;
   forwarded: number;
   secondRounds: number;
-  /** How often a peer has turned slow, and conditional writes that went to a second proposer. */
+  /** How often a peer turned slow, and how often a conditional request was sent to a second proposer. */
   slowdowns: number;
   repeatedConditionals: number;
-  /** Reads and writes that were served by the round of another one of their key. */
+  /** Reads and writes that were served by the round of another request for the same key. */
   sharedReads: number;
   sharedWrites: number;
   /** Acknowledged writes that fewer than W replicas held: fallbacks held the rest, so reads may miss them for a while. */
@@ -102,7 +110,7 @@ export interface Counters {
   /** Reads that asked further replicas because one was slow. */
   hedgedReads: number;
   divergentReads: number;
-  /** Keys that were repaired after a read, that could not be at every replica, and that there was no budget for. */
+  /** Read repairs that succeeded, that failed at some replica, and that were skipped for lack of budget. */
   readRepairs: number;
   readRepairsFailed: number;
   readRepairsSkipped: number;
@@ -136,7 +144,10 @@ export function countFailure(counters: Counters, code: OutcomeCode): void {
 }
 
 export abstract class CoordinatorOperation extends Operation<CoordinatorParts> {
-  /** It is over. How long it took tells the background how much room there is, unless it failed: that says other things. */
+  /**
+   * Retires the operation and reports its latency to the budget that throttles background work. Failures are not
+   * reported, because their duration does not measure load.
+   */
   protected close(code: OutcomeCode, timeoutMs: number, deadlineMs: number): void {
     const { timers, budget } = this.parts;
     this.retire();

@@ -1,4 +1,4 @@
-/** Which keys clients ask this member for most, however the requests are coordinated. */
+/** Tracks the keys that this member's clients request most often, whichever member coordinates the requests. */
 import type { Bytes } from "../../base/bytes.ts";
 import { HotKeys } from "../../control/hot-keys.ts";
 import type { Timers } from "../../control/timers.ts";
@@ -10,14 +10,14 @@ import {
   slotOfRecordKey,
 } from "../../storage/keyspace.ts";
 
-/** By requests of clients of one member, in the last second. */
+/** A frequently requested key, with its request rate from this member's clients in the last second. */
 export interface HotKey {
   readonly namespace: NamespaceId;
   readonly key: Bytes;
   readonly perSecond: number;
 }
 
-/** Of the hottest key, whichever it is. */
+/** Request rates of the most read key and of the most written key. */
 export interface HotKeyRates {
   readonly readsPerSecond: number;
   readonly writesPerSecond: number;
@@ -34,17 +34,17 @@ export class HotRequests {
     this.#writes = new HotKeys(timers.nowMs());
   }
 
-  /** Keeps the bytes of the storage key. */
+  /** Counts a read of the key. May retain `storageKey`. */
   onRead(storageKey: Bytes): void {
     this.#add(this.#reads, storageKey);
   }
 
-  /** As above. */
+  /** Counts a write of the key. May retain `storageKey`. */
   onWrite(storageKey: Bytes): void {
     this.#add(this.#writes, storageKey);
   }
 
-  /** The highest rates first. */
+  /** Returns up to `most` keys, highest rate first. */
   hottest(kind: "reads" | "writes", most: number): HotKey[] {
     const found = kind === "reads" ? this.#reads : this.#writes;
     return found.hottest(most, this.#timers.nowMs()).map(({ key, perSecond }) => ({
@@ -61,9 +61,9 @@ export class HotRequests {
   }
 
   #add(keys: HotKeys, storageKey: Bytes): void {
-    // Members look there all the time.
+    // Skip the system namespace: members access it all the time, and only client traffic is of interest.
     if (namespaceOfRecordKey(storageKey) === SYSTEM_NAMESPACE) return;
-    // The key names its slot and a hash anyway.
+    // Reuse the slot and hash embedded in the storage key instead of hashing again.
     const hash = (slotOfRecordKey(storageKey) << 16) | hashOfRecordKey(storageKey);
     keys.add(storageKey, hash, this.#timers.nowMs());
   }

@@ -7,7 +7,7 @@
 const LINGER_MS_MAX = 5;
 const ANSWERED_MIN = 4;
 
-/** The next round begins as soon as so many requests wait; 0: at once. */
+/** Number of waiting requests at which the next round stops lingering and begins. 0 means do not linger. */
 export function lingerTarget(answered: number, waiting: number): number {
   return answered < ANSWERED_MIN ? 0 : answered + waiting;
 }

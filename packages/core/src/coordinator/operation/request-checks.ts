@@ -10,11 +10,13 @@ import { recordKey } from "../../storage/keyspace.ts";
 import { HLC_TICKS } from "../../version/hlc.ts";
 import type { CoordinatorParts } from "./coordination.ts";
 
-/** Where a request's key lives. */
+/** The placement of a request's key in the cluster. */
 export interface Place {
   readonly slot: number;
   readonly replicas: readonly MemberId[];
-  /** See `replicasNeeded`. */
+  /**
+   * Number of `replicas` beyond N while one is being replaced. Each raises the quorum by one (see `replicasNeeded`).
+   */
   readonly extra: number;
   readonly fallbacks: readonly MemberId[];
   readonly storageKey: Bytes;
@@ -26,19 +28,25 @@ export interface Refusal {
 }
 
 export const NO_REPLICAS: Refusal = { code: "QUORUM", text: "this key has no replicas" };
-/** Of a request that a client or a peer sent too long ago, or may have. */
+/** Refusal for a request whose deadline has passed, or may have, before this member could start it. */
 export const PAUSED: Refusal = {
   code: "OVERLOADED",
   text: "this member was paused and cannot tell how old the request is; nothing was written",
 };
 
-/** `LOADING`, because clients retry it and members that forwarded the request try the next replica. */
+/**
+ * Refusal while this member's disk hangs. The code is `LOADING` because clients retry on it, and forwarding members try
+ * the next replica.
+ */
 export const STALLED: Refusal = {
   code: "LOADING",
   text: "the disk of this member has stalled (diskStallMs); nothing was written; ask another member",
 };
 
-/** Members of other regions may have been compared with this one already, and would never get the write. */
+/**
+ * Refusal for writes while this region hands its data over. Other regions may already have synchronized with this
+ * member, and would never get the write.
+ */
 export const HANDED_OVER: Refusal = {
   code: "LOADING",
   text: "this region hands its data over; ask a member of another one",
@@ -56,7 +64,7 @@ export class RequestChecks {
     this.#parts = parts;
   }
 
-  /** Null: this region serves the namespace. */
+  /** Returns a refusal if the namespace does not exist or this region does not serve it, otherwise null. */
   absence(namespace: NamespaceId): Refusal | null {
     const { topology, placement, self } = this.#parts;
     const info = placement.namespace(namespace);
@@ -67,12 +75,13 @@ export class RequestChecks {
     return { code: isIn(info, region) ? "LOADING" : "INVALID", text: elsewhereText(topology, info, self) };
   }
 
-  /** Of its key and value. */
+  /** Returns a refusal if the namespace is not served here or the key or value is too large, otherwise null. */
   refusal(namespace: NamespaceId, key: Bytes, value: Bytes): Refusal | null {
     const { limits } = this.#parts;
     const absence = this.absence(namespace);
     if (absence !== null) return absence;
-    // The limits below are for clients. A topology must be stored whatever a configuration says.
+    // The size limits are for clients. A topology in the system namespace must be storable whatever limits are
+    // configured.
     if (namespace === SYSTEM_NAMESPACE && value.length <= TEXT_LENGTH_MAX) return null;
     if (key.length > limits.keyBytesMax) {
       return {
@@ -96,12 +105,15 @@ export class RequestChecks {
     };
   }
 
-  /** Of a write whose time is over before it begins: its author may have moved on. */
+  /** Refuses a write whose time has run out before it begins: its client may have written again since. */
   ageRefusal(request: { readonly timeoutMs: number }): Refusal | null {
     return request.timeoutMs > 0 ? null : PAUSED;
   }
 
-  /** `isInternal`: no client's. */
+  /**
+   * Returns a refusal if this member is stalled, recovering or overloaded, or its region is being added or removed.
+   * `isInternal` requests (not from a client) skip the region check.
+   */
   overload(isInternal = false): Refusal | null {
     const { operations, store, limits, isRecovering, placement, disk } = this.#parts;
     if (disk.isStalled) return STALLED;
@@ -118,7 +130,7 @@ export class RequestChecks {
     return full ? { code: "OVERLOADED", text: "" } : null;
   }
 
-  /** Null: its key has no replicas. */
+  /** Looks up the replicas and fallbacks of a key. Null if it has no replicas. */
   place(namespace: NamespaceId, key: Bytes): Place | null {
     const slot = slotOf(key);
     const { members: replicas, extra } = this.#parts.placement.electorateOf(namespace, slot);
@@ -128,8 +140,8 @@ export class RequestChecks {
   }
 
   /**
-   * Of a request that a peer sent, ms. After that its client has given up, and may have written again:
-   * applied now it could undo what came later.
+   * Time left, in ms, until the `deadline` (a hybrid clock value) of a forwarded request. After the deadline the client
+   * has given up and may have written again, so applying the request could undo a later write.
    */
   timeLeftMs(deadline: number): number {
     const { clock, limits, lateMs } = this.#parts;

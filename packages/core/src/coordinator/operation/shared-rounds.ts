@@ -1,8 +1,9 @@
 /**
- * Requests for one key that come while a round for it is under way wait for its end and share the next one. So a key that
- * everybody asks for costs a few rounds at a time, however many ask.
+ * Batches requests for one key: those that arrive while a round of messages is in flight wait for it to end, and share
+ * the next round. A hot key therefore costs only a few rounds at a time, however many clients ask for it.
  *
- * None joins a round that began before it came: what was acknowledged in between might be missing there.
+ * A request never joins a round that began before it arrived, because that round could miss a write acknowledged in
+ * between.
  */
 import { type Bytes, bytesEqual } from "../../base/bytes.ts";
 import { Timer } from "../../base/timer-wheel.ts";
@@ -10,22 +11,27 @@ import type { Timers } from "../../control/timers.ts";
 import { hashOfRecordKey } from "../../storage/keyspace.ts";
 import { lingerMs, lingerTarget } from "./linger.ts";
 
-/** Rounds that others may wait for; the place of one is a hash of its key. A request that finds it taken by another key begins at once. */
+/**
+ * Size of the table of running rounds, which is indexed by key hash. A request whose entry is taken by another key
+ * starts at once, unshared.
+ */
 const PLACES = 4_096;
-/** Requests that wait so long begin a round of their own beside the one that hangs. */
+/** Requests that have waited this long start their round alongside the one that hangs. */
 const PATIENCE_MS = 100;
-/** A round ends with the first deadline of those that share it, so these are close to each other. */
+/** Maximum gap between the deadlines of requests that share a round. The round times out at the earliest of them. */
 const DEADLINES_APART_MS = 100;
 const WAITING_MAX = 1_024;
 
 /** A request that may share a round. */
 export interface Shareable {
   readonly storageKey: Bytes;
-  /** An instant of the timers. */
+  /** Deadline, on the monotonic clock of `Timers`. */
   readonly deadlineMs: number;
 }
 
-/** Runs while others wait for a round, or while it lingers. */
+/**
+ * Timer that starts the next round when requests have waited too long for the current one, or when lingering is over.
+ */
 class Patience<Asked extends Shareable> extends Timer {
   readonly #rounds: SharedRounds<Asked>;
   readonly #round: Round<Asked>;
@@ -43,14 +49,14 @@ class Patience<Asked extends Shareable> extends Timer {
 
 export abstract class Round<Asked extends Shareable> {
   readonly asked: readonly [Asked, ...Asked[]];
-  /** They have waited for the round before. */
+  /** True if this round's requests had to wait for the previous round. */
   hasWaited = false;
-  /** Requests for the next round; null: none. */
+  /** Requests queued for the next round, or null if there are none. */
   waiting: [Asked, ...Asked[]] | null = null;
   patience: Timer | null = null;
-  /** An instant of the timers. */
+  /** When the round began, on the monotonic clock of `Timers`. Set only for rounds that may linger. */
   beganMs = 0;
-  /** It has ended, and the next one begins when so many wait; 0: it has not. */
+  /** While this finished round lingers, the number of waiting requests that starts the next one. Otherwise 0. */
   lingersFor = 0;
   readonly #rounds: SharedRounds<Asked>;
 
@@ -63,14 +69,17 @@ export abstract class Round<Asked extends Shareable> {
     return this.asked[0].storageKey;
   }
 
-  /** The first of those that share it. */
+  /** The earliest deadline among the requests that share this round. */
   get deadlineMs(): number {
     return this.asked.reduce((first, { deadlineMs }) => Math.min(first, deadlineMs), Infinity);
   }
 
   abstract begin(): void;
 
-  /** To be called before anybody hears how it ended: what they ask then comes after what waits already. */
+  /**
+   * Ends the round. Call this before answering its requests, so that the clients' next requests are ordered after those
+   * already waiting.
+   */
   end(): void {
     this.#rounds.onEnded(this);
   }
@@ -81,7 +90,7 @@ export abstract class SharedRounds<Asked extends Shareable> {
   readonly #rounds = new Array<Round<Asked> | null>(PLACES).fill(null);
   readonly #lingers: boolean;
 
-  /** `lingers`: see `linger.ts`. */
+  /** With `lingers`, a busy round is followed by a short wait for more requests (see `linger.ts`). */
   constructor(timers: Timers, lingers: boolean) {
     this.#timers = timers;
     this.#lingers = lingers;
@@ -89,7 +98,7 @@ export abstract class SharedRounds<Asked extends Shareable> {
 
   protected abstract newRound(asked: readonly [Asked, ...Asked[]]): Round<Asked>;
 
-  /** Whether one round can serve both, apart from their deadlines. */
+  /** Whether one round can serve both requests, ignoring their deadlines. */
   protected abstract areAlike(a: Asked, b: Asked): boolean;
 
   begin(asked: Asked): void {
@@ -102,13 +111,13 @@ export abstract class SharedRounds<Asked extends Shareable> {
     this.#begin(this.newRound([asked]));
   }
 
-  /** What waits for the key begins now: something else is to come after it. */
+  /** Starts the key's waiting requests now, so that a request that cannot share a round is ordered after them. */
   flush(storageKey: Bytes): void {
     const current = this.#roundOf(storageKey);
     if (current !== null) this.goOn(current);
   }
 
-  /** Begins the next round, if anything waits for this one. */
+  /** Starts the next round with the requests that wait for `round`, if there are any. */
   goOn(round: Round<Asked>): void {
     const { waiting } = round;
     if (waiting === null && round.lingersFor === 0) return;

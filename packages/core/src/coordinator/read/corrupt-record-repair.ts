@@ -21,16 +21,16 @@ import { encodeRead } from "../../wire/encode.ts";
 import { type CoordinatorParts, CoordinatorOperation } from "../operation/coordination.ts";
 
 const ATTEMPT_MS = 2_000;
-/** Rounds of one attempt; three are enough unless corruption recurs. */
+/** Maximum rounds in one repair attempt. Three are enough unless corruption recurs. */
 const ROUNDS_MAX = 8;
-/** Delay before a replica that had no room is asked again. */
+/** Delay before retrying a replica that was overloaded or whose link was full. */
 const AGAIN_MS = 50;
 
 export class CorruptRecordRepair implements RecordRepairer {
   readonly #parts: () => CoordinatorParts;
   readonly #repairing = new ByteMap<RepairOperation>();
 
-  /** The parts hold the repairer, so they come when there is something to repair. */
+  /** `parts` is a function to break a cycle: the coordinator's parts contain this repairer. */
   constructor(parts: () => CoordinatorParts) {
     this.#parts = parts;
   }
@@ -53,7 +53,10 @@ export class CorruptRecordRepair implements RecordRepairer {
   }
 }
 
-/** Which corruption: of which process, and of its findings which. */
+/**
+ * Identifies one detection of corruption at a peer: the peer's session, and the number that the peer gave the finding
+ * (ADR 12).
+ */
 interface Corruption {
   readonly session: number;
   readonly corruption: number;
@@ -71,7 +74,7 @@ class RepairOperation extends CoordinatorOperation implements ByteKeyed, RecordH
   readonly #deadline: number;
   #sound = new Set<MemberId>();
   #corrupt = new Map<MemberId, Corruption>();
-  /** Of the round before. */
+  /** The corruptions reported in the previous round, or null in the first. */
   #corruptBefore: ReadonlyMap<MemberId, Corruption> | null = null;
   readonly #busy = new Set<MemberId>();
   #merged: Bytes | null = null;
@@ -89,13 +92,14 @@ class RepairOperation extends CoordinatorOperation implements ByteKeyed, RecordH
     this.#ended = ended;
     this.#endMs = parts.timers.nowMs() + ATTEMPT_MS;
     this.#deadline = this.deadlineClock(ATTEMPT_MS);
-    // It stays in memory, and with it that it is corrupt: read again it may be sound, take a write, and be corrupt once
-    // more, and then what is fetched from before that write must not replace it.
+    // Pin the entry, so that the key stays marked corrupt. If evicted, the record could read back intact, take a write
+    // and turn corrupt again, and this repair would replace that write with older data.
     parts.store.hold(entry);
   }
 
   start(): void {
-    // It needs all of them; the next request tries again. One that recovers may wait for this very key.
+    // A repair needs all other replicas; if one is missing, the next request retries. Recovering peers count
+    // (`linked`), because their recovery may be waiting for this very key.
     if (this.#others.every((replica) => this.parts.peers.linked(replica))) this.#nextRound();
     else this.#end(0);
   }
@@ -112,7 +116,10 @@ class RepairOperation extends CoordinatorOperation implements ByteKeyed, RecordH
     this.#settle();
   }
 
-  /** The new run begins before the record counts as known again. */
+  /**
+   * Starts a new actor id before the repaired record becomes usable, because this member may have forgotten dots of the
+   * key.
+   */
   onMintable(): void {
     if (this.parts.minter.beginActor() === 0) this.parts.minter.wait(this);
     else this.parts.store.withEntry(this.key, false, this, 0);
@@ -134,7 +141,7 @@ class RepairOperation extends CoordinatorOperation implements ByteKeyed, RecordH
     this.#end(0);
   }
 
-  /** Asks replicas without room again; finally the waiters are told, and retry. */
+  /** Retries overloaded replicas. When the attempt times out, ends it and resumes the waiting requests. */
   override onTimer(nowMs: number): void {
     if (this.#fetched) return;
     if (nowMs >= this.#endMs) {
@@ -147,12 +154,12 @@ class RepairOperation extends CoordinatorOperation implements ByteKeyed, RecordH
     if (this.#busy.size === 0) this.parts.timers.at(this, this.#endMs);
   }
 
-  /** It needs this answer; the next request tries again. */
+  /** Abandons the repair, which needs this peer's answer. The next request for the key starts a new one. */
   override onPeerDown(peer: MemberId): void {
     if (this.#isAwaited(peer)) this.#end(0);
   }
 
-  /** Its answer may have been on that link. */
+  /** Asks the peer again, because its answer may have been lost with the bulk link. */
   override onBulkDown(peer: MemberId): void {
     if (this.#isAwaited(peer) && !this.#busy.has(peer)) this.#ask(peer);
   }
@@ -162,7 +169,7 @@ class RepairOperation extends CoordinatorOperation implements ByteKeyed, RecordH
     return !this.#sound.has(peer) && !this.#corrupt.has(peer);
   }
 
-  /** Answers to earlier rounds no longer find this operation. */
+  /** Asks all other replicas under a new operation id, so that late answers to earlier rounds are dropped. */
   #nextRound(): void {
     if (++this.#rounds > ROUNDS_MAX) {
       this.#end(0);
@@ -180,7 +187,8 @@ class RepairOperation extends CoordinatorOperation implements ByteKeyed, RecordH
   #ask(replica: MemberId): void {
     const writer = this.parts.peers.writer(replica, "foreground");
     const deadline = this.deadlineClock(Math.max(0, this.#endMs - this.parts.timers.nowMs()));
-    // Also what they have not committed yet: with this member's earlier acknowledgement it may become enough.
+    // Ask for uncommitted writes too: together with this member's earlier acknowledgement, such a write may still reach
+    // its quorum.
     if (writer === null) this.#defer(replica);
     else encodeRead(writer, this.id, deadline, false, this.key, true);
   }
@@ -217,7 +225,7 @@ class RepairOperation extends CoordinatorOperation implements ByteKeyed, RecordH
   }
 }
 
-/** Whether each of these was there before. */
+/** Whether every finding in `corrupt` was already reported, identically, in `before`. */
 function isAmong(
   corrupt: ReadonlyMap<MemberId, Corruption>,
   before: ReadonlyMap<MemberId, Corruption>,

@@ -1,4 +1,7 @@
-/** A read of a majority of the replicas in each region that has the namespace: it finds what any region has acknowledged. */
+/**
+ * Reads a majority of the replicas in each region that has the namespace, and so sees writes acknowledged in any
+ * region.
+ */
 import type { Bytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
@@ -67,7 +70,7 @@ export class EachRegionGet implements GetHandler, GetResult {
     return readToken(this.#record, this.#lww, scope, key, this.nowMs);
   }
 
-  /** Of one region. */
+  /** Merges the result of one region's read, and answers when all regions are done. */
   onGet(region: RegionId, result: GetResult): void {
     if (result instanceof GetOperation) this.#record = mergeRecords(this.#record, result.record);
     this.answered.push(...result.answered);

@@ -1,7 +1,7 @@
 /**
- * One quorum read. The first replica sends the whole record, the others only its head. Equal heads mean equal records.
- * Otherwise the missing values are fetched and merged. A replica that is slow, lost or corrupt is replaced by another.
- * Replicas that are behind are repaired after the answer, or before it on request.
+ * A quorum read. The first replica sends the whole record, the others only its head (everything but the values). Equal
+ * heads mean equal records; otherwise the missing values are fetched and merged. A replica that is slow, lost or
+ * corrupt is replaced by another. Stale replicas are repaired after the answer, or before it on request.
  */
 import { assert } from "../../base/assert.ts";
 import { type Bytes, bytesEqual } from "../../base/bytes.ts";
@@ -24,13 +24,22 @@ import { ReplicaRepair, type ReplicaRepairHandler } from "./replica-repair.ts";
 import { liveVersionOf, readToken, shownVersions } from "./read-answer.ts";
 import type { GetRequest, GetResult, GetHandler } from "../request/request.ts";
 
-/** How often a read begins anew because a value has run out meanwhile. One that is written all the time always does. */
+/**
+ * Maximum restarts of a read because a value expired while it ran. Without a limit, a constantly rewritten key could
+ * restart it forever.
+ */
 const REPEATS_MAX = 2;
-/** After so many times `readHedgeMs`, or half of its time, a read asks all replicas, however many others have. */
+/**
+ * After this many times `readHedgeMs`, or half its timeout, a read asks all replicas even if the hedge budget is
+ * exhausted.
+ */
 const OVERDUE_HEDGES = 4;
-/** A read of another region asks all its replicas at once: to ask one more later would cost another long round trip. */
+/**
+ * A read of another region asks all replicas there almost at once: asking one more later would cost another long round
+ * trip.
+ */
 const FAR_HEDGE_MS = 1;
-/** Puts a slow peer behind all others. */
+/** Added to a slow peer's round-trip time, so that it is asked last. */
 const SLOW_PENALTY_MS = 10_000;
 
 export class GetOperation
@@ -45,42 +54,44 @@ export class GetOperation
   readonly #handler: GetHandler;
   readonly #tag: number;
   readonly #key: Bytes;
-  /** Whose replicas are asked; null: those of this region. */
+  /** The region whose replicas are read, or null for this member's region. */
   readonly #region: RegionId | null;
   readonly #replicas: readonly MemberId[];
-  /** The epoch by which they are its replicas. */
+  /** Topology epoch in which `#replicas` was computed. */
   readonly #placed: Epoch;
   readonly #quorum: ReadQuorum;
-  /** What each replica answered: a record or head (see `isHeadOnly`), null for none. */
+  /** Each replica's answer, by position: a record, only its head (see `isHeadOnly`), or null for none. */
   readonly #answers: (Bytes | null)[];
   readonly #startMs: number;
   readonly #deadlineMs: number;
   readonly #lww: boolean;
-  /** The clock when this began: no answer is older. */
+  /** Hybrid clock value when the read began. Every answer was read after it. */
   readonly #asked: number;
-  /** The instant by which values had expired when this began. The questions carry it, so replicas that answer know it. */
+  /** Expiry clock when the read began. The requests carry this time, so every replica that answers has seen it. */
   readonly #beganMs: number;
   readonly #repeatsLeft: number;
   #askedMask = 0;
   #askedWholeMask = 0;
   #corrupt = false;
-  /** Until the timer fires next. */
+  /** Delay until the hedge timer fires next. Doubles each time. */
   #hedgeMs: number;
   #hasWaited = false;
-  /** Replicas that were awaited when the hedge fired. */
+  /** Bitmask of the replicas that had not answered when the read hedged. */
   #slowMask = 0;
-  /** The hedge has fired: values are asked of every replica that has them, not of one. */
+  /**
+   * True once the read has hedged. Missing values are then fetched from every replica that has them, not from just one.
+   */
   #isLate = false;
   /**
-   * Replicas that had no room for the answer, or whose link had none for the question: they are asked again with the next
-   * hedge, because links drain. Until then others are asked in their place.
+   * Bitmask of replicas to retry, because they had no room for the answer or the link to them was full. Links drain, so
+   * they are asked again when the hedge timer fires. Other replicas are asked in the meantime.
    */
   #lostMask = 0;
   #starting = false;
   #done = false;
   #record: Bytes | null = null;
   #divergent = false;
-  /** What was last sent to each replica before the answer, and why one of them could not be brought to it. */
+  /** For `repair: "before"`: the record last sent to each stale replica, and the error of a repair that failed. */
   #sent: (Bytes | null)[] | null = null;
   #unrepaired: OutcomeCode = "OK";
 
@@ -122,12 +133,12 @@ export class GetOperation
     return this.parts.topology.epoch;
   }
 
-  /** The merged record, for those inside: all versions, under `lww` too; null: none. */
+  /** The merged record with all its versions, even under `lww`, for use inside core. Null if the key has no record. */
   get record(): Bytes | null {
     return this.#record;
   }
 
-  /** The replicas that answered do not all hold the same record. */
+  /** True if the replicas that answered do not all hold the same record. */
   get isDivergent(): boolean {
     return this.#divergent;
   }
@@ -168,7 +179,8 @@ export class GetOperation
     const { self, limits, timers, probes } = this.parts;
     for (const [position, replica] of this.#replicas.entries())
       if (replica !== self && !this.#isLate && this.#isAwaited(position)) probes.watch(replica);
-    // A replica is slow. Ask all others, now and again later: another may become slow between head and values.
+    // A replica is slow, so hedge to the others. Keep the timer running: another replica may turn slow between sending
+    // its head and its values.
     const overdueMs =
       this.#startMs + Math.min(OVERDUE_HEDGES * limits.readHedgeMs, this.#request.timeoutMs / 2);
     if (!this.#isLate) this.#tryHedge(nowMs >= overdueMs);
@@ -178,8 +190,8 @@ export class GetOperation
   }
 
   /**
-   * A slow peer frees every read that waits for it, whatever is left of the budget for hedges. If the other replicas are slow too,
-   * the cluster is probably overloaded, and the budget holds.
+   * Hedges at once when an awaited peer turns slow, regardless of the hedge budget. If too few responsive replicas are
+   * left, the cluster is probably overloaded, and the budget still applies.
    */
   override onPeerSlow(peer: MemberId): void {
     const position = this.#replicas.indexOf(peer);
@@ -206,7 +218,8 @@ export class GetOperation
 
   #tryHedge(isOverdue: boolean): void {
     const { hedges, counters } = this.parts;
-    // A read of another region is late because of the distance. One that has asked all replicas has none to add.
+    // Charge no hedge to the budget if the read is late only because its region is far away, or if no replica is left
+    // to ask.
     if (
       this.#region !== null ||
       this.#candidates().every((position) => (this.#askedMask & (1 << position)) !== 0)
@@ -241,7 +254,7 @@ export class GetOperation
   }
 
   onCommitted(): void {
-    // A read appends nothing.
+    // Never called: a read appends nothing to the journal.
   }
 
   override onReadReply(peer: MemberId, code: OutcomeCode, headOnly: boolean, bytes: Bytes): void {
@@ -265,7 +278,7 @@ export class GetOperation
     this.#settle();
   }
 
-  /** The answers of the replicas before may lack what others have acknowledged since. */
+  /** Restarts the read if the key's partition has moved: the old replicas may lack writes acknowledged since. */
   override onTopology(): void {
     const { placement } = this.parts;
     if (this.#done || placement.sinceIn(this.#region, slotOfRecordKey(this.#key)) <= this.#placed) return;
@@ -274,7 +287,10 @@ export class GetOperation
     this.#readAgain(this.#repeatsLeft);
   }
 
-  /** Its answer may have been on that link. Asking again costs little, and the answer comes on the other. */
+  /**
+   * Asks the peer again, because its answer may have been lost with the bulk link. The new answer comes over the
+   * foreground link.
+   */
   override onBulkDown(peer: MemberId): void {
     const position = this.#replicas.indexOf(peer);
     if (this.#done || position < 0 || !this.#isAwaited(position)) return;
@@ -282,14 +298,14 @@ export class GetOperation
     this.#settle();
   }
 
-  /** Positions of the replicas that can be asked: this member first, then by round trip, slow ones last. */
+  /** Positions of the reachable replicas: this member first, then by round-trip time, with slow peers last. */
   #candidates(): number[] {
     const { self, peers } = this.parts;
     const positions: number[] = [];
     for (let i = 0; i < this.#replicas.length; i++) {
       const replica = this.#replicas[i] ?? 0;
       if (replica !== self && !peers.reachable(replica)) continue;
-      // Insertion sort: for so few, `sort` costs several times as much.
+      // Insertion sort: for a handful of replicas, `sort` costs several times as much.
       let at = positions.length;
       for (; at > 0 && this.#costOf(positions[at - 1] ?? 0) > this.#costOf(i); at--)
         positions[at] = positions[at - 1] ?? 0;
@@ -326,7 +342,8 @@ export class GetOperation
     }
     const deadline = this.deadlineClock(this.#deadlineMs - parts.timers.nowMs());
     encodeRead(writer, this.id, deadline, !whole, this.#key);
-    // A read of heads is often the first step of a write, which has no time to wait for the hedge. The probe shares its frame.
+    // Probe right away: a read of heads is often the first step of a write, which cannot afford to wait for the hedge
+    // timer. The probe travels in the same frame.
     if (this.#request.headOnly) parts.probes.watch(replica);
   }
 
@@ -343,7 +360,10 @@ export class GetOperation
     this.#quorum.addFailure(position);
   }
 
-  /** A replica without a whole record among the answers must send one. */
+  /**
+   * Whether the next replica should be asked for the whole record: true if no answer has values yet, or requested
+   * values are outstanding.
+   */
   #wantsWhole(): boolean {
     if (this.#request.headOnly) return false;
     const answered = this.#quorum.answered;
@@ -362,13 +382,13 @@ export class GetOperation
     return (this.#lostMask & (1 << position)) !== 0;
   }
 
-  /** Whether this replica has been asked for something that it has not sent. */
+  /** Whether the replica at `position` has yet to send an answer or values that it was asked for. */
   #isAwaited(position: number): boolean {
     if ((this.#askedMask & (1 << position)) === 0) return false;
     return !this.#quorum.hasAnswered(position) || this.#isWanted(position);
   }
 
-  /** Whether the values behind this replica's head have been asked for and have not come. */
+  /** Whether the replica at `position` has sent only a head, although its values were requested. */
   #isWanted(position: number): boolean {
     return (this.#askedWholeMask & (1 << position)) !== 0 && !this.#isWholeAt(position);
   }
@@ -377,14 +397,15 @@ export class GetOperation
     if (this.#done || this.#starting) return;
     if (this.#quorum.state === "reached") this.#conclude();
     if (this.#done || this.#quorum.state === "reached") return;
-    // All reachable replicas have been asked. Those given up on do not keep the read open.
+    // Replace failed replicas, and keep waiting while R answers are still possible. Otherwise fail now instead of at
+    // the deadline.
     if (this.#replaceFailed() >= this.r && this.#quorum.state !== "impossible") return;
     if (this.#done) return;
     if (this.#corrupt) this.#finish("CORRUPT", "");
     else this.#finish("QUORUM", this.#shortfall());
   }
 
-  /** What is missing, in words. */
+  /** Error text that says how the read fell short of its quorum. */
   #shortfall(): string {
     if (this.#sent === null)
       return `only ${this.#quorum.answered.length} of the ${this.r} replicas asked for answered`;
@@ -392,7 +413,10 @@ export class GetOperation
     return `not all of the ${this.r} replicas asked for could be brought to what was read${why}`;
   }
 
-  /** Asks as many other replicas as have failed or had no room. How many have answered or may yet. */
+  /**
+   * Asks further replicas in place of those that failed or had no room. Returns how many replicas have answered or
+   * still may.
+   */
   #replaceFailed(): number {
     let prompt = this.#countOpen(this.#lostMask);
     for (const position of prompt < this.r ? this.#candidates() : []) {
@@ -404,7 +428,7 @@ export class GetOperation
     return this.#countOpen(0);
   }
 
-  /** Of the replicas asked, leaving some out, how many have answered or may yet. */
+  /** Counts the asked replicas that have answered or still may, except those in `withoutMask`. */
   #countOpen(withoutMask: number): number {
     let open = 0;
     for (let i = 0; i < this.#replicas.length; i++)
@@ -412,7 +436,10 @@ export class GetOperation
     return open;
   }
 
-  /** Enough have answered: either their records make one, or values are still to be fetched. */
+  /**
+   * Called when R replicas have answered. Merges their records and finishes, unless values must be fetched or replicas
+   * repaired first.
+   */
   #conclude(): void {
     let merged: Bytes | null = null;
     let divergent = false;
@@ -435,14 +462,17 @@ export class GetOperation
     this.#finish("OK", "");
   }
 
-  /** Positions of the replicas that answered with less than all of them together. */
+  /** Positions of the stale replicas: those whose answer differs from the merged record. */
   #behind(): number[] {
     if (this.#request.headOnly || this.#record === null) return [];
     const record = this.#record;
     return this.#quorum.answered.filter((position) => !sameRecord(this.#answers[position] ?? null, record));
   }
 
-  /** Sends what was found to replicas that had less, unless enough have it. True: the answer waits for them. */
+  /**
+   * Sends the merged record to stale replicas, unless R replicas already hold it. Returns true if the read must wait
+   * for these repairs.
+   */
   #bringLevel(): boolean {
     const { parts } = this;
     const record = this.#record;
@@ -454,7 +484,7 @@ export class GetOperation
       if (sameRecord(this.#sent[position] ?? null, record)) continue;
       this.#sent[position] = record;
       const replica = this.#replicas[position] ?? 0;
-      // This read's own deadline comes first.
+      // Give the repair an extra second, so that this read's own deadline expires first.
       const leftMs = this.#deadlineMs - parts.timers.nowMs() + 1_000;
       const lane = laneFor(parts.limits, record);
       new ReplicaRepair(parts, replica, this.#key, record, this).start(lane, leftMs, this.#asked);
@@ -475,7 +505,10 @@ export class GetOperation
     this.#settle();
   }
 
-  /** Asks for the values that `merged` lacks. True: some are to come. */
+  /**
+   * Requests the values of versions that are known only by their heads and that `merged` lacks. Returns true if any are
+   * outstanding.
+   */
   #fetchMissing(merged: Bytes | null): boolean {
     let missing = false;
     const asked: Bytes[] = [];
@@ -511,7 +544,8 @@ export class GetOperation
     );
     this.#done = true;
     if (code === "OK" && this.#slowMask !== 0) this.#noteOvertaken();
-    // How far another region is says nothing of how busy this one is, and what members look for is no client's request.
+    // Report latency to the background budget only for client reads in this region. A remote read measures distance,
+    // not load.
     const isClients = this.#request.namespace !== SYSTEM_NAMESPACE;
     if (isClients && this.#region === null) this.close(code, this.#request.timeoutMs, this.#deadlineMs);
     else this.retire();
@@ -520,8 +554,8 @@ export class GetOperation
     if (code !== "OK" && isClients) countFailure(this.parts.counters, code);
     this.nowMs = this.parts.clock.nowMs();
     if (code === "OK" && this.#repeatsLeft > 0 && expiresWithin(this.#record, this.#beganMs, this.nowMs)) {
-      // By the clocks of the replicas that answered it may be live still, and the next read would find it again. The
-      // questions of a second read carry the later instant.
+      // A version expired during the read. The replicas that answered may still consider it live, so a later read could
+      // return it again. Repeat the read: the new requests tell them the later time.
       this.#readAgain(this.#repeatsLeft - 1);
       return;
     }

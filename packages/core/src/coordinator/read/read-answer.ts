@@ -11,7 +11,10 @@ export function liveVersionOf(record: Bytes | null, lww: boolean, nowMs: number)
   return lww ? liveWinnerOf(record, nowMs) : newestLive(record, nowMs);
 }
 
-/** All versions, newest first. Those of equal kind, bytes and expiry show as one, unless only heads are at hand. */
+/**
+ * The versions shown to a reader, newest first; under `lww` only the winner. Versions with equal kind, value and expiry
+ * are shown once, unless only the record's head is available.
+ */
 export function shownVersions(record: Bytes | null, lww: boolean): Version[] {
   if (lww) return rankedVersions(record).slice(-1);
   const headOnly = record !== null && isHeadOnly(record);
@@ -22,7 +25,10 @@ export function shownVersions(record: Bytes | null, lww: boolean): Version[] {
   return shown;
 }
 
-/** What the reader may say that he has seen. Under `lww` he has not seen what only a merge would drop. */
+/**
+ * The context token for a read of `record`. Under `lww` it does not cover losing versions, which the reader was not
+ * shown.
+ */
 export function readToken(
   record: Bytes | null,
   lww: boolean,

@@ -1,6 +1,6 @@
 /**
- * Read repair in the background: sends replicas what a read found them to lack. It never delays or fails the read. One
- * repair per key at a time; what exceeds the budget is left to the next read or exchange.
+ * Background read repair: sends the merged record to the replicas that a read found stale, without delaying or failing
+ * the read. Each key has one repair at a time. Repairs over the budget are left to the next read or to anti-entropy.
  */
 import { ByteMap, type ByteKeyed, keyHash } from "../../base/byte-map.ts";
 import type { Bytes } from "../../base/bytes.ts";
@@ -9,14 +9,14 @@ import type { MemberId } from "../../model/member.ts";
 import type { CoordinatorParts, ReadRepairer } from "../operation/coordination.ts";
 import { ReplicaRepair, type ReplicaRepairHandler } from "./replica-repair.ts";
 
-/** Longer than any disk takes. */
+/** Timeout of one repair, meant to be longer than any disk write takes. */
 const REPAIR_MS = 10_000;
 
 export class ReadRepairs implements ReadRepairer {
   readonly #parts: () => CoordinatorParts;
   readonly #running = new ByteMap<RunningRepair>();
 
-  /** The parts hold the repairs, so they come when there is something to repair. */
+  /** `parts` is a function to break a cycle: the coordinator's parts contain this object. */
   constructor(parts: () => CoordinatorParts) {
     this.#parts = parts;
   }
@@ -42,7 +42,7 @@ export class ReadRepairs implements ReadRepairer {
   }
 }
 
-/** Until all replicas that were behind have answered. */
+/** Tracks the repair of one key until all its stale replicas have answered. */
 class RunningRepair implements ByteKeyed, ReplicaRepairHandler {
   readonly key: Bytes;
   readonly hash: number;

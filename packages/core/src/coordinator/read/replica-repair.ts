@@ -10,7 +10,10 @@ import { encodeReplicate } from "../../wire/encode.ts";
 import { type CoordinatorParts, CoordinatorOperation } from "../operation/coordination.ts";
 
 export interface ReplicaRepairHandler {
-  /** Called once, possibly inside `start`. `OK`: the replica holds the record, or what has seen it, on disk. */
+  /**
+   * Called once, possibly from inside `start`. `OK` means that the replica has the record, or one that supersedes it,
+   * on disk.
+   */
   onReplicaRepaired(replica: MemberId, record: Bytes, code: OutcomeCode): void;
 }
 
@@ -20,7 +23,7 @@ export class ReplicaRepair extends CoordinatorOperation {
   readonly #record: Bytes;
   readonly #handler: ReplicaRepairHandler;
 
-  /** Key and record are kept. */
+  /** Retains `key` and `record` without copying them. */
   constructor(
     parts: CoordinatorParts,
     replica: MemberId,
@@ -35,10 +38,11 @@ export class ReplicaRepair extends CoordinatorOperation {
     this.#handler = handler;
   }
 
-  /** `asked`: the clock when the replicas were asked for the record. */
+  /** Sends the record. `asked` is the hybrid clock value at the start of the read that produced it. */
   start(lane: Lane, timeoutMs: number, asked: number): void {
     const { parts } = this;
-    // After a pause of this process the record may be old.
+    // Cap the deadline by the time of the read. After a pause of this process the record may be too old to be stored
+    // (ADR 27).
     const longest = asked + 2 * parts.limits.timeoutMsMax * HLC_TICKS;
     const deadline = Math.min(this.deadlineClock(timeoutMs), longest);
     this.register();
@@ -64,7 +68,7 @@ export class ReplicaRepair extends CoordinatorOperation {
     if (peer === this.#replica) this.#end("QUORUM");
   }
 
-  /** It may have been under way there. */
+  /** Fails the repair, because the record may have been lost with the bulk link. */
   override onBulkDown(peer: MemberId): void {
     this.onPeerDown(peer);
   }

@@ -1,4 +1,4 @@
-/** Reads of one key that ask for the same share rounds. */
+/** Lets concurrent reads of one key with the same options share a quorum round. */
 import type { Bytes } from "../../base/bytes.ts";
 import type { CoordinatorParts } from "../operation/coordination.ts";
 import { Round, type Shareable, SharedRounds } from "../operation/shared-rounds.ts";
@@ -52,7 +52,10 @@ class ReadRound extends Round<Read> implements GetHandler {
     ).start();
   }
 
-  /** A copy: each frontend may use its request anew once it has its answer, and others are still to have theirs. */
+  /**
+   * Copies the request for a shared round. A frontend may reuse its request object once it is answered, while the other
+   * readers still need it.
+   */
   #shared(request: GetRequest): GetRequest {
     return { ...request, timeoutMs: Math.max(1, this.deadlineMs - this.#parts.timers.nowMs()) };
   }

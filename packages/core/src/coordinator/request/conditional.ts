@@ -5,42 +5,58 @@ import type { ForwardedConditional } from "../../wire/conditional.ts";
 import type { GetResult, Receipt } from "./request.ts";
 
 /**
- * If the condition holds the change is made, else nothing is. Linearizable per key among all conditional writes and
- * serial reads, which are those that change nothing:
+ * Applies `change` if `condition` holds, and otherwise writes nothing. Linearizable per key among all conditional
+ * writes and serial reads (requests whose change is `none`).
  *
- * - `condition`: `none`; `absent`, `present`: no live value, or some; `context`: the key is what the token in `operand`
- *   says, no more and no less; `value`, `digest`: the one live value is `operand`, or has that digest (XXH3 in 16
- *   hexadecimal digits); `not-value`, `not-digest`: it is another one, or there is none. `no-expiry`, `has-expiry`: of the
- *   one live value; `expires-earlier`, `expires-later`: it has one, before or after `expiryMs`; `lives-longer`: later, or never.
- * - `change`: `none`; `put` of `value`; `delete`; `increment` of a whole number of 64 bits by the one in `value`;
- *   `increment-float`; `append` of `value`; `set-range`: `value` from `offset` on, zeros before; `touch`: the value stays
- *   and gets another time to live. What is built on a value that is not there begins with none; `touch` does nothing then.
- * - Several live siblings have no one value: conditions on it and changes built on it end in `CONFLICT`.
+ * Conditions:
+ *
+ * - `none` always holds. `absent`, `present`: the key has no live value, or has one.
+ * - `context`: the key's values are exactly those that the token in `operand` names.
+ * - `value`, `digest`: the live value equals `operand`, or has that digest (XXH3 in 16 hexadecimal digits).
+ *   `not-value`, `not-digest`: the value differs, or there is none.
+ * - `no-expiry`, `has-expiry`: the live value never expires, or does. `expires-earlier`, `expires-later`: it expires
+ *   before or after `expiryMs`. `lives-longer`: it expires after `expiryMs`, or never.
+ *
+ * Changes:
+ *
+ * - `none`, `delete`, `put` of `value`, `append` of `value`.
+ * - `increment` adds `value` to a 64-bit integer, `increment-float` to a decimal number.
+ * - `set-range` writes `value` at `offset`, padding any gap with zeros.
+ * - `touch` keeps the value and changes its time to live.
+ *
+ * A missing value counts as empty or zero, except that `touch` then does nothing. If the key has several live siblings,
+ * conditions and changes that depend on its value end in `CONFLICT`.
  */
 export interface ConditionalRequest extends ForwardedConditional {
   readonly timeoutMs: number;
   /**
-   * An earlier conditional write of the same key by the same client, which has not been answered. This one takes effect after it,
-   * and both can share a round. At most one request may follow another.
+   * An earlier, still unanswered conditional write of the same key by the same client. This request takes effect after
+   * it, and both can share a round. A request can have at most one follower.
    */
   readonly follows?: ConditionalRequest | null;
 }
 
 export interface ConditionalHandler {
-  /** Once, possibly inside the call, at the latest at the deadline. */
+  /** Called exactly once, no later than the deadline, and possibly before the request call returns. */
   onConditional(tag: number, result: ConditionalResult): void;
 }
 
 export interface ConditionalResult {
-  /** `OK`: the condition held, and the change was made. `CONDITION`: it did not. */
+  /** `OK` if the condition held and the change was made, `CONDITION` if it did not hold, or an error. */
   readonly code: OutcomeCode;
   readonly text: string;
-  /** A live value was there before. */
+  /** Whether the key had a live value before the request. */
   readonly existed: boolean;
-  /** What was wanted of the value, whether the condition held or not; null: there was none. */
+  /** The value or length that `want` asked for, whether or not the condition held. Null if there was none. */
   readonly bytes: Bytes | null;
-  /** The record that was found, when that was wanted, and on `CONDITION`: who asked can go on from it. */
+  /**
+   * The record that was found, if `want` is `record` and the result has no receipt. After `CONDITION`, the caller can
+   * retry from it.
+   */
   readonly read: GetResult | null;
-  /** When asked for and something was written. `clock` of its dot grows with every conditional write of the key. */
+  /**
+   * Set if a receipt was requested and something was written. The `clock` of its dot grows with every conditional write
+   * of the key.
+   */
   readonly receipt: Receipt | null;
 }

@@ -4,25 +4,28 @@ import type { MemberId } from "../../model/member.ts";
 import type { Conflict } from "../../storage/conflict-row.ts";
 import type { ConflictCursor, ConflictQuery } from "../../wire/messages.ts";
 
-/** `count` is 1 to `conflictPageMax`. The key belongs to the member until the answer. */
+/**
+ * Asks for one page of ledger entries. `count` is 1 to `conflictPageMax`. The caller must not modify `key` until the
+ * answer.
+ */
 export interface ConflictsRequest extends ConflictQuery {
   readonly timeoutMs: number;
 }
 
-/** An entry, and whose ledger it stands in. Other members may have dropped the same version too. */
+/** A ledger entry, with the member that logged it. Other members may have dropped and logged the same version. */
 export interface FoundConflict extends Conflict {
   readonly member: MemberId;
   readonly number: number;
 }
 
 export interface ConflictsPage {
-  /** OVERLOADED: nothing was looked for. */
+  /** `OK`, or `OVERLOADED` if the request was refused and no ledger was read. */
   readonly code: OutcomeCode;
-  /** The newest first. */
+  /** Ledger entries, newest first. */
   readonly entries: readonly FoundConflict[];
   /** Members that could not be asked, or have not answered in time. */
   readonly unasked: readonly MemberId[];
-  /** Ask again below this place for more; null: there is no more. */
+  /** Cursor to pass as `below` for the next page, or null after the last page. */
   readonly next: ConflictCursor | null;
 }
 

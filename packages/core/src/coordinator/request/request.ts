@@ -16,19 +16,22 @@ export interface GetRequest {
   readonly key: Bytes;
   /** Replicas that must answer: 1 .. n, `QUORUM` or `ALL`. */
   readonly r: number;
-  /** Leave the values out: enough for EXISTS and TTL, and cheaper. */
+  /** Read only the record's head, without values: enough for EXISTS and TTL, and cheaper. */
   readonly headOnly: boolean;
-  /** What to do for replicas that answered with less than others. Nothing, when only heads are read. */
+  /** Whether and when stale replicas are repaired. Ignored if `headOnly` is set. */
   readonly repair: ReadRepair;
-  /** In a namespace whose policy is `strong`: read as elsewhere, from `r` replicas. */
+  /** In a `strong` namespace, do an ordinary read of `r` replicas instead of a serial read. */
   readonly plain?: boolean;
   readonly timeoutMs: number;
 }
 
 /**
- * `none`: nothing. `after`: when the read has been answered, they are sent what they lack, if the budget allows it.
- * `before`: the read is answered when as many replicas as it asks for hold on disk what it has found. So of such reads,
- * each of a majority, none finds less than one that ended before it began.
+ * When a read repairs stale replicas.
+ *
+ * - `none`: never.
+ * - `after`: after the read is answered, if the background budget allows.
+ * - `before`: the read is answered only when R replicas have its result on disk. Majority reads in this mode are
+ *   monotonic: none returns older data than one that ended before it began.
  */
 export type ReadRepair = "none" | "after" | "before";
 
@@ -38,19 +41,19 @@ export interface GetHandler {
 
 export interface GetResult {
   readonly code: OutcomeCode;
-  /** More exact words for a failure; empty when the table's say it all. */
+  /** Specific error text. Empty if the default text of `code` in `OUTCOMES` is enough. */
   readonly text: string;
-  /** Replicas asked for and replicas that answered. */
+  /** Number of replicas that had to answer, and the replicas that did. */
   readonly r: number;
   readonly answered: readonly MemberId[];
   readonly epoch: Epoch;
-  /** The instant at which expiry was judged, ms since 1970: the latest of all clocks that took part. */
+  /** The time used to judge expiry, in ms since 1970: the latest among the members that took part. */
   readonly nowMs: number;
   /** The newest version by dot that is a value and has not expired, or null. */
   newestLive(): Version | null;
-  /** All versions, tombstones and expired ones included, newest first. */
+  /** The key's versions, including tombstones and expired values, newest first. Under `lww`, only the winner. */
   versions(): Version[];
-  /** The context token to write with; for an absent key it is the token of "I saw nothing". */
+  /** Context token to pass to a later write. For an absent key, the token covers no version. */
   token(): string;
 }
 
@@ -59,20 +62,26 @@ export interface PutRequest {
   readonly kind: "put" | "delete" | "expire";
   readonly namespace: NamespaceId;
   readonly key: Bytes;
-  /** Of a put. */
+  /** The value to store. Ignored unless `kind` is `put`. */
   readonly value: Bytes;
-  /** A token from a read or a write: supersede exactly what it covers. Null: overwrite what is there. */
+  /**
+   * Token from an earlier read or write: this write supersedes exactly the versions that it covers. Null overwrites
+   * whatever the key holds.
+   */
   readonly context: string | null;
-  /** Absolute, ms since 1970; 0: never. */
+  /** Expiry time in ms since 1970, or 0 for never. */
   readonly expiryMs: number;
   /** Replicas that must acknowledge (or fallbacks in place of some): 1 .. n, `QUORUM` or `ALL`. */
   readonly w: number;
-  /** Whether fallbacks may stand in for replicas that do not answer in time. */
+  /** Whether fallbacks may stand in for replicas that are unreachable (sloppy quorum). */
   readonly fallbacks: FallbackUse;
   readonly durability: Durability;
-  /** What is left of the client's time. 0 or less: refused, because it could undo what its author has written since. */
+  /**
+   * Time that the client is still willing to wait. At 0 or less the write is refused, because it could undo a later
+   * write of that client.
+   */
   readonly timeoutMs: number;
-  /** Whether the caller will read `receipt`: the plain path leaves it out. */
+  /** Whether to build `PutResult.receipt`. Plain writes skip that work. */
   readonly wantReceipt: boolean;
 }
 
@@ -83,15 +92,18 @@ export interface PutHandler {
 export interface PutResult {
   readonly code: OutcomeCode;
   readonly text: string;
-  /** Of `delete` and `expire`: a live value was there. An `expire` to "never" counts only a value that had an expiry. */
+  /**
+   * For `delete` and `expire`: whether the key had a live value. When `expire` removes the expiry, only a value that
+   * had one counts.
+   */
   readonly existed: boolean;
-  /** Of `expire`: the live value, if there was one. */
+  /** For `expire`: the key's live value, or null if it had none. */
   readonly value: Bytes | null;
   /** Present on success when asked for. Null after `expire`, and after a delete that found nothing to remove. */
   readonly receipt: Receipt | null;
 }
 
-/** Exactly what an acknowledgement achieved. */
+/** Describes an acknowledged write: its identity, and which members hold it. */
 export interface Receipt {
   readonly dot: Dot;
   /** The token that covers this write and what it superseded. */
@@ -100,31 +112,34 @@ export interface Receipt {
   readonly w: number;
   /** Replicas that hold the write, in order of their answers. */
   readonly replicas: readonly MemberId[];
-  /** Members that hold it in place of replicas, until they can be reached. No read counts on them. */
+  /** Fallbacks that hold the write until the absent replicas return. Reads never ask them. */
   readonly fallbacks: readonly MemberId[];
-  /** Of replicas and fallbacks, how many have it on stable storage. */
+  /** How many of `replicas` and `fallbacks` have the write on stable storage. */
   readonly fsynced: number;
   readonly zones: readonly string[];
   readonly regions: readonly string[];
   readonly epoch: Epoch;
 }
 
-/** What one replica says of a key. */
+/** The state of a key at one replica, as `explain` reports it. */
 export interface ReplicaView {
   readonly member: MemberId;
   /** `OK`, or why it did not answer: `TIMEOUT`, `QUORUM` (cannot be reached), `CORRUPT`. */
   readonly code: OutcomeCode;
   readonly versions: readonly Version[];
   readonly context: readonly Dot[];
-  /** As an acceptor of conditional writes; null: it did not say. */
+  /** The replica's Paxos acceptor state for the key, or null if it did not report any. */
   readonly acceptor: AcceptorView | null;
 }
 
-/** Ballots are `epoch.clock.member`, `-` for none. */
+/** Paxos acceptor state of a key. Ballots are formatted as `epoch.clock.member`, or `-` for none. */
 export interface AcceptorView {
   readonly promised: string;
   readonly accepted: string;
-  /** It has accepted what its committed record has not seen: the next conditional write or serial read finishes that. */
+  /**
+   * True if the acceptor has accepted a value that its committed record lacks. The next conditional write or serial
+   * read completes that proposal.
+   */
   readonly unfinished: boolean;
 }
 
@@ -147,19 +162,19 @@ export interface ExplainHandler {
 
 export interface CountHandler {
   /**
-   * About how many keys with a live value a namespace has. `code` is `QUORUM` when some partitions have no replica that
-   * answers: then `keys` are those of the others.
+   * Reports the approximate number of live keys in a namespace. `code` is `QUORUM` if no replica answered for some
+   * partitions: `keys` then counts only the others.
    */
   onCounted(tag: number, code: OutcomeCode, keys: number): void;
 }
 
 export interface ScanRequest {
   readonly namespace: NamespaceId;
-  /** 0, `slotCursor` of a slot, or what an earlier answer said; at most `SCAN_CURSOR_MAX`. */
+  /** Where to start: 0, a `slotCursor`, or the cursor of an earlier result. At most `SCAN_CURSOR_MAX`. */
   readonly cursor: number;
-  /** The scan is over where this slot begins; 16,384: at the end of the namespace. */
+  /** The scan stops before this slot. 16,384 scans to the end of the namespace. */
   readonly slotEnd: number;
-  /** Keys after which an answer ends, at least 1: a hint, answers may have more or fewer. */
+  /** Target number of keys, at least 1. Only a hint: a result may have more or fewer. */
   readonly count: number;
   readonly timeoutMs: number;
 }
@@ -172,10 +187,10 @@ export interface ScanResult {
   readonly code: OutcomeCode;
   readonly text: string;
   /**
-   * Live keys as a majority of their replicas knows them. Answers from cursor to cursor name no key twice, and each key
-   * that was there all the while once; none may be in one answer.
+   * Live keys according to a majority of their replicas; may be empty before the scan is over. A full scan returns no
+   * key twice, and returns every key that existed throughout.
    */
   readonly keys: readonly Bytes[];
-  /** Where to go on, at any member; 0: the scan is over. */
+  /** Cursor for the next call, valid at any member. 0 when the scan is over. */
   readonly cursor: number;
 }

@@ -6,41 +6,46 @@ import type { NamespaceId } from "../../model/namespace.ts";
 
 export interface VerifyRequest {
   readonly namespace: NamespaceId;
-  /** Where to go on: `next` of an earlier answer, of any member; null: at the beginning. */
+  /** Where to resume: `next` of an earlier page, from any member. Null starts at the beginning. */
   readonly from: Bytes | null;
-  /** Keys after which an answer ends, about. */
+  /** Approximate number of keys to compare for one page. */
   readonly count: number;
   readonly timeoutMs: number;
 }
 
-/** A key that its replicas do not hold alike, and did not a moment later either. */
+/** A key whose replicas differed, and still differed when compared again a moment later. */
 export interface KeyDifference {
   readonly key: Bytes;
-  /** Replicas with the same record, together. */
+  /** The replicas that have a record, grouped by identical record. */
   readonly groups: readonly (readonly MemberId[])[];
-  /** Hold nothing of it. */
+  /** Replicas that have no record of the key. */
   readonly missing: readonly MemberId[];
-  /** Hold a record that fails its checksum. */
+  /** Replicas whose record fails its checksum. */
   readonly corrupt: readonly MemberId[];
 }
 
-/** A replica that could not be asked about some of the stretch. */
+/** A replica that was left out of the comparison for part or all of a page. */
 export interface UnaskedReplica {
   readonly member: MemberId;
-  /** `QUORUM`: it cannot be reached; `TIMEOUT`, `OVERLOADED`, `CORRUPT`: it did not or could not answer. */
+  /**
+   * `QUORUM` if the replica was unreachable. `TIMEOUT`, `OVERLOADED` or `CORRUPT` if it did not or could not answer.
+   */
   readonly code: OutcomeCode;
 }
 
 export interface VerifyPage {
   readonly code: OutcomeCode;
-  /** Keys of which some replica holds a record, deleted ones too, and those of them for which all replicas were asked. */
+  /**
+   * `keys` counts keys with a record (or tombstone) at any replica. `compared` counts those for which all replicas
+   * answered.
+   */
   readonly keys: number;
   readonly compared: number;
-  /** Keys that differ, and some of them. */
+  /** `different` counts the keys whose replicas differ. `differences` lists a limited number of them. */
   readonly different: number;
   readonly differences: readonly KeyDifference[];
   readonly unasked: readonly UnaskedReplica[];
-  /** All before it is done; null: all is. */
+  /** Position at which the next page starts, or null when the whole namespace is done. */
   readonly next: Bytes | null;
 }
 

@@ -1,7 +1,7 @@
 /**
- * Counts the keys of a namespace from the counts that replicas keep: each partition at its first reachable replica. A
- * replica that does not know, does not answer or goes away is passed over for the next one. A slow replica is asked only if
- * no other is left.
+ * Counts the keys of a namespace by adding up the counts that replicas maintain, asking the first reachable replica of
+ * each partition. If that replica's count is incomplete, or it does not answer or disconnects, the next one is asked. A
+ * slow replica is asked only if no other is left.
  */
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
@@ -14,21 +14,27 @@ import type { CountHandler } from "../request/request.ts";
 
 export interface CountRequest {
   readonly namespace: NamespaceId;
-  /** Replicas of each of its keys. */
+  /** Replication factor of the namespace. */
   readonly n: number;
   readonly timeoutMs: number;
 }
 
-/** `LOADING`: some of the partitions are being read again, and `keys` lacks what is not known of them. */
+/**
+ * A replica's key count for some partitions. `code` is `LOADING` if some of them are being recounted, so that `keys` is
+ * too low.
+ */
 export interface KeyCount {
   readonly code: OutcomeCode;
   readonly keys: number;
 }
 
 interface Share {
-  /** Empty when they have been asked for elsewhere, and the answer is to be ignored. */
+  /**
+   * Partitions that one request asked a replica to count. Emptied when they are reassigned, so that the reply is
+   * ignored.
+   */
   readonly partitions: readonly number[];
-  /** No other replica can be asked: what this one knows is better than nothing. */
+  /** True if no other replica is left to ask, so that even an incomplete count is accepted. */
   readonly isLast: boolean;
 }
 
@@ -46,12 +52,12 @@ export class CountOperation extends CoordinatorOperation {
   readonly #request: CountRequest;
   readonly #handler: CountHandler;
   readonly #tag: number;
-  /** What members have been asked for, in the order in which they answer. */
+  /** Outstanding requests to each member, in the order in which its replies will arrive. */
   readonly #asked = new Map<MemberId, Share[]>();
   readonly #passedOver = new Set<MemberId>();
   readonly #startMs: number;
   #keys = 0;
-  /** Some partition was counted nowhere. */
+  /** True if no replica supplied a count for some partition. */
   #isPartial = false;
   #isLate = false;
   #done = false;
@@ -87,7 +93,10 @@ export class CountOperation extends CoordinatorOperation {
     this.onPeerDown(peer);
   }
 
-  /** A share is asked for elsewhere only if prompt replicas have all of it. Otherwise a slow answer would never be taken. */
+  /**
+   * Reassigns a slow peer's share only if responsive replicas cover all of its partitions. Otherwise the share would
+   * pass among slow replicas, and no answer would ever be accepted.
+   */
   override onPeerSlow(peer: MemberId): void {
     const isElsewhere = (partition: number): boolean =>
       !this.parts.probes.isSlow(this.#nextReplica(partition) ?? peer);
@@ -99,7 +108,10 @@ export class CountOperation extends CoordinatorOperation {
     this.#endIfDone();
   }
 
-  /** Half of the time is for the first replicas, half for those after them. */
+  /**
+   * Probes the awaited replicas. At half the timeout, replaces them with the next replicas; at the deadline, ends with
+   * a partial count.
+   */
   override onTimer(nowMs: number): void {
     const { timeoutMs } = this.#request;
     const awaited = [...this.#asked.keys()].filter((peer) => this.#isAwaited(peer));
@@ -114,13 +126,13 @@ export class CountOperation extends CoordinatorOperation {
     this.#endIfDone();
   }
 
-  /** The pauses between probes double, so a long wait costs few of them. */
+  /** Schedules the next probe. The intervals double, so that a long wait needs few probes. */
   #setTimer(nowMs: number): void {
     const endMs = this.#startMs + this.#request.timeoutMs / (this.#isLate ? 1 : 2);
     this.parts.timers.at(this, Math.min(nowMs + Math.max(WATCH_AFTER_MS, nowMs - this.#startMs), endMs));
   }
 
-  /** Asks for each partition the first replica that has not been passed over. */
+  /** Assigns each partition to its next usable replica, and sends one request per replica. */
   #ask(partitions: readonly number[]): void {
     const shares = new Map<MemberId, number[]>();
     for (const partition of partitions) {

@@ -1,4 +1,7 @@
-/** Answers from cursor to cursor, against a model: each key once, in pages of any size, though buckets are split. */
+/**
+ * Checks `ScanCollector` against a model: following the cursors returns each key once, for any page size, even when
+ * buckets are split.
+ */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { type Bytes, compareBytes } from "../../base/bytes.ts";
@@ -25,7 +28,7 @@ interface Limits {
   readonly bucketKeysMax: number;
 }
 
-/** One answer over what is there now. `step`: how many rows are known of at a time. */
+/** Collects one page from the sorted storage keys in `there`, starting at `cursor`. */
 function answer(there: readonly Bytes[], cursor: number, limits: Limits): ScanCollector {
   const collector = new ScanCollector(cursor, limits.count, limits.keyBytesMax, limits.bucketKeysMax);
   const { bucket } = placeOfCursor(cursor);

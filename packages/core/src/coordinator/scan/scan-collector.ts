@@ -1,7 +1,8 @@
 /**
- * Makes one answer of a scan out of live keys as they come, in the order of their storage keys. A bucket goes into
- * the answer only when all of it is known, so an answer always ends where a cursor can point; of a bucket larger than
- * `bucketKeysMax` the keys with the lowest second hashes go, and the cursor points at the next of them.
+ * Builds one scan result from live keys that are offered in storage key order. A bucket (keys with equal slot and hash)
+ * is added only once it is complete, so the result always ends at a position that a cursor can express. A bucket with
+ * more than `bucketKeysMax` keys is split: those with the lowest second hashes are returned, and the cursor points at
+ * the next one.
  */
 import { type Bytes, copyBytes } from "../../base/bytes.ts";
 import { keyOfRecordKey } from "../../storage/keyspace.ts";
@@ -21,9 +22,9 @@ export class ScanCollector {
   #keyBytes = 0;
   #bucket: number;
   #sub: number;
-  /** Live keys of the bucket that is not known to its end. */
+  /** Live keys of the current bucket, held back until the bucket is complete. */
   #open: OpenKey[] = [];
-  /** Keys of it from this second hash on are left for a later answer. */
+  /** Keys of the current bucket with this second hash or a higher one are left for a later page. */
   #cut = SUBS;
   #isFull = false;
   #isCrowded = false;
@@ -38,32 +39,35 @@ export class ScanCollector {
     this.#bucketKeysMax = bucketKeysMax;
   }
 
-  /** The answer takes no more keys. */
+  /** True once the result takes no more keys. */
   get isFull(): boolean {
     return this.#isFull;
   }
 
-  /** More keys than can be kept in hand have both hashes in common: no cursor leads between them. */
+  /**
+   * True if more than `bucketKeysMax` keys share both hashes. No cursor can point between them, so the scan cannot
+   * continue.
+   */
   get isCrowded(): boolean {
     return this.#isCrowded;
   }
 
-  /** Where the next answer begins. */
+  /** The cursor at which the next page begins. */
   get cursor(): number {
     return cursorOf({ bucket: this.#bucket, sub: this.#sub });
   }
 
-  /** Whether an answer that ends now is a step forward. */
+  /** Whether the cursor has advanced since the start of this page. */
   get hasMoved(): boolean {
     return this.cursor > this.#began;
   }
 
-  /** How many keys are still asked for. */
+  /** Number of keys still needed to reach the requested count. */
   get wanted(): number {
     return Math.max(0, this.#count - this.keys.length - this.#open.length);
   }
 
-  /** A live key. Those of lower buckets have all been offered. */
+  /** Adds a live key. All keys of lower buckets must have been offered already. */
   offer(storageKey: Bytes): void {
     this.reach(bucketOf(storageKey));
     if (this.#isFull) return;
@@ -74,7 +78,7 @@ export class ScanCollector {
     if (this.#open.length > this.#bucketKeysMax) this.#trim();
   }
 
-  /** All keys of lower buckets have been offered. */
+  /** Declares that all keys below `bucket` have been offered, which moves the held-back keys into the result. */
   reach(bucket: number): void {
     if (this.#isFull || bucket <= this.#bucket) return;
     for (const { key } of this.#open) {
@@ -92,7 +96,10 @@ export class ScanCollector {
     this.#isFull = this.keys.length >= this.#count || this.#keyBytes >= this.#keyBytesMax;
   }
 
-  /** Keeps the lowest second hashes; keys that share one stay together. */
+  /**
+   * Cuts an oversized bucket down to the keys with the lowest second hashes. Keys with the same second hash stay
+   * together.
+   */
   #trim(): void {
     this.#open.sort((a, b) => a.sub - b.sub);
     this.#cut = this.#open[this.#bucketKeysMax]?.sub ?? SUBS;

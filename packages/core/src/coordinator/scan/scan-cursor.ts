@@ -1,12 +1,12 @@
 /**
- * Where a scan stands, as one whole number. The keys of a namespace are in order of (slot, hash of the key): those
- * that agree in both are a *bucket*. A cursor names a bucket and a second hash of the key inside it, so that a bucket
- * too large for one page can be taken in several, whatever comes and goes meanwhile:
+ * Encodes the position of a scan as one integer. The keys of a namespace are ordered by (slot, hash of the key), and
+ * keys that agree in both form a *bucket*. A cursor names a bucket and a second hash within it, so that a bucket too
+ * large for one page can span several, even while keys are added and removed:
  *
  * `slot (14 bits) | hash (16) | second hash (22)`
  *
- * That is below 2^53, so clients that make a JavaScript or Lua number of it lose nothing. 0 is the beginning, and in
- * an answer the end. Nothing of a scan is kept by any member: any of them goes on from any cursor.
+ * Cursors stay below 2^53, so they are exact as JavaScript or Lua numbers. 0 means the start in a request, and the end
+ * in a result. Members keep no scan state: any member can continue from any cursor.
  */
 import type { Bytes } from "../../base/bytes.ts";
 import { hash32 } from "../../base/hash.ts";
@@ -14,21 +14,21 @@ import { SLOTS } from "../../ring/slot.ts";
 import { hashOfRecordKey, slotOfRecordKey } from "../../storage/keyspace.ts";
 
 const HASHES = 0x1_0000;
-/** How many second hashes there are. */
+/** Number of distinct values of the second hash. */
 export const SUBS = 2 ** 22;
 const SUB_SEED = 0x7363_616e;
 
-/** The highest cursor that means anything. */
+/** The highest valid cursor. */
 export const SCAN_CURSOR_MAX = SLOTS * HASHES * SUBS - 1;
 
 export interface ScanPlace {
-  /** `slot * 65,536 + hash`; that of slot 16,384 is the end. */
+  /** `slot * 65,536 + hash`. The first bucket of slot 16,384 marks the end of a scan. */
   readonly bucket: number;
-  /** Keys of that bucket with a lower second hash are done. */
+  /** Position within `bucket`: keys with a lower second hash have already been returned. */
   readonly sub: number;
 }
 
-/** The cursor at which the keys of a slot begin, or those of a slot with this 16-bit hash. */
+/** The cursor at the start of `slot`, or at the start of its bucket with the 16-bit `hash`. */
 export function slotCursor(slot: number, hash = 0): number {
   return cursorOf({ bucket: slotBucket(slot) + hash, sub: 0 });
 }
@@ -58,7 +58,7 @@ export function bucketOf(storageKey: Bytes): number {
   return slotOfRecordKey(storageKey) * HASHES + hashOfRecordKey(storageKey);
 }
 
-/** A key's second hash. */
+/** The 22-bit second hash of a key, which orders keys within a bucket. */
 export function subOf(key: Bytes): number {
   return hash32(key, 0, key.length, SUB_SEED) >>> 10;
 }

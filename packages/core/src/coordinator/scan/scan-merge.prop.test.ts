@@ -1,4 +1,4 @@
-/** What replicas say becomes one answer for each key, against a model that knows what each of them holds. */
+/** Checks the merging of replicas' scan pages into one result per key, against a model of each replica's contents. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { ByteWriter } from "../../base/byte-writer.ts";
@@ -21,8 +21,8 @@ const KEYS = [
 ].toSorted(compareBytes);
 
 /**
- * What a replica holds of a key: how far it has followed each of two writers who never heard of each other. Every
- * second write of a writer is a delete, every third expires before now.
+ * A replica's state of one key. The pair is the number of writes that it has received from each of two concurrent
+ * writers. Every second write of a writer is a delete, and every third has expired by `NOW`.
  */
 type Held = "nothing" | "corrupt" | readonly [number, number];
 
@@ -57,7 +57,7 @@ function headOfHeld([a, b]: readonly [number, number]): Bytes {
   return headOf(encodeRecord(contextOfDots(versions.map(({ dot }) => dot)), versions));
 }
 
-/** One member's rows, through the wire's form. */
+/** Builds one member's scan rows by encoding them in the wire format and decoding them again. */
 function rowsOf(rows: readonly (readonly [Bytes, Held])[]): ReturnType<typeof readScanRows> {
   const out = new ByteWriter();
   for (const [key, what] of rows) {
@@ -78,7 +78,7 @@ test("every key below the end comes once, in order, as its replicas together kno
       );
       const last = KEYS[ending];
       const end = last === undefined ? null : isAfter ? successorOf(last) : last;
-      // Member 4 is no replica of keys at even places.
+      // Member 4 is not a replica of the keys at even indexes, so its rows for them must be ignored.
       const replicasOf = (key: Bytes): number[] => {
         const place = KEYS.findIndex((each) => compareBytes(each, key) === 0);
         return place % 2 === 0 ? [1, 2, 3] : MEMBERS;

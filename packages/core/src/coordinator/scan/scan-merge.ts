@@ -4,25 +4,25 @@ import type { MemberId } from "../../model/member.ts";
 import { mergeRecords, sameRecord } from "../../version/reconcile.ts";
 import type { ScanRow } from "../../wire/scan-rows.ts";
 
-/** A key, and what is held of it by those of its replicas that hold something. */
+/** A key with its replicas, and the record head from each replica that returned one. */
 export interface HeldKey {
   readonly storageKey: Bytes;
   readonly replicas: readonly MemberId[];
-  /** `head` null: the record there is corrupt. */
+  /** `head` is null if that member's record is corrupt. */
   readonly copies: readonly { readonly member: MemberId; readonly head: Bytes | null }[];
 }
 
 export interface ScannedKey {
   readonly storageKey: Bytes;
-  /** The merge of the heads. */
+  /** The merged heads of all intact copies, or null if there is none. */
   readonly head: Bytes | null;
-  /** Some replica holds a corrupt record, so what the others say may not be enough. */
+  /** True if a replica's record is corrupt. The remaining copies may then be fewer than a quorum. */
   readonly corrupt: boolean;
 }
 
 /**
- * The keys below `end` (null: all) in order, each once. Rows of a member that is no replica of their key do not count.
- * `answers` are each in order of storage keys.
+ * Groups the rows of `answers` by key, in key order, stopping before `end` (null for no limit). Ignores rows from
+ * members that are not replicas of the key. Each member's rows must be sorted by storage key.
  */
 export function heldKeys(
   answers: ReadonlyMap<MemberId, readonly ScanRow[]>,
@@ -50,7 +50,7 @@ export function heldKeys(
   }
 }
 
-/** The same, each key as one answer. */
+/** Like `heldKeys`, but merges the copies of each key into one head. */
 export function mergeScanned(
   answers: ReadonlyMap<MemberId, readonly ScanRow[]>,
   end: Bytes | null,

@@ -1,7 +1,8 @@
 /**
- * One call of a scan. Each round asks a majority of the replicas of some partitions for a page, and advances as far as
- * all of them have read. The range doubles while it is empty, and rounds are limited, so a call ends soon whatever it
- * meets. A replica that is lost or slow is replaced; without a replacement the call returns what it has, or fails.
+ * Serves one SCAN call. Each round asks a majority of the replicas of some partitions for a page, and advances only as
+ * far as all of them have read. The number of partitions doubles whenever a round exhausts its range, and rounds are
+ * limited, so a call ends soon on any data. A lost or slow replica is replaced; without a replacement, the call returns
+ * the keys found so far, or fails.
  */
 import { type Bytes, bytesEqual, compareBytes, copyBytes } from "../../base/bytes.ts";
 import { latin1Decode } from "../../base/utf8.ts";
@@ -31,20 +32,34 @@ import { type ScannedKey, mergeScanned } from "./scan-merge.ts";
 import { isSoundPage } from "./scan-page.ts";
 import { type ScanPlan, planScan } from "./scan-plan.ts";
 
-/** Asked for beyond the keys wanted: the last bucket of a page is not known to its end. */
+/**
+ * Rows requested beyond the wanted count, because the last bucket of a page may be incomplete and cannot be returned.
+ */
 const SPARE_ROWS = 16;
-/** Of one answer, about: a frontend matches a pattern against all of it in one turn. */
+/**
+ * Approximate limit on the key bytes of one result: the frontend matches its pattern against all of them in one event
+ * loop turn.
+ */
 const KEY_BYTES_MAX = 64 * 1024;
-/** A round that read so many keys, or a full page, and of so many one that has a value, found hardly anything. */
+/**
+ * A round is sparse if it read at least `READ_FOR_LITTLE` keys (or a full page), and at most one in `LITTLE` was live.
+ * The next round then tries to skip ahead.
+ */
 const READ_FOR_LITTLE = 16;
 const LITTLE = 16;
-/** Slots that one look goes through: all of them would hold up other requests for milliseconds. */
+/**
+ * Maximum slots that one look (a round that skips deleted keys) covers. Checking all slots would block other requests
+ * for milliseconds.
+ */
 const LOOKED_AT_MAX = 2_048;
-/** Asked for where something is after a stretch of deleted keys: what follows may be deleted too. */
+/**
+ * Rows to request after skipping a stretch of deleted keys. Kept small, because the keys that follow may be deleted
+ * too.
+ */
 const ROWS_AFTER_GAP = 64;
 /**
- * A replica that answers probes may still send no page, as when its disk hangs. A page is late after `readHedgeMs` for each so
- * many keys that the call asks for, within these factors.
+ * A replica may answer probes yet send no page, for example when its disk hangs. A page counts as late after
+ * `readHedgeMs` for every `HEDGE_KEYS` keys requested, with that factor clamped to the bounds below.
  */
 const HEDGE_KEYS = 128;
 const HEDGE_FACTOR_MIN = 0.5;
@@ -57,20 +72,22 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   readonly #tag: number;
   readonly #deadlineMs: number;
   readonly #collector: ScanCollector;
-  /** Cannot be asked in this call any more. */
+  /** Replicas that have failed, and are not asked again in this call. */
   readonly #lost = new Set<MemberId>();
-  /** Asked only when there is no other way. */
+  /** Replicas found slow in this call, which are asked only if there is no majority without them. */
   readonly #slow = new Set<MemberId>();
   /** Replicas whose pages were late in the round before this one. */
   #late: readonly MemberId[] = [];
-  /** After how long a page is late, and when the pages of this round were asked for. */
+  /** Time after which a page counts as late, and when this round's pages were requested. */
   readonly #lateMs: number;
   #askedMs = 0;
   readonly #answers = new Map<MemberId, readonly ScanRow[]>();
   #asked: ReadonlySet<MemberId> = new Set();
-  /** All before it is done. */
+  /** Storage key at which the current round starts. All lower keys are done. */
   #from: Bytes;
-  /** How far the round goes: before this slot, and before this storage key if there is one. */
+  /**
+   * The round's range ends before slot `#slotEnd`, and before storage key `#end` if a replica's page stopped earlier.
+   */
   #slotEnd = 0;
   #end: Bytes | null = null;
   #round = 0;
@@ -78,13 +95,16 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   #stretch = 1;
   #found: ScannedKey[] = [];
   #at = 0;
-  /** How many of them have a value. */
+  /** Number of live keys among `#found`. */
   #live = 0;
-  /** The round asks for no rows, but from where on there may be any with a value. */
+  /** True if this round is a look: it fetches no rows, and only asks where the next live key may be. */
   #isLook = false;
-  /** It may help: members of older releases do not answer that, and keys with a value may be everywhere. */
+  /**
+   * False once looks have proved useless in this call: a member of an older release rejected one, or a look skipped
+   * nothing.
+   */
   #mayLook = true;
-  /** Why a replica was lost, if not because it cannot be reached. */
+  /** Error to report if too few replicas remain: `QUORUM`, unless a replica failed with `CORRUPT` or `OVERLOADED`. */
   #lossCode: OutcomeCode = "QUORUM";
   #isMerged = false;
   #done = false;
@@ -120,7 +140,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     this.#take(peer, code, next, rows);
   }
 
-  /** This member's own page. */
+  /** Receives the page read from this member's own store. */
   onScanPage(round: number, code: OutcomeCode, next: Bytes, rows: Bytes): void {
     if (round === this.#round) this.#take(this.parts.self, code, next, rows);
   }
@@ -137,7 +157,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     this.onPeerSilent(peer);
   }
 
-  /** A page is asked for anew: some of its replicas may be others by now. */
+  /** Restarts the current round, because the partitions may have other replicas now. */
   override onTopology(): void {
     if (this.#done || this.#isMerged || this.id === 0) return;
     this.#lost.clear();
@@ -158,7 +178,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     if (waiting.length > 0 && nowMs >= this.#askedMs + this.#lateMs) this.#goAround(waiting, true);
   }
 
-  /** What a quorum of replicas says of a key whose record is corrupt at one of them. */
+  /** Receives the quorum read of a key whose record was corrupt at one of the scanned replicas. */
   onGet(_tag: number, result: GetResult): void {
     if (this.#done) return;
     const found = this.#found[this.#at++];
@@ -210,7 +230,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     for (const member of plan.members) {
       const code = this.#ask(member);
       if (code !== "OK") this.#lose(member, code);
-      // A member that could not be asked has begun another round.
+      // Stop if `#lose` has already ended the call or started another round.
       if (this.#done || this.#round !== round) return;
     }
   }
@@ -228,7 +248,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     return "OK";
   }
 
-  /** The timer probes the awaited replicas often until the pages are late, and rarely after that. */
+  /** Sets the timer that probes the awaited replicas: often until their pages are late, and rarely after that. */
   #setTimer(): void {
     const { timers } = this.parts;
     const nowMs = timers.nowMs();
@@ -238,7 +258,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   }
 
   #take(member: MemberId, code: OutcomeCode, next: Bytes, bytes: Bytes): void {
-    // This member's topology is behind: it learns the next one, and asks again.
+    // Ignore `EPOCH`: this member's topology is stale, and `onTopology` asks again when the new one arrives.
     if (!this.#isAwaited(member) || code === "EPOCH") return;
     if (code !== "OK") {
       this.#lose(member, code);
@@ -257,7 +277,10 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     if (this.#answers.size === this.#asked.size) this.#merge();
   }
 
-  /** A replica has failed: the round begins anew without it. One that does not know what a look is, is asked for rows. */
+  /**
+   * Restarts the round without the failed `member`. If it only rejected a look (older releases do), it stays and is
+   * asked for rows.
+   */
   #lose(member: MemberId, code: OutcomeCode): void {
     if (code === "CORRUPT" || (code === "OVERLOADED" && this.#lossCode === "QUORUM")) this.#lossCode = code;
     if (code === "INVALID" && this.#isLook) this.#mayLook = this.#isLook = false;
@@ -265,7 +288,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     this.#nextRound();
   }
 
-  /** Asks others in the place of slow replicas, if there are others. */
+  /** Restarts the round without the `slow` replicas, if the others form a majority. */
   #goAround(slow: readonly MemberId[], isLate: boolean): void {
     for (const member of slow) this.#slow.add(member);
     if (this.#plan(true).slotEnd === slotOfRecordKey(this.#from)) return;
@@ -273,7 +296,10 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     this.#nextRound();
   }
 
-  /** If others have sent the page quickly, its size was not why replicas were late. So later requests avoid them too. */
+  /**
+   * If the replacements answered quickly, page size was not why the earlier replicas were late. Marks those as slow for
+   * other requests too.
+   */
   #noteOvertaken(): void {
     const { timers, probes, self } = this.parts;
     if (timers.nowMs() - this.#askedMs < this.#lateMs / 2)
@@ -294,7 +320,8 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   }
 
   #decide(): void {
-    // The latest of the clocks that took part: that of every frame is adopted on arrival.
+    // Judge expiry by the latest clock of all replicas that answered: this member adopts the clock of each incoming
+    // frame.
     const nowMs = this.parts.clock.nowMs();
     for (; this.#at < this.#found.length; this.#at++) {
       const found = this.#found[this.#at];
@@ -331,7 +358,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     new GetOperation(this.parts, request, storageKey, this, 0).start();
   }
 
-  /** The round is over: ends the call, or begins the next round. */
+  /** After a round, either ends the call or starts the next round. */
   #advance(): void {
     const collector = this.#collector;
     const end = this.#end;
@@ -364,7 +391,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     this.#nextRound();
   }
 
-  /** What has been found is an answer; with nothing found and no step made, there is none. */
+  /** Ends the call early: with the keys found so far if the cursor has advanced, and otherwise with the error. */
   #giveUp(code: OutcomeCode, text: string): void {
     if (this.#collector.hasMoved) this.#finish("OK", "");
     else this.#finish(code, text);
@@ -383,10 +410,10 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   }
 }
 
-/** How much of a key is told. */
+/** Maximum bytes of a key shown in an error message. */
 const TOLD_BYTES = 64;
 
-/** Whether the key is there cannot be told, and the scan goes no further before it can. */
+/** Error text for a corrupt key. The scan cannot move past the key until it is known whether the key exists. */
 function corruptText(storageKey: Bytes): string {
   const key = latin1Decode(keyOfRecordKey(storageKey).subarray(0, TOLD_BYTES));
   const shown = key.replaceAll(/[^\u0021-\u007e]/g, "?");

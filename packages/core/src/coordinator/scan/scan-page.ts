@@ -5,14 +5,19 @@ import { isRecordKey, namespaceOfRecordKey, slotOfRecordKey } from "../../storag
 import { isHead } from "../../version/record.ts";
 import type { ScanRow } from "../../wire/scan-rows.ts";
 
-/** What was asked for: all of a namespace from a storage key on, below a slot. */
+/**
+ * The range of a page request: the keys of `namespace` from storage key `from` up to, but excluding, slot `slotEnd`.
+ */
 export interface AskedRange {
   readonly namespace: NamespaceId;
   readonly from: Bytes;
   readonly slotEnd: number;
 }
 
-/** Whether a page is about what was asked, and a step forward. `next` empty: the page goes to the end. */
+/**
+ * Whether a page is well-formed, lies within the requested range and makes progress. An empty `next` means that it
+ * reaches the end of the range.
+ */
 export function isSoundPage(
   { namespace, from, slotEnd }: AskedRange,
   rows: readonly ScanRow[],

@@ -6,16 +6,18 @@ import { electorateOf, partitionOfSlot, slotsOfPartition } from "../../ring/plac
 
 export interface ScanPlan {
   readonly members: ReadonlySet<MemberId>;
-  /** The stretch ends before this slot. That is where it begins when its first partition has too few replicas to ask. */
+  /**
+   * The planned range ends before this slot. Equals the start slot if the first partition has too few usable replicas.
+   */
   readonly slotEnd: number;
-  /** Of the partition at which the stretch ends: replicas that can be asked, and that must be. */
+  /** Usable and required replicas of the partition that cut the range short. Both are 0 if none did. */
   readonly able: number;
   readonly needed: number;
 }
 
 /**
- * Plans from `slot` on, over at most `partitions` partitions, and not beyond `slotEnd`. `cost` orders the replicas of a
- * partition; Infinity: it cannot be asked.
+ * Plans a range that starts at `slot`, spans at most `partitions` partitions, and ends by `slotEnd`. Replicas with a
+ * lower `cost` are preferred; Infinity excludes a replica.
  */
 export function planScan(
   topology: Topology,

@@ -13,12 +13,15 @@ export interface DifferingKey {
 
 export interface Comparison {
   readonly keys: number;
-  /** Keys for which all replicas were asked. */
+  /** Number of keys for which all replicas answered. */
   readonly compared: number;
   readonly differing: readonly DifferingKey[];
 }
 
-/** `asked`: who has answered for the whole range; only of them it is known what they do not hold. */
+/**
+ * Finds the keys whose replicas differ. `asked` holds the members that answered for the whole range: only they can be
+ * reported as missing a key.
+ */
 export function compareReplicas(keys: readonly HeldKey[], asked: ReadonlySet<MemberId>): Comparison {
   const differing: DifferingKey[] = [];
   let compared = 0;

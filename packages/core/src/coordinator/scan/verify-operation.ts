@@ -1,10 +1,10 @@
 /**
- * Compares all replicas of all keys, one page at a time. Each round asks every replica of some partitions for heads.
- * Keys that differ are compared once more after a moment, since a write in flight is not everywhere at once.
- * Unreachable replicas are reported, and the others continue.
+ * Compares all replicas of all keys, one page at a time. Each round asks every replica of some partitions for record
+ * heads. Keys that differ are compared once more after a moment, since a write in flight does not reach all replicas at
+ * once. Unreachable replicas are reported, and the others are still compared.
  *
- * It rests after each round for twice as long as the round took. It keeps no state: any member continues from the
- * returned position.
+ * After each round the operation pauses for twice as long as the round took. No state is kept between pages: any member
+ * can continue from the returned position.
  */
 import { type Bytes, compareBytes, copyBytes } from "../../base/bytes.ts";
 import { latin1Decode } from "../../base/utf8.ts";
@@ -22,20 +22,20 @@ import { isSoundPage } from "./scan-page.ts";
 import type { KeyDifference, VerifyRequest, VerifyHandler } from "../request/verify.ts";
 import { type Comparison, type DifferingKey, compareReplicas } from "./verify-compare.ts";
 
-/** Differing keys that one answer names; the others are counted. */
+/** Maximum differing keys listed in one result. Further ones are only counted. */
 const NAMED_MAX = 64;
-/** Members that are asked at a time, unless one partition has more replicas. */
+/** Maximum members asked in one round, unless a single partition has more replicas. */
 const ASKED_MAX = 16;
-/** After which what differed is looked at once more. */
+/** Delay before keys that differed are compared a second time. */
 const AGAIN_MS = 100;
-/** Of a page: comparing a page must not delay other requests. */
+/** Maximum rows in a replica's page, so that comparing one page does not delay other requests. */
 const ROWS_MAX = 256;
-/** How many times as long as a round took it rests after it, and how long at most. */
+/** The pause after a round, as a multiple of the round's duration, and its upper bound. */
 const REST = 2;
 const REST_MS_MAX = 200;
-/** Rounds of one answer. */
+/** Maximum rounds for one result. */
 const ROUNDS_MAX = 256;
-/** How much of the time of an answer may pass before a replica that has not sent its page is passed over. */
+/** Fraction of the request's timeout after which a replica that has not sent its page is skipped. */
 const PATIENCE = 0.25;
 
 type State = "asking" | "resting" | "waiting";
@@ -46,20 +46,22 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
   readonly #handler: VerifyHandler;
   readonly #tag: number;
   readonly #deadlineMs: number;
-  /** Who is not asked any more, and why. */
+  /** Members that are skipped for the rest of this request, with the reason. */
   readonly #unasked = new Map<MemberId, OutcomeCode>();
   readonly #answers = new Map<MemberId, readonly ScanRow[]>();
   #asked: ReadonlySet<MemberId> = new Set();
   #state: State = "resting";
   readonly #began: Bytes;
   #from: Bytes;
-  /** How far the round goes: before this slot, and before this storage key if there is one. */
+  /**
+   * The round's range ends before slot `#slotEnd`, and before storage key `#end` if a replica's page stopped earlier.
+   */
   #slotEnd = 0;
   #end: Bytes | null = null;
   #round = 0;
   #roundBeganMs = 0;
   #stretch = 1;
-  /** What differed at the first look; null: this is the first. */
+  /** Keys that differed in the first comparison of this range. Null during that first comparison. */
   #suspects: ReadonlySet<string> | null = null;
   #keys = 0;
   #compared = 0;
@@ -93,7 +95,7 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
     this.#take(peer, code, next, rows);
   }
 
-  /** This member's own page. */
+  /** Receives the page read from this member's own store. */
   onScanPage(round: number, code: OutcomeCode, next: Bytes, rows: Bytes): void {
     if (round === this.#round) this.#take(this.parts.self, code, next, rows);
   }
@@ -121,7 +123,7 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
     this.#ask();
   }
 
-  /** Whose replicas are asked next: some partitions, all replicas of each. */
+  /** Chooses the partitions of the next round, and selects all their replicas to be asked. */
   #plan(): void {
     const { topology } = this.parts;
     const count = topology.preferenceLists.length;
@@ -138,7 +140,7 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
     this.#asked = members;
   }
 
-  /** Asks those of the round who can be asked. */
+  /** Requests a page from each selected member that is reachable and has not failed before. */
   #ask(): void {
     const { timers, self, peers } = this.parts;
     this.#state = "asking";
@@ -186,7 +188,7 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
     this.#settle();
   }
 
-  /** The round begins anew without them. */
+  /** Marks `members` as failed, and restarts the round without them. */
   #lose(members: readonly MemberId[], code: OutcomeCode): void {
     for (const member of members) this.#unasked.set(member, code);
     this.#round++;
@@ -242,7 +244,7 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
     timers.after(this, Math.max(1, Math.min(REST_MS_MAX, REST * tookMs)));
   }
 
-  /** There is no time left; what has been done before is an answer. */
+  /** Ends the request when time runs out: `OK` if it made any progress, otherwise `TIMEOUT`. */
   #stop(): void {
     this.#finish(compareBytes(this.#from, this.#began) > 0 ? "OK" : "TIMEOUT");
   }

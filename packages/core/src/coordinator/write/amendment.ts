@@ -18,7 +18,7 @@ import type { WritePlace } from "./write-place.ts";
 
 export class Amendment extends ReplicatedWrite implements GetHandler, MintWaiter {
   readonly #request: PutRequest;
-  /** What readers were shown before; null: nothing. */
+  /** The live version that the read found before the change, or null if there was none. */
   #before: Version | null = null;
   #isAmended = false;
 
@@ -37,7 +37,8 @@ export class Amendment extends ReplicatedWrite implements GetHandler, MintWaiter
     if (this.isDone || this.record !== null) return;
     const { namespace, key } = this.#request;
     const { storageKey, replicas, w, extra } = this.where;
-    // A client that is content with fewer replicas than a majority can still write on the small side of a partition.
+    // If W is below a majority, read only W replicas, so that the client can still write on the minority side of a
+    // network partition.
     const r = w < replicasNeeded(QUORUM, replicas.length, extra) ? w - extra : QUORUM;
     const timeoutMs = Math.max(1, this.deadlineMs - this.parts.timers.nowMs());
     const request = { namespace, key, r, headOnly: false, repair: "none", timeoutMs } as const;
@@ -64,7 +65,8 @@ export class Amendment extends ReplicatedWrite implements GetHandler, MintWaiter
     const differs = (version: Version): boolean =>
       isLiveVersion(version, read.nowMs) && version.expiryMs !== expiryMs;
     if (this.#before === null || !versionsOf(record).some(differs)) {
-      // The answer rests on what was found, so the next reader must find that too.
+      // The expiry needs no change, but the reply depends on this record. If replicas differ, replicate it first so
+      // that the next reader sees it too.
       if (read.isDivergent) this.send(record, false);
       else this.finish("OK", "");
       return;
@@ -79,7 +81,10 @@ export class Amendment extends ReplicatedWrite implements GetHandler, MintWaiter
     }
   }
 
-  /** The acknowledgements carry the instants by which their senders judge expiry, so this member's clock is at least as late. */
+  /**
+   * Fails with `UNKNOWN` if the old expiry has passed by now: a lock may have been given to another client.
+   * Acknowledgements carry their senders' expiry clocks, so this member's clock is at least as late as theirs.
+   */
   protected override onReached(): void {
     const before = this.#before;
     if (this.#isAmended && before !== null && !isLiveVersion(before, this.parts.clock.nowMs()))

@@ -26,9 +26,9 @@ interface Refusal {
 export class Written {
   readonly version: Version;
   readonly record: Bytes;
-  /** What the author has seen by now, for the token in his receipt. */
+  /** The versions that the writer has seen, including this write, for the token in the receipt. */
   readonly seen: SeenContext;
-  /** Several live siblings that it replaces without their author having read them. */
+  /** Live siblings that this write replaces unread, for the conflict ledger. Empty unless there were at least two. */
   readonly overwritten: readonly Version[];
 
   constructor(version: Version, record: Bytes, seen: SeenContext, overwritten: readonly Version[] = []) {
@@ -38,20 +38,29 @@ export class Written {
     this.overwritten = overwritten;
   }
 
-  /** The same for a write with an earlier dot of the same run, which this one replaced before either was stored. */
+  /**
+   * Receipt data for an earlier write of the same shared round, which this write replaced before either was stored.
+   * `clock` is the timestamp of that write's dot.
+   */
   replaced(clock: number): Pick<Written, "version" | "seen"> {
     const version = { ...this.version, dot: { ...this.version.dot, clock } };
     const seen = { ...this.seen, claims: contextUpTo(this.seen.claims, clock) };
     return { version, seen: seenWith(seen, version) };
   }
 
-  /** To be called before the record is stored. */
+  /**
+   * Logs the overwritten siblings in the conflict ledger. Call this before storing the record, so that a crash cannot
+   * drop them unlogged.
+   */
   note(ledger: ConflictLedger, storageKey: Bytes, durability: Durability): void {
     if (this.overwritten.length > 0)
       ledger.noteOverwritten(storageKey, this.overwritten, this.version.dot, durability);
   }
 
-  /** The limit that this record is beyond, or null. Only writes are refused; merges never. */
+  /**
+   * Returns a refusal if the record exceeds a limit, otherwise null. Only new writes are checked: merges are never
+   * refused.
+   */
   beyond(limits: Limits): Refusal | null {
     const entries = contextCount(this.record);
     if (entries > limits.contextEntriesMax) {
@@ -73,8 +82,9 @@ export class Written {
 }
 
 /**
- * An overwrite: supersedes all that is held, and all that `extra` claims. Heads suffice, unless several live siblings
- * go, whose values are to be noted: then null.
+ * Builds an overwrite, which supersedes everything in `held` and everything that the context `extra` claims. The head
+ * of `held` is enough, unless several live siblings are replaced: the ledger needs their values, so the result is then
+ * null.
  */
 export function writeOver(held: Bytes | null, extra: Bytes, version: Version, nowMs: number): Written | null {
   const overwritten = severalLive(held, nowMs);
@@ -94,14 +104,20 @@ function severalLive(held: Bytes | null, nowMs: number): Version[] {
   return live.length < 2 ? [] : live;
 }
 
-/** A write that supersedes exactly what was seen. Null when siblings stay and only their head is at hand. */
+/**
+ * Builds a write that supersedes exactly the versions in `seen`. Returns null if siblings must be kept but `held` is
+ * only a head, without their values.
+ */
 export function writeWith(held: Bytes | null, seen: SeenContext, version: Version): Written | null {
   const stays = versionsOf(held).some(({ dot }) => !hasSeen(seen, dot));
   if (stays && held !== null && isHeadOnly(held)) return null;
   return new Written(version, writeWithContext(held, seen, version), seenWith(seen, version));
 }
 
-/** The same overwrite, with the claims on what other replicas turned out to hold. All of these are below its clock. */
+/**
+ * Extends an overwrite's context with `older`, the claims that replicas reported, so that it supersedes those versions
+ * too. All these claims must be below the write's clock.
+ */
 export function coverAlso({ version, record, seen }: Written, older: Bytes): Written {
   const claims = contextUnion(contextOf(record), older);
   return new Written(version, encodeRecord(claims, [version]), { ...seen, claims });

@@ -1,10 +1,11 @@
 /**
- * The clock round of a write: hears the clocks of a majority of the key's replicas, in answer to messages that left after the request
- * came. A clock that is minted afterwards is above every write that was acknowledged before (Attiya, Bar-Noy and Dolev, "Sharing
- * Memory Robustly in Message-Passing Systems", 1995).
+ * The clock round of a write: collects the clocks of a majority of the key's replicas, in replies to messages sent
+ * after the request arrived. A timestamp minted afterwards is above every write acknowledged before (Attiya, Bar-Noy
+ * and Dolev, "Sharing Memory Robustly in Message-Passing Systems", 1995).
  *
- * Usually probes do that. A delete reads heads instead, because it has to know whether there is a value. So does any write whose
- * partition may have moved: a probe names no key, and only a read is refused by replicas that know a later placement.
+ * The messages are usually probes. A delete reads record heads instead, because it must know whether the key has a
+ * value. A write whose partition may have moved also reads heads: a probe names no key, so only a read is refused by
+ * replicas that know a later placement.
  */
 import type { Bytes } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
@@ -24,40 +25,46 @@ export interface CheckedWrite extends Shareable {
   readonly request: PutRequest;
   readonly seen: SeenContext | null;
   readonly place: Place;
-  /** The epoch by which `place` was found. */
+  /** Topology epoch in which `place` was computed. */
   readonly placed: Epoch;
-  /** It comes from a client of this member, not from a peer. */
+  /** True if the write comes from a client of this member. A write from a peer is never forwarded again. */
   readonly mayForward: boolean;
   readonly handler: WriteHandler;
-  /** The overwrites that this one stands for, being the last of them; null: it is not shared. */
+  /** The batch of overwrites that this write represents, as the last of them. Null if the write shares no round. */
   readonly round: Round<CheckedWrite> | null;
 }
 
-/** `heard`: a majority has answered. `alone`: no majority can. `refused`: the write has been answered with an error. */
+/**
+ * `heard`: a majority has answered. `alone`: no majority can answer, or the round was skipped. `refused`: the write has
+ * already been answered with an error.
+ */
 export type ClockRoundState = "asking" | "heard" | "alone" | "refused";
 
 export class ClockRound extends CoordinatorOperation implements ProbeWaiter, GetHandler {
   readonly write: CheckedWrite;
   state: ClockRoundState = "asking";
-  /** The read that served as the round; null: probes did. */
+  /** The read of heads that served as the clock round, or null if probes did. */
   read: GetOperation | null = null;
   /** The first replica that answered a probe; 0: none has. */
   promptest: MemberId = 0;
   readonly #onEnded: (storageKey: Bytes) => void;
-  /** Bits of the replicas whose answers to probes are awaited. */
+  /** Bitmask of the replicas whose probe replies are outstanding. */
   #awaited = 0;
   #heard = 0;
   #isReading = false;
   #isLinkFull = false;
 
-  /** `onEnded` is called when the state has changed, possibly inside `start`. The deadline runs on until `leave`. */
+  /**
+   * `onEnded` is called when `state` changes, possibly from inside `start`. The deadline timer keeps running until
+   * `leave`.
+   */
   constructor(parts: CoordinatorParts, write: CheckedWrite, onEnded: (storageKey: Bytes) => void) {
     super(parts);
     this.write = write;
     this.#onEnded = onEnded;
   }
 
-  /** `isNeeded`: false for a write that this member only forwards. */
+  /** Starts the round. With `isNeeded` false (this member can only forward the write), it ends at once as `alone`. */
   start(isNeeded: boolean): void {
     const { self, peers, probes, timers } = this.parts;
     const { request, seen, place, deadlineMs } = this.write;
@@ -79,7 +86,7 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter, Get
     }
   }
 
-  /** The write goes on elsewhere. */
+  /** Stops the deadline timer, because another operation takes the write over. */
   leave(): void {
     this.retire();
   }
@@ -156,9 +163,10 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter, Get
     for (let at = 0; at < replicas.length; at++)
       if ((this.#awaited & (1 << at)) !== 0 && this.parts.peers.linked(replicas[at] ?? 0)) hoped++;
     if (hoped >= needed) return;
-    // Overload is no partition, and must not make siblings.
+    // A full link means overload, not a network partition. Refuse the write, because writing without a majority could
+    // create siblings.
     if (this.#isLinkFull) this.#refuse({ code: "OVERLOADED", text: "" });
-    // A replica has come back since the probes left.
+    // A replica has become reachable since the probes were sent, so try again with a read of heads.
     else if (this.#reachable >= needed) this.#readHeads();
     else this.#end("alone");
   }

@@ -1,4 +1,7 @@
-/** Replicates a record that was chosen, or that another region has written, and waits for fsyncs at a majority. */
+/**
+ * Replicates a record that Paxos has chosen, or that another region has written, and waits until a majority has fsynced
+ * it.
+ */
 import type { Bytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
@@ -17,7 +20,7 @@ export class Commit {
   readonly replication: Replication;
   readonly #parts: CoordinatorParts;
   #isTold = false;
-  /** This member's own copy is on disk. */
+  /** True once this member's own copy is on disk. */
   isStored = false;
 
   constructor(parts: CoordinatorParts, place: WritePlace) {
@@ -29,7 +32,10 @@ export class Commit {
     return this.replication.state;
   }
 
-  /** `id`: of the operation that hears the replicas; `deadline`: a clock. `changed`: this member's own copy has ended. */
+  /**
+   * Sends `record` to the replicas and merges it locally. Replies go to the operation with this `id`. `deadline` is a
+   * hybrid clock value. `changed` is called when the local merge ends.
+   */
   send(id: number, deadline: number, record: Bytes, writes: readonly Written[], changed: () => void): void {
     const { ledger, self } = this.#parts;
     const { replication } = this;
@@ -48,7 +54,10 @@ export class Commit {
     this.replication.onAnswer(peer, code, fsynced);
   }
 
-  /** The end is told. True: the id now belongs to the watch for late replicas. */
+  /**
+   * Call when the write's result is reported. Returns true if a straggler watch has taken over `id` to await late
+   * replicas.
+   */
   stop(id: number): boolean {
     this.#isTold = true;
     return watchStragglers(this.#parts, id, this.replication);

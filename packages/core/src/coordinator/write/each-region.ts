@@ -1,4 +1,7 @@
-/** Tells the end of a write when a majority of each region has it on disk, or that some region does not in time. */
+/**
+ * For `W each_quorum`: holds back a write's result until a majority in every region has the write on disk, and fails it
+ * if some region does not in time.
+ */
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { Timer } from "../../base/timer-wheel.ts";
 import type { Timers } from "../../control/timers.ts";
@@ -14,13 +17,13 @@ export class EachRegion extends Timer implements WriteHandler, Crossing {
   readonly #timers: Timers;
   readonly #timeoutMs: number;
   readonly #handler: WriteHandler;
-  /** Regions that lack it, and whether one replica there has it. */
+  /** Regions where no majority has the write yet, by name. The value is true if one replica there has stored it. */
   readonly #missing = new Map<string, boolean>();
-  /** Of this region. */
+  /** Result of the write in this region, or null while it is pending. */
   #end: WriteEnd | null = null;
   isOver = false;
 
-  /** `deadlineMs`: an instant of the timers. */
+  /** `deadlineMs` is on the monotonic clock of `Timers`. */
   constructor(timers: Timers, timeoutMs: number, deadlineMs: number, handler: WriteHandler) {
     super();
     this.#timers = timers;
@@ -45,7 +48,7 @@ export class EachRegion extends Timer implements WriteHandler, Crossing {
     else this.#tell(end);
   }
 
-  /** The write itself ends by then too, and may not have told yet. */
+  /** The write in this region has the same deadline. If its result is not in yet, wait 1 ms more for it. */
   override onTimer(): void {
     if (this.#end === null) this.#timers.after(this, 1);
     else this.#fail("TIMEOUT", `did not acknowledge within ${this.#timeoutMs} ms`);
@@ -72,7 +75,11 @@ export class EachRegion extends Timer implements WriteHandler, Crossing {
   }
 }
 
-/** For a coordinator without a copy: two replicas that hold the write owe it to the other regions, and the first one to tell that they have it ends the write. One alone might stop just then. */
+/**
+ * Waits for the other regions when the coordinator stores no copy. Two replicas that hold the write are asked to send
+ * it there, and the first to report success ends the write. Asking only one would stall the write if that replica
+ * stopped.
+ */
 export function awaitRegions(
   parts: CoordinatorParts,
   replication: Replication,
@@ -84,7 +91,7 @@ export function awaitRegions(
 }
 
 class RemoteCrossing extends CoordinatorOperation {
-  /** Those that have not answered yet. */
+  /** Replicas that were asked to send the write to the other regions and have not answered yet. */
   #keepers: readonly MemberId[];
   readonly #end: WriteEnd;
   readonly #handler: WriteHandler;

@@ -12,7 +12,7 @@ import { type CoordinatorParts, CoordinatorOperation } from "../operation/coordi
 import type { PutRequest } from "../request/request.ts";
 import type { WriteHandler } from "./write-end.ts";
 
-/** A member that is suspected is given up when it has been silent for so many times as long again. */
+/** A suspected member is given up after a further silence of this many times `suspectAfterMs`. */
 export const SILENCES_MORE = 3;
 
 export class ForwardWrite extends CoordinatorOperation {
@@ -27,8 +27,8 @@ export class ForwardWrite extends CoordinatorOperation {
   #refusalText = "no replica of this key can be reached; nothing was written";
 
   /**
-   * `deadlineMs`: an instant of the timers. `candidates`: who may coordinate it, in order. `writeHere` is called instead of the
-   * handler when it is this member's turn.
+   * `candidates` are the members that may coordinate the write, in order of preference. If this member's turn comes,
+   * `writeHere` is called instead of `handler`. `deadlineMs` is on the monotonic clock of `Timers`.
    */
   constructor(
     parts: CoordinatorParts,
@@ -77,8 +77,8 @@ export class ForwardWrite extends CoordinatorOperation {
   }
 
   /**
-   * It may be slow, and answer yet; only new requests pass it over at once. Or it may never wake up, and no client should
-   * wait out a long deadline to learn that.
+   * Gives a silent coordinator a grace period, because it may only be slow (new requests avoid it at once). The period
+   * is bounded: the coordinator may never wake up, and the client should not have to wait out a long deadline.
    */
   override onPeerSilent(peer: MemberId): void {
     if (peer !== this.#coordinator) return;
@@ -91,7 +91,7 @@ export class ForwardWrite extends CoordinatorOperation {
     const within = `within ${this.#request.timeoutMs} ms`;
     if (nowMs >= this.#deadlineMs)
       this.#finish("TIMEOUT", `the coordinator did not answer ${within} (outcome unknown)`);
-    // It has spoken since: then it is at work.
+    // The coordinator has been heard from again, so keep waiting until the deadline.
     else if (this.parts.peers.linked(this.#coordinator)) this.parts.timers.at(this, this.#deadlineMs);
     else this.#finish("UNKNOWN", "the coordinator went silent while it wrote (outcome unknown)");
   }
@@ -132,7 +132,10 @@ export class ForwardWrite extends CoordinatorOperation {
   }
 }
 
-/** Definite refusals that say something of the member that was asked, not of the request. */
+/**
+ * Whether another member may be tried after `code`: nothing was written, and the cause lies with the member asked, not
+ * with the request.
+ */
 export function mayTryElsewhere(code: OutcomeCode): boolean {
   return (
     code === "QUORUM" ||

@@ -1,6 +1,6 @@
 /**
- * Where a coordinator stores its own copy, and the actor id with which it mints there. A replica uses one actor id for
- * all keys. A fallback uses one per copy, because it forgets its dots when the copy has been delivered.
+ * Where a coordinator stores its own copy of a write, and the actor id under which it mints dots. A replica uses one
+ * actor id for all keys. A fallback uses one per copy, because it forgets its dots once the copy is delivered.
  */
 import type { Bytes } from "../../base/bytes.ts";
 import type { Limits } from "../../config/limits.ts";
@@ -21,17 +21,20 @@ export interface LocalCopy {
   readonly key: Bytes;
   readonly store: RecordStore;
   readonly repairer: RecordRepairer;
-  /** The replica in whose place the record is kept; 0: this member is a replica itself. */
+  /** The replica that this member stands in for as a fallback, or 0 if this member is a replica itself. */
   readonly target: MemberId;
-  /** `OK`, or why no record of about so many bytes can be kept. */
+  /** Returns `OK`, or the reason why a record of about `bytes` bytes cannot be stored. */
   room(bytes: number): OutcomeCode;
-  /** The start of the run for a dot that is minted now; 0: the ceiling of the clock must be raised first. */
+  /** The `start` (actor id) for a dot minted now. 0 if the clock's persisted ceiling must be raised first. */
   run(): number;
-  /** A record with a dot of this run has been put. */
+  /** Called after a record with a new dot of the actor `start` has been stored. */
   onMinted(start: number): void;
-  /** Merges a record into the copy. `deadline`: a clock. `ended` is called once, possibly inside the call. */
+  /**
+   * Merges `record` into the copy. `deadline` is a hybrid clock value. `ended` is called once, possibly before this
+   * call returns.
+   */
   merge(record: Bytes, durability: Durability, deadline: number, ended: (code: OutcomeCode) => void): void;
-  /** A replica of the key may lack this record: it is to have it when it can be reached. */
+  /** Keeps a hint, so that `replica`, which may have missed `record`, gets it when it is reachable again. */
   keepFor(replica: MemberId, record: Bytes, deadline: number): void;
 }
 
@@ -47,7 +50,10 @@ export interface CopyParts {
   readonly limits: Limits;
 }
 
-/** A fallback keeps it in place of the first replica that cannot be reached. Null: this member keeps nothing. */
+/**
+ * This member's copy of a write, or null if it is neither a replica nor the first fallback. A fallback stands in for
+ * the first unreachable replica.
+ */
 export function copyOf(parts: CopyParts, { storageKey, replicas, fallbacks }: WritePlace): LocalCopy | null {
   if (replicas.includes(parts.self)) return new ReplicaCopy(parts, storageKey);
   if (fallbacks[0] !== parts.self) return null;
@@ -78,7 +84,7 @@ class ReplicaCopy implements LocalCopy {
   }
 
   onMinted(): void {
-    // It is the run of all keys.
+    // A replica uses one actor id for all keys, so there is no id to remember for this copy.
   }
 
   merge(record: Bytes, durability: Durability, deadline: number, ended: (code: OutcomeCode) => void): void {

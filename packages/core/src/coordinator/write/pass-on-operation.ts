@@ -1,7 +1,7 @@
 /**
- * Takes a record that another region has written, and passes it on to the other replicas of this region, like a write of its
- * own. The sender hears when a majority has it on disk; or, when that is not to be had, that this replica has it and owes it to
- * the others.
+ * Receives a record that another region has written, and replicates it in this region like a local write. Replies to
+ * the sender when a majority has the record on disk. Failing that, replies that this replica alone has it, and keeps
+ * hints for the others.
  */
 import { type Bytes, EMPTY_BYTES, copyBytes } from "../../base/bytes.ts";
 import { OUTCOMES, type OutcomeCode } from "../../base/outcome.ts";
@@ -16,24 +16,30 @@ import { encodeReplicated } from "../../wire/encode.ts";
 import { type CoordinatorParts, CoordinatorOperation } from "../operation/coordination.ts";
 import { Commit } from "./commit.ts";
 
-/** Other replicas that have not answered by then are owed the record. */
+/** How long to wait for a majority. After that the sender is answered, and replicas that stay silent get hints. */
 const WAIT_MS = 1_000;
 
 export class PassOnOperation extends CoordinatorOperation implements BudgetWaiter {
   readonly #path: ReplyPath;
   readonly #key: Bytes;
   readonly #record: Bytes;
-  /** A clock: nothing is stored that was read too long before. */
+  /**
+   * The sender's deadline, as a hybrid clock value. Checked so that a record that was read too long ago is never
+   * stored.
+   */
   readonly #deadline: number;
   readonly #claim: Claim | null;
-  /** By which its sender knew this member. */
+  /** The sender's topology epoch when it sent the record. */
   readonly #sentEpoch: Epoch;
-  /** The epoch by which the replicas are those of the key. */
+  /** Topology epoch in which the key's replicas were looked up. */
   #placed: Epoch = 0;
   #commit: Commit | null = null;
   #isDone = false;
 
-  /** `claim`: for what its turn is; null: a client waits for it. Bytes are lent. */
+  /**
+   * `claim` is the class of background work that the record is charged to, or null if a client is waiting for it.
+   * Copies `key` and `record`.
+   */
   constructor(
     parts: CoordinatorParts,
     peer: MemberId,
@@ -52,7 +58,10 @@ export class PassOnOperation extends CoordinatorOperation implements BudgetWaite
     this.#record = copyBytes(record);
   }
 
-  /** Most is not urgent, and may come in large amounts: clients of this region come first. */
+  /**
+   * Queues the record behind the background budget, unless a client is waiting for it. Most such records are not urgent
+   * and can arrive in bulk, so this region's own clients come first.
+   */
   start(): void {
     const { budget, limits } = this.parts;
     const claim = this.#claim;
@@ -109,7 +118,10 @@ export class PassOnOperation extends CoordinatorOperation implements BudgetWaite
     this.#settle();
   }
 
-  /** Answers of the replicas before count no more. The sender tries again. */
+  /**
+   * If the key's partition has moved, acknowledgements of the old replicas no longer count. Replies `EPOCH`, and the
+   * sender retries.
+   */
   override onTopology(): void {
     if (this.parts.placement.sinceOf(slotOfRecordKey(this.#key)) > this.#placed) this.#end("EPOCH", false);
   }
@@ -124,7 +136,9 @@ export class PassOnOperation extends CoordinatorOperation implements BudgetWaite
     return refusalOfRecord(this.parts, this.#key, this.#record, () => this.#isReplica);
   }
 
-  /** `OK`, or what has changed while it waited for its turn. */
+  /**
+   * Checks again, after the wait for the budget, that this member may store the record. Returns `OK` or the refusal.
+   */
   #change(): OutcomeCode {
     const { placement, isRecovering, storable } = this.parts;
     if (isRecovering()) return "LOADING";

@@ -1,12 +1,15 @@
 /**
- * One put or delete at its coordinator: mints the dot once, and replicates the record (ADR 55).
+ * Runs one put or delete at its coordinator: mints the dot once, and replicates the record (ADR 55).
  *
- * - After a clock round, an overwrite (a write without a context) is minted in the region's shared run, at any member. It is
- *   acknowledged when W hold it and a majority has its clock, because the next clock round must find that clock.
- * - A write with a context, or one for which no majority answered, is minted in this member's own run, on its own copy.
+ * - After a clock round, an overwrite (a write without a context) gets a dot in the region's shared run, an actor that
+ *   all members of the region use. The write is acknowledged when W members hold it and a majority has seen its clock,
+ *   because the next clock round must find that clock.
+ * - A write with a context, or one for which no majority answered, gets a dot in this member's own run, and is built on
+ *   this member's copy.
  *
- * Replicas report what they hold of other runs below an overwrite. If any of that would stay beside it, a second round sends the
- * same dot with those claims. So a replica that was away does not turn a plain SET into siblings.
+ * Replicas reply to an overwrite with their older claims from other runs. If such a version would survive as a sibling,
+ * a second round resends the same dot with those claims added. That way a replica that was away does not turn a plain
+ * SET into siblings.
  */
 import { type Bytes, EMPTY_BYTES, bytesEqual, copyBytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
@@ -35,14 +38,17 @@ import type { WritePlace } from "./write-place.ts";
 /** A write whose clock round is over. */
 export interface ReadyWrite {
   readonly request: PutRequest;
-  /** What the author has seen; null: an overwrite. */
+  /** The versions that the client has seen, from its context token. Null for an overwrite. */
   readonly seen: SeenContext | null;
   readonly place: WritePlace;
-  /** It is minted in the shared run. */
+  /** True if the dot is minted in the region's shared run, false if in this member's own. */
   readonly isShared: boolean;
-  /** What the read before a delete has found: whether there was a live value, and claims to be added. Null: there was no read. */
+  /**
+   * Result of the read before a delete: whether the key had a live value, and the claims to add to the tombstone. Null
+   * if there was no read.
+   */
   readonly found: { readonly isLive: boolean; readonly claims: Bytes } | null;
-  /** An instant of the timers. */
+  /** Deadline, on the monotonic clock of `Timers`. */
   readonly deadlineMs: number;
   readonly handler: WriteHandler;
 }
@@ -52,29 +58,37 @@ export class PutOperation
   implements RecordHandler, MintWaiter, Resumable, GetHandler, ProbeWaiter
 {
   readonly #write: ReadyWrite;
-  /** Clocks of the writes that this one replaces before they are stored: as many as there are. */
+  /**
+   * Timestamps of the earlier writes in this shared round, one each. This write replaces them before they are stored.
+   */
   readonly #replaced: number[];
-  /** Whether the values of what is held are needed. */
+  /** Whether the local record must be loaded with its values, not only its head. */
   #whole = false;
-  /** For a context with dots that are not known here: how many replicas have said what they hold, and the merge of that. */
+  /**
+   * When the client's context names dots unknown here, the replicas are read: how many have answered, and their merged
+   * record.
+   */
   #lookedAt = 0;
   #found: Bytes | null = null;
   #isLooking = false;
   #written: Written | null = null;
-  /** The claims that members have reported, joined; null: none has answered yet. */
+  /** Union of the older claims that replicas have reported for this overwrite. Null until the first report. */
   #reported: Bytes | null = null;
   #needsCover = false;
   #isCovering = false;
-  /** Replicas that have the clock of the write for good, as their answers to probes say; null: none was asked. */
+  /**
+   * Replicas whose probe replies show a persisted clock ceiling at or above this write's clock. Null until probes are
+   * sent.
+   */
   #clockHolders: MemberId[] | null = null;
   #existed: boolean;
-  /** The finding of corruption at which no other replica had a sound copy of what is to be overwritten; 0: none. */
+  /** Number of the corruption finding for which repair found no intact copy at any replica, or 0. */
   #lost = 0;
-  /** A corrupt record is being replaced, or that was tried. */
+  /** Whether a repair of the corrupt local record is running, and whether one has already been tried. */
   #awaitsRepair = false;
   #repaired = false;
 
-  /** `replaces`: so many writes that waited with this one. */
+  /** `replaces` is the number of earlier writes that shared this round and that this write supersedes. */
   constructor(parts: CoordinatorParts, write: ReadyWrite, replaces = 0) {
     super(parts, write.request, write.place, write.deadlineMs, write.handler);
     this.#write = write;
@@ -88,7 +102,8 @@ export class PutOperation
     if (this.isDone || this.record !== null || this.#isLooking) return;
     const room = copy?.room(request.value.length) ?? "OK";
     if (room !== "OK") this.refuse(room, NO_ROOM);
-    // What an author has not seen must not go with a record that leaves before its entry in the ledger is durable.
+    // For a write with a context, wait until ledger entries for versions dropped from the local record are durable. The
+    // new record is sent before the local fsync, and must not drop versions that are neither seen nor logged.
     else if (copy !== null) copy.store.withEntry(copy.key, this.#whole, this, this.round, seen !== null);
     else if (!isShared) this.refuse("EPOCH", "the key has moved to other members; retry");
     else if (this.isOverdue) this.onTimer();
@@ -106,7 +121,10 @@ export class PutOperation
     else this.#build(entry);
   }
 
-  /** The attempt to replace a corrupt record has ended. */
+  /**
+   * Continues the write after an attempt to repair the corrupt record. `lost` is the corruption's number if no intact
+   * copy exists, else 0.
+   */
   resume(lost: number): void {
     this.#awaitsRepair = false;
     this.#repaired = true;
@@ -120,7 +138,7 @@ export class PutOperation
   }
 
   #onCorrupt(entry: KeyEntry): void {
-    // What was lost then need not be what is corrupt now.
+    // Treat the record as lost only if the repair gave up on this very corruption, not on an earlier one.
     const isLost = entry.corruption === this.#lost;
     if (!isLost && this.#repaired) this.refuse("CORRUPT", STILL_CORRUPT);
     else if (!isLost) {
@@ -144,18 +162,22 @@ export class PutOperation
     else this.#mintOn(entry, held);
   }
 
-  /** The clock before which a dot that no replica knows has been forgotten; 0: that cannot be said. */
+  /**
+   * A hybrid clock value below which a dot that no replica knows must have been deleted and forgotten. 0 if that cannot
+   * be concluded.
+   */
   #forgotten(): number {
     const { clock, limits, topology, forgotten } = this.parts;
-    // A replica that was not asked may have it alone, and so may another region.
+    // An unknown dot may still exist at a replica that was not asked, or in another region.
     if (this.#lookedAt < this.where.replicas.length || (topology.regions ?? []).length > 0) return 0;
-    // A clock that leaps makes every write look old; only an order to forget removes one.
+    // Age alone is no proof, because a clock jump makes every write look old. Only an order to forget removes a dot.
     return Math.min(clock.reading() - limits.recordAgeMsMax * HLC_TICKS, forgotten());
   }
 
   /**
-   * Only a record that has the dots of a context can supersede them and nothing else. A majority is asked first, so that no slow
-   * replica is waited for. A dot may be at fewer replicas than that: then all are asked that can be reached.
+   * Reads the replicas to find dots that the client's context names but this member lacks: only a record that has those
+   * dots can supersede exactly them. The first read asks a majority, so as not to wait for a slow replica. A dot may be
+   * at fewer replicas than that, so the next read asks all reachable ones.
    */
   #look(): void {
     const { storageKey, replicas, extra } = this.where;
@@ -188,7 +210,10 @@ export class PutOperation
     this.prepare();
   }
 
-  /** `entry`: of the own copy; null: there is none. */
+  /**
+   * Mints the dot, builds the record on top of `held`, and sends it. `entry` is the local copy's entry, or null if this
+   * member stores no copy.
+   */
   #mintOn(entry: KeyEntry | null, held: Bytes | null): void {
     const { parts, copy } = this;
     const { request, seen, found } = this.#write;
@@ -214,7 +239,7 @@ export class PutOperation
       seen === null ? writeOver(held, claims, version, parts.clock.nowMs()) : writeWith(held, seen, version);
     const refusal = written?.beyond(parts.limits) ?? null;
     if (written === null) {
-      // Nobody has seen this dot, so another one may be minted when the values are at hand.
+      // The values are needed, so reload the record with them. The dot was never sent, so minting another one is safe.
       this.#whole = true;
       this.prepare();
     } else if (refusal !== null) this.refuse(refusal.code, refusal.text);
@@ -227,10 +252,10 @@ export class PutOperation
     }
   }
 
-  /** Null: the ceiling of the clock must be raised first. */
+  /** Mints this write's dot above `floor`. Returns null if the clock's persisted ceiling must be raised first. */
   #mint(floor: number): Dot | null {
     const { minter, self, topology } = this.parts;
-    // A run begins before its first dot.
+    // Get the run's `start` first: a fallback may mint it now, and it must be below the run's first dot.
     const start = this.#write.isShared ? 1 : (this.copy?.run() ?? 0);
     if (start === 0) return null;
     for (let at = 0; at < this.#replaced.length; at++) this.#replaced[at] = minter.mint(floor);
@@ -251,12 +276,13 @@ export class PutOperation
   }
 
   /**
-   * A second round is needed if a member holds an older version that stays, and also if the reports differ: a claim that one
-   * member has may cover a version that a third one still shows.
+   * Collects a replica's older claims. A second round is needed if a replica keeps an older version as a sibling, and
+   * also if the reports differ: one replica's claim may cover a version that a third still shows.
    */
   protected override onHeld(_peer: MemberId, isSibling: boolean, claims: Bytes): void {
     const clock = this.#written?.version.dot.clock ?? 0;
-    // A peer's bytes go into a record of ours, so they must be a context, and claim only what is older.
+    // The peer's bytes will be copied into our record, so ignore them unless they are a valid context that claims only
+    // older writes.
     if (claims.length > 0 && !(isContext(claims) && contextMaxClock(claims) < clock)) return;
     if (isSibling || (this.#reported !== null && !bytesEqual(this.#reported, claims)))
       this.#needsCover = true;
@@ -276,7 +302,8 @@ export class PutOperation
     this.#isCovering = true;
     this.parts.counters.secondRounds++;
     this.#written = coverAlso(written, this.#reported ?? EMPTY_BYTES);
-    // The record of the first round may have crossed already, and would be a sibling in other regions too.
+    // Queue the key for the other regions again. The first round's record may be there already, and would leave
+    // siblings there too.
     this.isOwed = false;
     this.send(this.#written.record, false);
   }
@@ -286,8 +313,8 @@ export class PutOperation
   }
 
   /**
-   * Whether a majority has the clock of a shared write. Otherwise a later write could be minted below it, and would be lost. Ends
-   * the write if that cannot be had.
+   * Whether a majority of replicas has seen the clock of a write in the shared run. Without that, a later write could
+   * get a lower timestamp and be lost. Ends the write with `UNKNOWN` if no majority is left.
    */
   #isClockKnown(): boolean {
     if (!this.#write.isShared) return true;
@@ -303,7 +330,10 @@ export class PutOperation
     return false;
   }
 
-  /** Probes the replicas, once: the frames carry the clock, and are answered without waiting for a disk. */
+  /**
+   * Probes the replicas on the first call, to give them the write's clock: frames carry it, and probes are answered
+   * without waiting for a disk. Returns the replicas that have confirmed it.
+   */
   #spreadClock(): readonly MemberId[] {
     if (this.#clockHolders !== null || !this.#write.isShared) return this.#clockHolders ?? [];
     const { self, peers, probes } = this.parts;
@@ -313,7 +343,10 @@ export class PutOperation
     return this.#clockHolders;
   }
 
-  /** A replica whose ceiling is lower has begun to raise it, and is asked again: it may refuse the record itself. */
+  /**
+   * Counts a replica once its persisted clock ceiling covers the write. A replica with a lower ceiling has begun to
+   * raise it, and is probed again: its acknowledgement may never come, since it may refuse the record.
+   */
   onProbed(peer: MemberId, counts: boolean, ceiling: number): void {
     const { peers, probes, topology } = this.parts;
     if (this.isDone || this.#isCovering || !counts || peers.frameEpoch > topology.epoch) return;

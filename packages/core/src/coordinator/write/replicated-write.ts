@@ -1,6 +1,6 @@
 /**
- * What all plain writes share once their record is built: it goes to the replicas, in one round or two, until W hold it. Replicas
- * only merge, so the same record may be sent again at any time, as it is when its partition moves.
+ * Base class of plain writes: sends the built record to the replicas, in one round or two, until W members hold it.
+ * Replicas only merge records, so resending is always safe, as happens when the key's partition moves.
  */
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
@@ -22,32 +22,35 @@ import type { WritePlace } from "./write-place.ts";
 
 export type WriteTerms = Pick<PutRequest, "namespace" | "w" | "durability" | "timeoutMs">;
 
-/** What a subclass knows of the end, beside its code. */
+/** The parts of a write's result that a subclass supplies. */
 export type WriteFacts = Omit<WriteEnd, "code" | "text" | "coordinator">;
 
 export abstract class ReplicatedWrite extends CoordinatorOperation {
   protected where: WritePlace;
-  /** Null: this member is neither a replica nor a fallback for this write, and keeps nothing. */
+  /**
+   * This member's own copy of the write. Null if it is neither a replica nor a fallback for the write, and stores
+   * nothing.
+   */
   protected copy: LocalCopy | null;
   protected replication: Replication;
   protected readonly deadlineMs: number;
-  /** What the current round sends; null: nothing has been written. */
+  /** The record that the current round sends. Null until the first send, so nothing has been written yet. */
   protected record: Bytes | null = null;
-  /** Counts rounds and changes of place, so that late callbacks of the store can be told from current ones. */
+  /** Incremented for each new round or placement, so that stale callbacks from the store can be ignored. */
   protected round = 0;
   protected isDone = false;
   readonly #terms: WriteTerms;
   readonly #handler: WriteHandler;
   readonly #crossing: EachRegion | null;
-  /** The epoch by which `place` was found. */
+  /** Topology epoch in which `where` was computed. */
   #placed: Epoch;
   #isOverwrite = false;
-  /** An earlier round may have left the write somewhere. */
+  /** True if an earlier round was sent, so that some member may hold the write even if all refuse this round. */
   #wasSent = false;
-  /** Other regions are owed the write, or need not be. */
+  /** True once the write is queued for the other regions, or if it need not be sent there. */
   protected isOwed = false;
 
-  /** `deadlineMs` is an instant of the timers. */
+  /** `deadlineMs` is on the monotonic clock of `Timers`. */
   constructor(
     parts: CoordinatorParts,
     terms: WriteTerms,
@@ -69,7 +72,8 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
 
   start(): void {
     assert(this.id === 0 && !this.isDone, "a write is started once");
-    // Its region may have begun to leave while it waited, or its partition may have moved.
+    // While the write was waiting, this region may have begun to hand its data over, or the key's partition may have
+    // moved.
     if (this.parts.placement.isHandedOver(this.#terms.namespace))
       this.refuse(HANDED_OVER.code, HANDED_OVER.text);
     if (this.#placed < this.parts.topology.epoch) this.onTopology();
@@ -85,22 +89,29 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
     this.prepare();
   }
 
-  /** Builds the record, and ends with `send` or `finish`. Called again if the place changes before anything is sent. */
+  /**
+   * Builds the record, and eventually calls `send` or `finish`. Called again if the placement changes before anything
+   * is sent.
+   */
   protected abstract prepare(): void;
 
-  /** W members hold the record of this round. */
+  /** Called when W members hold the record of the current round. */
   protected abstract onReached(): void;
 
   protected abstract factsOf(code: OutcomeCode): WriteFacts;
 
-  /** A member holds the record of this round, and says what it has beside (see `Uncovered`). */
+  /**
+   * Called when a member acknowledges this round's record, with the older claims that the record does not cover (see
+   * `Uncovered`).
+   */
   protected onHeld(_peer: MemberId, _isSibling: boolean, _claims: Bytes): void {
-    // Only an overwrite asks for that.
+    // Ignored by default: only overwrites ask replicas for their claims.
   }
 
   /**
-   * Begins a round. `isOverwrite`: replicas report what the record does not cover. `isStored`: the caller stores the own copy in
-   * this turn and then calls `onCommitted`; otherwise the record is merged into it.
+   * Starts a round that replicates `record`. With `isOverwrite`, replicas report the claims that the record does not
+   * cover. With `isStored`, the caller stores the local copy in this event loop turn and `onCommitted` follows;
+   * otherwise the record is merged into the local copy here.
    */
   protected send(record: Bytes, isOverwrite: boolean, isStored = false): void {
     const { parts, copy } = this;
@@ -113,9 +124,10 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
     this.record = record;
     this.#isOverwrite = isOverwrite;
     const deadline = this.deadlineClock(this.deadlineMs - parts.timers.nowMs());
-    // Replicas hear of it before our own append has ended: the disks work side by side.
+    // Send before the local append, so that all disks work in parallel.
     this.replication.send({ id: this.id, deadline, overwrite: isOverwrite, record });
-    // What a fallback keeps is owed by the replica that gets it.
+    // Only a replica queues the key for other regions. For a fallback's copy, the replica that later receives it does
+    // so.
     if (copy?.target === 0 && !this.isOwed) parts.regions.owe(this.where.storageKey, this.#crossing);
     this.isOwed ||= copy !== null;
     if (isStored) return;
@@ -137,7 +149,8 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
     isSibling = false,
     claims?: Bytes,
   ): void {
-    // `EPOCH`: this member's topology is behind. It learns the next one, and sends the write there.
+    // `EPOCH` is no failure: this member's topology is stale. When the new one arrives, `onTopology` resends the write
+    // to the new replicas.
     if (this.isDone || this.record === null || code === "EPOCH") return;
     if (this.replication.onAnswer(peer, code, fsynced))
       this.onHeld(peer, isSibling, claims ?? this.record.subarray(0, 0));
@@ -164,12 +177,18 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
     this.settle();
   }
 
-  /** A write that has been sent goes on: the other replicas can make its quorum. */
+  /**
+   * Fails the write if nothing was sent yet. A write that was sent continues, because the other replicas can form its
+   * quorum.
+   */
   override onDiskStalled(): void {
     if (this.record === null) this.finish(STALLED.code, STALLED.text);
   }
 
-  /** Acknowledgements of the replicas before count no more: others have compared themselves with these meanwhile. */
+  /**
+   * If the key's partition has moved, starts over with the new replicas. Acknowledgements of the old ones no longer
+   * count: the new replica may have synchronized with them before this write arrived.
+   */
   override onTopology(): void {
     const { self, placement, topology } = this.parts;
     const { namespace, w: asked, durability } = this.#terms;
@@ -205,7 +224,10 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
     else this.finish("TIMEOUT", `${count} of the ${asked} acknowledged ${within} (outcome unknown)`);
   }
 
-  /** After a pause the timer may not have fired yet. Written now, a write could undo what its author wrote since. */
+  /**
+   * Whether the deadline has passed. After a process pause the timer may not have fired yet, and writing now could undo
+   * a later write of the client.
+   */
   protected get isOverdue(): boolean {
     return this.parts.timers.nowMs() >= this.deadlineMs;
   }
@@ -220,7 +242,10 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
     else if (refusal !== "pending") this.finish(refusal, "");
   }
 
-  /** It goes no further. `text` says why; whether anything was written is added here. Empty: the text of the code. */
+  /**
+   * Fails the write. Appends "nothing was written" to `text`, or reports `UNKNOWN` if the record was already sent. An
+   * empty `text` selects the code's default text.
+   */
   protected refuse(code: OutcomeCode, text: string): void {
     if (this.record !== null) this.finish("UNKNOWN", `${text} (outcome unknown)`);
     else this.finish(code, text === "" ? "" : `${text}; nothing was written`);
@@ -236,12 +261,13 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
       parts.counters.fallbackWrites++;
       parts.hints.tellOfFallbackWrite();
     }
-    // What is still to be answered goes to a watch, and with it the id.
+    // If replicas have yet to answer, a straggler watch takes over this operation's id to receive their replies.
     if (this.record !== null && watchStragglers(parts, this.id, replication)) this.id = 0;
     this.close(code, this.#terms.timeoutMs, this.deadlineMs);
     const end = { code, text, coordinator: parts.self, ...this.factsOf(code) };
     const handler = this.#crossing ?? this.#handler;
-    // A coordinator that has become a replica meanwhile owes the write, but has nothing that hears of its arrival.
+    // Let replicas confirm the other regions if this member cannot. That includes a coordinator that became a replica
+    // during the write: it has queued the key, but has no `#crossing` to hear of its arrival.
     if (isHeld && place.awaitsRegions === true && (this.#crossing === null || !this.isOwed)) {
       awaitRegions(parts, replication, this.deadlineMs, end, handler);
       return;

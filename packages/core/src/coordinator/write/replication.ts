@@ -2,9 +2,9 @@
  * Sends a record to its replicas and counts acknowledgements. Positions are indexes into the replicas, followed by the
  * fallbacks.
  *
- * A fallback is asked only when fewer than W members hold the write or may still answer, and only in place of a replica
- * that is away. Reads ask the replicas that can be reached and never a fallback. So if a fallback stood in for a replica
- * that is merely slow, or has refused the write, the next read could miss an acknowledged write (ADR 51).
+ * A fallback is asked only when fewer than W members hold the write or may still answer, and only in place of an
+ * unreachable replica. Reads ask reachable replicas and never a fallback. If a fallback stood in for a replica that is
+ * merely slow, or has refused the write, the next read could miss an acknowledged write (ADR 51).
  */
 import { assert } from "../../base/assert.ts";
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
@@ -21,11 +21,11 @@ import type { CoordinatorParts } from "../operation/coordination.ts";
 import type { LocalCopy } from "./local-copy.ts";
 import type { WritePlace } from "./write-place.ts";
 
-/** One round as it goes out. */
+/** The message that one round of replication sends to each member. */
 export interface Round {
-  /** Of the operation that hears the answers. */
+  /** Id of the operation that receives the replies. */
   readonly id: number;
-  /** A clock. */
+  /** Deadline, as a hybrid clock value. */
   readonly deadline: number;
   readonly overwrite: boolean;
   readonly record: Bytes;
@@ -36,23 +36,25 @@ const NO_MEMBER: MemberId = 0;
 export class Replication {
   readonly place: WritePlace;
   readonly #parts: CoordinatorParts;
-  /** Null: the coordinator keeps nothing, and asks a replica to keep what others lack. */
+  /** The coordinator's own copy. Null if it stores none, and must ask a replica to keep hints. */
   readonly #copy: LocalCopy | null;
   readonly #durability: Durability;
   readonly #members: readonly MemberId[];
-  /** For each fallback asked so far the replica in whose place it is; 0 where the fallback cannot be reached, or refused. */
+  /**
+   * For each fallback asked so far, the replica that it stands in for. 0 if the fallback was unreachable or refused.
+   */
   readonly #targets: MemberId[] = [];
   readonly #quorum: WriteQuorum;
-  /** Some member may hold the write without having said so. */
+  /** True if a member may hold the write without having acknowledged it. */
   #isUnsure = false;
-  /** The last refusal of a member. */
+  /** Code of the most recent refusal by a member. */
   #refusal: OutcomeCode = "QUORUM";
   #round: Round | null = null;
-  /** By which it went. */
+  /** The lane (foreground or bulk link) on which the record was sent. */
   #lane: Lane = "foreground";
-  /** Bits of replicas for which something is kept. */
+  /** Bitmask of the replicas for which a hint has been kept. */
   #kept = 0;
-  /** No more fallbacks are asked. */
+  /** True once the write's result has been reported. No more fallbacks are asked after that. */
   #isTold = false;
 
   constructor(parts: CoordinatorParts, place: WritePlace, copy: LocalCopy | null, durability: Durability) {
@@ -65,13 +67,16 @@ export class Replication {
     if (copy !== null && copy.target !== NO_MEMBER) this.#targets.push(copy.target);
   }
 
-  /** In words. */
+  /** The required quorum, worded for error messages. */
   get asked(): string {
     const { w, fallbacks } = this.place;
     return fallbacks.length === 0 ? `${w} replicas asked for` : `${w} replicas or fallbacks asked for`;
   }
 
-  /** `impossible` also while fallbacks are left, if no replica is away for them to stand in for. */
+  /**
+   * State of the write quorum. Can be `impossible` although unused fallbacks remain, if there is no unreachable replica
+   * for them to replace.
+   */
   get state(): QuorumState {
     const { state } = this.#quorum;
     if (state !== "pending") return state;
@@ -81,8 +86,8 @@ export class Replication {
   }
 
   /**
-   * Of a write that has failed: why all members have refused it, so that nothing was written. `pending`: all that have answered
-   * have, and the others can be expected to answer. Null: some member may hold it.
+   * For a failed write, the refusal code if every member refused it, so that nothing was written. `pending` if all
+   * answers so far were refusals and the others are still expected. Null if some member may hold the write.
    */
   get refusal(): OutcomeCode | "pending" | null {
     const { self, peers } = this.#parts;
@@ -92,12 +97,12 @@ export class Replication {
     return awaited.every((member) => member === self || peers.linked(member)) ? "pending" : null;
   }
 
-  /** Replicas that can keep hints for a coordinator without a copy: those that hold the write and are there. */
+  /** Connected replicas that have acknowledged the write. They can keep hints for a coordinator that stores no copy. */
   get keepers(): readonly MemberId[] {
     return this.replicas.filter((replica) => this.#parts.peers.linked(replica));
   }
 
-  /** How many hold it. */
+  /** Number of replicas and fallbacks that have acknowledged the write. */
   get count(): number {
     return this.#quorum.acked.length;
   }
@@ -106,7 +111,7 @@ export class Replication {
     return this.#quorum.fsynced;
   }
 
-  /** Those that hold it, in order of their answers. */
+  /** The replicas that have acknowledged the write, in the order of their answers. */
   get replicas(): MemberId[] {
     const { replicas } = this.place;
     return this.#quorum.acked.filter((at) => at < replicas.length).map((at) => replicas[at] ?? NO_MEMBER);
@@ -123,7 +128,7 @@ export class Replication {
     return this.#targets.length > 0;
   }
 
-  /** Of replicas and fallbacks. */
+  /** Number of reachable replicas and fallbacks, including this member if it is one. */
   get reachable(): number {
     const { self, peers } = this.#parts;
     let count = 0;
@@ -138,7 +143,7 @@ export class Replication {
     return count;
   }
 
-  /** Some other member that was asked has said nothing yet. */
+  /** True if a peer that was sent the write has not answered yet. */
   get isAwaited(): boolean {
     const { self } = this.#parts;
     const asked = this.place.replicas.length + this.#targets.length;
@@ -158,19 +163,19 @@ export class Replication {
       this.#sendFallback(round, index, this.#targets[index] ?? NO_MEMBER);
     this.#fill();
     if (this.#copy === null) return;
-    // What is appended next makes this durable as well.
+    // Keep hints now for replicas that could not be sent to: the local append that follows makes the hints durable too.
     for (let at = 0; at < replicas.length; at++) {
       const replica = replicas[at] ?? NO_MEMBER;
       if (this.#hasFailed(at) && !this.#targets.includes(replica)) this.#keepFor(at, replica);
     }
   }
 
-  /** The coordinator appends the record itself, so it will hold it. */
+  /** Notes that the coordinator appends the record itself, so a failure can no longer report "nothing was written". */
   onOwnAppend(): void {
     this.#isUnsure = true;
   }
 
-  /** Says whether this member holds the write, and that was news. */
+  /** Records a member's reply. Returns true if it is that member's first answer and acknowledges the write. */
   onAnswer(peer: MemberId, code: OutcomeCode, fsynced: boolean): boolean {
     const at = this.#members.indexOf(peer);
     if (at < 0 || !this.#isAsked(at)) return false;
@@ -181,7 +186,10 @@ export class Replication {
     return false;
   }
 
-  /** `isRefusal`: the member has said that it stored nothing. */
+  /**
+   * Counts `peer` as failed, and asks a fallback if one is needed. `isRefusal` means that the peer confirmed it stored
+   * nothing.
+   */
   onFailure(peer: MemberId, isRefusal = false): void {
     const at = this.#members.indexOf(peer);
     if (at < 0 || !this.#isAsked(at)) return;
@@ -192,11 +200,14 @@ export class Replication {
   }
 
   onBulkDown(peer: MemberId): void {
-    // It may not have arrived.
+    // A record sent over the bulk link may have been lost with it.
     if (this.#lane === "bulk") this.onFailure(peer);
   }
 
-  /** What it held is lost; and what a fallback held for it may have been delivered, and lost with it. */
+  /**
+   * Revokes the acknowledgement of a peer that lost data. Also revokes that of its fallback, whose copy may have been
+   * delivered to the peer and lost with it.
+   */
   onForgotten(peer: MemberId): void {
     const { replicas } = this.place;
     const stoodIn = this.#targets.indexOf(peer);
@@ -208,20 +219,26 @@ export class Replication {
     this.#fill();
   }
 
-  /** A silent replica may still answer, but a fallback is asked too. A silent fallback gives its place to the next one. */
+  /**
+   * A silent replica may still answer, but a fallback is asked too if needed. A silent fallback is replaced by the next
+   * one.
+   */
   onSilent(peer: MemberId): void {
     if (this.place.replicas.includes(peer)) this.#fill();
     else this.onFailure(peer);
   }
 
-  /** The end of the write is told. A replica keeps references, so the record need not stay in memory for them. */
+  /**
+   * Called when the write's result is reported. Releases the record unless this member is a fallback: a replica's hints
+   * store only the key.
+   */
   stop(): void {
     this.#isTold = true;
     if (this.#round !== null && (this.#copy?.target ?? NO_MEMBER) === NO_MEMBER)
       this.#round = { ...this.#round, record: EMPTY_BYTES };
   }
 
-  /** For each replica that does not hold it and has no fallback that does. */
+  /** Keeps a hint for each replica that has not acknowledged the write, unless its fallback has. */
   keepHints(): void {
     const { replicas } = this.place;
     for (let at = 0; at < replicas.length; at++) {
@@ -232,7 +249,10 @@ export class Replication {
     }
   }
 
-  /** For a coordinator without a copy: other regions are to get the write. If the message is lost, exchanges find the difference. */
+  /**
+   * Asks a replica to send the write to the other regions, for a coordinator that stores no copy. If that message is
+   * lost, anti-entropy repairs the difference.
+   */
   oweRegions(): void {
     if ((this.#parts.topology.regions ?? []).length > 0) this.#askToKeep(ANY_REPLICA);
   }
@@ -262,7 +282,7 @@ export class Replication {
     else this.#copy.keepFor(replica, round.record, round.deadline);
   }
 
-  /** Asks fallbacks until those that hold the write, or may yet say so, are enough. */
+  /** Asks more fallbacks until W members hold the write or may still acknowledge it. */
   #fill(): void {
     const round = this.#round;
     const { fallbacks } = this.place;
@@ -287,7 +307,7 @@ export class Replication {
     return count;
   }
 
-  /** The first replica that is away, does not hold the write and has no fallback. */
+  /** The first unreachable replica that lacks the write and has no fallback yet, or `NO_MEMBER`. */
   #nextTarget(): MemberId {
     const { self, peers } = this.#parts;
     const isOpen = (replica: MemberId, at: number): boolean =>

@@ -1,7 +1,7 @@
 /**
- * Overwrites of one key that come while one is under way share the next clock round and the next write: the last of them is written
- * for all. The others are replaced before anybody could read them, as if they had been written one after the other; each still has a
- * dot of its own.
+ * Batches overwrites of one key: those that arrive while one is in flight share the next clock round, and only the last
+ * of them is stored. The others count as overwritten before anyone could read them, as if all had run in sequence. Each
+ * still gets its own dot.
  */
 import type { CoordinatorParts } from "../operation/coordination.ts";
 import { Round, SharedRounds } from "../operation/shared-rounds.ts";
@@ -12,7 +12,7 @@ export class SharedWrites extends SharedRounds<CheckedWrite> {
   readonly #parts: CoordinatorParts;
   readonly #enter: (write: CheckedWrite) => void;
 
-  /** `enter`: runs one write, which may stand for several. */
+  /** `enter` runs one write, which may represent a whole batch. */
   constructor(parts: CoordinatorParts, enter: (write: CheckedWrite) => void) {
     super(parts.timers, true);
     this.#parts = parts;

@@ -7,8 +7,8 @@ import type { Replication } from "./replication.ts";
 const WATCH_MS = 2_000;
 
 /**
- * To be called when the end of a write is told. True: the id (0: answers are ignored) now belongs to the watch. Too many
- * at once are not waited for.
+ * Call when a write's result is reported. Returns true if a watch has taken over the operation `id` to await late
+ * replicas. Otherwise keeps hints at once: no reply is outstanding, `id` is 0, or too many watches are running.
  */
 export function watchStragglers(parts: CoordinatorParts, id: number, replication: Replication): boolean {
   replication.stop();
@@ -24,7 +24,7 @@ export function watchStragglers(parts: CoordinatorParts, id: number, replication
 class StragglerWatch extends CoordinatorOperation {
   readonly #replication: Replication;
 
-  /** Takes over the id by which the answers come. */
+  /** Takes over the finished write's operation `id`, to which the replies are addressed. */
   constructor(parts: CoordinatorParts, id: number, replication: Replication) {
     super(parts);
     this.id = id;

@@ -10,11 +10,11 @@ import type { CoordinatorParts } from "../operation/coordination.ts";
 import type { Replication } from "./replication.ts";
 import type { PutRequest } from "../request/request.ts";
 
-/** Why a write to a corrupt record is refused. */
+/** Error texts for a write that is refused because the record is corrupt. */
 export const STILL_CORRUPT =
   "the record is corrupt here, and it is replaced only when all of its other replicas answer";
 export const LOST = "the record is corrupt at all of its replicas; it can only be overwritten or deleted";
-/** Why a fallback does not coordinate a write. */
+/** Error text for a fallback that cannot store the write it was to coordinate. */
 export const NO_ROOM =
   "no replica of this key can be reached, and this fallback has no room (hintsMax, hintBytesMax, hintsTotalMax, hintBytesTotalMax) or is starting";
 
@@ -22,13 +22,16 @@ export interface WriteEnd {
   readonly code: OutcomeCode;
   readonly text: string;
   readonly existed: boolean;
-  /** See `PutResult`. */
+  /** For `expire`: the key's live value, as in `PutResult`. */
   readonly value?: Bytes | null;
-  /** The coordinator; 0: there was none. */
+  /** The member that coordinated the write, or 0 if none did. */
   readonly coordinator: MemberId;
-  /** Null when nothing was written, or no receipt was requested. */
+  /** The write's receipt. Null if nothing was written, or no receipt was requested. */
   readonly written: RemoteReceipt | null;
-  /** The same for each write that this one replaced before they were stored; missing: there were none. */
+  /**
+   * Receipts for the earlier writes of a shared round, which this write replaced before they were stored. Absent or
+   * empty if there are none.
+   */
   readonly replaced?: readonly RemoteReceipt[];
 }
 

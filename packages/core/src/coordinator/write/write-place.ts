@@ -2,18 +2,20 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Epoch } from "../../model/topology.ts";
 
-/** Where a write goes, and how many must hold it. */
+/** The members that a write is sent to, and how many must acknowledge it. */
 export interface WritePlace {
   readonly storageKey: Bytes;
   readonly replicas: readonly MemberId[];
-  /** Those that may stand in for replicas, in order; a coordinator that stands in itself is the first of them. */
+  /**
+   * Members that may stand in for replicas, in order of preference. A coordinator that acts as a fallback comes first.
+   */
   readonly fallbacks: readonly MemberId[];
-  /** 1 to as many as there are replicas. */
+  /** Acknowledgements required, from 1 to the number of replicas. */
   readonly w: number;
-  /** See `replicasNeeded`. */
+  /** Number of `replicas` beyond N while one is being replaced (see `replicasNeeded`). */
   readonly extra: number;
-  /** The epoch by which these are the replicas. */
+  /** Topology epoch in which `replicas` was computed. */
   readonly epoch: Epoch;
-  /** The write is acknowledged only when a majority of each other region has it too. */
+  /** If true, the write is acknowledged only when a majority of each other region has it too (`W each_quorum`). */
   readonly awaitsRegions?: boolean;
 }

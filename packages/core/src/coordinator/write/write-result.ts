@@ -12,7 +12,7 @@ import { type CoordinatorParts, countFailure } from "../operation/coordination.t
 import type { PutRequest, PutHandler, Receipt } from "../request/request.ts";
 import type { WriteEnd, WriteHandler } from "./write-end.ts";
 
-/** For a frontend. */
+/** Converts a write's result into a `PutResult` for this member's frontend. */
 export class LocalWriteHandler implements WriteHandler {
   readonly #parts: CoordinatorParts;
   readonly #request: PutRequest;
@@ -43,7 +43,7 @@ export class LocalWriteHandler implements WriteHandler {
   }
 }
 
-/** For the member that forwarded the write. */
+/** Sends a write's result back to the member that forwarded the write. */
 export class RemoteWriteHandler implements WriteHandler {
   readonly #path: ReplyPath;
 
@@ -57,7 +57,9 @@ export class RemoteWriteHandler implements WriteHandler {
   }
 }
 
-/** A receipt for a frontend. */
+/**
+ * Builds the frontend's receipt from the wire form, adding the zones and regions of the members that hold the write.
+ */
 export function receiptOf(parts: CoordinatorParts, written: RemoteReceipt, coordinator: MemberId): Receipt {
   const { topology } = parts;
   const infos = [...written.replicas, ...written.fallbacks].map((replica) =>

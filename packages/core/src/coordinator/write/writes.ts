@@ -1,8 +1,9 @@
 /**
- * Entry point of puts, deletes and amendments: runs their clock rounds, and then coordinates them here or forwards them (ADR 55).
+ * Entry point of puts, deletes and expiry changes: runs their clock rounds, and then coordinates them here or forwards
+ * them (ADR 55).
  *
- * The writes of one key leave in the order in which they came, because a client that pipelines two SETs means the second one to
- * stay. A forwarded write gets its clock elsewhere and later, so writes that are minted here wait until it has ended.
+ * Writes of one key start in arrival order, because a client that pipelines two SETs expects the second to win. A
+ * forwarded write gets its timestamp later and elsewhere, so writes that are minted here wait until it has ended.
  */
 import { ByteMap, type ByteKeyed, keyHash } from "../../base/byte-map.ts";
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
@@ -24,10 +25,10 @@ import { SharedWrites } from "./shared-writes.ts";
 import type { WriteEnd, WriteHandler } from "./write-end.ts";
 import type { WritePlace } from "./write-place.ts";
 
-/** The writes of one key that have not left yet. */
+/** Queue of the writes of one key that have not yet been coordinated or forwarded, in arrival order. */
 interface Line extends ByteKeyed {
   readonly rounds: ClockRound[];
-  /** Writes that were forwarded and have not ended. */
+  /** Number of forwarded writes of the key that are still in flight. */
   forwarded: number;
   isMoving: boolean;
 }
@@ -43,7 +44,7 @@ export class Writes {
     if (line !== null) this.#move(line);
   };
 
-  /** `decide`: makes a conditional write of a request. */
+  /** `decide` runs a request as a conditional write. */
   constructor(
     parts: CoordinatorParts,
     checks: RequestChecks,
@@ -55,7 +56,9 @@ export class Writes {
     this.#decide = decide;
   }
 
-  /** `mayForward`: it comes from a client of this member, not from a peer. */
+  /**
+   * Starts a write. `mayForward` is true if it comes from a client of this member, and false if a peer forwarded it.
+   */
   begin(request: PutRequest, handler: WriteHandler, mayForward: boolean): void {
     const parts = this.#parts;
     const { namespace, key, value } = request;
@@ -96,7 +99,7 @@ export class Writes {
       };
       if (request.kind === "put" && seen === null && request.w !== EACH_QUORUM) this.#shared.begin(write);
       else {
-        // Earlier overwrites that wait for a shared round go first, or they would replace this write.
+        // Start earlier overwrites that wait for a shared round first, or they would run later and replace this write.
         this.#shared.flush(storageKey);
         this.#enter(write);
       }
@@ -113,7 +116,7 @@ export class Writes {
     round.start(this.#parts.writable(write.request.kind !== "put") === "OK");
   }
 
-  /** Lets those writes leave whose turn it is. */
+  /** Dispatches writes from the front of the key's queue until one has to wait. */
   #move(line: Line): void {
     if (line.isMoving) return;
     line.isMoving = true;
@@ -123,7 +126,7 @@ export class Writes {
     if (line.rounds.length === 0 && line.forwarded === 0) this.#lines.delete(line.key, line.hash);
   }
 
-  /** False: the write has to wait. */
+  /** Coordinates or forwards the write of `round`. Returns false if the write has to keep waiting. */
   #leaves(line: Line, round: ClockRound): boolean {
     if (round.state === "asking") return false;
     if (round.state === "refused") return true;
@@ -131,7 +134,8 @@ export class Writes {
     const isCurrent = write.placed === this.#parts.topology.epoch;
     const place = isCurrent ? write.place : this.#checks.place(write.request.namespace, write.request.key);
     const candidates = place === null ? null : this.#candidatesOf(round, place);
-    // Writes without a majority all go to the first candidate that can be reached, so they stay in order without waiting.
+    // Wait for earlier forwarded writes, to keep the order. Writes without a majority need not wait: they all go to the
+    // first reachable candidate, in order.
     if (line.forwarded > 0 && write.mayForward && round.state === "heard") return false;
     round.leave();
     if (place === null) refuse(write.handler, NO_REPLICAS);
@@ -142,23 +146,25 @@ export class Writes {
     return true;
   }
 
-  /** The members that may coordinate a write, in order; null: this member does. */
+  /** The members to forward a write to, in order of preference. Null if this member coordinates it right away. */
   #candidatesOf({ write, state, promptest }: ClockRound, place: Place): readonly MemberId[] | null {
     const { self, peers } = this.#parts;
     const { request, seen, mayForward } = write;
     const { replicas, extra } = place;
     if (!mayForward || (state === "heard" && replicas.includes(self))) return null;
     const present = replicas.filter((replica) => replica === self || peers.reachable(replica)).length;
-    // Only a replica can mint in a run of its own, or ask this member to stand in for one that is away.
+    // This member is not a replica, so it coordinates only an overwrite for which W replicas are reachable. Only a
+    // replica can mint in its own run, or ask this member to stand in for an absent one.
     if (state === "heard" && seen === null && present >= replicasNeeded(request.w, replicas.length, extra))
       return null;
     const ordered =
       state === "heard" && replicas.includes(promptest) ? firstOf(replicas, promptest) : replicas;
-    // While all replicas serve reads, a fallback must not take a write that they refuse: reads would miss it.
+    // Add fallbacks only if a replica is unreachable. While all replicas serve reads, reads would miss a write that
+    // only a fallback took.
     return present < replicas.length ? ordered.concat(this.#fallbacksOf(request, place)) : ordered;
   }
 
-  /** A forwarded write gets one dot, so overwrites that have shared a clock round part here. */
+  /** Forwards the overwrites of a shared round one by one, because a forwarded write gets only one dot. */
   #forwardEach(line: Line, write: CheckedWrite, candidates: readonly MemberId[]): void {
     for (const one of write.round?.asked ?? [write]) this.#forward(line, one, candidates);
     write.round?.end();
@@ -175,7 +181,7 @@ export class Writes {
       ended();
     };
     const here = (): void => {
-      // Others were asked first, and its replicas may be others by now.
+      // Look the replicas up again: they may have changed while other candidates were tried.
       const place = this.#checks.place(request.namespace, request.key);
       if (place === null) refuse(handler, NO_REPLICAS);
       else this.#coordinate(write, place, false, null);
@@ -185,18 +191,19 @@ export class Writes {
     new ForwardWrite(this.#parts, request, deadlineMs, candidates, here, { onWriteEnd }).start();
   }
 
-  /** `read`: the heads of a majority. */
+  /** Runs a delete without a context. `read` holds the record heads of a majority. */
   #delete(write: CheckedWrite, place: Place, read: GetOperation): void {
     const { request, handler, deadlineMs } = write;
     const { placement, timers } = this.#parts;
     const { record } = read;
     const live = read.newestLive();
-    // A tombstone that only some of them have may be that of a delete that failed, and others may still show the value.
+    // Skip the write only if the replicas agree that there is no value. A tombstone at only some of them may come from
+    // a failed delete, and others may still show the value.
     if (live === null && !read.isDivergent) {
       handler.onWriteEnd({ code: "OK", text: "", existed: false, coordinator: 0, written: null });
       return;
     }
-    // Siblings are left to the replicas, which have their values for the conflict ledger.
+    // Do not claim siblings here. The replicas report them, and have the values that the conflict ledger needs.
     const claims = record === null || versionCount(record) > 1 ? EMPTY_BYTES : contextOf(record);
     const found = { isLive: live !== null, claims };
     const isDecidedElsewhere = live?.dot.member === CAS_MEMBER && !placement.decidesHere(request.namespace);
@@ -204,7 +211,8 @@ export class Writes {
       this.#coordinate(write, place, true, found);
       return;
     }
-    // The deciding region may have gone on with this value. A plain delete would leave its later versions alive.
+    // The value is a conditional write of another region, which may have changed it since. A plain delete would leave
+    // those later versions alive, so try a conditional delete first.
     const onWriteEnd = (end: WriteEnd): void => {
       const now = this.#checks.place(request.namespace, request.key);
       if (end.code === "OK" || !OUTCOMES[end.code].definite || now === null) handler.onWriteEnd(end);
@@ -213,7 +221,7 @@ export class Writes {
     this.#decide({ ...request, timeoutMs: Math.max(1, deadlineMs - timers.nowMs()) }, { onWriteEnd });
   }
 
-  /** `isHeard`: a majority has answered the clock round. */
+  /** Runs the write at this member. `isHeard` is true if a majority answered its clock round. */
   #coordinate(write: CheckedWrite, place: Place, isHeard: boolean, found: ReadyWrite["found"]): void {
     const parts = this.#parts;
     const { request, seen, deadlineMs } = write;
@@ -229,7 +237,10 @@ export class Writes {
     new PutOperation(parts, ready, (write.round?.asked.length ?? 1) - 1).start();
   }
 
-  /** A record that is corrupt at all of its replicas can be overwritten only by one of them. */
+  /**
+   * Wraps the write's handler to forward it to the replicas after `CORRUPT`. Only a replica can overwrite a record that
+   * is corrupt at all of them.
+   */
   #viaReplicaIfCorrupt(write: CheckedWrite, { replicas }: Place): WriteHandler {
     const onWriteEnd = (end: WriteEnd): void => {
       if (end.code !== "CORRUPT" || !write.mayForward) return write.handler.onWriteEnd(end);
@@ -240,7 +251,7 @@ export class Writes {
     return { onWriteEnd };
   }
 
-  /** `standsIn`: this member keeps the write as a fallback. */
+  /** Computes the write's members and quorum. With `standsIn`, this member stores the write as the first fallback. */
   #placeOf(request: PutRequest, place: Place, standsIn: boolean): WritePlace {
     const { self, topology } = this.#parts;
     const { storageKey, replicas, extra } = place;
@@ -253,7 +264,7 @@ export class Writes {
   }
 
   #fallbacksOf(request: PutRequest, place: Place): readonly MemberId[] {
-    // What a fallback keeps does not cross to other regions.
+    // `W each_quorum` uses no fallbacks, because a fallback does not send its copy to other regions.
     return request.fallbacks === "allow" && !this.#awaitsRegions(request) ? place.fallbacks : [];
   }
 

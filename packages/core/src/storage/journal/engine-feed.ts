@@ -1,7 +1,7 @@
 /**
- * Hands journal rounds to the engine, many in one batch: a batch costs a hand-over to another thread and a write to the
- * engine's own log, however few rows it has. Rounds stay in memory until a batch is full, or a read or flush needs them.
- * Nothing else depends on the engine having them, so there is no timer.
+ * Passes journal rounds to the storage engine, many in one batch, because each batch costs a hand-over to another
+ * thread and a write to the engine's own log, however few rows it has. Rounds stay in memory until a batch is full or a
+ * read or flush needs them. No other work waits for the engine to get them, so there is no timer.
  */
 import { assert } from "../../base/assert.ts";
 import { keyHash } from "../../base/byte-map.ts";
@@ -13,19 +13,22 @@ import type { Round } from "./round.ts";
 
 export interface FeedHost {
   readonly hasFailed: boolean;
-  /** The engine has these rounds. */
+  /** Called when the engine has applied `rounds`. */
   onApplied(rounds: readonly Round[]): void;
   onEngineFailed(operation: string, error: EngineError): void;
 }
 
-/** Keys share so many places by their hashes. A read of a key waits for writes of all keys in its place. */
+/**
+ * Number of hash buckets in which writes are tracked. A read of a key waits for pending writes to any key in its
+ * bucket.
+ */
 const PLACES = 8_192;
-/** Bounds the rounds that the journal keeps for reuse. */
+/** A batch is sent at this many rounds, which bounds the `Round` objects that the journal keeps for reuse. */
 const BATCH_ROUNDS_MAX = 128;
 
 interface Batch {
   readonly rounds: readonly Round[];
-  /** Engine calls that have not been answered. */
+  /** Number of this batch's engine calls still in flight. */
   calls: number;
 }
 
@@ -34,12 +37,12 @@ export class EngineFeed implements EngineHandler {
   readonly #host: FeedHost;
   readonly #member: MemberId;
   readonly #batchBytes: number;
-  /** By place: the last round that has a key of it. */
+  /** For each hash bucket, the sequence of the last round that wrote one of its keys. */
   readonly #lastWrites = new Float64Array(PLACES);
   #lastRangeRemoval = 0;
   #held: Round[] = [];
   #heldBytes = 0;
-  /** By tag of their engine calls. */
+  /** Batches in flight, by the tag of their engine calls. */
   readonly #sent = new Map<number, Batch>();
   #nextTag = 0;
 
@@ -50,7 +53,7 @@ export class EngineFeed implements EngineHandler {
     this.#batchBytes = batchBytes;
   }
 
-  /** Rounds handed to the engine and not applied yet. */
+  /** Number of rounds sent to the engine but not applied yet. */
   get lag(): number {
     return this.unapplied.length - this.#held.length;
   }
@@ -60,18 +63,18 @@ export class EngineFeed implements EngineHandler {
     return [...this.#sent.values()].flatMap(({ rounds }) => rounds).concat(this.#held);
   }
 
-  /** The first round of the oldest batch that the engine has not answered; 0: none. */
+  /** Sequence of the first round in the oldest batch in flight; 0 if no batch is in flight. */
   get oldestSent(): number {
     const [batch] = this.#sent.values();
     return batch?.rounds[0]?.sequence ?? 0;
   }
 
-  /** No later round changes this key. */
+  /** An upper bound on the sequence of the last round that changed `key`. */
   lastChangeOf(key: Bytes): number {
     return Math.max(this.#lastWrites[keyHash(key) % PLACES] ?? 0, this.#lastRangeRemoval);
   }
 
-  /** Takes the next round that has entries. */
+  /** Queues the next non-empty round for the engine, and sends the batch if it is full. */
   add(round: Round): void {
     if (round.ranges.length > 0) return this.#sendWithRanges(round);
     for (const key of round.keys) this.#lastWrites[keyHash(key) % PLACES] = round.sequence;
@@ -80,7 +83,7 @@ export class EngineFeed implements EngineHandler {
     if (this.#heldBytes >= this.#batchBytes || this.#held.length >= BATCH_ROUNDS_MAX) this.send();
   }
 
-  /** Sends all rounds that are held, if the round `through` or an earlier one is among them. */
+  /** Sends all queued rounds as one batch, unless all of them are later than round `through`. */
   send(through = Infinity): void {
     const rounds = this.#held;
     if (rounds[0] === undefined || rounds[0].sequence > through) return;
@@ -108,10 +111,13 @@ export class EngineFeed implements EngineHandler {
   }
 
   onRows(): void {
-    // Writes are not answered by rows.
+    // The feed only writes, so the engine never returns rows.
   }
 
-  /** It takes several calls. The mark is in the first: an engine that has some is ahead of a journal that has lost the round. */
+  /**
+   * Sends a round with range removals, which takes several engine calls. The applied mark goes first, so that after a
+   * crash an engine with part of the round counts as ahead of a journal that lost it (ADR 36).
+   */
   #sendWithRanges(round: Round): void {
     this.send();
     this.#lastRangeRemoval = round.sequence;

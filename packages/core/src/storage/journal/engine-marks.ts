@@ -1,11 +1,11 @@
 /**
- * Two rows in the engine say which journal rounds it has. Both name a member and a round.
+ * Two marker rows in the engine record which journal rounds it contains. Each holds a member id and a round's sequence.
  *
- * - *applied*: the last round that was applied. It is part of each batch, so it is always right: an engine keeps what
- *   it was given in order. A round with range removals takes several batches, and the mark is in the first.
- * - *flushed*: through which round the engine's files are complete. It is written right before each flush. The journal claims
- *   the same after the flush, so an engine that is behind that claim has lost rounds that the journal no longer has: it was put
- *   back from a copy, or its files were cut.
+ * - *applied*: the last round applied. This mark is written with each batch, and the engine persists writes in order,
+ *   so it is always accurate. A round with range removals takes several batches, and the mark is in the first.
+ * - *flushed*: the round through which the engine's files are complete. This mark is written right before each flush,
+ *   and the journal records the same round (the *claim*) after the flush. An engine whose mark is behind the claim has
+ *   lost rounds that the journal no longer has: it was restored from a copy, or its files were truncated.
  */
 import { ByteReader } from "../../base/byte-reader.ts";
 import { ByteWriter } from "../../base/byte-writer.ts";
@@ -13,7 +13,7 @@ import { crc32c } from "../../base/crc32c.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
 
-/** Below all key spaces of `keyspace.ts`. */
+/** First byte of the marker keys; sorts before all key spaces of `keyspace.ts`. */
 const MARK_SPACE = 0x00;
 
 export function flushedKey(): Bytes {
@@ -30,7 +30,7 @@ export function isMarkKey(key: Bytes): boolean {
 
 const BODY_BYTES = 12;
 
-/** Member u32, round u64, CRC-32C of both. */
+/** Encodes a marker row: member u32, round u64, CRC-32C of both. */
 export function encodeMark(member: MemberId, sequence: number): Bytes {
   const writer = new ByteWriter(BODY_BYTES + 4);
   writer.u32(member);
@@ -39,7 +39,7 @@ export function encodeMark(member: MemberId, sequence: number): Bytes {
   return writer.copy();
 }
 
-/** The round; 0 where there is no mark, or another member's. */
+/** The round in a marker row; 0 if the row is absent, corrupt or written by another member. */
 export function readMark(row: Bytes | null, member: MemberId): number {
   if (row === null) return 0;
   const reader = new ByteReader(row);

@@ -25,7 +25,7 @@ const WHOLE =
 export interface StorageIdentity {
   readonly cluster: string;
   readonly member: number;
-  /** Program and release, for people. */
+  /** Name and release of the program that created the directory, shown in error messages. */
   readonly createdBy: string;
 }
 
@@ -52,7 +52,10 @@ export function readIdentity(bytes: Bytes): IdentityReading {
   return { kind: "identity", identity: { cluster, member: Number(member), createdBy } };
 }
 
-/** Checks that the directory is this member's, and claims it when it is empty. `place` is its path, for people. */
+/**
+ * Checks that the directory belongs to this member, or writes the identity file if the directory is empty. `place` is
+ * its path, for error messages.
+ */
 export function* checkIdentity<Result>(
   runner: StepRunner<Result>,
   names: readonly string[],

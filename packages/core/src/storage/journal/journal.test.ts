@@ -4,7 +4,9 @@ import type { Durability, StorageHandler } from "../../ports/storage.ts";
 import { EMPTY_DISK, Life } from "../journal-crash.fixture.ts";
 import type { JournaledStorage } from "./journaled-storage.ts";
 
-/** A storage whose calls to the files are seen by name, and whose completions happen when told to. */
+/**
+ * Test rig: a storage that records the names of its file calls, and whose I/O completes only when the test steps it.
+ */
 class Bench {
   readonly calls: string[] = [];
   readonly answered: number[] = [];
@@ -61,7 +63,7 @@ describe("a round", () => {
     expect(bench.answered).toEqual([]);
     bench.life.work.step();
     expect(bench.answered).toEqual([1, 3]);
-    // The first that waits is the engine's.
+    // Skip the first pending completion, which is the engine's write, and complete the fsync.
     bench.life.work.step(1);
     expect(bench.answered).toEqual([1, 3, 0, 2]);
     expect(bench.storage.sizes().engineLag).toBe(1);
@@ -83,7 +85,7 @@ describe("a round", () => {
 
   it("is bounded in bytes, but takes one entry of any size", () => {
     const bench = new Bench();
-    // The laboratory's bound is 4,096 bytes; a header takes 44, an entry of this size 8 + 3 + 1,000.
+    // The harness limits a round to 4,096 bytes. A header takes 44, and each of these entries 8 + 3 + 1,000.
     for (let entry = 0; entry < 9; entry++) bench.append("os", 1000);
     bench.append("os", 100_000);
     bench.append("os", 1000);
@@ -111,7 +113,7 @@ describe("a round", () => {
   it("does not begin while too many wait for the engine", () => {
     const bench = new Bench();
     const deliverFiles = () => {
-      // Completions of the engine's writes stay behind; those of files are the last.
+      // Complete only the file calls, and leave the engine's writes pending.
       while (bench.calls.length > 0) {
         bench.calls.length = 0;
         bench.life.work.step(bench.life.work.size - 2);
@@ -172,7 +174,8 @@ describe("segments", () => {
     }
     expect(bench.storage.sizes().journalSegments).toBe(1);
     expect(bench.calls).toContain("rename");
-    // Three rounds, one sync for sealing, and one round that carries nothing but the claim.
+    // Expect three rounds with appends, plus an empty one that records the engine's flush. The sync that seals the
+    // segment is not a round.
     expect(bench.storage.sizes().rounds).toBe(4);
     expect(bench.calls.indexOf("rename")).toBeGreaterThan(bench.calls.lastIndexOf("datasync"));
     expect(bench.storage.sizes().journalBytes).toBeLessThan(300);
@@ -219,7 +222,7 @@ describe("closing", () => {
     let late = 0;
     const from = Uint8Array.of(0);
     const to = Uint8Array.of(255);
-    // As a walk through all keys: each answer leads to the next question.
+    // Imitate a scan of all keys: each answer triggers the next range read.
     const walk = {
       onStored: () => undefined,
       onRows: () => {
@@ -246,7 +249,9 @@ describe("closing", () => {
 });
 
 describe("the engine", () => {
-  /** Nine rounds of 65 bytes are answered; a tenth would fill a batch. */
+  /**
+   * A bench with nine acknowledged rounds of 65 bytes that the engine has not been sent. A tenth would fill the batch.
+   */
   function holding(): Bench {
     const bench = new Bench(100_000, 650);
     for (let round = 0; round < 9; round++) {

@@ -1,14 +1,15 @@
 /**
- * Group-commit journal. Queued appends form a round: one write and, if any of them asks for it, one fsync. The next
+ * Group-commit journal. Queued appends form a *round*: one write and, if any append asks for it, one fsync. The next
  * round fills meanwhile, so one fsync serves many writers.
  *
- * An append completes when the journal has written (or synced) it. The engine receives the round later
- * (engine-feed.ts); only reads wait for it (journaled-storage-reads.ts).
+ * An append completes when the journal has written (or synced) it. The storage engine receives the round later
+ * (engine-feed.ts); only reads wait for that (journaled-storage-reads.ts).
  *
- * Rounds carry two marks (round-codec.ts). The flushed-through mark rises when the engine has flushed. A synced round
- * must carry it (the *claim*) before a segment is deleted, so that recovery knows which rounds it can do without.
+ * Each round carries a synced-through and a flushed-through mark (round-codec.ts). The flushed-through mark rises when
+ * the engine has flushed. A segment is deleted only after a synced round carries such a mark (the *claim*), so that
+ * recovery knows that the deleted rounds are not needed.
  *
- * After a disk failure the journal reports once and stops for good.
+ * After a disk failure the journal reports the error once and stops for good.
  */
 import { assert } from "../../base/assert.ts";
 import { ByteWriter } from "../../base/byte-writer.ts";
@@ -20,60 +21,66 @@ import { encodeRound, entryBytes } from "./round-codec.ts";
 import { type SealedSegment, SegmentLog, type SegmentLogHandler, type SegmentOwner } from "./segment-log.ts";
 
 export interface JournalListener {
-  /** The journal takes appends. */
+  /** Called once, when the journal is open and accepts appends. */
   onJournalReady(): void;
-  /** A round is on its way to the disk; its batch may go to the engine. To be answered by `Journal.onApplied`. */
+  /**
+   * Called when a round's write has been issued, so the round may go to the engine. The listener must call
+   * `Journal.onApplied` when the engine has it.
+   */
   onRoundStarted(round: Round): void;
-  /** Every entry of the round has been answered, and the engine has applied it; the round is lent until return. */
+  /**
+   * Called when all appends of a round have completed and the engine has applied it. `round` is reused after the call
+   * returns.
+   */
   onRoundEnded(round: Round): void;
-  /** Rounds after this one are in a new segment. */
+  /** Called when a segment is full. Rounds after `lastSequence` go to a new segment. */
   onSegmentSealed(lastSequence: number): void;
-  /** It is on stable storage that rounds up to this one are needed no more. */
+  /** Called when the journal has durably recorded that rounds up to `flushedThrough` need no replay. */
   onClaimed(flushedThrough: number): void;
   onJournalClosed(): void;
   onJournalFailed(text: string): void;
 }
 
 export interface JournalLimits {
-  /** A segment that would grow beyond this is ended, after at least one round. */
+  /** A new segment begins when a round would exceed this size. Each segment holds at least one round. */
   readonly segmentBytesMax: number;
-  /** A round takes no more than this, or one entry. */
+  /** Maximum size of a round. A larger entry gets a round of its own. */
   readonly roundBytesMax: number;
-  /** Rounds go to the engine when they have so many bytes together; `engineLagBytesMax` at most. */
+  /** Rounds are sent to the engine once they total this many bytes. Must not exceed `engineLagBytesMax`. */
   readonly engineBatchBytes: number;
-  /** No round begins while those that wait for the engine have so many bytes. */
+  /** Backpressure: no round begins while the rounds that the engine has not applied total this many bytes. */
   readonly engineLagBytesMax: number;
 }
 
-/** Where a journal goes on after recovery. */
+/** The state from which the journal continues after recovery. */
 export interface JournalStart {
-  /** The last round that recovery found; all of them are in the engine's own files. */
+  /** Sequence of the last recovered round. The engine has flushed all rounds up to it. */
   readonly sequence: number;
   readonly segments: readonly SealedSegment[];
-  /** Numbers of segments that may be written over. */
+  /** Numbers of the spare segment files, which new segments may overwrite. */
   readonly spares: readonly number[];
   /** The highest segment number ever used. */
   readonly segmentNumber: number;
 }
 
-/** To begin with; it grows. */
+/** Initial size of the buffer in which rounds are encoded. The buffer grows as needed. */
 const WRITER_BYTES = 4 * 1024;
 
 export class Journal implements SegmentLogHandler {
   readonly #limits: JournalLimits;
   readonly #listener: JournalListener;
   readonly #log: SegmentLog;
-  /** Full rounds that wait, the oldest first. */
+  /** Full rounds waiting to be written, oldest first. */
   readonly #waiting: Round[] = [];
-  /** Takes appends. */
+  /** The round that collects new appends. */
   #filling = new Round();
-  /** Begun and not yet ended, the oldest first. */
+  /** Rounds whose write has begun and that are not yet both completed and applied, oldest first. */
   readonly #begun: Round[] = [];
-  /** How many of them have been answered in full. */
+  /** Number of rounds at the front of `#begun` whose appends have all completed. */
   #answered = 0;
-  /** Of those that the engine has not applied. */
+  /** Total size of the begun rounds that the engine has not applied. */
   #lagBytes = 0;
-  /** The one that the disk is busy with. */
+  /** The round being written or synced; null while the disk is idle. */
   #inFlight: Round | null = null;
   readonly #spare: Round[] = [];
   #writer = new ByteWriter(WRITER_BYTES);
@@ -125,17 +132,17 @@ export class Journal implements SegmentLogHandler {
     return this.#syncedThrough;
   }
 
-  /** Entries that have not been handed to the disk, or not come back from it. */
+  /** Number of entries that are waiting to be written or are in the round in flight. */
   get queued(): number {
     return this.#queued;
   }
 
-  /** The round that the disk is busy with; 0: none. */
+  /** Sequence of the round being written or synced; 0 if there is none. */
   get sequenceInFlight(): number {
     return this.#inFlight?.sequence ?? 0;
   }
 
-  /** The operating system has the rounds up to this one, so some of their entries have been answered. */
+  /** Sequence of the last round written to the operating system. Only appends up to this round can have completed. */
   get writtenSequence(): number {
     for (let at = this.#answered; at < this.#begun.length; at++) {
       const round = this.#begun[at];
@@ -144,13 +151,13 @@ export class Journal implements SegmentLogHandler {
     return this.#sequence;
   }
 
-  /** The engine has applied the rounds up to this one. */
+  /** Sequence up to which the engine has applied all rounds. */
   get appliedSequence(): number {
     for (const round of this.#begun) if (!round.isApplied) return round.sequence - 1;
     return this.#sequence;
   }
 
-  /** Begins a new segment; `onJournalReady` follows. The old ones go afterwards. */
+  /** Begins a new segment; `onJournalReady` follows. The segments of earlier runs are removed afterwards. */
   open(): void {
     this.#log.begin(this.#sequence + 1, this.#flushedThrough);
   }
@@ -169,12 +176,12 @@ export class Journal implements SegmentLogHandler {
     this.#roundFor(entryBytes(from, to)).addRange(from, to, handler, tag);
   }
 
-  /** Begins a round if there is anything to write and the disk is free. */
+  /** Begins a round if there is anything to write and no round is in flight. */
   onTurnEnd(): void {
     this.#beginNext();
   }
 
-  /** The engine has applied the round. */
+  /** Must be called when the engine has applied `round`. */
   onApplied(round: Round): void {
     assert(!round.isApplied, "a round is applied once");
     round.isApplied = true;
@@ -183,19 +190,22 @@ export class Journal implements SegmentLogHandler {
     this.#beginNext();
   }
 
-  /** The engine's own files hold every round up to this one; `onClaimed` follows when a synced round says so. */
+  /**
+   * Must be called when the engine has flushed all rounds up to `sequence`. `onClaimed` follows once a synced round
+   * records that.
+   */
   onFlushed(sequence: number): void {
     assert(sequence > this.#claimedThrough, "a claim says something new");
     this.#flushedThrough = sequence;
     this.#beginNext();
   }
 
-  /** Begins no round and answers nothing any more. */
+  /** Stops the journal: no further round begins and no further append completes. */
   stop(): void {
     this.#isStopped = true;
   }
 
-  /** Nothing may be queued or under way; `onJournalClosed` follows. */
+  /** Closes the journal's file; `onJournalClosed` follows. Requires that no append is queued or in flight. */
   close(): void {
     assert(this.#begun.length === 0 && this.#queued === 0, "a journal is closed when all is answered");
     this.#log.close();
@@ -244,7 +254,7 @@ export class Journal implements SegmentLogHandler {
     this.#listener.onJournalFailed(text);
   }
 
-  /** The round that has room for an entry of this size. */
+  /** Returns the round that takes a new entry of `bytes`, starting a new round if the current one is full. */
   #roundFor(bytes: number): Round {
     this.#queued++;
     if (this.#filling.count > 0 && this.#filling.bytes + bytes > this.#limits.roundBytesMax) {
@@ -293,11 +303,11 @@ export class Journal implements SegmentLogHandler {
     round.isJournalled = true;
     this.#queued -= round.count;
     this.#inFlight = null;
-    // The memory of an unusually large round is not kept.
+    // Release the encoding buffer after an oversized round, so that its memory is not kept.
     if (round.bytes > this.#limits.roundBytesMax) this.#writer = new ByteWriter(WRITER_BYTES);
   }
 
-  /** Answers what is done, in order. What a handler does in its answer joins the next round. */
+  /** Calls the handlers of completed appends, round by round. Appends made by those handlers join the next round. */
   #answer(): void {
     if (this.#isAnswering || this.#isStopped) return;
     this.#isAnswering = true;

@@ -1,30 +1,31 @@
 /**
- * Flushes the engine after a segment was sealed, so that the journal can delete it, and on request. One flush at a
- * time; it covers every round answered before it began. A request completes when the journal has synced the claim.
+ * Flushes the engine on request, and after a segment is sealed so that the journal can delete the segment. Only one
+ * flush runs at a time; it covers every round that ended before it began. A request completes when the journal has
+ * synced the *claim*, its record of how far the engine has flushed.
  */
 import type { Engine, EngineError, EngineHandler } from "../../ports/engine.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { StorageHandler } from "../../ports/storage.ts";
 import { flushedKey, encodeMark } from "./engine-marks.ts";
 
-/** What the flusher asks of the storage around it. */
+/** The state and callbacks that the flusher needs from `JournaledStorage`. */
 export interface FlushHost {
   readonly hasFailed: boolean;
-  /** Every round up to this one has been answered. */
+  /** Sequence of the last round that has ended: its appends have completed and the engine has applied it. */
   readonly endedSequence: number;
-  /** So many entries have been answered. */
+  /** Total number of entries in the rounds that have ended. */
   readonly endedCount: number;
-  /** The engine's own files hold every round up to this one; it was not known before. */
+  /** Called when a flush has advanced: the engine's files now hold every round up to `sequence`. */
   onEngineFlushed(sequence: number): void;
   onEngineFailed(operation: string, error: EngineError): void;
 }
 
-/** Waits until the first `count` entries are in the engine's own files. */
+/** A request that waits until the engine has flushed the first `count` appended entries. */
 interface FlushRequest {
   readonly count: number;
   readonly handler: StorageHandler;
   readonly tag: number;
-  /** The last round covered by the flush that serves it. */
+  /** The last round covered by the flush that serves this request; `NOT_BEGUN` until that flush starts. */
   sequence: number;
 }
 
@@ -42,7 +43,7 @@ export class Flusher implements EngineHandler {
   #sealedThrough = 0;
   #flushedThrough: number;
   #claimedThrough: number;
-  /** What the flush under way covers. */
+  /** The last round covered by the flush in flight; `NOT_BEGUN` if there is none. */
   #covering = NOT_BEGUN;
   #isClosing = false;
 
@@ -54,12 +55,15 @@ export class Flusher implements EngineHandler {
     this.#claimedThrough = claimedThrough;
   }
 
-  /** Whether a request has not been answered yet. */
+  /** Whether any flush request is pending. */
   get isRequested(): boolean {
     return this.#requests.length > 0;
   }
 
-  /** The last flush: only the claim about it is written to the journal afterwards, and holds no entries. */
+  /**
+   * Requests the final flush before closing. Afterwards the journal writes only one empty round, which records the
+   * flush.
+   */
   close(count: number, handler: StorageHandler): void {
     this.#isClosing = true;
     this.request(count, handler, 0);
@@ -75,7 +79,7 @@ export class Flusher implements EngineHandler {
     this.beginIfDue();
   }
 
-  /** To be called whenever rounds have been answered. */
+  /** Starts a flush if a sealed segment or a request needs one. Must be called whenever a round has ended. */
   beginIfDue(): void {
     if (this.#covering !== NOT_BEGUN || this.#host.hasFailed) return;
     const { endedSequence, endedCount } = this.#host;
@@ -108,7 +112,7 @@ export class Flusher implements EngineHandler {
   }
 
   onRows(): void {
-    // A flush has no rows.
+    // The flusher reads nothing, so the engine never returns rows.
   }
 
   onClaimed(sequence: number): void {

@@ -1,4 +1,4 @@
-/** Opens a storage: checks its owner, recovers, and begins a new segment. */
+/** Opens a journaled storage: checks the directory's owner, replays the journal, and begins a new segment. */
 import { assert } from "../../base/assert.ts";
 import type { Engine } from "../../ports/engine.ts";
 import type { Events } from "../../ports/events.ts";
@@ -17,19 +17,19 @@ export const DEFAULT_JOURNAL_LIMITS: JournalLimits = {
 };
 
 export interface StorageOpenOptions {
-  /** The directory of the journal; it holds nothing else of ours. */
+  /** The journal's directory. kvorum keeps no other data in it. */
   readonly files: Files;
   readonly engine: Engine;
   readonly events: Events;
-  /** 1 to 64 of `[A-Za-z0-9._-]`. */
+  /** The cluster's name: 1 to 64 characters of `[A-Za-z0-9._-]`. */
   readonly cluster: string;
   readonly member: number;
-  /** Program and release, one line; for people. */
+  /** Name and release of this program, on one line. Stored in the identity file and shown in error messages. */
   readonly createdBy: string;
-  /** The directory's path; for people. */
+  /** The directory's path, for error messages. */
   readonly place: string;
   readonly limits?: JournalLimits;
-  /** After a power cut the engine may lack what is older than its newest writes. */
+  /** True if a power cut may have left the engine with newer writes but without some older ones (ADR 36). */
   readonly engineMayHaveGaps?: boolean;
 }
 

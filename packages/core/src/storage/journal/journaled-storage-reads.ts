@@ -1,22 +1,26 @@
 /**
- * Reads of a journaled storage. Point reads are batched, one engine call per turn. If a batch fails, its keys are read
- * one by one, so that one corrupt block does not affect healthy keys. Keys that were never stored are mostly answered
- * by a filter.
+ * Reads of a journaled storage. Point reads are batched into one engine call per event loop turn. If a batch fails, its
+ * keys are retried one by one, so that one corrupt block does not fail reads of healthy keys. A Bloom filter answers
+ * most reads of keys that were never stored.
  *
- * A read sees every append that completed before it, so it waits while the engine still lacks one that may be of its keys.
+ * A read must see every append that completed before it, so it waits until the engine has applied all such appends that
+ * may touch its keys.
  */
 import type { Bytes } from "../../base/bytes.ts";
 import type { Engine, EngineError, EngineHandler } from "../../ports/engine.ts";
 import type { StorageHandler } from "../../ports/storage.ts";
 import type { KeyFilter } from "./key-filter.ts";
 
-/** When reads may go to the engine. */
+/** Tells reads when the engine is up to date enough to serve them. */
 export interface ReadGate {
-  /** The storage closes or has failed: nothing more is read, and no read is answered. */
+  /** True once the storage is closing or has failed. From then on no read is started or answered. */
   readonly hasEnded: boolean;
-  /** Returns the last round that a read of these keys (null: of any) must see. The engine gets it soon. */
+  /**
+   * Returns the last round that a read of `keys` (null for any key) must see, and sends that round to the engine if it
+   * is still queued.
+   */
   prepareRead(keys: readonly Bytes[] | null): number;
-  /** The engine has the rounds up to this one. */
+  /** Sequence up to which the engine has applied all rounds. */
   readonly appliedSequence: number;
 }
 
@@ -26,9 +30,9 @@ class PointBatch {
   readonly keys: Bytes[] = [];
   readonly handlers: StorageHandler[] = [];
   readonly tags: number[] = [];
-  /** Rounds up to this one must be in the engine. */
+  /** The engine must have applied all rounds up to this sequence before the batch is read. */
   needsSequence = 0;
-  /** Counts the engine calls, from 1. */
+  /** Serial number of the engine call that reads this batch, counted from 1. */
   call = 0;
 
   add(key: Bytes, handler: StorageHandler, tag: number): void {
@@ -47,30 +51,30 @@ class PointBatch {
 export class PointReads implements EngineHandler {
   readonly #engine: Engine;
   readonly #gate: ReadGate;
-  /** Null: the engine held something before. */
+  /** Bloom filter of all stored keys; null if the engine was not empty at startup. */
   readonly #stored: KeyFilter | null;
   #filling = new PointBatch();
-  /** Of keys that were never stored. */
+  /** Pending reads of keys that the filter shows were never stored. */
   #absent = new PointBatch();
   readonly #spare: PointBatch[] = [];
-  /** Those that wait for the engine, the oldest first. */
+  /** Batches waiting for the engine to apply earlier appends, oldest first. */
   readonly #held: PointBatch[] = [];
-  /** By tag of the engine call. */
+  /** Batches in flight, indexed by the tag of their engine call. */
   readonly #sent: (PointBatch | null)[] = [];
   readonly #freeTags: number[] = [];
   #calls = 0;
-  /** Lent to handlers, one answer at a time. */
+  /** Single-element arrays, reused for every `onRows` callback. Handlers must not keep them. */
   readonly #oneKey: Bytes[] = [];
   readonly #oneValue: (Bytes | null)[] = [];
 
-  /** `stored`: filter of all keys that the engine holds or will hold; null: not known. */
+  /** `stored` is a filter of all keys that the engine holds or will hold, or null if those keys are not known. */
   constructor(engine: Engine, gate: ReadGate, stored: KeyFilter | null) {
     this.#engine = engine;
     this.#gate = gate;
     this.#stored = stored;
   }
 
-  /** The number of the oldest engine call that has not been answered; 0: none. */
+  /** Serial number of the oldest engine read in flight; 0 if there is none. */
   get oldestSent(): number {
     let oldest = Infinity;
     for (const batch of this.#sent) if (batch !== null) oldest = Math.min(oldest, batch.call);
@@ -82,7 +86,10 @@ export class PointReads implements EngineHandler {
     (isAbsent ? this.#absent : this.#filling).add(key, handler, tag);
   }
 
-  /** Answers what need not be asked. What handlers append in their answers is in time for the round of this turn. */
+  /**
+   * Answers reads of never-stored keys without asking the engine. Appends made by their handlers still join this turn's
+   * journal round.
+   */
   answerAbsent(): void {
     while (this.#absent.keys.length > 0 && !this.#gate.hasEnded) {
       const batch = this.#absent;
@@ -93,7 +100,10 @@ export class PointReads implements EngineHandler {
     }
   }
 
-  /** Sends what has been collected. */
+  /**
+   * Sends the point reads collected in this turn as one batch, as soon as the engine has the appends that they must
+   * see.
+   */
   send(): void {
     const batch = this.#filling;
     if (batch.keys.length === 0) return;
@@ -103,7 +113,7 @@ export class PointReads implements EngineHandler {
     this.release();
   }
 
-  /** To be called when the engine has applied more. */
+  /** Sends the waiting batches that are now ready. Must be called whenever the engine has applied more rounds. */
   release(): void {
     while (!this.#gate.hasEnded) {
       const batch = this.#held[0];
@@ -114,7 +124,7 @@ export class PointReads implements EngineHandler {
   }
 
   onEngine(): void {
-    // Reads are answered by rows.
+    // Never called: the engine answers reads through `onRows`.
   }
 
   onRows(
@@ -179,7 +189,7 @@ export class RangeReads implements EngineHandler {
   readonly #engine: Engine;
   readonly #gate: ReadGate;
   readonly #askers = new Map<number, Asker>();
-  /** Those that wait for the engine, the oldest first. */
+  /** Range reads waiting for the engine to apply earlier appends, oldest first. */
   readonly #held: HeldRange[] = [];
   #nextTag = 0;
 
@@ -201,7 +211,7 @@ export class RangeReads implements EngineHandler {
     this.release();
   }
 
-  /** To be called when the engine has applied more. */
+  /** Sends the waiting range reads that are now ready. Must be called whenever the engine has applied more rounds. */
   release(): void {
     while (!this.#gate.hasEnded) {
       const range = this.#held[0];
@@ -214,7 +224,7 @@ export class RangeReads implements EngineHandler {
   }
 
   onEngine(): void {
-    // Reads are answered by rows.
+    // Never called: the engine answers reads through `onRows`.
   }
 
   onRows(

@@ -6,7 +6,7 @@ import { type Defer, MemoryEngine } from "../memory/memory-engine.ts";
 import { storageConformance } from "../storage.conformance.ts";
 import { VITEST } from "../suite.fixture.ts";
 
-/** Later, and not in the order of the calls. */
+/** Delivers completions asynchronously and out of call order. */
 const defer: Defer = (_, bytes, deliver) => {
   if (bytes % 3 === 0) setImmediate(deliver);
   else setImmediate(() => setImmediate(deliver));

@@ -1,8 +1,10 @@
 /**
- * Storage made of a journal and an engine. Appends complete when the journal is done, and the engine gets them later
- * (engine-feed.ts). A read waits until the engine has the completed appends that it could see.
+ * Implements `Storage` with a journal in front of a storage engine. An append completes when the journal has it; the
+ * engine gets it later (engine-feed.ts). A read waits until the engine has applied the completed appends that may
+ * affect its result.
  *
- * A failure of either ends the storage: it is reported once, and nothing is answered afterwards.
+ * A failure of the journal or the engine stops the storage: the failure is reported once, and no call is answered
+ * afterwards.
  */
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
@@ -25,7 +27,7 @@ export interface JournaledStorageParts {
   readonly events: Events;
   readonly owner: SegmentOwner;
   readonly start: JournalStart;
-  /** The engine holds nothing. */
+  /** True if the engine holds no rows. */
   readonly isEmpty: boolean;
   readonly limits: JournalLimits;
 }
@@ -39,12 +41,12 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
   readonly #events: Events;
   readonly #feed: EngineFeed;
   readonly #journal: Journal;
-  /** Of all keys that were ever appended; null: there are older ones. */
+  /** Bloom filter of all keys ever appended; null if the engine already held keys at startup. */
   readonly #stored: KeyFilter | null;
   readonly #points: PointReads;
   readonly #ranges: RangeReads;
   readonly #flusher: Flusher;
-  /** Until the journal is ready. */
+  /** Notified when opening succeeds or fails; null afterwards. */
   #opener: JournaledStorageOpener | null;
   #appended = 0;
   #hasFailed = false;
@@ -53,7 +55,7 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
   #endedSequence: number;
   #endedCount = 0;
 
-  /** `opener` hears when appends may come. */
+  /** Opens the journal. `opener` is notified when the storage accepts appends. */
   constructor(parts: JournaledStorageParts, opener: JournaledStorageOpener) {
     this.#events = parts.events;
     const { engineBatchBytes, engineLagBytesMax } = parts.limits;
@@ -89,7 +91,10 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
     return this.#journal.appliedSequence;
   }
 
-  /** Rounds that the engine lacks, the oldest first; lent. For checkers that look into the engine. */
+  /**
+   * Rounds that the engine has not applied, oldest first, for checkers that inspect the engine directly. The objects
+   * are reused later, so callers must not keep them.
+   */
   get unapplied(): readonly RoundContents[] {
     return this.#feed.unapplied;
   }
@@ -173,9 +178,9 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
   }
 
   /**
-   * Flushes, so that the next start has nothing to replay, and lets go of the journal's file. Appends made before are
-   * answered. Reads and later calls are not: to callers it looks like a crash of the member. After a failure
-   * closing is not answered either.
+   * Flushes the engine, so that the next start has nothing to replay, and closes the journal's file. Earlier appends
+   * still complete. Reads and later calls are never answered, as if the member had crashed. If the storage has failed,
+   * `handler` is never called either.
    */
   close(handler: StorageHandler, tag: number): void {
     assert(this.#closer === null, "a storage is closed once");

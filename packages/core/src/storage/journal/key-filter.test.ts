@@ -33,7 +33,7 @@ describe("a filter of keys", () => {
     const filter = new KeyFilter(1);
     let keys = 0;
     while (filter.bytes > 0) filter.add(utf8Encode(`key:${keys++}`));
-    // 4 KiB at 12 bits a key; some of the last looked as if they were there.
+    // 4 KiB at 12 bits per key holds 2,730 keys. A few more fit, because false positives take no room.
     expect(keys).toBeGreaterThanOrEqual(2_731);
     expect(keys).toBeLessThan(2_800);
     expect(filter.mayHold(utf8Encode("other"))).toBe(true);

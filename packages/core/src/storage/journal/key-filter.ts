@@ -9,18 +9,21 @@ import type { Bytes } from "../../base/bytes.ts";
 import { digestLanes } from "../../base/hash.ts";
 
 const LINE_WORDS = 16;
-/** With six bits for each key, six in a thousand others look like one of them when a filter is full. */
+/** With 12 bits of space and 6 bits set per key, a full layer has a false positive rate of 0.6 %. */
 const BITS_PER_KEY = 12;
 const BITS_OF_KEY = 6;
 const FIRST_LINES = 64;
-/** Each is four times as large as the one before. */
+/** Each layer is four times (`1 << GROWTH_BITS`) as large as the previous one. */
 const GROWTH_BITS = 2;
-/** From 4 KiB on; with the last they are 21 MiB for 15 million keys. */
+/** The first layer takes 4 KiB. Seven layers together take 21 MiB and hold 15 million keys. */
 const LAYERS_MAX = 7;
 const SEED = 0x6b66;
 
 export class KeyFilter {
-  /** The last one takes keys; the largest, which has most of them, is asked first. Empty: there were too many. */
+  /**
+   * Filter layers, smallest first. New keys go to the last layer, which is also checked first because it holds most
+   * keys. Empty after an overflow: then every key counts as possibly stored.
+   */
   #layers: Int32Array[] = [newLayer(FIRST_LINES)];
   #room = roomOf(FIRST_LINES);
   readonly #layersMax: number;
@@ -47,7 +50,7 @@ export class KeyFilter {
     }
   }
 
-  /** False: this key was never added. */
+  /** Returns false only if `key` was never added. */
   mayHold(key: Bytes): boolean {
     const layers = this.#layers;
     digestLanes(key, key.length, SEED, this.#digest);
@@ -83,12 +86,12 @@ function hasAllBits(words: Int32Array, digest: Int32Array): boolean {
   return true;
 }
 
-/** Where the line of a key begins; the number of lines is a power of two. */
+/** Index in `words` of the first word of a key's cache line. The number of lines is a power of two. */
 function lineOf(words: Int32Array, digest: Int32Array): number {
   return ((digest[0] ?? 0) & (words.length / LINE_WORDS - 1)) * LINE_WORDS;
 }
 
-/** One of six places in a line of 512 bits: three from each of two lanes. */
+/** Position of a key's `i`th bit (of six) in its 512-bit line. Two words of the digest supply three positions each. */
 function bitOf(digest: Int32Array, i: number): number {
   return ((digest[1 + (i & 1)] ?? 0) >>> (9 * (i >> 1))) & 511;
 }

@@ -1,9 +1,12 @@
-/** Folds replayed journal entries by key, so that the engine writes each key once per page. */
+/**
+ * Collects replayed journal entries and keeps the last one of each key, so that the engine writes each key once per
+ * page.
+ */
 import { type ByteKeyed, ByteMap, keyHash } from "../../base/byte-map.ts";
 import type { Bytes } from "../../base/bytes.ts";
 
 interface PageRow extends ByteKeyed {
-  /** Null: it is removed. */
+  /** The value to write; null to delete the key. */
   readonly value: Bytes | null;
 }
 
@@ -15,7 +18,10 @@ export class RecoveryPage {
     return this.#rows.size;
   }
 
-  /** Of all entries, also of those that a later one has replaced: what they point into is in memory. */
+  /**
+   * Total size of all added entries, including replaced ones, because the buffers that they point into are still in
+   * memory.
+   */
   get bytes(): number {
     return this.#bytes;
   }
@@ -25,7 +31,7 @@ export class RecoveryPage {
     this.#bytes += key.length + (value?.length ?? 0);
   }
 
-  /** What to write; the page is empty afterwards. */
+  /** Returns the rows to write to the engine, and empties the page. */
   take(): { readonly keys: Bytes[]; readonly values: (Bytes | null)[] } {
     const rows = [...this.#rows];
     this.#rows = new ByteMap<PageRow>();

@@ -1,4 +1,7 @@
-/** Why a data directory is not opened. A refusal changes nothing on disk; its text names the next step. */
+/**
+ * Reasons for refusing to open a data directory. A refusal changes nothing on disk, and its text tells the operator
+ * what to do.
+ */
 export type StorageRefusalCode =
   | "OTHER_CLUSTER"
   | "OTHER_MEMBER"

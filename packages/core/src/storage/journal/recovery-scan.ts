@@ -1,7 +1,8 @@
 /**
- * Scans a segment from the front: valid rounds of rising sequence, up to the first invalid one. Whether that is the
- * end or corruption is decided by later rounds, which say what had been synced (Pillai et al., "All File Systems Are
- * Not Created Equal", OSDI 2014, on why an unsynced tail can be in any state).
+ * Scans a journal segment from the front, accepting valid rounds of consecutive sequence up to the first invalid one.
+ * That round is either an unsynced tail or corruption: later rounds decide, because each records how far the journal
+ * had been synced. (On why an unsynced tail can be in any state, see Pillai et al., "All File Systems Are Not Created
+ * Equal", OSDI 2014.)
  */
 import type { Bytes } from "../../base/bytes.ts";
 import { cutBytesOf, isRoundMagic, readRoundHeader, ROUND_HEADER_BYTES } from "./round-codec.ts";
@@ -9,13 +10,13 @@ import { SEGMENT_HEADER_BYTES } from "./segment-header.ts";
 
 export interface SegmentScan {
   readonly rounds: number;
-  /** Where the last valid round ends. */
+  /** Byte offset just past the last valid round. */
   readonly end: number;
-  /** The last valid round; one less than the segment's first when there is none. */
+  /** Sequence of the last valid round; the segment's first sequence minus one if no round is valid. */
   readonly lastSequence: number;
-  /** Of the round after that, if one was begun. */
+  /** Bytes present of a partly written round after the last valid one; 0 if there is none. */
   readonly cutBytes: number;
-  /** The highest flushed-through mark of any of them. */
+  /** The highest flushed-through mark among the valid rounds. */
   readonly flushedThrough: number;
 }
 
@@ -36,8 +37,8 @@ export function scanSegment(bytes: Bytes, firstSequence: number, seed: number): 
 }
 
 /**
- * Where, after the end of a scan, a valid round stands that was written when the missing one was on stable storage;
- * -1 when there is none and the end is the end of the journal.
+ * Searches past the end of `scan` for proof of corruption: a valid round written after the first missing round had been
+ * synced. Returns that round's byte offset, or -1 if there is none and the journal simply ends there.
  */
 export function findCorruption(bytes: Bytes, scan: SegmentScan, seed: number): number {
   const missing = scan.lastSequence + 1;
@@ -48,7 +49,7 @@ export function findCorruption(bytes: Bytes, scan: SegmentScan, seed: number): n
     const header = readRoundHeader(bytes, at, seed, missing + 1, highest);
     if (header === null) continue;
     if (header.syncedThrough >= missing) return at;
-    // What lies inside a valid round was written by a client.
+    // Skip the payload: a client's value could look like a round header.
     at += header.length - 1;
   }
   return -1;

@@ -23,7 +23,7 @@ export interface StepsHandler<Result> {
 
 const NO_NAMES: readonly string[] = [];
 const NO_VALUES: readonly (Bytes | null)[] = [];
-/** Key spaces begin below 0xff. */
+/** Sorts after every storage key, because no key space begins with 0xff. */
 const ABOVE_ALL_KEYS = new Uint8Array([0xff]);
 const READ_BYTES_MAX = 4 * 1024 * 1024;
 
@@ -32,7 +32,7 @@ export class StepRunner<Result> implements FileHandler, EngineHandler {
   readonly #engine: Engine;
   readonly #handler: StepsHandler<Result>;
   #steps: Steps<Result> | null = null;
-  /** What the call under way is, for people. */
+  /** Description of the call in flight, for the error message if it fails. */
   #doing = "";
   #tag = 0;
   #refusal: StorageRefusal | null = null;
@@ -43,7 +43,7 @@ export class StepRunner<Result> implements FileHandler, EngineHandler {
     this.#handler = handler;
   }
 
-  /** Runs the sequence to its first call; the end is told to the handler later. */
+  /** Runs `steps` up to its first I/O call. The handler gets the result or refusal later. */
   run(steps: Steps<Result>): void {
     this.#steps = steps;
     this.#advance(steps, steps.next());
@@ -60,7 +60,6 @@ export class StepRunner<Result> implements FileHandler, EngineHandler {
     return (yield).names;
   }
 
-  /** A whole file. */
   *readFile(name: string): Steps<Bytes> {
     const file = yield* this.#open(name);
     this.#files.size(file, this, this.#begin(`reading the size of ${name}`));
@@ -70,7 +69,7 @@ export class StepRunner<Result> implements FileHandler, EngineHandler {
     return bytes;
   }
 
-  /** The first bytes of a file, fewer when it is shorter, and its size. */
+  /** Returns the first `length` bytes of a file (fewer if the file is shorter) and the file's size. */
   *readBeginning(name: string, length: number): Steps<{ readonly bytes: Bytes; readonly size: number }> {
     const file = yield* this.#open(name);
     this.#files.size(file, this, this.#begin(`reading the size of ${name}`));
@@ -80,7 +79,7 @@ export class StepRunner<Result> implements FileHandler, EngineHandler {
     return { bytes, size };
   }
 
-  /** Writes a new file of this name, whole or not at all, and makes it durable. */
+  /** Creates or replaces a file atomically and durably: writes a temporary file, syncs it and renames it. */
   *replaceFile(name: string, bytes: Bytes): Steps<void> {
     const draft = `${name}.tmp`;
     const names = yield* this.list();

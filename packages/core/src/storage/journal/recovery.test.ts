@@ -32,7 +32,7 @@ class Session {
     this.engine = new MemoryEngine(this.work.defer, rows);
     const parts = { files: this.files, engine: this.engine, events, engineMayHaveGaps };
     const opened: (readonly [JournaledStorage, RecoveryReport])[] = [];
-    // So that an engine can be ahead.
+    // Send each round to the engine at once, so that the engine can get ahead of the journal.
     const limits = { ...DEFAULT_JOURNAL_LIMITS, engineBatchBytes: 0 };
     openJournaledStorage(
       { ...parts, limits, cluster: "test", member: 7, createdBy: "test", place: "data" },
@@ -69,7 +69,7 @@ class Session {
     this.work.drain();
   }
 
-  /** After a crash, with these rows in the engine. */
+  /** Reopens the journal as after a crash, over an engine that holds `rows`. */
   reopened(rows: Readonly<Record<string, string>>): Session {
     const kept = Object.entries(rows).map(
       ([key, value]) => [latin1Encode(key), latin1Encode(value)] as const,
@@ -83,7 +83,7 @@ class Session {
   }
 }
 
-/** A start over an engine that may have gaps, up to so many steps. */
+/** Opens a storage over an engine that may have gaps, and stops after at most `steps` I/O completions. */
 class CutStart {
   readonly #work = new DeferredWork();
   readonly files: ForgetfulFiles;
@@ -122,7 +122,7 @@ describe("replaying the journal", () => {
     const next = new Session(files, session.engine.remains(Infinity));
     expect(next.rows).toEqual({ a: "y", b: "y" });
     expect(next.report.entries).toBe(0);
-    // Its rounds have the numbers of those that only the engine had.
+    // New rounds are numbered after those that only the engine had, and must be replayed after another crash.
     next.append("a", "z");
     expect(new Session(next.files.remains(KEEP_EVERYTHING), next.engine.remains(0)).rows).toEqual({
       a: "z",
@@ -137,7 +137,7 @@ describe("replaying the journal", () => {
     session.append("a", "y");
     session.append("b", "y");
     const next = new Session(files, session.engine.remains(Infinity));
-    // The new segment is not there yet, and all that the engine was told is.
+    // Simulate a crash during that recovery: the engine has all of its writes, but the new segment does not exist yet.
     expect(new Session(files, next.engine.remains(Infinity)).rows).toEqual({ a: "y", b: "y" });
   });
 
@@ -215,7 +215,7 @@ describe("replaying the journal", () => {
     expect(
       new Session(session.files.remains(KEEP_EVERYTHING), session.engine.remains(0)).report,
     ).toMatchObject({
-      // What is left is the claim that there is nothing to do.
+      // The only round left is the empty one that records the final flush.
       rounds: 1,
       entries: 0,
     });

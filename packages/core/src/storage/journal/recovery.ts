@@ -1,10 +1,11 @@
 /**
- * Replays the journal at start: finds the segments that the engine may lack, checks all of them before changing
+ * Replays the journal at startup: finds the segments that the engine may lack, checks all of them before changing
  * anything, applies them to the engine, and flushes it. The caller then begins a new segment and deletes the old ones.
- * A crash at any step leaves a directory that the same procedure opens.
+ * A crash at any step leaves a directory that the same procedure can open.
  *
- * The last write of a key wins. After a power cut the engine may have more than the journal; then nothing is replayed. What
- * the two hold is never merged: a record may have forgotten what an older one of the same key still has.
+ * The last write of a key wins. After a power cut the engine may be ahead of the journal; then nothing is replayed.
+ * Records from the two are never merged, because merging with an older record could bring back a value that the newer
+ * one has forgotten (ADR 36).
  *
  * Recovery refuses to start when synced data is missing, and accepts the loss of unsynced data.
  */
@@ -32,22 +33,23 @@ const PAGE_BYTES_MAX = 4 * 1024 * 1024;
 
 export interface RecoveryOptions {
   readonly identity: StorageIdentity;
-  /** The directory's path, for people. */
+  /** The directory's path, for error messages. */
   readonly place: string;
-  /** The engine may lack what is older than its newest writes. */
+  /** True if the engine may have newer writes but lack some older ones (ADR 36). */
   readonly mayHaveGaps: boolean;
 }
 
 export interface RecoveryReport {
-  /** Segments that were replayed. */
+  /** Number of segments that were read for replay. */
   readonly segments: number;
   readonly rounds: number;
   readonly entries: number;
-  /** Of the round after the last valid one, which a crash had cut short. */
+  /** Bytes present of a final round that a crash cut short; 0 if there is none. */
   readonly cutBytes: number;
   /**
-   * The engine lacks rounds that it had flushed, and acknowledged writes with them; or what it has is not of one moment. The caller
-   * must remember that on stable storage before it appends anything: after the next flush it is not found out again.
+   * True if the engine lacks rounds that it had flushed, and with them acknowledged writes, or if its contents are not
+   * a consistent snapshot. The caller must record this durably before it appends anything else: after the next flush
+   * the loss can no longer be detected.
    */
   readonly hasLostRounds: boolean;
 }
@@ -55,7 +57,7 @@ export interface RecoveryReport {
 export interface Recovered {
   readonly start: JournalStart;
   readonly report: RecoveryReport;
-  /** The engine was asked, and has no row. */
+  /** True if the engine was checked and holds no rows. */
   readonly isEmpty: boolean;
 }
 
@@ -63,7 +65,10 @@ interface FoundSegment {
   readonly number: number;
   readonly name: string;
   readonly size: number;
-  /** Null: never finished, so it never held a round. */
+  /**
+   * The segment's header; null if it is invalid, as when a crash interrupted its write before the segment held any
+   * round.
+   */
   readonly header: SegmentHeader | null;
   readonly seed: number;
 }
@@ -81,8 +86,8 @@ export function* recover<Result>(runner: StepRunner<Result>, options: RecoveryOp
   const names = yield* runner.list();
   yield* checkIdentity(runner, names, options.identity, options.place);
   const spares = names.map(spareNumber).filter((number) => number >= 0);
-  // The life before may have ended between their renaming and this. Written over too early, a segment would come back with
-  // its old name after a power cut.
+  // The previous process may have died after renaming a segment to a spare, before syncing the directory. Sync now:
+  // otherwise a power cut could bring an overwritten spare back under its old segment name.
   if (spares.length > 0) yield* runner.syncDirectory();
   const found = yield* findSegments(runner, names, options);
   const needed = yield* chooseNeeded(runner, found, options.place);
@@ -96,12 +101,15 @@ export function* recover<Result>(runner: StepRunner<Result>, options: RecoveryOp
   const markedThrough = readMark(flushedMark, member);
   const appliedThrough = readMark(appliedMark, member);
   const hasMore = appliedThrough > lastWritten;
-  // With gaps it may lack what the journal has. All is replayed then, and what the engine has beyond it is of no moment.
+  // An engine with gaps may lack rounds that the journal has, even if its mark is ahead. Replay everything then, and
+  // report lost rounds: the engine's extra rows are not a consistent snapshot.
   const isAhead = hasMore && !options.mayHaveGaps;
   const hasLostRounds = markedThrough < flushedThrough || (hasMore && !isAhead);
-  // Rounds that only the engine has keep their numbers. So until the next segment is there, it is found ahead again, or with gaps.
+  // Continue numbering after the rounds that only the engine has. If recovery crashes before the next segment exists,
+  // the next start again finds the engine ahead, or with gaps.
   const lastSequence = hasMore ? appliedThrough : lastWritten;
-  // Until all is replayed, the engine has some keys as they were earlier: it must not pass for one that is ahead.
+  // Reset the applied mark first. Replay temporarily gives some keys older values, so after another crash the engine
+  // must not be taken to be ahead.
   if (!hasMore && appliedThrough > flushedThrough)
     yield* runner.engineWrite([appliedKey()], [encodeMark(member, flushedThrough)]);
   const replayed = isAhead
@@ -109,7 +117,7 @@ export function* recover<Result>(runner: StepRunner<Result>, options: RecoveryOp
     : yield* replaySegments(runner, checked, flushedThrough, options);
   const mark = encodeMark(member, lastSequence);
   if (replayed.entries > 0) yield* runner.engineWrite([appliedKey()], [mark]);
-  // After an orderly stop there is nothing to flush.
+  // Advance the flushed mark only if it is behind. After a clean shutdown it is already up to date.
   if (last !== undefined && !hasLostRounds && markedThrough < lastSequence)
     yield* runner.engineWrite([flushedKey()], [mark]);
   yield* runner.engineFlush();
@@ -126,7 +134,7 @@ export function* recover<Result>(runner: StepRunner<Result>, options: RecoveryOp
   };
 }
 
-/** After recovery the engine has all they hold, so they all may go. */
+/** Marks a found segment as removable (`lastSequence` 0): after recovery the engine holds all of its rounds. */
 function toSealed({ number, size }: FoundSegment): SealedSegment {
   return { number, lastSequence: 0, bytes: size };
 }
@@ -169,7 +177,7 @@ function* findSegments<Result>(
   return found;
 }
 
-/** The segments that hold rounds which the engine's own files may lack, in order. */
+/** Selects the segments with rounds that the engine may not have flushed, oldest first. */
 function* chooseNeeded<Result>(
   runner: StepRunner<Result>,
   found: readonly FoundSegment[],
@@ -184,7 +192,8 @@ function* chooseNeeded<Result>(
       if (next !== undefined && next.number !== segment.number + 1) break;
       needed.unshift({ ...segment, header });
     } else if (next !== undefined || segment.size > SEGMENT_HEADER_BYTES) {
-      // A header is synced before anything comes after it, so something has changed this one since.
+      // A header is synced before any round or later segment is written, so this header was damaged afterwards, not
+      // torn by a crash.
       yield* runner.refuse(
         "JOURNAL_CORRUPT",
         corruptText(place, segment.name, 0, "its header is not readable"),
@@ -243,7 +252,7 @@ function* checkSegments<Result>(
   return checked;
 }
 
-/** The highest claim in what was checked; the engine's own files hold every round up to it. */
+/** The highest flushed-through mark in the checked segments. The engine had flushed every round up to it. */
 function highestFlushed(checked: readonly CheckedSegment[]): number {
   let highest = 0;
   for (const { segment, scan } of checked) {
@@ -252,7 +261,10 @@ function highestFlushed(checked: readonly CheckedSegment[]): number {
   return highest;
 }
 
-/** A segment goes only after a claim about it is on stable storage, so without one it has been taken away. */
+/**
+ * Refuses to start if unflushed rounds are missing before the first segment. The journal deletes a segment only after
+ * durably recording that it was flushed, so something else must have removed it.
+ */
 function* checkBeginning<Result>(
   runner: StepRunner<Result>,
   checked: readonly CheckedSegment[],
@@ -291,7 +303,7 @@ function* replaySegments<Result>(
       if (header.sequence > flushedThrough) yield* replay.round(runner, new RoundEntries(bytes, at, header));
       at += header.length;
     }
-    // Before the bytes of this segment, which the page points into, make room for those of the next.
+    // Write the page before reading the next segment: its rows point into this segment's buffer and keep it in memory.
     yield* replay.writePage(runner);
   }
   return { rounds: replay.rounds, entries: replay.entries };

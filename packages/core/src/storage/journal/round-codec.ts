@@ -1,16 +1,16 @@
 /**
- * How a round lies in a segment. Numbers are big-endian.
+ * On-disk format of a journal round, by byte offset. Numbers are big-endian.
  *
- *  0 magic "kvrd"            4 CRC-32C of all that follows, seeded by the segment
- *  8 length u32, whole round 12 entries u32
- * 16 sequence u64            24 synced through u64      32 flushed through u64
- * 40 format u32              44 entries
+ *      0 magic "kvrd"            4 CRC-32C of all that follows, seeded by the segment
+ *      8 length u32, whole round 12 entries u32
+ *     16 sequence u64            24 synced through u64      32 flushed through u64
+ *     40 format u32              44 entries
  *
- * entry: kind u8 (1 put, 2 remove, 3 remove range), key length u24, value length u32, key, value.
+ * Each entry: kind u8 (1 put, 2 remove, 3 remove range), key length u24, value length u32, key, value.
  *
- * *Synced through* is the last round that was known to survive a power cut when this one was written. A valid round
- * that claims so of a round which is not valid any more is the proof that the latter was corrupt, not cut short.
- * *Flushed through* is the last round whose effect the engine's own files held.
+ * *Synced through* is the last round known to be durable when this round was written. If that mark covers a round that
+ * is now invalid, the invalid round was corrupted, not cut short by a crash. *Flushed through* is the last round that
+ * the engine had flushed to its own files.
  */
 import { assert } from "../../base/assert.ts";
 import { ByteReader } from "../../base/byte-reader.ts";
@@ -40,22 +40,22 @@ export interface RoundContents {
   readonly sequence: number;
   readonly count: number;
   readonly keys: readonly Bytes[];
-  /** Null: the key is removed. Where the entry is a range removal: the end of the range. */
+  /** The value of each entry: null for the removal of a key, and the exclusive end key for a range removal. */
   readonly values: readonly (Bytes | null)[];
-  /** The entries that are range removals, ascending; `keys` has their beginnings. */
+  /** Ascending indexes of the entries that are range removals. `keys` holds their start keys. */
   readonly ranges: readonly number[];
-  /** How large the encoded round is. */
+  /** Size of the encoded round, including its header. */
   readonly bytes: number;
 }
 
 export interface RoundStamp {
   readonly syncedThrough: number;
   readonly flushedThrough: number;
-  /** The segment's. */
+  /** The segment's CRC seed (see `segmentSeed`). */
   readonly seed: number;
 }
 
-/** Writes a round from the writer's beginning. */
+/** Resets `writer` and encodes `round` into it. */
 export function encodeRound(round: RoundContents, stamp: RoundStamp, writer: ByteWriter): void {
   writer.reset();
   writer.u32(MAGIC);
@@ -93,12 +93,14 @@ export interface RoundHeader {
   readonly flushedThrough: number;
 }
 
-/** Whether the four bytes that begin every round are at this place. */
+/** Whether the four magic bytes that begin every round are at offset `at`. */
 export function isRoundMagic(bytes: Bytes, at: number): boolean {
   return bytes[at] === 0x6b && bytes[at + 1] === 0x76 && bytes[at + 2] === 0x72 && bytes[at + 3] === 0x64;
 }
 
-/** How many bytes there are of a round that is not whole; 0 when none of this sequence was begun here. */
+/**
+ * Number of bytes present of a partly written round at offset `at`; 0 if no round with this `sequence` begins there.
+ */
 export function cutBytesOf(bytes: Bytes, at: number, sequence: number): number {
   const reader = new ByteReader(bytes, Math.min(at + LENGTH_AT, bytes.length), bytes.length);
   const length = reader.u32();
@@ -108,9 +110,9 @@ export function cutBytesOf(bytes: Bytes, at: number, sequence: number): number {
 }
 
 /**
- * The header of the round at this place, if the whole round is there, its sum is right and its sequence is one of
- * `sequenceMin .. sequenceMax`; else null. (The sequence is looked at before the sum, which is the expensive part
- * where bytes only happen to look like a round.)
+ * Returns the header of the round at offset `at` if the round is complete, its checksum matches and its sequence is
+ * within `sequenceMin .. sequenceMax`; otherwise null. The sequence is checked first, to avoid the expensive checksum
+ * over bytes that only happen to look like a round.
  */
 export function readRoundHeader(
   bytes: Bytes,
@@ -151,7 +153,7 @@ export class RoundEntries {
     this.#left = header.count;
   }
 
-  /** Hands over the next entry; false when there is none. */
+  /** Passes the next entry to `visitor`. Returns false if no entry is left. */
   next(visitor: EntryVisitor): boolean {
     if (this.#left === 0) return false;
     this.#left--;

@@ -1,22 +1,22 @@
-/** One round of the journal. */
+/** A journal round: a batch of appends that share one write and at most one fsync. */
 import type { Bytes } from "../../base/bytes.ts";
 import type { Durability, StorageHandler } from "../../ports/storage.ts";
 import { entryBytes, ROUND_HEADER_BYTES, type RoundContents } from "./round-codec.ts";
 
 export class Round implements RoundContents {
-  /** Given when the round is written; rounds are numbered from 1 without gaps. */
+  /** Assigned when the round's write begins. Rounds are numbered from 1 without gaps. */
   sequence = 0;
   readonly keys: Bytes[] = [];
   readonly values: (Bytes | null)[] = [];
   readonly ranges: number[] = [];
   bytes = ROUND_HEADER_BYTES;
-  /** The flushed-through mark it was written with. */
+  /** The flushed-through mark written in this round's header. */
   flushedThrough = 0;
-  /** Whether it ends with a datasync. */
+  /** Whether the round's write is followed by a datasync. */
   needsSync = false;
-  /** The operating system has it. */
+  /** True once the write to the operating system has completed. */
   isWritten = false;
-  /** The journal has done all it was asked to do. */
+  /** True once the round is written and, if `needsSync`, synced. */
   isJournalled = false;
   isApplied = false;
   readonly #handlers: StorageHandler[] = [];
@@ -44,7 +44,7 @@ export class Round implements RoundContents {
     this.add(from, to, "fsync", handler, tag);
   }
 
-  /** Answers the entries that only had to reach the operating system, once. */
+  /** Completes the appends that did not ask for fsync. Further calls do nothing. */
   answerWritten(): void {
     if (this.#areWrittenAnswered) return;
     this.#areWrittenAnswered = true;

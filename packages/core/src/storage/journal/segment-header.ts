@@ -23,7 +23,7 @@ const CRC_AT = 124;
 const SPARE = "spare-";
 const NAME = /^journal-([0-9a-f]{16})\.log$/;
 
-/** The number in a spare segment's name; -1 when it is the name of something else. */
+/** Parses the number from a spare segment's file name; -1 for any other name. */
 export function spareNumber(name: string): number {
   return name.startsWith(SPARE) ? segmentNumber(name.replace(SPARE, "journal-")) : -1;
 }
@@ -34,7 +34,7 @@ export interface SegmentHeader {
   readonly number: number;
   /** The sequence of the segment's first round. */
   readonly firstSequence: number;
-  /** When the segment was begun, the engine's own files held every round up to this one. */
+  /** The engine had flushed every round up to this sequence when the segment was begun. */
   readonly flushedThrough: number;
 }
 
@@ -47,12 +47,12 @@ export function segmentName(number: number): string {
   return `journal-${number.toString(16).padStart(16, "0")}.log`;
 }
 
-/** The name of a segment that nothing needs any more, until another one is written over it. */
+/** The file name of an obsolete segment that is kept for a new segment to overwrite. */
 export function spareName(number: number): string {
   return segmentName(number).replace("journal-", SPARE);
 }
 
-/** The number in a segment's name; -1 when it is the name of something else. */
+/** Parses the number from a segment's file name; -1 for any other name. */
 export function segmentNumber(name: string): number {
   const digits = NAME.exec(name)?.[1];
   if (digits === undefined) return -1;
@@ -76,7 +76,7 @@ export function encodeSegmentHeader(header: SegmentHeader): Bytes {
   return writer.copy();
 }
 
-/** The seed for the rounds of the segment that these header bytes begin. */
+/** The CRC seed for a segment's rounds: the checksum stored in its `header`. */
 export function segmentSeed(header: Bytes): number {
   return new ByteReader(header, CRC_AT, SEGMENT_HEADER_BYTES).u32();
 }

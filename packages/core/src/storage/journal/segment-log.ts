@@ -1,14 +1,14 @@
 /**
- * The files of the journal: one segment that grows, and older ones that wait until the engine holds all they cover.
- * It writes what it is given, begins a new segment when told to, and removes old ones. One round at a time.
+ * Manages the journal's files: one active segment, and sealed segments that are kept until the engine has flushed their
+ * rounds. Writes one round at a time, begins a new segment when told to, and removes old ones.
  *
- * A segment is used only when its header and its name are surely on the disk, and the one before has been synced
- * to its end; so between two segments nothing can be missing but by corruption. Old segments are removed one by one,
- * the oldest first, each surely gone before the next; so what is left has no gaps.
+ * A segment is used only after its header and name are durable and the previous segment is fully synced, so a gap
+ * between two segments can only be corruption. Old segments are removed oldest first, each durably before the next, so
+ * the remaining ones have no gaps.
  *
- * Some of them are kept as spares, and a new segment is written over one: where a file does not grow, a datasync has no
- * changes of the file system to wait for. A spare gets its new header under its old name. Its old rounds are not valid under
- * the new header (segment-header.ts), so where the new ones end, the segment ends.
+ * A few removed segments are kept as *spares* for new segments to overwrite: if a file does not grow, a datasync need
+ * not wait for file system metadata (ADR 35). A spare gets its new header before it is renamed. Its old rounds are
+ * invalid under the new header (segment-header.ts), so the segment ends where the new rounds end.
  */
 import type { Bytes } from "../../base/bytes.ts";
 import type { FileError, FileHandle, Files, FileHandler } from "../../ports/files.ts";
@@ -22,12 +22,15 @@ import {
 } from "./segment-header.ts";
 
 export interface SegmentLogHandler {
-  /** The segment begun last takes rounds. */
+  /** Called when the segment started by `begin` is ready for rounds. */
   onSegmentReady(): void;
   onBytesWritten(): void;
   onBytesSynced(): void;
   onClosed(): void;
-  /** Nothing may be answered or written any more. Called once, and nothing else after it. */
+  /**
+   * Called once, when a file operation has failed. No callback follows, and the handler must not write or acknowledge
+   * anything more.
+   */
   onLogFailed(text: string): void;
 }
 
@@ -58,7 +61,7 @@ const SPARE = 12;
 const SPARED_SYNC = 13;
 const RENAME = 14;
 
-/** One for the next segment, and one more while the engine takes its time to flush. */
+/** Spare files to keep: one for the next segment, and one more in case the engine is slow to flush. */
 const SPARES_MAX = 2;
 
 const OPERATIONS: Readonly<Record<number, JournalOperation>> = {
@@ -84,11 +87,11 @@ export class SegmentLog implements FileHandler {
   readonly #files: Files;
   readonly #owner: SegmentOwner;
   readonly #handler: SegmentLogHandler;
-  /** The oldest first. */
+  /** Sealed segments that have not been removed yet, oldest first. */
   readonly #sealed: SealedSegment[];
-  /** Numbers in their names. */
+  /** The numbers in the file names of the spare segments. */
   readonly #spares: number[];
-  /** The one that the segment that begins is written over; -1: none. */
+  /** Number of the spare that the new segment overwrites, until it is renamed; otherwise -1. */
   #reused = -1;
   #number: number;
   #file: FileHandle = NO_FILE;
@@ -102,7 +105,10 @@ export class SegmentLog implements FileHandler {
   #isClosing = false;
   #hasFailed = false;
 
-  /** `sealed`: the segments of earlier lives, the oldest first. `spares`: theirs. `number`: the highest ever used here. */
+  /**
+   * `sealed` (oldest first) and `spares` are the files left by earlier runs. `number` is the highest segment number
+   * ever used in this directory.
+   */
   constructor(
     files: Files,
     owner: SegmentOwner,
@@ -120,7 +126,7 @@ export class SegmentLog implements FileHandler {
     this.#handler = handler;
   }
 
-  /** The CRC seed of the segment that grows. */
+  /** The CRC seed of the active segment. */
   get seed(): number {
     return segmentSeed(this.#header);
   }
@@ -134,7 +140,10 @@ export class SegmentLog implements FileHandler {
     return this.#sealed.length + (this.#file === NO_FILE ? 0 : 1);
   }
 
-  /** Whether a round of this size would make the segment larger than it may be. One round always fits. */
+  /**
+   * Whether a round of `roundBytes` would push the active segment past `segmentBytesMax`. An empty segment takes a
+   * round of any size.
+   */
   isFull(roundBytes: number, segmentBytesMax: number): boolean {
     return this.#bytes > SEGMENT_HEADER_BYTES && this.#bytes + roundBytes > segmentBytesMax;
   }
@@ -165,14 +174,14 @@ export class SegmentLog implements FileHandler {
     this.#files.datasync(this.#file, this, SYNC);
   }
 
-  /** Rounds up to this one are needed no more: the segments that hold nothing else go. */
+  /** Removes the sealed segments that hold only rounds up to `sequence`, which are no longer needed. */
   release(sequence: number): void {
     if (sequence <= this.#removeThrough) return;
     this.#removeThrough = sequence;
     this.#removeNext();
   }
 
-  /** Closes the file when removals under way have ended; `onClosed` follows. */
+  /** Closes the active segment once removals in flight have finished; `onClosed` follows. */
   close(): void {
     this.#isClosing = true;
     if (!this.#isRemoving) this.#files.close(this.#file, this, CLOSE);
@@ -220,7 +229,7 @@ export class SegmentLog implements FileHandler {
   }
 
   onNames(): void {
-    // The log never lists.
+    // Never called: the log does not list the directory.
   }
 
   #onSealed(): void {
@@ -239,7 +248,7 @@ export class SegmentLog implements FileHandler {
     else this.#files.open(spareName(this.#reused), "overwrite", this, CREATE);
   }
 
-  /** Sees to it that the new segment is surely there under its name. */
+  /** Makes the new segment's name durable: renames the spare if one was overwritten, then syncs the directory. */
   #name(): void {
     if (this.#reused < 0) return this.#files.syncDirectory(this, CREATED_SYNC);
     this.#files.rename(spareName(this.#reused), segmentName(this.#number), this, RENAME);

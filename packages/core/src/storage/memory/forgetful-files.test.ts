@@ -22,7 +22,10 @@ filesConformance(
   VITEST,
 );
 
-/** Files whose calls are answered at once when asked to, with the answers at hand. */
+/**
+ * Test rig: `ForgetfulFiles` with completions under the test's control, and the last result kept in `error` and
+ * `result`.
+ */
 class Desk {
   readonly work = new DeferredWork();
   readonly files: ForgetfulFiles;

@@ -1,11 +1,10 @@
 /**
- * Files in memory that forget as a disk may when the power goes: bytes written since the last datasync survive
- * sector by sector, as the caller chooses, and directory changes since the last syncDirectory one by one. So a
- * test can cut at any point and try everything that the contract of the port allows to be left.
+ * In-memory files that lose unsynced data as a disk may in a power cut. The caller chooses which sectors written since
+ * the last `datasync` survive, and which directory changes since the last `syncDirectory`. A test can therefore cut the
+ * power at any point and try every outcome that the `Files` port allows.
  *
- * A failed datasync is as treacherous as a real one: what it did not write is never written by a later one that
- * succeeds, because the kernel has marked those pages clean (Rebello et al., "Can Applications Recover from fsync
- * Failures?", ATC 2020).
+ * A failed `datasync` behaves like a real one: a later successful call does not write the affected data, because the
+ * kernel has marked those pages clean (Rebello et al., "Can Applications Recover from fsync Failures?", ATC 2020).
  */
 import { assert } from "../../base/assert.ts";
 import { type Bytes, copyBytes } from "../../base/bytes.ts";
@@ -18,15 +17,15 @@ const NAME = /^[a-z0-9.-]{1,64}$/;
 /** File contents by name. */
 export type DiskContents = ReadonlyMap<string, Bytes>;
 
-/** What a power cut leaves of what was not synced. */
+/** Chooses which unsynced changes survive a power cut. */
 export interface Survival {
-  /** Whether this sector of new bytes is on the disk. `sector` counts from the file's beginning. */
+  /** Whether the unsynced bytes in this sector survive. `sector` counts from the start of the file. */
   keepsSector(name: string, sector: number): boolean;
-  /** Whether the directory change with this index, counted from the last syncDirectory, is. */
+  /** Whether a directory change survives. `index` counts changes since the last `syncDirectory`. */
   keepsChange(index: number): boolean;
   /**
-   * What stands in a sector that is not kept: zeros, unless this says otherwise. A sector that was being written
-   * when the power went may hold anything.
+   * The byte that fills a lost sector, since a sector being written during a power cut may hold anything. With 0, the
+   * default, the sector keeps its earlier contents, or zeros where it had none.
    */
   filler?(name: string, sector: number): number;
 }
@@ -35,25 +34,28 @@ export const KEEP_NOTHING: Survival = { keepsSector: () => false, keepsChange: (
 export const KEEP_EVERYTHING: Survival = { keepsSector: () => true, keepsChange: () => true };
 
 export interface FileCall {
-  /** Counts all calls on these files from 0. */
+  /** Position of this call among all calls on these files, from 0. */
   readonly index: number;
   readonly operation: keyof Files;
   readonly name: string;
 }
 
-/** Asked at every call; an error makes the call fail with it. */
+/** Fault injector, consulted on every call. Returning an error makes the call fail with that error. */
 export type FileFault = (call: FileCall) => FileError | null;
 
 interface Range {
   readonly from: number;
   readonly to: number;
-  /** What stood there before; shorter where the file ended. */
+  /** The bytes that this write overwrote; shorter than the range if the write extended the file. */
   readonly before: Bytes;
-  /** A datasync over it has failed. */
+  /** True if a `datasync` covering this write failed, so that no later one makes it durable. */
   isForgotten: boolean;
 }
 
-/** What is left of a range that was forgotten, where others were written over it and synced. */
+/**
+ * The parts of `range` that no range in `others` overlaps. Data lost by a failed `datasync` stays at risk only where no
+ * synced write has replaced it.
+ */
 function outside(range: Range, others: readonly Range[]): Range[] {
   let left = [range];
   for (const other of others) {
@@ -61,7 +63,7 @@ function outside(range: Range, others: readonly Range[]): Range[] {
       part(each, each.from, Math.min(each.to, other.from)),
       part(each, Math.max(each.from, other.to), each.to),
     ]);
-    // At once: empty parts would double with each of the others.
+    // Drop empty parts in every iteration, or their number would double with each range in `others`.
     left = parts.filter(({ from, to }) => from < to);
   }
   return left;
@@ -79,9 +81,9 @@ function part(range: Range, from: number, to: number): Range {
 class FileBody {
   bytes: Bytes = new Uint8Array(0);
   length = 0;
-  /** How long it surely is after a power cut. */
+  /** The file length that is certain to survive a power cut. */
   syncedLength = 0;
-  /** The write that has not been answered yet; null: there is none. */
+  /** The write that has not completed yet; null if there is none. */
   inFlight: Range | null = null;
   unsynced: Range[] = [];
 
@@ -108,7 +110,10 @@ class FileBody {
       .flatMap((range) => (range.isForgotten ? outside(range, done) : [range]));
   }
 
-  /** The bytes left when the process dies and `count` of a write under way have been taken over. */
+  /**
+   * The file's contents if the process is killed after the operating system has taken `count` bytes of the write in
+   * flight.
+   */
   remainsAfterKill(count: number): Bytes {
     const { inFlight } = this;
     const out = copyBytes(this.bytes.subarray(0, this.length));
@@ -122,7 +127,10 @@ class FileBody {
     return from + before.length < to ? from + before.length : this.length;
   }
 
-  /** The bytes left when `keeps` says which sectors of unsynced bytes are; `filler` is what the lost ones hold. */
+  /**
+   * The file's contents after a power cut. `keeps` selects the unsynced sectors that survive, and `filler` gives the
+   * byte that fills a lost one.
+   */
   remains(
     sectorBytes: number,
     keeps: (sector: number) => boolean,
@@ -130,7 +138,7 @@ class FileBody {
   ): Bytes {
     const out = copyBytes(this.bytes.subarray(0, this.length));
     let end = this.syncedLength;
-    // The latest first, to end with what the disk had.
+    // Undo lost writes newest first, so that a lost sector ends up with its last synced contents.
     for (const { from, to, before } of this.unsynced.toReversed()) {
       const lastSector = Math.floor((to - 1) / sectorBytes);
       for (let sector = Math.floor(from / sectorBytes); sector <= lastSector; sector++) {
@@ -159,12 +167,12 @@ interface Change {
 interface OpenFile {
   readonly name: string;
   readonly body: FileBody;
-  /** Where the next write begins; -1: at the end of the file. */
+  /** Offset of the next write; -1 to append at the end of the file. */
   at: number;
 }
 
 export interface ForgetfulOptions {
-  /** What is written as a whole or not at all; 512 by default. */
+  /** Size of the unit that survives a power cut whole or not at all; 512 by default. */
   readonly sectorBytes?: number;
   readonly fault?: FileFault;
 }
@@ -181,7 +189,7 @@ export class ForgetfulFiles implements Files {
   #calls = 0;
   #changeCount = 0;
 
-  /** `contents`: what an earlier disk left behind; all of it is durable. */
+  /** `contents` are the initial files, such as those left by an earlier crash. They count as durable. */
   constructor(defer: Defer, contents: DiskContents = new Map(), options: ForgetfulOptions = {}) {
     this.#defer = defer;
     this.#sectorBytes = options.sectorBytes ?? 512;
@@ -195,12 +203,12 @@ export class ForgetfulFiles implements Files {
     }
   }
 
-  /** Rises whenever what a crash may leave becomes different. */
+  /** A counter that rises whenever the possible outcomes of a crash change. */
   get changeCount(): number {
     return this.#changeCount;
   }
 
-  /** Whether a power cut now would take nothing away. */
+  /** True if a power cut now would lose nothing. */
   get isAllDurable(): boolean {
     if (this.#changes.length > 0) return false;
     for (const body of this.#names.values()) if (body.unsynced.length > 0) return false;
@@ -216,7 +224,7 @@ export class ForgetfulFiles implements Files {
     return this.#calls;
   }
 
-  /** What a power cut at this instant leaves. */
+  /** The files that a power cut would leave now, with `survival` choosing among the unsynced changes. */
   remains(survival: Survival): DiskContents {
     const names = new Map(this.#syncedNames);
     this.#changes.forEach((change, index) => {
@@ -236,7 +244,10 @@ export class ForgetfulFiles implements Files {
     return contents;
   }
 
-  /** What the death of the process leaves, when so many bytes of a write under way had been taken over. */
+  /**
+   * The files that killing the process would leave now, if the operating system has taken `inFlightBytes` of each write
+   * in flight.
+   */
   remainsAfterKill(inFlightBytes: number): DiskContents {
     const contents = new Map<string, Bytes>();
     for (const [name, body] of this.#names) contents.set(name, body.remainsAfterKill(inFlightBytes));

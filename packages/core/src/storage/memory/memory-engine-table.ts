@@ -17,7 +17,7 @@ class Chunk {
 }
 
 export class MemoryTable {
-  /** In order of keys; none is empty, except the only one of an empty table. */
+  /** Chunks in key order. No chunk is empty, except the single chunk of an empty table. */
   #chunks: Chunk[] = [new Chunk([], [])];
   #size = 0;
 
@@ -25,7 +25,7 @@ export class MemoryTable {
     return this.#size;
   }
 
-  /** Another one with the same rows. */
+  /** Returns a new table with the same rows. The bytes of keys and values are shared. */
   copy(): MemoryTable {
     const copy = new MemoryTable();
     copy.#chunks = this.#chunks.map(({ keys, values }) => new Chunk([...keys], [...values]));
@@ -40,7 +40,7 @@ export class MemoryTable {
     return isAt(chunk, at, key) ? (chunk.values[at] ?? null) : null;
   }
 
-  /** Puts a value, or removes the key when it is null. Returns what was there. */
+  /** Sets the key's value, or removes the key if `value` is null. Returns the previous value, or null. */
   set(key: Bytes, value: Bytes | null): Bytes | null {
     const index = this.#chunkOf(key);
     const chunk = this.#chunks[index];
@@ -60,7 +60,7 @@ export class MemoryTable {
     return before;
   }
 
-  /** Rows of `from <= key < to`, ascending. The table must not change meanwhile. */
+  /** Yields the rows with `from <= key < to` in ascending order. The table must not change during the iteration. */
   *rows(from: Bytes, to: Bytes): Generator<readonly [Bytes, Bytes], void, undefined> {
     for (let index = this.#chunkOf(from); index < this.#chunks.length; index++) {
       const chunk = this.#chunks[index];
@@ -74,7 +74,7 @@ export class MemoryTable {
     }
   }
 
-  /** All rows, ascending. */
+  /** Yields all rows in ascending key order. */
   *[Symbol.iterator](): Generator<readonly [Bytes, Bytes], void, undefined> {
     for (const chunk of this.#chunks) {
       for (let at = 0; at < chunk.keys.length; at++) {
@@ -85,7 +85,7 @@ export class MemoryTable {
     }
   }
 
-  /** The last chunk that begins at or below the key, or the first one. */
+  /** Index of the last chunk whose first key is at or below `key`; 0 if there is none. */
   #chunkOf(key: Bytes): number {
     let low = 0;
     let high = this.#chunks.length - 1;
@@ -117,7 +117,7 @@ function isAt(chunk: Chunk, at: number, key: Bytes): boolean {
   return there !== undefined && compareBytes(there, key) === 0;
 }
 
-/** The first place whose key is not below `key`. */
+/** Index of the first element of `keys` that is not below `key`. */
 function lowerBound(keys: readonly Bytes[], key: Bytes): number {
   let low = 0;
   let high = keys.length;

@@ -1,9 +1,9 @@
 /**
- * The engine in memory, for the simulator and for tests. It forgets as a real one may: `remains` says what a power
- * cut leaves of it, which is everything up to the last flush and then as many of the later writes as asked for.
+ * An in-memory storage engine for the simulator and tests. Like a real engine it can lose unflushed writes: `remains`
+ * returns what a power cut leaves, which is everything up to the last flush plus a chosen number of later writes.
  *
- * When a call takes effect and is answered is up to the environment, which gets every answer through `defer`. A
- * read sees the writes answered before it was asked, and no more; so a handler who forgets to wait is found out.
+ * The environment decides through `defer` when each call takes effect and is answered. A read sees only the writes that
+ * completed before it was issued, which exposes callers that fail to wait for a write.
  */
 import { assert } from "../../base/assert.ts";
 import { type Bytes, copyBytes } from "../../base/bytes.ts";
@@ -11,8 +11,8 @@ import type { Engine, EngineHandler } from "../../ports/engine.ts";
 import { MemoryTable } from "./memory-engine-table.ts";
 
 /**
- * Takes an answer and delivers it later, never inside the call itself. `operation` and `bytes` are what a
- * simulated delay may depend on. What is never delivered is as if the process had died before.
+ * Schedules the completion `deliver` to run later, never inside the call itself. A simulated delay may depend on
+ * `operation` and `bytes`. Never running a completion simulates a crash before it.
  */
 export type Defer = (operation: string, bytes: number, deliver: () => void) => void;
 
@@ -27,14 +27,14 @@ type Write =
     }
   | { readonly from: Bytes; readonly to: Bytes; readonly handler: EngineHandler; readonly tag: number };
 
-/** What one write replaced, for taking it back. */
+/** The previous values of the keys that one write changed, for undoing the write in a simulated power cut. */
 interface Undo {
   readonly keys: Bytes[];
   readonly before: (Bytes | null)[];
 }
 
 interface PendingFlush {
-  /** Writes called before the flush. */
+  /** Number of writes issued before the flush was requested. */
   readonly covers: number;
   readonly handler: EngineHandler;
   readonly tag: number;
@@ -44,14 +44,14 @@ export class MemoryEngine implements Engine {
   readonly #defer: Defer;
   readonly #table = new MemoryTable();
   readonly #waiting: Write[] = [];
-  /** By write, the oldest first, from the first one that no flush has covered. */
+  /** Undo information for each unflushed write, oldest first. */
   #undos: Undo[] = [];
   #called = 0;
   #applied = 0;
   #changeCount = 0;
   #flushes: PendingFlush[] = [];
 
-  /** `rows`: what an earlier engine left behind. */
+  /** `rows` are the initial contents, such as those left by an earlier engine's crash. */
   constructor(defer: Defer, rows: MemoryRows = []) {
     this.#defer = defer;
     for (const [key, value] of rows) this.#table.set(key, value);
@@ -61,19 +61,19 @@ export class MemoryEngine implements Engine {
     return this.#table.size;
   }
 
-  /** Rises whenever what `remains` gives becomes different. */
+  /** A counter that rises whenever the result of `remains` may have changed. */
   get changeCount(): number {
     return this.#changeCount;
   }
 
-  /** Writes that a power cut now may take away. */
+  /** Number of applied writes that a power cut now could lose. */
   get unflushedWrites(): number {
     return this.#undos.length;
   }
 
   /**
-   * What is on disk after a power cut: everything flushed, and the first `kept` of the writes applied since. With
-   * `Infinity`: what is there after the death of the process alone.
+   * The rows left after a power cut: everything flushed, plus the first `kept` writes applied since. Pass `Infinity`
+   * for a process crash, which loses no applied write.
    */
   remains(kept: number): MemoryRows {
     if (kept >= this.#undos.length) return [...this.#table];
@@ -89,7 +89,7 @@ export class MemoryEngine implements Engine {
     return [...table];
   }
 
-  /** Damages a stored value as a disk may: one byte of it changes. False: there is none. */
+  /** Simulates disk corruption by flipping a bit in the key's value. Returns false if the value is absent or empty. */
   spoil(key: Bytes, at: number): boolean {
     const value = this.#table.get(key);
     if (value === null || value.length === 0) return false;
@@ -159,7 +159,8 @@ export class MemoryEngine implements Engine {
   #enqueue(operation: string, bytes: number, write: Write): void {
     this.#called++;
     this.#waiting.push(write);
-    // Deliveries may come in any order; writes are applied in the order of the calls.
+    // Deferred callbacks may run in any order, so each applies the oldest waiting write. This keeps writes in call
+    // order.
     this.#defer(operation, bytes, () => {
       const next = this.#waiting.shift();
       assert(next !== undefined, "each write is applied once");

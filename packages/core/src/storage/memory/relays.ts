@@ -1,4 +1,7 @@
-/** Files and an engine that pass every call on: tests and simulators override the calls that they change. */
+/**
+ * Wrappers of `Files` and `Engine` that forward every call. Tests and the simulator subclass them to override single
+ * calls.
+ */
 import type { Bytes } from "../../base/bytes.ts";
 import type { Engine, EngineHandler } from "../../ports/engine.ts";
 import type { FileHandle, Files, FileHandler, OpenMode } from "../../ports/files.ts";

@@ -1,16 +1,22 @@
-/** What a member has in memory of one key, and who waits for it. */
+/** The record store's in-memory state of one key, and the callbacks that wait for it. */
 import type { ByteKeyed } from "../../base/byte-map.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Durability } from "../../ports/storage.ts";
 
 export interface RecordHandler {
-  /** The key's state is in memory, and stays as it is until the call returns. Look at `corrupt` first. */
+  /**
+   * Called when the key's state is in memory. `entry` does not change until the call returns. Check `entry.corrupt`
+   * before using its records.
+   */
   onEntry(tag: number, entry: KeyEntry): void;
-  /** A record given to `put` is committed. */
+  /** Called when a record given to `put` is committed. */
   onCommitted(tag: number, durability: Durability): void;
 }
 
-/** Waits for a key to be read, or to be read whole, or to have nothing dropped under way. */
+/**
+ * A pending `withEntry` call. It waits for the key to be loaded, with its values if `whole`, and with no `pendingDrops`
+ * if `settled`.
+ */
 export interface Waiter {
   readonly handler: RecordHandler;
   readonly tag: number;
@@ -18,35 +24,45 @@ export interface Waiter {
   readonly settled: boolean;
 }
 
-/** What is known of one key. */
+/**
+ * The in-memory state of one key. Its records are either whole or only a *head*, which is a record without its values.
+ */
 export class KeyEntry implements ByteKeyed {
   readonly key: Bytes;
   readonly hash: number;
-  /** False until the engine has answered once. */
+  /** False until the key's record has been loaded from the cache or the engine. */
   loaded = false;
-  /** Which finding of corruption it is, counted since the start; 0: the record is sound. */
+  /** Identifies this detection of corruption, by a count since process start (ADR 12); 0 if the record is sound. */
   corruption = 0;
-  /** The newest record this member built or merged; whole, or its head; null: none. */
+  /**
+   * The newest record that this member built or merged, possibly not committed yet. Whole or only its head; null if the
+   * key has no record.
+   */
   latest: Bytes | null = null;
-  /** The newest record whose append has completed; whole, or its head. */
+  /** The newest record whose append has completed. Whole or only its head; null if there is none. */
   committed: Bytes | null = null;
   committedSequence = 0;
   pendingAppends = 0;
   pendingSyncs = 0;
-  /** Appends under way of records that something was dropped from. */
+  /** Number of appends in flight from which the reducer dropped versions into the conflict ledger. */
   pendingDrops = 0;
-  /** Its corrupt record is being replaced; it counts as corrupt until that is committed. */
+  /**
+   * True while the replacement of a corrupt record is in flight. The entry counts as corrupt until that is committed.
+   */
   replacing = false;
-  /** A handler is reading it, so it stays in the table. */
+  /** Pin count: the entry stays in the store's table while a handler is using or holding it. */
   shown = 0;
   reading = false;
-  /** What was committed when the read under way was asked for. */
+  /** The value of `committedSequence` when the read in flight was issued. */
   readSequence = 0;
-  /** Null: none. */
+  /** Callers waiting for this entry; null if there are none. */
   waiters: Waiter[] | null = null;
-  /** The caches do not have what is committed. */
+  /** True if `committed` must be written to the cache when the entry is no longer in use. */
   changed = false;
-  /** What is committed was copied from another member, and no request has read it: only its head is cached. */
+  /**
+   * True if the committed record was copied from another member and no request has read it. Only its head is cached
+   * then.
+   */
   isUnasked = false;
 
   constructor(key: Bytes, hash: number) {

@@ -1,21 +1,23 @@
-/** An append of the record store that has not completed, and what is to be done then. Its object is used again. */
+/**
+ * An append of the record store that is in flight, with the handler to call when it completes. Instances are pooled.
+ */
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { Durability } from "../../ports/storage.ts";
 import type { KeyEntry, RecordHandler } from "./key-entry.ts";
 
 export class PendingAppend {
-  /** Null: it has completed, and the object is free. */
+  /** The key's entry; null once the append has completed and this object is free for reuse. */
   entry: KeyEntry | null = null;
-  /** Empty: a removal. */
+  /** The appended record; empty for a removal. */
   record: Bytes = EMPTY_BYTES;
   durability: Durability = "fsync";
   handler: RecordHandler | null = null;
   tag = 0;
   sequence = 0;
-  /** What the record lost on its way into the store is in the ledger, and in no record any more. */
+  /** True if the reducer dropped versions from the record, which now exist only in the conflict ledger. */
   drops = false;
 
-  /** It keeps nothing alive. */
+  /** Drops all references, so that the pooled object keeps nothing from being garbage collected. */
   clear(): void {
     this.entry = null;
     this.record = EMPTY_BYTES;

@@ -1,4 +1,4 @@
-/** Callers of a record store, and the records they write. */
+/** Test helpers that call a record store and build records for it. */
 import type { Bytes } from "../../base/bytes.ts";
 import type { Durability } from "../../ports/storage.ts";
 import { claimedOf, contextWith } from "../../version/causal-context.ts";
@@ -6,7 +6,7 @@ import { contextOf, encodeSingle } from "../../version/record.ts";
 import type { KeyEntry, RecordHandler } from "./key-entry.ts";
 import type { RecordStore } from "./record-store.ts";
 
-/** What was seen of an entry when it was served. */
+/** A snapshot of an entry, taken when `onEntry` was called. */
 export interface Sight {
   readonly tag: number;
   readonly corrupt: boolean;
@@ -14,7 +14,10 @@ export interface Sight {
   readonly committed: Bytes | null;
 }
 
-/** Notes all that it hears, and acts on an entry while it is served, as every handler must. */
+/**
+ * A handler that records all its callbacks. It runs `act` inside `onEntry`, the only time at which a handler may use
+ * the entry.
+ */
 export class Caller implements RecordHandler {
   readonly sights: Sight[] = [];
   readonly commits: [tag: number, durability: Durability][] = [];
@@ -39,14 +42,14 @@ export function keyOf(name: string): Bytes {
   return Uint8Array.from(name, (letter) => letter.charCodeAt(0));
 }
 
-/** The record that an overwrite by member 1 makes of what it holds: 60 bytes and the value. */
+/** Builds the record that results when member 1 overwrites `held` with `value`. Its size is 60 bytes plus the value. */
 export function over(held: Bytes | null, value: string): Bytes {
   const clock = claimedOf(contextOf(held), 1, 1) + 1;
   const context = contextWith(contextOf(held), 1, 1, clock);
   return encodeSingle(context, 1, 1, clock, false, 0, keyOf(value));
 }
 
-/** Asks for a key's entry and notes what was seen; empty until it is served. */
+/** Requests a key's entry. The returned list stays empty until the entry is served. */
 export function look(store: RecordStore, name: string, whole: boolean): readonly Sight[] {
   const caller = new Caller();
   store.withEntry(keyOf(name), whole, caller, 0);

@@ -1,6 +1,7 @@
 /**
- * A record store beside a model that keeps, for each key, every put there ever was: whatever the order of answers,
- * readers see the latest put that has completed, writers build on the latest of all, and corruption is never served.
+ * Checks the record store against a model that keeps every put of each key. In whatever order the storage answers,
+ * readers must see the latest completed put, writers must build on the latest put of all, and corrupt data must never
+ * be served.
  */
 import fc from "fast-check";
 import { expect, it } from "vitest";
@@ -14,7 +15,7 @@ import { type KeyEntry, type RecordHandler } from "./key-entry.ts";
 import { RecordStore } from "./record-store.ts";
 import type { RecordCacheLimits } from "./settled-records.ts";
 
-/** Two of each slot. */
+/** Storage keys for the test: two in slot 1 and two in slot 2. */
 const KEYS = ["\u0010\0\u0001a", "\u0010\0\u0001b", "\u0010\0\u0002c", "\u0010\0\u0002d"];
 const VALUE_BYTES_MAX = 40;
 const RECORD_BYTES_MAX = 60 + VALUE_BYTES_MAX;
@@ -34,14 +35,14 @@ type RequestStep = Exclude<Step, { kind: "complete" | "answer" | "remove" }>;
 interface Put {
   readonly record: Bytes | null;
   readonly durability: Durability;
-  /** It follows the removal of a slot, which is synced. */
+  /** True if the store may upgrade this put to fsync, because it follows a slot removal, which is synced. */
   readonly mayBeSynced?: boolean;
   done: boolean;
 }
 
 class ModelKey {
   readonly puts: Put[] = [];
-  /** A wrong answer was given since the record was last replaced, so the store may call it corrupt. */
+  /** True if a read was corrupted since the record was last replaced, so that the store may report it corrupt. */
   harmed = false;
   replacement: Put | null = null;
   removal: Put | null = null;
@@ -59,7 +60,7 @@ class ModelKey {
   }
 }
 
-/** One request to the store, until it is served and, if it writes, committed. */
+/** Tracks one request to the store until it is served and, if it writes, committed. */
 class Request implements RecordHandler {
   readonly #world: World;
   readonly #model: ModelKey;
@@ -100,7 +101,7 @@ class Request implements RecordHandler {
   #check(entry: KeyEntry, whole: boolean): void {
     const { latest, committed, replacement, removal } = this.#model;
     expectRecord(entry.latest, latest, whole);
-    // Until a replacement has completed there is nothing that a reader could rightly be shown.
+    // Skip the check of `committed` while a replacement or removal is in flight: it has no correct value then.
     if (replacement?.done !== false && removal?.done !== false)
       expectRecord(entry.committed, committed, whole);
   }
@@ -117,7 +118,7 @@ class Request implements RecordHandler {
 
   #replace(entry: KeyEntry, absent: boolean): void {
     const model = this.#model;
-    // What peers hold goes on from anything that was ever there.
+    // The repair from peers is modelled as a record that supersedes every earlier put.
     const record = absent ? null : over(model.latest, "repaired");
     this.#put = { record, durability: "fsync", done: false };
     model.puts.push(this.#put);
@@ -159,7 +160,7 @@ class World {
     assert(this.store.valueBytes <= this.limits.valueCacheBytesMax, "values stay within their bound");
   }
 
-  /** Gives true answers until nothing is left to answer, and repairs what was found corrupt. */
+  /** Answers all pending I/O without corruption, and repairs the records that were found corrupt. */
   settle(): void {
     this.#drain();
     for (let key = 0; key < KEYS.length; key++) {
@@ -215,7 +216,8 @@ const HARMS: Record<Exclude<HarmName, "error">, Harm> = {
     if (stored !== null) stored[stored.length >> 1] = (stored[stored.length >> 1] ?? 0) ^ 4;
     return stored;
   },
-  // A lost or old record that was never seen in this life cannot be told from the truth, so its head tells instead.
+  // A missing or stale record cannot be detected if this process never saw the right one, so these cases damage the
+  // record's length instead.
   lose: (stored) => (stored === null ? null : stored.slice(0, -1)),
   age: (stored) => (stored === null ? null : new Uint8Array([...stored, 0])),
 };

@@ -13,7 +13,7 @@ import { NO_WATCHER } from "./record-watcher.ts";
 const AMPLE = { valueCacheBytesMax: 10_000, contextCacheEntriesMax: 100 };
 const ONE = over(null, "one");
 const TWO = over(ONE, "two");
-/** Room for one record. */
+/** A value cache size that fits one record. */
 const ROOM = cachedBytes("other".length, ONE.length);
 
 let storage: ManualStorage;
@@ -32,7 +32,7 @@ function sight(latest: Bytes | null, committed: Bytes | null, tag = 0): Sight {
   return { tag, corrupt: false, latest, committed };
 }
 
-/** A store that remembers of `k` only the head of `ONE`. */
+/** Sets up a store that has cached only the head of key `k`, whose record is `ONE`. */
 function forgetValue(): void {
   storage.seed(keyOf("k"), ONE);
   store = new RecordStore(storage, { ...AMPLE, valueCacheBytesMax: ROOM });
@@ -42,14 +42,14 @@ function forgetValue(): void {
   expect(look(store, "k", false)).toEqual([sight(headOf(ONE), headOf(ONE))]);
 }
 
-/** Whether somebody is shown the whole record without asking the storage. */
+/** Whether the store serves the key's whole record without reading from storage. */
 function isKeptWhole(name: string): boolean {
   const [seen] = look(store, name, true);
   if (seen === undefined) storage.answer();
   return seen !== undefined;
 }
 
-/** Fills the value cache with another key. */
+/** Evicts the cached value by writing another key. */
 function makeRoom(name: string): void {
   const before = storage.gets.length;
   write(store, name, "xyz", "fsync");
@@ -338,7 +338,7 @@ describe("keys that nobody uses", () => {
     look(store, "a", false);
     expect([found, store.entries]).toEqual([["a", "b"], 2]);
     find("c");
-    // What is forgotten is told as well: read again it may be sound.
+    // The evicted key `b` is reported again, because its next read may find it sound.
     expect([found, store.entries]).toEqual([["a", "b", "c", "b"], 2]);
     expect(["a", "c"].map((name) => look(store, name, true)[0]?.corrupt)).toEqual([true, true]);
     expect(storage.gets).toHaveLength(0);

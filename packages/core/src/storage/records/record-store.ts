@@ -27,12 +27,15 @@ export class RecordStore implements StorageHandler {
   readonly reducer: Reducer;
   readonly #coverClocks: (record: Bytes) => boolean;
   readonly #watcher: RecordWatcher;
-  /** Of keys in use, or with a corrupt record. */
+  /** Entries of the keys that are in use or have a corrupt record. */
   readonly #entries = new ByteMap<KeyEntry>();
   readonly #settled: SettledRecords;
-  /** Of them, those that stay only because their record is corrupt, in order of their last use. */
+  /** Idle entries that stay in `#entries` only because their record is corrupt, least recently used first. */
   readonly #remembered = new Set<KeyEntry>();
-  /** They are being removed: the storage may show what they held. */
+  /**
+   * Slot ranges whose removal is in flight. Reads of their keys must wait, because the storage may still return the old
+   * records.
+   */
   readonly #removals = new Set<SlotRange>();
   readonly #appends: PendingAppend[] = [];
   readonly #freeTags: number[] = [];
@@ -44,7 +47,10 @@ export class RecordStore implements StorageHandler {
   #pendingBytes = 0;
   #waiting = 0;
 
-  /** `coverClocks`: see `Minter.cover`. */
+  /**
+   * `coverClocks` is called before a record is appended, and returns true if the append must be fsynced. See
+   * `Minter.cover`.
+   */
   constructor(
     storage: Storage,
     limits: RecordCacheLimits,
@@ -60,12 +66,12 @@ export class RecordStore implements StorageHandler {
     this.#settled = new SettledRecords(limits);
   }
 
-  /** Keys of which something is in memory. */
+  /** Number of keys in memory, whether in use or cached. */
   get entries(): number {
     return this.#entries.size + this.#settled.size;
   }
 
-  /** Of whole records in the cache. */
+  /** Total size of the whole records in the cache. */
   get valueBytes(): number {
     return this.#settled.valueBytes;
   }
@@ -78,7 +84,7 @@ export class RecordStore implements StorageHandler {
     return this.#misses;
   }
 
-  /** Appends that have not completed, and bytes in them. */
+  /** Number of appends in flight. `pendingBytes` is their total size. */
   get pendingAppends(): number {
     return this.#pending;
   }
@@ -87,7 +93,7 @@ export class RecordStore implements StorageHandler {
     return this.#pendingBytes;
   }
 
-  /** Callers that wait for a key to be read. */
+  /** Number of callers waiting for a key's entry. */
   get waiting(): number {
     return this.#waiting;
   }
@@ -98,9 +104,12 @@ export class RecordStore implements StorageHandler {
   }
 
   /**
-   * Calls `handler.onEntry` when the key's state is in memory: at once when it is already. With `whole`, both latest
-   * and committed are whole records, not heads. With `settled`, nothing was dropped from `latest` that is not durable
-   * in the ledger: what others are sent before this member's own append has ended is built on that. `key` is kept.
+   * Loads the key's entry and calls `handler.onEntry`, synchronously if the entry is in memory. `key` is retained, not
+   * copied.
+   *
+   * With `whole`, `latest` and `committed` include their values, not only their heads. With `settled`, the call waits
+   * until all versions dropped from `latest` are durable in the conflict ledger. Use `settled` when `latest`, or a
+   * record built on it, goes to peers before the local append completes.
    */
   withEntry(key: Bytes, whole: boolean, handler: RecordHandler, tag: number, settled = false): void {
     const hash = keyHash(key);
@@ -120,9 +129,11 @@ export class RecordStore implements StorageHandler {
   }
 
   /**
-   * Makes `record` the key's latest, and appends it. It is what the caller built on `entry.latest` in this same
-   * call. A record behind an unfinished fsync is fsynced too, because it carries what that one wrote; and so is one
-   * that the namespace's policy dropped something from.
+   * Makes `record` the key's latest record and appends it. The caller must have built `record` on `entry.latest` within
+   * the same callback.
+   *
+   * The append is upgraded to fsync if an fsync of this key is still in flight, because `record` includes that write.
+   * It is also upgraded if the namespace's policy drops versions from `record`.
    */
   put(entry: KeyEntry, record: Bytes, durability: Durability, handler: RecordHandler, tag: number): void {
     assert(entry.loaded && !entry.corrupt, "a record is built on what is known");
@@ -130,8 +141,8 @@ export class RecordStore implements StorageHandler {
   }
 
   /**
-   * What is in memory of a key, to be looked at and no more. Of a key that is not, what the storage shows is what is
-   * committed, or it was when the storage was asked.
+   * Returns the key's in-memory state for reading only, without any I/O. Null if the key is not in memory: then a value
+   * read from storage is the committed record, or was when that read was issued.
    */
   peek(key: Bytes): KeyEntry | null {
     const hash = keyHash(key);
@@ -155,7 +166,7 @@ export class RecordStore implements StorageHandler {
     entry.shown--;
   }
 
-  /** Keeps an entry from being forgotten until it is released, once for each time it was held. */
+  /** Pins an entry in memory. Each `hold` needs a matching `release`. */
   hold(entry: KeyEntry): void {
     entry.shown++;
   }
@@ -166,8 +177,8 @@ export class RecordStore implements StorageHandler {
   }
 
   /**
-   * Puts a record (null: none) in the place of a corrupt one, durably. Until that is committed readers are not shown the
-   * key: it must not pass for absent meanwhile.
+   * Durably replaces a corrupt record with `record`, or removes it if `record` is null. Readers wait until the
+   * replacement is committed, so that the key cannot appear absent meanwhile.
    */
   replaceCorrupt(entry: KeyEntry, record: Bytes | null, handler: RecordHandler, tag: number): void {
     assert(entry.corrupt && !entry.replacing, "a corrupt record is replaced once");
@@ -176,18 +187,24 @@ export class RecordStore implements StorageHandler {
     else this.#appendRemoval(entry, "fsync", handler, tag);
   }
 
-  /** Removes a sound record, for a store whose records are not versions of something that others hold too. */
+  /**
+   * Removes a sound record without leaving a tombstone. Meant for records that need no reconciling with other replicas,
+   * such as hinted copies.
+   */
   remove(entry: KeyEntry, handler: RecordHandler, tag: number): void {
     assert(entry.loaded && !entry.corrupt, "what is removed is known");
     this.#appendRemoval(entry, entry.pendingSyncs > 0 ? "fsync" : "os", handler, tag);
   }
 
-  /** Removes all records of these slots, whatever is under way with them. Durable when `ended` is called. */
+  /**
+   * Removes all records of `slots`, including those with reads or appends in flight. Calls `ended` when the removal is
+   * durable.
+   */
   removeSlots(slots: SlotRange, ended: () => void): void {
     this.#watcher.onRemoving?.(slots);
     this.#settled.forgetSlots(slots);
     for (const entry of this.#entriesOf(slots)) {
-      // Its caller goes on with a key that has no record.
+      // Callers waiting for this entry will see a key without a record.
       entry.loaded = true;
       entry.replacing = entry.corrupt;
       this.#appendRemoval(entry, "fsync", NOBODY, 0);
@@ -232,7 +249,7 @@ export class RecordStore implements StorageHandler {
       entry.corruption = 0;
     }
     this.#watcher.onAppended(entry.key, before, entry.committed);
-    // It stays until all have been served.
+    // Pin the entry until the handler and all waiters have been served.
     entry.shown++;
     handler.onCommitted(userTag, durability);
     this.#serveWaiters(entry);
@@ -264,7 +281,8 @@ export class RecordStore implements StorageHandler {
       entry.pendingAppends === 0 &&
       entry.readSequence === entry.committedSequence
     ) {
-      // Only the head was kept, and nothing was written since: the engine holds that very record, or it is corrupt.
+      // Only the head was cached and nothing was written since, so the engine must hold that same record. Anything else
+      // is corruption.
       this.#onFound(entry, stored, broken || !sameRecord(stored, entry.committed));
     }
     this.#serveWaiters(entry);
@@ -326,7 +344,8 @@ export class RecordStore implements StorageHandler {
   }
 
   #read(entry: KeyEntry): void {
-    // While an append is pending its record is whole in memory, and committed follows when it completes.
+    // No read is needed while an append is in flight: its record is whole in memory, and becomes `committed` on
+    // completion.
     if (entry.reading || entry.pendingAppends > 0) return;
     for (const slots of this.#removals) if (isWithin(entry.key, slots)) return;
     entry.reading = true;
@@ -352,7 +371,10 @@ export class RecordStore implements StorageHandler {
     if (entry.waiters !== null) this.#read(entry);
   }
 
-  /** The committed record of an unused entry goes to the caches. A corrupt entry stays: there is no record to cache. */
+  /**
+   * Moves an entry that is no longer in use to the cache. A corrupt entry stays in the table, because it has no record
+   * to cache.
+   */
   #settle(entry: KeyEntry): void {
     if (isInUse(entry)) return;
     if (entry.corrupt) {
@@ -372,7 +394,7 @@ export class RecordStore implements StorageHandler {
       if (isInUse(oldest)) continue;
       this.#remembered.delete(oldest);
       this.#entries.delete(oldest.key, oldest.hash);
-      // A second read may succeed; then it is not reported.
+      // Report the evicted key again: the next read may succeed, and the watcher would not be told of that.
       this.#watcher.onCorrupt(oldest.key);
       return;
     }

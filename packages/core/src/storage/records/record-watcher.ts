@@ -1,23 +1,26 @@
-/** Who wants to know of every change of what a member has committed. */
+/** Observer that a `RecordStore` notifies of every change to its committed records. */
 import type { Bytes } from "../../base/bytes.ts";
 import type { SlotRange } from "../../ring/placement.ts";
 
 export interface RecordWatcher {
   /**
-   * A record of this key (null: its removal) is appended next, in this same turn: what must be on disk before it goes
-   * first.
+   * Called right before `record` (null for a removal) is appended, in the same turn. Rows that the watcher appends here
+   * precede the record in the journal.
    */
   onAppending(storageKey: Bytes, record: Bytes | null): void;
   /**
-   * An append of this key has completed. `before` and `after`: what was committed until now, and is from now on (whole
-   * or heads, null: none); the same object where something newer had completed earlier.
+   * Called when an append has completed. `before` and `after` are the previous and the new committed record: whole,
+   * only a head, or null if absent. They are the same object if a newer append completed first.
    */
   onAppended(storageKey: Bytes, before: Bytes | null, after: Bytes | null): void;
-  /** The stored record was found corrupt, or left memory: the committed record is unknown. */
+  /**
+   * Called when the stored record is found corrupt, and again if its corrupt entry is evicted. The key's committed
+   * record is then unknown.
+   */
   onCorrupt(storageKey: Bytes): void;
-  /** All records of these slots are removed next, in this same turn. */
+  /** Called right before all records of `slots` are removed, in the same turn. */
   onRemoving?(slots: SlotRange): void;
-  /** They have gone. What was appended meanwhile is there. */
+  /** Called when the removal of `slots` has completed. Records appended since `onRemoving` remain. */
   onRemoved?(slots: SlotRange): void;
 }
 

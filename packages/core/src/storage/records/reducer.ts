@@ -1,14 +1,17 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Dot, Version } from "../../version/dot.ts";
 
-/** What the policy of a record's namespace makes of it. */
+/** Applies a namespace's conflict policy to a record before it is stored. */
 export interface Reducer {
   /**
-   * What to store in place of `record`: itself, or less. What is left out has been appended before the call returns
-   * (to the conflict ledger), to be durable no later than the next append.
+   * Returns the record to store: `record` itself, or a copy with fewer versions. Dropped versions are appended to the
+   * conflict ledger before the call returns, and are durable no later than the next append.
    */
   reduce(storageKey: Bytes, record: Bytes): Bytes;
-  /** A merge is about to undo this conditional write (`displacedIn`). Durable no later than the next append. */
+  /**
+   * Logs a conditional write that a merge is about to undo (see `displacedIn`). The ledger entry is durable no later
+   * than the next append.
+   */
   noteDisplaced(storageKey: Bytes, version: Version, by: Dot): void;
 }
 

@@ -9,18 +9,21 @@ import { SlotSalts } from "../slot-salts.ts";
 import type { KeyEntry } from "./key-entry.ts";
 
 export interface RecordCacheLimits {
-  /** Of whole records, with their keys. */
+  /** Capacity of the cache of whole records, including their keys. */
   readonly valueCacheBytesMax: number;
-  /** Of heads, as many as there is room for at `HEAD_BYTES` each; and of keys whose corruption is remembered. */
+  /**
+   * Capacity of the cache of heads (records without values), in units of `HEAD_BYTES`. Also limits how many corrupt
+   * keys are remembered.
+   */
   readonly contextCacheEntriesMax: number;
 }
 
-/** What a head takes with a short key and the dots of three members. */
+/** Cache space taken by a head with a short key and the dots of three members. */
 const HEAD_BYTES = 112;
 
 export class SettledRecords implements EvictionHandler {
   readonly #values: ByteCache;
-  /** Empty: the key has no record. */
+  /** Cached heads (records without values). An empty value means that the key has no record. */
   readonly #heads: ByteCache;
   readonly #salts = new SlotSalts();
 
@@ -33,12 +36,14 @@ export class SettledRecords implements EvictionHandler {
     return this.#values.size + this.#heads.size;
   }
 
-  /** Of whole records, without their keys. */
+  /** Total size of the cached whole records, without their keys. */
   get valueBytes(): number {
     return this.#values.valueBytes;
   }
 
-  /** Loads an entry that was made for its key just now, if there is something; unless `whole`, a head will do. */
+  /**
+   * Fills a newly created entry from the cache, if its key is cached. Unless `whole` is set, only the head is copied.
+   */
   recall(entry: KeyEntry, whole: boolean): void {
     const { key } = entry;
     const hash = this.#salts.hashOf(key, entry.hash);
@@ -46,7 +51,7 @@ export class SettledRecords implements EvictionHandler {
     if (place >= 0) {
       const record = this.#values.view(place);
       entry.committed = transientCopy(whole ? record : headOf(record));
-      // What is read again and again is put in again before it goes.
+      // Reinsert a record that is read shortly before its eviction, so that hot keys stay cached.
       entry.changed = whole && this.#values.isOld(place);
     } else {
       const headPlace = this.#heads.find(key, hash);
@@ -59,7 +64,7 @@ export class SettledRecords implements EvictionHandler {
     entry.loaded = true;
   }
 
-  /** Of the committed record of an entry there is only the head; it may be here whole. */
+  /** Upgrades an entry that has only the head of its committed record to the whole record, if that is cached. */
   complete(entry: KeyEntry): void {
     const { committed } = entry;
     const place = this.#values.find(entry.key, this.#salts.hashOf(entry.key, entry.hash));
@@ -81,7 +86,7 @@ export class SettledRecords implements EvictionHandler {
     this.#heads.put(key, hash, committed === null ? EMPTY_BYTES : headOf(committed));
   }
 
-  /** What is here is not to be believed. */
+  /** Evicts a key whose cached record can no longer be trusted. */
   forget({ key, hash: keyHash }: KeyEntry): void {
     const hash = this.#salts.hashOf(key, keyHash);
     this.#values.remove(key, hash);
