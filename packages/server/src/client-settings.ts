@@ -1,4 +1,4 @@
-/** What the command line takes from a member's configuration in order to ask its cluster as a client. */
+/** Client connection settings that the CLI derives from a member's configuration file. */
 import { existsSync, readFileSync } from "node:fs";
 import { clientConfigOf } from "./config/load-config.ts";
 import { ConfigError } from "./config/member-config.ts";
@@ -6,15 +6,20 @@ import type { SelfChoice } from "./config/parse-config.ts";
 import { unreadableFile } from "./config/unreadable-file.ts";
 import { passwordOf } from "./credentials.ts";
 
-/** Files are read on demand, because options and variables come first. The functions throw `ConfigError`. */
+/**
+ * The functions read their files lazily, because CLI options and environment variables take precedence. They throw
+ * `ConfigError`.
+ */
 export interface ClientSettings {
-  /** `HOST:PORT` of the members that the file lists, then of those that it joins. */
+  /** `HOST:PORT` of each entry under `members` in the file, followed by the addresses under `join`. */
   readonly servers: readonly string[];
-  /** The authorities in PEM; undefined: the file has no `tls`. */
+  /** Reads the CA certificates (PEM). Undefined if the configuration has no `tls` section. */
   readonly ca: () => Buffer | undefined;
-  /** The certificate and key of a member on this machine, in PEM; undefined: clients need none. */
+  /**
+   * Reads a local member's certificate and key (PEM) for use as a client certificate. Undefined if none is required.
+   */
   readonly identity: () => { readonly cert: Buffer; readonly key: Buffer } | undefined;
-  /** Of the user `default`; undefined: the file names none. */
+  /** Reads the password of the user `default`. Undefined if none is configured. */
   readonly password: () => string | undefined;
 }
 
@@ -29,7 +34,7 @@ export function clientSettingsOf(config: string, self: SelfChoice | null): Clien
       throw problem(unreadableFile(path, error, "copy it from where the cluster's certificates are made"));
     }
   };
-  // A machine has the key of its own member only.
+  // Find the member that runs on this machine: a machine holds only its own member's private key.
   const own = tls.find(({ key }) => existsSync(key)) ?? tls[0];
   return {
     servers,

@@ -1,4 +1,4 @@
-/** What a member shows to others to be known. */
+/** Loads a member's credentials: the cluster secret, TLS certificates and the initial password. */
 import { readFileSync } from "node:fs";
 import { readClusterSecret } from "./config/cluster-secret.ts";
 import type { MemberConfig } from "./config/member-config.ts";
@@ -7,11 +7,11 @@ import { StartRefusal } from "./start-refusal.ts";
 import { Certificates } from "./tls/certificates.ts";
 
 export interface Credentials {
-  /** Null: members that require TLS know each other by certificates alone. */
+  /** The shared cluster secret. Null if TLS is required, because members then authenticate by certificate alone. */
   readonly secret: Buffer | null;
-  /** Null: this member speaks no TLS. */
+  /** Null if TLS is not configured. */
   readonly certificates: Certificates | null;
-  /** Of the user `default`, until the cluster has that user; null: it needs none until then. */
+  /** Password of the user `default` until the cluster stores that user. Null if no password is needed until then. */
   readonly firstPassword: string | null;
 }
 
@@ -33,7 +33,10 @@ const PASSWORD_CHARS_MIN = 8;
 const SAME_PASSWORD =
   "all members need the same password, so copy it from another member; only for the first member of a new cluster make one with: openssl rand -hex 16";
 
-/** Throws an `Error` whose text says what to do. */
+/**
+ * Returns the initial password, from a file or the environment. Throws an `Error` with advice if it is unreadable or
+ * too short.
+ */
 export function passwordOf(given: NonNullable<MemberConfig["firstPassword"]>): string {
   const where = "file" in given ? given.file : "KVORUM_FIRST_PASSWORD";
   let text: string;

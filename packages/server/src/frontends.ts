@@ -29,7 +29,7 @@ interface FrontendParts {
   readonly disk: FreeDisk;
   readonly engine: { readonly hasCorruptBlock: boolean };
   readonly space: Compactor;
-  /** Bytes on the wire by member, as `TcpTransport.carried`. */
+  /** Returns the bytes sent and received on links to each peer; see `TcpTransport.carried`. */
   readonly carried: () => ReadonlyMap<MemberId, number>;
 }
 
@@ -40,7 +40,7 @@ export class Frontends {
   readonly #data: DataSize;
   readonly #loop: LoopWatch;
 
-  /** Adds the end of RESP's turn to the turn; nothing listens yet. */
+  /** Builds both servers and registers the flush of RESP replies as an end-of-turn step. Does not listen yet. */
   constructor({ config, credentials, log, turn, member, disk, engine, carried, space }: FrontendParts) {
     const { certificates, firstPassword } = credentials;
     const data = new DataSize(config.dir);
@@ -76,7 +76,10 @@ export class Frontends {
     this.#http = new HttpServer({ member, events: log, metrics, access, certificates, door: doorOf("http") });
   }
 
-  /** Probes and metrics, from the start. */
+  /**
+   * Opens the HTTP port. Called early in startup, so that health probes and metrics work before the member takes
+   * clients.
+   */
   async listenHttp(begin: Listen): Promise<void> {
     const { http } = this.#config.listen;
     await begin("http", http, ({ host, port }) => this.#http.listen(host, port));
@@ -84,17 +87,21 @@ export class Frontends {
 
   async listenResp(begin: Listen): Promise<void> {
     const { resp } = this.#config.listen;
-    // The copy on disk may still have users that were deleted while this member was down.
+    // Refresh the users before accepting clients: the copy on disk may list users that were deleted while this member
+    // was down.
     await this.#resp.users.start();
     await begin("redis", resp, ({ host, port }) => this.#resp.listen(host, port));
   }
 
-  /** Clients go elsewhere, without losing a request where they let us. HTTP says that the member leaves. */
+  /**
+   * Drains RESP clients before a planned stop, closing each connection between two requests where possible. Waits at
+   * most `msMax`. HTTP stays open and reports that the member is leaving.
+   */
   leave(msMax: number): Promise<void> {
     return this.#resp.leave(msMax);
   }
 
-  /** Clients are answered what they have asked. */
+  /** Stops the watchers and closes both servers. RESP requests in flight are answered first. */
   async close(): Promise<void> {
     this.#data.stop();
     this.#loop.stop();

@@ -1,4 +1,4 @@
-/** API for the command line. */
+/** The server package's API, used by the CLI. */
 import type { ClientSettings } from "./client-settings.ts";
 import type { Joining } from "./joined.ts";
 import type { ConfigCheck, ConfigChoice } from "./config/load-config.ts";
@@ -13,15 +13,18 @@ export type { CallAt } from "./orders.ts";
 export { RELEASE } from "./release.ts";
 
 /**
- * Runs one member in this process; resolves, when it has stopped, to the code with which to exit (run-member.ts has
- * the list). Loaded only when it is called: commands that only ask a member start sooner without it.
+ * Runs one member in this process and resolves to the exit code once it has stopped (run-member.ts lists the codes).
+ * The implementation is imported lazily, so that client-only commands start faster.
  */
 export async function runMember(choice: ConfigChoice): Promise<number> {
   const { runMember: run } = await import("./run-member.ts");
   return run(choice);
 }
 
-/** Prepares a member to join a running cluster; null: neither `servers` nor its configuration names one. */
+/**
+ * Prepares a member to join a running cluster. Null if neither `servers` nor the configuration's `join` names a
+ * cluster.
+ */
 export async function joiningMember(
   choice: ConfigChoice,
   servers: readonly string[],
@@ -30,13 +33,13 @@ export async function joiningMember(
   return join(choice, servers);
 }
 
-/** How a client reaches the cluster of a configuration. Rejects with `ConfigError`. */
+/** Derives client connection settings from a member's configuration file. Rejects with `ConfigError`. */
 export async function clientSettings(choice: Pick<ConfigChoice, "config" | "self">): Promise<ClientSettings> {
   const { clientSettingsOf } = await import("./client-settings.ts");
   return clientSettingsOf(choice.config, choice.self);
 }
 
-/** Whom a configuration needs certificates for, and where. */
+/** Lists the members of a configuration file that need certificates, and the directory where those belong. */
 export async function certificateNeeds(config: string): Promise<CertificateNeeds> {
   const { needsOf } = await import("./config/load-config.ts");
   return needsOf(config);

@@ -1,6 +1,6 @@
 /**
- * What a member was told when it joined a running cluster: its id, the agreed topology, and where the others were. It is kept in
- * the data directory, because no configuration file can have it.
+ * Joining a running cluster. The cluster's reply (the new member's id, the agreed topology and the other members'
+ * addresses) is saved in the data directory, because no configuration file can contain it.
  */
 import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -27,17 +27,17 @@ type Joined = AdminAnswers["ADD-MEMBER"];
 
 /** A member that is about to join a cluster. */
 export interface Joining {
-  /** `HOST:PORT` of members to ask. */
+  /** `HOST:PORT` of the running members that may be asked to add this member. */
   readonly servers: readonly string[];
-  /** What to say after `KV.ADMIN ADD-MEMBER`; null: it has joined already. */
+  /** Arguments for `KV.ADMIN ADD-MEMBER`. Null if this member has joined already. */
   readonly words: readonly string[] | null;
-  /** To be called with the answer, before the member starts. Throws `ConfigError`. */
+  /** Validates the reply to `ADD-MEMBER` and saves it durably. Call before the member starts. Throws `ConfigError`. */
   readonly keep: (joined: Joined) => void;
 }
 
 /**
- * Its configuration lists this member alone, with any id. `servers` come before `join` of the configuration; null: neither
- * names any, so this member joins no cluster. Throws `ConfigError`.
+ * Prepares a join. The configuration must list only the joining member, with any id. `servers` overrides `join` in the
+ * configuration; returns null if both are empty. Throws `ConfigError`.
  */
 export async function joiningMember(
   choice: ConfigChoice,
@@ -49,7 +49,7 @@ export async function joiningMember(
   if (asked.length === 0) return null;
   const own = topology.members.find(({ id }) => id === self);
   if (own === undefined || topology.members.length > 1) throw problem(choice.config, LISTS_ITSELF_ALONE);
-  // A secret of its own would make it a member that no other one talks to.
+  // Require the secret file: at startup a missing secret would be generated, and no other member would accept it.
   if (config.tls?.mode !== "require" && !existsSync(config.secretFile))
     throw problem(
       choice.config,
@@ -65,7 +65,7 @@ export async function joiningMember(
     writeDurably(join(dir, JOINED_FILE), () => JSON.stringify(joined));
   };
   if (read(choice.config, dir) !== null) return { servers: asked, words: null, keep };
-  // Credentials and directory are checked before the cluster counts on a member that could not start.
+  // Check the credentials and the directory first, so that the cluster does not add a member that cannot start.
   await credentialsOf(config).catch((error: unknown) => {
     throw error instanceof StartRefusal ? problem(choice.config, error.message) : error;
   });
@@ -77,7 +77,10 @@ export async function joiningMember(
   return { servers: asked, words, keep };
 }
 
-/** The configuration of a member that has joined has the topology that it was told; others stay as they are. */
+/**
+ * Replaces the id and topology in `config` with those saved when the member joined. Without a saved join, returns
+ * `config` unchanged, or throws `ConfigError` if `join` is set.
+ */
 export function withJoined(source: string, config: MemberConfig): MemberConfig {
   const joined = read(source, config.dir);
   if (joined === null && config.join.length > 0)
@@ -93,7 +96,9 @@ export function withJoined(source: string, config: MemberConfig): MemberConfig {
   return { ...config, self: joined.id, topology };
 }
 
-/** The topology that a member was told, or why it cannot be used. `own`: the addresses in the member's configuration. */
+/**
+ * Decodes the topology in a join reply, or returns why it is unusable. `own` has this member's configured addresses.
+ */
 function topologyOf(joined: Joined, own: MemberAddresses | undefined): Topology | string {
   const known = new Map(joined.members.map((member) => [member.id, addressesOf(member)]));
   const addressesAt = (id: MemberId) => (id === joined.id ? own : known.get(id)) ?? null;
@@ -111,7 +116,8 @@ function read(source: string, dir: string): Joined | null {
   try {
     text = readFileSync(path, "utf8");
   } catch (error) {
-    // What is wrong with a directory that is none is told when it is opened.
+    // No file means that the member has not joined. If `dir` is not a directory, opening the storage reports that
+    // later.
     if (error instanceof Error && "code" in error && ["ENOENT", "ENOTDIR"].includes(String(error.code)))
       return null;
     throw problem(source, `${path} cannot be read (${String(error)})`);

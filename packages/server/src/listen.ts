@@ -1,4 +1,6 @@
-/** Begins to listen at a configured address, whose host may be a name, and says what to do when that fails. */
+/**
+ * Binds listeners to configured addresses, resolving host names first, and turns failures into advice for the operator.
+ */
 import { networkInterfaces } from "node:os";
 import { addressText, type Address, type Events } from "@kvorum/core";
 import type { Listeners } from "./config/member-config.ts";
@@ -8,20 +10,26 @@ import type { NameLookup } from "./transport/name-lookup.ts";
 
 const ON_ALL = 'to listen on all addresses, set "listen: { host: 0.0.0.0 }"';
 
-/** While a machine starts, its name server may not answer yet, and its address may not be there. */
+/**
+ * Transient errors that are retried: while a machine boots, DNS may not answer and its IP address may not be assigned
+ * yet.
+ */
 const PASSING = new Set(["EAI_AGAIN", "EADDRNOTAVAIL"]);
-/** A second apart. */
+/** Attempts to bind a listener, one second apart. */
 const TRIES_MAX = 30;
 
 export type Listen = (
-  /** What the listener is for, such as `redis`. */
+  /** Name of the listener in messages, such as `redis`. */
   use: string,
   address: Address,
-  /** Given the same address with an IP address as its host. */
+  /** Callback that binds the socket. Receives `address` with the host resolved to an IP address. */
   begin: (at: Address) => Promise<unknown>,
 ) => Promise<void>;
 
-/** `isClosed`: TLS and a password are required, so that the internet may reach it. */
+/**
+ * Returns a `Listen` function. Pass `isClosed` if TLS and a password are required: only then may a name resolve to a
+ * public address.
+ */
 export function listenWith(names: NameLookup, events: Events, isClosed: boolean): Listen {
   return async (use, address, begin) => {
     const where = `${addressText(address)} (${use})`;
@@ -41,7 +49,7 @@ export function listenWith(names: NameLookup, events: Events, isClosed: boolean)
   };
 }
 
-/** Other machines can reach a listener without TLS or without a password. */
+/** Logs the warning that other machines can reach a listener without TLS or without a password. */
 export function tellInsecure({ peer, resp, http }: Listeners, events: Events): void {
   const isOnAll = [peer, resp, http].some(({ host }) => reachOf(host) === "any");
   const addresses = Object.values(networkInterfaces()).flatMap((each) => each ?? []);

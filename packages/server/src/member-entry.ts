@@ -1,4 +1,4 @@
 import { fileURLToPath } from "node:url";
 
-/** The script that a member process of its own runs: `node SCRIPT --config FILE`. */
+/** Path of the script that runs a member as a separate process: `node SCRIPT --config FILE`. */
 export const memberEntry = fileURLToPath(new URL("./main.js", import.meta.url));

@@ -1,6 +1,6 @@
 /**
- * Connects a member to its environment: disk, peers, clients, clocks. Input goes to core at once; output leaves at the
- * end of the turn.
+ * Wires a member to its environment: disk, peers, clients and clocks. Input is passed to core immediately; output is
+ * sent at the end of the event loop's turn.
  */
 import {
   bootMember,
@@ -32,31 +32,41 @@ import { TcpTransport } from "./transport/tcp-transport.ts";
 import { Turn } from "./transport/turn.ts";
 
 export interface RunningMember {
-  /** Why some keys cannot be read or written here, as sentences; empty when all can. */
+  /**
+   * Reasons why some keys cannot be read or written through this member, one sentence each. Empty if all keys are
+   * available.
+   */
   missing(): readonly string[];
-  /** Takes nothing new, lets what is under way come to its end, and lets go of the data. */
+  /** Stops gracefully: refuses new work, finishes requests in flight, and closes the storage. */
   stop(): Promise<void>;
-  /** From now on a peer is called there. */
+  /** Dials `peer` at `address` from now on. */
   callAt(peer: MemberId, address: Address): void;
 }
 
-/** How long clients may take to move to another member. With the rest, a stop takes less than two seconds on an idle machine. */
+/**
+ * Time that clients get to move to another member during a stop. A whole stop takes under two seconds on an idle
+ * machine.
+ */
 const CLIENTS_LEAVE_MS = 800;
-/** Connections that take longer than this to close are not waited for: a peer that hangs holds its end open. */
+/** Longest wait for connections to close during a stop, because a hung peer keeps its end open. */
 const LEAVE_MS = 500;
-/** What peers have asked is answered, however busy the machine is, as long as a client waits for it by default. */
+/**
+ * Longest wait during a stop for peers' requests to be answered. Equals the default request timeout, so that even a
+ * busy machine answers while the client still waits.
+ */
 const ANSWER_MS = 5_000;
 /** How long the last writes may take to reach the journal. */
 const SETTLE_MS_MAX = 2000;
-/** How long a started member waits for the others before it takes clients all the same. */
+/** How long a starting member waits for a quorum of peers before it accepts clients anyway. */
 const MEET_MS = 5_000;
 const LOOK_EVERY_MS = 10;
-/** Quiet for so many looks in a row: nothing is under way any more. */
+/** The journal counts as idle after this many consecutive polls without activity. */
 const QUIET_LOOKS = 5;
 
 /**
- * Resolves when the member takes clients: when it has met a quorum for each of its keys, so that a restart is not noticed,
- * or after `MEET_MS`, so that it can be asked what is wrong. Rejects with `StartRefusal`.
+ * Starts a member and resolves when it accepts clients. Normally that is once it reaches a quorum for all its keys, so
+ * that clients do not notice a restart. After `MEET_MS` it accepts them anyway, so that an operator can ask what is
+ * wrong. Rejects with `StartRefusal`.
  */
 export async function startMember(
   config: MemberConfig,
@@ -97,7 +107,10 @@ interface StartParts {
   readonly isStopAsked: () => boolean;
 }
 
-/** A member that waits for `kvorum init` has to take that command at once, so it opens its port without waiting for a quorum. */
+/**
+ * Whether the member is waiting for `kvorum init`. To receive that command, it opens its client port without waiting
+ * for a quorum.
+ */
 function awaitsInit(member: Member): boolean {
   return !member.status().isFounded && member.topology.epoch === 1;
 }
@@ -186,7 +199,10 @@ function reclaimerOf(member: Member, { engine }: OpenedStorage, events: Log): Sp
   });
 }
 
-/** Whether links to a member are compressed. */
+/**
+ * Returns a predicate for the peers whose bulk links are compressed: those in other regions, if `compressRegions` is
+ * set.
+ */
 function farTest({ compressRegions, self }: MemberConfig, topology: () => Topology) {
   const regionOf = (id: MemberId): string | undefined =>
     topology().members.find((each) => each.id === id)?.region;
@@ -199,18 +215,19 @@ interface Parts {
   readonly transport: TcpTransport;
   readonly booted: Member;
   readonly frontends: Frontends;
-  /** Stops what looks at the time and at the disk. */
+  /** Stops the member's alarm and the timers that watch the disk and the certificates. */
   readonly end: () => void;
 }
 
 async function leaveCluster({ opened, turn, transport, booted, frontends, end }: Parts): Promise<void> {
-  // Peers send nothing new from now on, and still answer what clients here ask until they have gone.
+  // Announce the stop. Peers send no new requests, but keep answering this member's requests until its clients have
+  // gone.
   booted.leave();
   turn.arm();
   await frontends.leave(CLIENTS_LEAVE_MS);
   await within(LEAVE_MS, frontends.close());
   await untilTrue(ANSWER_MS, () => booted.hasLeft);
-  // Links close between turns only: within one, a frame may be half written.
+  // Finish the current turn before closing the peer links: in mid-turn, a frame may be half written.
   booted.onTurnEnd();
   transport.flush();
   await within(LEAVE_MS, transport.stop());
@@ -225,7 +242,7 @@ function boot(turn: Turn, parts: BootParts): Promise<Member> {
   });
 }
 
-/** No client and no peer is left; what they began still runs through the journal for a moment. */
+/** Waits until the journal is idle. Writes can still be in flight after the last client and peer have disconnected. */
 async function settled({ storage }: OpenedStorage): Promise<void> {
   let rounds = -1;
   let quiet = 0;

@@ -5,11 +5,11 @@ import type { Address, MemberId } from "@kvorum/core";
 export interface CallAt {
   readonly kind: "call-at";
   readonly peer: MemberId;
-  /** Where to call it from now on: a proxy stands there. */
+  /** The address to dial `peer` at from now on, where the supervisor runs a proxy. */
   readonly address: Address;
 }
 
-/** Null: it is not one that is known here. */
+/** Validates an IPC message. Null if it is not a known order. */
 function readOrder(message: unknown): CallAt | null {
   if (typeof message !== "object" || message === null) return null;
   if (!("kind" in message && message.kind === "call-at" && "peer" in message && "address" in message))
@@ -22,7 +22,7 @@ function readOrder(message: unknown): CallAt | null {
   return { kind: "call-at", peer, address: { host, port } };
 }
 
-/** Collects orders from the first moment on; they are carried out once there is a member to do it. */
+/** Buffers a supervisor's orders from process start, and delivers them once the member runs and `follow` is called. */
 export class Orders {
   readonly #waiting: CallAt[] = [];
   #follow: ((order: CallAt) => void) | null = null;

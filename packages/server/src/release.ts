@@ -1,2 +1,4 @@
-/** The version of all packages: `kvorum --version`, `INFO`, and the name of what `npm run package` makes. */
+/**
+ * The version of all packages. Appears in `kvorum --version`, in `INFO`, and in the file name from `npm run package`.
+ */
 export const RELEASE = "0.1.0";

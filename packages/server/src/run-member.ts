@@ -1,8 +1,13 @@
 /**
- * Runs a member as a process: configuration, start, signals, exit code. 0: stopped on request. 2: the configuration
- * has errors. 4: the member may not start. 70 (`EX_SOFTWARE`): it had to stop; everything acknowledged is safe.
+ * Runs a member as a process: loads the configuration, starts the member, handles signals, and chooses the exit code.
  *
- * Under a supervisor (an IPC channel) it reports events there, takes orders, and stops when the channel closes.
+ * - 0: stopped on request.
+ * - 2: the configuration has errors.
+ * - 4: the member may not start, or was removed from the cluster.
+ * - 70 (`EX_SOFTWARE`): fatal error. All acknowledged writes are safe.
+ *
+ * Under a supervisor (an IPC channel), the member reports events on the channel, takes orders from it, and stops when
+ * it closes.
  */
 import { addressText } from "@kvorum/core";
 import { withJoined } from "./joined.ts";
@@ -13,7 +18,7 @@ import type { RunningMember } from "./member-process.ts";
 import { Log } from "./observability/log.ts";
 import { Orders } from "./orders.ts";
 
-/** What a member tells its supervisor. */
+/** An IPC message from a member to its supervisor. */
 type MemberNotice =
   | { readonly kind: "ready" }
   | { readonly kind: "refused" | "fatal"; readonly code: string; readonly text: string };
@@ -23,18 +28,18 @@ const EXIT_USAGE = 2;
 const EXIT_REFUSED = 4;
 const EXIT_CRASHED = 70;
 
-/** A stop that takes longer is cut short: the journal has everything that was acknowledged. */
+/** Time limit for a graceful stop. Exiting early is safe, because the journal has every acknowledged write. */
 const STOP_MS_MAX = 8000;
 
-/** How often a member that misses others looks whether they are there. */
+/** How often a member that started without a quorum checks whether it has one now. */
 const LOOK_EVERY_MS = 250;
 
 const STDERR = 2;
 
-/** How a member says that it is none any more. */
+/** The fatal code with which a member reports that it was removed from the cluster. */
 const REMOVED = "removed";
 
-/** Resolves, when the member has stopped, to the code with which to exit. */
+/** Runs the member until it stops, and resolves to the process's exit code. */
 export async function runMember(choice: ConfigChoice): Promise<number> {
   let config: MemberConfig;
   try {
@@ -52,9 +57,9 @@ export async function runMember(choice: ConfigChoice): Promise<number> {
   const onFatal = (code: string, text: string): void => {
     isRemoved = isServing && code === REMOVED;
     notify({ kind: "fatal", code, text });
-    // Its clients move to the other members, as at any stop.
+    // A member that is removed while serving stops gracefully, so that its clients move to the other members.
     if (isRemoved) process.emit("SIGTERM");
-    // With this code, a service manager need not start it again.
+    // `EXIT_REFUSED` tells a service manager that restarting a removed member is pointless.
     else process.exit(code === REMOVED ? EXIT_REFUSED : EXIT_CRASHED);
   };
   const log = new Log({ member: name, level: config.logLevel, file: STDERR, onFatal });
@@ -72,7 +77,7 @@ export async function runMember(choice: ConfigChoice): Promise<number> {
   const reportReady = (): void => {
     log.lifecycle("ready", `${name} of ${config.topology.cluster} is ready`, { resp, pid: process.pid });
     if (process.send !== undefined) return;
-    // A member that listens on all addresses is called at the one that it announces.
+    // Clients cannot connect to a wildcard address such as 0.0.0.0, so print the announced address instead.
     const { host, port } = reachOf(listensAt.host) === "any" ? (info?.resp ?? listensAt) : listensAt;
     const where = host === "127.0.0.1" ? "" : `-h ${host} `;
     const tls = config.tls?.mode === "require" ? `--tls --cacert ${config.tls.ca} ` : "";
@@ -101,7 +106,10 @@ export async function runMember(choice: ConfigChoice): Promise<number> {
   return isRemoved ? EXIT_REFUSED : EXIT_STOPPED;
 }
 
-/** Calls `onComplete` once all keys can be used, at once if possible; before that, `onMissing` when what is missing changes. */
+/**
+ * Calls `onComplete` as soon as all keys are available, synchronously if they already are. Until then, calls
+ * `onMissing` each time the reasons change. Returns the polling timer.
+ */
 function whenComplete(
   member: RunningMember,
   onComplete: () => void,
@@ -127,7 +135,8 @@ async function start(
   isStopAsked: () => boolean,
 ): Promise<RunningMember | null> {
   try {
-    // Loaded only here: without the engine's binary everything else still works and can say what is missing.
+    // Import lazily, so that a missing engine binary is reported as a refusal and does not break the rest of the
+    // program.
     const { startMember } = await import("./member-process.ts");
     return await startMember(config, log, isStopAsked);
   } catch (error) {
@@ -145,7 +154,7 @@ function untilStopAsked(): Promise<string> {
     process.on("SIGTERM", () => resolve("TERM"));
     const supervised = process.send !== undefined;
     for (const signal of ["SIGINT", "SIGHUP"] as const) {
-      // A terminal signals all its processes; a supervised member leaves that to its supervisor.
+      // A terminal signals its whole process group. A supervised member ignores that and lets its supervisor stop it.
       process.on(signal, () => {
         if (!supervised) resolve(signal.slice(3));
       });
@@ -155,6 +164,6 @@ function untilStopAsked(): Promise<string> {
 }
 
 function notify(notice: MemberNotice): void {
-  // The channel may be closing; then the message is lost.
+  // The IPC channel may be closing. The empty callback swallows the error, and the notice is lost.
   if (process.connected) process.send?.(notice, undefined, undefined, () => {});
 }

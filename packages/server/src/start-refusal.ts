@@ -1,4 +1,4 @@
-/** A member that may not or cannot start; the message says what to do. */
+/** Thrown when a member cannot or must not start. The message tells the operator what to do. */
 export class StartRefusal extends Error {
   readonly code: string;
 

@@ -1,13 +1,15 @@
-/** What was refused lately for want of a password or of a right, as `ACL LOG` shows it. Of this member alone. */
+/**
+ * This member's recent authentication and permission failures, as shown by `ACL LOG`. Not shared with other members.
+ */
 const ENTRIES_MAX = 128;
 const SAME_MS = 60_000;
 
 export interface RefusedAccess {
   readonly reason: "auth" | "command" | "key" | "namespace";
-  /** The command, the key, or `AUTH`. */
+  /** The refused command or key, or `AUTH` for a failed login. */
   readonly object: string;
   readonly username: string;
-  /** `host:port`. */
+  /** The client's `host:port`. */
   readonly address: string;
 }
 
@@ -22,12 +24,12 @@ export class AccessLog {
   #entries: LogEntry[] = [];
   #lastId = 0;
 
-  /** The newest first. */
+  /** The logged refusals, newest first. */
   get entries(): readonly LogEntry[] {
     return this.#entries;
   }
 
-  /** The same again is counted, not repeated. */
+  /** Records a refusal. A repeat within `SAME_MS` increments the existing entry's count instead of adding an entry. */
   add(refused: RefusedAccess): void {
     const nowMs = Date.now();
     const same = this.#entries.find(

@@ -1,18 +1,18 @@
-/** What is kept of a user, and how all of them are written down. */
+/** The stored form of a user, and the JSON document that holds all users. */
 import { z } from "zod";
 
 const account = z.strictObject({
   name: z.string(),
   isOn: z.boolean(),
-  /** Any password will do, and none. */
+  /** Redis's `nopass`: the user may log in with any password, or without one. */
   needsNoPassword: z.boolean(),
-  /** As `password.ts` writes them. */
+  /** Salted scrypt hashes, in the format of `password.ts`. */
   passwords: z.array(z.string()),
-  /** In order, each with its sign; the first is `+@all` or `-@all`. */
+  /** Command rules such as `+get` or `-@dangerous`, applied in order. The first is `+@all` or `-@all`. */
   commands: z.array(z.string()),
-  /** Patterns of keys, as rules: `~pattern`, or `%R~pattern` and `%W~pattern` for reading or writing only. */
+  /** Key rules: `~pattern` allows reading and writing, `%R~pattern` only reading, `%W~pattern` only writing. */
   keys: z.array(z.string()),
-  /** Names of namespaces; `*`: all. */
+  /** Names of the namespaces that the user may use; `*` means all. */
   namespaces: z.array(z.string()),
 });
 
@@ -23,7 +23,7 @@ const document = z.strictObject({ format: z.literal(1), users: z.array(account) 
 export const DEFAULT_USER = "default";
 export const ALL_KEYS = "~*";
 
-/** All rights, without a password. */
+/** The initial `default` user: full rights and no password. */
 export const OPEN_ACCOUNT: Account = {
   name: DEFAULT_USER,
   isOn: true,
@@ -34,7 +34,7 @@ export const OPEN_ACCOUNT: Account = {
   namespaces: ["*"],
 };
 
-/** As Redis begins one: it may do nothing. */
+/** A new user as Redis creates it: disabled, with no commands or keys allowed. */
 export function newAccount(name: string): Account {
   return {
     name,
@@ -47,7 +47,7 @@ export function newAccount(name: string): Account {
   };
 }
 
-/** The pattern of a rule in `Account.keys`, and what the rule allows. */
+/** Splits a rule from `Account.keys` into its pattern and its read and write permissions. */
 export function keyRuleOf(rule: string): { pattern: string; mayRead: boolean; mayWrite: boolean } {
   const pattern = rule.slice(rule.indexOf("~") + 1);
   return { pattern, mayRead: !rule.startsWith("%W"), mayWrite: !rule.startsWith("%R") };
@@ -57,7 +57,7 @@ export function accountsText(users: readonly Account[]): string {
   return JSON.stringify({ format: 1, users });
 }
 
-/** Null: another release has written it, or it is damaged. */
+/** Parses the output of `accountsText`. Null if the text is damaged or in another release's format. */
 export function readAccounts(text: string): readonly Account[] | null {
   try {
     const read = document.safeParse(JSON.parse(text));

@@ -1,16 +1,16 @@
-/** All commands, as rules of users name them. */
+/** Index of all commands by name and by category, for resolving ACL rules such as `+get` or `-@write`. */
 import { type Categorized, categoriesOf } from "./categories.ts";
 
 export interface ListedCommand extends Categorized {
-  /** Its own in tables: from 1. */
+  /** The command's unique index in per-command tables, counted from 1. */
   readonly row: number;
   readonly subcommands: { readonly commands: readonly ListedCommand[] } | null;
 }
 
 export class Catalogue {
-  /** The row of the last command. */
+  /** The highest `row` of any command or subcommand. */
   readonly lastRow: number;
-  /** With a command, its subcommands. */
+  /** Maps a command's name to its own row and the rows of its subcommands. */
   readonly #byName = new Map<string, readonly number[]>();
   readonly #byCategory = new Map<string, string[]>();
 
@@ -23,7 +23,7 @@ export class Catalogue {
         each.name,
         [each, ...own].map(({ row }) => row),
       );
-      // A container does nothing itself.
+      // A container command such as `CONFIG` does nothing itself, so only its subcommands get categories.
       if (own.length > 0) continue;
       for (const category of categoriesOf(each)) {
         const names = this.#byCategory.get(category);
@@ -37,12 +37,15 @@ export class Catalogue {
     return [...this.#byCategory.keys()].toSorted();
   }
 
-  /** Null: there is no such category. */
+  /** Names of the commands in `category`. Null if there is no such category. */
   namesIn(category: string): readonly string[] | null {
     return this.#byCategory.get(category) ?? null;
   }
 
-  /** Of a command or subcommand, or (`@`) of a category; null: it is none. */
+  /**
+   * Rows of the commands that `word` names: a command, a `command|subcommand`, or an `@category`. Null if it is
+   * unknown.
+   */
   rowsOf(word: string): readonly number[] | null {
     if (word === "@all") return Array.from({ length: this.lastRow }, (_, index) => index + 1);
     if (!word.startsWith("@")) return this.#byName.get(word) ?? null;

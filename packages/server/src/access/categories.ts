@@ -1,13 +1,13 @@
-/** The categories of commands, by Redis's names, and `kvorum` for our own commands. */
+/** Assigns commands to ACL categories. The names are Redis's, plus `kvorum` for kvorum's own commands. */
 export interface Categorized {
-  /** Lower case; a subcommand's is `container|name`. */
+  /** Lower-case command name; `container|name` for a subcommand. */
   readonly name: string;
   readonly flags: readonly string[];
   readonly group: string;
   readonly effect: "none" | "read" | "write";
 }
 
-/** What can harm others, or shows what they do. */
+/** Commands in `@dangerous` besides the admin commands: they can harm other clients or reveal their activity. */
 const DANGEROUS = new Set([
   "cluster|getkeysinslot",
   "config|get",
@@ -25,7 +25,7 @@ const GROUPS: ReadonlyMap<string, string> = new Map([
   ["transactions", "transaction"],
 ]);
 
-/** Commands that Redis has in a category beside that of their group. */
+/** Commands that Redis also puts in a second category, besides the category of their group. */
 const ALSO: ReadonlyMap<string, string> = new Map([
   ...["dbsize", "flushall", "flushdb"].map((name) => [name, "keyspace"] as const),
   ...["asking", "command", "readonly", "readwrite"].map((name) => [name, "connection"] as const),

@@ -3,7 +3,10 @@
 interface CheckLimits {
   readonly runningMax: number;
   readonly waitingMax: number;
-  /** After a check, its place stays empty for so many times as long as the check took. */
+  /**
+   * After a check, its slot stays idle for this multiple of the check's duration. A factor of 9 caps a slot at a tenth
+   * of a core.
+   */
   readonly restFactor: number;
 }
 
@@ -16,7 +19,10 @@ export class CheckQueue {
     this.#limits = limits;
   }
 
-  /** The result of `check`, or `full` if too many wait; then it is not called. */
+  /**
+   * Runs `check` when a slot is free and returns its result. Returns `full` without calling it if `waitingMax` checks
+   * are queued.
+   */
   async run<T>(check: () => Promise<T>): Promise<T | "full"> {
     const { runningMax, waitingMax, restFactor } = this.#limits;
     if (this.#waiting.length >= waitingMax) return "full";

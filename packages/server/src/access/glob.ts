@@ -1,17 +1,17 @@
 /**
- * Redis's glob patterns (`stringmatchlen`): `*`, `?`, `[a-z]`, `[^a]`, `\` before a literal.
- * One level of going back is enough for a star, so a hostile pattern costs at most pattern x text steps.
+ * Redis's glob patterns (`stringmatchlen`): `*`, `?`, `[a-z]`, `[^a]`, and `\` as an escape. Matching backtracks only
+ * to the last star, so a hostile pattern costs at most pattern length × text length steps.
  */
 
 /** Longer patterns match nothing. */
 export const PATTERN_CHARS_MAX = 1024;
 
-/** For names of our own: case does not matter. */
+/** Case-insensitive glob match, for the names of commands and settings. */
 export function globMatches(pattern: string, text: string): boolean {
   return globMatchesKey(pattern.toLowerCase(), text.toLowerCase());
 }
 
-/** For keys, as latin1 text: case matters. */
+/** Case-sensitive glob match, for keys decoded as latin1. */
 export function globMatchesKey(pattern: string, text: string): boolean {
   if (pattern.length > PATTERN_CHARS_MAX) return false;
   let at = 0;
@@ -37,7 +37,10 @@ export function globMatchesKey(pattern: string, text: string): boolean {
   return at >= pattern.length;
 }
 
-/** Where the pattern goes on after matching one character at `at`, or -1. */
+/**
+ * Matches `character` against the pattern element at index `at`. Returns the index after that element, or -1 on a
+ * mismatch.
+ */
 function matchOne(pattern: string, at: number, character: string): number {
   const first = pattern[at];
   if (first === "?") return at + 1;

@@ -1,7 +1,13 @@
-/** What a command does to its keys, in the flags of Redis's key specifications. They decide which key patterns allow it. */
+/**
+ * Describes how each command uses its keys, with the flags of Redis's key specifications. The flags decide whether a
+ * user needs read permission for a key (`%R~`) to run the command.
+ */
 import type { Bytes } from "@kvorum/core";
 
-/** `access`: the reply tells about the value. `insert`, `update` and `delete`: the value is written. */
+/**
+ * Flags by command. `access` means that the reply reveals the value; `insert`, `update` and `delete` mean that it is
+ * written.
+ */
 const KEY_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
   ["append", ["RW", "insert"]],
   ["getdel", ["RW", "access", "delete"]],
@@ -12,7 +18,10 @@ const KEY_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
   ...each("mset psetex set setex", ["OW", "update"]),
 ]);
 
-/** For commands that are not listed, such as `KV.PUT`, whose replies may show other versions. They ask for the most. */
+/**
+ * Defaults for commands not in `KEY_FLAGS`. They demand the most rights, because replies such as `KV.PUT`'s may show
+ * other versions.
+ */
 const READS = ["RO", "access"];
 const READS_AND_WRITES = ["RW", "access", "update"];
 
@@ -20,7 +29,7 @@ const READS_AND_WRITES = ["RW", "access", "update"];
 const READING_OPTION = /^(get|ifd?(eq|ne))$/i;
 const OPTION_BYTES_MAX = 5;
 
-/** `args`: the whole command, with its name. */
+/** Returns the key flags of one call. `args` is the whole command, including its name. */
 export function keyFlags(
   command: { readonly name: string; readonly effect: string },
   args: readonly Bytes[],

@@ -1,11 +1,11 @@
-/** In virtual time, with checks of 50 ms. A password is kept as itself. */
+/** Tests `Logins` with fake timers. A password check takes 50 ms, and passwords are stored unhashed. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { AccessLog } from "./access-log.ts";
 import { OPEN_ACCOUNT } from "./account.ts";
 import { Logins } from "./logins.ts";
 
 const CHECK_MS = 50;
-/** A full queue of suspects, and the longest delay of a refusal. */
+/** Time enough to drain a full queue of suspect checks and to wait out the longest refusal delay. */
 const ANSWERED_MS = 15_000;
 
 beforeEach(() => void vi.useFakeTimers());
@@ -52,7 +52,7 @@ test("a host that guesses gets a tenth of a core, and delays no other host", asy
   const { logIn, checked, answers } = makeLogins();
   for (let guess = 0; guess < 100; guess++) void logIn(`guess-${guess}`);
   await vi.advanceTimersByTimeAsync(5_000);
-  // Two began before the first was found wrong.
+  // The first two checks started at full speed, before a wrong password made the host a suspect.
   expect(checked.length).toBe(2 + (0.1 * 5_000) / CHECK_MS);
   void logIn("right", "10.0.0.2");
   await vi.advanceTimersByTimeAsync(CHECK_MS);

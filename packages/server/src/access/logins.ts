@@ -1,6 +1,7 @@
 /**
- * Checks passwords. A check takes tens of milliseconds of CPU, so few are made: equal attempts share one, and its result is
- * remembered. Hosts that have sent a wrong password share a tenth of a core, and wait longer for each refusal.
+ * Checks passwords. A check costs tens of milliseconds of CPU, so identical attempts share one check and its result is
+ * cached. Hosts that have sent a wrong password ("suspects") share a tenth of a core, and each further refusal is
+ * delayed longer.
  */
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import type { Events } from "@kvorum/core";
@@ -10,7 +11,7 @@ import { CheckQueue } from "./check-queue.ts";
 import { isPassword, protect } from "./password.ts";
 import type { User, Users } from "./users.ts";
 
-/** Each takes a thread of the pool that reads and fsyncs need. */
+/** Few checks run at once, because each occupies a thread of the pool that file reads and fsyncs also need. */
 const CHECKS = { runningMax: 2, waitingMax: 1_024, restFactor: 0 };
 const SUSPECT_CHECKS = { runningMax: 1, waitingMax: 16, restFactor: 9 };
 const ATTEMPTS_MAX = 2_048;
@@ -25,34 +26,40 @@ interface LoginsParts {
   readonly users: Pick<Users, "find" | "all">;
   readonly events: Events;
   readonly log: AccessLog;
-  /** For tests that count checks. */
+  /** Replaces the password check, so that tests can count calls. */
   readonly isPassword?: typeof isPassword;
 }
 
-/** The kept form of the password that fits; null: none does; `full`: it was not checked. */
+/**
+ * Result of a check. `right` is the stored hash that matched, or null if none did. `full` means that the queue had no
+ * room.
+ */
 type Verdict = { readonly right: string | null } | "full";
 
 export class Logins {
   readonly #parts: LoginsParts;
-  /** Of this process alone, so the hashes in its memory are of no use elsewhere. */
+  /** HMAC key for the caches below. Random for each process, so that the cached hashes are useless anywhere else. */
   readonly #secret = randomBytes(32);
-  /** By the kept form of a password, what this process makes of the right one. */
+  /** Maps a stored scrypt hash to the HMAC of the password that matched it, so that later logins skip scrypt. */
   readonly #right = new Map<string, Buffer>();
-  /** Wrong ones in a row, by host. */
+  /** Number of consecutive wrong passwords from each client host. */
   readonly #wrong = new Map<string, number>();
   readonly #rarely = new Rarely();
-  /** Recent checks, by a keyed hash of all that their result depends on. */
+  /** Recent and running checks, keyed by an HMAC of the user name, the stored hashes and the offered password. */
   readonly #attempts = new Map<string, Promise<Verdict>>();
   readonly #checks = new CheckQueue(CHECKS);
   readonly #suspectChecks = new CheckQueue(SUSPECT_CHECKS);
-  /** Takes as long as the password of a user that exists. */
+  /** A dummy hash that is checked for unknown users, so that timing does not reveal whether a user exists. */
   #decoy: Promise<string> | null = null;
 
   constructor(parts: LoginsParts) {
     this.#parts = parts;
   }
 
-  /** The user, or why not, after a while. `address`: `host:port` of the client. */
+  /**
+   * Resolves to the user, or to a RESP error text. A wrong password is answered after a delay. `address` is the
+   * client's `host:port`.
+   */
   async check(name: string, password: string, address: string): Promise<User | string> {
     const user = this.#parts.users.find(name);
     const account = user?.account.isOn === true ? user.account : null;
@@ -68,7 +75,7 @@ export class Logins {
       const verdict = await this.#attempt(name, kept, password, host);
       if (verdict === "full") return TOO_MANY;
       const { right } = verdict;
-      // The password may have been taken away during the wait.
+      // Look the user up again: the password may have been removed, or the user disabled, while the check ran.
       const now = this.#parts.users.find(name)?.account;
       if (right === null || now?.isOn !== true || !now.passwords.includes(right))
         return this.#refuse(user === null ? null : name, host, address);
@@ -91,7 +98,10 @@ export class Logins {
     return verdict;
   }
 
-  /** A host can become a suspect while its check waits. */
+  /**
+   * Runs `check` in the normal queue, or in the slow queue if `host` has sent a wrong password, even while this check
+   * was waiting.
+   */
   async #queue(host: string, check: () => Promise<Verdict>): Promise<Verdict> {
     const unlessSuspect = async (): Promise<Verdict | null> => (this.#wrong.has(host) ? null : check());
     const verdict = this.#wrong.has(host) ? null : await this.#checks.run(unlessSuspect);
@@ -112,7 +122,10 @@ export class Logins {
     this.#right.set(kept, made);
   }
 
-  /** An unknown name may be a password in the wrong place, so it is not logged. */
+  /**
+   * Logs a failed login and resolves to the error after a growing delay. `name` is null for an unknown user: such a
+   * name may be a password typed in the wrong place, so it is not logged.
+   */
   async #refuse(name: string | null, host: string, address: string): Promise<string> {
     const { events, log } = this.#parts;
     const times = (this.#wrong.get(host) ?? 0) + 1;

@@ -1,7 +1,7 @@
 /**
- * Passwords as they are kept: scrypt of their SHA-256, with a salt for each user. Redis keeps the SHA-256 alone, and its rules
- * `#hash` and `!hash` name a password by that, so they can work here too. scrypt runs in the thread pool, because it takes tens
- * of milliseconds on purpose.
+ * Password hashing. A password is stored as the scrypt of its SHA-256, with one salt per user. Hashing the SHA-256
+ * keeps Redis's `#hash` and `!hash` rules working, which name a password by its SHA-256. scrypt is deliberately slow
+ * (tens of milliseconds), so it runs in the thread pool.
  */
 import { createHash, randomBytes, scrypt, timingSafeEqual } from "node:crypto";
 
@@ -10,24 +10,24 @@ const BLOCK = 8;
 const BYTES = 32;
 const MEMORY_BYTES_MAX = 256 * 1024 * 1024;
 
-/** The SHA-256 in hex, as Redis has it. Each character of `password` is one byte. */
+/** The password's SHA-256 in hex, as Redis stores it. Each character of `password` stands for one byte. */
 export function redisHash(password: string): string {
   return createHash("sha256").update(password, "latin1").digest("hex");
 }
 
-/** `scrypt:COST:BLOCK:SALT:HASH`, with a new salt. */
+/** Hashes a password with a new salt. The result has the form `scrypt:COST:BLOCK:SALT:HASH`. */
 export function protect(password: string): Promise<string> {
   return protectHash(redisHash(password), newRecipe());
 }
 
-/** `scrypt:COST:BLOCK:SALT`. */
+/** Returns scrypt parameters with a new random salt, as `scrypt:COST:BLOCK:SALT`. */
 export function newRecipe(): string {
   return ["scrypt", LOG2_COST, BLOCK, randomBytes(16).toString("base64url")].join(":");
 }
 
 /**
- * The kept form of the password with this `redisHash`. Cost and salt are those of `like`, which is a recipe or another kept
- * password. All passwords of a user are made alike, so that equal ones have equal kept forms.
+ * Returns the stored form of the password whose `redisHash` is `hash`. Cost and salt come from `like`, a recipe or
+ * another stored password. All passwords of a user share them, so that equal passwords have equal stored forms.
  */
 export async function protectHash(hash: string, like: string): Promise<string> {
   const [name, cost, block, salt = ""] = like.split(":");
@@ -41,7 +41,7 @@ export async function isPassword(password: string, kept: string): Promise<boolea
   return wanted.length === found.length && timingSafeEqual(wanted, found);
 }
 
-/** Names a kept password to people, and says nothing about it. */
+/** A short id that identifies a stored password in `ACL LIST` without revealing anything about it. */
 export function passwordId(kept: string): string {
   return createHash("sha256").update(kept).digest("hex").slice(0, 16);
 }

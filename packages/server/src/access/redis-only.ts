@@ -1,13 +1,14 @@
 /**
- * Commands and categories that Redis has and kvorum does not. Rule lines written for Redis name them (`-debug`, `+@hash`), and
- * such a rule is harmless here. A name that Redis does not know either stays an error: `-flushal` must not answer OK.
+ * Commands and categories that Redis has and kvorum lacks. ACL rules written for Redis name them (`-debug`, `+@hash`),
+ * so such rules are accepted and have no effect. A name unknown to Redis too remains an error: the typo `-flushal` must
+ * not return OK.
  */
 
 const CATEGORIES = `
   bitmap blocking bloom cms cuckoo geo hash hyperloglog json list pubsub search set sortedset stream tdigest timeseries
   topk`;
 
-/** Subcommands are listed only where kvorum has the command itself. */
+/** Redis-only commands. A subcommand is listed only if kvorum implements its parent command. */
 const COMMANDS = `
   bgrewriteaof bgsave bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop brpop brpoplpush bzmpop
   bzpopmax bzpopmin client|caching client|getredir client|pause client|reply client|tracking client|trackinginfo
@@ -40,7 +41,7 @@ const NAMES: ReadonlySet<string> = new Set([
 /** Commands of Redis's modules, such as `json.set`. */
 const OF_A_MODULE = /^(bf|cf|cms|ft|json|tdigest|topk|ts)\.\w+$/;
 
-/** `name` is in lower case: a command, `command|subcommand` or `@category`. */
+/** Whether only Redis has `name`, which is a lower-case command, `command|subcommand` or `@category`. */
 export function isRedisOnly(name: string): boolean {
   const [command = ""] = name.split("|");
   return NAMES.has(name) || NAMES.has(command) || OF_A_MODULE.test(name);

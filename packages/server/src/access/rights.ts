@@ -1,6 +1,6 @@
 /**
- * What a user may do, worked out when the user changes, so that each command costs a look into a table. Whoever may do
- * everything has none of these, and is not looked at any further.
+ * A user's ACL rules, compiled whenever the user changes, so that checking a command is a table lookup. A user with
+ * full rights has no `Rights` object and skips all checks.
  */
 import type { Bytes, NamespaceId, Topology } from "@kvorum/core";
 import { type Account, ALL_KEYS, keyRuleOf } from "./account.ts";
@@ -8,7 +8,7 @@ import type { Catalogue } from "./catalogue.ts";
 import { globMatchesKey } from "./glob.ts";
 import { keyFlags } from "./key-flags.ts";
 
-/** A command as far as rights go. */
+/** The fields of a command's definition that a permission check needs. */
 export interface CheckedCommand {
   readonly row: number;
   readonly name: string;
@@ -20,14 +20,14 @@ export interface CheckedCommand {
 
 export type Denial = "auth" | "command" | "key" | "namespace";
 
-/** Commands by which one becomes known, or leaves. */
+/** Commands that are allowed before login: those that authenticate, reset or close the connection. */
 const FOR_STRANGERS: readonly string[] = ["auth", "hello", "quit", "reset"];
 const SHOWING_ALL: ReadonlySet<string> = new Set(["kv.conflicts", "kv.hotkeys"]);
-/** Which namespaces one may use is a right of its own. */
+/** Commands that every user may run. `KV.USE` is among them because access to namespaces is a separate right. */
 const FOR_USERS: readonly string[] = [...FOR_STRANGERS, "kv.use"];
 /**
- * Commands of kvorum that do what these of Redis do. Rule lines written for Redis cannot know them, so a rule that forbids the one
- * forbids the other too. Allowing is never implied.
+ * Redis commands and their kvorum equivalents. ACL rules written for Redis cannot know the equivalents, so denying a
+ * Redis command denies its equivalent too. Allowing one does not allow the other.
  */
 const COUNTERPARTS: readonly (readonly [ofRedis: string, ofKvorum: string])[] = [
   ["get", "kv.get"],
@@ -39,16 +39,16 @@ const COUNTERPARTS: readonly (readonly [ofRedis: string, ofKvorum: string])[] = 
 ];
 
 export class Rights {
-  /** Whether there is a user at all. */
+  /** False for the rights of a client that has not logged in. */
   readonly isKnown: boolean;
-  /** By row. */
+  /** Permission by command row: 1 if allowed, 0 if denied. */
   readonly #commands: Uint8Array;
   readonly #keys: readonly KeyRule[] | null;
   readonly #namespaces: readonly string[];
-  /** Ids never change their meaning. */
+  /** Cached results of `mayUse`. Entries never go stale, because a namespace id is never reused. */
   readonly #namespaceIds = new Map<NamespaceId, boolean>();
 
-  /** Null: of a stranger. */
+  /** Pass null as `account` for a client that has not logged in. */
   constructor(account: Account | null, catalogue: Catalogue) {
     const { commands = [], keys = [], namespaces = [] } = account ?? {};
     this.isKnown = account !== null;
@@ -70,7 +70,7 @@ export class Rights {
     return this.#commands[row] === 1;
   }
 
-  /** Why not; null: it may. `args` are those of the whole command. */
+  /** Returns why the call is denied, or null if it is allowed. `args` is the whole command, including its name. */
   denial(
     command: CheckedCommand,
     args: readonly Bytes[],
@@ -82,7 +82,7 @@ export class Rights {
     if (effect === "none") return null;
     if (!this.mayUse(namespace, topology)) return "namespace";
     if (this.#keys === null) return null;
-    // These delete all keys, or show what belongs to them whatever their names.
+    // A user limited to some keys may not run keyless commands that delete all keys or reveal data of arbitrary keys.
     if (firstKey === 0) return effect === "write" || SHOWING_ALL.has(name) ? "key" : null;
     const last = lastKey < 0 ? args.length + lastKey : lastKey;
     const reads = keyFlags(command, args).includes("access");
@@ -106,7 +106,10 @@ export class Rights {
     return may;
   }
 
-  /** As in Redis, one rule must allow all that the command does to the key. */
+  /**
+   * Whether the user may access `key`. As in Redis, a single rule must allow everything that the command does to the
+   * key.
+   */
   #mayTouch(key: Bytes, reads: boolean, writes: boolean): boolean {
     const allows = ({ mayRead, mayWrite, matches }: KeyRule): boolean =>
       (mayRead || !reads) && (mayWrite || !writes) && matches(key);
@@ -129,7 +132,7 @@ interface KeyRule {
   readonly matches: KeyPattern;
 }
 
-/** Most patterns are a prefix and a star. */
+/** Compiles a key pattern. The common form `prefix*` becomes a plain byte comparison instead of a glob match. */
 function patternOf(pattern: string): KeyPattern {
   const prefix = pattern.slice(0, -1);
   if (!pattern.endsWith("*") || /[*?[\\]/.test(prefix))

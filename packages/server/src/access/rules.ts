@@ -1,4 +1,4 @@
-/** The words of `ACL SETUSER`, and users put back into such words. */
+/** Applies the rule words of `ACL SETUSER` to an account, and renders an account as such words. */
 import { type Account, ALL_KEYS, keyRuleOf, newAccount } from "./account.ts";
 import type { Catalogue } from "./catalogue.ts";
 import { PATTERN_CHARS_MAX } from "./glob.ts";
@@ -7,16 +7,19 @@ import { isRedisOnly } from "./redis-only.ts";
 
 const RULES_MAX = 256;
 const PASSWORDS_MAX = 16;
-/** Each takes a run of scrypt. So many can replace all passwords of a user. */
+/**
+ * Limit on password words in one command, because each costs a run of scrypt. Enough to replace all of a user's
+ * passwords.
+ */
 const PASSWORD_WORDS_MAX = 2 * PASSWORDS_MAX;
 
-/** A word that adds or removes a password, and so must not be logged or said back. */
+/** Matches a rule word that adds or removes a password. Such a word must never be logged or echoed. */
 export const PASSWORD_WORD = /^[><#!]/;
 
-/** Why the words cannot be used, in Redis's form. */
+/** An invalid `ACL SETUSER` rule. The message is the error reply, in Redis's format. */
 export class RuleError extends Error {}
 
-/** The user after all words, in order. Rejects with `RuleError`. */
+/** Applies the rule words to `before` in order, and returns the resulting account. Rejects with `RuleError`. */
 export async function edit(
   before: Account,
   words: readonly string[],
@@ -40,7 +43,10 @@ export async function edit(
   return account;
 }
 
-/** The password that a word names: by itself, by its SHA-256 as in Redis, or by its id in `ACL LIST`. */
+/**
+ * Returns the stored form of the password that a rule word names: in plain text, by its SHA-256 as in Redis, or by its
+ * id in `ACL LIST`.
+ */
 async function keptFormOf(word: string, { passwords }: Account, recipe: string): Promise<string> {
   const rest = word.slice(1);
   if (/^[><]/.test(word)) {
@@ -87,7 +93,7 @@ function changeOf(account: Account, word: string, catalogue: Catalogue): Partial
       return { commands: ["+@all"] };
     case "nocommands":
       return { commands: ["-@all"] };
-    // There are no channels, selectors or payloads of RESTORE.
+    // Accept and ignore these Redis rules: kvorum has no pub/sub channels, selectors or `RESTORE` payloads.
     case "allchannels":
     case "resetchannels":
     case "clearselectors":
@@ -104,7 +110,7 @@ function changeOf(account: Account, word: string, catalogue: Catalogue): Partial
   throw wrong(word, "Syntax error; a password is given as >password");
 }
 
-/** Rules with one pattern add up, as in Redis: `%R~a` and `%W~a` are `~a`. */
+/** Adds a key rule to `keys`. As in Redis, rules with the same pattern merge: `%R~a` and `%W~a` become `~a`. */
 function withPattern(keys: readonly string[], word: string): string[] {
   const [, letters = "RW", pattern] = /^(?:%([RW]+))?~(\S*)$/i.exec(word) ?? [];
   if (pattern === undefined)
@@ -145,12 +151,12 @@ function without(list: readonly string[], ...words: readonly string[]): string[]
 }
 
 function wrong(word: string, text: string): RuleError {
-  // A password that lacks its sign must not come back in an error that is logged somewhere.
+  // Echo only words that are clearly rules. Any other may be a password without its `>`, and errors end up in logs.
   const shown = /^([+~&%-]|namespace:)/.test(word) ? word.slice(0, 64) : "...";
   return new RuleError(`ERR Error in ACL SETUSER modifier '${shown}': ${text}`);
 }
 
-/** In the order of `ACL LIST`. */
+/** Renders an account as rule words, in the order that `ACL LIST` shows them. */
 export function wordsOf(account: Account): string[] {
   const { isOn, needsNoPassword, passwords, keys, namespaces, commands } = account;
   return [

@@ -1,4 +1,6 @@
-/** Where the cluster keeps its users: one value in the namespace of the system, changed by conditional writes alone. */
+/**
+ * Stores the cluster's users as a single value in the system namespace, changed only by conditional writes (ADR 28).
+ */
 import {
   EMPTY_BYTES,
   OUTCOMES,
@@ -22,21 +24,27 @@ interface Found {
 
 type Decided = Pick<ConditionalResult, "code" | "text" | "bytes">;
 
-/** `text` begins with the code word of RESP, and says whether anything was written. */
+/**
+ * A failure to read or change the users. The message begins with a RESP error code and says whether anything was
+ * written.
+ */
 export class StoreError extends Error {}
 
 export class UserStore {
   readonly #member: MemberApi;
-  /** Of the value that was read last. */
+  /** Clock of the version that `news` returned last, to detect a change. */
   #clock = 0;
-  /** What was read last where there are several regions. */
+  /** The value that `news` returned last. Used instead of `#clock` in clusters with regions. */
   #agreed: Bytes | null = null;
 
   constructor(member: MemberApi) {
     this.#member = member;
   }
 
-  /** What a majority has, if it is another than the last time; null: it is not, or none can be asked now. */
+  /**
+   * Returns the stored users if they have changed since the last call. Null if they have not, or no quorum can be
+   * reached.
+   */
   async news(): Promise<Bytes | null> {
     if ((this.#member.topology.regions ?? []).length > 0) return this.#newsFromAfar();
     const head = await this.#look(true);
@@ -47,7 +55,10 @@ export class UserStore {
     return found.value;
   }
 
-  /** The region that decides has it, and others do not. */
+  /**
+   * `news` for a cluster with regions. Uses a serial read, because only the region that decides conditional writes has
+   * the value.
+   */
   async #newsFromAfar(): Promise<Bytes | null> {
     const { code, bytes } = await this.#decide({ timeoutMs: LOOK_MS_MAX });
     if (
@@ -60,14 +71,16 @@ export class UserStore {
     return bytes;
   }
 
-  /** Everything that was acknowledged before. Null: there are none yet. Throws `StoreError`. */
+  /**
+   * Reads the users linearizably, seeing every acknowledged change. Null if none are stored yet. Throws `StoreError`.
+   */
   async read(): Promise<Bytes | null> {
     const { code, text, bytes } = await this.#decide({});
     if (code !== "OK") throw failure(code, text);
     return bytes;
   }
 
-  /** False: it is not `before` any more. Throws `StoreError`. */
+  /** Compare-and-set of the stored users. Returns false if the value is no longer `before`. Throws `StoreError`. */
   async replace(before: Bytes | null, after: Bytes): Promise<boolean> {
     const condition =
       before === null ? { condition: "absent" as const } : { condition: "value" as const, operand: before };
@@ -76,7 +89,7 @@ export class UserStore {
     return code === "OK";
   }
 
-  /** Null: there is no value, or no quorum. */
+  /** Quorum read of the users' key. Null if the key has no value or no quorum answers. */
   #look(headOnly: boolean): Promise<Found | null> {
     const request = {
       namespace: SYSTEM_NAMESPACE,
@@ -88,7 +101,7 @@ export class UserStore {
       timeoutMs: LOOK_MS_MAX,
     };
     return new Promise((resolve) => {
-      // A result is lent until the return.
+      // Copy the value: `result` is only valid until this callback returns.
       const onGet = (_tag: number, result: GetResult): void => {
         const version = result.code === "OK" ? result.newestLive() : null;
         resolve(version === null ? null : { clock: version.dot.clock, value: Buffer.from(version.value) });

@@ -1,6 +1,6 @@
 /**
- * The users of the cluster as this member knows them. It looks for changes all the time, and keeps a copy on its own disk,
- * so that it knows them at its next start, also without the other members.
+ * This member's view of the cluster's users. The member polls for changes and keeps a copy on its own disk, so that
+ * after a restart it can authenticate clients even without the other members.
  */
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import type { Events, MemberApi } from "@kvorum/core";
@@ -17,45 +17,48 @@ import { protect } from "./password.ts";
 import { mayAll, Rights } from "./rights.ts";
 import { StoreError, UserStore } from "./user-store.ts";
 
-/** Changes are known everywhere within a second. */
+/** Polling interval, short enough that every member sees a change of users within a second. */
 const LOOK_EVERY_MS = 400;
-/** Others who change users at the same time come first so often, at most. */
+/** Attempts of one change's compare-and-set, which fails when another client changes the users concurrently. */
 const TRIES_MAX = 20;
 const USERS_MAX = 1_000;
 
-/** Who speaks on a connection. It changes while connections have it. */
+/** The user of a connection. The object is updated in place when the user's rules change. */
 export interface User {
   readonly name: string;
   readonly account: Account;
-  /** Null: it may do everything. */
+  /** Null if the user has full rights. */
   readonly rights: Rights | null;
 }
 
-/** Connections keep the object, so a change of the user reaches them at once. */
+/** Users are mutated in place, so that a change applies at once to the connections that hold them. */
 type Writable<T> = { -readonly [K in keyof T]: T[K] };
 
 export interface UsersParts {
   readonly member: MemberApi;
   readonly events: Events;
   readonly catalogue: Catalogue;
-  /** Of the user `default`, until the cluster has that user; null: it needs none until then. */
+  /** Password of the user `default` until the cluster stores that user. Null if no password is needed until then. */
   readonly firstPassword: string | null;
-  /** Where the copy is; null: nowhere. */
+  /** Path of the local copy of the users, or null to keep no copy. */
   readonly file: string | null;
 }
 
-/** Gives the user as it is to be; null: it is to go. */
+/** Callback that maps a user's account (null if there is none) to the new account, or to null to delete the user. */
 export type UserEdit = (before: Account | null) => Promise<Account | null>;
 
 export class Users {
   readonly catalogue: Catalogue;
-  /** Whoever has not said who it is: `default`, if that needs no password. */
+  /**
+   * The user of connections that have not logged in. Has the rights of `default` if that needs no password, otherwise
+   * none.
+   */
   readonly guest: Writable<User>;
   readonly #parts: UsersParts;
   readonly #store: UserStore;
   readonly #nobody: Rights;
   readonly #users = new Map<string, Writable<User>>();
-  /** Those that the cluster has. */
+  /** The accounts stored in the cluster, without the implicit `default` user. */
   #accounts: readonly Account[] = [];
   #default: Account = OPEN_ACCOUNT;
   #timer: NodeJS.Timeout | null = null;
@@ -66,18 +69,21 @@ export class Users {
     this.catalogue = parts.catalogue;
     this.#store = new UserStore(parts.member);
     this.#nobody = new Rights(null, parts.catalogue);
-    // No password fits until the hash of the first one is there.
+    // Lock `default` for now: no password matches until `start` has hashed the initial password.
     if (parts.firstPassword !== null) this.#default = { ...OPEN_ACCOUNT, needsNoPassword: false };
     this.guest = { name: DEFAULT_USER, account: OPEN_ACCOUNT, rights: null };
     this.#use(this.#copy());
   }
 
-  /** Whether every client of this member has to say who it is, whatever others allow. */
+  /**
+   * Whether this member has an initial password. If so, all its clients must log in, even if `default` is `nopass` in
+   * the cluster.
+   */
   get needsPasswords(): boolean {
     return this.#parts.firstPassword !== null;
   }
 
-  /** Resolves when it has asked the others once. From then on it looks by itself. */
+  /** Hashes the initial password and starts polling for changes of users. Resolves after the first poll. */
   async start(): Promise<void> {
     const { firstPassword } = this.#parts;
     if (firstPassword !== null) {
@@ -99,17 +105,20 @@ export class Users {
     return this.#users.get(name) ?? null;
   }
 
-  /** In order of name. */
+  /** Returns every user, sorted by name. */
   all(): readonly User[] {
     return [...this.#users.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  /** Whether a client has to say who it is. */
+  /** Whether clients must log in. */
   get isClosed(): boolean {
     return this.guest.rights === this.#nobody;
   }
 
-  /** Resolves when a majority has it, and this member uses it. Throws `StoreError`, or what `edit` throws. */
+  /**
+   * Applies `edit` to the user `name`. Resolves once a majority has stored the change and this member uses it. Throws
+   * `StoreError`, or any error from `edit`.
+   */
   async change(name: string, edit: UserEdit): Promise<void> {
     for (let tries = 0; tries < TRIES_MAX; tries++) {
       const before = await this.#store.read();
@@ -159,7 +168,7 @@ export class Users {
     try {
       return file === null ? [] : (readAccounts(readFileSync(file, "utf8")) ?? []);
     } catch {
-      // Before the first user there is none.
+      // The file does not exist until the first user has been stored.
       return [];
     }
   }

@@ -1,6 +1,9 @@
 /** Pool of output buffers. A connection holds blocks only while it has unsent replies. */
 
-/** Holds the replies of an ordinary turn; ten thousand connections that answer at once take 160 MiB. */
+/**
+ * Size of one output block: enough for a connection's replies in a typical event-loop turn. Ten thousand connections
+ * that reply at once take 160 MiB.
+ */
 export const BLOCK_BYTES = 16 * 1024;
 
 const FREE_MAX = 256;

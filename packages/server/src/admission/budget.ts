@@ -1,10 +1,10 @@
 /**
- * Bounds the bytes that all connections hold together for one purpose. Beyond the bound, the connection that holds
- * most must release them.
+ * A memory limit that all connections share, for one purpose. At the limit, new work waits or is refused, or the
+ * connection that holds the most bytes is closed.
  */
 export class Budget {
   readonly bytesMax: number;
-  /** The sum of all accounts. */
+  /** Bytes in use, summed over all connections. */
   bytes = 0;
 
   constructor(bytesMax: number) {
@@ -15,13 +15,13 @@ export class Budget {
     return this.bytes > this.bytesMax;
   }
 
-  /** More than half is used: holders should release what they can. */
+  /** Whether more than half of the budget is used. Connections should then release memory where they can. */
   get isTight(): boolean {
     return 2 * this.bytes > this.bytesMax;
   }
 }
 
-/** What one connection holds of a budget. */
+/** The bytes that one connection has charged to a shared `Budget`. */
 class Account {
   readonly #budget: Budget;
   #bytes = 0;
@@ -44,19 +44,19 @@ class Account {
   }
 }
 
-/** What is bounded over all connections of a frontend. */
+/** The memory limits that all client connections of a member share. */
 export interface Budgets {
-  /** Requests that have not come in whole, and what has not been looked at yet. */
+  /** Input buffers: partly received requests, and bytes that have not been parsed yet. */
   readonly unfinished: Budget;
-  /** Arguments of commands that have begun and not ended. */
+  /** Arguments of commands that are queued or running. */
   readonly inFlight: Budget;
-  /** Replies that the operating system has not taken, or that wait for earlier ones. */
+  /** Replies that the kernel has not accepted yet, or that wait behind the replies of earlier commands. */
   readonly output: Budget;
-  /** Values that are being read for replies, or are expected to be. */
+  /** Values that are being read for replies. Charged by estimate, because their size is not known in advance. */
   readonly reading: Budget;
 }
 
-/** What one connection holds of them. */
+/** The charges of one connection against the shared `Budgets`. */
 export class Accounts {
   readonly unfinished: Account;
   readonly inFlight: Account;

@@ -1,11 +1,14 @@
 /**
- * Counts refused and closed connections by reason, and logs the first of each reason per second with the number of
- * others.
+ * Counts refused and closed connections by reason. Logs at most one event per reason and second, with the number of
+ * events that were suppressed.
  */
 import type { Events } from "@kvorum/core";
 import { Rarely } from "../observability/rarely.ts";
 
-/** A limit by its name; or an action of the client or an operator. */
+/**
+ * Why the server closes a connection: an action of the client or an operator, or the name of the limit that was
+ * exceeded.
+ */
 export const CLOSE_REASONS = [
   "protocol",
   "http",
@@ -17,7 +20,10 @@ export const CLOSE_REASONS = [
   "stuckMsMax",
   "idleMsMax",
 ] as const;
-/** `connectionsMax`: it is told so. `turnedAwayMax`: so many are being told already that it is closed without a word. */
+/**
+ * Why a new connection is refused. With `connectionsMax` the client gets an error reply. With `turnedAwayMax` too many
+ * clients are getting that reply already, so the socket is closed without one.
+ */
 export const REFUSE_REASONS = ["connectionsMax", "turnedAwayMax"] as const;
 
 export type CloseReason = (typeof CLOSE_REASONS)[number];
@@ -34,7 +40,7 @@ export class Disconnects {
     this.#nowMs = nowMs;
   }
 
-  /** How many there were for this reason. */
+  /** Number of connections that were closed or refused for `reason`. */
   count(reason: CloseReason | RefuseReason): number {
     return this.#counts.get(reason) ?? 0;
   }

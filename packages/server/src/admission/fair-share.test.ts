@@ -66,7 +66,7 @@ describe("while modest clients are about", () => {
   });
 });
 
-/** As long as it takes until the bounds do not move any more. */
+/** Applies the same load sample until the adaptive limits have converged. */
 function adapt(fairShare: FairShare, load: Load): void {
   for (let i = 0; i < 50; i++) fairShare.adapt(load);
 }
@@ -121,7 +121,9 @@ test("greedy connections may have more while the process waits for something els
 });
 
 describe("open loops", () => {
-  /** So many connections of each kind with so many requests under way each. */
+  /**
+   * Creates open-loop and closed-loop connections. Each array entry is one connection's number of requests in flight.
+   */
   function openLoops(open: readonly number[], closed: readonly number[]): Place[] {
     const { fairShare, places } = fairShareOf(open.length + closed.length, 0);
     adapt(fairShare, { isBusy: true, perMs: 1 });

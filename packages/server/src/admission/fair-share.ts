@@ -1,46 +1,59 @@
 /**
  * Limits the requests that each connection may have in flight when many compete, so that a client with a thousand
- * pipelined requests does not delay the others. A lone client has no such limit. While light clients are active, heavy
- * ones share `fairShareGreedyMax`.
+ * pipelined requests does not delay the others. A lone client has no such limit. While light ("modest") clients are
+ * active, heavy ("greedy") clients share `fairShareGreedyMax` requests.
  */
 import type { RespLimits } from "../config/limits.ts";
 import { type Load, LoadWatch } from "./load-watch.ts";
 
 type Bounds = Pick<RespLimits, "fairShareMax" | "fairShareMin" | "fairShareGreedyMax">;
 
-/** While the process is busy, requests should not wait in the member for longer than this. */
+/** Target for how long a request waits inside the member while the event loop is busy. */
 const QUEUE_MS = 25;
-/** The same beside open loops: replies keep their order, so a refusal waits for the requests before it. */
+/**
+ * Replaces `QUEUE_MS` while there are open-loop clients (ADR 40). Shorter, because replies keep their order, so an
+ * `OVERLOADED` reply waits for the requests before it.
+ */
 const OPEN_LOOP_QUEUE_MS = 12;
-/** With fewer under way, too little would be done in a turn. */
+/**
+ * Floor of the adaptive in-flight limit. With fewer requests in flight, an event-loop turn would do too little work.
+ */
 const LEAST = 32;
-/** The bounds move by so much at a time. */
+/** Factors by which the adaptive in-flight limits shrink or grow in one step. */
 const SHRINK = 0.8;
 const GROW = 1.5;
-/** What is left of the best rate after each look: half after seven seconds. */
+/** Decay of the peak answer rate per load sample. The peak halves in seven seconds. */
 const FADE = 0.99;
 
 export class FairShare {
   readonly load: LoadWatch;
   readonly #limits: Bounds;
   underWay = 0;
-  /** Connections that have something under way. */
+  /** Number of connections with at least one request in flight. */
   busy = 0;
-  /** Connections among them, and commands on many keys, that ask for more than a share. */
+  /** Number of busy connections, plus multi-key commands, that want more than their fair share. */
   greedy = 0;
-  /** What connections have under way that send more than is answered (`SendPattern`), and how many these are. */
+  /**
+   * Totals of open-loop connections, which send without waiting for replies (see `SendPattern`): their requests in
+   * flight, and how many of these connections have any.
+   */
   readonly openLoops = { underWay: 0, busy: 0 };
-  /** Modest clients are about. */
+  /** Whether light clients were active recently, so that greedy connections must be throttled. */
   isPressed = false;
-  /** Nothing was answered lately: requests wait for a fault to end, not because of the load. */
+  /**
+   * Whether the last load sample saw no request answered. Requests then wait because of a fault, not because of load.
+   */
   isStalled = false;
-  /** As many as are answered in the time that requests may wait. */
+  /**
+   * Adaptive limit on all requests in flight. Under load it approaches the number that can be answered within the
+   * target queueing time.
+   */
   #soon: number;
-  /** Answers in a millisecond; with open loops, the most lately. */
+  /** Requests answered per millisecond. While there are open loops, the recent peak of that rate. */
   #perMs = 0;
   #greedyMost: number;
 
-  /** `idleMs`: see `LoadWatch`. */
+  /** `idleMs` returns the event loop's total idle time; see `LoadWatch`. */
   constructor(limits: Bounds, idleMs?: () => number) {
     this.load = new LoadWatch(idleMs);
     this.#limits = limits;
@@ -55,15 +68,16 @@ export class FairShare {
   }
 
   /**
-   * Moves the bounds towards what the load allows. If requests wait although the process is not busy, they wait for
-   * something else, such as another region, and more of them may be under way.
+   * Adjusts the in-flight limits to a new load sample. The limits grow while the event loop is not busy: requests then
+   * wait for something other than the CPU, such as another region, so more may be in flight.
    */
   adapt({ isBusy, perMs }: Load): void {
     const { fairShareMax, fairShareGreedyMax } = this.#limits;
     const more = (bound: number): number => Math.min(fairShareMax, GROW * bound);
     const fewer = (bound: number, least: number): number =>
       Math.min(fairShareMax, Math.max(least, SHRINK * bound));
-    // Refusals lower the rate. A bound that followed it would cause more of them, and so on.
+    // With open loops, use the recent peak rate. Refusals lower the current rate, and a limit that followed it would
+    // cause ever more refusals.
     this.#perMs = this.openLoops.busy > 0 ? Math.max(perMs, FADE * this.#perMs) : perMs;
     const queueMs = this.openLoops.busy > 0 ? OPEN_LOOP_QUEUE_MS : QUEUE_MS;
     this.#soon = isBusy ? fewer(this.#soon, Math.max(LEAST, queueMs * this.#perMs)) : more(this.#soon);
@@ -72,7 +86,7 @@ export class FairShare {
     this.isStalled = perMs === 0;
   }
 
-  /** How many requests one connection, or one command on several keys, may have under way, at most `most`. */
+  /** How many requests one connection, or one multi-key command, may have in flight now. Never more than `most`. */
   share(most: number, isGreedy: boolean): number {
     if (isGreedy && this.isPressed) return Math.min(most, partOf(this.#greedyMost, this.greedy, 1));
     const { fairShareMax, fairShareMin } = this.#limits;
@@ -81,8 +95,8 @@ export class FairShare {
   }
 
   /**
-   * Whether an open loop that has so many under way may not have more: all of them together may have what is answered
-   * soon, or as many as all other connections.
+   * Whether an open-loop connection with `underWay` requests in flight has used up its share. Open loops together may
+   * have the adaptive limit, or as many requests as all other connections if that is more.
    */
   isFull(underWay: number): boolean {
     const { openLoops } = this;
@@ -95,7 +109,7 @@ function partOf(all: number, connections: number, least: number): number {
   return Math.max(least, Math.floor(all / Math.max(1, connections)));
 }
 
-/** What one connection has under way. */
+/** Counts one connection's requests in flight, and keeps the totals in `FairShare` up to date. */
 export class Place {
   readonly #fairShare: FairShare;
   #underWay = 0;
@@ -124,7 +138,7 @@ export class Place {
     if (this.#underWay > 0) this.#fairShare.greedy += isGreedy ? 1 : -1;
   }
 
-  /** It sends more than is answered. */
+  /** Records whether the client keeps sending without waiting for replies. */
   set isOpenLoop(isOpenLoop: boolean) {
     if (isOpenLoop === this.#isOpenLoop) return;
     this.#isOpenLoop = isOpenLoop;
@@ -133,7 +147,7 @@ export class Place {
     if (this.#underWay > 0) openLoops.busy += isOpenLoop ? 1 : -1;
   }
 
-  /** One request more would be too much. */
+  /** Whether this connection, as an open loop, has used up its share of requests in flight. */
   get isFull(): boolean {
     return this.#fairShare.isFull(this.#underWay);
   }

@@ -9,7 +9,7 @@ test.each([
 ])("an event loop that had nothing to do for %d of 100 ms is busy: %s", (idleMs, isBusy) => {
   let idle = 1_000;
   const watch = new LoadWatch(() => idle);
-  // Whatever came before the first look, such as the start of the process, is no load.
+  // The first call only sets the baseline, so that startup work does not count as load.
   expect(watch.look(5_000)).toBeNull();
   for (let i = 0; i < 250; i++) watch.onEnd();
   idle += idleMs;

@@ -1,18 +1,20 @@
-/** Tells whether this process has more to do than it can, and how many requests it answers meanwhile. */
+/** Samples the load of this process: whether the event loop is saturated, and how many requests are answered per ms. */
 
 const EVERY_MS = 100;
-/** Of its time an event loop that waits now and then is not the reason why requests wait. */
+/**
+ * Utilization above which the event loop counts as busy. Below it, the event loop is not the reason why requests wait.
+ */
 const BUSY_SHARE = 0.95;
 /**
- * The same while queues are known to grow. Members that share cores, or wait for each other, are at their limit well below
- * `BUSY_SHARE`.
+ * Replaces `BUSY_SHARE` while queues are known to grow. Members that share cores, or wait for each other, reach their
+ * limit at a much lower utilization.
  */
 const BEHIND_BUSY_SHARE = 0.6;
 
 export interface Load {
-  /** The event loop had something to do all the time. */
+  /** Whether the event loop's utilization was above the busy threshold during the sample. */
   readonly isBusy: boolean;
-  /** Requests that were answered in a millisecond. */
+  /** Requests answered per millisecond. */
   readonly perMs: number;
 }
 
@@ -22,19 +24,19 @@ export class LoadWatch {
   #sinceMs = Number.NaN;
   #idleSinceMs = 0;
 
-  /** `idleMs`: for how long the event loop has waited for something to do since the start. */
+  /** `idleMs` returns the total time that the event loop has been idle since the process started. */
   constructor(idleMs: () => number = () => performance.eventLoopUtilization().idle) {
     this.#idleMs = idleMs;
   }
 
-  /** A request was answered, not refused. */
+  /** Counts a request that ran and was answered. Refused requests do not count. */
   onEnd(): void {
     this.#ended++;
   }
 
   /**
-   * The load since the last time, or null: that was a moment ago, or never. What a start costs is no load. `isBehind`: clients
-   * send more than is answered.
+   * Returns the load since the previous sample. Null if that sample is less than `EVERY_MS` old, and on the first call,
+   * so that startup work does not count as load. `isBehind` says that clients send faster than they are answered.
    */
   look(nowMs: number, isBehind = false): Load | null {
     const ms = nowMs - this.#sinceMs;

@@ -1,21 +1,24 @@
 /**
- * Reads on from clients that send a whole pipeline before they read a reply. A connection with many unread replies is
- * not read; a client that waits until its last request is sent would then wait for ever. So when a client takes none of
- * its replies, its further requests are kept in memory, and run once it takes some. The budget for unfinished requests
- * bounds them.
+ * Avoids a deadlock with clients that send a whole pipeline before they read any reply. The server stops reading a
+ * connection that has many unsent replies, so such a client would block in its send forever. Therefore, when a client
+ * reads none of its replies, its further requests are buffered in memory, and run once it reads. The `unfinished`
+ * budget bounds that buffer.
  */
 import type { Budget } from "./budget.ts";
 
 /**
- * A client that takes nothing for so long may be blocked in sending. Others feel back-pressure: a slow link takes this long
- * for what a socket is handed at a time.
+ * A client that accepts no output for this long may be blocked in a send. Clients that do read still get backpressure:
+ * this is the time that a slow link needs for one write to the socket.
  */
 const STALL_MS = 200;
 
 export interface PausedReader {
-  /** Since when its client has taken nothing of what was handed to its socket; `Infinity`: it has taken all. */
+  /**
+   * Monotonic time since which the client has accepted none of the output written to its socket. `Infinity` if no write
+   * is pending.
+   */
   readonly stuckMs: number;
-  /** Its socket is read again, although its commands must wait. */
+  /** Resumes reading from the socket, although the connection's commands cannot start yet. */
   readOn(): void;
 }
 
@@ -30,18 +33,21 @@ export class ReadAhead {
     this.#nowMs = nowMs;
   }
 
-  /** Whether requests that cannot begin yet are read. */
+  /**
+   * Whether to keep reading from a connection whose commands cannot start: its client is stalled, and the input budget
+   * has room.
+   */
   admits(reader: PausedReader): boolean {
     return !this.#unfinished.isOver && this.#nowMs() - reader.stuckMs >= STALL_MS;
   }
 
-  /** Its socket is not read any more. */
+  /** Starts checking a connection whose socket has been paused, to resume reading if its client stalls. */
   watch(reader: PausedReader): void {
     this.#paused.add(reader);
     this.#lookSoon();
   }
 
-  /** Its socket is read again, or closed. */
+  /** Stops checking a connection, because its socket was resumed or closed. */
   forget(reader: PausedReader): void {
     this.#paused.delete(reader);
   }

@@ -1,35 +1,38 @@
 /**
- * Bounds the bytes of values being read for all connections. A value's size is unknown until it is read, so each read
- * is charged an estimate (`ReadWindow`), corrected later. Reads that do not fit wait in order. Small reads pass while
- * any room is left.
+ * Bounds the total size of the values being read for all connections. A value's size is unknown until it is read, so
+ * each read is charged an estimate (`ReadWindow`), which is corrected later. Reads that do not fit wait in FIFO order,
+ * in one lane for small reads and one for large reads. Tiny reads skip the queue while the budget has room.
  */
 import type { Budget } from "./budget.ts";
 
-/** Who waits for room. */
+/** A connection whose next read waits for room in the budget. */
 export interface Reader {
-  /** There may be room: it asks again. */
+  /** Called when the budget may have room. The reader should call `admits` again. */
   wake(): void;
-  /** There has been none for as long as its command may take. `text` is an error reply. */
+  /** Called when the read has waited for `patienceMs` without getting room. `text` is the error reply. */
   refuseRead(text: string): void;
-  /** How long its command may wait, in ms. */
+  /** How long the reader's command may wait for room, in ms. */
   readonly patienceMs: number;
 }
 
-/** Before anything is known. */
+/** Initial estimate of a value's size, before any value has been read. */
 const TYPICAL_BYTES = 16 * 1024;
 const LEARNING = 1 / 64;
-/** Reads of no more than this wait for no other. */
+/** Reads up to this size skip the queue, as long as the budget has room. */
 const TINY_BYTES = 16 * 1024;
-/** Large reads may take so much of the room. */
+/** Fraction of the read budget that large reads may use. */
 const LARGE_SHARE = 3 / 4;
-/** After this long without room, clients that take nothing of what they were sent are not waited for any more. */
+/** Once a large read has waited this long for room, clients that do not read their replies may be disconnected. */
 const STARVED_MS = 1_000;
-/** No more is begun in one turn: values that are in memory are answered at once, and copying them takes time. */
+/**
+ * Limit on the bytes of reads started in one event-loop turn. Values that are in memory are returned at once, and
+ * copying them would make the turn long.
+ */
 const TURN_BYTES = 4 * 1024 * 1024;
 
 interface Wish {
   readonly bytes: number;
-  /** Since when it waits, in ms. */
+  /** When the read began to wait, in monotonic ms. */
   readonly sinceMs: number;
 }
 
@@ -39,7 +42,7 @@ interface Lane {
 }
 
 export class ReadQueue {
-  /** How large a value is that is read here, in the mean over the last few dozen commands. */
+  /** Moving average of the size of a value, over the last few dozen read commands of all connections. */
   typicalBytes = TYPICAL_BYTES;
   #turnBytes = 0;
   readonly #reading: Budget;
@@ -49,7 +52,7 @@ export class ReadQueue {
   readonly #small: Lane;
   readonly #large: Lane;
 
-  /** A read that is charged at most `smallBytesMax` is a small one. */
+  /** Reads that are charged at most `smallBytesMax` use the small lane; all others use the large lane. */
   constructor(reading: Budget, output: Budget, smallBytesMax: number, nowMs: () => number) {
     this.#reading = reading;
     this.#output = output;
@@ -59,7 +62,9 @@ export class ReadQueue {
     this.#large = { bytesMax: LARGE_SHARE * reading.bytesMax, waiting: new Map() };
   }
 
-  /** Whether a read that is charged so much may begin, and then it is charged; otherwise the reader waits in line. */
+  /**
+   * Charges `bytes` to the budget and returns true if the read may start. Otherwise queues `reader` and returns false.
+   */
   admits(reader: Reader, bytes: number): boolean {
     const lane = bytes <= this.#smallBytesMax ? this.#small : this.#large;
     if (!this.#mayBegin(lane, reader, bytes)) {
@@ -73,7 +78,7 @@ export class ReadQueue {
     return true;
   }
 
-  /** The turn is over. */
+  /** Resets the per-turn byte limit at the end of an event-loop turn, and wakes the readers that now fit. */
   endTurn(): void {
     if (this.#turnBytes === 0) return;
     this.#turnBytes = 0;
@@ -81,13 +86,16 @@ export class ReadQueue {
     this.#wake(this.#large);
   }
 
-  /** Charges a read more than was expected, `allBytes` in all; false: that is beyond the bound, and it is not alone. */
+  /**
+   * Adds `bytes` to the charge of a read that exceeds its estimate; `allBytes` is the read's new total. Returns false
+   * if the budget is now exceeded and other reads are charged too.
+   */
   grow(bytes: number, allBytes: number): boolean {
     this.#reading.bytes += bytes;
     return !this.#reading.isOver || this.#reading.bytes === allBytes;
   }
 
-  /** A command has read so many values, of so many bytes together. */
+  /** Updates `typicalBytes` with a finished command that read `values` values of `bytes` bytes in total. */
   learn(values: number, bytes: number): void {
     if (values > 0) this.typicalBytes += (bytes / values - this.typicalBytes) * LEARNING;
   }
@@ -99,19 +107,21 @@ export class ReadQueue {
     this.#wake(this.#large);
   }
 
-  /** The reader waits for something else first, or has gone. */
+  /** Removes `reader` from the queue, because it now waits for something else or has disconnected. */
   forget(reader: Reader): void {
     for (const lane of [this.#small, this.#large]) if (lane.waiting.delete(reader)) this.#wake(lane);
   }
 
-  /** Whether reads wait for clients that do not take their replies. */
+  /**
+   * Whether a large read has waited longer than `STARVED_MS` while unsent replies fill over half of the output budget.
+   */
   get isStarved(): boolean {
     if (!this.#output.isTight) return false;
     const [first] = this.#large.waiting.values();
     return first !== undefined && this.#nowMs() - first.sinceMs > STARVED_MS;
   }
 
-  /** Refuses those that have waited for too long, and sees to it that no other is forgotten. */
+  /** Refuses the reads that have waited too long, and wakes any that now fit, so that no wake-up is lost. */
   sweep(nowMs: number): void {
     for (const lane of [this.#small, this.#large]) {
       for (const [reader, { sinceMs }] of lane.waiting) {
@@ -123,7 +133,10 @@ export class ReadQueue {
     }
   }
 
-  /** The first of a lane, as far as there is room: they ask in this order, and those before them are in it then. */
+  /**
+   * Wakes readers from the head of the lane while their reads fit together. They retry in this order, so each must fit
+   * on top of the reads before it.
+   */
   #wake(lane: Lane): void {
     let bytes = 0;
     for (const [reader, wish] of lane.waiting) {
@@ -133,7 +146,7 @@ export class ReadQueue {
     }
   }
 
-  /** The error reply of a read that found no room. */
+  /** Builds the error reply for a read that timed out waiting for room. */
   #text(): string {
     const { bytes, bytesMax } = this.#reading;
     return (
@@ -149,7 +162,10 @@ export class ReadQueue {
     return (first === undefined || first === reader) && this.#fits(lane, bytes);
   }
 
-  /** One alone always may, but for replies that are not taken. */
+  /**
+   * Whether a read of `bytes` fits now. A lone read may exceed the lane's limit, so that large values cannot starve.
+   * Large reads still wait while unsent replies fill the output budget.
+   */
   #fits(lane: Lane, bytes: number): boolean {
     if (this.#turnBytes > 0 && this.#turnBytes + bytes > TURN_BYTES) return false;
     const reading = this.#reading.bytes;

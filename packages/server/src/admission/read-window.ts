@@ -1,18 +1,22 @@
 /**
- * Bounds the reads that one connection has in flight, so that their replies fit into its output buffer. The expected
- * size of a value is that of the largest recent one, at first the largest allowed.
+ * Bounds the reads that one connection has in flight, so that their replies fit into its output buffer. Each value is
+ * expected to be as large as the largest recent value; initially, as large as the maximum value size.
  *
- * Lists, such as the reply of KEYS, can have any size. They are read one at a time, each charged half of the window.
+ * A list, such as the reply of KEYS, can have any size. Lists are read one at a time, and each counts as half of the
+ * window.
  */
 const SHRINK = 1 / 8;
 
-/** In place of a number of values: a list, whose length is unknown in advance. */
+/** Passed in place of a number of values for a reply that is a list of unknown length. */
 export const LIST = -1;
 
 export class ReadWindow {
   readonly #budgetBytes: number;
   #expectedBytes: number;
-  /** The same of one value alone: what others read says more than the largest allowed. Negative: nothing was read. */
+  /**
+   * Size estimate for single-value reads. Negative until this connection has read a value; until then `charge` uses the
+   * average of all connections, a better guess than the maximum value size.
+   */
   #singleBytes = -1;
   #values = 0;
   #isListing = false;
@@ -23,8 +27,8 @@ export class ReadWindow {
   }
 
   /**
-   * Whether a read of so many values, or a list, may begin while `unsentBytes` wait to be sent, and at most `budgetBytes` may.
-   * One alone always may.
+   * Whether a read of `values` values (or a `LIST`) may start: the expected replies plus `unsentBytes` must fit in
+   * `budgetBytes`. A read may always start if no other read is in flight.
    */
   admits(values: number, unsentBytes: number, budgetBytes = this.#budgetBytes): boolean {
     if (values === 0 || (this.#values === 0 && !this.#isListing)) return true;
@@ -36,14 +40,15 @@ export class ReadWindow {
     return expected <= Math.min(budgetBytes, this.#budgetBytes);
   }
 
-  /** How large the next value is expected to be. */
+  /** Expected size of the next value that this connection reads. */
   get expectedBytes(): number {
     return this.#expectedBytes;
   }
 
   /**
-   * What a read of so many values is expected to take, at most what one reply may have. `typicalBytes`: how large
-   * values are that all connections read, in the mean; of as many fresh connections as there are, not all read the largest.
+   * Estimates the bytes of a read of `values` values, capped at the maximum size of a reply. The first single-value
+   * read of a connection uses `typicalBytes`, the average over all connections: many new connections will not all read
+   * values of maximum size.
    */
   charge(values: number, typicalBytes: number): number {
     if (values <= 0) return 0;

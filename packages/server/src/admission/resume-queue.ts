@@ -1,6 +1,6 @@
 /**
- * Work that goes on at the end of a turn, in the order in which it came. Light connections go first: behind 200 heavy ones,
- * a command that had to wait for its key would wait for 100 ms more.
+ * FIFO queue of work to resume at the end of an event-loop turn. Light connections go first: behind 200 heavy
+ * connections, a command that had to wait for its key would wait another 100 ms.
  */
 import type { Resumable } from "./turn-end.ts";
 import type { TurnShares } from "./turn-shares.ts";
@@ -18,7 +18,10 @@ export class ResumeQueue {
     (isLight ? this.#light : this.#heavy).push(waiting);
   }
 
-  /** Resumes work until the turn is long, and one of each kind at least. False: there was none. */
+  /**
+   * Resumes work until the turn's time is used up, but at least one light and one heavy entry. Returns false if nothing
+   * was queued.
+   */
   resumeSome(): boolean {
     const light = this.#light.length;
     const heavy = this.#heavy.length;
@@ -28,7 +31,7 @@ export class ResumeQueue {
     return light + heavy > 0;
   }
 
-  /** What is added meanwhile waits for the next turn. */
+  /** Resumes at most the first `count` entries, so that work queued during this call waits for the next turn. */
   #resume(queue: Resumable[], count: number): void {
     let resumed = 0;
     do queue[resumed++]?.resume();

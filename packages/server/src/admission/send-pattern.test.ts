@@ -5,7 +5,7 @@ const GET = "*2\r\n$3\r\nGET\r\n$1\r\nk\r\n";
 
 const SURPLUS_MS_MAX = 500;
 
-/** A connection whose requests begin at once, and are answered when the test says so. */
+/** A simulated connection whose requests start at once, and are answered when the test says so. */
 class Talk {
   readonly pattern = new SendPattern(SURPLUS_MS_MAX);
   nowMs = 1_000;
@@ -31,7 +31,10 @@ class Talk {
   }
 }
 
-/** For two seconds, `sent` and `answered` requests every 10 ms. */
+/**
+ * Simulates two seconds in which, every 10 ms, `sent` requests are sent and `answered` are answered. `first` is the
+ * size of an initial burst.
+ */
 function talk(sent: number, answered: number, first = 0): Talk {
   const one = new Talk();
   if (first > 0) one.send(first);

@@ -1,69 +1,74 @@
 /**
- * Tells clients that send requests at their own pace (an open loop) from those that wait for answers (a closed loop).
- * Both have to wait when a member is busy. A closed loop never has more requests unanswered than it began with, however
- * slow the answers are, so waiting is all that it needs. In an open loop they become more and more until all time out.
+ * Distinguishes clients that send requests at their own pace (open loop) from clients that wait for replies (closed
+ * loop); see ADR 40. Both have to wait when a member is busy. A closed loop never has more unanswered requests than it
+ * began with, however slow the replies are, so it can simply wait. The backlog of an open loop grows until all its
+ * requests time out.
  *
- * A client that sends a lot and only then waits looks like an open loop until it has sent all. So it takes time to tell.
+ * A client that sends a large batch and only then waits looks like an open loop until the batch is sent, so detection
+ * takes time.
  */
 
-/** A client whose oldest request without an answer is older than this has to wait. */
+/** A client counts as delayed when its oldest unanswered request is older than this. */
 const LATE_MS = 50;
-/** So long after that began, it is known how many requests it has unanswered. */
+/** For this long after a client becomes delayed, its unanswered requests are measured as the baseline for growth. */
 const LEARN_MS = 100;
 /**
- * An open loop gets to more than so many times that number, and a few more. A closed loop over the connections to three
- * members can get near it, when one of them is slow and all its requests wait there in the end.
+ * A client is an open loop when its unanswered requests exceed `GROWTH` times the baseline, plus `FEW`. A closed loop
+ * spread over connections to three members can come close, when one member is slow and all requests pile up there.
  */
 const GROWTH = 3;
 const FEW = 2;
-/** An open loop of which nothing was refused for so long is served like any other client. */
+/** An open loop is treated as a normal client again after this long without a refusal. */
 const CALM_MS = 500;
-/** So long after its last refusal, an open loop that has to wait again is known at once. */
+/** For this long after its last refusal, a former open loop that is delayed again counts as an open loop at once. */
 const RELAPSE_MS = 3_000;
 
 const STAR = 0x2a;
 const NEXT_REQUEST = "\r\n*";
 
-/** What is known of a connection when bytes come in. */
+/** State of a connection at the moment when new input arrives. */
 export interface Backlog {
-  /** Everything that came before has begun. */
+  /** Whether all commands of earlier input have been started or queued. */
   readonly isDrained: boolean;
-  /** Requests that have begun and that have been answered, since the connection was opened. */
+  /** Numbers of requests started and answered since the connection was opened. */
   readonly begun: number;
   readonly answered: number;
-  /** When the oldest without an answer began; now, if there is none. */
+  /** Start time of the oldest unanswered request; the current time if there is none. */
   readonly oldestMs: number;
-  /** The member answers nothing, so a backlog says nothing about the load. */
+  /** Whether the member is answering no requests at all, in which case a backlog says nothing about the load. */
   readonly isStalled: boolean;
 }
 
 export class SendPattern {
-  /** It sends more than is answered, whether or not it is answered. */
+  /** Whether the client keeps sending without waiting for replies, so that its backlog grows. */
   isOpenLoop = false;
   #refusedMs = -Infinity;
-  /** Since when it has to wait; `Infinity`: it does not. */
+  /** When the client became delayed, in monotonic ms. `Infinity` while it is served promptly. */
   #lateMs = Infinity;
-  /** The most that it had unanswered until `LEARN_MS` after that. */
+  /** Baseline: the highest number of unanswered requests in the first `LEARN_MS` of the delay. */
   #usual = 0;
-  /** Requests that have come in since the connection was opened; `NaN`: they were not counted. */
+  /** Estimated number of requests received since the connection was opened. `NaN` if some input was not counted. */
   #sent = NaN;
-  /** When bytes last came in behind no others. */
+  /** When input last arrived with no earlier input waiting. */
   #drainedMs = 0;
   readonly #surplusMsMax: number;
 
-  /** `surplusMsMax`: for how long a client may send more than is answered before it is an open loop. */
+  /** `surplusMsMax` is how long a client must be delayed, with a growing backlog, before it counts as an open loop. */
   constructor(surplusMsMax: number) {
     this.#surplusMsMax = surplusMsMax;
   }
 
-  /** Bytes came in. `backlog` is null for a client that always waits. */
+  /**
+   * Updates the classification when `chunk` arrives. `backlog` is null for a client that must never count as an open
+   * loop.
+   */
   onRead(nowMs: number, chunk: Buffer, backlog: Backlog | null): void {
     if (backlog === null || nowMs - this.#refusedMs > CALM_MS) this.isOpenLoop = false;
     if (backlog?.isDrained === true) {
       this.#drainedMs = nowMs;
       this.#sent = backlog.begun;
     }
-    // Also while the client is served at once: by the next read, commands of this chunk may be waiting.
+    // Count requests even while the client is served promptly: by the next read, commands of this chunk may be waiting.
     this.#sent = backlog === null ? NaN : this.#sent + requestsIn(chunk);
     if (backlog === null || Number.isNaN(this.#sent) || isPrompt(backlog, nowMs)) {
       this.#lateMs = Infinity;
@@ -81,7 +86,7 @@ export class SendPattern {
     }
   }
 
-  /** Whether commands have been waiting to begin for long. */
+  /** Whether the connection's input has been backed up for more than half of `LATE_MS`. */
   isBehind(nowMs: number): boolean {
     return nowMs - this.#drainedMs > LATE_MS / 2;
   }
@@ -91,12 +96,15 @@ export class SendPattern {
   }
 }
 
-/** Whether the client has all its answers, or has hardly waited for them. */
+/** Whether the client is served promptly: no input is backed up, and no request has been unanswered for `LATE_MS`. */
 function isPrompt({ isDrained, begun, answered, oldestMs }: Backlog, nowMs: number): boolean {
   return isDrained && (begun === answered || nowMs - oldestMs < LATE_MS);
 }
 
-/** How many requests begin in a chunk, or seem to: a value can contain what looks like one. */
+/**
+ * Estimates how many requests start in `chunk`. May overcount, because a value can contain bytes that look like a
+ * request.
+ */
 function requestsIn(chunk: Buffer): number {
   let count = chunk[0] === STAR ? 1 : 0;
   for (let at = chunk.indexOf(NEXT_REQUEST); at >= 0; at = chunk.indexOf(NEXT_REQUEST, at + 1)) count++;

@@ -7,7 +7,10 @@ function setUp(limits: Partial<TurnShares["limits"]> = {}) {
   return { clock, shares: new TurnShares(bounds, () => clock.nowMs) };
 }
 
-/** How many commands a connection may run now, at most `most`; `each` is what one of them does. */
+/**
+ * Runs up to `most` commands while the connection's share allows, calling `each` for every command. Returns how many
+ * ran.
+ */
 function runs(shares: TurnShares, share: TurnShare, most: number, each: () => unknown = () => null): number {
   let count = 0;
   share.enter(shares);
@@ -27,7 +30,7 @@ test.each([
   const { shares } = setUp({ turnMsMax: 0 });
   const share = new TurnShare();
   expect(runs(shares, share, asked)).toBe(ran);
-  // What it could not have it does not get in the same turn.
+  // Entering again in the same turn yields only the rest of the share.
   expect(runs(shares, share, 100)).toBe(16 - ran);
 });
 
@@ -129,7 +132,7 @@ test("greedy ones are not modest, and neither is who has more to ask than it may
     true,
     false,
   ]);
-  // It is modest again when it has been so for a turn.
+  // A greedy connection becomes modest again after a whole turn within its share.
   for (let turn = 0; turn < 2; turn++) {
     shares.end();
     runs(shares, pipeline, 1);

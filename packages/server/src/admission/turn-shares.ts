@@ -1,18 +1,19 @@
 /**
- * Bounds how long pipelined commands may occupy one turn of the event loop. After `turnMsMax`, connections that used
- * little recently still get a small share; the others continue in a later turn.
+ * Bounds how long pipelined commands may occupy one turn of the event loop. After `turnMsMax`, connections that
+ * recently stayed within their share ("modest") still get a small share. The others ("greedy") continue in a later
+ * turn.
  */
 import type { RespLimits } from "../config/limits.ts";
 
-/** Looking at the clock costs about as much as parsing a PING. */
+/** Commands between two clock readings. Reading the clock costs about as much as parsing a PING. */
 const LOOK_EVERY = 16;
 
-/** Who was modest so long ago is not about any more. */
+/** Modest connections count as active for this long after one was last served. */
 const ABOUT_MS = 50;
 
 /**
- * So many modest turns excuse one greedy turn, up to a limit. After a pause of the process, any connection has a backlog.
- * With the small share of a greedy one it would never catch up.
+ * Number of modest turns that earn a connection credit for one greedy turn, up to `CREDIT_MAX`. After a pause of the
+ * process every connection has a backlog, and would never catch up if it were throttled as greedy.
  */
 const EXCUSE_TURNS = 4;
 const CREDIT_MAX = 32 * EXCUSE_TURNS;
@@ -22,11 +23,11 @@ type Bounds = Pick<RespLimits, "turnMsMax" | "turnModestMsMax" | "turnShareMax" 
 export class TurnShares {
   readonly limits: Bounds;
   readonly nowMs: () => number;
-  /** Others are queued, so each connection gets only a share per turn. */
+  /** Whether several connections are waiting to resume, so that each gets only its share of a turn. */
   isCrowded = false;
-  /** The number of this turn. */
+  /** Sequence number of the current event-loop turn. */
   turn = 1;
-  /** When a modest connection was served last. */
+  /** When a modest connection (one that stayed within its share) was last served. */
   modestMs = Number.NEGATIVE_INFINITY;
   #beganMs = -1;
   #steps = 0;
@@ -37,7 +38,7 @@ export class TurnShares {
     this.nowMs = nowMs;
   }
 
-  /** The turn is over; the next begins with the next command. */
+  /** Ends the turn. The next turn's time is measured from its first command. */
   end(): void {
     this.turn++;
     this.#beganMs = -1;
@@ -45,7 +46,7 @@ export class TurnShares {
     this.#isLong = false;
   }
 
-  /** Whether the turn has lasted for long already. */
+  /** Whether the current turn has used up its time limit, which is shorter while modest connections are active. */
   isLong(): boolean {
     if (this.#isLong) return true;
     const nowMs = this.nowMs();
@@ -56,18 +57,21 @@ export class TurnShares {
     return this.#isLong;
   }
 
-  /** Whether light connections are active. */
+  /** Whether a modest connection was served within the last `ABOUT_MS`. */
   isModestAbout(nowMs: number): boolean {
     return nowMs - this.modestMs < ABOUT_MS;
   }
 
-  /** The same before each command, when it need not be exact. */
+  /** Cheap approximation of `isLong`, called before each command. Reads the clock only once in `LOOK_EVERY` calls. */
   isLongAbout(): boolean {
     return this.#steps++ % LOOK_EVERY === 0 ? this.isLong() : this.#isLong;
   }
 }
 
-/** What one connection has had of this turn, and whether it had more than its share when it was last served. */
+/**
+ * Tracks the commands and time that one connection has used in this turn, and whether it exceeded its share when last
+ * served.
+ */
 export class TurnShare {
   #turn = 0;
   #commands = 0;
@@ -76,10 +80,13 @@ export class TurnShare {
   #wasGreedy = false;
   #isDue = false;
   #isGreedy = false;
-  /** Modest turns that have not excused a greedy one. */
+  /** Credit earned by turns within the share. A turn beyond the share spends `EXCUSE_TURNS` of it. */
   #credit = 0;
 
-  /** The connection begins to be served. `isDue`: it has queued, and gets a share whatever it had before. */
+  /**
+   * Starts serving the connection. `isDue` says that it has waited in the resume queue, and gets a share even if it was
+   * greedy before.
+   */
   enter(shares: TurnShares, isDue = false): void {
     this.#enteredMs = shares.nowMs();
     if (isDue) this.#isDue = true;
@@ -94,7 +101,7 @@ export class TurnShare {
     this.#isGreedy = false;
   }
 
-  /** Counts one command more; false when it must wait for a later turn. */
+  /** Counts one more command against the share. Returns false if the command must wait for a later turn. */
   take(shares: TurnShares): boolean {
     const { turnShareMax, turnShareMsMax } = shares.limits;
     if (shares.isLongAbout() || shares.isCrowded) {
@@ -111,7 +118,10 @@ export class TurnShare {
     return true;
   }
 
-  /** For now it is not served any more. `isHeldBack`: it has more to ask than it may have under way. */
+  /**
+   * Stops serving the connection for now. `isHeldBack` says that its in-flight limit left a backlog of requests, which
+   * marks it greedy.
+   */
   leave(shares: TurnShares, isHeldBack = false): void {
     const nowMs = shares.nowMs();
     this.#spentMs += nowMs - this.#enteredMs;
@@ -119,7 +129,9 @@ export class TurnShare {
     if (this.#commands > 0 && !this.isGreedy) shares.modestMs = nowMs;
   }
 
-  /** Whether it had more than its share in this turn, or when it was served before, and is not excused. */
+  /**
+   * Whether the connection exceeded its share in this turn or when last served, without enough credit to excuse that.
+   */
   get isGreedy(): boolean {
     return (this.#isGreedy && this.#credit < EXCUSE_TURNS) || this.#wasGreedy;
   }

@@ -1,11 +1,11 @@
-/** Who goes through keys, and when: the queue alone, and commands that wait in it. */
+/** Tests `WalkQueue` on its own, and the scan commands that wait in it. */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, test } from "vitest";
 import { TestClient, request, startFrontend, type TestFrontend } from "../resp/resp-server.fixture.ts";
 import type { Resumable } from "./turn-end.ts";
 import { WalkQueue, type Walker } from "./walk-queue.ts";
 
-/** A queue whose turns end when the test says so, and walkers that tell what becomes of them. */
+/** Test rig: a `WalkQueue` whose turns end when the test says so, and walkers that log their callbacks in `said`. */
 class Stand {
   nowMs = 0;
   readonly said: string[] = [];
@@ -91,7 +91,9 @@ describe("a queue", () => {
 
 const PAGE = "*2\r\n$1\r\n0\r\n*0\r\n";
 
-/** So many clients that each have sent this, and have been heard. */
+/**
+ * Connects `count` clients that each send the command `words`, and waits until the server has accepted each command.
+ */
 async function clients(frontend: TestFrontend, count: number, words: string): Promise<TestClient[]> {
   const all: TestClient[] = [];
   for (let i = 0; i < count; i++) {

@@ -1,26 +1,26 @@
 /**
- * Queues scans and counts, which are much work for several members each: a few run at a time, and owners (connections)
- * take turns. Waiting counts towards the deadline.
+ * Queues scans and key counts, each of which is much work for several members. Only a few run at a time, and their
+ * owners (connections) are served round-robin. Time in the queue counts towards the deadline.
  */
 import { assert } from "@kvorum/core";
 import type { Resumable, TurnEnd } from "./turn-end.ts";
 
 export interface Walker {
-  /** Until when its turn must have come, in ms of the frontend's clock. */
+  /** Deadline for leaving the queue, in ms of the frontend's monotonic clock. */
   readonly endMs: number;
-  /** Its turn has come: it does its piece of work, and then calls `leave` or `again`, once. */
+  /** Starts the work. The walker must then call `leave` or `again` on the queue, exactly once. */
   go(): void;
-  /** Its turn did not come in time, or its client has disconnected. */
+  /** Called instead of `go` if the deadline passed in the queue, or the client disconnected. */
   dropped(): void;
 }
 
-/** How long nothing new is begun when the member has refused something. */
+/** How long the queue pauses after the member has refused a request as overloaded. */
 const REFUSED_MS = 20;
 
 export class WalkQueue implements Resumable {
   readonly #turn: TurnEnd;
   readonly #placesMax: number;
-  /** In the order of their turns. */
+  /** Waiting walkers by owner. The map's order is the round-robin order. */
   readonly #lines = new Map<number, Walker[]>();
   #underWay = 0;
   #isAwake = false;
@@ -31,19 +31,19 @@ export class WalkQueue implements Resumable {
     this.#placesMax = placesMax;
   }
 
-  /** Pieces of work that have been begun and not ended. */
+  /** Number of walkers that are running. */
   get underWay(): number {
     return this.#underWay;
   }
 
-  /** Those that wait for their turn. */
+  /** Number of walkers that wait in the queue. */
   get waiting(): number {
     let waiting = 0;
     for (const line of this.#lines.values()) waiting += line.length;
     return waiting;
   }
 
-  /** Begins at once if the queue is empty. */
+  /** Queues `walker`, or starts it at once if no other walker waits and there is capacity. */
   enter(owner: number, walker: Walker): void {
     if (this.#lines.size === 0 && this.#isFree) {
       this.#begin(walker);
@@ -55,14 +55,17 @@ export class WalkQueue implements Resumable {
     this.#wake();
   }
 
-  /** A piece of work has ended. */
+  /** Frees the place of a walker that has finished. */
   leave(): void {
     assert(this.#underWay > 0, "who leaves has had a place");
     this.#underWay--;
     this.#wake();
   }
 
-  /** The member has refused it because it is overloaded: it is the first of its line again. */
+  /**
+   * Requeues a walker that the member refused as overloaded, at the head of its owner's line, and pauses the queue for
+   * `REFUSED_MS`.
+   */
   again(owner: number, walker: Walker): void {
     this.leave();
     const line = this.#lines.get(owner);
@@ -74,7 +77,7 @@ export class WalkQueue implements Resumable {
     }, REFUSED_MS).unref();
   }
 
-  /** Begins what may begin, at the end of a turn. */
+  /** Starts as many waiting walkers as there is capacity for. Called at the end of an event-loop turn. */
   resume(): void {
     this.#isAwake = false;
     while (this.#isFree) {
@@ -85,7 +88,7 @@ export class WalkQueue implements Resumable {
     }
   }
 
-  /** Lets go of those whose time has passed. */
+  /** Drops the waiting walkers whose deadline has passed. */
   sweep(nowMs: number): void {
     for (const [owner, line] of this.#lines) {
       const late = line.filter(({ endMs }) => nowMs >= endMs);
@@ -97,7 +100,7 @@ export class WalkQueue implements Resumable {
     }
   }
 
-  /** The owner has gone. What of his is under way goes on to its end. */
+  /** Drops the waiting walkers of a disconnected owner. Walkers that are running continue to their end. */
   forget(owner: number): void {
     const line = this.#lines.get(owner);
     if (line === undefined) return;
@@ -114,7 +117,7 @@ export class WalkQueue implements Resumable {
     walker.go();
   }
 
-  /** The first of the line whose turn it is; that line is the last then. */
+  /** Takes the first walker of the next owner, and moves that owner to the back (round-robin). */
   #next(): Walker | null {
     for (const [owner, line] of this.#lines) {
       const walker = line.shift() ?? null;

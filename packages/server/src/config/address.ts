@@ -1,10 +1,10 @@
-/** Addresses as people write them: `127.0.0.1:7401`, `[::1]:7401`. */
+/** Parses addresses such as `127.0.0.1:7401` and `[::1]:7401`. */
 import { isIP } from "node:net";
 import type { Address } from "@kvorum/core";
 
 const hostName = /^[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?$/;
 
-/** Reads `HOST:PORT`; an IPv6 host stands in brackets. Null when it is not one. */
+/** Parses `HOST:PORT`, with an IPv6 host in brackets. Null if the text is not a valid address. */
 export function parseAddress(text: string): Address | null {
   const [, bracketed, plain, digits] = /^(?:\[([^\]]*)\]|([^:[\]]*)):([0-9]{1,5})$/.exec(text) ?? [];
   const port = Number(digits);

@@ -6,7 +6,10 @@ import { unreadableFile } from "./unreadable-file.ts";
 const SECRET_BYTES = 32;
 const SECRET_CHARS_MIN = 32;
 
-/** Reads the secret; makes the file if it does not exist. Throws an `Error` whose text names the next step. */
+/**
+ * Reads the cluster secret, creating the file if it does not exist. Throws an `Error` that tells the operator what to
+ * do.
+ */
 export function readClusterSecret(path: string): Buffer {
   const secret = (readIfThere(path) ?? make(path)).trim();
   if (secret.length >= SECRET_CHARS_MIN) return Buffer.from(secret);
@@ -24,7 +27,10 @@ function readIfThere(path: string): string | null {
   }
 }
 
-/** Members that start at the same moment make one file together: a link to a name that exists fails. */
+/**
+ * Creates the secret file and returns its content. Members that start at the same time end up with the same secret,
+ * because `link` fails if the name exists.
+ */
 function make(path: string): string {
   const draft = `${path}.${process.pid}.tmp`;
   try {

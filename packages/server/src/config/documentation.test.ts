@@ -1,4 +1,4 @@
-/** The documents about configuration say what the schema says, and the sample can be used. */
+/** Checks that the configuration documents match the schema, and that their examples are valid. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
@@ -8,7 +8,7 @@ import { configSchema } from "./schema.ts";
 
 const docs = fileURLToPath(new URL("../../../../docs/", import.meta.url));
 
-/** What stands in the columns of the tables: key, default, values. */
+/** A row of the tables in docs/configuration.md: key, default and allowed values. */
 interface Row {
   readonly key: string;
   readonly byDefault: string;

@@ -3,7 +3,7 @@ import type { z } from "zod";
 import { nearest } from "./nearest.ts";
 import { knownKeys } from "./schema.ts";
 
-/** A problem whose line is still to be found. */
+/** A configuration error, located by its path in the document. The line number is looked up later. */
 export interface FoundProblem {
   readonly path: readonly PropertyKey[];
   readonly text: string;
@@ -58,7 +58,7 @@ function boundText(relation: string, origin: string, bound: number, input: unkno
   return `must be ${relation} ${bound}, not ${shown(input)}`;
 }
 
-/** A value from the file, shortened to one line. */
+/** Formats a configuration value for an error message, in at most 80 characters. */
 function shown(value: unknown): string {
   if (value === null) return "nothing";
   if (value === undefined) return "missing";

@@ -1,85 +1,120 @@
 /**
- * Limits of the RESP frontend. Limits of keys, values and requests are in core. Units end each name; `Total` means all
- * connections together. Errors name the limit.
+ * Limits of the RESP frontend; the limits on keys, values and requests are in core. Names include the unit, and `Total`
+ * means the sum over all connections. Error messages name the limit that was hit.
  */
 import { assert, type Limits } from "@kvorum/core";
 
 export interface RespLimits {
   readonly connectionsMax: number;
-  /** Connections beyond `connectionsMax` that are being told so at a time; more are closed without a word. */
+  /**
+   * How many connections beyond `connectionsMax` may be receiving their error message at once. Further ones are closed
+   * silently.
+   */
   readonly turnedAwayMax: number;
-  /** Commands of one connection that wait for their replies; at the bound its socket is not read. */
+  /** Unanswered commands per connection. At this limit the socket is no longer read (backpressure). */
   readonly inFlightMax: number;
-  /** Arguments of those commands together; at the bound its socket is not read. */
+  /** Argument bytes of one connection's unanswered commands. At this limit the socket is no longer read. */
   readonly inFlightBytesMax: number;
-  /** The same of all connections; a command beyond it is refused as OVERLOADED before anything is done. */
+  /**
+   * Argument bytes of unanswered commands over all connections. A command beyond it is refused with OVERLOADED before
+   * it runs.
+   */
   readonly inFlightTotalBytesMax: number;
   /**
-   * Requests of all connections under way in the member; from then on each connection has its part of it only. While the
-   * process is busy, it is fewer (`FairShare`).
+   * Requests in flight over all connections at which each connection becomes limited to an equal share. `FairShare`
+   * lowers this threshold while the process is busy.
    */
   readonly fairShareMax: number;
-  /** That part is at least this, until `fairShareMax` are under way after all. */
+  /**
+   * Smallest share of requests in flight for a connection. Drops to 1 once `fairShareMax` requests are in flight in
+   * total.
+   */
   readonly fairShareMin: number;
-  /** Requests of all greedy connections under way while modest ones are about; each has one at least. */
+  /**
+   * Requests in flight that heavy ("greedy") connections share while light ("modest") ones are active. Each gets at
+   * least one.
+   */
   readonly fairShareGreedyMax: number;
-  /** Keys of one command that are asked for at a time. */
+  /** How many keys of a multi-key command are requested concurrently. */
   readonly fanOutMax: number;
 
-  /** Pages of walks through keys, lists of keys and counts of all keys that are under way at a time; others wait. */
+  /** How many pages of key scans, whole key listings and key counts may run concurrently. Further ones queue. */
   readonly walkPagesMax: number;
   readonly walkListsMax: number;
   readonly walkCountsMax: number;
-  /** Keys in one reply of KEYS and the like, and their bytes; SCAN has no end. */
+  /**
+   * Number and total bytes of keys in one reply of `KEYS` and similar commands. A `SCAN` can page through any number of
+   * keys.
+   */
   readonly keyListMax: number;
   readonly keyListBytesMax: number;
-  /** Pipelines are served for so long in a turn; from then on modest connections get a share, the others wait. */
+  /**
+   * Time for pipelined commands in one turn of the event loop. After it, light connections still get a share and the
+   * others wait.
+   */
   readonly turnMsMax: number;
-  /** The same while modest connections are about. */
+  /** Replaces `turnMsMax` while light ("modest") connections are active. */
   readonly turnModestMsMax: number;
-  /** That share, in commands and in ms: whichever is reached first. One command always runs. */
+  /**
+   * A connection's share of a long turn, in commands and in ms, whichever is reached first. One command always runs.
+   */
   readonly turnShareMax: number;
   readonly turnShareMsMax: number;
 
-  /** Arguments of one command, as in Redis; a larger claim ends the connection. */
+  /** Arguments per command, as in Redis. Announcing more is a protocol error that closes the connection. */
   readonly argumentsMax: number;
-  /** Keys of one command. */
+  /** Keys per command. */
   readonly keysMax: number;
-  /** Arguments of a command that names no keys: such ones answer a lot for each, or compare each with a lot. */
+  /**
+   * Arguments of a command that takes no keys. Such commands produce a large reply, or do many comparisons, for each
+   * argument.
+   */
   readonly wordsMax: number;
-  /** All arguments of one command together, with what keeping them costs; a larger command is skipped and refused. */
+  /** Bytes of all arguments of one command, including bookkeeping overhead. A larger command is skipped and refused. */
   readonly commandBytesMax: number;
-  /** A single argument; a larger one is skipped and refused. */
+  /** Bytes of a single argument. A larger argument is skipped and its command refused. */
   readonly argumentBytesMax: number;
-  /** A claim above this ends the connection. */
+  /** Largest length that a bulk string may announce. More is a protocol error that closes the connection. */
   readonly bulkBytesMax: number;
-  /** A line that is not RESP. */
+  /** Bytes and words of an inline command (a plain text line instead of a RESP array). */
   readonly inlineBytesMax: number;
   readonly inlineWordsMax: number;
-  /** What is held of requests that have not come in whole; beyond it the connection that holds most is closed. */
+  /**
+   * Buffered bytes of partly received requests, over all connections. Beyond it, the connection that holds the most is
+   * closed.
+   */
   readonly unfinishedTotalBytesMax: number;
 
-  /** Unsent replies of one connection above which it is not read. */
+  /** Unsent reply bytes of one connection above which its socket is no longer read (backpressure). */
   readonly outputPauseBytes: number;
-  /** Unsent replies of one connection above which it is closed. */
+  /** Unsent reply bytes of one connection above which the connection is closed. */
   readonly outputBytesMax: number;
-  /** Unsent replies of all: above half of it connections are not read much earlier, above it the slowest is closed. */
+  /**
+   * Unsent reply bytes over all connections. Above half of it, backpressure starts much earlier
+   * (`STRAITENED_PAUSE_BYTES`). Above it, the slowest connection is closed.
+   */
   readonly outputTotalBytesMax: number;
 
-  /** A request must have come in whole so long after its first byte; time in which it is not read does not count. */
+  /**
+   * Time from a request's first byte until it must have arrived completely. Time during which the socket is paused does
+   * not count.
+   */
   readonly requestMsMax: number;
-  /** A connection that asks nothing for so long is closed; 0: never. */
+  /** Idle time after which a connection is closed; 0 means never. */
   readonly idleMsMax: number;
-  /** A client that takes nothing of its replies for so long is closed. */
+  /** A client that reads none of its pending replies for this long is disconnected. */
   readonly stuckMsMax: number;
-  /** While the member is busy, a client may send more than is answered for so long; then the surplus is refused. 0: it waits. */
+  /**
+   * How long a client of a busy member may keep sending faster than it is answered before the surplus is refused (ADR
+   * 40). With 0, nothing is refused and the requests wait.
+   */
   readonly surplusMsMax: number;
-  /** How long, and for how many bytes, a connection that was told to go is still listened to. */
+  /** How long, and for how many bytes, a connection is still read after the server has begun to close it. */
   readonly lingerMs: number;
   readonly lingerBytesMax: number;
 }
 
-/** Those that a configuration may move. */
+/** The RESP limits that can be set under `clients` in the configuration. */
 export type ClientLimits = Pick<
   RespLimits,
   | "connectionsMax"
@@ -96,7 +131,10 @@ export type ClientLimits = Pick<
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
-/** The same whatever a member's own limits are; `outputBytesMax` grows with its largest value. */
+/**
+ * Defaults of the configurable limits. They do not depend on core's limits, but `outputBytesMax` must be at least four
+ * times `valueBytesMax`.
+ */
 export const DEFAULT_CLIENT_LIMITS: ClientLimits = {
   connectionsMax: 10_000,
   inFlightTotalBytesMax: 256 * MIB,
@@ -109,13 +147,19 @@ export const DEFAULT_CLIENT_LIMITS: ClientLimits = {
   surplusMsMax: 0,
 };
 
-/** Above half of `outputTotalBytesMax` a connection may not have more than this unsent before it is not read. */
+/**
+ * The lower backpressure threshold for a connection's unsent replies, used while more than half of
+ * `outputTotalBytesMax` is taken.
+ */
 export const STRAITENED_PAUSE_BYTES = 64 * KIB;
 
-/** Who may not begin more, and has sent more than this that waits for it, is greedy; a few commands are not. */
+/**
+ * A throttled connection counts as greedy only if it has more unparsed input than this, so that a few waiting commands
+ * do not count.
+ */
 export const BACKLOG_BYTES = 4 * KIB;
 
-/** For a client that must log in, until it has. */
+/** Tighter limits for a client that must log in and has not yet done so. */
 export function strangerLimits(limits: RespLimits): RespLimits {
   return {
     ...limits,
@@ -127,7 +171,7 @@ export function strangerLimits(limits: RespLimits): RespLimits {
   };
 }
 
-/** The bounds that fit a member's own limits; `changes` replaces single ones. */
+/** Builds the RESP limits that fit core's `limits`. `changes` overrides individual ones. */
 export function respLimits(limits: Limits, changes: Partial<RespLimits> = {}): RespLimits {
   const commandBytesMax = Math.max(8 * MIB, limits.valueBytesMax + MIB);
   const all: RespLimits = {
@@ -166,13 +210,13 @@ export function respLimits(limits: Limits, changes: Partial<RespLimits> = {}): R
   return all;
 }
 
-/** A bound that does not go with another. */
+/** A limit whose value conflicts with another limit. */
 export interface LimitProblem {
   readonly limit: keyof RespLimits;
   readonly text: string;
 }
 
-/** Relations between bounds that the frontend relies on and that do not hold. */
+/** Checks the relations between limits that the frontend relies on, and returns the violations. */
 export function limitProblems(limits: Limits, all: RespLimits): LimitProblem[] {
   const { commandBytesMax, argumentBytesMax, outputBytesMax } = all;
   const { valueBytesMax } = limits;

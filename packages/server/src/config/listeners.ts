@@ -1,6 +1,6 @@
 /**
- * Where a member listens: at its own addresses, unless `listen` names others. Other machines can reach a listener only with
- * TLS and a password, or in a private network if the configuration says `insecure: true`.
+ * Determines a member's listen addresses: its own entry under `members`, unless `listen` overrides it. A listener that
+ * other machines can reach needs TLS and a password, except in a private network with `insecure: true`.
  */
 import { addressText, type Address } from "@kvorum/core";
 import type { FoundProblem } from "./issue-text.ts";
@@ -10,14 +10,16 @@ import type { ConfigShape } from "./schema.ts";
 
 type MemberShape = ConfigShape["members"][number];
 
-/** Of problems that one change repairs, only the first is told. */
+/**
+ * An unsafe listener. `repair` identifies the fix: of several problems with the same fix, only the first is reported.
+ */
 export interface ListenerProblem extends FoundProblem {
   readonly repair: string;
 }
 
 export interface FoundListeners {
   readonly listen: Listeners;
-  /** Whether other machines can reach one of them without TLS or without a password. */
+  /** Whether other machines can reach any listener without TLS or without a password. */
   readonly isOpen: boolean;
   readonly problems: readonly ListenerProblem[];
 }
@@ -55,12 +57,15 @@ function refusalText(address: Address, reach: Reach, lacks: readonly string[]): 
   return `${addressText(address)} can be reached from other machines, and ${needs}; or, if only machines that you trust are in that network, set "insecure: true"`;
 }
 
-/** Addresses that others are told and cannot call. */
+/**
+ * Reports member addresses that are wildcards such as 0.0.0.0: they are advertised to peers and clients, who cannot
+ * dial them.
+ */
 export function uncallable({ members }: ConfigShape): FoundProblem[] {
   return members.flatMap((member, index) =>
     (["peer", "announce", "resp", "http"] as const).flatMap((key) => {
       const address = member[key];
-      // Clients are told the announced address.
+      // `resp` may be a wildcard if `announce` is set, because clients are given that address instead.
       if (address === undefined || (key === "resp" && member.announce !== undefined)) return [];
       if (reachOf(address.host) !== "any") return [];
       const text = `others cannot call ${addressText(address)}; write the member's own name or address here, and to listen on all addresses set "listen: { host: '${address.host}' }"`;

@@ -73,7 +73,7 @@ describe("what cannot be read is refused with the path and the reason", () => {
   test("a file without the permission", () => {
     const path = file("secret.yaml", good);
     chmodSync(path, 0o000);
-    // The superuser may read everything, so it asks as nobody.
+    // Root can read any file, so switch to the user `nobody` (65534).
     const superuser = process.geteuid?.() === 0;
     if (superuser) process.seteuid?.(65_534);
     try {

@@ -14,18 +14,18 @@ import {
   type SelfChoice,
 } from "./parse-config.ts";
 
-/** Far above what a thousand members take, far below what could hurt. */
+/** Size limit of the configuration file: ample for a thousand members, and still harmless to read. */
 const CONFIG_BYTES_MAX = 1024 * 1024;
 
-/** The variable with the password of the user `default`, for containers that have no file. */
+/** Environment variable with the password of the user `default`, for containers that have no password file. */
 const FIRST_PASSWORD = "KVORUM_FIRST_PASSWORD";
 
 export interface ConfigChoice {
   /** The path of a `kvorum.yaml`. */
   readonly config: string;
-  /** The data directory; comes before `dir` in the file. */
+  /** The data directory. Overrides `dir` in the file. */
   readonly dir: string | null;
-  /** Which member; comes before `self` in the file. */
+  /** The member to start. Overrides `self` in the file. */
   readonly self: SelfChoice | null;
 }
 
@@ -36,7 +36,7 @@ export function loadConfig(choice: ConfigChoice): MemberConfig {
 
 export type ConfigCheck =
   | ({ readonly ok: true } & CheckedConfig)
-  /** `text` has all problems, each on a line with its place. */
+  /** `text` lists all problems, one per line, each with its location in the file. */
   | { readonly ok: false; readonly problems: readonly ConfigProblem[]; readonly text: string };
 
 /** Finds everything in the file that would keep a member from starting. */

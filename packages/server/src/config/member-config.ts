@@ -10,27 +10,33 @@ export interface MemberConfig {
   readonly topology: Topology;
   readonly limits: Limits;
   readonly clients: ClientLimits;
-  /** Whether FLUSHALL and FLUSHDB delete every key. */
+  /** Whether `FLUSHALL` and `FLUSHDB`, which delete every key, are allowed. */
   readonly allowFlush: boolean;
-  /** Whether this member compresses the bulk data of links that it calls to other regions. */
+  /** Whether this member compresses the bulk links that it dials to other regions. */
   readonly compressRegions: boolean;
-  /** Members of a running cluster, which this one joins before its first start; empty: it forms one with those listed. */
+  /**
+   * Addresses of a running cluster to join before the first start. Empty if this member forms a cluster with the listed
+   * members.
+   */
   readonly join: readonly Address[];
-  /** Absolute. */
+  /** Absolute path of the data directory. */
   readonly dir: string;
-  /** Holds the secret that all members share; absolute. */
+  /** Absolute path of the file with the secret that all members share. */
   readonly secretFile: string;
-  /** Of the user `default`, until the cluster has that user: itself, or the absolute path of its file. Null: it needs none. */
+  /**
+   * Password of the user `default` until the cluster stores that user, as text or as an absolute file path. Null if
+   * none is needed.
+   */
   readonly firstPassword: { readonly text: string } | { readonly file: string } | null;
-  /** Null: this member speaks no TLS. */
+  /** Null if TLS is not configured. */
   readonly tls: TlsConfig | null;
   readonly listen: Listeners;
   /** Whether other machines can reach a listener that serves without TLS, or without a password. */
   readonly insecure: boolean;
-  /** Where to dial a member instead of at the address that the topology names: a proxy can be put between. */
+  /** Addresses at which to dial peers instead of those in the topology, for example to go through a proxy. */
   readonly peerOverrides: ReadonlyMap<MemberId, Address>;
   readonly logLevel: LogLevel;
-  /** A command that takes at least so long is logged; 0: none is. */
+  /** Commands that take at least this long are logged; 0 turns that off. */
   readonly slowRequestMs: number;
 }
 
@@ -40,11 +46,11 @@ export interface Listeners {
   readonly http: Address;
 }
 
-/** One mistake in a configuration. */
+/** An error in a configuration file, with its location. */
 export interface ConfigProblem {
-  /** Such as `members[2].peer`; empty when it concerns the whole. */
+  /** Path of the faulty setting, such as `members[2].peer`. Empty if the problem concerns the whole file. */
   readonly path: string;
-  /** From 1; null when the place is not known. */
+  /** Line number, counted from 1. Null if unknown. */
   readonly line: number | null;
   readonly text: string;
 }

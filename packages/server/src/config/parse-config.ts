@@ -18,24 +18,24 @@ import { certificatesDir, type TlsConfig, tlsConfigOf } from "./tls-config.ts";
 import { readYaml } from "./yaml-source.ts";
 
 export interface ConfigText {
-  /** What to call it in messages: the path of the file. */
+  /** Name of the configuration in error messages: the file's path. */
   readonly source: string;
   readonly text: string;
-  /** What a relative `dir` of the file starts from. */
+  /** Directory against which relative paths in the file are resolved. */
   readonly baseDir: string;
-  /** Absolute; comes before the file's own `dir`. */
+  /** Absolute path of the data directory. Overrides `dir` in the file. */
   readonly dir?: string;
-  /** Comes before `passwordFile`. */
+  /** The initial password as text. Overrides `passwordFile` in the file. */
   readonly firstPassword?: string;
-  /** Comes before the file's own `self`. */
+  /** The member to start. Overrides `self` in the file. */
   readonly self?: SelfChoice;
 }
 
-/** Which member to start, when the command line or the environment says so. */
+/** The member to start, as chosen on the command line or in the environment. */
 export interface SelfChoice {
-  /** Its name or id. */
+  /** The member's name or id. */
   readonly member: string;
-  /** Who says so, for messages: `--self` or `KVORUM_SELF`. */
+  /** Origin of the choice, for error messages: `--self` or `KVORUM_SELF`. */
   readonly source: string;
 }
 
@@ -48,7 +48,7 @@ interface ReadConfig {
   readonly lineOf: LineOf;
 }
 
-/** What is wrong when a member that joins lists others. */
+/** Error text for a configuration that has `join` and lists more than one member. */
 export const LISTS_ITSELF_ALONE = "a member that joins a cluster lists itself alone under members";
 
 /** Throws `ConfigError`. */
@@ -58,14 +58,14 @@ export function parseConfig(input: ConfigText): MemberConfig {
   return "text" in self ? compose(read, [], [self]) : compose(read, [self], []);
 }
 
-/** What a file can be used for. */
+/** Summary of a valid configuration file. */
 export interface CheckedConfig {
   readonly cluster: string;
-  /** Names of the members that can start with it: the one that was chosen, or all. */
+  /** Names of the members for which the file was checked: the chosen member, or all if none was chosen. */
   readonly members: readonly string[];
 }
 
-/** Like `parseConfig`; without a member to start, it checks the configuration for all of them. Throws `ConfigError`. */
+/** Validates like `parseConfig`, but for every listed member if none is chosen. Throws `ConfigError`. */
 export function checkConfig(input: ConfigText): CheckedConfig {
   const read = readConfig(input);
   const { shape } = read;
@@ -77,17 +77,17 @@ export function checkConfig(input: ConfigText): CheckedConfig {
   return { cluster: shape.cluster, members: selves.map(({ name }) => name) };
 }
 
-/** Whom a configuration needs certificates for. */
+/** The certificates that a configuration needs: one for each member, valid for that member's hosts. */
 export interface CertificateNeeds {
   readonly cluster: string;
-  /** Where they are to be. */
+  /** Directory where the certificates belong. */
   readonly dir: string;
-  /** Whether its member joins a running cluster, which has an authority already. */
+  /** Whether the configuration joins a running cluster, which already has a certificate authority. */
   readonly joins: boolean;
   readonly members: readonly { readonly name: string; readonly hosts: readonly string[] }[];
 }
 
-/** Throws `ConfigError` for what cannot be read; what else is wrong does not matter here. */
+/** Throws `ConfigError` only for YAML and schema errors. Other mistakes do not matter for making certificates. */
 export function certificateNeeds(input: ConfigText): CertificateNeeds {
   const { shape } = readConfig(input);
   const members = shape.members.map(({ name, peer, resp, http, announce }) => ({
@@ -102,16 +102,18 @@ export function certificateNeeds(input: ConfigText): CertificateNeeds {
   };
 }
 
-/** What a configuration says about reaching its cluster as a client. */
+/** The parts of a configuration that a client needs to reach the cluster. */
 export interface ClientConfig {
-  /** `HOST:PORT` of the members that it lists, then of those that it joins. */
+  /** `HOST:PORT` of each entry under `members`, followed by the addresses under `join`. */
   readonly servers: readonly string[];
-  /** The files of the chosen member, or of each if none is chosen; empty without TLS. */
+  /** TLS files of the chosen member, or of every member if none is chosen. Empty without TLS. */
   readonly tls: readonly TlsConfig[];
   readonly firstPassword: MemberConfig["firstPassword"];
 }
 
-/** Needs neither `self` nor `dir`. Throws `ConfigError` for what cannot be read. */
+/**
+ * Extracts the client settings; `self` and `dir` may be missing. Throws `ConfigError` only for YAML and schema errors.
+ */
 export function clientConfig(input: ConfigText): ClientConfig {
   const read = readConfig(input);
   const { shape } = read;
@@ -144,7 +146,10 @@ function readConfig(input: ConfigText): ReadConfig {
   return { input, shape: checked.data, lineOf: yaml.lineOf };
 }
 
-/** The configuration of the first of `selves`, if all of them can use it. */
+/**
+ * Validates the configuration for every member in `selves` and builds it for the first. Throws `ConfigError` with the
+ * `known` problems and any new ones.
+ */
 function compose(
   { input, shape, lineOf }: ReadConfig,
   selves: readonly MemberShape[],
@@ -207,7 +212,7 @@ function topologyOf(shape: ConfigShape, problems: ConfigProblem[], lineOf: LineO
   const formed = formTopology({
     cluster: shape.cluster,
     members: shape.members.map(({ announce, ...member }) => ({ ...member, resp: announce ?? member.resp })),
-    // The implied one comes last, so that problems name the others by their place in the file.
+    // Append the implicit `default` namespace last, so that indexes in error messages match positions in the file.
     namespaces: [...shape.namespaces, ...implied],
     partitions: shape.partitions,
     fallbacksMax: shape.fallbacksMax,
@@ -217,7 +222,7 @@ function topologyOf(shape: ConfigShape, problems: ConfigProblem[], lineOf: LineO
   return null;
 }
 
-/** The member to start, or why there is none. */
+/** Finds the member to start, or returns the problem that prevents choosing one. */
 function selfOf({ input, shape, lineOf }: ReadConfig): MemberShape | ConfigProblem {
   const { members } = shape;
   const wanted = input.self?.member ?? shape.self;
@@ -258,7 +263,7 @@ function problemAt(path: readonly PropertyKey[], text: string, lineOf: LineOf): 
   return { path: pathText(path), line: lineOf(path), text };
 }
 
-/** Such as `members[2].peer`; items count from 0, as YAML has no better name for them. */
+/** Formats a path like `members[2].peer`. List items are counted from 0. */
 function pathText(path: readonly PropertyKey[]): string {
   return path.reduce<string>((text, step) => {
     if (typeof step === "number") return `${text}[${step}]`;

@@ -1,7 +1,9 @@
-/** From where a listener can be reached, as its host tells. */
+/** Classifies a listen address by where it can be reached from. */
 import { BlockList, isIP } from "node:net";
 
-/** `any`: on all addresses of the machine. `name`: DNS decides. */
+/**
+ * `any` is a wildcard address (0.0.0.0 or ::). `name` is a host name, whose reach depends on what DNS resolves it to.
+ */
 export type Reach = "loopback" | "private" | "public" | "any" | "name";
 
 const any = listOf(["0.0.0.0", 32], ["::", 128]);
@@ -18,7 +20,7 @@ const privateNetworks = listOf(
 );
 
 export function reachOf(host: string): Reach {
-  // The interface that a link-local address may name is not part of it.
+  // Strip the interface suffix of a link-local address, as in `fe80::1%eth0`.
   const [address = ""] = host.split("%", 1);
   const version = isIP(address);
   if (version === 0) return host.toLowerCase() === "localhost" ? "loopback" : "name";

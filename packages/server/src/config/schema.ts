@@ -38,9 +38,10 @@ const namespace = z.strictObject({
   n: z.int().min(1).max(DEFAULT_LIMITS.replicasMax).default(3),
 });
 
-/** The limits that a configuration may move, each within bounds that keep the others true. */
+/** Core limits that the configuration may set. Each range is chosen to stay consistent with the other limits. */
 const limits = z.strictObject({
-  // It bounds every argument of a command, so it must leave room for the names and addresses in `KV.ADMIN`.
+  // `valueBytesMax` bounds every command argument, so its minimum must leave room for the names and addresses in
+  // `KV.ADMIN`.
   valueBytesMax: limit("valueBytesMax", 1024, VALUE_BYTES_CEILING),
   timeoutMsDefault: limit("timeoutMsDefault", 1, DEFAULT_LIMITS.timeoutMsMax),
   maxClockDriftMs: limit("maxClockDriftMs", DEFAULT_LIMITS.clockReserveMs + 1, 3_600_000),
@@ -70,7 +71,7 @@ function limit(key: keyof Limits, min: number, max: number): z.ZodDefault<z.ZodI
   return z.int().min(min).max(max).default(DEFAULT_LIMITS[key]);
 }
 
-/** What clients together, and each of them, may take of this member. */
+/** Limits on the resources that clients may use, per connection and in total; see `RespLimits`. */
 const clients = z.strictObject({
   connectionsMax: clientLimit("connectionsMax", 1, 1_000_000),
   inFlightTotalBytesMax: clientLimit("inFlightTotalBytesMax", 16 * mebibyte, 65_536 * mebibyte),
@@ -132,7 +133,7 @@ export const configSchema = z.strictObject({
 
 export type ConfigShape = z.output<typeof configSchema>;
 
-/** The keys that are known at a place of the file; empty where any key is. */
+/** Lists the keys that the schema allows at `path`. Empty if the schema has no fixed keys there. */
 export function knownKeys(path: readonly PropertyKey[]): string[] {
   let schema: z.core.$ZodType | undefined = configSchema;
   for (const step of path) {

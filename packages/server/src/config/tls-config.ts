@@ -3,9 +3,9 @@ import { resolve } from "node:path";
 import type { ConfigShape } from "./schema.ts";
 
 export interface TlsConfig {
-  /** `prefer`: those without TLS are served too, while a cluster changes over. */
+  /** With `prefer`, plaintext connections are accepted too, so that a running cluster can migrate to TLS. */
   readonly mode: "require" | "prefer";
-  /** `optional`: a client may come without one, but not with a bad one. */
+  /** With `optional`, a client may connect without a certificate, but not with an invalid one. */
   readonly clientCertificates: "none" | "optional" | "require";
   /** Absolute paths of PEM files. */
   readonly ca: string;

@@ -4,8 +4,9 @@ import { userInfo } from "node:os";
 import { dirname } from "node:path";
 
 /**
- * One sentence for an operator. `path` is absolute, `error` is what reading it threw, and `ifMissing` is the next step when
- * the file does not exist. A file that exists must not get that advice: making it anew would replace a good key or password.
+ * Returns one sentence for the operator. `path` is absolute, `error` is the read error, and `ifMissing` is the advice
+ * for a file that does not exist. An existing file never gets that advice, because recreating it would replace a good
+ * key or password.
  */
 export function unreadableFile(path: string, error: unknown, ifMissing: string): string {
   const code = error instanceof Error && "code" in error ? String(error.code) : String(error);
@@ -33,7 +34,7 @@ function userName(): string {
   try {
     return userInfo().username;
   } catch {
-    // Containers often run under a number that has no name.
+    // Containers often run under a user id that has no name.
     return String(process.getuid?.());
   }
 }

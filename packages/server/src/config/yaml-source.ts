@@ -28,13 +28,13 @@ export function readYaml(text: string): YamlSource {
     const value: unknown = document.toJS();
     return { ok: true, value, lineOf: (path) => lineOf(document, lines, path) };
   } catch (error) {
-    // Anchors without an end, or aliases that multiply.
+    // `toJS` throws on unresolved aliases, and on aliases that expand excessively.
     const message = error instanceof Error ? error.message : String(error);
     return { ok: false, problems: [{ path: "", line: null, text: message }] };
   }
 }
 
-/** The line of a key or list item; of what encloses it when it is not there. */
+/** Line number of the key or list item at `path`. If that is missing, the line of its nearest existing parent. */
 function lineOf(document: Document, lines: LineCounter, path: readonly PropertyKey[]): number | null {
   const last = path.at(-1);
   if (last === undefined) return lineAt(document.contents, lines);

@@ -16,19 +16,19 @@ export class DataSize {
     void this.measure();
   }
 
-  /** As last measured; null before the first time, and while the directory cannot be read. */
+  /** The last measured size. Null before the first measurement, and while the directory cannot be read. */
   get bytes(): number | null {
     return this.#bytes;
   }
 
-  /** Never rejects. */
+  /** Measures the directory, unless a measurement is already running. Never rejects. */
   async measure(): Promise<void> {
     if (this.#running) return;
     this.#running = true;
     try {
       this.#bytes = await sizeOf(this.#dir);
     } catch {
-      // Unreadable: the journal and the engine have more to say about that than a number would.
+      // Report the size as unknown. The journal and the engine report an unreadable directory in more detail.
       this.#bytes = null;
     } finally {
       this.#running = false;
@@ -50,12 +50,12 @@ async function sizeOf(dir: string): Promise<number> {
   return bytes;
 }
 
-/** What is allocated, not what is written: a journal's segment takes its room before it is filled. */
+/** A file's allocated bytes rather than its length: a journal segment takes its disk space before it is filled. */
 async function blocksOf(path: string): Promise<number> {
   return 512 * (await stat(path)).blocks;
 }
 
-/** The engine removes files while we look. */
+/** Counts a vanished file as 0 bytes, because the engine deletes files during the walk. Rethrows other errors. */
 function absent(error: unknown): number {
   if (error instanceof Error && "code" in error && error.code === "ENOENT") return 0;
   throw error;

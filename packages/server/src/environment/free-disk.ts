@@ -1,4 +1,4 @@
-/** Measures free disk space every second, so that writes need not wait for it. */
+/** Polls free disk space every second, so that writes can check it without a system call. */
 import { statfs, statfsSync, type StatsFs } from "node:fs";
 
 const EVERY_MS = 1000;
@@ -9,7 +9,7 @@ export class FreeDisk {
   #bytes: number;
   #totalBytes: number;
 
-  /** Throws when the directory is not there. */
+  /** Throws if `dir` does not exist. */
   constructor(dir: string) {
     this.#dir = dir;
     const stats = statfsSync(dir);
@@ -19,12 +19,12 @@ export class FreeDisk {
     this.#timer.unref();
   }
 
-  /** As last measured; what is reserved for the superuser does not count. */
+  /** Free bytes at the last poll, excluding space reserved for the superuser. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Of the whole disk. */
+  /** Size of the whole file system. */
   get totalBytes(): number {
     return this.#totalBytes;
   }
@@ -35,7 +35,8 @@ export class FreeDisk {
 
   #measure(): void {
     statfs(this.#dir, (error, stats) => {
-      // A disk that cannot even be asked has failed, and the journal will say so; nothing new is taken until then.
+      // If `statfs` fails, the disk has failed. Report no free space, so that new writes are refused until the journal
+      // reports the failure.
       this.#bytes = error === null ? freeBytes(stats) : 0;
       if (error === null) this.#totalBytes = stats.blocks * stats.bsize;
     });

@@ -1,4 +1,7 @@
-/** Lets core sum large texts by the processor's instruction. Where there is no build of the library, it goes on in JavaScript. */
+/**
+ * Gives core a hardware-accelerated CRC-32C for large inputs. If the library has no build for this platform, core keeps
+ * using JavaScript.
+ */
 import { sumNatively } from "@kvorum/core";
 
 export async function loadNativeSums(): Promise<void> {

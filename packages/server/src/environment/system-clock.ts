@@ -1,5 +1,5 @@
-/** The machine's clocks behind the Clock port. */
-// The global of this name is a getter, which costs as much as reading the clock.
+/** Implements the `Clock` port with the machine's wall clock and monotonic clock. */
+// Import `performance` explicitly: the global is a getter that costs as much as reading the clock.
 import { performance } from "node:perf_hooks";
 import type { Clock } from "@kvorum/core";
 

@@ -7,7 +7,7 @@ test("draws are u32 numbers, spread over the range and over block borders", () =
   for (const draw of draws) {
     expect(Number.isInteger(draw) && draw >= 0 && draw <= 4_294_967_295).toBe(true);
   }
-  // 4,096 of 2^32: two equal ones are rare, and a repeated block would make a thousand.
+  // Duplicates are rare among 4,096 draws from 2^32, whereas a repeated block would produce about a thousand.
   expect(new Set(draws).size).toBeGreaterThan(4080);
   expect(draws.filter((draw) => draw >= 2 ** 31).length).toBeGreaterThan(1024);
 });

@@ -1,4 +1,4 @@
-/** Random numbers of the operating system, fetched in blocks: a call per number would take a microsecond. */
+/** Random numbers from the operating system, fetched in blocks because one call per number would cost a microsecond. */
 import { getRandomValues } from "node:crypto";
 import type { Random } from "@kvorum/core";
 

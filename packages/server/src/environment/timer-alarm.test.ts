@@ -17,7 +17,7 @@ function make(): TimerAlarm {
   return new TimerAlarm(clock, () => rings.push(nowMs));
 }
 
-/** Lets time pass, for the timers and for the clock alike. */
+/** Advances the fake timers and the test clock together. */
 function pass(ms: number): void {
   for (let passed = 0; passed < ms; passed++) {
     nowMs++;

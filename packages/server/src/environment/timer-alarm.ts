@@ -1,4 +1,4 @@
-/** The Alarm port: one Node timer, replaced only when an earlier wake-up is needed. */
+/** Implements the `Alarm` port with one Node timer, which is replaced only when an earlier wake-up is needed. */
 import type { Alarm, Clock } from "@kvorum/core";
 
 /** The longest that Node's timers can wait. */
@@ -19,11 +19,12 @@ export class TimerAlarm implements Alarm {
 
   wakeAt(monoMs: number): void {
     this.#wanted = monoMs;
-    // A timer that fires too early finds out and waits on: cheaper than replacing it for every later deadline.
+    // Keep the timer when the deadline moves later: `#fired` re-arms it, which is cheaper than replacing it for every
+    // new deadline.
     if (monoMs < this.#armedFor && !this.#stopped) this.#arm();
   }
 
-  /** For good. */
+  /** Stops the alarm permanently. Later calls of `wakeAt` have no effect. */
   stop(): void {
     this.#stopped = true;
     this.#wanted = Infinity;

@@ -1,10 +1,13 @@
 /**
- * Rejects requests whose Host header is a foreign name: a web page can make a browser on this machine send them (DNS
- * rebinding).
+ * Rejects requests whose Host header is an unknown name. Otherwise a web page could reach this server through a browser
+ * on the same machine (DNS rebinding).
  */
 import { isIP } from "node:net";
 
-/** `host`: the header, such as `127.0.0.1:7501`; `names`: host names that are known to be ours, in lower case. */
+/**
+ * Whether the Host header (such as `127.0.0.1:7501`) is an IP address, `localhost`, or one of the cluster's lower-case
+ * host `names`.
+ */
 export function isOwnHost(host: string | undefined, names: ReadonlySet<string>): boolean {
   const [, bracketed, plain] = /^(?:\[([^\]]*)\]|([^:[\]]*))(?::[0-9]{1,5})?$/.exec(host ?? "") ?? [];
   if (bracketed !== undefined) return isIP(bracketed) === 6;

@@ -1,8 +1,8 @@
-/** HTTP's Basic authentication, with the users of the cluster. */
+/** HTTP Basic authentication against the cluster's users. */
 import type { Logins } from "../access/logins.ts";
 import type { Users } from "../access/users.ts";
 
-/** What a user must be allowed to run to read about the member. */
+/** A user must be allowed to run this command to read metrics and readiness details over HTTP. */
 const COMMAND = "info";
 
 export class HttpAccess {
@@ -14,7 +14,10 @@ export class HttpAccess {
     this.#logins = logins;
   }
 
-  /** `authorization`: the header, if there is one. */
+  /**
+   * Whether a request may read the protected pages. `authorization` is its Authorization header, `host` the client's IP
+   * address.
+   */
   async mayRead(authorization: string | undefined, host: string): Promise<boolean> {
     if (!this.#users.isClosed) return true;
     const [, encoded] = /^Basic ([A-Za-z0-9+/=]{1,1024})$/i.exec(authorization ?? "") ?? [];

@@ -1,21 +1,21 @@
 /** Limits of the HTTP frontend, stricter than Node's defaults. */
 export interface HttpLimits {
-  /** Further ones are closed at once. */
+  /** Connections beyond this number are closed immediately. */
   readonly connectionsMax: number;
-  /** From the connection, or the request before, to the end of the headers. */
+  /** Time allowed for a request's headers to arrive, from the connect or from the previous request. */
   readonly headersMs: number;
-  /** From there to the end of the request. */
+  /** Time allowed for the whole request to arrive. */
   readonly requestMs: number;
-  /** How long a connection may wait for its next request. */
+  /** Keep-alive timeout: how long a connection may be idle between requests. */
   readonly idleMs: number;
-  /** How long a connection on which nothing moves is kept, whatever it is doing. */
+  /** Socket inactivity timeout, which applies in any state of the connection. */
   readonly silentMs: number;
-  /** How often the above are looked at. */
+  /** How often Node checks connections against `headersMs` and `requestMs`. */
   readonly lookEveryMs: number;
   readonly requestsPerConnectionMax: number;
   readonly headerBytesMax: number;
   readonly headersMax: number;
-  /** How long `/metrics` is answered with the same text: asking more often costs nothing. */
+  /** How long the `/metrics` response is cached, so that frequent scraping adds no work. */
   readonly metricsKeptMs: number;
 }
 

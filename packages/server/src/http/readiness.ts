@@ -1,11 +1,14 @@
 /**
- * Decides whether a member should receive traffic, and whether it can be restarted: does every partition that it
- * replicates have a quorum, with it or without it?
+ * Decides whether a member should receive traffic, and whether a restart is safe. Every partition that the member
+ * replicates must have a quorum: now for traffic, and without the stopping member for a restart.
  */
 import { isIn, regionOf, replicasOf, type MemberApi, type MemberId, type MemberState } from "@kvorum/core";
 import type { CertificateStatus } from "../tls/certificates.ts";
 
-/** `traffic`: may clients be sent here? `restart`: would everything still be served while a member is away? */
+/**
+ * The question asked. `traffic`: may clients be sent to this member? `restart`: would all keys stay available while a
+ * member is down?
+ */
 export type ReadyFor = "traffic" | "restart";
 
 export interface Readiness {
@@ -13,12 +16,12 @@ export interface Readiness {
   readonly for: ReadyFor;
   readonly member: string;
   readonly state: MemberState;
-  /** Why not; empty when ready. `code` is stable. */
+  /** Reasons why the member is not ready; empty when it is. `code` is stable, so programs may rely on it. */
   readonly missing: readonly {
     readonly code: "state" | "disk" | "quorum" | "certificate";
     readonly text: string;
   }[];
-  /** Other members that this one does not reach, whether they are missed or not. */
+  /** Peers that this member cannot reach, whether or not a quorum depends on them. */
   readonly unreachable: readonly {
     readonly id: number;
     readonly name: string;
@@ -29,7 +32,10 @@ export interface Readiness {
 
 const NAMES_SHOWN = 5;
 
-/** `certificate`: of this member, if it has one. `stopping`: which member `restart` is about. */
+/**
+ * Computes the answer of `/readyz`. `certificate` is this member's certificate status, null without TLS. `stopping` is
+ * the member whose restart is in question.
+ */
 export function readiness(
   member: MemberApi,
   wanted: ReadyFor,
@@ -38,7 +44,8 @@ export function readiness(
 ): Readiness {
   const { name, state, peers, recovery, disk } = member.status();
   const missing: Readiness["missing"][number][] = [];
-  // A stalled member is absent already, so it is no reason of its own against a restart; the quorums below count it as away.
+  // A stalled disk does not block a restart: the member is effectively absent already, and the quorum check below
+  // counts it so.
   if (state === "stalled") {
     if (wanted === "traffic") missing.push({ code: "disk", text: `the disk has stalled: ${disk.stall}` });
   } else if (state !== "serving") {
@@ -61,7 +68,10 @@ export function readiness(
   return { ready: missing.length === 0, for: wanted, member: name, state, missing, unreachable };
 }
 
-/** A running member keeps its old certificate when the files go bad, but a restarted one has only the files. */
+/**
+ * Reasons why the certificate files make a restart unsafe. A running member keeps its old certificate when the files go
+ * bad, but a restarted member has only the files.
+ */
 function certificateObstacles(
   name: string,
   { problem, isUnchecked }: CertificateStatus,
@@ -74,7 +84,7 @@ function certificateObstacles(
   ];
 }
 
-/** A member without partitions of its own serves clients only through others. */
+/** Whether the member holds no partitions and reaches no peer. Such a member cannot serve any request. */
 function isCutOff(member: MemberApi): boolean {
   const { id, topology } = member;
   const others = topology.members.filter((other) => other.id !== id);
@@ -82,7 +92,10 @@ function isCutOff(member: MemberApi): boolean {
   return topology.namespaces.every(({ n }) => shortPartitions(member, n, new Set()).held === 0);
 }
 
-/** One sentence for all namespaces of equal `n` that would be without a quorum somewhere, with `gone` away too. */
+/**
+ * Describes the namespaces in which a partition lacks a quorum, counting `gone` as down too. One sentence per
+ * replication factor `n`.
+ */
 function shortNamespaces(member: MemberApi, gone: MemberId | null): string[] {
   const { topology } = member;
   const up = new Set(topology.members.map(({ id }) => id).filter((id) => member.reachable(id)));
@@ -102,10 +115,10 @@ function shortNamespaces(member: MemberApi, gone: MemberId | null): string[] {
 }
 
 interface Short {
-  /** Partitions that this member is a replica of, and those of them without a quorum. */
+  /** `held` counts the partitions that this member replicates, and `short` those among them without a quorum. */
   readonly held: number;
   readonly short: number;
-  /** Names of the replicas that those miss. */
+  /** Names of the unavailable replicas of the partitions without a quorum. */
   readonly away: readonly string[];
 }
 

@@ -31,7 +31,7 @@ async function startFrontend(limits: Partial<HttpLimits> = {}): Promise<ServerCo
   return { member, server, port, events, metrics };
 }
 
-/** Sends bytes as they are and collects what comes back until the other side closes. */
+/** Sends raw bytes. `all` resolves to everything received, once the server closes the connection. */
 async function raw(port: number, text: string): Promise<{ socket: Socket; all: Promise<string> }> {
   const socket = connect(port, "127.0.0.1");
   onTestFinished(() => void socket.destroy());

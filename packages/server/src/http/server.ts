@@ -1,4 +1,6 @@
-/** The HTTP frontend: health, readiness and metrics. Read-only. Failures are logged and never reach the member. */
+/**
+ * The read-only HTTP frontend: health, readiness and metrics. Its errors are logged and never propagate to the member.
+ */
 import type { IncomingMessage, Server } from "node:http";
 import type { Socket } from "node:net";
 import { fastify, type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
@@ -16,13 +18,13 @@ import { readiness } from "./readiness.ts";
 export interface HttpServerOptions {
   readonly member: MemberApi;
   readonly events: Events;
-  /** The text of `/metrics`. */
+  /** Renders the body of `/metrics`. */
   readonly metrics: () => Promise<string>;
-  /** Who may read more than whether the member is well; missing: everybody. */
+  /** Authenticates requests for metrics and readiness details. If omitted, everybody may read them. */
   readonly access?: HttpAccess;
-  /** Of this member; a restart is not safe while their files cannot be used. */
+  /** This member's certificates. `/readyz` reports a restart as unsafe while their files are unusable. */
   readonly certificates?: Pick<Certificates, "status"> | null;
-  /** How clients come in; null: as they are. */
+  /** Terminates TLS in front of the HTTP server. Null for plain HTTP. */
   readonly door?: DoorMaker | null;
   readonly limits?: Partial<HttpLimits>;
 }
@@ -42,7 +44,7 @@ export class HttpServer {
   readonly #door: ReturnType<DoorMaker> | null;
   readonly #app: FastifyInstance;
   readonly #rarely = new Rarely();
-  /** Connections turned away because there were too many. */
+  /** Number of connections dropped because `connectionsMax` was reached. */
   refused = 0;
   #kept: Promise<string> | null = null;
   #keptUntilMs = 0;
@@ -58,16 +60,16 @@ export class HttpServer {
     this.#door = options.door ? putBehind(options.door, this.#app.server) : null;
   }
 
-  /** Resolves to the port: the one asked for, or for 0 the one that was free. Rejects with the system's error. */
+  /** Resolves to the bound port, which the system chooses if `port` is 0. Rejects with the system's error. */
   async listen(host: string, port: number): Promise<number> {
     await this.#app.listen({ host, port });
     const address = this.#app.server.address();
     return typeof address === "object" && address !== null ? address.port : port;
   }
 
-  /** Ends every connection; never rejects. */
+  /** Closes the listener and all connections. Never rejects. */
   async close(): Promise<void> {
-    // The server waits for connections that have not come through, too.
+    // Close unfinished TLS handshakes first, because the server's `close` would wait for those sockets too.
     this.#door?.close();
     try {
       await this.#app.close();
@@ -107,7 +109,7 @@ export class HttpServer {
       void reply.header("www-authenticate", 'Basic realm="kvorum"');
       return sendProblem(reply, 401, "this page needs the name and password of a user that may run INFO");
     });
-    // What is not there has been answered by then.
+    // Fallback only: `#screen` has already answered requests for unknown paths.
     app.setNotFoundHandler(async (_request, reply) => sendProblem(reply, 404, PATHS_TEXT));
     app.setErrorHandler(async (error, _request, reply) => {
       this.#tell(error);
@@ -123,7 +125,7 @@ export class HttpServer {
     server.on("error", (error) => this.#tell(error));
   }
 
-  /** Refuses before a byte of a body is read. */
+  /** Rejects a request with a wrong host, path or method, or with a body, before any of the body is read. */
   #screen(request: FastifyRequest, reply: FastifyReply): FastifyReply | undefined {
     void reply.headers({ "cache-control": "no-store", "x-content-type-options": "nosniff" });
     const path = request.url.split("?", 1)[0] ?? "";
@@ -159,7 +161,7 @@ export class HttpServer {
     return this.#access === null || this.#access.mayRead(request.headers.authorization, request.ip);
   }
 
-  /** The text of `/metrics`, made anew at most every `metricsKeptMs`. */
+  /** The body of `/metrics`, cached for `metricsKeptMs`. */
   #page(): Promise<string> {
     const nowMs = performance.now();
     if (this.#kept === null || nowMs >= this.#keptUntilMs) {
@@ -178,7 +180,7 @@ export class HttpServer {
 }
 
 function sendProblem(reply: FastifyReply, status: number, detail: string): FastifyReply {
-  // What may follow of this request is not read.
+  // Close the connection, so that an unread body of the rejected request is never read.
   if (status !== 404 && status !== 500) void reply.header("connection", "close");
   const more = status === 404 ? { paths: PATHS } : {};
   return reply
@@ -192,7 +194,10 @@ function hasBody({ headers }: IncomingMessage): boolean {
   return headers["transfer-encoding"] !== undefined || (length !== undefined && length !== "0");
 }
 
-/** Not HTTP, too slow, or too large: Node has no request that could be answered. */
+/**
+ * Answers a malformed, slow or oversized request with 400. Writes to the socket directly, because Node has no request
+ * object for it.
+ */
 function refuseBrokenRequest(socket: Socket): void {
   if (!socket.writable) {
     socket.destroy();
@@ -201,11 +206,14 @@ function refuseBrokenRequest(socket: Socket): void {
   const body = problemText(400, "the request is broken, too slow or too large");
   const head = `HTTP/1.1 400 Bad Request\r\ncontent-type: ${PROBLEM_TYPE}\r\ncontent-length: ${Buffer.byteLength(body)}`;
   socket.end(`${head}\r\nconnection: close\r\n\r\n${body}`);
-  // A client that does not close its side is not waited for.
+  // Destroy the socket shortly after, in case the client never closes its side.
   setTimeout(() => socket.destroy(), 500).unref();
 }
 
-/** The server gets connections that have come through the door, in place of those that it accepts. */
+/**
+ * Routes the server's accepted sockets through a TLS door, so that the HTTP code sees only connections that the door
+ * has admitted.
+ */
 function putBehind(makeDoor: DoorMaker, server: Server): ReturnType<DoorMaker> {
   const serve = server.listeners("connection");
   server.removeAllListeners("connection");

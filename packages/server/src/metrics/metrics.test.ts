@@ -178,7 +178,7 @@ test("slow commands are told by name, without their keys", async () => {
   while (frontend.member.held > 0) frontend.member.release();
   await answers;
   const slow = frontend.events.filter((event) => event.startsWith("slow-request"));
-  // On a busy machine others are slow too.
+  // Accept any command name: on a busy machine, other commands can be slow too.
   expect(slow[0]).toMatch(/^slow-request: [a-z]+ took \d+ ms and ended in OK$/);
   expect(frontend.events.join()).not.toContain("secret");
   expect(frontend.server.meter.slow).toBeGreaterThanOrEqual(3);

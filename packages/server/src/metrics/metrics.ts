@@ -14,11 +14,11 @@ import { statusFamilies } from "./status-families.ts";
 export interface MetricSources {
   readonly member: MemberApi;
   readonly resp: { readonly stats: FrontendStats; readonly meter: CommandMeter } & ClientMetricsSources;
-  /** Connections that the HTTP frontend turned away. */
+  /** Number of connections that the HTTP frontend has refused. */
   readonly http: { readonly refused: number };
   readonly loop: Pick<LoopWatch, "delays">;
   readonly host: () => HostStatus;
-  /** Bytes on the wire of links that this member has called, by member. */
+  /** Returns the bytes sent and received on links that this member dialed, by peer. */
   readonly carried: () => ReadonlyMap<MemberId, number>;
 }
 
@@ -91,7 +91,7 @@ function readyFamily(member: MemberApi, { certificate }: HostStatus): Family {
   return family(["ready"], "gauge", "What /readyz answers: 1 for yes", samples);
 }
 
-/** A member without TLS has none of them. */
+/** Certificate metrics. Empty for a member without TLS. */
 function certificateFamilies({ certificate }: HostStatus): Family[] {
   if (certificate === null) return [];
   const ends = "When the certificate in use ends, or an authority that it depends on; since 1970";

@@ -3,7 +3,7 @@ import type { FrontendStats } from "../resp/session/frontend-stats.ts";
 import { entriesOf, single, type Family, type Kind } from "../observability/family.ts";
 import type { HostStatus } from "../observability/host-status.ts";
 
-/** What it is, and what it says. */
+/** A metric's Prometheus type and help text. */
 type Words = readonly [kind: Kind, help: string];
 
 const HOST: Readonly<Partial<Record<keyof HostStatus, Words>>> = {

@@ -1,9 +1,9 @@
 /**
- * What a member says of itself, as Prometheus names it. The status is walked, not listed: each new counter becomes a metric
- * by itself, and one line in `HELP` describes it.
+ * Converts a member's status into Prometheus metrics. The status object is traversed generically, so a new counter
+ * becomes a metric automatically and needs only a line in `HELP`.
  *
  * - `counters.secondRounds` becomes `kvorum_second_rounds_total`.
- * - `counters.failures`, numbers under codes, becomes `kvorum_failures_total{code="QUORUM"}`.
+ * - `counters.failures`, a map from code to count, becomes `kvorum_failures_total{code="QUORUM"}`.
  * - `storage.journalBytes` becomes the gauge `kvorum_storage_journal_bytes`; times in ms become seconds.
  * - `peers[].roundTripMs` becomes `kvorum_peer_round_trip_seconds{peer="member-2"}`.
  * - `maintenance.exchanges[].repaired` becomes `kvorum_exchange_repaired_total{peer="member-2"}`.
@@ -19,7 +19,7 @@ import {
   type Sample,
 } from "../observability/family.ts";
 
-/** Paths of numbers outside `counters` that only grow. */
+/** Status fields outside `counters` that only grow, and are therefore exported as counters rather than gauges. */
 const GROWING = new Set([
   "budget.bytes",
   "budget.halvings",
@@ -55,7 +55,9 @@ const GROWING = new Set([
   "maintenance.regions.repaired",
 ]);
 
-/** What the items of a list are the names of, where the list is not called so. */
+/**
+ * Label names for lists in the status. By default the label is the list's name in the singular (`peers` gives `peer`).
+ */
 const LABELS: Readonly<Record<string, string>> = { exchanges: "peer" };
 
 const HELP: Readonly<Record<string, string>> = {
@@ -174,7 +176,10 @@ const HELP: Readonly<Record<string, string>> = {
     "Slots whose sums are being found out; meanwhile this member begins no exchange",
 };
 
-/** Every number in the status; what is text stands in `kvorum_member_info` and in the states of the peers. */
+/**
+ * Exports every number in the status as a metric. Text fields appear as labels of `kvorum_member_info` and
+ * `kvorum_peer_state`.
+ */
 export function statusFamilies(status: MemberStatus): Family[] {
   const families: Family[] = [infoFamily(status), stateFamily(status)];
   for (const [section, content] of entriesOf(status)) {
@@ -203,7 +208,7 @@ function treeFamilies(path: readonly string[], content: unknown): Family[] {
   if (value !== null) return [single(shortened(path), kindOf(path), helpOf(path), value)];
   if (Array.isArray(content)) return listFamilies(path, content);
   if (!isObject(content)) return [];
-  // Numbers under names that are data, such as codes of failures, are one family with a label.
+  // In a nested object the keys are data, such as failure codes, so they become label values of a single metric.
   if (path.length > 1) {
     const label = path[0] === "budget" ? "claim" : "code";
     const samples = samplesOf(label, entriesOf(content));
@@ -212,7 +217,7 @@ function treeFamilies(path: readonly string[], content: unknown): Family[] {
   return entriesOf(content).flatMap(([key, inner]) => treeFamilies([...path, key], inner));
 }
 
-/** A list of things with names, such as peers: a family for each of their numbers, with the name as its label. */
+/** Converts a list of named items, such as peers, into one metric per numeric field, labeled with the item's name. */
 function listFamilies(path: readonly string[], list: readonly unknown[]): Family[] {
   const section = path.at(-1) ?? "";
   const one = section.replace(/s$/, "");
@@ -245,7 +250,7 @@ function kindOf(path: readonly string[]): Kind {
   return path[0] === "counters" || GROWING.has(path.join(".")) ? "counter" : "gauge";
 }
 
-/** Counters need no word that says so twice. */
+/** Drops the `counters` prefix from a metric's path, because the `_total` suffix says the same. */
 function shortened(path: readonly string[]): readonly string[] {
   return path[0] === "counters" ? path.slice(1) : path;
 }

@@ -1,4 +1,4 @@
-/** Alerts on metrics that do not exist never fire: all that the documents name must be exported. */
+/** Checks that every metric named in the documents is exported, because an alert on a missing metric never fires. */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { COMMANDS } from "../resp/commands/table.ts";

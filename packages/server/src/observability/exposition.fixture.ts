@@ -1,4 +1,4 @@
-/** Reads what Prometheus reads: the text format, with all that it demands of it. */
+/** A strict parser of the Prometheus text format, for tests. */
 
 export interface Series {
   readonly name: string;
@@ -9,11 +9,11 @@ export interface Series {
 export interface Exposition {
   readonly types: ReadonlyMap<string, string>;
   readonly series: readonly Series[];
-  /** The only value of that name and those labels; throws when there is none. */
+  /** Returns the value of the series with this name and these labels. Throws unless exactly one matches. */
   value(name: string, labels?: Readonly<Record<string, string>>): number;
 }
 
-/** Throws at the first line that is not as the format has it. */
+/** Parses a metrics page. Throws at the first line that violates the format. */
 export function readExposition(text: string): Exposition {
   if (!text.endsWith("\n")) throw new Error("the last line does not end");
   const types = new Map<string, string>();

@@ -27,7 +27,7 @@ interface CountedValues {
   }[];
 }
 
-/** A histogram whose buckets have been counted already. */
+/** Adapts bucket counts from a `FixedHistogram` to prom-client, which normally counts observations itself. */
 class CountedHistogram extends Histogram {
   readonly #family: HistogramFamily;
 
@@ -36,7 +36,7 @@ class CountedHistogram extends Histogram {
     this.#family = family;
   }
 
-  /** What the registry writes as it is. */
+  /** The hook that prom-client's registry calls to get the samples, which it prints unchanged. */
   async getForPromString(): Promise<CountedValues> {
     const { name, help, rows } = this.#family;
     const values = rows.flatMap(({ labels, counts }) => [
@@ -53,7 +53,10 @@ class CountedHistogram extends Histogram {
   }
 }
 
-/** Families without samples are left out. Of two families with one name the first is told: a page without one number is better than no page. */
+/**
+ * Renders the metrics page, omitting families without samples. If two families share a name, the first wins: losing one
+ * metric is better than failing the whole page.
+ */
 export function exposition(
   families: readonly Family[],
   histograms: readonly HistogramFamily[],

@@ -7,7 +7,7 @@ export interface Sample {
 
 export type Kind = "counter" | "gauge";
 
-/** All samples of one name. */
+/** A Prometheus metric family: all samples with the same metric name. */
 export interface Family {
   readonly name: string;
   readonly help: string;
@@ -15,7 +15,10 @@ export interface Family {
   readonly samples: readonly Sample[];
 }
 
-/** `path` such as `["storage", "journalBytes"]` becomes `kvorum_storage_journal_bytes`; ms become seconds. */
+/**
+ * Builds a metric family. The `path` `["storage", "journalBytes"]` gives the name `kvorum_storage_journal_bytes`.
+ * Milliseconds are converted to seconds.
+ */
 export function family(
   path: readonly string[],
   kind: Kind,
@@ -38,13 +41,13 @@ export function single(path: readonly string[], kind: Kind, help: string, value:
   return family(path, kind, help, [{ labels: {}, value }]);
 }
 
-/** A number, or a truth as 1 or 0; null for anything else. */
+/** Converts a finite number or a boolean (1 or 0) to a sample value. Null for anything else. */
 export function numberOf(value: unknown): number | null {
   if (typeof value === "boolean") return value ? 1 : 0;
   return typeof value === "number" && Number.isFinite(value) ? value : null;
 }
 
-/** The fields of any object. */
+/** `Object.entries` with values typed `unknown` instead of `any`. */
 export function entriesOf(value: object): readonly (readonly [string, unknown])[] {
   return Object.entries(value);
 }

@@ -4,7 +4,9 @@
  */
 import { assert } from "@kvorum/core";
 
-/** Upper bounds in seconds: 1, 2, 5 from a tenth of a millisecond on. What is longer than the last counts there too. */
+/**
+ * Upper bounds of the buckets in seconds, in 1-2-5 steps from 0.1 ms. Longer durations go into a final `+Inf` bucket.
+ */
 export const BUCKET_SECONDS: readonly number[] = [
   0.0001, 0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 60,
 ];
@@ -12,17 +14,20 @@ export const BUCKET_SECONDS: readonly number[] = [
 const BOUNDS_MICROS = Float64Array.from([...BUCKET_SECONDS.map((seconds) => seconds * 1e6), Infinity]);
 const WIDTH = BOUNDS_MICROS.length;
 
-/** Where a duration of so many bits begins to look; at most one bound lies between two powers of two. */
+/**
+ * First candidate bucket for a duration in microseconds, indexed by its bit length. At most one bound lies between two
+ * powers of two, so one comparison then finds the bucket.
+ */
 const FIRST_OF_BITS = Uint8Array.from({ length: 33 }, (_, bits) => {
   const leastMicros = bits === 0 ? 0 : 2 ** (bits - 1);
   return BOUNDS_MICROS.findIndex((bound) => leastMicros <= bound);
 });
 
-/** Longer than any request may take; what is longer counts as this. */
+/** Durations are clamped to this value for the bucket lookup. No request may take that long. */
 const MICROS_MAX = 2 ** 31 - 1;
 
 export interface BucketCounts {
-  /** For each of `BUCKET_SECONDS`: how many took at most so long. */
+  /** For each bound in `BUCKET_SECONDS`, the number of durations up to that bound. */
   readonly cumulative: readonly number[];
   readonly count: number;
   readonly sumSeconds: number;
@@ -37,7 +42,10 @@ export class FixedHistogram {
     this.#sumsMs = new Float64Array(rows);
   }
 
-  /** `row` must exist. A negative duration (clocks are read once for many) counts as none. */
+  /**
+   * Records a duration in `row`, which must exist. A negative duration, possible because clock readings are cached,
+   * counts as 0.
+   */
   add(row: number, tookMs: number): void {
     const ms = tookMs > 0 ? tookMs : 0;
     const micros = Math.min(ms * 1000, MICROS_MAX);

@@ -7,7 +7,7 @@ export interface HostStatus {
   readonly release: string;
   readonly node: string;
   readonly pid: number;
-  /** Ms since 1970. */
+  /** Start time of the process, in ms since 1970. */
   readonly startedMs: number;
   readonly uptimeMs: number;
   readonly residentBytes: number;
@@ -16,18 +16,18 @@ export interface HostStatus {
   readonly externalBytes: number;
   readonly cpuUserMs: number;
   readonly cpuSystemMs: number;
-  /** Free for the member, as last measured. */
+  /** Disk space available to the member, as last measured. */
   readonly diskFreeBytes: number;
   readonly diskTotalBytes: number;
-  /** What the data directory takes; null while that is not known. */
+  /** Size of the data directory. Null while it is unknown. */
   readonly dataBytes: number | null;
-  /** Whether the storage engine has met a corrupt block, which only a restart removes. */
+  /** Whether the storage engine has found a corrupt block. Only a restart repairs that, by rebuilding the engine. */
   readonly hasCorruptBlock: boolean;
-  /** How often the event loop stood still long enough to be told. */
+  /** Number of event loop stalls that `LoopWatch` has counted. */
   readonly loopStalls: number;
-  /** Whether other machines can reach a listener, without TLS and passwords. */
+  /** Whether other machines can reach a listener without TLS or without a password. */
   readonly insecure: boolean;
-  /** Null: this member speaks no TLS. */
+  /** Null if TLS is not configured. */
   readonly certificate: CertificateStatus | null;
 }
 

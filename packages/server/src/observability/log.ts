@@ -32,9 +32,9 @@ export interface LogOptions {
   /** The member's name, on every line. */
   readonly member: string;
   readonly level: LogLevel;
-  /** A descriptor that is open for appending. */
+  /** File descriptor to append log lines to. */
   readonly file: number;
-  /** Ends the process; called after the line has been written. */
+  /** Callback that ends the process, called after a fatal line has been written. */
   readonly onFatal: (code: string, text: string) => void;
 }
 
@@ -53,7 +53,7 @@ export class Log implements Events {
       },
       new LineFile(options.file),
     );
-    // Starting and stopping are told at every level: a log that is quiet about them says nothing.
+    // Start and stop events use their own logger, so that they are logged whatever level is configured.
     this.#lifecycle = this.#logger.child({}, { level: "info" });
     this.#onFatal = options.onFatal;
   }

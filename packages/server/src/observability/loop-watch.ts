@@ -4,7 +4,9 @@ import { FixedHistogram, type BucketCounts } from "./fixed-histogram.ts";
 import { Rarely } from "./rarely.ts";
 
 const EVERY_MS = 20;
-/** Half of what makes other members suspect this one. */
+/**
+ * Event loop delay that counts as a stall: half the silence after which peers suspect this member (`suspectAfterMs`).
+ */
 const STALL_MS = 300;
 
 export class LoopWatch {
@@ -24,17 +26,17 @@ export class LoopWatch {
     this.#timer = setInterval(() => this.look(), EVERY_MS).unref();
   }
 
-  /** How late the timer was, over all times. */
+  /** Histogram of the timer's delays since the start. */
   get delays(): BucketCounts {
     return this.#delays.read(0);
   }
 
-  /** How often it was late by `STALL_MS` or more. */
+  /** Number of times that the timer was late by `STALL_MS` or more. */
   get stalls(): number {
     return this.#stalls;
   }
 
-  /** The timer has run. */
+  /** Timer callback: records how late it ran, and logs a stall. */
   look(): void {
     const nowMs = this.#read();
     const lateMs = nowMs - this.#dueMs;

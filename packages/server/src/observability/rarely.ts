@@ -11,7 +11,10 @@ export class Rarely {
     this.#everyMs = everyMs;
   }
 
-  /** Null when it is too early to say it again; else how many went unsaid since the last time. `nowMs` never falls. */
+  /**
+   * Returns null if this event should be suppressed, otherwise the number suppressed since the last report. `nowMs`
+   * must be monotonic.
+   */
   admit(nowMs: number): number | null {
     if (nowMs - this.#saidMs < this.#everyMs) {
       this.#unsaid++;

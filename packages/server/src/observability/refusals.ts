@@ -1,4 +1,7 @@
-/** Logs connections that end before anything was asked: the first per second, with the number of others. */
+/**
+ * Logs connections that are refused before their first request: at most one per second, with a count of the suppressed
+ * ones.
+ */
 import type { Events } from "@kvorum/core";
 import { Rarely } from "./rarely.ts";
 
@@ -9,7 +12,7 @@ export function refusals(events: Events, listener: "peers" | "redis" | "http"): 
   return (reason, address) => {
     const others = rarely.admit(performance.now());
     if (others === null) return;
-    // Whoever has gone has no address any more.
+    // The address is empty if the socket had already closed.
     const from = address === "" ? "" : ` from ${address}`;
     const text = `a connection${from} was closed: ${reason}`;
     events.event("warn", "connection-refused", text, { listener, address, reason, others });

@@ -9,19 +9,19 @@ export class TurnClock {
     this.#read = read;
   }
 
-  /** The last reading of this turn, or a new one. */
+  /** Returns this turn's cached clock reading, reading the clock if there is none yet. */
   nowMs(): number {
     if (!this.#fresh) this.refresh();
     return this.#nowMs;
   }
 
-  /** Something new begins: read again. */
+  /** Reads the clock again within a turn, for the start of new work. */
   refresh(): void {
     this.#nowMs = this.#read();
     this.#fresh = true;
   }
 
-  /** The turn has ended, and time passes until the next. */
+  /** Invalidates the cached reading. Called at the end of a turn, because time passes before the next. */
   forget(): void {
     this.#fresh = false;
   }

@@ -1,4 +1,7 @@
-/** Bounds over all connections, and of time, over real sockets: at the limit it works, beyond it somebody goes. */
+/**
+ * Tests the shared memory budgets and the timeouts over real sockets: at a limit everything works, and beyond it a
+ * client is refused or closed.
+ */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { untilTrue } from "@kvorum/testkit";
 import { describe, expect, test } from "vitest";
@@ -13,7 +16,7 @@ async function expectNothingHeld({ server }: TestFrontend): Promise<void> {
   expect([unfinished.bytes, inFlight.bytes, output.bytes, reading.bytes]).toEqual([0, 0, 0, 0]);
 }
 
-/** The beginning of a SET whose value is `bytes` long, of which so many are sent. */
+/** Connects a client that sends an incomplete SET: only `bytes` bytes of a 1,000,000-byte value. */
 async function half(frontend: TestFrontend, bytes: number): Promise<TestClient> {
   const client = await TestClient.connect(frontend.port);
   const { bytesIn } = frontend.server.stats;
@@ -45,7 +48,7 @@ describe("requests that do not come in whole", () => {
     expect(clients.filter(({ ended }) => ended)).toHaveLength(1);
     const { unfinished } = frontend.server.budgets;
     expect(unfinished.isOver).toBe(false);
-    // The one that is closed held less than what the modest one is still to send.
+    // Free more of the budget first: the closed client held less than the modest client still has to send.
     const others = clients.filter((client) => client !== greedy);
     for (const { socket } of others.slice(0, 2)) socket.destroy();
     await untilTrue(() => unfinished.bytes + 1_200_000 < resp.unfinishedTotalBytesMax);
@@ -122,7 +125,7 @@ test("of clients that send without end and read nothing, the one that holds most
   for (const { socket } of clients) socket.pause();
   const bytes = Buffer.from(`PING ${"x".repeat(1_000)}\r\n`.repeat(100));
   let most = 0;
-  // A client that is blocked in sending learns of it by a reset.
+  // A client that is blocked in a send learns of the close through a connection reset.
   while (!clients.every(({ failed }) => failed)) {
     for (const { socket } of clients) if (socket.writableLength < KIB * KIB) socket.write(bytes);
     await nextTurn();
@@ -137,7 +140,7 @@ test("of clients that send without end and read nothing, the one that holds most
 });
 
 describe("commands in flight", () => {
-  /** A SET that is under way holds more than its value, by less than this: the chunk that its key is in. */
+  /** Upper bound on what a SET in flight holds beyond its value: the input chunk that contains its key. */
   const COST = 66 * KIB;
 
   test("beyond what all may hold together a command is refused, definitely, and nothing is done", async () => {
@@ -160,7 +163,7 @@ describe("commands in flight", () => {
       /^-OVERLOADED .* 9437184 \(inFlightTotalBytesMax\); nothing was done; retry after 50 ms\r\n$/,
     );
     expect(frontend.server.stats.commandsShed).toBe(1);
-    // Something small still fits, and what asks nothing of the member always does.
+    // A small command still fits in the budget. Commands that need no work from the member are never refused.
     late.send(request("GET", "nothing"));
     await untilTrue(() => frontend.member.held === fitting + 1);
     frontend.member.answering = "inside";
@@ -180,7 +183,7 @@ describe("commands in flight", () => {
     const { inFlight } = frontend.server.budgets;
     await untilTrue(() => inFlight.bytes >= 300 * KIB);
     await settle();
-    // The one that reaches the limit still begins.
+    // The command that crosses the limit still starts, so allow for one more value.
     expect(inFlight.bytes).toBeLessThan(300 * KIB + 100 * KIB + COST);
     expect(frontend.member.held).toBeLessThan(5);
     frontend.member.answering = "later";
@@ -205,7 +208,7 @@ describe("commands in flight", () => {
 describe("replies that are not taken", () => {
   const value = "x".repeat(KIB * KIB);
 
-  /** Asks for so many values, and takes none. */
+  /** Connects a client that requests `values` large values and reads no replies. */
   async function deaf(frontend: TestFrontend, values: number): Promise<TestClient> {
     const client = await TestClient.connect(frontend.port);
     client.socket.pause();

@@ -1,4 +1,4 @@
-/** What members agree on among themselves, for a member in memory: one value, changed by conditional writes alone. */
+/** Stands in for the system namespace in `MemoryMember`: a single value that only conditional writes change. */
 import type {
   ConditionalHandler,
   ConditionalRequest,

@@ -1,8 +1,8 @@
-/** Conversations with a frontend over real sockets: what is said, and what comes back, byte for byte. */
+/** Helpers that send commands to a frontend over real sockets, and compare the replies byte for byte. */
 import { expect } from "vitest";
 import { TestClient, request, startFrontend, type TestFrontend } from "./resp-server.fixture.ts";
 
-/** Words in, reply out; in order, on one connection. */
+/** Pairs of a command and its expected reply, sent in order on one connection. */
 export type Conversation = readonly (readonly [words: string | readonly string[], reply: string])[];
 
 export async function expectConversation(frontend: TestFrontend, conversation: Conversation): Promise<void> {
@@ -14,7 +14,7 @@ export async function expectConversation(frontend: TestFrontend, conversation: C
   }
 }
 
-/** A conversation with a frontend of its own. `decidesConditionals`: see `MemoryMember`. */
+/** Checks a conversation against a new frontend. For `decidesConditionals`, see `MemoryMember`. */
 export async function expectReplies(conversation: Conversation, decidesConditionals = false): Promise<void> {
   const frontend = await startFrontend();
   frontend.member.decidesConditionals = decidesConditionals;

@@ -1,7 +1,7 @@
 /**
- * What 1,000 idle and 200 abusive connections do to the latency of others: open-loop clients in a process of their
- * own, for KVORUM_SOAK_MINUTES, quiet and abused windows in turn. It prints medians and ranges; only a crash or
- * silence fails.
+ * Measures how 1,000 idle and 200 abusive connections affect the latency of open-loop clients in another process. Quiet
+ * and abused windows alternate for KVORUM_SOAK_MINUTES. Prints medians and ranges; fails only on a crash, a wrong reply
+ * or no replies.
  */
 import { setTimeout as later } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";

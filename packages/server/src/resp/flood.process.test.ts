@@ -1,4 +1,4 @@
-/** More than a member can take at once, and bytes that no peer would send, against a real member. */
+/** Tests a real member against floods of requests, and against garbage on its peer port. */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { setTimeout as later } from "node:timers/promises";
@@ -20,7 +20,7 @@ async function dial(port: number): Promise<Socket> {
   return socket;
 }
 
-/** Sends a thousand writes at once and counts the answers; null when the connection has ended before the last. */
+/** Pipelines a thousand writes and counts the replies by kind. Null if the connection closes before the last reply. */
 async function flood(
   port: number,
   id: number,
@@ -88,11 +88,11 @@ test("200 clients that send without end and read nothing: what they hold is boun
   expect(await neighbour.ask(request("SET", "large", "x".repeat(1 << 20)), "+OK\r\n")).toBe("+OK\r\n");
   const before = await member.settled();
   const sockets = await Promise.all(Array.from({ length: CONNECTIONS }, () => dial(member.port)));
-  // More than the sockets hold, so that all that follows has to wait.
+  // Request more data than the socket buffers hold, so that all later commands have to wait.
   for (const socket of sockets) socket.write("GET large\r\n".repeat(40));
   const bytes = Buffer.from(`PING ${VALUE}\r\n`.repeat(100));
   let usedBytes = 0;
-  // They learn of a limit by a reset.
+  // Keep sending until a quarter of the clients have hit a limit, which they notice as a connection reset.
   for (let asked = 0; sockets.filter(({ destroyed }) => destroyed).length < CONNECTIONS / 4; asked++) {
     for (const socket of sockets)
       if (!socket.destroyed && socket.writableLength < bytes.length) socket.write(bytes);
@@ -105,7 +105,10 @@ test("200 clients that send without end and read nothing: what they hold is boun
   expect(member.lives).toBe(true);
 });
 
-/** Beginnings that get some of the way: the magic, a version, lengths from nothing to everything. */
+/**
+ * Prefixes for the random bytes. Some pass the first checks of the peer protocol (magic, version, extreme lengths);
+ * others are HTTP or RESP.
+ */
 const HEADS = [
   "",
   "KVF1",
@@ -128,7 +131,7 @@ test("random bytes at the peer port: each connection is closed, the member lives
     socket.write(body);
     sockets.push(socket);
   }
-  // These say nothing, or begin and never end; those that say too little are closed when their time is up.
+  // Also open connections that send almost nothing and then stall. The member closes them when they time out.
   for (const head of HEADS) (await dial(member.peerPort)).write(Buffer.from(`${head} `, "latin1"));
   const open = sockets.filter((socket) => !socket.closed);
   await Promise.all(open.map((socket) => once(socket, "close")));

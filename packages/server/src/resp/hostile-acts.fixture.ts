@@ -1,6 +1,6 @@
 /**
- * What hostile clients do to a member over its port. An act returns when it stands: what it does to the member's memory
- * is measured then, with its connections open.
+ * Attacks ("acts") of hostile clients on a member's RESP port. An act resolves with its connections still open, so that
+ * its effect on the member's memory can be measured.
  */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
@@ -10,7 +10,7 @@ import { request } from "./resp-server.fixture.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
-/** Longer than this nobody waits for a hostile client to get rid of its bytes. */
+/** Longest time to wait for the member to accept a hostile client's bytes. */
 const PUSH_MS_MAX = 4_000;
 
 export class HostileClients {
@@ -21,7 +21,7 @@ export class HostileClients {
     this.#port = port;
   }
 
-  /** One more connection; it reads nothing unless told to. */
+  /** Opens a connection, which reads no replies unless `reads` is true. */
   async one(reads = false): Promise<Socket> {
     const socket = connect({ port: this.#port, host: "127.0.0.1", noDelay: true });
     socket.on("error", () => undefined);
@@ -43,7 +43,10 @@ export class HostileClients {
   }
 }
 
-/** Sends the same again and again, as fast as it is taken, until it has been sent so often, or is not taken any more. */
+/**
+ * Writes `bytes` repeatedly, `times` times, as fast as the member accepts them. Gives up if the socket closes, or is
+ * still backed up after `PUSH_MS_MAX`.
+ */
 async function push(socket: Socket, bytes: Buffer | string, times: number): Promise<void> {
   const untilMs = performance.now() + PUSH_MS_MAX;
   for (let i = 0; i < times && !socket.destroyed; i++) {
@@ -74,7 +77,7 @@ function act(name: string, run: (clients: HostileClients) => Promise<void>): Hos
   return { name, act: run };
 }
 
-/** The same on each of so many connections. */
+/** Defines an act that opens `count` connections and sends `bytes` on each, `times` times. */
 function each(name: string, count: number, bytes: Buffer | string, times = 1): HostileAct {
   return act(name, async (clients) => {
     const sockets = await clients.some(count);
@@ -83,12 +86,12 @@ function each(name: string, count: number, bytes: Buffer | string, times = 1): H
   });
 }
 
-/** `count` of the same key, which holds 1 MiB. */
+/** Builds an MGET that names the 1 MiB key `large` `count` times. */
 function largeReads(count: number): Buffer {
   return request("MGET", ...new Array<string>(count).fill("large"));
 }
 
-/** Done before the others, so that there is something to read. */
+/** Requests to send before the acts, so that there is a large value to read. */
 export const PREPARATIONS: readonly Buffer[] = [request("SET", "large", "x".repeat(MIB))];
 
 export const HOSTILE_ACTS: readonly HostileAct[] = [
@@ -131,7 +134,7 @@ export const HOSTILE_ACTS: readonly HostileAct[] = [
   each("a million PINGs, no reply read", 1, "PING\r\n".repeat(10_000), 100),
   act("PINGs one by one, no reply read", async (clients) => {
     const sockets = await clients.some(50);
-    // The ways there and back must be full before anything waits in the member.
+    // First fill the socket buffers in both directions. Until then, nothing piles up inside the member.
     await Promise.all(sockets.map((socket) => push(socket, "PING\r\n".repeat(10_000), 60)));
     for (let round = 0; round < 500; round++) {
       for (const socket of sockets) if (socket.writableLength < MIB) socket.write("PING\r\n");

@@ -1,4 +1,7 @@
-/** A member in a process of its own, warmed up, and what each hostile act does to it and to another client. */
+/**
+ * Test rig: runs a warmed-up member in its own process, and measures how each hostile act affects it and a well-behaved
+ * client.
+ */
 import { once } from "node:events";
 import { connect } from "node:net";
 import { HostileClients, PREPARATIONS, type HostileAct } from "./hostile-acts.fixture.ts";
@@ -10,14 +13,17 @@ const WARM_ROUNDS = 60;
 const PATIENCE_MS = 60_000;
 
 export interface Harm {
-  /** How much more the heap and buffers hold while the act stands. */
+  /** Growth of the heap and buffers while the act's connections are open. */
   readonly heldBytes: number;
-  /** Growth of the resident memory, with what the allocator keeps: while the act stands, and at its peak. */
+  /**
+   * Growth of resident memory, including what the allocator retains: while the act's connections are open, and at the
+   * peak.
+   */
   readonly residentBytes: number;
   readonly peakBytes: number;
-  /** The longest that the member's event loop was kept during the act. */
+  /** Longest delay of the member's event loop during the act. */
   readonly delayMs: number;
-  /** What another client was told while it stood, when that was wrong. */
+  /** The wrong reply that a well-behaved client got during the act; null if its reply was correct. */
   readonly wrongReply: string | null;
 }
 
@@ -26,7 +32,8 @@ export class HostileStand {
   readonly #neighbour: TestClient;
 
   static async start(): Promise<HostileStand> {
-    // So a slow disk delays the other client's answer and does not change it.
+    // Use a long timeout, so that a slow disk only delays the well-behaved client's reply and does not turn it into an
+    // error.
     const member = await LoneMember.start({ limits: { timeoutMsDefault: 60_000 } }, 1);
     const stand = new HostileStand(member, await client(member.port));
     await stand.#warmUp();
@@ -38,7 +45,10 @@ export class HostileStand {
     this.#neighbour = neighbour;
   }
 
-  /** On a busy machine an act ends late: it waits for that as long as the member holds more than `bytesMax`. */
+  /**
+   * Runs an act and measures the harm. A busy machine processes the act late, so this waits up to `PATIENCE_MS` for the
+   * memory growth to fall to `bytesMax`.
+   */
   async measure({ name, act }: HostileAct, bytesMax = Infinity): Promise<Harm> {
     const { member } = this;
     const clients = new HostileClients(member.port);
@@ -74,7 +84,9 @@ export class HostileStand {
     return reply === expected ? null : reply;
   }
 
-  /** What any busy hour brings: many clients, small and large values, reads of many keys, wrong passwords. */
+  /**
+   * Warms the member up with ordinary load: many clients, small and large values, multi-key reads and wrong passwords.
+   */
   async #warmUp(): Promise<void> {
     for (const bytes of PREPARATIONS) await this.#neighbour.ask(bytes, "+OK\r\n");
     const clients = await Promise.all(Array.from({ length: 200 }, () => client(this.member.port)));
@@ -91,7 +103,7 @@ export class HostileStand {
       await one.ask(request("MGET", "warm", "warm"), `*2\r\n${bulk(large)}${bulk(large)}`);
       await one.ask(many, ":4000\r\n");
     }
-    // The allocator keeps what checking passwords took, once for each arena.
+    // Check passwords during warm-up, because the allocator retains the memory of password hashing, once per arena.
     const wrong = "-WRONGPASS invalid username-password pair or user is disabled.\r\n";
     await Promise.all(clients.slice(0, 16).map((one) => one.ask("AUTH x y\r\n", wrong)));
     for (const { socket } of clients) socket.destroy();

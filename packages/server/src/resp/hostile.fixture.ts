@@ -1,6 +1,6 @@
 /**
- * What a hostile or broken client may send, and what becomes of it. `error`: the text that ends the connection.
- * `served`: how many commands come out before that, or before the end when there is no error.
+ * An input that a hostile or broken client may send, with the expected result. `error` is the protocol error that ends
+ * the connection, or null. `served` is the number of commands parsed before the error or the end of the input.
  */
 export interface HostileInput {
   readonly name: string;
@@ -22,7 +22,10 @@ function harmless(name: string, bytes: string, served: number): HostileInput {
   return { name, bytes, served, error: null };
 }
 
-/** None is long, so that each can be split at every byte. Each is followed by nothing. */
+/**
+ * The inputs are short, so that tests can split each at every byte. The expected results assume that no further input
+ * follows.
+ */
 export const HOSTILE_INPUTS: readonly HostileInput[] = [
   harmless("empty line", "\r\n", 0),
   harmless("empty lines, then a command", "\r\n\n\r\nPING\r\n", 1),

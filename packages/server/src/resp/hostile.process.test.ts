@@ -1,14 +1,20 @@
 /**
- * What hostile clients do to a member in a process of its own: it lives, answers others, and holds at most 16 MiB more
- * than before, while each act stands. How long they keep its event loop is measured by the soak test.
+ * Runs each hostile act against a member in its own process. During each act the member must survive, answer other
+ * clients, and hold at most 16 MiB more than before. The soak test measures event-loop delay.
  */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { HOSTILE_ACTS } from "./hostile-acts.fixture.ts";
 import { HostileStand } from "./hostile-stand.fixture.ts";
 
-/** A hundred unfinished lines of 64 KiB, in buffers that double, take 13. */
+/**
+ * Allowed growth of heap and buffers. A hundred unfinished lines of 64 KiB, in buffers that grow by doubling, take 13
+ * MiB.
+ */
 const HELD_BYTES_MAX = 16 << 20;
-/** What the allocator keeps of freed memory depends on the order in which threads freed it. */
+/**
+ * Allowed growth of resident memory. Generous, because how much freed memory the allocator retains depends on the order
+ * in which threads freed it.
+ */
 const RESIDENT_BYTES_MAX = 64 << 20;
 
 let stand: HostileStand;

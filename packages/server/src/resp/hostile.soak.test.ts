@@ -1,7 +1,7 @@
 /**
- * How much memory each hostile act takes of a member in a process of its own, and how long it keeps the event loop:
- * medians and ranges over KVORUM_SOAK_ROUNDS rounds, with a round of nothing between, which shows what the machine
- * adds by itself. Only crashes, silence and memory fail.
+ * Measures the memory and the event-loop delay that each hostile act causes in a member in its own process. Prints
+ * medians and ranges over KVORUM_SOAK_ROUNDS rounds; an empty act in each round shows the machine's own noise. Fails
+ * only on a crash, a missing or wrong reply, or excess memory.
  */
 import { setTimeout as later } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";

@@ -1,6 +1,6 @@
 /**
- * Hostile clients over real sockets: each gets a clean error or a closed connection, nothing piles up, and another
- * client is served all the while.
+ * Tests hostile clients over real sockets: each gets a clean error or a closed connection, nothing piles up, and
+ * another client is served throughout.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { beforeEach, describe, expect, test } from "vitest";
@@ -9,10 +9,10 @@ import { TestClient, bulk, request, startFrontend, type TestFrontend } from "./r
 
 const MIB = 1 << 20;
 
-/** A client that is served all through a test: it asks again and again, and every answer must be right. */
+/** A well-behaved client that sends requests throughout a test, and checks every reply. */
 class Neighbour {
   served = 0;
-  /** The first answer that was wrong. */
+  /** The first wrong reply; null if all were correct. */
   wrong: string | null = null;
   #stop = false;
   readonly #running: Promise<void>;
@@ -116,7 +116,7 @@ test("a spate of HELLO, AUTH and CLUSTER SLOTS", async () => {
   await expectNeighbourServed();
 });
 
-// What all this does to a member's memory is measured in a process of its own: hostile.process.test.ts.
+// The effect of these inputs on a member's memory is measured in hostile.process.test.ts.
 describe("what is too large", () => {
   test("64 MiB of one argument are skipped and refused in the end", async () => {
     const client = await TestClient.connect(frontend.port);

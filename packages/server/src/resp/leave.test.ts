@@ -1,4 +1,4 @@
-/** A planned stop as clients see it: no request of theirs gets lost. */
+/** Tests a planned stop from the clients' side: no request may be lost. */
 import { expect, test } from "vitest";
 import { OK, expectConversation } from "./conversation.fixture.ts";
 import { TestClient, request, startFrontend } from "./resp-server.fixture.ts";

@@ -1,4 +1,7 @@
-/** Replies that are lists of any length, many in one pipeline: all arrive, and little is held at a time. */
+/**
+ * Tests pipelines of commands that reply with lists of unbounded length: all replies arrive, and little memory is held
+ * at a time.
+ */
 import { setImmediate as nextTurn, setTimeout as later } from "node:timers/promises";
 import { expect, test } from "vitest";
 import type { FoundConflict } from "@kvorum/core";
@@ -7,7 +10,7 @@ import { TestClient, bulk, request, startFrontend, type TestFrontend } from "./r
 
 const MIB = 1 << 20;
 
-/** A page as large as there is: a hundred values that are kept whole. */
+/** Builds the largest possible page of KV.CONFLICTS: a hundred entries, each with a whole 64 KiB value. */
 function largestPage(): FoundConflict[] {
   const entry: FoundConflict = {
     instant: (NOW_MS - Date.UTC(2020, 0, 1)) * 4096,
@@ -27,7 +30,10 @@ function largestPage(): FoundConflict[] {
   return Array.from({ length: 100 }, () => entry);
 }
 
-/** Sends, reads all the time, and counts what comes; `most` is how much was unsent at a time. */
+/**
+ * Sends `asked`, reads continuously and counts the bytes received. `most` in the result is the peak of the server's
+ * unsent bytes.
+ */
 async function flood(frontend: TestFrontend, asked: Buffer, isDone: (bytes: number) => boolean) {
   const client = await TestClient.connect(frontend.port);
   let bytes = 0;

@@ -1,6 +1,6 @@
 /**
- * One real member in a process of its own, the built one, as a local cluster starts it; and a probe inside that tells
- * what it holds and how long its event loop was kept. It ends with the test's process, whatever happens.
+ * Runs a real member from the built code in its own process, as a local cluster does. A probe inside it reports memory
+ * use and event-loop delay. The member always exits when the test's process does.
  */
 import { fork, type ChildProcess } from "node:child_process";
 import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -14,7 +14,10 @@ import { renderConfig, type ConfigInput } from "../config/render-config.ts";
 
 const entry = fileURLToPath(new URL("../../dist/main.js", import.meta.url));
 
-/** Runs in the member before it starts; it has no compiler. Collecting is not counted as a delay. */
+/**
+ * Script preloaded into the member, in plain JavaScript because it is not compiled. Its forced garbage collections do
+ * not count as event-loop delay.
+ */
 const PROBE = `
   import { monitorEventLoopDelay } from "node:perf_hooks";
   const delay = monitorEventLoopDelay({ resolution: 2 });
@@ -31,9 +34,9 @@ const PROBE = `
 
 export interface Probed {
   readonly rssBytes: number;
-  /** What the heap and buffers outside of it hold. */
+  /** Bytes used by the heap and by buffers outside the heap. */
   readonly usedBytes: number;
-  /** The longest that the event loop was kept since the last probe. */
+  /** Longest event-loop delay since the previous probe. */
   readonly delayMs: number;
 }
 
@@ -50,8 +53,8 @@ export class LoneMember {
   #ended = false;
 
   /**
-   * Resolves when it serves. `youngMiB`: how large a half of its young generation may grow; members have 32, and that
-   * alone moves the resident memory by more than any client may.
+   * Starts the member and resolves when it serves. `youngMiB` is V8's maximum semi-space size. Members normally use 32,
+   * which alone varies resident memory by more than any client is allowed to.
    */
   static async start(more: Partial<ConfigInput> = {}, youngMiB = 32): Promise<LoneMember> {
     const ports = await claimPorts();
@@ -94,7 +97,10 @@ export class LoneMember {
     return (await answer) as Probed;
   }
 
-  /** The least of each while what can go goes: freed buffers are given back in the background. */
+  /**
+   * Probes several times with garbage collection, and returns the lowest memory figures, because freed buffers are
+   * released in the background.
+   */
   async settled(): Promise<Probed> {
     let least = await this.probe(true);
     for (let look = 1; look < LOOKS; look++) {
@@ -109,7 +115,7 @@ export class LoneMember {
     return least;
   }
 
-  /** The most that it held since `forgetPeak`, garbage included. */
+  /** Peak resident memory since `forgetPeak`, including garbage. */
   get peakBytes(): number {
     const line = /^VmHWM:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${this.pid}/status`, "utf8"));
     return Number(line?.[1] ?? 0) * 1024;
@@ -119,7 +125,7 @@ export class LoneMember {
     writeFileSync(`/proc/${this.pid}/clear_refs`, "5");
   }
 
-  /** Asks it to go, and makes sure that it has. */
+  /** Stops the member with SIGTERM, or SIGKILL if it hangs, and removes its directory. */
   async dispose(): Promise<void> {
     const gone = new Promise<void>((resolve) => {
       if (this.#ended) resolve();

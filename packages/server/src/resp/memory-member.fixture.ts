@@ -1,6 +1,6 @@
 /**
- * A member in memory for the frontend's own tests: one record per key, no peers. Tests decide when it answers, and what
- * fails. Real members stand behind the frontend in the process tests.
+ * An in-memory fake member for the frontend's tests: one record per key, no peers. Tests control when it answers and
+ * what fails. The process tests use real members instead.
  */
 import {
   DEFAULT_LIMITS,
@@ -51,7 +51,7 @@ import { changeOf, conditionHolds } from "@kvorum/core/testing";
 
 import { AgreedValue } from "./agreed-value.fixture.ts";
 
-/** What exchanges with member 2 have come to. */
+/** Canned anti-entropy statistics for member 2, which `status` reports. */
 const TEST_EXCHANGE: MemberStatus["maintenance"]["exchanges"][number] = {
   peer: 2,
   name: "member-2",
@@ -95,8 +95,12 @@ const TEST_REGION: MemberStatus["maintenance"]["regions"][number] = {
 export const NOW_MS = 1_800_000_000_000;
 
 /**
- * `inside`: within the call; `later`: in a later turn; `held`: when the test says so; `frozen`: likewise, and writes
- * take effect only then.
+ * When the fake member answers a request:
+ *
+ * - `inside`: synchronously, within the call.
+ * - `later`: in a later event-loop turn.
+ * - `held`: when the test calls `release`.
+ * - `frozen`: like `held`, and writes also take effect only then.
  */
 export type Answering = "inside" | "later" | "held" | "frozen";
 
@@ -112,14 +116,14 @@ export class MemoryMember implements MemberApi {
   readonly limits: Limits;
   topology: Topology;
   answering: Answering = "inside";
-  /** Keys (as text) that fail, or everything under `*`. */
+  /** Failures to inject, by key (as text). An entry for `*` applies to all keys. */
   readonly failures = new Map<string, Failure>();
   readonly unreachable = new Set<MemberId>();
-  /** What `lateMs` says. */
+  /** The value that `lateMs` returns. */
   late = 0;
-  /** Requests in the order in which they came. */
+  /** Log of the requests received, in order, such as `get k`. */
   readonly asked: string[] = [];
-  /** So many pages of a scan have no key. */
+  /** Number of upcoming scan pages that return no keys, as if they held only tombstones. */
   deadPages = 0;
   readonly puts: PutRequest[] = [];
   readonly gets: GetRequest[] = [];
@@ -141,7 +145,7 @@ export class MemoryMember implements MemberApi {
   };
   readonly #agreed = new AgreedValue();
   readonly #records = new Map<string, Version[]>();
-  /** The clocks of the versions that a token has seen. */
+  /** For each context token handed out, the clocks of the versions that it covers. */
   readonly #seen = new Map<string, ReadonlySet<number>>();
   readonly #held: (() => void)[] = [];
   #clock = 0;
@@ -165,12 +169,15 @@ export class MemoryMember implements MemberApi {
   put(request: PutRequest, handler: PutHandler, tag: number): void {
     this.asked.push(`${request.kind} ${textOf(request.key)}`);
     this.puts.push({ ...request });
-    // Writes take effect in the order in which they come, as with a coordinator; only the answers do not.
+    // Apply writes in arrival order, as a real coordinator does. Only the answers can be reordered.
     const written = this.answering === "frozen" ? null : this.#write(request);
     this.#answer(() => handler.onPut(tag, written ?? this.#write(request)));
   }
 
-  /** It knows no proposals, and refuses conditional writes unless `decidesConditionals` is set. */
+  /**
+   * Fake conditional write, without Paxos. Fails unless `decidesConditionals` is set, or the key is in the system
+   * namespace.
+   */
   conditional(request: ConditionalRequest, handler: ConditionalHandler, tag: number): void {
     if (request.namespace === SYSTEM_NAMESPACE) {
       this.#agreed.conditional(request, handler, tag);
@@ -234,7 +241,7 @@ export class MemoryMember implements MemberApi {
     );
   }
 
-  /** By slot, then by name; the cursor of a key counts those before it in its slot. */
+  /** Scans keys ordered by slot, then by name. A key's cursor is its slot's cursor plus its index within the slot. */
   scan({ cursor, slotEnd, count }: ScanRequest, handler: ScanHandler, tag: number): void {
     this.asked.push(`scan ${cursor} count ${count}`);
     const failure = this.failures.get("*");
@@ -422,29 +429,31 @@ export class MemoryMember implements MemberApi {
     };
   }
 
-  /** How many answers wait for `release`. */
+  /** Number of answers that wait for `release`. */
   get held(): number {
     return this.#held.length;
   }
 
-  /** Gives the answer that waits at this place. */
+  /** Delivers the held answer at `index`; 0 is the oldest. */
   release(index = 0): void {
     const [answer] = this.#held.splice(index, 1);
     answer?.();
   }
 
-  /** Puts a version beside those that are there, as if it had been written on the other side of a partition. */
+  /**
+   * Adds a version beside the key's existing ones, as if it had been written on the other side of a network partition.
+   */
   addSibling(key: string, value: string): void {
     const versions = this.#records.get(key) ?? [];
     this.#records.set(key, [this.#version("value", Buffer.from(value), 0), ...versions]);
   }
 
-  /** Another client's SET. */
+  /** Overwrites a key directly, as if another client had sent SET. */
   overwriteBeside(key: string, value: string): void {
     this.#records.set(key, [this.#version("value", Buffer.from(value), 0)]);
   }
 
-  /** Another client's DEL. */
+  /** Deletes a key directly, as if another client had sent DEL. */
   deleteBeside(key: string): void {
     this.#records.set(key, [this.#version("tombstone", EMPTY_BYTES, 0)]);
   }
@@ -541,7 +550,7 @@ export class MemoryMember implements MemberApi {
   }
 }
 
-/** The key itself in the first namespace. */
+/** Key into the map of records: `namespace/key`, or the bare key for namespace 1. */
 function recordKey({ namespace, key }: Pick<GetRequest, "namespace" | "key">): string {
   return namespace === 1 ? textOf(key) : `${namespace}/${textOf(key)}`;
 }
@@ -564,7 +573,10 @@ export function testMember(id: MemberId, host = "127.0.0.1", port = 7400 + id): 
   };
 }
 
-/** 16 partitions, their first replicas in turn, everybody a replica of everything. */
+/**
+ * Builds a topology of 16 partitions, whose first replicas rotate through the members. With up to three members, each
+ * replicates every partition.
+ */
 function testTopology(members: readonly MemberInfo[]): Topology {
   const ids = members.map(({ id }) => id);
   return {

@@ -1,11 +1,14 @@
-/** More requests than a member can answer, in virtual time: 4 a millisecond. */
+/** Tests overload in virtual time, with a member that can answer 4 requests per millisecond (ADR 40). */
 import { describe, expect, test } from "vitest";
 import { VirtualLoad, type Pattern } from "./virtual-load.fixture.ts";
 
 const PER_MS = 4;
 const SECOND = 1_000;
 
-/** Sends `perMs` requests a millisecond, whatever becomes of them; `due`: how much of the first is due already. */
+/**
+ * An open-loop client, which sends `perMs` requests per millisecond regardless of replies. `due` is its initial phase,
+ * as a fraction of a request.
+ */
 function openLoop(perMs: () => number, due: number): Pattern {
   return () => {
     due += perMs();
@@ -15,12 +18,12 @@ function openLoop(perMs: () => number, due: number): Pattern {
   };
 }
 
-/** Keeps so many requests unanswered, and sends at most `perMs` a millisecond. */
+/** A closed-loop client that keeps `most` requests in flight, and sends at most `perMs` per millisecond. */
 function window(most: number, perMs = Infinity): Pattern {
   return (unanswered) => Math.min(most - unanswered, perMs);
 }
 
-/** Sends so many at once, and the next when all of them are answered. */
+/** A closed-loop client that sends `size` requests at once, and the next batch when all are answered. */
 function batches(size: number): Pattern {
   return (unanswered) => (unanswered === 0 ? size : 0);
 }
@@ -102,7 +105,7 @@ describe("clients that do not wait for answers", () => {
   });
 });
 
-// Nothing is refused after half a second either.
+// Closed-loop clients must not be refused, even with a `surplusMsMax` as short as half a second.
 test.each<[what: string, connections: number, pattern: () => Pattern]>([
   ["one request at a time", 500, () => window(1)],
   ["batches of 16", 1_000, () => batches(16)],

@@ -1,6 +1,6 @@
 /**
- * Well-behaved clients in a process of their own: reads, and every fifth time a write, at a fixed pace, whatever the
- * member does; latencies count from when a request was due.
+ * Well-behaved open-loop clients in their own process. They send reads, and a write every fifth time, at a fixed rate
+ * whatever the member does. Latency is measured from when a request was due.
  */
 import { fork, type ChildProcess } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -47,7 +47,7 @@ process.on("disconnect", () => process.exit());
 
 export interface Window {
   readonly answers: number;
-  /** Since the beginning. */
+  /** Wrong replies and socket errors since the process started, not only in this window. */
   readonly wrong: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
@@ -64,7 +64,7 @@ export class Pace {
     this.#child = fork(script, [String(port)], { execArgv: [] });
   }
 
-  /** What there was since the last time. */
+  /** Returns the statistics since the previous call, and starts a new window. */
   window(): Promise<Window> {
     return new Promise((resolve, reject) => {
       this.#child.once("message", (message) => resolve(message as Window));

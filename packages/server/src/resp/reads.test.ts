@@ -1,4 +1,6 @@
-/** Reads of many values over many connections: what is read at a time is bounded, and everybody gets an answer. */
+/**
+ * Tests large reads over many connections: the bytes being read at a time are bounded, and every client gets a reply.
+ */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { untilTrue } from "@kvorum/testkit";
 import { describe, expect, test } from "vitest";
@@ -8,11 +10,11 @@ import { TestClient, request, startFrontend, type TestFrontend } from "./resp-se
 
 const KIB = 1024;
 const MIB = KIB * KIB;
-/** More than what is tiny. */
+/** Unit of size in these tests. Above the limit for tiny reads, which would skip the queue. */
 const UNIT = 20 * KIB;
 const PONG = "+PONG\r\n";
 
-/** A queue of 100 times 20 KiB, and readers that tell what becomes of them. */
+/** Test rig: a `ReadQueue` with a budget of 100 units, and readers that log their callbacks in `said`. */
 class Stand {
   nowMs = 0;
   readonly said: string[] = [];
@@ -47,7 +49,7 @@ describe("the queue of reads", () => {
     ]).toEqual([true, true, true]);
     queue.give(50 * UNIT);
     expect(stand.said).toEqual(["b woken"]);
-    // Not before its turn, although there is room.
+    // Reader `c` would fit, but must not overtake `b`.
     expect(queue.admits(c, 20 * UNIT)).toBe(false);
     expect(queue.admits(b, 30 * UNIT)).toBe(true);
     expect(stand.reading.bytes).toBe(60 * UNIT);
@@ -114,7 +116,7 @@ describe("the queue of reads", () => {
 });
 
 const VALUE_BYTES = 64 * KIB;
-/** One reply of 15 values takes a good part of what may be read at a time. */
+/** Limits so small that one reply of 15 values takes a good part of the read budget. */
 const SMALL_WORLD = {
   limits: { valueBytesMax: VALUE_BYTES },
   resp: { outputBytesMax: 2 * KIB * KIB, outputTotalBytesMax: 16 * KIB * KIB },
@@ -126,7 +128,7 @@ function manyLarge(): Buffer {
   return request("MGET", ...new Array<string>(MANY).fill("large"));
 }
 
-/** Counts what comes, and keeps no more than its beginning. */
+/** A client that counts the bytes it receives, and keeps only the first few. */
 class Counter {
   bytes = 0;
   head = "";
@@ -182,7 +184,7 @@ describe("MGET of large values over many connections", () => {
     const frontend = await startFrontend(SMALL_WORLD);
     frontend.member.addSibling("large", "x".repeat(VALUE_BYTES));
     const greedy = await Promise.all(Array.from({ length: 30 }, () => Counter.connect(frontend)));
-    // Small ones first, so that small ones are expected.
+    // Read missing keys first, so that each connection's size estimate becomes small.
     const none = request("MGET", ...new Array<string>(200).fill("none"));
     for (const { client } of greedy) client.send(none);
     await untilTrue(() => greedy.every(({ bytes }) => bytes === 6 + 200 * 5));
@@ -192,7 +194,7 @@ describe("MGET of large values over many connections", () => {
       one.client.send(manyLarge());
     }
     await untilTrue(() => frontend.member.held === 30 * MANY);
-    // The first value of each, then the second of each.
+    // Interleave the answers: the first value of every MGET, then the second of every MGET, and so on.
     for (let left = MANY - 1; left >= 0; left--)
       for (let i = 0; i < 30; i++) frontend.member.release(i * left);
     expect(frontend.server.budgets.reading.bytes).toBe(0);

@@ -1,6 +1,7 @@
 /**
- * Clients that come, do good or harm, and go in every way there is, for KVORUM_SOAK_MINUTES. What the member holds
- * after collecting is sampled all the while; the slope over all samples says whether anything stays behind.
+ * Leak test: for KVORUM_SOAK_MINUTES, clients connect, send valid or hostile input, and disconnect in every possible
+ * way. The member's memory after garbage collection is sampled throughout; the slope over the samples shows whether
+ * connections leak.
  */
 import { expect, onTestFinished, test } from "vitest";
 import { HOSTILE_INPUTS } from "./hostile.fixture.ts";
@@ -11,10 +12,10 @@ import { request } from "./resp-server.fixture.ts";
 const minutes = Number(process.env["KVORUM_SOAK_MINUTES"] ?? 4);
 const AT_ONCE = 50;
 const SAMPLE_MS = 10_000;
-/** What one connection may leave behind on average; a socket that is kept is several KiB. */
+/** Allowed average leak per connection. A leaked socket would be several KiB. */
 const LEFT_BYTES_MAX = 100;
 
-/** Least squares. */
+/** Slope of the least-squares line through the points. */
 function slope(points: readonly (readonly [x: number, y: number])[]): number {
   const meanX = points.reduce((sum, [x]) => sum + x, 0) / points.length;
   const meanY = points.reduce((sum, [, y]) => sum + y, 0) / points.length;
@@ -50,7 +51,7 @@ test(`${minutes} minutes of clients that come and go`, async () => {
     samples.push([connections, usedBytes, rssBytes]);
     sampledMs = performance.now();
   }
-  // The first samples belong to the warming up.
+  // Discard the first quarter of the samples as warm-up.
   const kept = samples.slice(Math.ceil(samples.length / 4));
   const used = slope(kept.map(([x, y]) => [x, y]));
   const rss = slope(kept.map(([x, , y]) => [x, y]));

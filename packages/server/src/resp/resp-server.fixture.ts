@@ -1,4 +1,4 @@
-/** A RESP frontend on a free port with a member in memory behind it, and a client that speaks bytes. */
+/** Test helpers: a RESP frontend on a free port, backed by a `MemoryMember`, and a client that works with raw bytes. */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { setImmediate as nextTurn, setTimeout as later } from "node:timers/promises";
@@ -14,11 +14,11 @@ export interface TestFrontend {
   readonly member: MemoryMember;
   readonly server: RespServer;
   readonly port: number;
-  /** What was told to the operator: `name: text`. */
+  /** The logged events, each as `name: text`. */
   readonly events: string[];
 }
 
-/** One turn end per burst, as in a member. */
+/** Schedules one end-of-turn flush for any number of `arm` calls, as a real member does. */
 class TestTurn {
   flush: () => void = () => undefined;
   #armed = false;
@@ -49,11 +49,11 @@ interface FrontendParts {
   readonly door?: DoorMaker;
   readonly firstPassword?: string | null;
   readonly usersFile?: string | null;
-  /** Instead of one of its own. */
+  /** An existing member to use, instead of creating a new one. */
   readonly member?: MemoryMember;
 }
 
-/** A frontend that does not listen yet. */
+/** Creates a frontend without making it listen. */
 export function makeFrontend(parts: FrontendParts = {}): Omit<TestFrontend, "port"> {
   const member = parts.member ?? new MemoryMember({ id: parts.id ?? 1, limits: parts.limits ?? {} });
   const events: string[] = [];
@@ -73,7 +73,7 @@ export function makeFrontend(parts: FrontendParts = {}): Omit<TestFrontend, "por
     firstPassword: parts.firstPassword ?? null,
     usersFile: parts.usersFile ?? null,
     ...(parts.nowMs === undefined ? {} : { nowMs: parts.nowMs }),
-    // Never busy, however busy the machine is on which tests run.
+    // Report the event loop as always idle, so that the load of the test machine cannot affect admission control.
     idleMs: parts.idleMs ?? (() => performance.now()),
     events: {
       event: (_level: EventLevel, name: string, text: string, _fields: EventFields) =>
@@ -94,11 +94,11 @@ export async function startFrontend(parts: FrontendParts = {}): Promise<TestFron
   return { ...frontend, port };
 }
 
-/** Collects what the server says. */
+/** A raw TCP client that collects all bytes that the server sends. */
 export class TestClient {
   readonly socket: Socket;
   ended = false;
-  /** The connection was reset or the like. */
+  /** Whether the socket had an error, such as a reset. */
   failed = false;
   #received: Buffer[] = [];
   #waiting: (() => void)[] = [];
@@ -142,13 +142,13 @@ export class TestClient {
     this.socket.write(typeof data === "string" ? Buffer.from(data, "latin1") : data);
   }
 
-  /** Waits until what was received satisfies `done`, or the connection has ended. */
+  /** Waits until the received text satisfies `done` or the connection has ended, and returns the text. */
   async until(done: (text: string) => boolean): Promise<string> {
     while (!done(this.text) && !this.ended) await new Promise<void>((resolve) => this.#waiting.push(resolve));
     return this.text;
   }
 
-  /** Sends, and returns what came back: exactly as many characters as are expected, or all until the end. */
+  /** Sends `data` and returns the reply, once it is at least as long as `expected` or the connection has ended. */
   async ask(data: string | Uint8Array, expected: string): Promise<string> {
     this.#received = [];
     this.send(data);
@@ -166,14 +166,14 @@ export class TestClient {
   }
 }
 
-/** Lets whatever is going to happen by itself happen. */
+/** Waits some event-loop turns and 20 ms, so that pending I/O and callbacks can finish. */
 export async function settle(): Promise<void> {
   for (let i = 0; i < 20; i++) await nextTurn();
   await later(20);
   for (let i = 0; i < 20; i++) await nextTurn();
 }
 
-/** A request as clients send it. */
+/** Encodes a command as clients do, as a RESP array of bulk strings. */
 export function request(...args: (string | Uint8Array)[]): Buffer {
   const parts: Buffer[] = [Buffer.from(`*${args.length}\r\n`)];
   for (const arg of args) {
@@ -183,7 +183,7 @@ export function request(...args: (string | Uint8Array)[]): Buffer {
   return Buffer.concat(parts);
 }
 
-/** A bulk reply. */
+/** Encodes `text` as a RESP bulk string. */
 export function bulk(text: string): string {
   return `$${text.length}\r\n${text}\r\n`;
 }

@@ -1,4 +1,4 @@
-/** Clients that speak TLS, by RESP and by HTTP, and those that do not. */
+/** Tests RESP and HTTP clients with and without TLS. */
 import { readFileSync } from "node:fs";
 import { get } from "node:https";
 import { connect, type Socket } from "node:net";
@@ -30,7 +30,7 @@ async function stand(choice: Choice): Promise<Stand> {
   return { authority, ca: readFileSync(authority.filesOf("apple").ca), door, refused };
 }
 
-/** What is answered before the other side closes or falls silent after these words. */
+/** Sends `words`, and returns the text received once it contains `until` or the connection closes. */
 async function answerTo(socket: Socket, words: string, until: string): Promise<string> {
   onTestFinished(() => void socket.destroy());
   let text = "";

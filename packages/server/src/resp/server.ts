@@ -1,6 +1,6 @@
 /**
- * The RESP frontend of a member: accepts connections, and at the end of each turn resumes waiting ones and sends
- * replies with one write per connection.
+ * The RESP frontend of a member. Accepts connections; at the end of each event-loop turn, resumes waiting connections
+ * and sends replies, with one write per connection.
  */
 import { createServer, type AddressInfo, type Server, type Socket } from "node:net";
 import { assert, localMembers, type Events, type MemberApi } from "@kvorum/core";
@@ -41,24 +41,26 @@ import { WalkQueue } from "../admission/walk-queue.ts";
 
 export interface RespServerOptions {
   readonly member: MemberApi;
-  /** Sees to it that the turn ends soon: the member's `onTurnEnd`, then this server's `flush`. */
+  /** `arm` schedules the end-of-turn callbacks: the member's `onTurnEnd`, then this server's `flush`. */
   readonly turn: { arm(): void };
   readonly events: Events;
-  /** The process and the machine, for people and tools. */
+  /** Returns the current status of the process and the machine, for status reports. */
   readonly host: () => HostStatus;
   readonly space: Compactor;
-  /** A command that takes at least so long is told to the operator; 0: none is. */
+  /** Commands that take at least this long are logged. 0 disables the log. */
   readonly slowRequestMs: number;
-  /** Whether FLUSHALL and FLUSHDB delete every key. */
+  /** Whether FLUSHALL and FLUSHDB are enabled. */
   readonly allowFlush: boolean;
-  /** Of the user `default`, until the cluster has that user; null: it needs none until then. */
+  /**
+   * Password of the user `default` until the cluster has stored that user. Null if no password is needed until then.
+   */
   readonly firstPassword?: string | null;
-  /** Where this member's copy of the users is; null: it keeps none. */
+  /** Path of this member's local copy of the users. Null to keep no copy. */
   readonly usersFile?: string | null;
-  /** How clients come in; null: as they are. */
+  /** Wraps accepted sockets, for TLS. Null for plain TCP. */
   readonly door?: DoorMaker | null;
   readonly limits?: Partial<RespLimits>;
-  /** For tests: a monotonic clock, and for how long the event loop has had nothing to do. */
+  /** Test overrides for the monotonic clock and for the event loop's total idle time. */
   readonly nowMs?: () => number;
   readonly idleMs?: () => number;
 }
@@ -66,9 +68,9 @@ export interface RespServerOptions {
 const TOO_MANY = "-ERR max number of clients reached\r\n";
 const KEEP_ALIVE_MS = 300_000;
 const CLOSE_GRACE_MS = 300;
-/** Who has taken nothing of what he was sent for so long is closed before others when all leave too much. */
+/** When unsent replies exhaust the shared budget, clients that have read nothing for this long are closed first. */
 const DEAF_MS = 1_000;
-/** How late a limit of time may be noticed. */
+/** Interval of the timeout sweep, and so the most by which a timeout is noticed late. */
 const SWEEP_MS = 500;
 
 export class RespServer implements CommandContext {
@@ -168,14 +170,14 @@ export class RespServer implements CommandContext {
     const onClient = (socket: Socket): void => this.#onSocket(socket);
     const door = options.door?.(onClient) ?? null;
     this.#door = door;
-    // A client that has sent its last command may close its side and still read the answers.
+    // Allow half-open sockets: a client may close its side after its last command and still read the replies.
     this.#server = createServer(
       { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS },
       door === null ? onClient : (socket) => door.accept(socket),
     );
   }
 
-  /** Resolves to the port: the one asked for, or for 0 the one that was free. */
+  /** Starts listening and resolves to the bound port. Port 0 picks a free port. */
   listen(host: string, port: number): Promise<number> {
     return new Promise((resolve, reject) => {
       this.#server.once("error", reject);
@@ -191,8 +193,8 @@ export class RespServer implements CommandContext {
   }
 
   /**
-   * Before a planned stop: takes no new connections, and ends each between two requests of its client. Resolves when all
-   * have ended, or after `msMax`.
+   * Drains clients before a planned stop: accepts no new connections, and ends each open connection between two
+   * requests. Resolves when all have ended, or after `msMax`.
    */
   leave(msMax: number): Promise<void> {
     const others = localMembers(this.member.topology).filter(
@@ -210,7 +212,10 @@ export class RespServer implements CommandContext {
     });
   }
 
-  /** Stops listening; what is under way is answered, then every connection ends, at the latest after `graceMs`. */
+  /**
+   * Stops listening, and closes each connection once its commands in flight are answered, or after `graceMs` at the
+   * latest.
+   */
   close(graceMs = CLOSE_GRACE_MS): Promise<void> {
     for (const connection of this.#connections) connection.closeAfterReplies();
     this.#door?.close();
@@ -227,7 +232,10 @@ export class RespServer implements CommandContext {
     });
   }
 
-  /** The end of a turn. */
+  /**
+   * Runs at the end of each event-loop turn: enforces the memory budgets, sends replies and resumes waiting
+   * connections.
+   */
   flush(): void {
     this.meter.onTurnEnd();
     this.#relieve();
@@ -235,10 +243,10 @@ export class RespServer implements CommandContext {
     this.reads.endTurn();
     const nowMs = this.nowMs();
     this.fairShare.onTurnEnd(nowMs, this.shares.isModestAbout(nowMs));
-    // Who has his answer need not wait until others have been given their turns.
+    // Send finished replies first, so that they do not wait while other connections are resumed.
     this.#send();
     if (!this.#waiting.resumeSome()) return;
-    // What they asked of the member begins in the next turn.
+    // Schedule another turn: the member starts the requests of the resumed connections only then.
     this.#turn.arm();
     this.meter.clock.forget();
     this.#send();
@@ -269,13 +277,13 @@ export class RespServer implements CommandContext {
     this.#turn.arm();
   }
 
-  /** A client is closed although it did not ask for it. */
+  /** Counts and logs a connection that the server closes on its own initiative. */
   closing(reason: CloseReason, text: string, address: string): void {
     this.stats.connectionsClosed++;
     this.disconnects.closed(reason, text, address);
   }
 
-  /** Closes connections that have timed out. */
+  /** Runs periodically: expires queued scans, counts and reads, and closes connections that have timed out. */
   sweep(): void {
     const nowMs = this.nowMs();
     this.walks.lists.sweep(nowMs);
@@ -298,8 +306,8 @@ export class RespServer implements CommandContext {
   }
 
   /**
-   * As long as all clients together hold too much, the one that holds most goes: of unread replies, one that has not
-   * taken what it was handed in an earlier turn, and rather one that has taken nothing for some time.
+   * While a shared memory budget is exceeded, closes the connection that holds the most of it. For unsent replies, only
+   * clients with a socket write pending from an earlier turn qualify, and clients stalled for `DEAF_MS` go first.
    */
   #relieve(): void {
     const { unfinished, output } = this.budgets;
@@ -353,7 +361,10 @@ export class RespServer implements CommandContext {
     this.stats.connections++;
   }
 
-  /** Reads a little of what it sends: closing on unread bytes would take the words from the client. */
+  /**
+   * Refuses a connection beyond `connectionsMax`. Keeps reading for a moment, because closing a socket with unread
+   * input resets it, and the client would lose the error reply.
+   */
   #turnAway(socket: Socket): void {
     socket.on("error", () => undefined);
     const isTold = this.#turnedAway < this.limits.turnedAwayMax;
@@ -383,7 +394,10 @@ export class RespServer implements CommandContext {
   }
 }
 
-/** What a client has left that has taken nothing since then of what it was handed. */
+/**
+ * Returns a function that gives a connection's unsent bytes if its client has read nothing since `sinceMs`, and 0
+ * otherwise.
+ */
 function unreadSince(sinceMs: number): (connection: Connection) => number {
   return (connection) => (connection.stuckMs <= sinceMs ? connection.unsentBytes : 0);
 }

@@ -1,6 +1,6 @@
 /**
- * A frontend in virtual time: its member answers so many requests a millisecond, and clients ask for more or less than
- * that. Nothing here depends on how fast the machine is.
+ * Load tests of a frontend in virtual time. The member answers a fixed number of requests per millisecond, and clients
+ * send more or fewer than that. Results do not depend on the speed of the machine.
  */
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
@@ -11,12 +11,12 @@ import { makeFrontend, request } from "./resp-server.fixture.ts";
 import type { RespServer } from "./server.ts";
 
 const GET = request("GET", "some-key").toString("latin1");
-/** Refusing a request costs so much of answering one. */
+/** Cost of refusing a request, as a fraction of the cost of answering one. */
 const REFUSAL_COST = 0.03;
 
-/** The server's end of a connection. */
+/** Fake socket for the server's end of a connection. */
 class VirtualSocket extends EventEmitter {
-  /** Sent by the client, and not read yet. */
+  /** Bytes that the client has sent and the server has not read yet. */
   unread = "";
   replies = "";
   #isPaused = false;
@@ -31,11 +31,11 @@ class VirtualSocket extends EventEmitter {
   }
 
   cork(): void {
-    // Replies are collected anyway.
+    // No-op: `write` collects all replies in one string anyway.
   }
 
   uncork(): void {
-    // See `cork`.
+    // No-op, like `cork`.
   }
 
   write(bytes: Uint8Array, written: () => void): boolean {
@@ -44,7 +44,10 @@ class VirtualSocket extends EventEmitter {
     return true;
   }
 
-  /** Hands over what was sent, at most `chunkBytes` at a time. */
+  /**
+   * Completes pending writes, then delivers the client's bytes to the server in chunks of at most `chunkBytes`, until
+   * it pauses the socket.
+   */
   deliver(chunkBytes: number): void {
     for (const written of this.#written.splice(0)) written();
     while (this.unread !== "" && !this.#isPaused) {
@@ -55,7 +58,9 @@ class VirtualSocket extends EventEmitter {
   }
 }
 
-/** How many requests a client sends in a millisecond, given how many of its requests have no answer. */
+/**
+ * A client's behaviour: how many requests it sends in the next millisecond, given its number of unanswered requests.
+ */
 export type Pattern = (unanswered: number) => number;
 
 class VirtualClient {
@@ -89,7 +94,7 @@ class VirtualClient {
   }
 }
 
-/** After how many ms requests were answered or refused. */
+/** Latencies, in ms, of the answered and of the refused requests. */
 class Tally {
   readonly answered: number[] = [];
   readonly refused: number[] = [];
@@ -108,11 +113,11 @@ function p99(values: readonly number[]): number {
 }
 
 export class VirtualLoad {
-  /** The member waits for something, and answers nothing. */
+  /** While true, the member is idle and answers nothing, as during a fault. */
   isStuck = false;
-  /** For so much of its time the event loop waits for others, however much there is to do. */
+  /** Fraction of the time that the event loop is idle even under full load, as when it waits for other members. */
   idleShare = 0;
-  /** What Node reads from a socket at a time. */
+  /** Most bytes that the server reads from a socket at a time. Defaults to Node's read size. */
   chunkBytes = 65_536;
   readonly #member: MemoryMember;
   readonly #server: RespServer;
@@ -121,10 +126,10 @@ export class VirtualLoad {
   #accept: (socket: Socket) => void = () => undefined;
   #nowMs = 1;
   #idleMs = 0;
-  /** Requests that the member could have answered by now, and has not. */
+  /** Unused capacity: how many more requests the member may answer now. */
   #credit = 0;
 
-  /** `perMs`: how many requests the member can answer in a millisecond. */
+  /** `perMs` is the number of requests that the member can answer per millisecond. */
   constructor(perMs: number, resp: Partial<RespLimits> = {}) {
     this.#perMs = perMs;
     const { member, server } = makeFrontend({
@@ -141,7 +146,7 @@ export class VirtualLoad {
     this.#server = server;
   }
 
-  /** `first` is sent first, and answered `OK`. */
+  /** Connects `count` clients. Each begins by sending the command `first`, if given, whose reply must be `OK`. */
   connect(count: number, pattern: (index: number) => Pattern, first = ""): void {
     for (let index = 0; index < count; index++) {
       const client = new VirtualClient(pattern(index));
@@ -151,7 +156,7 @@ export class VirtualLoad {
     }
   }
 
-  /** What was answered and refused in the next `ms`. */
+  /** Advances virtual time by `ms`, and returns the requests answered and refused in that time. */
   run(ms: number): Tally {
     const tally = new Tally();
     for (let i = 0; i < ms; i++) this.#turn(tally);

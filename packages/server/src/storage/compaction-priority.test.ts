@@ -5,7 +5,7 @@ import { expect, it } from "vitest";
 import { openRocksEngine, RocksEngine } from "./rocks-engine.ts";
 import { temporaryDirectory } from "./temporary-directory.fixture.ts";
 
-/** The priorities of this process's threads whose name begins so. */
+/** Nice values of this process's threads whose names start with `name`. */
 function prioritiesOf(name: string): number[] {
   const tasks = "/proc/self/task";
   const named = readdirSync(tasks).filter((id) =>

@@ -8,10 +8,15 @@ import { constants, getPriority, setPriority } from "node:os";
 
 const TASKS = "/proc/self/task";
 const COMPACTING = /^rocksdb:low/;
-/** Above this process's own nice value: of a core that others want as well it gets a tenth, and of an idle one all. */
+/**
+ * Added to the process's nice value. A compaction thread then gets about a tenth of a contended core, and all of an
+ * idle one.
+ */
 const NICER_BY = 10;
 
-/** How many threads compact in this process; 0 where the system does not show them, and then all is as it was. */
+/**
+ * Returns the number of compaction threads found. On systems without `/proc/self/task`, returns 0 and changes nothing.
+ */
 export function lowerCompactionPriority(): number {
   const threads = compactingThreads();
   const nice = Math.min(constants.priority.PRIORITY_LOW, getPriority() + NICER_BY);
@@ -19,7 +24,7 @@ export function lowerCompactionPriority(): number {
     try {
       setPriority(thread, nice);
     } catch {
-      // It has ended, or a policy of the system forbids it.
+      // Best effort: the thread has exited, or a system policy forbids the change.
     }
   }
   return threads.length;

@@ -1,13 +1,14 @@
 /**
- * Compacts a database from which much was deleted. RocksDB keeps deleted rows until their files are compacted, which it begins
- * by size alone. Until then, a scan walks over all of them.
+ * Compacts a small database after many deletions, to keep scans fast. RocksDB triggers compactions by size alone, and
+ * until then a scan has to step over every deleted row.
  *
- * A compaction rewrites everything, so each deleted row pays for a few kilobytes. Large databases are left to RocksDB: there the
- * next compaction is never far. This is for the speed of scans; `space-reclaimer.ts` frees space.
+ * A compaction rewrites everything, so it runs only if that costs at most a few kilobytes per deleted row. Large
+ * databases are left to RocksDB, which compacts them often enough. Freeing disk space is the job of
+ * `space-reclaimer.ts`.
  */
 import type RocksDB from "rocksdb-native";
 
-/** So many deleted rows are worth it at once, and so many when no more have come for a while. */
+/** `ROWS` deleted rows trigger a compaction immediately; `ROWS_AT_REST` suffice after `REST_MS` without a deletion. */
 const ROWS = 65_536;
 const ROWS_AT_REST = 1_024;
 const REST_MS = 30_000;
@@ -21,7 +22,10 @@ export class DeletionCompaction {
   readonly #db: RocksDB;
   /** Rows that were deleted since the last compaction. */
   #rows = 0;
-  /** At so many the size of the database is looked at next. */
+  /**
+   * Value of `#rows` at which the next compaction is considered. Grows while the database is too large for one to pay
+   * off.
+   */
   #enough = ROWS;
   #isBusy = false;
   #timer: NodeJS.Timeout | null = null;
@@ -53,7 +57,7 @@ export class DeletionCompaction {
     const ended = (): void => {
       this.#isBusy = false;
     };
-    // What stops it stops the next write too, which is where it is reported.
+    // Ignore a failure here: the same fault fails the next write, which reports it.
     this.#compact().then(ended, ended);
   }
 

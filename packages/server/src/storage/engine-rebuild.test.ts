@@ -41,7 +41,7 @@ function countRows(engine: RocksEngine): Promise<Found> {
   });
 }
 
-/** A directory whose engine has met a corrupt block. */
+/** Creates a data directory whose engine has hit a corrupt block and is marked for a rebuild. */
 async function corrupt(): Promise<string> {
   const dir = temporaryDirectory();
   const engine = await openEngine(dir);
@@ -75,7 +75,7 @@ test("a rebuild that was cut short is begun anew, or goes on when the copy is wh
   const dir = await corrupt();
   writeFileSync(join(dir, "engine.new"), "half a copy");
   await rebuildIfCorrupt(dir, events);
-  // As it is when the corrupt one has just been moved away.
+  // Simulate a crash just after the rebuild moved the corrupt engine aside.
   renameSync(join(dir, "engine"), join(dir, "engine.new"));
   noteCorruption(dir, "block checksum mismatch");
   writeFileSync(join(dir, "engine.old"), "");

@@ -22,22 +22,25 @@ import { readPage } from "./rocks-page.ts";
 const CORRUPTION_FILE = "engine-corrupt";
 const ROWS_MAX = 4_096;
 const BYTES_MAX = 4 * 1024 * 1024;
-/** Keys are told apart by so many first bytes when a readable one is looked for: key space, slot and hash. */
+/**
+ * Length of the key prefix (key space, slot and hash) that is searched to find the next readable key after a corrupt
+ * block.
+ */
 const PREFIX_BYTES = 5;
 const END = 256 ** PREFIX_BYTES;
 
-/** What the engine's files are called while it is rebuilt. */
+/** Names of the files and directories that a rebuild creates in the data directory. */
 export const REBUILD_FILES: readonly string[] = [CORRUPTION_FILE, "engine.new", "engine.old"];
 
-/** A corrupt block was met: the next start rebuilds the engine. */
+/** Records that a corrupt block was found, so that the next start rebuilds the engine. */
 export function noteCorruption(dir: string, text: string): void {
   const path = join(dir, CORRUPTION_FILE);
   if (!existsSync(path)) writeFileSync(path, `${text}\n`, { mode: 0o600 });
 }
 
 /**
- * Before the engine is opened. Does nothing where no corruption was met. Null: it may be opened now. A member that runs over
- * the directory keeps it: this takes the engine's lock, and is refused.
+ * Rebuilds the engine if `noteCorruption` has marked it. Call before opening the engine; null means that it may be
+ * opened. The rebuild takes the engine's lock, so it is refused while another member is using the directory.
  */
 export async function rebuildIfCorrupt(dir: string, events: Events): Promise<EngineRefusal | null> {
   const mark = join(dir, CORRUPTION_FILE);
@@ -87,7 +90,7 @@ function reasonOf(error: unknown): string {
 
 interface Copied {
   readonly rows: number;
-  /** Ranges that were left out. */
+  /** Number of unreadable key ranges that were skipped. */
   readonly gaps: number;
 }
 
@@ -98,7 +101,7 @@ async function copyReadable(source: RocksDB, Library: typeof RocksDB, to: string
   let rows = 0;
   let gaps = 0;
   let at: Bytes | null = new Uint8Array([0]);
-  // Pages become small near a corrupt block, so that as few rows as may be are left out.
+  // Halve the page size after each failed read, so that as few rows as possible are lost around a corrupt block.
   let rowsMax = ROWS_MAX;
   while (at !== null) {
     const page = await pageFrom(source, at, rowsMax);
@@ -123,7 +126,10 @@ async function copyReadable(source: RocksDB, Library: typeof RocksDB, to: string
   return { rows, gaps };
 }
 
-/** The least prefix after `key` from which on a row can be read, or that there is none; null: nothing more can. */
+/**
+ * Finds the smallest key prefix after `key` at which a read succeeds, even with no rows. Null if nothing further is
+ * readable.
+ */
 async function readableAfter(source: RocksDB, key: Bytes): Promise<Bytes | null> {
   let bad = numberOf(key);
   let good = 0;
@@ -159,7 +165,7 @@ interface ReadPage {
   readonly more: boolean;
 }
 
-/** Null: it cannot be read. */
+/** Reads up to `rowsMax` rows, starting at `from`. Null if the read fails. */
 function pageFrom(source: RocksDB, from: Bytes, rowsMax: number): Promise<ReadPage | null> {
   const to = new Uint8Array([0xff, 0xff, 0xff, 0xff, 0xff, 0xff]);
   return new Promise((resolve) => {

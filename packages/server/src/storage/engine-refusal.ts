@@ -14,7 +14,7 @@ export interface EngineRefusal {
   readonly text: string;
 }
 
-/** Why files cannot be opened that may be whole. */
+/** Errors caused by the environment, such as permissions or a full disk. The engine's files may be intact. */
 const MENDABLE =
   /permission denied|not permitted|no space left|read-only file system|too many open files|cannot allocate/i;
 
@@ -25,7 +25,7 @@ function nextStep(text: string): string {
   return "fix what the error names";
 }
 
-/** `text`: what RocksDB said when it was to open `path`. */
+/** Turns `text`, RocksDB's error from opening `path`, into a refusal with advice for the operator. */
 export function openRefusal(path: string, text: string): EngineRefusal {
   if (text.includes("LOCK")) {
     return {

@@ -1,11 +1,11 @@
-/** A process that writes to a storage until it is killed, and tells what was acknowledged on its standard output. */
+/** Runs a child process that writes to a storage until it is killed, printing the number of each acknowledged write. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
 const server = pathToFileURL(fileURLToPath(new URL("../../dist/storage", import.meta.url))).href;
 
-/** Runs in the child, from the built packages: it has no compiler. */
+/** The child's script. Imports from `dist`, because the child cannot run TypeScript. */
 const script = `
   import { writeSync } from "node:fs";
   const { openStorage } = await import("${server}/open-storage.js");
@@ -38,7 +38,7 @@ const script = `
   };
   function issue() {
     const index = next++;
-    // Each key is written a few times; the value says by whom.
+    // Each key is written several times; the value records which write it was.
     storage.append(bytes("k" + (index % 5000)), bytes(index + "-" + "v".repeat(index % 400)), durability, user, index);
   }
   for (let i = 0; i < 64; i++) issue();
@@ -50,9 +50,9 @@ export interface Writing {
   /** The number of the first write. */
   readonly first: number;
   readonly durability: "fsync" | "os";
-  /** Whether the kill takes what was not synced, too. */
+  /** Whether the kill also loses unsynced writes, as a power cut would. */
   readonly isVolatile: boolean;
-  /** So many acknowledgements come before the kill, at least. */
+  /** Minimum number of acknowledgements before the parent kills the child. */
   readonly writes: number;
   /** The process kills itself when the write with this number is acknowledged. */
   readonly diesAt?: number;
@@ -92,6 +92,6 @@ export async function writeUntilKilled({
   child.stderr.setEncoding("utf8").on("data", (chunk: string) => (errors += chunk));
   await once(child, "close");
   if (child.signalCode !== "SIGKILL") throw new Error(`the writer ended by itself: ${errors}`);
-  // A number that was cut off was not told.
+  // Ignore a last line that the kill cut off: that write was never reported.
   return output.slice(0, output.lastIndexOf("\n")).split("\n").map(Number);
 }

@@ -1,4 +1,4 @@
-/** A real process writes to a real disk and is killed; what it had acknowledged is there. */
+/** Kills a real process while it writes to a real disk, and checks that its acknowledged writes survive. */
 import { readdirSync, unlinkSync } from "node:fs";
 import { join } from "node:path";
 import { autoTurn, StorageAsker } from "@kvorum/core/testing";
@@ -9,7 +9,7 @@ import { temporaryDirectory } from "./temporary-directory.fixture.ts";
 
 const KEYS = 5000;
 
-/** The number of the write that each key shows, -1 where it shows none. */
+/** For each key, the number of the write that produced its value, or -1 if it has no value. */
 async function readAll(dir: string): Promise<number[]> {
   const opening = await openStorage({
     dir,
@@ -30,14 +30,14 @@ async function readAll(dir: string): Promise<number[]> {
   await opening.close();
   return values.map((value, key) => {
     const number = value === null ? -1 : Number.parseInt(value, 10);
-    // A value is whole, and that of its own key.
+    // Every value must be complete and belong to this key.
     if (value !== null)
       expect([value, number % KEYS]).toEqual([`${number}-${"v".repeat(number % 400)}`, key]);
     return number;
   });
 }
 
-/** Lets the engine forget what it has not flushed: nobody ever syncs its log. */
+/** Simulates a power cut for the engine by deleting its write-ahead log, which is never fsynced. */
 function removeEngineLog(dir: string): void {
   const engine = join(dir, "engine");
   for (const name of readdirSync(engine)) if (/^\d+\.log$/.test(name)) unlinkSync(join(engine, name));
@@ -45,15 +45,15 @@ function removeEngineLog(dir: string): void {
 
 interface Killing extends Pick<Writing, "diesAt"> {
   readonly durability: "fsync" | "os";
-  /** Whether each kill takes what was not synced, too. */
+  /** Whether each kill also loses unsynced writes. */
   readonly isPowerCut: boolean;
   readonly rounds: number;
 }
 
-/** The acknowledged writes that are gone after so many kills on one directory. */
+/** Kills a writer `rounds` times on the same directory, and returns the acknowledged writes that were lost. */
 async function lostWrites({ durability, isPowerCut, rounds, diesAt = -1 }: Killing): Promise<string[]> {
   const dir = temporaryDirectory();
-  /** By key, the last write that was acknowledged. */
+  /** For each key, the number of its last acknowledged write. */
   const ledger = new Array<number>(KEYS).fill(-1);
   const lost: string[] = [];
   let first = 0;
@@ -61,7 +61,7 @@ async function lostWrites({ durability, isPowerCut, rounds, diesAt = -1 }: Killi
     const writing = { dir, first, durability, isVolatile: isPowerCut, writes: 3000 + 700 * round, diesAt };
     const acknowledged = await writeUntilKilled(writing);
     for (const number of acknowledged) ledger[number % KEYS] = Math.max(ledger[number % KEYS] ?? -1, number);
-    // What was under way and not acknowledged keeps its numbers to itself.
+    // Skip ahead, so that the next round does not reuse the numbers of writes that were in flight at the kill.
     first = Math.max(...acknowledged) + KEYS;
     if (isPowerCut) removeEngineLog(dir);
     const found = await readAll(dir);
@@ -82,7 +82,8 @@ describe("a real process on a real disk", () => {
   });
 
   it("a power cut does take others, so this test can tell", async () => {
-    // Within the first segment: a kill from outside can come just after a full one was synced, and then nothing is lost.
+    // Die at a fixed write in the first segment. A kill from outside could land just after a full segment was fsynced,
+    // and lose nothing.
     expect(await lostWrites({ durability: "os", isPowerCut: true, rounds: 1, diesAt: 99 })).toHaveLength(100);
   });
 

@@ -88,7 +88,7 @@ it.each([
 
 it("keeps writes off the event loop for a while after a slow one", async () => {
   const dir = temporaryDirectory();
-  // A write on the event loop reads the clock twice, one in the pool once.
+  // Count clock readings to tell the paths apart: a synchronous write takes two, a write in the thread pool one.
   const readings = [0, 50, 300, 500, 500];
   const files = new NodeFiles(
     dir,

@@ -1,4 +1,4 @@
-/** The Files port over one directory. */
+/** Implements the `Files` port for one directory with `node:fs`. */
 import {
   close,
   closeSync,
@@ -22,20 +22,20 @@ const FILE_MODE = 0o600;
 const NAME = /^[a-z0-9.-]{1,64}$/;
 
 const INLINE_BYTES_MAX = 64 * 1024;
-/** Writes on the event loop may take this part of its time, measured over such a window. */
+/** Synchronous writes may use this fraction of the event loop's time, measured over `INLINE_WINDOW_MS`. */
 const INLINE_SHARE = 0.1;
 const INLINE_WINDOW_MS = 100;
 
-/** Of the common file systems. */
+/** Block size of common file systems. */
 const BLOCK_BYTES = 4096;
 const ZEROS = new Uint8Array(BLOCK_BYTES);
 
 interface Write {
   readonly file: FileHandle;
   readonly bytes: Bytes;
-  /** Zeros that follow the bytes; the next write goes over them. */
+  /** Zeros written after `bytes` to fill the block (see `paddingOf`). The next write overwrites them. */
   readonly padding: Bytes;
-  /** Null: at the end of the file. */
+  /** File offset of the write, or null to append. */
   readonly at: number | null;
 }
 
@@ -50,13 +50,19 @@ export class NodeFiles implements Files {
   readonly #dir: string;
   readonly #dirHandle: number;
   readonly #onAnswered: () => void;
-  /** Open files, and where the next write begins; null: at the end. */
+  /** Maps each open file to the offset of its next write, or to null if writes append. */
   readonly #open = new Map<FileHandle, number | null>();
   readonly #nowMs: () => number;
-  /** Until then all writes go to the thread pool. */
+  /**
+   * Until this time all writes go to the thread pool, because synchronous writes have used up their share of the event
+   * loop.
+   */
   #inlineFromMs = -Infinity;
 
-  /** `onAnswered` is called after each answer. Throws when the directory cannot be opened. */
+  /**
+   * `onAnswered` is called after each completion has been delivered to its handler. Throws if the directory cannot be
+   * opened.
+   */
   constructor(dir: string, onAnswered: () => void, nowMs = () => performance.now()) {
     this.#nowMs = nowMs;
     this.#dir = dir;
@@ -107,7 +113,7 @@ export class NodeFiles implements Files {
     unlink(join(this.#dir, name), (error) => this.#answer(handler, tag, error, 0));
   }
 
-  /** Files only, and only those with names that this port could have given. */
+  /** Lists the directory's regular files whose names are valid for this port, sorted. */
   list(handler: FileHandler, tag: number): void {
     readdir(this.#dir, { withFileTypes: true }, (error, entries) => {
       const names =
@@ -121,7 +127,7 @@ export class NodeFiles implements Files {
     fsync(this.#dirHandle, (error) => this.#answer(handler, tag, error, 0));
   }
 
-  /** Lets go of the directory and of every file that is still open. Nothing may be under way. */
+  /** Closes the directory and all files that are still open. No operation may be in flight. */
   dispose(): void {
     for (const file of this.#open.keys()) closeSync(file);
     this.#open.clear();
@@ -129,8 +135,9 @@ export class NodeFiles implements Files {
   }
 
   /**
-   * A small write only copies to the page cache, which costs less than handing it to another thread. But it can wait for
-   * the disk, so such writes get a bounded share of the event loop's time. Returns the bytes written, or the error.
+   * Tries to write synchronously. A small write only copies to the page cache, which is cheaper than a hand-off to the
+   * thread pool. But it can block on the disk, so such writes get a bounded share of the event loop's time. Returns the
+   * bytes written (0 if not attempted), or the error.
    */
   #writeInline({ file, bytes, padding, at }: Write): number | Error {
     const startMs = this.#nowMs();
@@ -176,8 +183,8 @@ export class NodeFiles implements Files {
 }
 
 /**
- * How many zeros complete the last block of a write, if it is the first write to that block. To change a part of a block
- * that is not in the page cache, the kernel first reads it from the disk, and the event loop would wait for that.
+ * Number of zeros that pad a write to the end of its last block, if it is the first write to that block. For a partial
+ * write to an uncached block, the kernel first reads the block from disk, which would block the event loop.
  */
 function paddingOf(from: number, to: number): number {
   const end = Math.ceil(to / BLOCK_BYTES) * BLOCK_BYTES;

@@ -33,7 +33,7 @@ test.skipIf(engineFilesMax() < 2 * FILES)(
     if (!(engine instanceof RocksEngine)) throw new Error(engine.text);
     const ended = (call: (handler: Parameters<RocksEngine["flush"]>[0]) => void): Promise<void> =>
       new Promise((resolve) => call({ onEngine: () => resolve(), onRows: () => resolve() }));
-    // Files whose keys do not overlap are never merged.
+    // Flush each key to its own file. RocksDB does not merge files whose keys do not overlap.
     const keys = Array.from({ length: FILES }, (_, i) => Uint8Array.of(1, i >>> 8, i));
     for (const key of keys) {
       await ended((handler) => engine.write([key], [key], handler, 0));
@@ -54,6 +54,6 @@ function targetOf(descriptor: string): string {
   try {
     return readlinkSync(`/proc/self/fd/${descriptor}`);
   } catch {
-    return ""; // It was the descriptor of the listing itself.
+    return ""; // The descriptor of the listing, closed by now.
   }
 }

@@ -4,22 +4,27 @@
  */
 import { readFileSync } from "node:fs";
 
-/** For systems that do not tell their limit. */
+/** The open-file limit assumed on systems without `/proc/self/limits`. */
 const LIMIT_UNKNOWN = 1_024;
-/** Containers often have a limit of a billion. */
+/** Cap on the engine's open files, because containers often have a limit of a billion. */
 const FILES_MAX = 1_048_576;
-/** RocksDB's `target_file_size_base`. */
+/** Typical size of a table file: RocksDB's `target_file_size_base`. */
 const FILE_BYTES = 64 * 1024 * 1024;
-/** The warning comes before reads get slow. */
+/** Warn at this fraction of the engine's open-file limit, before reads get slow. */
 const WARNING_SHARE = 0.8;
 
-/** Half of the process's limit of open files. `limits`: the text of /proc/self/limits. */
+/**
+ * How many files the engine may keep open: half of the process's limit. `limits` is the text of `/proc/self/limits`.
+ */
 export function engineFilesMax(limits = ownLimits()): number {
   const soft = /^Max open files +(\d+)/m.exec(limits)?.[1];
   return Math.min(FILES_MAX, Math.floor(Number(soft ?? LIMIT_UNKNOWN) / 2));
 }
 
-/** What to tell the operator of an engine whose files have so many bytes; null while it can keep them all open with ease. */
+/**
+ * Returns a warning for the operator if an engine of `engineBytes` is close to needing more than `filesMax` open files,
+ * otherwise null.
+ */
 export function openFilesWarning(engineBytes: number, filesMax: number): string | null {
   const files = Math.ceil(engineBytes / FILE_BYTES);
   if (files < WARNING_SHARE * filesMax) return null;

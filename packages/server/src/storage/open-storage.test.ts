@@ -41,7 +41,7 @@ async function opened(options: OpenStorageOptions): Promise<OpenedStorage> {
   return opening;
 }
 
-/** The refusal's code and text in one line. */
+/** Tries to open the storage. Returns the refusal as `CODE: text`, or "opened". */
 async function refusalOf(options: OpenStorageOptions): Promise<string> {
   const opening = await openStorage(options);
   if (opening.kind === "refused") return `${opening.code}: ${opening.text}`;
@@ -49,14 +49,17 @@ async function refusalOf(options: OpenStorageOptions): Promise<string> {
   return "opened";
 }
 
-/** A directory after a power cut: `a` was acknowledged, and the engine has lost it with the older of its logs, but not what came later. */
+/**
+ * Builds a directory as after a power cut: the engine has lost its older write-ahead log, with the acknowledged write
+ * of `a`, but has kept the newer log.
+ */
 async function withoutOlderLog(): Promise<string> {
   const dir = temporaryDirectory();
   const { storage, close } = await opened(optionsFor(dir));
   const asker = new StorageAsker(autoTurn(storage));
   const write = async (key: string): Promise<void> => {
     await asker.append(key, "1");
-    // The engine has it too.
+    // Read the key, to make sure that the write has reached the engine.
     await asker.get(key);
   };
   await write("a");
@@ -67,7 +70,7 @@ async function withoutOlderLog(): Promise<string> {
   await write("b");
   const after = readFileSync(join(dir, "engine", log)).subarray(size);
   await close();
-  // RocksDB had begun another one, and that is on the disk.
+  // Pretend that RocksDB had started a second log, and that only the second reached the disk.
   writeFileSync(join(cut, "engine", log), "");
   writeFileSync(join(cut, "engine", "000099.log"), after);
   return cut;
@@ -183,7 +186,7 @@ describe("a storage directory", () => {
     expect(back.doubt?.text).toContain("older than the journal");
     back.doubt?.resolve();
     await new StorageAsker(autoTurn(back.storage)).flush();
-    // As after a kill.
+    // Copy the directory while it is open, to get the state that a kill would leave.
     const killed = join(temporaryDirectory(), "data");
     cpSync(dir, killed, { recursive: true });
     await back.close();
@@ -202,7 +205,7 @@ describe("a storage directory", () => {
 
   it("does so too when the first start after that was refused", async () => {
     const cut = await withoutOlderLog();
-    // RocksDB has made one log of the two by then.
+    // This refused start opens RocksDB, which merges the two logs into one.
     expect(await refusalOf(optionsFor(cut, { cluster: "elsewhere" }))).toMatch(/^OTHER_CLUSTER: /);
     const next = await opened(optionsFor(cut));
     expect(await new StorageAsker(autoTurn(next.storage)).get("a")).toBe("1");
@@ -226,7 +229,7 @@ describe("a storage directory", () => {
     const killed = join(temporaryDirectory(), "data");
     cpSync(dir, killed, { recursive: true });
     await second.close();
-    // As after a power cut: RocksDB's own log is gone, so that the replay reads its files.
+    // Delete RocksDB's write-ahead log, as a power cut might, so that recovery has to read the table files.
     for (const name of readdirSync(join(killed, "engine")))
       if (name.endsWith(".log")) rmSync(join(killed, "engine", name));
     const cut = join(temporaryDirectory(), "cut");
@@ -234,7 +237,7 @@ describe("a storage directory", () => {
     const whole = await opened(optionsFor(cut, { limits }));
     expect(whole.report.hasLostRounds).toBe(false);
     await whole.close();
-    // In it are the marks that recovery reads.
+    // Corrupt the first block, which holds the markers that recovery reads.
     corruptBlock(join(killed, "engine"), 0);
     const third = await opened(optionsFor(killed, { limits }));
     expect(third.doubt?.text).toMatch(/^the storage engine's files are older than the journal/);

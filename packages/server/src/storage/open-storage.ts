@@ -1,12 +1,12 @@
 /**
- * Opens a member's storage on a real disk: the directory, the engine and its lock, then identity and recovery by
- * core. The directory belongs to the storage alone:
+ * Opens a member's storage on a real disk: first the directory, then the engine and its lock, then core checks the
+ * identity and recovers from the journal. The directory must not be used for anything else:
  *
- *   DIR/identity, DIR/journal-*.log   the journal
- *   DIR/spare-*.log                   its next segments
- *   DIR/engine/                       RocksDB
- *   DIR/engine-gaps                   after a power cut it may lack what is older than its newest writes
- *   DIR/place                         how the directory knows itself from a copy
+ *     DIR/identity, DIR/journal-*.log   the journal
+ *     DIR/spare-*.log                   the journal's next segments
+ *     DIR/engine/                       RocksDB
+ *     DIR/engine-gaps                   marker: after a power cut, the engine may lack writes older than its newest
+ *     DIR/place                         marker that tells the original directory from a copy
  */
 import { existsSync, mkdirSync, readdirSync, realpathSync, rmSync } from "node:fs";
 import { unlink } from "node:fs/promises";
@@ -40,7 +40,10 @@ import { staggerOf } from "./stagger.ts";
 
 const DIR_MODE = 0o700;
 const GAPS_FILE = "engine-gaps";
-/** What may be in a directory that belongs to no member yet, beside a secret: traces of an earlier attempt, and the disk's own. */
+/**
+ * Names allowed, besides a secret file, in a directory that has no identity yet: leftovers of an earlier start, and
+ * `lost+found`.
+ */
 const UNCLAIMED = new Set([
   "engine",
   `${IDENTITY_FILE}.tmp`,
@@ -62,10 +65,10 @@ export interface OpenStorageOptions {
   /** Program and release, such as `kvorum 0.1.0`. */
   readonly createdBy: string;
   readonly events: Events;
-  /** Called whenever the disk has answered and core has run: arm the end of the turn. */
+  /** Called after core has handled a disk completion. The caller should schedule the end of the turn (`Turn.arm`). */
   readonly onInput: () => void;
   readonly limits?: JournalLimits;
-  /** Stands between the journal and the disk, for tests of power cuts. */
+  /** Wraps the journal's file access, so that tests can simulate power cuts. */
   readonly wrapFiles?: (files: Files) => Files;
 }
 
@@ -75,7 +78,10 @@ export interface OpenedStorage {
   readonly engine: RocksEngine;
   readonly report: RecoveryReport;
   readonly doubt: Doubt | null;
-  /** Flushes and lets go of everything; no appends may follow. Must not be called after a failure: exit then. */
+  /**
+   * Flushes and closes the storage; no appends may follow. After a storage failure, exit the process instead of calling
+   * this.
+   */
   readonly close: () => Promise<void>;
 }
 
@@ -87,7 +93,7 @@ export interface RefusedStorage {
 
 export async function openStorage(options: OpenStorageOptions): Promise<OpenedStorage | RefusedStorage> {
   const opening = await tryOpen(options);
-  // Recovery has met a corrupt block. The next attempt rebuilds the engine without it.
+  // If recovery hit a corrupt block, open once more: the second attempt rebuilds the engine without that block.
   return opening === "corrupt" ? refusedIfCorrupt(await tryOpen(options)) : opening;
 }
 
@@ -139,7 +145,7 @@ async function tryOpen(options: OpenStorageOptions): Promise<OpenedStorage | Ref
       place,
       "the storage engine's files are older than the journal, so acknowledged writes may be missing",
     );
-  // All is replayed by now, and what may be missing is noted.
+  // The gaps marker can go: the journal has been replayed, and any loss has been recorded above.
   if (mayHaveGaps) rmSync(join(place, GAPS_FILE), { force: true });
   const doubt = doubtAbout(place);
   const endRenewals = await keepRenewingMark(place);
@@ -151,7 +157,10 @@ async function tryOpen(options: OpenStorageOptions): Promise<OpenedStorage | Ref
   return { kind: "opened", storage, engine, report, doubt, close };
 }
 
-/** The directory's real path, so that the engine's lock knows it by any name. */
+/**
+ * Creates the data directory and refuses one with foreign files. Returns its real path, so that the engine's lock also
+ * holds when the directory is reached by another name.
+ */
 function prepareDirectory(dir: string): string | RefusedStorage {
   try {
     mkdirSync(dir, { recursive: true, mode: DIR_MODE });
@@ -211,9 +220,10 @@ function closeJournal(storage: JournaledStorage): Promise<void> {
 }
 
 /**
- * RocksDB begins another log of its writes while it flushes those in the first. None is synced, so a power cut may leave the second
- * without the end of the first. RocksDB notices that only if a write was cut in two, and makes one log of them when it opens. So that
- * there were several is remembered until a start has come to its end.
+ * Whether the engine may have a gap in its writes. RocksDB starts a second write-ahead log while it flushes the first.
+ * Neither is fsynced, so a power cut can keep the second and lose the end of the first. RocksDB notices that only if a
+ * write was torn, and it merges the logs when it opens. So a marker file records that there were several logs, until a
+ * start has completed.
  */
 function noteGaps(place: string, path: string): boolean {
   const file = join(place, GAPS_FILE);
@@ -223,7 +233,7 @@ function noteGaps(place: string, path: string): boolean {
   return logs.length > 1;
 }
 
-/** RocksDB begins a log for people at each start and keeps a thousand old ones. */
+/** Deletes all but two of RocksDB's old info logs. RocksDB starts a new one at each open and would keep a thousand. */
 async function removeOldLogs(path: string): Promise<void> {
   const old = readdirSync(path).filter((name) => name.startsWith("LOG.old."));
   for (const name of old.sort().slice(0, -2)) await unlink(join(path, name));

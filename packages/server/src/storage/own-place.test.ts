@@ -14,7 +14,7 @@ test("a directory that is moved knows itself, and a copy does not until its memb
   expect(doubtAbout(moved)).toBeNull();
   cpSync(moved, copy, { recursive: true, preserveTimestamps: true });
   expect(doubtAbout(copy)?.text).toContain("is a copy of this member's data directory");
-  // Also when the copy is put where the directory was, and gets the same inodes.
+  // The copy is still detected after it has taken the place of the deleted original.
   rmSync(moved, { recursive: true });
   renameSync(copy, moved);
   const doubt = doubtAbout(moved);

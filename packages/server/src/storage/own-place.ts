@@ -1,11 +1,12 @@
 /**
- * Detects that a data directory was copied: a file in it records its own inode and creation time. A copy may lack
- * acknowledged writes, and no peer may be left to notice. Snapshots of a whole volume keep both values; peers detect
- * those.
+ * Detects that a data directory is a copy. A marker file in it (the "mark") records its own inode and creation time. A
+ * copy may lack acknowledged writes, and no peer may be left to notice that. Snapshots of a whole volume preserve both
+ * values; peers detect those.
  *
- * A copy that is put over the old files keeps their inodes. So a running member keeps replacing the file with a new one: the
- * text in an older copy then names an inode that is gone. The file's ctime would be simpler, but `rsync` does not touch a file
- * that never changes, and `chown -R` at each start of a container would start a recovery, which needs all other members.
+ * A copy written over the old files keeps their inodes. So a running member regularly replaces the mark with a new
+ * file, and the mark in an older copy then names an inode that is gone. Checking the ctime would be simpler, but
+ * `rsync` skips a file that never changes, and a `chown -R` at each container start would trigger a recovery, which
+ * needs all other members.
  */
 import {
   type BigIntStats,
@@ -22,18 +23,24 @@ import { dirname, join } from "node:path";
 import type { Doubt } from "@kvorum/core";
 
 export const PLACE_FILE = "place";
-/** What the member was told when it joined a running cluster. */
+/** File with the cluster's reply to this member's join request; see `joined.ts`. */
 export const JOINED_FILE = "joined.json";
-/** A copy of the cluster's users. */
+/** File with the local copy of the cluster's users. */
 export const USERS_FILE = "users.json";
 
-/** Begins the file of a directory that is known to lack something. */
+/** Prefix of the mark when the directory is known to have lost data. The reason follows. */
 const LACKS = "lacks something: ";
 
-/** A copy from the last so many ms before a crash has the same mark as the directory that it is put over. */
+/**
+ * How often the mark is replaced. A copy made within this time before a crash, and restored over the directory, goes
+ * undetected.
+ */
 const RENEW_EVERY_MS = 5_000;
 
-/** Of a directory that belongs to a member. Null: it is where it was, or has not been marked yet. Throws what the disk says. */
+/**
+ * Checks whether a member's directory is a copy or has lost data. Returns null if not; a directory without a mark gets
+ * one and passes. Throws file system errors.
+ */
 export function doubtAbout(dir: string): Doubt | null {
   const path = join(dir, PLACE_FILE);
   const found = readMark(path);
@@ -45,18 +52,21 @@ export function doubtAbout(dir: string): Doubt | null {
   return { text, resolve: () => writeDurably(path, markOf) };
 }
 
-/** The directory lacks what its member has acknowledged, for this reason (a clause). It is told at the next start. */
+/**
+ * Records that the directory has lost acknowledged data, for `doubtAbout` to report at startup. `why` is a clause for
+ * the message.
+ */
 export function noteLoss(dir: string, why: string): void {
   writeDurably(join(dir, PLACE_FILE), () => `${LACKS}${why}\n`);
 }
 
 /**
- * Replaces the directory's mark now, then every `everyMs`, and a last time when the returned function is called at a stop.
- * Never rejects. It does not block the event loop, which has to keep running when the disk hangs.
+ * Replaces the directory's mark now, then every `everyMs`, and once more when the returned stop function is called.
+ * Never rejects. Uses asynchronous I/O, because the event loop must keep running when the disk hangs.
  */
 export async function keepRenewingMark(dir: string, everyMs = RENEW_EVERY_MS): Promise<() => Promise<void>> {
   let renewal: Promise<void> | null = null;
-  // After a failure, as on a full disk, the old mark stays valid. The journal reports a disk that fails.
+  // Ignore failures, such as a full disk: the old mark stays valid, and the journal reports a failing disk.
   const renew = (): Promise<void> =>
     (renewal ??= renewMark(dir)
       .catch(() => undefined)
@@ -70,11 +80,14 @@ export async function keepRenewingMark(dir: string, everyMs = RENEW_EVERY_MS): P
   };
 }
 
-/** Leaves a mark alone that does not match its file: the doubt has to outlive restarts until the member has recovered. */
+/**
+ * Replaces a valid mark. An invalid mark is kept, because the suspicion of data loss must survive restarts until the
+ * member has recovered.
+ */
 async function renewMark(dir: string): Promise<void> {
   const path = join(dir, PLACE_FILE);
   if ((await readFile(path, "latin1")) !== markText(await stat(path, { bigint: true }))) return;
-  // Not the temporary name of `writeDurably`, which may run meanwhile.
+  // Avoid the `.tmp` name, because `writeDurably` may be writing the mark concurrently.
   const next = `${path}.next`;
   await rm(next, { force: true });
   await synced(next, "wx", async (file) => file.writeFile(markText(await file.stat({ bigint: true }))));
@@ -96,7 +109,10 @@ async function synced(
   }
 }
 
-/** What the file says, and what it would have to say where it is. Null: there is none. */
+/**
+ * Returns the mark's content (`text`) and the content that would match its inode (`own`). Null if the file does not
+ * exist.
+ */
 function readMark(path: string): { readonly text: string; readonly own: string } | null {
   let descriptor: number;
   try {
@@ -112,7 +128,7 @@ function readMark(path: string): { readonly text: string; readonly own: string }
   }
 }
 
-/** Writes a file whole or not at all, durably. */
+/** Replaces a file atomically and durably: writes a temporary file, fsyncs it, renames it, and fsyncs the directory. */
 export function writeDurably(path: string, textOf: (descriptor: number) => string): void {
   const descriptor = openSync(`${path}.tmp`, "w", 0o600);
   try {
@@ -125,7 +141,7 @@ export function writeDurably(path: string, textOf: (descriptor: number) => strin
   syncDirectory(dirname(path));
 }
 
-/** What was made, moved or removed in it outlives a power cut. */
+/** Fsyncs a directory, so that files created, renamed or removed in it survive a power cut. */
 export function syncDirectory(dir: string): void {
   const descriptor = openSync(dir, "r");
   try {

@@ -22,7 +22,7 @@ async function opened(path: string): Promise<RocksEngine> {
   return engine;
 }
 
-/** The refusal's code and text in one line. */
+/** Tries to open the engine. Returns the refusal as `CODE: text`, or "opened". */
 async function refusalOf(path: string, createIfMissing = true): Promise<string> {
   const engine = await open(path, createIfMissing);
   return engine instanceof RocksEngine ? "opened" : `${engine.code}: ${engine.text}`;

@@ -1,6 +1,6 @@
 /**
- * The Engine port over RocksDB. Native calls run in a thread pool and may overtake each other, so one write batch is
- * in flight at a time. RocksDB's own log is never synced, because the journal covers it.
+ * Implements the `Engine` port with RocksDB. Native calls run in a thread pool and may be reordered, so only one write
+ * batch is in flight at a time. RocksDB's write-ahead log is never fsynced, because the journal provides durability.
  */
 import { type Bytes, type Engine, type EngineError, type EngineHandler, transientCopy } from "@kvorum/core";
 import type RocksDB from "rocksdb-native";
@@ -11,35 +11,37 @@ import { engineFilesMax } from "./open-files.ts";
 import { readPage } from "./rocks-page.ts";
 import { loadRocksLibrary } from "./rocks-library.ts";
 
-/** One write buffer; there are at most two. Larger ones make flushes long and the memory of a member large. */
+/**
+ * Size of a RocksDB memtable; there are at most two. Larger ones lengthen flushes and raise the member's memory use.
+ */
 const WRITE_BUFFER_BYTES = 16 * 1024 * 1024;
-/** Beyond this the queue makes more than one native batch. */
+/** Size limits of one native write batch. Further queued writes go into the next batch. */
 const BATCH_OPERATIONS_MAX = 8192;
 const BATCH_BYTES_MAX = 16 * 1024 * 1024;
-/** The library allocates for each capacity anew, so batches start large and are kept. */
+/** Initial batch capacities. The library reallocates whenever a batch grows, so batches start large and are reused. */
 const WRITE_CAPACITY = 4096;
 const READ_CAPACITY = 256;
 
-/** What RocksDB says of a block or a file that is not what it has written. */
+/** Matches RocksDB's error messages for a corrupt block or file. */
 const CORRUPT = /corrupt|checksum mismatch|truncated block/i;
 
 export interface RocksOptions {
-  /** Of RocksDB's own directory. */
+  /** Path of RocksDB's own directory. */
   readonly path: string;
-  /** False: a directory that is not there is refused. */
+  /** If false, a missing database is refused instead of created. */
   readonly createIfMissing: boolean;
-  /** Scales the write buffers (`staggerOf`); 1 by default. */
+  /** Factor for the write buffer size (see `staggerOf`); 1 by default. */
   readonly stagger?: number;
-  /** Called after answers have been handed over. */
+  /** Called after results have been delivered to their handlers. */
   readonly onAnswered: () => void;
-  /** A block fails its checksum; `text` is what RocksDB says. Called before the request is answered. */
+  /** Called when RocksDB reports corruption, before the failed request is answered. `text` is RocksDB's message. */
   readonly onCorruption: (text: string) => void;
 }
 
 interface QueuedWrite {
   readonly keys: readonly Bytes[];
   readonly values: readonly (Bytes | null)[];
-  /** The only key and value are the two ends of a range to remove. */
+  /** If true, this is a range deletion from `keys[0]` to `values[0]`. */
   readonly isRange: boolean;
   readonly handler: EngineHandler;
   readonly tag: number;
@@ -51,7 +53,7 @@ interface QueuedFlush {
   readonly tag: number;
 }
 
-/** Opens the database, and with it takes the lock that keeps every other process out; kill -9 releases it. */
+/** Opens the database and takes its lock, which keeps other processes out. The lock is released even after kill -9. */
 export async function openRocksEngine(options: RocksOptions): Promise<RocksEngine | EngineRefusal> {
   const Library = await loadRocksLibrary();
   if ("code" in Library) return Library;
@@ -59,7 +61,7 @@ export async function openRocksEngine(options: RocksOptions): Promise<RocksEngin
     createIfMissing: options.createIfMissing,
     maxBackgroundJobs: 2,
     maxOpenFiles: engineFilesMax(),
-    // The library's block cache has 32 MB, which indexes and filters would fill from 16 million keys on.
+    // Keep indexes and filters out of the library's 32 MB block cache, which they would fill at 16 million keys.
     tableCacheIndexAndFilterBlocks: false,
     skipStatsUpdateOnOpen: true,
     writeBufferSize: Math.round((options.stagger ?? 1) * WRITE_BUFFER_BYTES),
@@ -147,17 +149,17 @@ export class RocksEngine implements Engine {
     });
   }
 
-  /** About how many bytes of table files hold `from <= key < to`, overwritten and deleted rows included. */
+  /** Approximate bytes of table files for `from <= key < to`, including overwritten and deleted rows. */
   fileBytes(from: Bytes, to: Bytes): Promise<number> {
     return this.#db.approximateSize(from, to);
   }
 
-  /** Rewrites the files that hold these keys, without what was overwritten or deleted. Reads and writes go on meanwhile. */
+  /** Compacts a key range, dropping overwritten and deleted rows. Reads and writes continue meanwhile. */
   compact(from: Bytes, to: Bytes): Promise<void> {
     return this.#db.compactRange(from, to);
   }
 
-  /** When everything called before has been answered. */
+  /** Closes the database. Call only after all earlier calls have been answered. */
   async close(): Promise<void> {
     this.#deletions.stop();
     this.#writer.destroy();
@@ -179,7 +181,7 @@ export class RocksEngine implements Engine {
     this.#next();
   }
 
-  /** Begins what is next in the queue: a batch of writes, or the flushes before the next one. */
+  /** Starts the flushes at the head of the queue and the next batch of writes, unless a batch is in flight. */
   #next(): void {
     if (this.#isWriting) return;
     const writes = this.#takeWrites();
@@ -193,7 +195,7 @@ export class RocksEngine implements Engine {
     let taken = 0;
     for (const operation of this.#queue) {
       if ("flushes" in operation) {
-        // What was written before it has been applied, and what comes after it need not wait for it.
+        // A flush starts only after all earlier writes have been applied. Later writes need not wait for it.
         if (writes.length > 0) break;
         this.#flush(operation);
       } else {
@@ -220,7 +222,8 @@ export class RocksEngine implements Engine {
           deleted++;
           this.#writer.tryDelete(key);
         } else if (isRange) this.#writer.tryDeleteRange(key, value);
-        // Native code would move each small key out of V8's heap, into memory of its own.
+        // Pass a pooled copy of the key: native code would move each small key out of V8's heap into an allocation of
+        // its own.
         else this.#writer.tryPut(transientCopy(key), value);
       }
     }
@@ -249,7 +252,7 @@ export class RocksEngine implements Engine {
   }
 }
 
-/** The library wraps what RocksDB said; the innermost error has the words. */
+/** Converts a library error to an `EngineError`. RocksDB's own message is in the innermost `cause`. */
 export function errorOf(error: unknown): EngineError {
   if (!(error instanceof Error)) return { code: "UNKNOWN", text: String(error) };
   if (error.cause !== undefined) return errorOf(error.cause);

@@ -12,7 +12,7 @@ export async function loadRocksLibrary(): Promise<RocksLibrary | EngineRefusal> 
   }
 }
 
-/** What to install when loading fails. */
+/** Turns a failure to load the native library into a refusal that says what to install. */
 export function libraryRefusal(error: unknown): EngineRefusal {
   const reason = reasonOf(error);
   return {
@@ -31,7 +31,7 @@ function nextStep(reason: string): string {
   return "install it again with `npm ci`";
 }
 
-/** The innermost message: the outer ones only say that something could not be loaded. */
+/** Returns the message of the innermost `cause`. The outer errors only say that loading failed. */
 function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   const inner = error.cause === undefined ? "" : reasonOf(error.cause);

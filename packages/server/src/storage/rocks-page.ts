@@ -1,6 +1,6 @@
 /**
- * Reads one page of a range in parts. The library prefetches a number of rows regardless of their size, so the first
- * part is small and sets the size of the next.
+ * Reads one page of a key range in several parts. The library prefetches a fixed number of rows regardless of their
+ * size, so the first part is small, and its average row size determines the size of the next.
  */
 import type { Bytes } from "@kvorum/core";
 import type RocksDB from "rocksdb-native";
@@ -60,7 +60,7 @@ class Page {
       });
   }
 
-  /** How many rows to ask for: one more than the page takes, so that `more` is known. */
+  /** Number of rows to request next: one more than the page can take, to learn whether more rows follow. */
   #partRows(): number {
     const { rowsMax, bytesMax } = this.#request;
     const count = this.#keys.length;

@@ -10,9 +10,9 @@ declare module "rocksdb-native" {
       options: { readonly limit: number; readonly capacity: number },
     ): RocksDB.RowIterator;
     flush(): Promise<void>;
-    /** Bytes of files, about. */
+    /** Approximate bytes of table files for the key range. */
     approximateSize(from: Uint8Array, to: Uint8Array): Promise<number>;
-    /** All of it, unless both ends are given. */
+    /** Compacts a key range, or the whole database unless both ends are given. */
     compactRange(from?: Uint8Array, to?: Uint8Array): Promise<void>;
     close(): Promise<void>;
   }
@@ -32,7 +32,7 @@ declare module "rocksdb-native" {
 
     interface ReadBatch {
       get(key: Uint8Array): Promise<Uint8Array | null>;
-      /** Sends the reads; their own promises answer. */
+      /** Submits the queued reads. Results arrive through the promises that `get` returned. */
       tryFlush(): void;
       destroy(): void;
     }
@@ -41,7 +41,7 @@ declare module "rocksdb-native" {
       tryPut(key: Uint8Array, value: Uint8Array): void;
       tryDelete(key: Uint8Array): void;
       tryDeleteRange(from: Uint8Array, to: Uint8Array): void;
-      /** Atomic. The batch may be filled again afterwards. */
+      /** Applies the batch atomically. The batch can be reused afterwards. */
       flush(): Promise<void>;
       destroy(): void;
     }

@@ -15,7 +15,10 @@ function ended(call: (handler: Parameters<RocksEngine["flush"]>[0]) => void): Pr
   return new Promise((resolve) => call({ onEngine: () => resolve(), onRows: () => undefined }));
 }
 
-/** An engine with 20 MB of rows in its files. `isLive`: whether the member counts the row of a slot. Resolves after several looks. */
+/**
+ * Writes 20 MB to an engine, applies `remove`, and runs the reclaimer several times. Returns the remaining size and the
+ * number of compactions. `isLive` says whether a slot's rows count as live.
+ */
 async function afterLooks(
   keys: readonly Bytes[],
   remove: (engine: RocksEngine) => Promise<void>,

@@ -1,10 +1,11 @@
 /**
- * Gives the space of deleted, expired and moved records back to the file system (docs/adr/0052-compact-what-is-mostly-dead.md).
- * RocksDB compacts only as new data arrives, so without this a member that has lost most of its data keeps its size.
+ * Returns the space of deleted, expired and moved records to the file system
+ * (docs/adr/0052-compact-what-is-mostly-dead.md). RocksDB compacts only as new data arrives, so a member that has lost
+ * most of its data would otherwise never shrink.
  *
- * The member knows exactly how many bytes the records of each slot have, and the engine how many bytes of files hold them.
- * A range whose files are much larger than its rows is compacted. Nothing is counted at a delete, so it works the same for
- * large and small values, for any size of engine, and after a restart.
+ * The member knows the exact bytes of each slot's live records, and the engine estimates the bytes of the files that
+ * hold them. A key range whose files are much larger than its live rows is compacted. Deletes are not counted, so this
+ * works for any size of value or engine, and after a restart.
  */
 import { type Bytes, type Events, SLOTS, type SlotRange, slotStart } from "@kvorum/core";
 import { openFilesWarning } from "./open-files.ts";
@@ -12,48 +13,61 @@ import { type RocksEngine, errorOf } from "./rocks-engine.ts";
 
 export interface ReclaimerParts {
   readonly engine: Pick<RocksEngine, "fileBytes" | "compact">;
-  /** Bytes of the records of these slots; null while that is not known. */
+  /** Returns the bytes of live records in `slots`, or null while that is unknown. */
   readonly recordBytes: (slots: SlotRange) => number | null;
-  /** Bytes of the other rows that the member counts: hints and the conflict ledger. */
+  /**
+   * Returns the bytes of live rows other than records: hints, the backlog for other regions, and the conflict ledger.
+   */
   readonly otherBytes: () => number;
   /** How many files the engine may keep open. */
   readonly filesMax: number;
   readonly events: Events;
 }
 
-/** Of the compaction that an operator has asked for last, since the member started. */
+/** Status of the latest compaction that an operator has requested since the member started. */
 export interface CompactionStatus {
   readonly state: "none" | "running" | "done" | "failed";
-  /** Bytes of the engine's table files when it began, and now or when it ended. */
+  /** Bytes of the engine's table files before and after the compaction. The two are equal until it is done. */
   readonly bytesBefore: number;
   readonly bytesAfter: number;
-  /** Why it failed; else empty. */
+  /** The error message if `state` is `failed`, otherwise empty. */
   readonly error: string;
 }
 
-/** What frontends need of it. */
+/** The part of `SpaceReclaimer` that the frontends use. */
 export type Compactor = Pick<SpaceReclaimer, "compactAll" | "status">;
 
 interface Range {
   readonly from: Bytes;
   readonly to: Bytes;
   readonly liveBytes: () => number | null;
-  /** Bytes of its files, as last measured. */
+  /** Bytes of table files for this range, as last measured. */
   fileBytes: number;
-  /** What the last compaction left beyond the live bytes: indexes, filters, and rows that nobody counts. */
+  /** File bytes beyond the live bytes that remained after the last compaction: indexes, filters and uncounted rows. */
   overheadBytes: number;
 }
 
 const MIB = 1024 * 1024;
 const LOOK_EVERY_MS = 30_000;
 const SLOTS_OF_RANGE = 64;
-/** A range is compacted when its files have this many times its live bytes: freeing a byte then rewrites two at most. */
+/**
+ * A range is compacted when its files exceed this multiple of its live bytes. Freeing one byte then rewrites at most
+ * two.
+ */
 const WASTE_FACTOR = 1.5;
-/** So many dead bytes are worth a compaction when the engine's files have not changed since the last look. */
+/**
+ * Dead bytes that justify a compaction while the engine is idle, that is, while its size is unchanged since the last
+ * check.
+ */
 const DEAD_BYTES_AT_REST = 4 * MIB;
-/** While writes go on, RocksDB's own compactions remove smaller amounts soon. */
+/**
+ * Dead bytes that justify a compaction while writes continue. RocksDB's own compactions soon remove smaller amounts.
+ */
 const DEAD_BYTES_BUSY = 512 * MIB;
-/** Neighbouring ranges share files, so they are compacted together up to this size. A stop waits for one such step. */
+/**
+ * Neighbouring ranges share files, so they are compacted together in steps of up to this size. A shutdown waits for one
+ * step.
+ */
 const STEP_BYTES = 256 * MIB;
 
 const FIRST_KEY = Uint8Array.of(0);
@@ -61,10 +75,10 @@ const LAST_KEY = Uint8Array.of(0xff);
 
 export class SpaceReclaimer {
   readonly #parts: ReclaimerParts;
-  /** All keys of the engine, in order. */
+  /** Key ranges that cover the whole engine, in key order. */
   readonly #ranges: readonly Range[];
   readonly #timer: NodeJS.Timeout;
-  /** Looks and compactions run one after the other. */
+  /** Promise chain that serializes periodic checks and requested compactions. */
   #work: Promise<void> = Promise.resolve();
   #isLooking = false;
   #isStopped = false;
@@ -88,7 +102,7 @@ export class SpaceReclaimer {
     return this.#status;
   }
 
-  /** Compacts the ranges that are mostly dead, if that frees enough. A timer calls it. Never rejects. */
+  /** Periodic check: compacts the ranges with much dead data, if that frees enough space. Never rejects. */
   async look(): Promise<void> {
     if (this.#isLooking) return;
     this.#isLooking = true;
@@ -96,7 +110,7 @@ export class SpaceReclaimer {
     this.#isLooking = false;
   }
 
-  /** Begins to compact the whole engine, unless that is under way. `status` tells how it ends. */
+  /** Starts compacting the whole engine, unless that is already running. `status` reports the outcome. */
   compactAll(): void {
     if (this.#status.state === "running") return;
     this.#status = { state: "running", bytesBefore: 0, bytesAfter: 0, error: "" };
@@ -111,7 +125,7 @@ export class SpaceReclaimer {
     void this.#inTurn(compact, (error) => (this.#status = { ...this.#status, state: "failed", error }));
   }
 
-  /** No further step begins. */
+  /** Stops the periodic checks. A running compaction ends after its current step. */
   stop(): void {
     this.#isStopped = true;
     clearInterval(this.#timer);
@@ -144,11 +158,11 @@ export class SpaceReclaimer {
       await this.#compact(wasteful);
   }
 
-  /** `ranges`: measured, and in order. */
+  /** Compacts `ranges` step by step. They must be in key order and freshly measured. */
   async #compact(ranges: readonly Range[]): Promise<void> {
     for (const step of stepsOf(this.#ranges, ranges)) {
       if (this.#isStopped) throw new Error("the member stops");
-      // Taken before: records that are deleted during the step must not be mistaken for overhead.
+      // Read the live bytes before compacting, so that records deleted during the step are not mistaken for overhead.
       const liveBytes = step.map((range) => range.liveBytes() ?? Infinity);
       await this.#parts.engine.compact(step[0]?.from ?? FIRST_KEY, step.at(-1)?.to ?? LAST_KEY);
       await this.#measure(step);
@@ -173,13 +187,16 @@ export class SpaceReclaimer {
   }
 }
 
-/** What a compaction would free; 0 where that is not known, or not worth rewriting the rest. */
+/** Bytes that compacting the range would free. 0 if the live size is unknown, or the waste is below `WASTE_FACTOR`. */
 function deadBytesOf({ liveBytes, fileBytes, overheadBytes }: Range): number {
   const neededBytes = (liveBytes() ?? Infinity) + overheadBytes;
   return fileBytes > WASTE_FACTOR * neededBytes ? fileBytes - neededBytes : 0;
 }
 
-/** Runs of `all` that one call compacts: each begins and ends with a `wanted` range, and may have others in between. */
+/**
+ * Groups the `wanted` ranges into steps, one compaction call each. A step is a run of `all` that begins and ends with a
+ * wanted range, and may have unwanted ranges in between.
+ */
 function stepsOf(all: readonly Range[], wanted: readonly Range[]): Range[][] {
   const steps: Range[][] = [];
   let run: Range[] = [];

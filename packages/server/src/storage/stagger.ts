@@ -1,12 +1,12 @@
 /**
- * Replicas get the same writes. With buffers of the same size they would all flush and compact at the same moment, and no
- * quorum could pass over a busy one. So each member has sizes of its own.
+ * Gives each member slightly different buffer sizes. Replicas receive the same writes, so with equal buffers they would
+ * all flush and compact at the same moment, and no quorum could avoid the busy replica.
  */
 
-/** Its multiples spread most evenly over an interval (Knuth, volume 3, 6.4). */
+/** Multiples of the golden ratio, modulo 1, spread most evenly over the unit interval (Knuth, volume 3, 6.4). */
 const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2;
 
-/** The factor, above 0.75 and at most 1, for a member's write buffers and journal segments. */
+/** Returns the factor in (0.75, 1] by which a member scales its write buffers and journal segments. */
 export function staggerOf(memberId: number): number {
   return 1 - ((memberId * GOLDEN_RATIO) % 1) / 4;
 }

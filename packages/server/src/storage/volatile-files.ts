@@ -1,19 +1,19 @@
 /**
- * Files that keep unsynced data in process memory, so that kill -9 loses it like a power cut. For tests of real
- * processes.
+ * A `Files` wrapper that keeps unsynced writes in process memory, so that kill -9 loses them as a power cut would. For
+ * tests with real processes.
  */
 import type { Bytes, FileError, FileHandle, FileHandler } from "@kvorum/core";
 import { FilesRelay } from "@kvorum/core/memory";
 
 export class VolatileFiles extends FilesRelay {
-  /** What was written since the last datasync. */
+  /** Each file's writes since its last `datasync`. */
   readonly #unsynced = new Map<FileHandle, Bytes[]>();
 
   override write(file: FileHandle, bytes: Bytes, length: number, handler: FileHandler, tag: number): void {
     const pending = this.#unsynced.get(file) ?? [];
     pending.push(bytes.slice(0, length));
     this.#unsynced.set(file, pending);
-    // Any call that changes nothing, for an answer that comes later.
+    // Complete the write asynchronously, like a real one, by waiting for a call without side effects.
     this.files.size(file, { onFile: (_, error) => handler.onFile(tag, error, 0), onNames: unexpected }, 0);
   }
 

@@ -1,6 +1,6 @@
 /**
- * Makes certificates for clusters that have no authority of their own: P-256 keys, signed with ECDSA. Loaded by
- * the command that makes them; members only read certificates.
+ * Creates a certificate authority and certificates (ECDSA, P-256) for clusters that have no CA of their own. Only the
+ * CLI loads this module; members just read certificates.
  */
 import "reflect-metadata";
 import {
@@ -25,9 +25,9 @@ import { type CertificateUse, uriOf } from "./certified-name.ts";
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 const DAY_MS = 24 * 3600 * 1_000;
 const AUTHORITY_DAYS = 3_650;
-/** Clocks of other machines may be behind. */
+/** Certificates are backdated by this much, because other machines' clocks may be behind. */
 const BEFORE_MS = 3600 * 1_000;
-/** A member's own machine can always call it so. */
+/** Added to every member certificate, so that clients on the member's own machine can always connect. */
 const LOCAL_HOSTS = ["localhost", "127.0.0.1", "::1"];
 
 /** A certificate and its private key, in PEM. */
@@ -40,7 +40,7 @@ export interface CertificateWish {
   readonly cluster: string;
   readonly use: CertificateUse;
   readonly name: string;
-  /** Names and addresses by which clients call it. */
+  /** Host names and IP addresses by which clients reach the member. Ignored for user certificates. */
   readonly hosts: readonly string[];
   readonly days: number;
 }
@@ -62,7 +62,10 @@ export async function makeAuthority(cluster: string): Promise<KeyPair> {
   return pemOf(certificate, keys.privateKey);
 }
 
-/** `authority`: its newest certificate first, if there are several. */
+/**
+ * Issues a certificate signed by `authority`. If `authority.cert` holds several certificates, the newest must come
+ * first.
+ */
 export async function makeCertificate(authority: KeyPair, wish: CertificateWish): Promise<KeyPair> {
   const issuer = new X509Certificate(authority.cert);
   const signingKey = await crypto.subtle.importKey(

@@ -7,7 +7,9 @@ import { unreadableFile } from "../config/unreadable-file.ts";
 import { certifiedNames, uriOf } from "./certified-name.ts";
 import { type Trial, tryHandshake } from "./trial-handshake.ts";
 
-/** AES-128 costs less than AES-256, which comes first by default. The last two are for clients with TLS 1.2. */
+/**
+ * Prefer AES-128, which is cheaper than the default first choice, AES-256. The last two suites are for TLS 1.2 clients.
+ */
 const CIPHERS = [
   "TLS_AES_128_GCM_SHA256",
   "TLS_AES_256_GCM_SHA384",
@@ -16,7 +18,10 @@ const CIPHERS = [
   "ECDHE-RSA-AES128-GCM-SHA256",
 ].join(":");
 
-/** Certificates are made where `ca.key` is. On another machine, the same command would begin a second authority. */
+/**
+ * Advice for a missing or wrong file. It says to copy, because `kvorum certs create` without `ca.key` would create a
+ * second CA.
+ */
 const COPY = "copy it from where the cluster's certificates are made (kvorum certs create, beside ca.key)";
 export const RENEW = "renew it where ca.key is (kvorum certs create --renew), and copy the new files here";
 
@@ -25,7 +30,7 @@ export interface Identity {
   readonly member: string;
 }
 
-/** The contents of the three files, in PEM. */
+/** Contents of the CA, certificate and key files, in PEM. */
 export interface Pems {
   readonly ca: Buffer;
   readonly cert: Buffer;
@@ -37,16 +42,19 @@ export interface Checked {
   readonly pems: Pems;
   readonly options: SecureContextOptions;
   readonly context: SecureContext;
-  /** When the certificate ends, or one that it depends on; ms since 1970. */
+  /** Earliest expiry time in the certificate's chain, in ms since 1970. */
   readonly endsMs: number;
 }
 
-/** Throws an `Error` whose text says what to do. */
+/** Reads the three PEM files. Throws an `Error` that tells the operator what to do. */
 export function readPems({ ca, cert, key }: TlsConfig): Pems {
   return { ca: read(ca), cert: read(cert), key: read(key) };
 }
 
-/** `files` are only named in errors. Rejects with an `Error` whose text says what to do. */
+/**
+ * Checks that `pems` is a valid certificate for this member. `files` supplies the paths for error messages. Rejects
+ * with an `Error` that tells the operator what to do.
+ */
 export async function checkPems(
   pems: Pems,
   files: TlsConfig,
@@ -71,7 +79,7 @@ export async function checkPems(
   return { pems, options, context, endsMs: trial.endsMs };
 }
 
-/** Whether a member with the authorities `ca` accepts the certificate in `pems`. */
+/** Whether a member that trusts the CA certificates `ca` would accept the certificate in `pems`. */
 export async function isTrusted(pems: Pems, ca: Buffer): Promise<boolean> {
   return (await tryHandshake(optionsOf({ ...pems, ca }))).ok;
 }
@@ -81,7 +89,7 @@ function optionsOf(pems: Pems): SecureContextOptions {
     ...pems,
     ciphers: CIPHERS,
     minVersion: "TLSv1.2",
-    // A resumed session would count for longer than the certificate that it began with.
+    // Disable session tickets: a resumed session could outlive the certificate that it began with.
     secureOptions: constants.SSL_OP_NO_TICKET,
   };
 }

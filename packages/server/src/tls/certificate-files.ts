@@ -1,4 +1,6 @@
-/** A directory with the certificates of a cluster: `ca.pem`, its key `ca.key`, and for each member `NAME.pem` and `NAME.key`. */
+/**
+ * Writes a cluster's certificate directory: `ca.pem`, its key `ca.key`, and `NAME.pem` and `NAME.key` for each member.
+ */
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CA_FILE } from "../config/tls-config.ts";
@@ -9,13 +11,16 @@ export interface FilesWish {
   readonly cluster: string;
   readonly certificates: readonly Omit<CertificateWish, "cluster" | "days">[];
   readonly days: number;
-  /** Make those again that exist. */
+  /** Whether to reissue certificates that already exist. */
   readonly renew: boolean;
-  /** Make another authority; certificates of the former ones stay good until they are taken out of `ca.pem`. */
+  /** Whether to create a new CA. Certificates of earlier CAs stay valid until those CAs are removed from `ca.pem`. */
   readonly newAuthority: boolean;
 }
 
-/** The names of the files that were made, in that order. Files that exist stay as they are. */
+/**
+ * Creates the missing files and returns their names in order of creation. Existing files are kept unless `renew` or
+ * `newAuthority` is set.
+ */
 export async function makeCertificateFiles(wish: FilesWish): Promise<string[]> {
   const { dir, cluster, days, certificates, renew, newAuthority } = wish;
   mkdirSync(dir, { recursive: true, mode: 0o700 });
@@ -45,7 +50,7 @@ function fileStem({ use, name }: Pick<CertificateWish, "use" | "name">): string 
   return use === "member" ? name : `${use}-${name}`;
 }
 
-/** Whoever reads it meanwhile finds the old file or the new one. */
+/** Replaces a file atomically, so that a concurrent reader sees either the old or the new content. */
 function replace(path: string, text: string, mode: number): void {
   writeFileSync(`${path}.tmp`, text, { mode, flush: true });
   renameSync(`${path}.tmp`, path);

@@ -1,4 +1,4 @@
-/** Certificates for tests: authorities in directories of their own. */
+/** A certificate authority for tests, with its files in a temporary directory. */
 import { join } from "node:path";
 import type { TlsConfig } from "../config/tls-config.ts";
 import { temporaryDirectory } from "../storage/temporary-directory.fixture.ts";
@@ -14,14 +14,14 @@ export class TestAuthority {
     this.cluster = cluster;
   }
 
-  /** With certificates for these members, to be called at 127.0.0.1. */
+  /** Creates an authority and certificates for `members`, valid for 127.0.0.1. */
   static async make(members: readonly string[], cluster = "test"): Promise<TestAuthority> {
     const authority = new TestAuthority(temporaryDirectory(), cluster);
     await authority.certify(members);
     return authority;
   }
 
-  /** Makes certificates, again where there are some. */
+  /** Issues certificates for `members`, replacing existing ones. */
   async certify(members: readonly string[], newAuthority = false): Promise<void> {
     const { dir, cluster } = this;
     const certificates = members.map((name) => ({ name, hosts: [], use: "member" as const }));

@@ -11,7 +11,10 @@ const apple = { cluster: "test", member: "apple" };
 const APPLE = forMembers("test", ["apple"]);
 const DAY_MS = 86_400_000;
 
-/** The certificates of apple, which watch their files. `checked` resolves to the event about the files as they are now. */
+/**
+ * Opens the certificates of the member `apple` and watches their files. `checked()` waits until the current files have
+ * been checked, and returns the last event.
+ */
 async function watched(authority: TestAuthority) {
   const certificates = await authority.of("apple");
   const events: string[] = [];

@@ -1,6 +1,6 @@
 /**
- * The certificates of this member, from files that are read again when they change: connections that exist go on, and later
- * ones use the new certificates. Files with which other members would reject this one are never taken into use.
+ * This member's certificates, reloaded when their files change. Existing connections continue, and new ones use the new
+ * certificates. Files that would make peers reject this member are never put into use.
  */
 import { statSync } from "node:fs";
 import type { SecureContext, SecureContextOptions } from "node:tls";
@@ -10,15 +10,17 @@ import { type Checked, checkPems, type Identity, isTrusted, readPems, RENEW } fr
 
 const LOOK_EVERY_MS = 1_000;
 const DAY_MS = 24 * 3600 * 1_000;
-/** From then on the log says each day that the certificate ends. */
+/** From this many days before the certificate expires, a warning is logged daily. */
 const LAST_DAYS = 14;
 
 export interface CertificateStatus {
-  /** When the certificate in use ends, or an authority that it depends on; ms since 1970. */
+  /** Earliest expiry time in the chain of the certificate in use, in ms since 1970. */
   readonly endsMs: number;
-  /** Why the files on disk cannot be used, and what to do; empty when they can. A restart would have to use them. */
+  /**
+   * Why the files on disk are unusable, with advice; empty if they are fine. A restart would have to load these files.
+   */
   readonly problem: string;
-  /** The files have changed, and have not been checked yet. */
+  /** Whether the files have changed since they were last checked. */
   readonly isUnchecked: boolean;
 }
 
@@ -28,14 +30,14 @@ export class Certificates {
   readonly #onChanged = new Set<() => void>();
   #inUse: Checked;
   #problem = "";
-  /** What the files looked like when they were checked, and at the last look. */
+  /** Fingerprints of the files (see `stampOf`): `#stamp` from the last full check, `#seen` from the last poll. */
   #stamp: string;
   #seen = "";
   #isLooking = false;
   #warnedMs = 0;
   #timer: NodeJS.Timeout | null = null;
 
-  /** Rejects with an `Error` whose text says what to do. */
+  /** Loads and checks the certificate files. Rejects with an `Error` that tells the operator what to do. */
   static async open(files: TlsConfig, identity: Identity): Promise<Certificates> {
     const stamp = stampOf(files);
     return new Certificates(files, identity, await checkPems(readPems(files), files, identity), stamp);
@@ -48,12 +50,12 @@ export class Certificates {
     this.#stamp = stamp;
   }
 
-  /** For callers: of members. */
+  /** TLS context for outgoing connections to peers. */
   get context(): SecureContext {
     return this.#inUse.context;
   }
 
-  /** For listeners. */
+  /** TLS options for listeners. */
   get options(): SecureContextOptions {
     return this.#inUse.options;
   }
@@ -64,12 +66,12 @@ export class Certificates {
     return { endsMs, problem: this.#problem || ended, isUnchecked: stampOf(this.#files) !== this.#stamp };
   }
 
-  /** `listener` hears each time when others are in use. */
+  /** Registers a callback that runs whenever new certificates are put into use. */
   onChanged(listener: () => void): void {
     this.#onChanged.add(listener);
   }
 
-  /** Looks at the files from now on. */
+  /** Starts polling the files for changes. */
   watch(events: Events, everyMs = LOOK_EVERY_MS): void {
     this.#timer = setInterval(() => void this.#look(events), everyMs).unref();
     void this.#look(events);
@@ -82,7 +84,8 @@ export class Certificates {
   async #look(events: Events): Promise<void> {
     this.#warn(events);
     const stamp = stampOf(this.#files);
-    // Certificate and key are replaced one after the other: they are read when both have stayed as they are for a moment.
+    // Certificate and key are replaced one after the other, so reload only when the files are unchanged between two
+    // polls.
     const isSettled = stamp === this.#seen;
     this.#seen = stamp;
     if (this.#isLooking || !isSettled || stamp === this.#stamp) return;
@@ -103,9 +106,9 @@ export class Certificates {
   }
 
   /**
-   * New files can be good in themselves, and still cut this member off: the other members probably have the authorities that
-   * this one has had so far, and certificates like its present one. So old and new must accept each other, unless the old
-   * certificate has ended and there is nothing to lose.
+   * Loads changed files. Valid files can still cut this member off, because its peers probably still use the old CAs
+   * and certificates. So the old and new files must accept each other, unless the old certificate has expired and there
+   * is nothing to lose.
    */
   async #reload(): Promise<void> {
     const files = this.#files;
@@ -117,7 +120,8 @@ export class Certificates {
           `${files.ca} lacks the authority of the certificate in use, which other members may still have too; keep both authorities in it until every member uses a certificate of the new one`,
         );
       if (!(await isTrusted(next.pems, old.ca))) {
-        // The added authority is safe to trust at once. Without it, this member would reject those that go first.
+        // Keep the old certificate, but trust the new CA at once. Otherwise this member would reject the peers that
+        // switch first.
         this.#use(await checkPems({ ...old, ca: next.pems.ca }, files, this.identity));
         throw new Error(
           `${files.cert} is signed by an authority that came with it, which other members may not trust yet; when all of them have the new ${files.ca}, run: touch ${files.cert}`,
@@ -142,7 +146,10 @@ export class Certificates {
   }
 }
 
-/** Differs after any change of the files. It has the ctime, so that a file is read again when only its owner was corrected. */
+/**
+ * A fingerprint that changes with any change to the three files. Includes the ctime, so that correcting a file's owner
+ * also triggers a reload.
+ */
 function stampOf({ ca, cert, key }: TlsConfig): string {
   const stamps = [ca, cert, key].map((path) => {
     try {

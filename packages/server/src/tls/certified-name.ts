@@ -1,10 +1,13 @@
 /**
- * Whom a certificate is for, as one of its alternative names says: `kvorum://CLUSTER/member/NAME` or
- * `kvorum://CLUSTER/user/NAME`. Its other names are addresses, for clients that check those.
+ * The identity in a certificate is a subject alternative name: `kvorum://CLUSTER/member/NAME` or
+ * `kvorum://CLUSTER/user/NAME`. The other alternative names are addresses, for clients that verify host names.
  */
 export type CertificateUse = "member" | "user";
 
-/** One name with its kind; Node puts a value with special characters in quotes, as JSON. */
+/**
+ * Matches one `KIND:value` entry of Node's list of alternative names. Node quotes a value with special characters as
+ * JSON.
+ */
 const NAME = /([^:,]+):("(?:[^"\\]|\\.)*"|[^,]*)(?:, |$)/gy;
 
 export function uriOf(cluster: string, use: CertificateUse, name: string): string {
@@ -12,8 +15,8 @@ export function uriOf(cluster: string, use: CertificateUse, name: string): strin
 }
 
 /**
- * All members or users of the cluster that a certificate is for. One certificate may name several members, as a single
- * Kubernetes secret for all of them does. `names`: the alternative names, as Node gives them.
+ * Returns the names of all members or users of `cluster` in a certificate. A certificate may name several members, as
+ * when all share one Kubernetes secret. `names` is Node's string of subject alternative names.
  */
 export function certifiedNames(names: string | undefined, cluster: string, use: CertificateUse): string[] {
   const start = uriOf(cluster, use, "");

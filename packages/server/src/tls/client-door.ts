@@ -1,15 +1,15 @@
-/** How clients come in that speak TLS, by RESP or by HTTP. */
+/** TLS termination for client connections, both RESP and HTTP. */
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import type { TlsConfig } from "../config/tls-config.ts";
 import type { Certificates } from "./certificates.ts";
 import { Door } from "./door.ts";
 
-/** Connections that have not come through; the next one closes the oldest. */
+/** Limit on connections that have not finished their handshake. A further connection closes the oldest. */
 const PENDING_MAX = 512;
 const HANDSHAKE_MS_MAX = 10_000;
 
-/** Makes the door of one listener, which hands over those that have come through. */
+/** Creates the `Door` of one listener. `onClient` receives each connection that the door admits. */
 export type DoorMaker = (onClient: (socket: Socket) => void) => Pick<Door, "accept" | "close">;
 
 export function clientDoor(

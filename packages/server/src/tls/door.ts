@@ -1,6 +1,6 @@
 /**
- * Takes the connections of a listener until they speak TLS with a certificate that is asked for. Before its first byte one
- * costs a socket and nothing else; a further one beyond the bound closes the oldest, and each has a limited time.
+ * Holds a listener's new connections until their TLS handshake is done. Before its first byte, a connection costs only
+ * a socket. Pending connections are limited in time and number; beyond the limit, the oldest is closed.
  */
 import type { Socket } from "node:net";
 import { createServer, type Server, type TLSSocket, type TlsOptions } from "node:tls";
@@ -12,11 +12,11 @@ export interface DoorParts {
   readonly options: Pick<TlsOptions, "requestCert" | "rejectUnauthorized" | "minVersion">;
   readonly pendingMax: number;
   readonly handshakeMsMax: number;
-  /** It reads from the socket from then on. */
+  /** Receives each connection that has completed its handshake, and takes over reading from it. */
   readonly onSecure: (socket: TLSSocket) => void;
-  /** Takes those that do not speak TLS; null: they are closed. */
+  /** Receives connections that do not speak TLS. If null, they are closed. */
   readonly onPlain: ((socket: Socket) => void) | null;
-  /** A connection ends here. It may be called very often. */
+  /** Called for each rejected connection, possibly very often. */
   readonly onRefused: (reason: string, address: string) => void;
 }
 
@@ -29,7 +29,10 @@ const HUNG_UP =
 export class Door {
   readonly #parts: DoorParts;
   readonly #server: Server;
-  /** By both ends, in order of arrival: the secured socket is another object. */
+  /**
+   * Unfinished connections in order of arrival. Keyed by both endpoint addresses, because the TLS socket is a different
+   * object.
+   */
   readonly #pending = new Map<string, Socket>();
   #isClosed = false;
 
@@ -94,7 +97,7 @@ export class Door {
     });
   }
 
-  /** Ends all that have not come through. */
+  /** Closes all pending connections and rejects further ones. */
   close(): void {
     this.#isClosed = true;
     for (const socket of this.#pending.values()) socket.destroy();

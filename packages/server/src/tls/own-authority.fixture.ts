@@ -1,11 +1,11 @@
-/** Certificates as another authority than `kvorum certs create` might issue them, good and bad. Needs `openssl`. */
+/** Issues valid and invalid certificates as an external CA might, without `kvorum certs create`. Needs `openssl`. */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 
 export interface Issue {
-  /** The stem of the files that are made: `STEM.pem` and `STEM.key`. */
+  /** Base name of the files to create: `STEM.pem` and `STEM.key`. */
   readonly stem: string;
-  /** The stem of the files of the authority that signs; missing: the certificate signs itself. */
+  /** Base name of the signing CA's files. If omitted, the certificate is self-signed. */
   readonly by?: string;
   /** X.509 extensions in OpenSSL's syntax. */
   readonly extensions: readonly string[];

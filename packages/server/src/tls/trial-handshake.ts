@@ -1,6 +1,6 @@
 /**
- * A TLS handshake in memory, as two members would make it. Only a handshake finds all that OpenSSL demands of a certificate:
- * a chain to an authority, periods of validity, key usages, key sizes.
+ * Tests certificates with an in-memory TLS handshake, as between two members. Only a handshake checks everything that
+ * OpenSSL requires: the chain to a CA, validity periods, key usages and key sizes.
  */
 import { duplexPair } from "node:stream";
 import {
@@ -13,12 +13,14 @@ import {
 import { reasonOf } from "./reasons.ts";
 
 export type Trial =
-  /** `endsMs`: when the first certificate of the chain ends, its authority included; ms since 1970. */
+  /** `endsMs` is the earliest expiry time in the chain, including the CA, in ms since 1970. */
   | { readonly ok: true; readonly endsMs: number }
-  /** `role`: in which the certificate failed. `code`: OpenSSL's, such as `INVALID_PURPOSE`, or its words. */
+  /**
+   * `role` is the side whose certificate failed. `code` is OpenSSL's code, such as `INVALID_PURPOSE`, or its message.
+   */
   | { readonly ok: false; readonly role: "server" | "client"; readonly code: string };
 
-/** Shakes hands with itself: both ends show `options.cert`, and verify the other end against `options.ca`. */
+/** Runs a handshake in which both sides present `options.cert` and verify the other side against `options.ca`. */
 export async function tryHandshake(options: SecureContextOptions): Promise<Trial> {
   const [near, far] = duplexPair();
   const both = { ...options, minVersion: "TLSv1.3", rejectUnauthorized: false } as const;
@@ -45,7 +47,7 @@ export async function tryHandshake(options: SecureContextOptions): Promise<Trial
 }
 
 function chainEndsMs(certificate: DetailedPeerCertificate): number {
-  // An authority is its own issuer.
+  // A root CA is its own issuer; collecting the chain in a set ends that cycle.
   const chain = new Set([certificate]);
   for (const { issuerCertificate } of chain) if (issuerCertificate) chain.add(issuerCertificate);
   return Math.min(...[...chain].map(({ valid_to }) => Date.parse(valid_to)));

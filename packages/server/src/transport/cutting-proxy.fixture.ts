@@ -1,4 +1,4 @@
-/** A proxy that passes bytes on in pieces of random length, each on its own, so that nothing arrives in one chunk. */
+/** A TCP proxy that forwards data in separate writes of random length, so that messages arrive fragmented. */
 import { type AddressInfo, type Server, type Socket, connect, createServer } from "node:net";
 import type { Address } from "@kvorum/core";
 import { Prng } from "@kvorum/core/testing";

@@ -1,20 +1,20 @@
 /**
- * Reads and writes of plain TCP sockets past Node's streams, which allocate 64 KiB for each read and queue a callback for
- * each read and write. Node has no public way to do so on an accepted socket, so this file alone looks at its internals.
- * Where they are not as expected, and with TLS, the stream is used (ADR 42).
+ * Reads and writes plain TCP sockets directly, bypassing Node's streams, which allocate 64 KiB per read and queue a
+ * callback per read and write. Node has no public API for this on accepted sockets, so this file, and no other, uses
+ * its internals. With TLS, or if the internals are not as expected, the stream is used (ADR 42).
  */
 import { writeSync } from "node:fs";
 import { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
 
-/** The most that is read at a time, as by a stream. */
+/** Maximum size of one read, the same as in Node's streams. */
 export const READ_BYTES = 64 * 1024;
 
-/** One for all sockets: what is read is consumed before anything else is read. */
+/** Read buffer shared by all sockets. Sharing is safe because each read is consumed before the next begins. */
 const readMemory = new ArrayBuffer(READ_BYTES);
 const readBuffer = new Uint8Array(readMemory);
 
-/** Where a socket keeps the option `onread` of `net.connect`. */
+/** The private symbols under which a socket stores the `onread` option of `net.connect`. */
 const [BUFFER, CALLBACK] = ["kBuffer", "kBufferCb"].map((name) =>
   Object.getOwnPropertySymbols(new Socket()).find(({ description }) => description === name),
 );
@@ -36,12 +36,13 @@ function handleOf(socket: Socket): Handle | null {
 }
 
 /**
- * From now on `onBytes` gets what the socket reads, lent until it returns, in place of `data` events. `pause`, `resume` and
- * all other events stay as they are. False: nothing has changed; listen for `data`.
+ * Delivers the socket's input to `onBytes` instead of `data` events. The bytes are valid only until the callback
+ * returns. `pause`, `resume` and other events work as before. Returns false if this is not possible; the caller must
+ * then listen for `data`.
  */
 export function readDirectly(socket: Socket, onBytes: (bytes: Uint8Array) => void): boolean {
   const handle = handleOf(socket);
-  // What the stream holds already would be overtaken.
+  // Do not switch while the stream has buffered data, which direct reads would overtake.
   if (handle === null || BUFFER === undefined || CALLBACK === undefined || socket.readableLength > 0)
     return false;
   Reflect.set(socket, BUFFER, readBuffer);
@@ -51,9 +52,9 @@ export function readDirectly(socket: Socket, onBytes: (bytes: Uint8Array) => voi
   return true;
 }
 
-/** Writes what a connected socket takes at once. */
+/** Writes synchronously to a connected socket's file descriptor, as much as the kernel accepts without blocking. */
 export class DirectWriter {
-  /** The socket's own `bytesWritten` lacks these. */
+  /** Bytes written directly. The socket's own `bytesWritten` does not include them. */
   bytesWritten = 0;
   readonly #socket: Socket;
   readonly #fd: number;
@@ -65,14 +66,14 @@ export class DirectWriter {
 
   /** Returns how many of the first `count` bytes were written. The caller gives the rest to the socket's `write`. */
   write(bytes: Uint8Array, count: number): number {
-    // The descriptor of a socket that was destroyed may be another file's by now. Such a socket is not `writable`.
+    // Check `writable`, because the descriptor of a destroyed socket may already have been reused for another file.
     if (this.#fd < 0 || !this.#socket.writable || this.#socket.writableLength > 0) return 0;
     try {
       const written = writeSync(this.#fd, bytes, 0, count);
       this.bytesWritten += written;
       return written;
     } catch {
-      // It is full or broken. The stream waits for room, or reports the error.
+      // The socket is full or broken. The caller falls back to the stream, which waits for room or reports the error.
       return 0;
     }
   }

@@ -1,6 +1,6 @@
 /**
- * Takes accepted connections until their other ends have shown that they are members: by a certificate, or, where one may do
- * without TLS, by the cluster's secret.
+ * Authenticates incoming peer connections: by TLS certificate or, where plaintext is allowed, by proof of the cluster
+ * secret.
  */
 import type { Socket } from "node:net";
 import { certifiedNames } from "../tls/certified-name.ts";
@@ -9,13 +9,16 @@ import { Door } from "../tls/door.ts";
 import { SecretProof } from "./secret-proof.ts";
 
 export interface EntranceParts {
-  /** Null: none is admitted without TLS. */
+  /** The cluster secret. If null, connections without TLS are refused. */
   readonly secret: Buffer | null;
-  /** Null: this member speaks no TLS. */
+  /** Null if TLS is not configured. */
   readonly certificates: Certificates | null;
   readonly strangersMax: number;
   readonly handshakeMsMax: number;
-  /** `rest`: what has come in behind the proof. `certified`: the members named in its certificate. */
+  /**
+   * Receives an authenticated connection. `rest` holds bytes that arrived after the proof. `certified` lists the
+   * members named in the peer's certificate, and is undefined without TLS.
+   */
   readonly onMember: (socket: Socket, rest: Uint8Array, certified: readonly string[] | undefined) => void;
   readonly onRefused: (reason: string, address: string) => void;
 }
@@ -28,7 +31,7 @@ const NO_SECRET =
 export class Entrance {
   readonly #parts: EntranceParts;
   readonly #door: Door | null;
-  /** Accepted, and nothing proven yet; in order of their arrival. */
+  /** Plaintext connections that have not yet proven the secret, in order of arrival. */
   readonly #unproven = new Set<Socket>();
 
   constructor(parts: EntranceParts) {

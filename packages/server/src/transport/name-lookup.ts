@@ -1,6 +1,6 @@
 /**
- * Resolves host names, again at each dial: a peer that comes back at another address is found there. Dials that meet
- * share one question, because each takes a thread of the pool that fsync needs, for as long as a name server is silent.
+ * Resolves host names anew at each dial, so that a peer that returns at another IP address is found. Concurrent lookups
+ * of a name share one query: while DNS is silent, each query blocks a thread of the pool that fsync also needs.
  */
 import type { LookupAddress } from "node:dns";
 import { lookup } from "node:dns/promises";
@@ -16,7 +16,7 @@ export class NameLookup {
     this.#ask = ask;
   }
 
-  /** All addresses of the name, at least one. Rejects with the system's error. */
+  /** Resolves to all addresses of `name`, at least one. Rejects with the system's error. */
   resolve(name: string): Promise<readonly LookupAddress[]> {
     const asked = this.#asked.get(name);
     if (asked !== undefined) return asked;
@@ -25,7 +25,7 @@ export class NameLookup {
     return answer;
   }
 
-  /** The same for `connect`. */
+  /** `resolve`, adapted to the `lookup` option of `net.connect`. */
   readonly lookup: LookupFunction = (name, { all }, callback) => {
     this.resolve(name).then(
       (addresses) => {

@@ -1,14 +1,14 @@
 /**
- * Compresses what passes between regions, in both directions of one connection: raw DEFLATE (RFC 1951) with one window for as
- * long as the connection lasts, since records of a store resemble each other. The caller says so first, with four bytes
- * with which no frame begins.
+ * Compresses a connection between regions in both directions ("packing"). Uses raw DEFLATE (RFC 1951) with one window
+ * for the connection's lifetime, because records resemble each other. The dialing side announces compression with a
+ * four-byte preface that cannot start a frame.
  */
 import type { Socket } from "node:net";
 import { type DeflateRaw, type InflateRaw, constants, createDeflateRaw, createInflateRaw } from "node:zlib";
 
 const PREFACE = Buffer.from("KVZ1");
 
-/** More costs far more time and saves little. */
+/** Higher compression levels cost far more time and save little. */
 const LEVEL = 1;
 
 export class Packing {
@@ -40,7 +40,10 @@ export class Packing {
     return new Packing(socket, onBytes);
   }
 
-  /** `first`: the first bytes of an accepted connection. Null: it is not packed. */
+  /**
+   * Starts decompressing an accepted connection if `first`, its first bytes, begin with the preface. Otherwise returns
+   * null.
+   */
   static accept(socket: Socket, first: Uint8Array, onBytes: (chunk: Uint8Array) => void): Packing | null {
     if (!PREFACE.equals(first.subarray(0, PREFACE.length))) return null;
     const packing = new Packing(socket, onBytes);
@@ -48,12 +51,14 @@ export class Packing {
     return packing;
   }
 
-  /** Whether these bytes may be the beginning of it, and too few to tell. */
+  /**
+   * Whether `first` is an incomplete preface, so that more bytes are needed to tell if the connection is compressed.
+   */
   static mayBegin(first: Uint8Array): boolean {
     return first.length < PREFACE.length && PREFACE.subarray(0, first.length).equals(first);
   }
 
-  /** Bytes are lent. */
+  /** Feeds received bytes to the decompressor. Copies `chunk`, because the caller reuses its memory. */
   take(chunk: Uint8Array): void {
     if (!this.#input.write(Buffer.from(chunk))) this.#socket.pause();
   }

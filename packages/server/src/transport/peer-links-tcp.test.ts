@@ -1,4 +1,4 @@
-/** The links of core over real sockets. */
+/** Tests core's `PeerLinks` over real TCP sockets. */
 import { connect } from "node:net";
 import { eventually } from "@kvorum/testkit";
 import { afterEach, expect, test } from "vitest";
@@ -39,7 +39,7 @@ async function proxyTo(target: () => Address, seed: number): Promise<{ proxy: Cu
   return { proxy, at };
 }
 
-/** Sends READs in turns until all are sent. */
+/** Sends `count` READ messages, at most 500 per turn of the event loop. */
 async function sendAll(from: TcpMember, to: MemberId, count: number): Promise<void> {
   for (let sent = 0; sent < count;) {
     sent += from.sendReads(to, sent, Math.min(500, count - sent));

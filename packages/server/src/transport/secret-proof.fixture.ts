@@ -1,10 +1,13 @@
-/** For tests that talk to the peer port with plain sockets, as somebody who knows the secret. */
+/** Lets tests pass the secret proof on a peer port with plain sockets. */
 import type { Socket } from "node:net";
 import { SecretProof } from "./secret-proof.ts";
 
 export const TEST_SECRET = Buffer.from("known to the members of a test, and to its sockets");
 
-/** Resolves when both sides have proven that they know it; what came behind the proof can be read from the socket. */
+/**
+ * Runs the proof of `TEST_SECRET` and resolves when both sides have passed. Bytes that followed the proof stay readable
+ * from the socket.
+ */
 export function prove(socket: Socket, role: "caller" | "listener"): Promise<void> {
   return new Promise((resolve, reject) => {
     const proof = new SecretProof(TEST_SECRET, role, (bytes) => socket.write(bytes));

@@ -3,7 +3,10 @@ import { SecretProof, type ProofStep } from "./secret-proof.ts";
 
 const secret = Buffer.from("a secret that every member knows");
 
-/** Lets a caller and a listener talk, in pieces of so many bytes; how it ended on each side. */
+/**
+ * Runs the proof between a caller and a listener, delivering `piece` bytes at a time. Returns their final steps, the
+ * caller's first.
+ */
 function meet(ofCaller: Buffer, ofListener: Buffer, piece = 1_000): ProofStep[] {
   const [toCaller, toListener]: [Buffer[], Buffer[]] = [[], []];
   const caller = new SecretProof(ofCaller, "caller", (bytes) => toListener.push(bytes));

@@ -1,11 +1,11 @@
 /**
  * Mutual proof that both ends of a new connection know the cluster's secret, before anything else is sent: HMAC-SHA256
- * challenge and response (ISO/IEC 9798-4, three passes). The role in each message prevents reflection.
+ * challenge and response (ISO/IEC 9798-4, three passes). The role in each message prevents reflection attacks.
  *
- *   caller   -> KVP1, its number
- *   listener -> its number
- *   caller   -> HMAC(secret, "caller", both numbers)
- *   listener -> HMAC(secret, "listener", both numbers)
+ *     caller   -> KVP1, caller's nonce
+ *     listener -> listener's nonce
+ *     caller   -> HMAC(secret, "caller", both nonces)
+ *     listener -> HMAC(secret, "listener", both nonces)
  *
  * The bytes that follow are neither encrypted nor signed.
  */
@@ -17,7 +17,10 @@ const MAC_BYTES = 32;
 
 type Role = "caller" | "listener";
 
-/** `proven`: the rest of the chunk is what the other side says first. `refused`: close without a word. */
+/**
+ * Result of `take`. On `more`, wait for further input. On `proven`, `rest` holds the peer's first payload bytes. On
+ * `refused`, close the connection without a reply.
+ */
 export type ProofStep = "more" | "proven" | "refused";
 
 export class SecretProof {
@@ -34,12 +37,12 @@ export class SecretProof {
     this.#send = send;
   }
 
-  /** For the caller: begins. */
+  /** Sends the first message. Only the dialing side calls this. */
   start(): void {
     this.#send(Buffer.concat([MAGIC, this.#own]));
   }
 
-  /** Takes what has come in. */
+  /** Consumes received bytes and sends any reply that is due. */
   take(chunk: Uint8Array): ProofStep {
     this.#input = Buffer.concat([this.#input, chunk]);
     if (this.#other === null && !this.#takeNumber()) return this.#isForeign() ? "refused" : "more";
@@ -52,12 +55,15 @@ export class SecretProof {
     return "proven";
   }
 
-  /** What came in behind the proof. */
+  /** Bytes that arrived after the end of the proof. */
   get rest(): Uint8Array {
     return new Uint8Array(this.#input);
   }
 
-  /** Takes the other side's number and answers it. False: it has not come in whole. */
+  /**
+   * Consumes the other side's nonce and replies to it. Returns false if the nonce is incomplete or the magic bytes are
+   * wrong.
+   */
   #takeNumber(): boolean {
     const headBytes = this.#role === "listener" ? MAGIC.length : 0;
     if (this.#isForeign() || this.#input.length < headBytes + NUMBER_BYTES) return false;
@@ -67,7 +73,7 @@ export class SecretProof {
     return true;
   }
 
-  /** Whether it begins as no caller does. */
+  /** Whether a listener's input starts with something other than `MAGIC`. */
   #isForeign(): boolean {
     if (this.#role === "caller" || this.#other !== null) return false;
     const length = Math.min(this.#input.length, MAGIC.length);

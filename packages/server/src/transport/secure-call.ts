@@ -1,4 +1,7 @@
-/** Calls another member by TLS. Whether it is the one that was meant is for core to say, which knows the names. */
+/**
+ * Dials a peer over TLS and checks that it is a member of this cluster. Core, which knows the members' names, checks
+ * that it is the intended one.
+ */
 import { connect, type TLSSocket } from "node:tls";
 import type { LookupFunction } from "node:net";
 import { addressText, type Address } from "@kvorum/core";
@@ -12,7 +15,10 @@ export interface SecureCall {
   readonly lookup: LookupFunction;
   readonly msMax: number;
   readonly onUp: (socket: TLSSocket, certified: readonly string[]) => void;
-  /** Once, if it does not come up. `isPlain`: the other side has hung up as one does that does not speak TLS. */
+  /**
+   * Called once if the connection fails. `isPlain` means that the peer reset the connection, as a member without TLS
+   * does.
+   */
   readonly onFailed: (reason: string, isPlain: boolean) => void;
 }
 
@@ -29,7 +35,8 @@ export function callSecurely(call: SecureCall): TLSSocket {
     ...address,
     lookup: call.lookup,
     secureContext: certificates.context,
-    // Members are known by the names that the cluster has given them, not by those of their machines.
+    // Verify the member name in the certificate instead of the host name, because members can move between machines
+    // (ADR 29).
     servername: "",
     checkServerIdentity: (_host, { subjectaltname }) =>
       certifiedNames(subjectaltname, cluster, "member").length === 0 ? new Error(NO_MEMBER) : undefined,
@@ -40,7 +47,7 @@ export function callSecurely(call: SecureCall): TLSSocket {
   }, msMax);
   socket.once("connect", () => (isConnected = true));
   socket.on("error", (error: NodeJS.ErrnoException) => {
-    // Of a name with several addresses, each has failed in its own way.
+    // A host name with several addresses fails with an `AggregateError` that has one error per address.
     reason =
       error instanceof AggregateError
         ? error.errors.map(String).join("; ")

@@ -1,4 +1,4 @@
-/** Members that know each other by certificates, and what strangers get. */
+/** Tests peer links that are authenticated by certificates, and the rejection of other connections. */
 import { readFileSync } from "node:fs";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
@@ -45,7 +45,7 @@ test("members with certificates meet, and stay linked when their certificates ch
     each.watch({ event: () => undefined, fatal: () => undefined }, 10);
     onTestFinished(() => each.stop());
   }
-  // First both authorities are trusted, then certificates of the new one are made.
+  // Rotate the CA in two steps: first trust both CAs, then issue certificates from the new one.
   await authority.certify([], true);
   await eventually(() => expect(changed).toBe(2));
   await authority.certify(NAMES);
@@ -133,7 +133,7 @@ async function addressOf(member: TcpMember): Promise<Address> {
   return address;
 }
 
-/** What the other side says until it closes. */
+/** Collects everything received on `socket` until it closes. */
 async function allOf(socket: Socket): Promise<string> {
   let text = "";
   socket.on("error", () => undefined);

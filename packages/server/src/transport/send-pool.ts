@@ -1,11 +1,14 @@
-/** Pool of buffers for bytes that wait for a socket. */
+/** Pool of reusable buffers for outgoing socket data. */
 export const SEND_BYTES_MIN = 64 * 1024;
-/** Sizes double from one to the next; what a large record needs beyond the last is made for it and not kept. */
+/**
+ * Number of size classes, each twice the previous. A larger buffer, as for a large record, is allocated on demand and
+ * not pooled.
+ */
 const SIZES = 5;
 const IDLE_BYTES_MAX = 8 * 1024 * 1024;
 
 export interface SendHandler {
-  /** The socket has taken the bytes, or will never. */
+  /** Called when the socket has written `count` bytes, or has failed and never will. */
   onSent(count: number): void;
 }
 
@@ -15,7 +18,7 @@ export class SendBuffer {
   readonly #pool: SendPool;
   #handler: SendHandler | null = null;
   #count = 0;
-  /** One function for the buffer's whole life instead of one per write. */
+  /** Write callback, created once per buffer to avoid allocating a closure for each write. */
   readonly #onWritten = (): void => {
     const handler = this.#handler;
     this.#handler = null;
@@ -29,7 +32,7 @@ export class SendBuffer {
     this.#pool = pool;
   }
 
-  /** Writes the first `count` bytes; the buffer goes back to its pool when they are gone. */
+  /** Writes the first `count` bytes to `socket`. The buffer returns to its pool when the write completes. */
   send(
     socket: { write(chunk: Buffer, done: () => void): unknown },
     count: number,
@@ -49,7 +52,7 @@ export class SendPool {
     return this.#idleBytes;
   }
 
-  /** A buffer of at least this size. */
+  /** Returns a buffer of at least `size` bytes. */
   take(size: number): SendBuffer {
     const place = placeOf(size);
     const idle = this.#idle[place]?.pop();
@@ -67,7 +70,7 @@ export class SendPool {
   }
 }
 
-/** Which of the sizes is enough; `SIZES` when none is. */
+/** Index of the smallest size class that holds `size` bytes, or `SIZES` if none does. */
 function placeOf(size: number): number {
   let place = 0;
   while (place < SIZES && SEND_BYTES_MIN << place < size) place++;

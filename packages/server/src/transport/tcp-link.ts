@@ -1,4 +1,4 @@
-/** One TCP connection: collects the output of a turn and sends it with one write. */
+/** A TCP connection to a peer. Buffers the output of one turn and sends it with a single write. */
 import type { Socket } from "node:net";
 import type { LinkId, LinkWriter, MemberId } from "@kvorum/core";
 import { DirectWriter } from "./direct-socket.ts";
@@ -10,29 +10,35 @@ const NO_VIEW = new DataView(NO_BYTES.buffer);
 
 export class TcpLink implements LinkWriter, SendHandler {
   readonly id: LinkId;
-  /** Whom it was dialled to; 0 when it was accepted. */
+  /** The member that was dialed, or 0 for an accepted connection. */
   readonly peer: MemberId;
   readonly socket: Socket;
   bytes: Uint8Array<ArrayBuffer> = NO_BYTES;
   view: DataView<ArrayBuffer> = NO_VIEW;
   end = 0;
-  /** Whether it is in the list of links to flush. */
+  /** Whether the link is in the transport's list of links to flush. */
   dirty = false;
-  /** Core has closed it: what is written still goes out, and nothing comes in. */
+  /** Set once the link is being closed. Pending output is still sent, but input is ignored. */
   closing = false;
-  /** Accepted, and core has not answered it yet. */
+  /** True for an accepted link until core first writes to it. */
   stranger: boolean;
-  /** Between regions bytes are compressed. */
+  /** The compressor of a link between regions. Null if the link is not compressed. */
   packing: Packing | null = null;
-  /** What an accepted connection has said first, while that is too little to tell whether it is packed; null: it has been told. */
+  /**
+   * First bytes of an accepted connection, kept until they show whether it is compressed. Null once that is known, and
+   * on dialed links.
+   */
   first: Uint8Array | null;
-  /** Why it is down, once it is. */
+  /** The reason reported to core when the link goes down. */
   reason = "closed by the other side";
   readonly #direct: DirectWriter;
   readonly #pool: SendPool;
   #buffer: SendBuffer | null = null;
   #unsent = 0;
-  /** When bytes began to wait, or the socket took some last, by `performance.now()`. */
+  /**
+   * Time (`performance.now()`) of the last completed write, or of when output began to queue. Used to detect a stuck
+   * socket.
+   */
   #progressMs = 0;
 
   constructor(id: LinkId, peer: MemberId, socket: Socket, pool: SendPool) {
@@ -45,17 +51,17 @@ export class TcpLink implements LinkWriter, SendHandler {
     this.#direct = new DirectWriter(socket);
   }
 
-  /** Bytes on the wire, both ways. */
+  /** Bytes sent and received on the socket. */
   get carried(): number {
     return this.socket.bytesRead + this.socket.bytesWritten + this.#direct.bytesWritten;
   }
 
-  /** What is written and what the socket has not taken yet. */
+  /** Bytes not yet sent: this turn's buffer plus flushed bytes that the socket has not taken. */
   get unsent(): number {
     return this.end + this.#unsent;
   }
 
-  /** For how long the socket has taken nothing of what waits; 0 when nothing does. */
+  /** How long queued output has made no progress. 0 if no output is queued. */
   stuckMs(nowMs: number): number {
     return this.#unsent === 0 ? 0 : nowMs - this.#progressMs;
   }
@@ -74,7 +80,7 @@ export class TcpLink implements LinkWriter, SendHandler {
     this.view = grown.view;
   }
 
-  /** Sends what is written since the last time, if the socket still takes anything. */
+  /** Sends the output buffered since the last flush, or drops it if the socket is no longer writable. */
   flush(nowMs: number): void {
     const count = this.end;
     const written = count > 0 && this.packing === null ? this.#direct.write(this.bytes, count) : 0;
@@ -90,12 +96,12 @@ export class TcpLink implements LinkWriter, SendHandler {
     buffer.send(this.packing?.output ?? this.socket, count - written, this);
   }
 
-  /** What was written still goes out. */
+  /** Ends the output stream. Bytes that were already flushed are still sent. */
   finish(): void {
     (this.packing?.output ?? this.socket).end();
   }
 
-  /** Forgets what is written since the last flush. */
+  /** Drops the output buffered since the last flush. */
   discard(): void {
     const buffer = this.#release();
     if (buffer !== null) this.#pool.give(buffer);

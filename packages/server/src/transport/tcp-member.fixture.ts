@@ -1,4 +1,6 @@
-/** The peer side of a member on real sockets, for tests: links over TCP, and everything that is said noted down. */
+/**
+ * A test member that has only the peer links, over real sockets, and records the messages and events that it receives.
+ */
 import { eventually } from "@kvorum/testkit";
 import {
   type Address,
@@ -35,7 +37,7 @@ export interface TcpMemberOptions {
   readonly addresses: Map<MemberId, Address>;
   readonly overrides?: ReadonlyMap<MemberId, Address>;
   readonly certificates?: Certificates;
-  /** Null: it says nothing without TLS. */
+  /** The cluster secret; `TEST_SECRET` by default. Null to allow only TLS links. */
   readonly secret?: Buffer | null;
 }
 
@@ -44,11 +46,11 @@ export class TcpMember implements MessageHandler, PeerEvents {
   readonly transport: TcpTransport;
   readonly turn: Turn;
   readonly links: PeerLinks;
-  /** Ids of READs, in the order in which they came. */
+  /** Ids of the received READ messages, in order of arrival. */
   readonly reads: number[] = [];
-  /** Lengths and first bytes of the records of REPLICATEs. */
+  /** Length and checksum of the record in each received REPLICATE message. */
   readonly records: { length: number; sum: number }[] = [];
-  /** Whose bulk link has gone, each time. */
+  /** The peer's id for each time that a bulk link went down. */
   readonly bulkDowns: MemberId[] = [];
   readonly peerEvents: string[] = [];
   readonly texts: string[] = [];
@@ -134,7 +136,10 @@ export class TcpMember implements MessageHandler, PeerEvents {
     this.turn.add(() => this.transport.flush());
   }
 
-  /** The system chooses ports, so members are not where their topology says. */
+  /**
+   * Wraps the transport to dial the addresses in `addresses`. The system chooses the ports, so those in the topology
+   * are wrong.
+   */
   #byAddress(): Transport {
     const { transport } = this;
     return {
@@ -144,7 +149,7 @@ export class TcpMember implements MessageHandler, PeerEvents {
     };
   }
 
-  /** Listens on a port that the system chooses, unless one is given, and notes it among the addresses. */
+  /** Listens on `port`, or on a free port if it is 0, and records the address in `addresses`. */
   async listen(port = 0): Promise<Address> {
     const address = await this.transport.listen({ host: "127.0.0.1", port });
     this.addresses.set(this.id, address);
@@ -156,13 +161,13 @@ export class TcpMember implements MessageHandler, PeerEvents {
     this.turn.arm();
   }
 
-  /** As when the process ends: every socket at once. */
+  /** Closes all sockets at once, as if the process had exited. */
   async stop(): Promise<void> {
     this.#alarm.stop();
     await this.transport.stop();
   }
 
-  /** One turn: sends READs with these ids, as many as the link takes; returns how many. */
+  /** Sends up to `count` READ messages in one turn, with ids starting at `from`. Returns how many the link accepted. */
   sendReads(to: MemberId, from: number, count: number): number {
     const key = new Uint8Array(40);
     let sent = 0;
@@ -219,6 +224,6 @@ export class TcpMember implements MessageHandler, PeerEvents {
   }
 
   onSuspect(): void {
-    // Two members and a test in one process: nothing is promised about how fast they answer.
+    // Ignore suspicions: two members share this process with the test, so their replies can be arbitrarily slow.
   }
 }

@@ -1,4 +1,4 @@
-/** The transport alone, with plain sockets at the other end. */
+/** Tests `TcpTransport` without core, with plain sockets at the other end. */
 import { once } from "node:events";
 import { type AddressInfo, type Server, type Socket, connect, createServer } from "node:net";
 import { eventually } from "@kvorum/testkit";
@@ -15,7 +15,7 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-/** Notes what it is told; `onLinkBytes` can be made to fail. */
+/** Records the link events that core would receive. Setting `broken` makes `onLinkBytes` throw. */
 class Inputs implements LinkInputs {
   readonly up: { link: LinkId; peer: MemberId; lane: Lane | null }[] = [];
   readonly down: { link: LinkId; reason: string }[] = [];
@@ -47,7 +47,7 @@ interface Made {
   turn: Turn;
   inputs: Inputs;
   failures: unknown[];
-  /** Why connections were refused. */
+  /** The reasons passed to `onRefused`. */
   refused: string[];
 }
 
@@ -295,7 +295,7 @@ test("a call that cannot succeed fails with a reason, never inside the call", as
 
 test("a call that nobody answers fails in time", async () => {
   const { transport, inputs } = make({ dialMsMax: 30 });
-  // Reserved for documentation (RFC 5737): no answer, or at once that there is no way there.
+  // 192.0.2.1 is reserved for documentation (RFC 5737), so the dial either times out or fails at once as unreachable.
   transport.dial(2, "foreground", { host: "192.0.2.1", port: 7600 });
   await eventually(() => expect(inputs.failed).toHaveLength(1));
   expect(inputs.failed[0]).toMatch(/no connection to 192\.0\.2\.1:7600 within 30 ms|192\.0\.2\.1/);

@@ -1,6 +1,6 @@
 /**
- * The Transport port over TCP and TLS. It dials, accepts and moves bytes, and bounds what waits. Core learns of a connection
- * only after both ends have proven that they belong to the cluster.
+ * Implements the `Transport` port over TCP and TLS: dials and accepts connections, moves bytes, and bounds unsent
+ * output. Core learns of a connection only after both ends have proven that they belong to the cluster.
  */
 import { type Server, type Socket, connect, createServer } from "node:net";
 import {
@@ -27,20 +27,23 @@ import { TcpLink } from "./tcp-link.ts";
 import type { Turn } from "./turn.ts";
 
 export interface TcpLimits {
-  /** A link that holds more than this takes no more until its socket has. */
+  /** Backpressure limit: while a link has more unsent bytes than this, `writer` returns null. */
   readonly unsentBytesMax: number;
-  /** Accepted connections that have proven nothing yet, or that core has not answered; one more closes the oldest. */
+  /**
+   * Limit on accepted connections that are unauthenticated, or that core has not answered yet. A further one closes the
+   * oldest.
+   */
   readonly strangersMax: number;
   readonly dialMsMax: number;
-  /** How long a link that core has closed may take to send the rest. */
+  /** How long a link that core has closed may take to send its remaining output. */
   readonly closeMsMax: number;
-  /** A socket that takes nothing of what waits for this long is closed. */
+  /** A link whose queued output makes no progress for this long is closed. */
   readonly stuckMsMax: number;
 }
 
 const TCP_LIMITS: TcpLimits = {
   unsentBytesMax: DEFAULT_LIMITS.peerUnsentBytesMax,
-  // All members of a large cluster may call at once.
+  // Large enough for all members of a large cluster to dial at once.
   strangersMax: 256,
   dialMsMax: DEFAULT_LIMITS.handshakeMsMax,
   closeMsMax: 2_000,
@@ -50,21 +53,24 @@ const TCP_LIMITS: TcpLimits = {
 const KEEP_ALIVE_MS = 10_000;
 const SWEEP_MS = 1_000;
 
-/** Why a dial ends when the other side closes instead of proving anything, or proves something else. */
+/** Reason for a failed dial when the peer closes the connection during the secret proof, or sends a wrong proof. */
 const UNPROVEN =
   "it does not know this cluster's secret, or this member does not; give all members the same secret file (secretFile)";
 
 export interface TcpTransportParts {
   readonly turn: Turn;
-  /** Known only to the members of the cluster. Null: nothing is said without TLS. */
+  /** The cluster secret, which authenticates plaintext links. If null, only TLS links are allowed. */
   readonly secret: Buffer | null;
-  /** With them, members are called by TLS; those that do not speak it, without, if there is a secret. */
+  /**
+   * If set, peers are dialed over TLS. A peer without TLS is then dialed again in plaintext, provided that `secret` is
+   * set.
+   */
   readonly certificates?: Certificates | null;
-  /** A caller, or a member that was called, has not proven that it is one. It may be called very often. */
+  /** Called when the other end of an accepted or dialed connection fails to authenticate, possibly very often. */
   readonly onRefused?: (reason: string, address: string) => void;
-  /** Whether bulk data to a member is compressed, as it is in another region. */
+  /** Whether to compress the bulk link to `peer`, because it is in another region. */
   readonly isFar?: (peer: MemberId) => boolean;
-  /** Where to call some members instead of where they are, by local configuration: a proxy can be put between. */
+  /** Locally configured addresses at which to dial peers instead of their own, for example to go through a proxy. */
   readonly overrides: ReadonlyMap<MemberId, Address>;
   readonly names?: NameLookup;
   readonly limits?: Partial<TcpLimits>;
@@ -75,20 +81,23 @@ export class TcpTransport implements Transport {
   readonly #limits: TcpLimits;
   readonly #names: NameLookup;
   readonly #links = new Map<LinkId, TcpLink>();
-  /** In order of their arrival. */
+  /** Accepted links that core has not answered yet, in order of arrival. */
   readonly #strangers = new Set<TcpLink>();
   readonly #entrance: Entrance;
   readonly #dialling = new Map<Socket, MemberId>();
   readonly #overrides: Map<MemberId, Address>;
-  /** Peers whose links end with this turn, because they are called another way from now on. */
+  /** Peers whose address `callAt` has changed. Their links are closed at the end of this turn. */
   readonly #rerouted = new Set<MemberId>();
   readonly #pool = new SendPool();
   readonly #dirty: TcpLink[] = [];
-  /** Bytes of links that this member has called and that are gone. */
+  /** Bytes carried by dialed links that have since closed, by peer. */
   readonly #carried = new Map<MemberId, number>();
-  /** They have hung up on a packed link before they said anything: another release, perhaps. */
+  /**
+   * Peers that closed a compressed link without sending anything, as another release might. They are redialed without
+   * compression.
+   */
   readonly #unpacked = new Set<MemberId>();
-  /** One for all dialled links: what is read is consumed before anything else is read. */
+  /** Read buffer shared by all dialed links. Sharing is safe because each read is consumed before the next begins. */
   readonly #readBuffer = new Uint8Array(READ_BYTES);
   readonly #server: Server;
   readonly #sweeper: NodeJS.Timeout;
@@ -117,12 +126,12 @@ export class TcpTransport implements Transport {
     this.#sweeper = setInterval(() => this.#sweep(), SWEEP_MS).unref();
   }
 
-  /** Who is told of links; before `listen` and before the first dial. */
+  /** Sets the receiver of link events. Call before `listen` and before the first `dial`. */
   attach(inputs: LinkInputs): void {
     this.#inputs = inputs;
   }
 
-  /** Resolves to the address that is listened at, or rejects (in use, not allowed). */
+  /** Resolves to the bound address. Rejects with the system's error, for example if the port is in use. */
   listen(address: Address): Promise<Address> {
     return new Promise((resolve, reject) => {
       this.#server.once("error", reject);
@@ -136,7 +145,7 @@ export class TcpTransport implements Transport {
     });
   }
 
-  /** Bytes on the wire since the start, both ways, of links that this member has called: by whom it called. */
+  /** Bytes sent and received since the start on links that this member dialed, by peer. */
   carried(): ReadonlyMap<MemberId, number> {
     const all = new Map(this.#carried);
     for (const { peer, carried } of this.#links.values())
@@ -144,14 +153,14 @@ export class TcpTransport implements Transport {
     return all;
   }
 
-  /** Closes everything; what was flushed may still go out for a moment. Core is told of nothing any more. */
+  /** Closes the listener and all links. Flushed output gets a moment to be sent. Core receives no further events. */
   stop(): Promise<void> {
     this.#stopped = true;
     clearInterval(this.#sweeper);
     for (const socket of this.#dialling.keys()) socket.destroy();
     this.#entrance.close();
     for (const link of this.#links.values()) {
-      // A turn may be under way, with an incomplete frame, which must not be sent.
+      // Drop unflushed output: in mid-turn it may end in an incomplete frame, which must not be sent.
       link.discard();
       this.#end(link);
       // An open socket would keep the process alive.
@@ -170,7 +179,10 @@ export class TcpTransport implements Transport {
     else if (secret !== null) this.#connect(secret, peer, lane, at);
   }
 
-  /** From now on the peer is called there. Links to it end with this turn, and core calls again. */
+  /**
+   * Dials `peer` at `address` from now on. Existing dialed links to it are closed at the end of this turn, and core
+   * redials.
+   */
   callAt(peer: MemberId, address: Address): void {
     this.#overrides.set(peer, address);
     this.#rerouted.add(peer);
@@ -181,7 +193,8 @@ export class TcpTransport implements Transport {
     const link = this.#links.get(id);
     if (link === undefined || link.closing || link.unsent > this.#limits.unsentBytesMax) return null;
     if (link.stranger) {
-      // Core ignores links that have not identified themselves.
+      // Core writes only to links that have identified themselves, so this link no longer counts against
+      // `strangersMax`.
       link.stranger = false;
       this.#strangers.delete(link);
     }
@@ -200,7 +213,7 @@ export class TcpTransport implements Transport {
     this.#end(link);
   }
 
-  /** At the end of a turn, after the member's own: one write for each socket that was written to. */
+  /** Sends this turn's output, with one write per link. Must run after the member's own end-of-turn step. */
   flush(): void {
     const dirty = this.#dirty;
     if (dirty.length > 0) {
@@ -285,7 +298,7 @@ export class TcpTransport implements Transport {
       socket.destroy();
     }, dialMsMax);
     socket.on("error", (error) => {
-      // Of a name with several addresses, each has failed in its own way.
+      // A host name with several addresses fails with an `AggregateError` that has one error per address.
       const each = error instanceof AggregateError ? error.errors.map(String) : [error.message];
       reason = each.join("; ");
     });
@@ -296,7 +309,7 @@ export class TcpTransport implements Transport {
     });
     socket.once("connect", () => {
       if (socket.localPort === socket.remotePort && socket.localAddress === socket.remoteAddress) {
-        // If no process listens, the kernel may choose that very port for our end, and TCP connects it to itself.
+        // TCP self-connect: if nothing listens on a local port, the kernel may pick that port as our source port.
         reason = `no process listens at ${addressText(address)}`;
         socket.destroy();
         return;
@@ -306,7 +319,7 @@ export class TcpTransport implements Transport {
     });
   }
 
-  /** The other side has proven that it belongs to the cluster; core asks it who it is. */
+  /** Hands an authenticated incoming connection to core, which then finds out which member is calling. */
   #admit(socket: Socket, rest: Uint8Array, certified: readonly string[] | undefined): void {
     for (const oldest of this.#strangers) {
       if (this.#strangers.size < this.#limits.strangersMax) break;
@@ -326,7 +339,10 @@ export class TcpTransport implements Transport {
     });
   }
 
-  /** From the socket, as it came. */
+  /**
+   * Handles raw bytes from the socket: detects the compression preface, decompresses if needed, and passes them to
+   * core.
+   */
   #taken(link: TcpLink, chunk: Uint8Array): void {
     const { first } = link;
     if (first !== null) {
@@ -377,7 +393,7 @@ export class TcpTransport implements Transport {
     this.#input((inputs) => inputs.onDialFailed(peer, lane, reason));
   }
 
-  /** For what is rare enough for a closure. */
+  /** Delivers an infrequent link event to core. `#received` does the same for data, without allocating a closure. */
   #input(call: (inputs: LinkInputs) => void): void {
     const inputs = this.#inputs;
     if (inputs === null || this.#stopped) return;

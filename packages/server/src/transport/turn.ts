@@ -1,6 +1,6 @@
 /**
- * Runs the end of a turn: after the event loop has delivered all pending input to the member, one journal round and
- * one write per socket serve all of it.
+ * Batches work at the end of a "turn", one iteration of the event loop. After all pending input has reached the member,
+ * one journal round and one write per socket serve all of it.
  */
 export class Turn {
   readonly #steps: (() => void)[] = [];
@@ -17,24 +17,27 @@ export class Turn {
     }
   };
 
-  /** `onFailure` hears of the first error thrown in core, which must end the process: after it nothing is believed. */
+  /**
+   * `onFailure` receives the first error that core throws. It must end the process, because core's state can no longer
+   * be trusted.
+   */
   constructor(onFailure: (error: unknown) => void) {
     this.#onFailure = onFailure;
   }
 
-  /** Steps run in the order in which they were added. */
+  /** Registers an end-of-turn step. Steps run in the order in which they were added. */
   add(step: () => void): void {
     this.#steps.push(step);
   }
 
-  /** Sees to it that the steps run when this iteration of the event loop has handed in what it had. */
+  /** Schedules the steps to run once, after this iteration of the event loop has delivered its I/O. */
   arm(): void {
     if (this.#armed || this.#failed) return;
     this.#armed = true;
     setImmediate(this.#run);
   }
 
-  /** For adapters: core has thrown while it took an input. No step runs any more. */
+  /** Reports an error that core threw while handling an input. No step runs after that. */
   fail(error: unknown): void {
     if (this.#failed) return;
     this.#failed = true;

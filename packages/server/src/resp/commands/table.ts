@@ -1,4 +1,4 @@
-/** The table of all commands. Others are refused with Redis's error text. */
+/** The table of all supported commands. Any other command is refused with Redis's "unknown command" error. */
 import { CommandTable } from "../session/command-table.ts";
 import { ACL_COMMAND } from "./server/acl.ts";
 import { ADMIN_COMMAND } from "./admin/admin.ts";

@@ -174,7 +174,7 @@ test("info", async () => {
     await client2.ask(request("INFO", "keyspace"), bulk("# Keyspace\r\ndb0:keys=1,expires=0,avg_ttl=0\r\n")),
   ).toBe(bulk("# Keyspace\r\ndb0:keys=1,expires=0,avg_ttl=0\r\n"));
   expect(await client2.ask(request("INFO", "nosuch"), bulk(""))).toBe(bulk(""));
-  // What `redis-cli --stat` reads; without a count the rest is told all the same.
+  // `redis-cli --stat` reads the key count from plain INFO. If the count fails, INFO must still reply.
   client2.send(request("INFO"));
   await client2.until((text) => text.includes("# Keyspace\r\ndb0:keys=1,expires=0,avg_ttl=0\r\n"));
   frontend.member.failures.set("*", { code: "OVERLOADED", text: "" });

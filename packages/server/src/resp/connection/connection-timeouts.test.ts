@@ -16,7 +16,7 @@ describe("a request that has come in in part", () => {
   ])("%d ms after it began: %s", (ageMs, overdue) => {
     const timeouts = new ConnectionTimeouts(0);
     timeouts.onInput(1000, 1);
-    // More of the same request makes it no younger.
+    // More bytes of the same request must not restart its timeout.
     timeouts.onInput(1050, 1);
     expect(timeouts.overdue(1000 + ageMs, half, LIMITS)).toBe(overdue);
   });
@@ -62,7 +62,7 @@ test.each([
   const timeouts = new ConnectionTimeouts(0);
   const state = { ...QUIET, unsentBytes: 1, takenMs: 1000 };
   expect(timeouts.overdue(1000 + ms, state, LIMITS)).toBe(overdue);
-  // A client that still sends may read when it has finished.
+  // New input restarts the timeout: a client that is still sending may read when it has finished.
   timeouts.onInput(1200, 1);
   expect(timeouts.overdue(1000 + ms, state, LIMITS)).toBeNull();
   expect(timeouts.overdue(1200 + ms, state, LIMITS)).toBe(overdue);

@@ -1,21 +1,22 @@
 /**
- * Timeouts of one connection: incomplete requests, idleness, unread replies. Time during which the member does not
- * read from the connection does not count. A client that still sends is not stuck: it may read when it has finished.
+ * Timeouts of one connection: for incomplete requests, idleness and unread replies. Time during which the member does
+ * not read the socket does not count against a request. A client that is still sending is not stuck: it may read its
+ * replies when it has finished.
  */
 import type { RespLimits } from "../../config/limits.ts";
 
-/** The limit that a connection has passed. */
+/** Name of the timeout that a connection has exceeded. */
 export type Overdue = "requestMsMax" | "idleMsMax" | "stuckMsMax";
 
 export interface ConnectionState {
-  /** A request has come in in part. */
+  /** Whether a request has been received only in part. */
   readonly unfinished: boolean;
-  /** Its bytes are read. */
+  /** Whether the server is processing the connection's input; false under backpressure. */
   readonly isRead: boolean;
-  /** Commands that have not been answered. */
+  /** Number of unanswered commands. */
   readonly inFlight: number;
   readonly unsentBytes: number;
-  /** When something began to be unsent, or some of it was taken last. */
+  /** When the output last made progress: the buffer became non-empty, or the kernel accepted some of it. */
   readonly takenMs: number;
 }
 
@@ -28,19 +29,22 @@ export class ConnectionTimeouts {
     this.#activeMs = nowMs;
   }
 
-  /** Something came in; `begun` counts the requests that have begun so far. */
+  /**
+   * Records input from the client. `begun` is the number of requests started so far; when it changes, the request
+   * timeout restarts.
+   */
   onInput(nowMs: number, begun: number): void {
     this.#activeMs = nowMs;
     if (begun !== this.#begun) this.#begunMs = nowMs;
     this.#begun = begun;
   }
 
-  /** It is read again. */
+  /** Restarts the request timeout when reading resumes after backpressure. */
   onReadAgain(nowMs: number): void {
     this.#begunMs = nowMs;
   }
 
-  /** What the connection is to be closed for; null: nothing. */
+  /** Returns the timeout for which the connection must be closed, or null. */
   overdue(nowMs: number, state: ConnectionState, limits: RespLimits): Overdue | null {
     const { unfinished, isRead, inFlight, unsentBytes, takenMs } = state;
     if (unsentBytes > 0) {

@@ -1,7 +1,7 @@
 /**
- * Random, mutated and split pipelines against whole connections: the replies are the same and in the same order,
- * wherever the bytes are split and in whatever order the member answers; nothing throws; and when the connection has
- * closed nothing of it is held.
+ * Property tests that send random, mutated and split pipelines to real connections. The replies and their order must
+ * not depend on where the bytes are split or on the order in which the member answers. No exception may be thrown, and
+ * a closed connection must hold no memory.
  */
 import { once } from "node:events";
 import { connect } from "node:net";
@@ -11,12 +11,12 @@ import { expect, test } from "vitest";
 import { HOSTILE_INPUTS } from "../hostile.fixture.ts";
 import { makeFrontend, request, type TestFrontend } from "../resp-server.fixture.ts";
 
-/** Each case opens two listeners and two connections. */
+/** A quarter of the usual number of runs, because each run opens two listeners and two connections. */
 const RUNS = Math.ceil(Number(process.env["KVORUM_PROPERTY_RUNS"] ?? 1000) / 4);
 
 type Parts = Omit<TestFrontend, "port">;
 
-/** Tight, so that every bound is met now and then. */
+/** Tight limits, so that random pipelines hit each of them now and then. */
 const LIMITS = {
   limits: { valueBytesMax: 200 },
   resp: {
@@ -33,7 +33,7 @@ const LIMITS = {
   },
 };
 
-/** Sends the pieces, and answers what the member holds in the order that `chance` has; returns all replies. */
+/** Sends the pieces, releases the member's held answers in the order that `chance` picks, and returns all replies. */
 async function talk(
   { server, member }: Parts,
   pieces: readonly Uint8Array[],
@@ -111,7 +111,7 @@ const pipeline = fc
 const places = fc.array(fc.nat(800), { maxLength: 6 });
 const chance = fc.array(fc.nat(7), { minLength: 1, maxLength: 12 });
 
-/** A byte is changed, taken out, or put in, here and there. */
+/** A random mutation, which changes, removes or inserts one byte. */
 const mutation = fc.record({
   at: fc.nat(800),
   byte: fc.nat(255),

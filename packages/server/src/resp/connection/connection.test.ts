@@ -1,4 +1,4 @@
-/** Order, bounds and back-pressure of connections, over real sockets. */
+/** Tests reply order, limits and backpressure of connections, over real sockets. */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { connect, type Socket } from "node:net";
 import { once } from "node:events";
@@ -43,7 +43,7 @@ describe("order", () => {
   test("any order of the answers gives the same replies", async () => {
     const frontend = await startFrontend();
     const keys = Array.from({ length: 40 }, (_, i) => `key-${i}`);
-    // Some too large to be copied, some empty.
+    // Mix ordinary values with empty values and with values too large to be copied into output blocks.
     const valueOf = (i: number): string => String(i).repeat(i % 7 === 0 ? 60_000 : i % 5);
     for (const [i, key] of keys.entries()) frontend.member.addSibling(key, valueOf(i));
     frontend.member.answering = "held";
@@ -51,7 +51,7 @@ describe("order", () => {
     for (const stride of [1, 3, 7, 11, 39]) {
       const client = await TestClient.connect(frontend.port);
       client.send(keys.map((key) => `GET ${key}\r\n`).join(""));
-      // The largest values are expected at first, so not all begin at once.
+      // Release in rounds: a new connection expects values of maximum size, so not all reads start at once.
       while (client.bytes.length < expected.length) {
         for (let at = 0; frontend.member.held > 0; at += stride)
           frontend.member.release(at % frontend.member.held);
@@ -232,7 +232,7 @@ describe("bounds", () => {
     const text = "x".repeat(1_000);
     const count = 32_000;
     client.send(`PING ${text}\r\n`.repeat(count));
-    // More than the sockets hold on both ways.
+    // The pipeline exceeds the socket buffers of both directions, so the send completes only if the server reads ahead.
     await untilTrue(() => client.socket.writableLength === 0);
     const { output, unfinished } = frontend.server.budgets;
     await untilTrue(() => unfinished.bytes > MIB);
@@ -293,7 +293,7 @@ describe("bounds", () => {
       expect(await client.untilEnd()).toBe("-ERR max number of clients reached\r\n");
     }
     expect(frontend.server.stats.connectionsRefused).toBe(refused);
-    // A place that becomes free is given again.
+    // After a client disconnects, a new client is accepted again.
     clients[0]?.socket.destroy();
     await untilTrue(() => frontend.server.stats.connections === Math.min(count, 3) - 1);
     const next = await TestClient.connect(frontend.port);
@@ -338,7 +338,7 @@ describe("coming and going", () => {
     expect(client.failed).toBe(false);
   });
 
-  /** Says QUIT, and does not close its side when the server does. */
+  /** Connects a client that sends QUIT, but keeps its side open after the server has closed. */
   async function quitButStay(frontend: TestFrontend): Promise<Socket> {
     const socket = connect({ port: frontend.port, host: "127.0.0.1", allowHalfOpen: true });
     onTestFinished(() => void socket.destroy());

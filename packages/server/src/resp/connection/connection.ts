@@ -1,7 +1,7 @@
 /**
- * One client connection: parses commands, runs them, and sends replies in order. A connection with too much in flight
- * or unsent is not read until that has drained (back-pressure), unless its client sends before it reads (`ReadAhead`).
- * A command that must wait for its key is queued (`KeyOrder`), and the commands behind it go on.
+ * A client connection: parses commands, runs them, and sends replies in order. While too many commands are in flight or
+ * too many replies unsent, the socket is not read (backpressure), unless the client sends everything before it reads
+ * (`ReadAhead`). A command that must wait for its key is queued (`KeyOrder`), and the commands behind it continue.
  */
 import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
@@ -48,10 +48,12 @@ import { type Backlog, SendPattern } from "../../admission/send-pattern.ts";
 import { TurnShare } from "../../admission/turn-shares.ts";
 import { DirectWriter, READ_BYTES, readDirectly } from "../../transport/direct-socket.ts";
 
-/** No more is read of a client that has to wait, to see how much it sends. */
+/** Limit on the input buffered from a delayed client to find out whether it is an open loop (see `SendPattern`). */
 const WATCHED_BYTES = 1024 * 1024;
 
-/** A client that has been silent for so long is not in the middle of something. */
+/**
+ * A client that has sent nothing for this long counts as idle, and can be disconnected at once before a planned stop.
+ */
 const AT_REST_MS = 100;
 
 export class Connection implements Session, SlotOwner, Resumable, Flushable, Reader, PausedReader {
@@ -75,17 +77,17 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   libraryName = "";
   libraryVersion = "";
   wantsMoves: Session["wantsMoves"] = "no";
-  /** Its socket is gone; answers that still come are dropped. */
+  /** Whether the socket has been destroyed. Results that arrive later are dropped. */
   closed = false;
   readonly #socket: Socket;
   readonly #onClosed: (connection: Connection) => void;
-  /** Smaller before a login. */
+  /** Limits of this connection. They are stricter until the client has logged in. */
   #limits: RespLimits;
   readonly #parser: RequestParser;
   readonly #line: ReplyLine;
   readonly #ring: ReplyLine["ring"];
   readonly #order: KeyOrder;
-  /** The claim of the command that has just been parsed; reused, so that parsing allocates nothing for it. */
+  /** The keys and access of the command just parsed. One object is reused, to avoid an allocation per command. */
   readonly #claim: Claim = { access: "none", namespace: 0, keys: null };
   readonly #window: ReadWindow;
   readonly #output: Output;
@@ -94,30 +96,32 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   readonly #timeouts: ConnectionTimeouts;
   readonly #age = new RequestAge();
   readonly #redirect: SlotRedirect;
-  /** Nothing else has come with the command that is next. */
+  /** Whether the next command arrived with no earlier input waiting, so that it may not be part of a pipeline. */
   #isAlone = false;
-  /** The last chunk was as large as they come: more may wait in the socket. */
+  /** Whether the last chunk filled the read buffer, so that more input may be waiting in the socket. */
   #isMoreUnread = false;
   readonly #place: Place;
   readonly #accounts: Accounts;
   readonly #bulkyBytes: number;
-  /** The command that has been read but may not begin yet. */
+  /** Whether the parser holds a complete command that cannot start yet. It blocks all later commands. */
   #held = false;
-  /** The command that waits until fewer values are being read: the held one, or the next queued one. */
+  /**
+   * The command that waits for room in the `ReadQueue`: the held command, the next queued command, or null for none.
+   */
   #awaitsRoom: "held" | Queued | null = null;
-  /** It has as much under way as it may. */
+  /** Whether the connection has reached its limit of commands in flight. */
   #isHeldBack = false;
-  /** Something must end before more can be read. */
+  /** Whether parsing is suspended until a command ends, output drains, or the connection gets its next turn. */
   #waiting = false;
   #paused = false;
   #pumping = false;
   #awaited = false;
   #dirty = false;
   #inputEnded = false;
-  /** No further commands; the socket ends when everything has been answered. */
+  /** Whether the connection accepts no more commands. The socket is closed once all replies are sent. */
   #closing = false;
   #ending = false;
-  /** The member stops: the connection ends with its next reply. */
+  /** Whether the member is about to stop, so that the connection closes after its next reply. */
   #isLeaving = false;
   #lingerBytes = 0;
   #last: Command | null = null;
@@ -159,14 +163,14 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.#place = new Place(frontend.fairShare);
     this.#pattern = new SendPattern(frontend.limits.surplusMsMax);
     this.#accounts = new Accounts(frontend.budgets);
-    // The record around a value counts too when a lane is chosen.
+    // Use half the threshold, because the choice of the bulk link depends on the whole record, not only on the value.
     this.#bulkyBytes = frontend.member.limits.bulkBytesMin / 2;
     this.become(this.user);
     if (!readDirectly(socket, (lent) => this.#onData(this.#copyOf(lent))))
       socket.on("data", (chunk: Buffer) => this.#onData(chunk));
     socket.on("end", () => this.#onInputEnd());
     socket.on("close", () => this.destroy());
-    // What follows an error is a close; a disconnect is no error.
+    // Ignore socket errors: a "close" event always follows, and a client's disconnect is not an error of the server.
     socket.on("error", () => undefined);
   }
 
@@ -192,9 +196,10 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   }
 
   /**
-   * The member is about to stop. The connection ends together with its next reply, since any later end could meet the
-   * next command. A client that can move is told where to, and ends the connection itself. One that wants an address is told
-   * nothing if there is none: node-redis takes that for a fault of its own and ends the whole process.
+   * Prepares the connection for a planned stop. A busy connection is closed together with its next reply, because a
+   * later close could race with the next command. A client that supports `MOVING` is sent that notice instead, and
+   * disconnects by itself. If it wants an address and `other` is null, it gets no notice: node-redis treats a missing
+   * address as an internal error and ends its whole process.
    */
   leave(other: Address | null): void {
     const isMoving = this.wantsMoves === "moment" || (this.wantsMoves === "address" && other !== null);
@@ -245,19 +250,22 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     return this.defaults.timeoutMs;
   }
 
-  /** Since when its client takes nothing of what was handed to its socket in an earlier turn; `Infinity`: it does. */
+  /**
+   * Monotonic time since which the client has accepted none of the output written in earlier turns. `Infinity` if no
+   * write is pending.
+   */
   get stuckMs(): number {
     return this.#output.stuckMs;
   }
 
-  /** What it waits for may have passed: it goes on at the end of the turn. */
+  /** Schedules `resume` for the end of the turn, because whatever blocked the connection may have cleared. */
   wake(): void {
     if (this.#awaited || (!this.#waiting && this.#order.next === null)) return;
     this.#awaited = true;
     this.frontend.later(this, !this.#share.isGreedy);
   }
 
-  /** The command that waits to read finds no room. */
+  /** Replies with the error `text` to the command that timed out waiting for room in the `ReadQueue`. */
   refuseRead(text: string): void {
     const refused = this.#awaitsRoom;
     this.#awaitsRoom = null;
@@ -273,7 +281,10 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.wake();
   }
 
-  /** Lets go of the request that has come in in part, and says why; what came before it is answered first. */
+  /**
+   * Discards all input that has not been run, replies with the error `text`, and closes the connection. Earlier
+   * commands are answered first.
+   */
   refuseUnfinished(reason: CloseReason, text: string): void {
     this.#parser.abandon();
     this.#held = false;
@@ -284,7 +295,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.closeAfterReplies();
   }
 
-  /** The limit of time that it has passed. */
+  /** Returns the timeout that this connection has exceeded, or null. */
   overdue(nowMs: number): Overdue | null {
     if (this.#ending) return null;
     const unfinished = this.#parser.unfinished && !this.#closing;
@@ -293,7 +304,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     return this.#timeouts.overdue(nowMs, state, this.frontend.limits);
   }
 
-  /** What was waited for may have passed. */
+  /** Retries the blocked commands at the end of a turn, and resumes reading the socket if they could start. */
   resume(): void {
     this.#awaited = false;
     if (this.closed) return;
@@ -308,7 +319,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.readOn();
   }
 
-  /** Its socket is read again, whether or not commands may begin. */
+  /** Resumes reading from the socket, whether or not commands can start. */
   readOn(): void {
     if (!this.#paused) return;
     this.#paused = false;
@@ -320,7 +331,10 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     return this.#ring.length === 0 && this.#output.isHandedOver;
   }
 
-  /** Its client is not in the middle of anything, as far as we can see. */
+  /**
+   * Whether the client appears to be between requests: everything is answered, no input is pending, and no `MULTI` is
+   * open.
+   */
   get #isQuiet(): boolean {
     const { unfinished, unreadBytes } = this.#parser;
     return (
@@ -333,7 +347,10 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     );
   }
 
-  /** The end of a turn. */
+  /**
+   * Writes buffered replies at the end of the turn, and ends the socket if the connection is closing and fully
+   * answered.
+   */
   flush(): void {
     this.#dirty = false;
     if (this.closed) return;
@@ -379,8 +396,9 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   }
 
   /**
-   * Arguments are views into what was read, and outlive the read. A piece of Node's pool keeps the whole pool alive, which
-   * no budget counts. So chunks that can pile up behind others get memory of their own.
+   * Copies a chunk out of the shared read buffer, because arguments are views into the chunk and outlive the read. A
+   * slice of Node's buffer pool keeps the whole pool alive, which no budget counts, so chunks that can pile up behind
+   * others get their own memory.
    */
   #copyOf(lent: Uint8Array): Buffer {
     const isFirst = !this.#parser.unfinished && this.#parser.unreadBytes === 0;
@@ -416,12 +434,15 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.frontend.arm();
   }
 
-  /** It is read although its commands must wait. */
+  /** Whether to keep reading from the socket although commands cannot start. */
   get #isReadOn(): boolean {
     return this.#isWatched || this.frontend.readAhead.admits(this);
   }
 
-  /** Its client has to wait for the member: how much it sends shows whether it waits for answers. */
+  /**
+   * Whether to keep reading from a delayed client for open-loop detection: how much it sends shows whether it waits for
+   * replies.
+   */
   get #isWatched(): boolean {
     const { budgets, limits } = this.frontend;
     if (
@@ -433,7 +454,10 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     return this.#parser.unreadBytes < WATCHED_BYTES;
   }
 
-  /** What waits because of the load. A client that has said that it has more time than usual may wait. */
+  /**
+   * Describes the backlog for open-loop detection. Null if detection is off, or if the client has set a longer timeout
+   * than the default and so is willing to wait.
+   */
   #backlog(isDrained: boolean): Backlog | null {
     const { fairShare, member, meter, limits } = this.frontend;
     if (limits.surplusMsMax === 0) return null;
@@ -449,7 +473,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.frontend.arm();
   }
 
-  /** Parses and starts commands as far as the bytes and the bounds reach. */
+  /** Parses and starts commands until the input runs out or a limit is reached. */
   #pump(isDue = false): void {
     if (this.#pumping) return;
     this.#pumping = true;
@@ -481,12 +505,16 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     if (awaitedRoom && this.#awaitsRoom === null) this.frontend.reads.forget(this);
   }
 
-  /** Begins the queued commands whose keys are free. False: one of them must wait for something else, and so must new commands. */
+  /**
+   * Starts the queued commands whose keys are free. Returns false if one is blocked by a limit, in which case new
+   * commands must wait too.
+   */
   #beginQueued(): boolean {
     const { shares, limits, meter } = this.frontend;
     for (let next = this.#order.next; next !== null; next = this.#order.next) {
       const { slot, command, args } = next;
-      // Replies that are parked behind the oldest command cannot be sent before it has run, so they must not stop it.
+      // For the oldest command, ignore the replies parked behind it. They cannot be sent before it has run, so counting
+      // them could deadlock.
       const unsent = this.#ring.first() === slot ? this.#output.unsent : this.#line.unsent;
       const values = valuesOf(command, keysOf(command, args.length));
       this.#waiting = true;
@@ -509,7 +537,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   #mustPause(): boolean {
     const { limits } = this.frontend;
     const { fairShare } = this.frontend;
-    // What an open loop sends beyond its share is refused, and does not wait.
+    // Do not pause an open loop at its fair share: `#isSurplus` refuses its excess commands instead.
     const inFlightMax = this.#pattern.isOpenLoop
       ? limits.inFlightMax
       : fairShare.share(limits.inFlightMax, this.#share.isGreedy);
@@ -520,12 +548,17 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     return this.#waiting;
   }
 
-  /** How much may be unsent: less when all connections together hold much. */
+  /**
+   * Returns the limit on this connection's unsent bytes: `bytesMax`, or less while the shared output budget is tight.
+   */
   #unsentBytesMax(bytesMax: number): number {
     return this.frontend.budgets.output.isTight ? Math.min(bytesMax, STRAITENED_PAUSE_BYTES) : bytesMax;
   }
 
-  /** Begins or queues the command that has been parsed; false when it is held, and with it all later commands. */
+  /**
+   * Starts, queues or refuses the command just parsed. Returns false if the command is held, which blocks all later
+   * commands.
+   */
   #run(): boolean {
     if (this.isLoggingIn) return false;
     const { args } = this.#parser;
@@ -539,7 +572,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     const key = keys === 1 ? (args[found.firstKey] ?? null) : null;
     const isAlone = this.#isAlone && this.#parser.unreadBytes === 0;
     this.#isAlone = false;
-    // Our own commands go to any member: no client knows where their keys are.
+    // Never redirect kvorum's own commands: clients do not know their key positions, and send them to any member.
     if (key !== null && found.group !== "kvorum") {
       const moved = this.#redirect.moved(key, isAlone, this.frontend.meter.clock.nowMs());
       if (moved !== "") {
@@ -573,11 +606,15 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
 
   #waitOf(found: Command, claim: Claim): Wait {
     if (claim.access !== "none") return this.#order.waitOf(claim);
-    // Commands such as KV.USE, AUTH and KV.DEFAULTS change what a queued command would mean when it begins.
+    // Hold a keyless command while others are queued: KV.USE, AUTH or KV.DEFAULTS would change the meaning of the
+    // queued commands.
     return found.isStateless || this.#order.queued.size === 0 ? "none" : "hold";
   }
 
-  /** Queues the parsed command. False: memory for commands is short, so it is held instead, which slows its client down. */
+  /**
+   * Queues the parsed command behind its keys. Returns false if the in-flight budget is over half used; the command is
+   * then held, which slows its client down.
+   */
   #enqueue(found: Command, claim: Claim): boolean {
     const { args } = this.#parser;
     const bytes = args.reduce((sum, arg) => sum + arg.length + ARGUMENT_COST_BYTES, 0);
@@ -592,7 +629,10 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     return true;
   }
 
-  /** The member was paused. A queued write must not begin after its client has given up, even if the pause is long over by then. */
+  /**
+   * Records how early a queued command may have been sent, after the process was paused. A queued write must not start
+   * after its client has given up, even if the pause is long over by then.
+   */
   #noteAge(queued: Queued): void {
     const nowMs = this.frontend.nowMs();
     queued.sentMs = Math.min(queued.sentMs, nowMs - this.#age.ms(nowMs));
@@ -602,7 +642,10 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     return this.#window.admits(values, unsent, this.#unsentBytesMax(this.frontend.limits.outputBytesMax));
   }
 
-  /** Charges a read of so many values to the budget of all connections, and returns the bytes. Null: it must wait for room. */
+  /**
+   * Charges a read of `values` values to the shared read budget, and returns the bytes charged. Null if the read must
+   * wait for room.
+   */
   #chargeRead(values: number, reader: "held" | Queued): number | null {
     const { reads } = this.frontend;
     const bytes = this.#window.charge(values, reads.typicalBytes);
@@ -611,7 +654,9 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     return null;
   }
 
-  /** Gives a command its place among the replies. */
+  /**
+   * Allocates a command's reply slot, appends it to the reply order, and charges `heldBytes` to the in-flight budget.
+   */
   #takeIn(found: Command, claim: Claim, heldBytes: number): ReplySlot {
     const slot = this.frontend.slots.take();
     slot.take(this, this.protocol, found.row, this.frontend.meter.clock.nowMs());
@@ -649,7 +694,8 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   #runLate(found: Command, slot: ReplySlot, args: readonly Bytes[]): void {
     const { defaults } = this;
     const timeoutMs = defaults.timeoutMs - this.ageMs;
-    // Our own commands can say that they have more time.
+    // Fail a write whose timeout ran out during the pause. kvorum's own commands run anyway, because they can carry a
+    // longer timeout.
     if (timeoutMs <= 0 && found.group !== "kvorum") {
       slot.fail(PAUSED.code, PAUSED.text);
       return;
@@ -659,12 +705,16 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.defaults = defaults;
   }
 
-  /** Refuses a command of an open loop if it is beyond its share, has waited, or would hold up the replies behind it. */
+  /**
+   * Refuses a command of an open-loop client, and returns true, if the client is over its share, its input is backed
+   * up, or the command would wait for a key and delay later replies (ADR 40).
+   */
   #isSurplus({ effect, row }: Command, wait: Wait): boolean {
     const { stats, meter } = this.frontend;
     if (effect === "none" || !this.#pattern.isOpenLoop) return false;
     const nowMs = meter.clock.nowMs();
-    // Commands wait for their keys at any load, so that does not show that the overload lasts.
+    // Only a full share or backed-up input prolongs the open-loop state. Commands wait for keys at any load, so such a
+    // wait is no sign of overload.
     if (this.#place.isFull || this.#pattern.isBehind(nowMs)) this.#pattern.onRefused(nowMs);
     else if (wait === "none") return false;
     stats.commandsShed++;
@@ -672,7 +722,10 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     return true;
   }
 
-  /** Refuses a command when those of all clients hold too much already; nothing of it has been done. */
+  /**
+   * Refuses the command, and returns true, if its arguments would exceed the in-flight budget of all connections. The
+   * command has had no effect.
+   */
   #isOverload(found: Command): boolean {
     const { inFlight } = this.frontend.budgets;
     if (found.effect === "none" || inFlight.bytes + this.#parser.keptBytes <= inFlight.bytesMax) return false;
@@ -708,7 +761,10 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.frontend.dirty(this);
   }
 
-  /** Ends our side, and listens a little longer: closing on unread bytes would take the last reply from the client. */
+  /**
+   * Half-closes the socket and keeps reading for `lingerMs`. Closing with unread input resets the connection, and the
+   * client would lose the last reply.
+   */
   #endSocket(): void {
     this.#ending = true;
     this.#socket.end();

@@ -1,4 +1,4 @@
-/** Which commands of one connection wait for which, and what waiting commands may cost. */
+/** Tests which commands of one connection wait for which, and the memory limits on queued commands. */
 import type { ConditionalRequest } from "@kvorum/core";
 import { untilTrue } from "@kvorum/testkit";
 import { describe, expect, test } from "vitest";
@@ -11,7 +11,10 @@ interface Held extends TestFrontend {
   readonly client: TestClient;
 }
 
-/** A frontend whose member answers nothing until it is told to, and which has read a pipeline. Turns never end early. */
+/**
+ * Starts a frontend whose member holds all answers, and waits until it has read `pipeline`. The clock is frozen, so
+ * turns never run out of time.
+ */
 async function held(
   pipeline: string | Buffer,
   parts: Parameters<typeof startFrontend>[0] = {},
@@ -26,7 +29,7 @@ async function held(
   return { ...frontend, client };
 }
 
-/** Answers all that the member holds, round after round. Returns the keys that it was asked for in each round. */
+/** Releases all held answers, round by round. Returns the keys that the member was asked for in each round. */
 function rounds({ member, server }: TestFrontend): string {
   const all: string[] = [];
   while (member.held > 0) {
@@ -135,7 +138,8 @@ describe("order", () => {
   test("a queued write does not begin after a pause that outlasted its timeout", async () => {
     const frontend = await held("GET a; SET a 1");
     const { member, server, client } = frontend;
-    // The second read shows that the pause is over, for commands that arrive from now on.
+    // Send one PING during the pause and one after it. The second ends the pause, but only for commands that arrive
+    // later.
     for (const lateMs of [60_000, 0]) {
       member.lateMs = () => lateMs;
       const { bytesIn } = server.stats;
@@ -193,7 +197,7 @@ describe("bounds", () => {
     member.answering = "later";
     const client = await TestClient.connect(port);
     client.socket.pause();
-    // The memory member refuses each INCR, which only serves to keep the reads apart.
+    // The INCRs only separate the GETs, so that these are queued. The fake member refuses each INCR.
     client.send("INCR large\r\nGET large\r\n".repeat(50));
     const { output } = server.budgets;
     await untilTrue(() => output.bytes > server.limits.outputPauseBytes && server.fairShare.underWay === 0);

@@ -1,13 +1,13 @@
 /**
- * Decides which commands of one connection may run side by side (ADR 58).
+ * Decides which commands of one connection may run concurrently (ADR 58).
  *
- * A client that pipelines `SET k` and `GET k` means the one after the other, while commands on different keys are independent.
- * So each key has a first-in, first-out queue, as in a lock manager. Commands with the same `Access` share a key, unless that
- * access is `exclusive`; any other command waits in the queue until those before it have ended. A command on several keys waits in
- * the queue of each. Queues are entered in the order of the pipeline, so commands cannot wait for each other in a circle.
+ * A client that pipelines `SET k` and `GET k` expects them to run in order, while commands on different keys are
+ * independent. Each key therefore has a FIFO queue, as in a lock manager. Commands with the same `Access` share a key,
+ * unless that access is `exclusive`; any other command waits in the queue until the commands before it have ended. A
+ * multi-key command waits in the queue of each key. Queues are entered in pipeline order, so commands cannot deadlock.
  *
- * Most pipelines have only reads or only overwrites in flight. Those need no queues, so commands are entered into the queues of
- * their keys only when a command with another access arrives.
+ * Most pipelines have only reads or only overwrites in flight, and need no queues. Running commands are therefore
+ * entered into the queues of their keys only when a command with a different access arrives.
  */
 import { assert, type Bytes, copyBytes } from "@kvorum/core";
 import { latin1 } from "../session/arguments.ts";
@@ -17,21 +17,24 @@ import type { ReplySlot } from "../session/reply-slot.ts";
 import type { ReplyRing } from "./reply-ring.ts";
 
 /**
- * What a command has to do before it can begin. `queue`: wait for its keys, while later commands go on. `hold`: wait with all
- * later commands, because it or an earlier command concerns every key.
+ * How a command must wait before it starts. With `queue` it waits for its keys while later commands continue. With
+ * `hold` it blocks all later commands too, because it or an earlier command uses every key.
  */
 export type Wait = "none" | "queue" | "hold";
 
-/** A command that has its place among the replies, and has not begun. */
+/** A command that has a reply slot and waits for its keys. */
 export class Queued {
   readonly slot: ReplySlot;
   readonly command: Command;
   readonly args: readonly Bytes[];
-  /** Its position in the pipeline. */
+  /** Position of the command in the connection's pipeline. */
   readonly sequence: number;
-  /** If the member was paused, when the command may have been sent (monotonic ms); else `Infinity`. */
+  /**
+   * After a pause of the process, the earliest time at which the client may have sent the command (monotonic ms).
+   * Otherwise `Infinity`.
+   */
   sentMs = Infinity;
-  /** How many of its keys it still waits for. */
+  /** Number of keys that the command still waits for. */
   missing = 0;
 
   /** Copies the arguments: they are views, and would keep whole chunks of input alive for as long as the command waits. */
@@ -45,11 +48,11 @@ export class Queued {
 
 class KeyQueue {
   readonly name: string;
-  /** The commands that have begun and not ended, in order, and the access that they share. */
+  /** The commands running on this key, in order, and the access that they share. */
   readonly running: ReplySlot[] = [];
   access: Access = "none";
   readonly waiting: Queued[] = [];
-  /** The first waiting command has been given the key, and has not begun yet. */
+  /** Whether the first waiting command has been granted the key but has not started yet. */
   isGranted = false;
 
   constructor(name: string) {
@@ -66,11 +69,11 @@ export class KeyOrder {
   readonly #queues = new Map<string, KeyQueue>();
   readonly #queuesOf = new Map<ReplySlot, readonly KeyQueue[]>();
   readonly #queued = new Set<Queued>();
-  /** Queued commands that have all their keys, the oldest first. */
+  /** Queued commands that have been granted all their keys, oldest first. */
   readonly #ready: Queued[] = [];
-  /** Commands before this position in the pipeline have been entered into their queues. */
+  /** Pipeline position up to which (exclusive) commands have been entered into the queues of their keys. */
   #entered = 0;
-  /** Commands that read or write and have not ended: all, and some kinds of them. */
+  /** Counts of unfinished commands that read or write: in total, by access, and those that use every key. */
   #open = 0;
   #reads = 0;
   #overwrites = 0;
@@ -81,7 +84,7 @@ export class KeyOrder {
     this.#ring = ring;
   }
 
-  /** The commands that have not begun, in order. */
+  /** The commands that wait for their keys, in pipeline order. */
   get queued(): ReadonlySet<Queued> {
     return this.#queued;
   }
@@ -91,7 +94,7 @@ export class KeyOrder {
     return this.#ready[0] ?? null;
   }
 
-  /** What a command that reads or writes has to wait for, if it comes after all commands in the ring. */
+  /** Decides how a new command that reads or writes must wait, given all earlier commands of the connection. */
   waitOf(claim: Claim): Wait {
     const { access } = claim;
     const alike = access === "read" ? this.#reads : access === "overwrite" ? this.#overwrites : 0;
@@ -106,12 +109,12 @@ export class KeyOrder {
     return "none";
   }
 
-  /** Counts a command that has just been put into the ring. */
+  /** Counts a command that has just been appended to the reply ring. */
   add(slot: ReplySlot): void {
     this.#count(slot, 1);
   }
 
-  /** Lets the last command in the ring wait for its keys. `waitOf` must have said `queue`. */
+  /** Queues the newest command of the reply ring behind its keys. `waitOf` must have returned `queue` for it. */
   enqueue(queued: Queued): void {
     const queues = this.#enter(queued.slot);
     this.#entered = this.#ring.begun;
@@ -123,7 +126,7 @@ export class KeyOrder {
     }
   }
 
-  /** Takes `next` out of its queues, and calls `begin`, which must begin or answer it. */
+  /** Moves the command `next` from waiting to running, and calls `begin`, which must start or answer it. */
   beginNext(begin: (queued: Queued) => void): void {
     const queued = this.#ready.shift();
     assert(queued !== undefined, "a queued command is ready");
@@ -135,21 +138,28 @@ export class KeyOrder {
       queue.access = queued.slot.access;
     }
     begin(queued);
-    // The keys are passed on only now, because the command may have turned out to be exclusive as it began.
+    // Grant the keys to the next commands only after `begin`, because the command may have become exclusive as it
+    // started.
     for (const queue of queues) {
       queue.isGranted = false;
       this.#advance(queue);
     }
   }
 
-  /** For a conditional write that begins: the latest one of its key that is still unanswered. */
+  /**
+   * Returns the latest unanswered conditional write on the same key, which the one starting in `slot` must follow. Null
+   * if there is none.
+   */
   predecessorOf(slot: ReplySlot): ReplySlot | null {
     if (this.#queues.size === 0) return null;
     const [name = ""] = namesOf(slot);
     return this.#queues.get(name)?.running.findLast((other) => other !== slot) ?? null;
   }
 
-  /** A command that has begun will send some of its writes later, so no other command may share its keys. */
+  /**
+   * Stops later commands from sharing the keys of a running command. Needed when it sends some of its writes later,
+   * which they could overtake.
+   */
   makeExclusive(slot: ReplySlot): void {
     this.#count(slot, -1);
     slot.access = "exclusive";
@@ -157,7 +167,7 @@ export class KeyOrder {
     for (const queue of this.#queuesOf.get(slot) ?? []) queue.access = "exclusive";
   }
 
-  /** A command that had begun has its reply. */
+  /** Releases the keys of a command that has its reply, and grants them to waiting commands. */
   ended(slot: ReplySlot): void {
     this.#count(slot, -1);
     const queues = this.#queuesOf.size === 0 ? undefined : this.#queuesOf.get(slot);
@@ -169,7 +179,7 @@ export class KeyOrder {
     }
   }
 
-  /** The connection is closed: no queued command will begin. */
+  /** Drops all queues when the connection closes. No queued command will start. */
   clear(): void {
     this.#queues.clear();
     this.#queuesOf.clear();
@@ -177,7 +187,7 @@ export class KeyOrder {
     this.#ready.length = 0;
   }
 
-  /** Gives the key to the first waiting command, if that can share it with the running ones. */
+  /** Grants the key to the first waiting command, if its access is compatible with the running commands. */
   #advance(queue: KeyQueue): void {
     if (queue.isGranted) return;
     const [first] = queue.waiting;
@@ -226,7 +236,7 @@ export class KeyOrder {
   }
 }
 
-/** A name for each different key. */
+/** Returns the queue name (namespace and key) of each distinct key of the claim. */
 function namesOf({ namespace, keys }: Claim): string[] {
   const nameOf = (key: Bytes): string => `${namespace} ${latin1(key)}`;
   if (keys === null) return [];

@@ -1,13 +1,16 @@
 /**
- * The push message by which Redis Software moves a client to another address before maintenance. node-redis then
- * connects there, waits for its last replies here, and loses no request.
+ * The `MOVING` push message, with which Redis Software sends a client to another address before maintenance. node-redis
+ * then connects to that address, waits for its last replies on the old connection, and loses no request.
  */
 import { addressText, type Address, type Bytes } from "@kvorum/core";
 
-/** How long a client has for it, s. */
+/** Time that the client is given to move. */
 const MOVE_SECONDS = 1;
 
-/** `to` null: to the address that it knows, when half of the time has passed. */
+/**
+ * Encodes the `MOVING` message. If `to` is null, the client reconnects to the address it already knows, after half of
+ * `MOVE_SECONDS`.
+ */
 export function movingNotice(to: Address | null): Bytes {
   const place = to === null ? "" : addressText(to);
   const target = to === null ? "_" : `$${place.length}\r\n${place}`;

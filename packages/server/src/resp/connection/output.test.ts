@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { BLOCK_BYTES, BlockPool } from "../../admission/block-pool.ts";
 import { BITE_BYTES, Output } from "./output.ts";
 
-/** A socket that remembers, and takes bytes when told to. */
+/** A fake socket that records its writes, and completes them only when the test says so. */
 class SlowSink {
   readonly written: Uint8Array[] = [];
   readonly calls: string[] = [];

@@ -7,30 +7,36 @@ import type { Bytes } from "@kvorum/core";
 import { BLOCK_BYTES, type BlockPool } from "../../admission/block-pool.ts";
 import type { DirectWriter } from "../../transport/direct-socket.ts";
 
-/** The part of a socket that output needs. */
+/** The socket methods that `Output` needs. */
 export interface Sink {
   cork(): void;
   uncork(): void;
   write(bytes: Bytes, written: () => void): boolean;
 }
 
-/** Writes past the sink what the operating system takes at once, and says how much that was. */
+/**
+ * Fast path that bypasses the socket's stream: writes as much as the kernel accepts at once, and returns that byte
+ * count.
+ */
 type Shortcut = Pick<DirectWriter, "write">;
 
-/** Bytes on their way; `block` goes back to the pool afterwards. */
+/** A piece of unsent output. `block` is its pooled buffer, if any, which returns to the pool after the write. */
 interface Segment {
   readonly bytes: Bytes;
   readonly block: Buffer | null;
 }
 
 const SHORT_BYTES = 32;
-/** No more than this is handed to the socket before it has taken what it was handed before. */
+/**
+ * Approximate size of one batch of writes to the socket. The next batch starts only when the previous one has
+ * completed.
+ */
 export const BITE_BYTES = 256 * 1024;
 
 export class Output {
-  /** Bytes that the operating system has not taken yet. */
+  /** Bytes that the kernel has not accepted yet. */
   unsent = 0;
-  /** When bytes began to wait, or the operating system took some last. */
+  /** When the output last made progress: the buffer became non-empty, or a batch of writes completed. */
   takenMs = 0;
   readonly #pool: BlockPool;
   readonly #sink: Sink;
@@ -38,11 +44,14 @@ export class Output {
   readonly #nowMs: () => number;
   readonly #onTaken: () => void;
   #segments: Segment[] = [];
-  /** What the socket is busy with, in order. */
+  /** Segments handed to the socket whose writes have not completed, in order. */
   readonly #writing: Segment[] = [];
   #block: Buffer | null = null;
   #end = 0;
-  /** One for all writes: they end in the order in which they began. */
+  /**
+   * Completion callback shared by all writes. One is enough, because writes complete in the order in which they were
+   * issued.
+   */
   readonly #onWritten = (): void => {
     const segment = this.#writing.shift();
     if (segment === undefined) return;
@@ -54,7 +63,7 @@ export class Output {
     this.#onTaken();
   };
 
-  /** `onTaken` hears each time when the socket has taken all that it was handed. */
+  /** `onTaken` is called whenever the socket has completed all writes handed to it. */
   constructor(
     pool: BlockPool,
     sink: Sink,
@@ -69,7 +78,7 @@ export class Output {
     this.#onTaken = onTaken;
   }
 
-  /** Copies `bytes[from .. to)`. */
+  /** Copies `bytes[from .. to)` to the end of the output. */
   append(bytes: Bytes, from: number, to: number): void {
     this.#grow(to - from);
     let at = from;
@@ -83,7 +92,7 @@ export class Output {
     }
   }
 
-  /** Takes the bytes over; they must not change any more. */
+  /** Appends `bytes` without copying. The caller must not modify them afterwards. */
   adopt(bytes: Bytes): void {
     this.#grow(bytes.length);
     this.#seal();
@@ -92,7 +101,10 @@ export class Output {
     }
   }
 
-  /** Everything goes to the socket, in one system call where it takes it; or waits, and goes on filling blocks. */
+  /**
+   * Starts sending the buffered output, with one system call if possible. Does nothing while a write is pending;
+   * replies then keep accumulating in blocks.
+   */
   flush(): void {
     if (this.#writing.length > 0) return;
     const block = this.#segments.length === 0 ? this.#block : null;
@@ -109,17 +121,17 @@ export class Output {
     this.#onTaken();
   }
 
-  /** Whether the socket has been handed everything. */
+  /** Whether all buffered output has been handed to the socket. The writes may not have completed yet. */
   get isHandedOver(): boolean {
     return this.#segments.length === 0 && this.#block === null;
   }
 
-  /** Since when the socket has taken nothing of what it was handed before this turn; `Infinity`: it has taken all. */
+  /** Monotonic time since which the pending socket writes have made no progress. `Infinity` if no write is pending. */
   get stuckMs(): number {
     return this.#writing.length > 0 ? this.takenMs : Infinity;
   }
 
-  /** The connection is gone: what has not reached the socket is dropped. */
+  /** Drops the output that has not been handed to the socket. Called when the connection closes. */
   discard(): void {
     this.#seal();
     for (const { bytes, block } of this.#segments) {

@@ -1,4 +1,7 @@
-/** Sends the replies of one connection in the order of its commands. Replies that are early wait. */
+/**
+ * Sends the replies of one connection in the order of its commands. A reply that is ready early is parked until all
+ * earlier replies are sent.
+ */
 import type { Bytes } from "@kvorum/core";
 import type { Output } from "./output.ts";
 import { ReplyRing } from "./reply-ring.ts";
@@ -10,7 +13,7 @@ export class ReplyLine {
   readonly #writer: ReplyWriter;
   readonly #slots: SlotPool;
   readonly #output: Output;
-  /** Bytes of replies that wait for earlier ones. */
+  /** Total size of the parked replies, which wait for the replies of earlier commands. */
   #parkedBytes = 0;
 
   constructor(writer: ReplyWriter, slots: SlotPool, output: Output) {
@@ -19,12 +22,15 @@ export class ReplyLine {
     this.#output = output;
   }
 
-  /** Bytes of replies that the client has not been sent. */
+  /** Bytes of replies not yet sent to the client, including parked replies. */
   get unsent(): number {
     return this.#output.unsent + this.#parkedBytes;
   }
 
-  /** The reply in the writer is this slot's. */
+  /**
+   * Takes the reply just written for `slot` from the writer. Sends it if `slot` is the oldest command, and parks it
+   * otherwise.
+   */
   take(slot: ReplySlot): void {
     const writer = this.#writer;
     if (this.ring.first() !== slot) {
@@ -39,12 +45,12 @@ export class ReplyLine {
     this.#sendParked();
   }
 
-  /** Sends what answers no command, between two replies (RESP3). */
+  /** Sends a RESP3 push message, which answers no command, between two replies. */
   push(bytes: Bytes): void {
     this.#output.append(bytes, 0, bytes.length);
   }
 
-  /** The client has disconnected. */
+  /** Discards all unsent replies after the client has disconnected. */
   drop(): void {
     this.#output.discard();
     for (let slot = this.ring.first(); slot !== null; slot = this.ring.first()) {

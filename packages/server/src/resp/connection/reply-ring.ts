@@ -1,4 +1,4 @@
-/** The commands of one connection whose replies have not been sent, in order: a ring of slots. */
+/** Ring buffer of one connection's commands whose replies have not been sent, in pipeline order. */
 import { assert } from "@kvorum/core";
 import type { ReplySlot } from "../session/reply-slot.ts";
 
@@ -13,12 +13,12 @@ export class ReplyRing {
     return this.#tail - this.#head;
   }
 
-  /** Commands that have been taken in, since the connection was opened. */
+  /** Number of commands added since the connection was opened. */
   get begun(): number {
     return this.#tail;
   }
 
-  /** Those of them whose replies have been sent. */
+  /** Number of commands whose replies have been passed to the output buffer. */
   get answered(): number {
     return this.#head;
   }
@@ -34,20 +34,20 @@ export class ReplyRing {
     this.#tail++;
   }
 
-  /** A command under way has ended; it stays in the ring until its reply is sent. */
+  /** Marks a command as done. The command stays in the ring until its reply is sent. */
   ended(slot: ReplySlot): void {
     assert(!slot.done, "a command ends once");
     slot.done = true;
   }
 
-  /** Takes the oldest out. */
+  /** Removes the oldest command. */
   shift(): void {
     assert(this.length > 0, "there is a command to take out");
     this.#slots[this.#head & (this.#slots.length - 1)] = null;
     this.#head++;
   }
 
-  /** The command at a position from `answered` up to, and not including, `begun`. */
+  /** Returns the command at pipeline position `sequence`, where `answered <= sequence < begun`. */
   at(sequence: number): ReplySlot {
     const slot = this.#slots[sequence & (this.#slots.length - 1)];
     assert(slot !== null && slot !== undefined, "a command in the ring has a slot");

@@ -20,30 +20,30 @@ import { PutCall, failureText, type ReplySlot } from "../session/reply-slot.ts";
 import { scopeOf, type Scope } from "../session/session.ts";
 import type { Resumable } from "../../admission/turn-end.ts";
 
-/** Keys of a page. */
+/** Number of keys scanned and deleted per page. */
 const PAGE_KEYS = 1_000;
 
 export class Flush implements ScanHandler, Resumable {
   readonly #scope: Scope;
   readonly #slot: ReplySlot;
   readonly #endMs: number;
-  /** Where the next page begins; 0 after the last one. */
+  /** Scan cursor of the next page; 0 after the last page. */
   #cursor = 0;
   #deleted = 0;
-  /** Keys whose delete has failed; of some it may have been done. */
+  /** Number of keys whose delete failed. Some of these deletes may have taken effect anyway. */
   #failed = 0;
   #isIndefinite = false;
-  /** The first failure of a delete; empty while there is none. */
+  /** Error text of the first failed delete; empty if none has failed. */
   #failure = "";
 
-  /** It goes on for as long as any request may, at most. */
+  /** The deadline of the whole flush is `timeoutMsMax`, the longest timeout that any request may have. */
   constructor(scope: Scope, slot: ReplySlot) {
     this.#scope = scopeOf(scope);
     this.#slot = slot;
     this.#endMs = scope.frontend.nowMs() + scope.frontend.member.limits.timeoutMsMax;
   }
 
-  /** Asks for the next page. */
+  /** Requests the next page of keys. */
   resume(): void {
     const { frontend, namespace } = this.#scope;
     const timeoutMs = this.#timeoutMs(frontend.member.limits.timeoutMsDefault);
@@ -62,7 +62,7 @@ export class Flush implements ScanHandler, Resumable {
     else new PageDeletes(this.#scope, this.#slot, keys, this).start();
   }
 
-  /** Of one of the page's keys. */
+  /** Records the outcome of deleting one key of the current page. */
   onDeleted(code: OutcomeCode, text: string): void {
     if (code === "OK") {
       this.#deleted++;
@@ -73,7 +73,7 @@ export class Flush implements ScanHandler, Resumable {
     if (this.#failure === "") this.#failure = failureText(code, text);
   }
 
-  /** All keys of the page have been answered. */
+  /** Called when all deletes of the current page have been answered. */
   onPageEnd(): void {
     this.#goOn();
   }
@@ -105,7 +105,7 @@ export class Flush implements ScanHandler, Resumable {
       );
   }
 
-  /** `failure`: why the keys cannot be gone through any further. */
+  /** Replies with an error after the scan has failed. `failure` is the scan's error text. */
   #replyStopped(failure: string): void {
     if (this.#deleted === 0 && this.#failed === 0) this.#slot.error(failure);
     else this.#slot.error(`${OUTCOMES.UNKNOWN.resp} ${this.#counts()} ${this.#place()}: ${failure}`);
@@ -122,7 +122,7 @@ export class Flush implements ScanHandler, Resumable {
     return `${this.#deleted} keys were deleted${left}`;
   }
 
-  /** How far it has come. */
+  /** Describes the progress in slots, for error replies. */
   #place(): string {
     return `in ${Math.floor(this.#cursor / slotCursor(1))} of ${SLOTS} slots`;
   }

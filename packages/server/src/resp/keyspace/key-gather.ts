@@ -15,7 +15,7 @@ import { type PutCall, failureText, type ReplySlot } from "../session/reply-slot
 import type { ServerContext } from "../session/session.ts";
 import type { Resumable } from "../../admission/turn-end.ts";
 
-/** Runs the requests; subclasses handle the results. */
+/** Sends one request per key, a bounded number at a time. Subclasses build the requests and handle the results. */
 export abstract class KeyGather implements Resumable {
   protected readonly frontend: ServerContext;
   protected readonly slot: ReplySlot;
@@ -40,11 +40,12 @@ export abstract class KeyGather implements Resumable {
     this.resume();
   }
 
-  /** Sends as many requests as may be under way; the others follow at the ends of later turns. */
+  /** Sends as many requests as the fair share allows. The rest follow at the ends of later turns. */
   resume(): void {
     this.#waiting = false;
     const { fairShare, limits } = this.frontend;
-    // What is answered at once leaves room for more at once, and would go on to the end.
+    // Cap the requests per call. Synchronous answers free their places at once, so the loop would otherwise run through
+    // all keys in one turn.
     const end = Math.min(this.#count, this.#next + limits.fanOutMax);
     while (
       this.#next < end &&
@@ -56,24 +57,27 @@ export abstract class KeyGather implements Resumable {
     }
   }
 
-  /** Some requests have not been sent. */
+  /** Whether some requests have not been sent yet. */
   protected get hasMore(): boolean {
     return this.#next < this.#count;
   }
 
-  /** How many requests may be under way, at most `most`. */
+  /** Limit on this command's requests in flight. Subclasses may return less than `most`. */
   protected fanOut(most: number): number {
     return most;
   }
 
-  /** What has not been asked for will not be. */
+  /** Cancels the requests that have not been sent. */
   protected stop(): void {
     this.#next = this.#count;
   }
 
   protected abstract ask(index: number): void;
 
-  /** All are answered. `failure`: that of the first key in order that has one, or empty. */
+  /**
+   * Called when all requests are answered. `failure` is the error of the first failed key in argument order, or "" if
+   * none failed.
+   */
   protected abstract reply(failure: string): void;
 
   protected answered(index: number, code: OutcomeCode, text: string): void {
@@ -94,11 +98,11 @@ export abstract class KeyGather implements Resumable {
   }
 }
 
-/** What reads of several keys become: `take` sees each result, `done` writes the reply. */
+/** Turns the results of a multi-key read into a reply: `take` receives each result, and `done` writes the reply. */
 export interface ReadPlan {
-  /** False: no more need be asked for. */
+  /** Receives the result for the key at `index`. Returns false to skip the remaining keys. */
   take(index: number, result: GetResult): boolean;
-  /** How many reads may be under way, at most `most`. */
+  /** Limit on the reads in flight, at most `most`. */
   fanOut(most: number): number;
   done(slot: ReplySlot): void;
 }
@@ -108,7 +112,10 @@ export class ReadGather extends KeyGather implements GetHandler {
   readonly #requestOf: (key: Bytes) => GetRequest;
   readonly #plan: ReadPlan;
 
-  /** Requests are made when it is their turn: thousands at once would be moved about by every collection. */
+  /**
+   * `requestOf` creates each request just before it is sent. Thousands created up front would be copied by every
+   * garbage collection.
+   */
   constructor(
     frontend: ServerContext,
     slot: ReplySlot,
@@ -148,14 +155,14 @@ export class ReadGather extends KeyGather implements GetHandler {
 export class WriteGather extends KeyGather implements PutHandler {
   readonly #requests: readonly PutCall[];
   readonly #done: (slot: ReplySlot, existed: number) => void;
-  /** All have the same time, which begins now. */
+  /** Timeout shared by all writes of the command, counted from the command's start. */
   readonly #timeoutMs: number;
   readonly #endMs: number;
   #written = 0;
   #existed = 0;
   #indefinite = false;
 
-  /** `done` is told how many of the keys existed. */
+  /** `done` is called if all writes succeed, with the number of keys that existed. */
   constructor(
     frontend: ServerContext,
     slot: ReplySlot,
@@ -178,7 +185,7 @@ export class WriteGather extends KeyGather implements PutHandler {
 
   override start(): void {
     super.start();
-    // What the client has sent after it would be overtaken by those that are left.
+    // Make later commands on these keys wait. Otherwise they could overtake the writes that have not been sent yet.
     if (this.hasMore) this.slot.delay();
   }
 
@@ -191,12 +198,15 @@ export class WriteGather extends KeyGather implements PutHandler {
       this.frontend.member.put(request, this, index);
       return;
     }
-    // Its client has given up, and may have written these keys again.
+    // Past the deadline, send no more writes: the client has given up, and may have written these keys again.
     this.stop();
     this.answered(index, "TIMEOUT", `it did not begin within ${Math.round(this.#timeoutMs)} ms`);
   }
 
-  /** A definite failure of one key says nothing definite about the command when another key was written. */
+  /**
+   * Replies with `UNKNOWN` after a partial failure. One key's definite failure is not definite for the command if
+   * another key was, or may have been, written.
+   */
   protected override reply(failure: string): void {
     if (failure === "") this.#done(this.slot, this.#existed);
     else if (this.#written === 0 && !this.#indefinite) this.slot.error(failure);

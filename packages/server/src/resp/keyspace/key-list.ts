@@ -8,13 +8,16 @@ import type { Walker } from "../../admission/walk-queue.ts";
 export interface ListParts {
   readonly way: Way;
   readonly walkMs: number;
-  /** Which keys belong into the list. */
+  /** Filter that selects the keys for the list. */
   readonly wanted: (key: Bytes) => boolean;
-  /** After so many the list is done. */
+  /** The scan stops once the list has this many keys. */
   readonly most: number;
 }
 
-/** Replies with the keys; beyond the limits of one reply with an error that names SCAN. */
+/**
+ * Scans and replies with the matching keys. If they exceed the limits of one reply, replies with an error that
+ * recommends SCAN.
+ */
 export function replyKeyList(session: Scope, slot: ReplySlot, parts: ListParts): void {
   session.frontend.walks.lists.enter(session.id, new KeyList(session, slot, parts));
 }
@@ -82,7 +85,7 @@ class KeyList implements WalkPlan, Walker {
   }
 }
 
-/** Replies with the number of keys on the way. */
+/** Scans the range `way` and replies with the number of keys in it. */
 export function replyKeyCount(session: Scope, slot: ReplySlot, way: Way, walkMs: number): void {
   let count = 0;
   const plan: WalkPlan = {

@@ -9,7 +9,7 @@ import type { ReplySlot } from "../session/reply-slot.ts";
 import { ScanWalk, walkTime, type WalkPlan, type WalkTime } from "./scan-walk.ts";
 import { scopeOf, type Scope } from "../session/session.ts";
 
-/** Keys from which one is drawn. */
+/** Number of keys to scan before one is picked at random. */
 const DRAWN_FROM = 32;
 const HASHES = 0x1_0000;
 
@@ -40,7 +40,7 @@ function reply(slot: ReplySlot, key: Bytes | null): void {
 
 type Found = (keys: readonly Bytes[], isAll: boolean) => void;
 
-/** From a random place in a range of slots to its end, then from its beginning to that place. */
+/** Collects keys from a range of slots, starting at a random position and wrapping around at the end of the range. */
 class Circle implements WalkPlan {
   readonly #scope: Scope;
   readonly #slot: ReplySlot;

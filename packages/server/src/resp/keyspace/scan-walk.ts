@@ -1,26 +1,32 @@
 /**
- * Walks through the keys of a namespace for one command, page by page. Each page waits for its turn, and other
- * commands run in between. The walk ends when it has enough, at the end, at the first failure, or at its deadline.
+ * Scans the keys of a namespace for one command, page by page. Each page waits in a `WalkQueue`, so other commands run
+ * in between. The walk stops when it has enough keys, at the end of its range, at the first failure, or at its
+ * deadline.
  */
 import { OUTCOMES, type Bytes, type ScanRequest, type ScanResult, type ScanHandler } from "@kvorum/core";
 import type { ReplySlot } from "../session/reply-slot.ts";
 import type { ServerContext, Scope } from "../session/session.ts";
 import type { Walker } from "../../admission/walk-queue.ts";
 
-/** What a walk is for. */
+/** Callbacks through which a command consumes the pages of a scan. */
 export interface WalkPlan {
-  /** Is given the live keys of one page, and where the next begins (0: nowhere). True: that is enough. */
+  /**
+   * Receives the live keys of one page and the cursor of the next page (0 if there is none). Returns true to stop the
+   * walk.
+   */
   take(keys: readonly Bytes[], cursor: number): boolean;
-  /** Sees to the reply, or to another walk. */
+  /** Called after a successful walk. Writes the reply, or starts another walk. */
   done(slot: ReplySlot): void;
-  /** The walk has ended, well or not, before `done`; or its client has gone. */
+  /** Called when the walk ends for any reason, including a failure or a disconnect. Comes before `done`. */
   ended?(): void;
 }
 
-/** From where, to where, and how many keys at a time. */
+/** The range of a scan (start cursor and end slot) and its page size. */
 export type Way = Pick<ScanRequest, "cursor" | "slotEnd" | "count">;
 
-/** How long all the pages of a command together may take, waiting included, and until when by the frontend's clock. */
+/**
+ * Time limit for all pages of a command, including queueing: as a duration, and as a deadline on the frontend's clock.
+ */
 export interface WalkTime {
   readonly walkMs: number;
   readonly endMs: number;
@@ -59,7 +65,7 @@ export class ScanWalk implements ScanHandler, Walker {
     this.#frontend.walks.pages.enter(this.#owner, this);
   }
 
-  /** Asks for the next page. */
+  /** Requests the next page of keys. */
   go(): void {
     const { member } = this.#frontend;
     const leftMs = this.endMs - this.#frontend.nowMs();

@@ -12,11 +12,11 @@ export class ValuesPlan implements ReadPlan {
   #values: (Bytes | null)[];
   #bytes = 0;
   #taken = 0;
-  /** The largest so far; what is expected, before the first. */
+  /** Size of the largest value so far. Until the first result, the connection's estimate. */
   #largest: number;
   #isOverload = false;
 
-  /** `slot`: as charged for the read. */
+  /** `slot.readBytes` must hold the estimate that was charged to the read budget for this command. */
   constructor({ frontend, expectedValueBytes }: Session, slot: ReplySlot, count: number) {
     this.#slot = slot;
     this.#reads = frontend.reads;
@@ -39,7 +39,10 @@ export class ValuesPlan implements ReadPlan {
     return true;
   }
 
-  /** Whether what is kept may be as much as it is now; if all connections keep too much, this one keeps nothing. */
+  /**
+   * Whether the values collected so far fit the limits; charges any excess over the estimate to the shared read budget.
+   * If that budget overflows, releases the whole charge and returns false.
+   */
   #hasRoom(): boolean {
     if (this.#bytes > this.#bytesMax) return false;
     const grown = this.#bytes - this.#slot.readBytes;
@@ -52,7 +55,7 @@ export class ValuesPlan implements ReadPlan {
     return false;
   }
 
-  /** As many as fit in one reply if they are like those seen. */
+  /** Allows as many reads in flight as fit in one reply, assuming that each value is as large as the largest so far. */
   fanOut(most: number): number {
     return Math.max(1, Math.min(most, Math.floor(this.#bytesMax / Math.max(1, this.#largest))));
   }

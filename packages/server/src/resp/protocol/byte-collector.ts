@@ -1,6 +1,6 @@
 /**
- * Puts together bytes that arrive in pieces. Its buffer grows with what has arrived, at most doubling each time, and
- * never beyond what is still expected: a claim alone allocates nothing.
+ * Reassembles bytes that arrive in pieces. The buffer grows to about twice the bytes received, and never beyond the
+ * expected total, so a client cannot allocate memory just by declaring a large length.
  */
 import { EMPTY_BYTES, type Bytes } from "@kvorum/core";
 
@@ -14,12 +14,12 @@ export class ByteCollector {
     return this.#length;
   }
 
-  /** What it holds, filled or not. */
+  /** Allocated size of the buffer, including the unused part. */
   get capacity(): number {
     return this.#bytes.length;
   }
 
-  /** Takes `from[start .. end)`. `expected`: the total number of bytes, 0: unknown. */
+  /** Appends `from[start .. end)`. `expected` is the final total length, or 0 if unknown. */
   add(from: Bytes, start: number, end: number, expected: number): void {
     const length = this.#length + (end - start);
     if (length > this.#bytes.length) this.#grow(length, expected);
@@ -27,7 +27,7 @@ export class ByteCollector {
     this.#length = length;
   }
 
-  /** Hands over what was collected and begins anew. */
+  /** Returns the collected bytes and resets the collector. */
   take(): Bytes {
     const { length } = this.#bytes;
     const taken = this.#length === length ? this.#bytes : this.#bytes.subarray(0, this.#length);

@@ -1,6 +1,6 @@
 /**
- * Chunks of a connection that wait to be parsed. Small ones are copied together: each chunk costs some hundred bytes
- * besides its own, and a client may send its requests byte by byte.
+ * Queue of a connection's input chunks that wait to be parsed. Small chunks are merged into blocks, because each chunk
+ * has a few hundred bytes of overhead and a client may send its requests byte by byte.
  */
 import { EMPTY_BYTES, type Bytes } from "@kvorum/core";
 
@@ -8,10 +8,10 @@ const SMALL_BYTES = 1024;
 const BLOCK_BYTES = 4 * SMALL_BYTES;
 
 export class ChunkQueue {
-  /** What waits in it. */
+  /** Total size of the queued chunks. */
   bytes = 0;
   readonly #chunks: Bytes[] = [];
-  /** The last of the chunks is the beginning of this. */
+  /** The block that small chunks are merged into. Unless it is empty, the last queued chunk is a prefix of it. */
   #block: Bytes = EMPTY_BYTES;
 
   push(chunk: Bytes): void {
@@ -32,7 +32,7 @@ export class ChunkQueue {
     this.#chunks.push(this.#block.subarray(0, from + chunk.length));
   }
 
-  /** The oldest chunk; an empty one when there is none. */
+  /** Removes and returns the oldest chunk. Returns an empty chunk if the queue is empty. */
   shift(): Bytes {
     const chunk = this.#chunks.shift() ?? EMPTY_BYTES;
     this.bytes -= chunk.length;

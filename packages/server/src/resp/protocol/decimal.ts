@@ -1,19 +1,19 @@
 /**
- * Whole numbers in decimal, read from bytes as strictly as Redis reads them: an optional minus, no plus, no spaces,
- * no leading zeros, within 64 bits. `Number` and `parseInt` accept far more than they should.
+ * Parses decimal integers from bytes as strictly as Redis does: an optional minus, no plus, no spaces, no leading
+ * zeros, within 64 bits. `Number` and `parseInt` accept far more.
  */
 import type { Bytes } from "@kvorum/core";
 
 const MINUS = 0x2d;
 const ZERO = 0x30;
-/** Of 64 bits; texts of this length compare as the numbers do. */
+/** Digits of the largest signed 64-bit integer. Digit strings of equal length compare like their numbers. */
 const DIGITS_MAX = 19;
 const HIGHEST = "9223372036854775807";
 const LOWEST = "9223372036854775808";
 
 /**
- * The number, or NaN when the bytes are not one. Beyond 2^53 it is the nearest double, which is enough to compare
- * it with a limit.
+ * Parses a decimal integer; NaN if the bytes are not one. Beyond 2^53 the result is the nearest double, which is
+ * precise enough to compare with a limit.
  */
 export function decimalOf(bytes: Bytes): number {
   const negative = bytes[0] === MINUS;

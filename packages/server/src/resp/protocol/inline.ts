@@ -1,6 +1,6 @@
 /**
- * Inline commands: a line of words, for people with a terminal. The quoting rules are Redis's (`sdssplitargs`):
- * words in double quotes know `\n \r \t \b \a \xHH`, words in single quotes only `\'`, and a closing quote must be
+ * Splits inline commands: lines of words, as typed into a terminal. The quoting rules are Redis's (`sdssplitargs`):
+ * double quotes support the escapes `\n \r \t \b \a \xHH`, single quotes only `\'`, and a closing quote must be
  * followed by a space or the end of the line.
  */
 import { Buffer } from "node:buffer";
@@ -12,9 +12,11 @@ const BACKSLASH = 0x5c;
 
 export type InlineResult = "words" | "unbalanced quotes" | "too many words";
 
-/** Appends the words of a line to `into`, which must be empty, but no more than `wordsMax`. */
+/**
+ * Splits `line` into words and appends them to `into`, which must be empty. Fails if there are more than `wordsMax`.
+ */
 export function splitInline(line: Bytes, into: Bytes[], wordsMax: number): InlineResult {
-  // All words lie in one buffer, one after the other: a line of 32,000 words allocates one, not 32,000.
+  // Store all words in one buffer, so that a line of 32,000 words needs one allocation instead of 32,000.
   const { buffer, byteOffset } = Buffer.allocUnsafe(line.length);
   const words = new Uint8Array(buffer, byteOffset, line.length);
   let end = 0;
@@ -52,7 +54,7 @@ export function splitInline(line: Bytes, into: Bytes[], wordsMax: number): Inlin
   }
 }
 
-/** How many bytes an escape at `at` takes; 0 when the backslash stands for itself. */
+/** Length in bytes of the escape sequence at `at`; 0 if the backslash is literal. */
 function escapeLength(line: Bytes, at: number, quote: number): number {
   if (at + 1 >= line.length) return 0;
   if (quote === SINGLE_QUOTE) return line[at + 1] === SINGLE_QUOTE ? 2 : 0;
@@ -79,7 +81,7 @@ function unescaped(line: Bytes, at: number, quote: number): number {
   }
 }
 
-/** As C's `isspace`. */
+/** Matches the same bytes as C's `isspace`. */
 function isSpace(byte: number): boolean {
   return byte === 0x20 || (byte >= 0x09 && byte <= 0x0d);
 }

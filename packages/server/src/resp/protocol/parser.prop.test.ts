@@ -11,7 +11,10 @@ const limits = respLimits(
   { argumentsMax: 12, inlineBytesMax: 60, commandBytesMax: 40 + 64 * 1024 },
 );
 
-/** Everything a client could notice of what the parser makes of these chunks. */
+/**
+ * Parses the chunks, and returns every result that a client could observe: commands, size refusals and the protocol
+ * error.
+ */
 function outcomes(chunks: readonly Uint8Array[]): string[] {
   const parser = new RequestParser(limits);
   const found: string[] = [];
@@ -100,7 +103,7 @@ test("what a client encodes comes out as it was, wherever it is split", () => {
   );
 });
 
-/** Bytes that look like the protocol often enough to get deep into it. */
+/** Random input made of protocol fragments, so that it often reaches the deeper states of the parser. */
 const fragments = fc.oneof(
   fc.constantFrom(
     "*",

@@ -9,7 +9,10 @@ function parserWith(changes: Partial<RespLimits> = {}): RequestParser {
   return new RequestParser(respLimits({ ...DEFAULT_LIMITS, valueBytesMax: 1024 }, changes));
 }
 
-/** What comes out: commands as texts, refused ones by why, and the error that ends it. */
+/**
+ * Parses the chunks, and returns a string for each result: a command's words, the reason for a size refusal, or the
+ * final protocol error.
+ */
 function outcomes(parser: RequestParser, ...chunks: (string | Uint8Array)[]): string[] {
   const found: string[] = [];
   for (const chunk of chunks) {

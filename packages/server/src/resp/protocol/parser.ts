@@ -1,13 +1,13 @@
 /**
- * Requests of RESP2 (arrays of bulk strings) and inline commands, from chunks that are split anywhere.
+ * Incremental parser for RESP2 requests (arrays of bulk strings) and inline commands. Chunks may be split anywhere.
  *
- * It is pulled: `push` a chunk, then call `next` until it says `MORE`. After `COMMAND` the arguments stand in `args`
- * until `next` is called again. An argument that lies within one chunk is a view into it; one that spans chunks is
- * put together in a buffer that grows with what has really arrived. What a client claims is never allocated, and
- * never believed: numbers are digits only, terminators are checked, and every claim has a bound.
+ * Usage: `push` a chunk, then call `next` until it returns `more`. After `command`, the arguments are in `args` until
+ * the next call of `next`. An argument within one chunk is a view into that chunk; an argument that spans chunks is
+ * reassembled in a buffer that grows as bytes arrive. Declared lengths are never trusted or allocated in advance:
+ * numbers must be digits only, terminators are checked, and every length has a limit.
  *
- * A broken protocol is told in Redis's words where it has words for it, and ends the connection. An argument that
- * is well formed but larger than this member takes is skipped without being stored, and the command is refused.
+ * A protocol error ends the connection, with Redis's error text where Redis has one. An argument that is well formed
+ * but too large for this member is skipped without being stored, and the command is refused.
  */
 import { EMPTY_BYTES, type Bytes } from "@kvorum/core";
 import { ByteCollector } from "./byte-collector.ts";
@@ -17,7 +17,7 @@ import type { RespLimits } from "../../config/limits.ts";
 
 export type ParseStep = "more" | "command" | "broken";
 
-/** Why a command was skipped instead of kept: one argument is too large, or all of them together are. */
+/** Why a command's arguments were skipped: one argument is too large, or the command as a whole is. */
 export type Oversize = "none" | "argument" | "command";
 
 type State = "start" | "inline" | "count" | "bulk" | "length" | "body" | "end" | "broken";
@@ -29,9 +29,9 @@ const DOLLAR = 0x24;
 const MINUS = 0x2d;
 const ZERO = 0x30;
 
-/** No number that is allowed here needs more characters than this, nor does any that Redis could name. */
+/** Maximum length of the number in a count or length header. No number that kvorum or Redis accepts is longer. */
 const HEADER_CHARS_MAX = 32;
-/** What keeping one argument costs beyond its bytes: a view and its place in the array. */
+/** Memory overhead charged per argument: the view object and its array entry. */
 export const ARGUMENT_COST_BYTES = 128;
 
 type HeaderResult = "more" | "done" | "invalid" | "long";
@@ -39,20 +39,22 @@ type HeaderResult = "more" | "done" | "invalid" | "long";
 export class RequestParser {
   readonly args: Bytes[] = [];
   oversize: Oversize = "none";
-  /** Which argument was too large, and its size in bytes. */
+  /** Index of the argument that exceeded a size limit, and its size in bytes. */
   oversizeAt = 0;
   oversizeBytes = 0;
-  /** After `broken`: what to tell the client. */
+  /** The error text for the client, set when `next` returns `broken`. */
   error = "";
-  /** Requests that have begun so far. */
+  /** Number of requests whose first byte has been parsed. */
   begun = 0;
-  /** What `args` keep alive: the chunks that they look into, what was put together, and themselves. */
+  /**
+   * Memory that `args` keeps alive: the chunks behind the views, reassembled arguments, and the overhead per argument.
+   */
   keptBytes = 0;
 
-  /** Smaller before a login. */
+  /** Limits on requests. They are stricter until the client has logged in. */
   #limits: RespLimits;
   #isStranger = false;
-  /** Chunks that have not been looked at. */
+  /** Chunks that wait behind the one being parsed. */
   readonly #queue = new ChunkQueue();
   readonly #collector = new ByteCollector();
   #chunk: Bytes = EMPTY_BYTES;
@@ -75,13 +77,13 @@ export class RequestParser {
     this.#limits = limits;
   }
 
-  /** From the next request on. */
+  /** Sets the limits for the following requests. `isStranger` says that the client has yet to log in. */
   believe(limits: RespLimits, isStranger: boolean): void {
     this.#limits = limits;
     this.#isStranger = isStranger;
   }
 
-  /** The chunk must not change as long as a view into it may be in use. */
+  /** Adds input. The caller must not modify `chunk` afterwards, because arguments are views into it. */
   push(chunk: Bytes): void {
     if (chunk.length === 0) return;
     if (this.#at === this.#chunk.length && this.#queue.bytes === 0) {
@@ -92,7 +94,7 @@ export class RequestParser {
     }
   }
 
-  /** Whether a request has come in in part. */
+  /** Whether the parser is in the middle of a request. */
   get unfinished(): boolean {
     return this.#state !== "start" && this.#state !== "broken";
   }
@@ -101,12 +103,12 @@ export class RequestParser {
     return this.#chunk.length - this.#at + this.#queue.bytes;
   }
 
-  /** What is held of requests that have not come in whole, or not been looked at. */
+  /** Memory held for input: unparsed bytes, and the arguments of the current request. */
   get heldBytes(): number {
     return this.unreadBytes + this.keptBytes + this.#collector.capacity;
   }
 
-  /** Lets go of whatever is held, and takes nothing more; `error` is left to whom it concerns. */
+  /** Releases all buffers and stops parsing for good. Does not set `error`; that is up to the caller. */
   abandon(): void {
     this.#state = "broken";
     this.args.length = 0;
@@ -118,7 +120,10 @@ export class RequestParser {
     this.#collector.clear();
   }
 
-  /** Goes on to the end of the next command, as far as the bytes reach. */
+  /**
+   * Parses up to the end of the next command. Returns `more` if the input runs out first, and `broken` after a protocol
+   * error.
+   */
   next(): ParseStep {
     if (this.#state === "start") this.#begin();
     for (;;) {
@@ -129,7 +134,7 @@ export class RequestParser {
   }
 
   #begin(): void {
-    // Setting the length would free the array's memory, in a call into the runtime.
+    // Empty the array by popping: setting `length` to 0 would call into the runtime and free the array's storage.
     while (this.args.length > 0) this.args.pop();
     this.oversize = "none";
     this.#costBytes = 0;
@@ -142,7 +147,10 @@ export class RequestParser {
     this.keptBytes += ownBytes + ARGUMENT_COST_BYTES;
   }
 
-  /** A view keeps its whole chunk alive, whatever else is in it: the first one pays for that. */
+  /**
+   * Keeps an argument as a view into the current chunk. A view keeps the whole chunk alive, so the first view is
+   * charged the chunk's size.
+   */
   #keepView(at: number, length: number): void {
     const chunk = this.#chunk;
     this.#keep(
@@ -159,7 +167,10 @@ export class RequestParser {
     return this.#chunk.length > 0;
   }
 
-  /** One state's worth of the chunk, at least one byte of it. True when a command is complete. */
+  /**
+   * Runs one step of the state machine, which consumes at least one byte or changes state. Returns true when a command
+   * is complete.
+   */
   #step(): boolean {
     switch (this.#state) {
       case "start":
@@ -204,7 +215,10 @@ export class RequestParser {
     this.#headerEnding = false;
   }
 
-  /** Digits, then CR LF. A number is invalid as soon as it cannot become valid any more. */
+  /**
+   * Parses the number of a count or length header, up to its CR LF. Returns `invalid` at the first byte that cannot be
+   * part of a valid number.
+   */
   #header(): HeaderResult {
     const chunk = this.#chunk;
     while (this.#at < chunk.length) {
@@ -233,7 +247,7 @@ export class RequestParser {
     if (result === "more") return;
     if (result === "long") return this.#break("too big mbulk count string");
     if (result === "invalid") return this.#break("invalid multibulk length");
-    // Redis ignores empty and negative counts.
+    // Skip arrays with a zero or negative count, as Redis does.
     if (this.#negative || this.#number === 0) {
       if (this.#number > Number.MAX_SAFE_INTEGER) return this.#break("invalid multibulk length");
       this.#state = "start";
@@ -268,7 +282,7 @@ export class RequestParser {
     this.#state = "end";
   }
 
-  /** Decides whether the argument of this length is kept. */
+  /** Decides whether an argument of `length` bytes is stored, or skipped because it or its command is too large. */
   #admit(length: number): void {
     this.#costBytes += length + ARGUMENT_COST_BYTES;
     if (this.oversize === "none") {
@@ -299,7 +313,10 @@ export class RequestParser {
     this.#state = "end";
   }
 
-  /** The CR LF after an argument; Redis does not look at it, we do. */
+  /**
+   * Consumes the CR LF after an argument, and verifies it, which Redis does not. Returns true if that completes the
+   * command.
+   */
   #end(): boolean {
     while (this.#at < this.#chunk.length) {
       const byte = this.#chunk[this.#at++] ?? 0;
@@ -347,7 +364,7 @@ export class RequestParser {
     return this.args.length > 0;
   }
 
-  /** Redis's, for a claim above the limit. */
+  /** First word of Redis's error text for a declared count or length above the limit. */
   get #word(): string {
     return this.#isStranger ? "unauthenticated" : "invalid";
   }

@@ -1,18 +1,18 @@
 /**
- * Encodes replies in RESP2 and RESP3. One writer serves all connections of a server: a reply is written in one go
- * between `begin` and `end`, lies in `bytes[from .. end)`, and is then either copied to its connection's output
- * or, when earlier commands still wait for theirs, parked where it is (see `park`).
+ * Encodes replies in RESP2 and RESP3. A single writer serves all connections of a server. A reply is written
+ * synchronously between `begin` and `finish`, into `bytes[from .. end)`. It is then copied to its connection's output
+ * or, if earlier commands have no reply yet, left in place (see `park`).
  *
- * RESP3: https://github.com/redis/redis-specifications/blob/master/protocol/RESP3.md. What RESP2 has no type for is
- * flattened as Redis does it: maps and sets to arrays, booleans to 1 and 0, verbatim text to bulks.
+ * RESP3: https://github.com/redis/redis-specifications/blob/master/protocol/RESP3.md. Types that RESP2 lacks are
+ * flattened as in Redis: maps and sets to arrays, booleans to 1 and 0, verbatim text to bulk strings.
  */
 import { assert, type Bytes } from "@kvorum/core";
 
 export type Protocol = 2 | 3;
 
 /**
- * A whole reply as data: text, a whole number, bytes, a list, or a map by names whose undefined fields are left out. For
- * replies that are not on the hot path.
+ * A whole reply as plain data, for replies that are not on the hot path. An object becomes a map, without its undefined
+ * fields.
  */
 export type ReplyValue =
   | string
@@ -23,27 +23,27 @@ export type ReplyValue =
   | readonly ReplyValue[]
   | { readonly [name: string]: ReplyValue | undefined };
 
-/** Where a reply lies that waits for its turn: `page.bytes[from .. to)`, kept until `release`. */
+/** Location of a reply that waits for earlier replies: `page.bytes[from .. to)`, valid until `release`. */
 export interface Parked {
   page: Page | null;
   from: number;
   to: number;
 }
 
-/** Memory that replies are written into; `parked` of them still lie there. */
+/** A buffer that replies are written into. `parked` counts the parked replies that it still holds. */
 export interface Page {
   readonly bytes: Bytes;
   parked: number;
 }
 
-/** A reply that does not fit in a page of this size has a page of its own, which can be handed on as it is. */
+/** Size of a shared page. A larger reply gets its own page, which is passed to the output without copying. */
 export const PAGE_BYTES = 64 * 1024;
 const SPARE_PAGES_MAX = 16;
-/** The longest thing written after one `ensure`: a type byte, a number, CR LF. */
+/** Space reserved for one header: a type byte, a number and CR LF. */
 const HEADER_BYTES_MAX = 32;
-/** What a bulk takes at most beside its bytes, for lengths of up to eight digits. */
+/** Upper bound on the framing bytes of a bulk string, for lengths of up to eight digits. */
 const BULK_EXTRA_BYTES = 16;
-/** Longer text than this is cheaper to encode natively. */
+/** Longer strings are faster to encode with `TextEncoder` than with a loop. */
 const SHORT_TEXT = 48;
 const SHORT_BYTES = 24;
 
@@ -75,7 +75,7 @@ export class ReplyWriter {
   #lastError: { readonly text: string; readonly line: Bytes } | null = null;
   protocol: Protocol = 2;
   bytes: Bytes;
-  /** Where the reply that is being written began, and where it ends so far. */
+  /** Start and current end of the reply being written, as offsets into `bytes`. */
   from = 0;
   end = 0;
   #page: Page;
@@ -95,19 +95,19 @@ export class ReplyWriter {
     return this;
   }
 
-  /** The reply is complete. Follow with `forget` or `park`. */
+  /** Completes the reply. The caller must then call `forget` or `park`. */
   finish(): void {
     assert(this.#open, "a reply was begun");
     this.#open = false;
   }
 
-  /** Its bytes have been copied away. */
+  /** Frees the space of the finished reply, after its bytes have been passed to the connection's output. */
   forget(): void {
     this.end = this.from;
     if (this.bytes.length > PAGE_BYTES) this.#turnPage();
   }
 
-  /** Leaves the reply where it is until `release`. */
+  /** Keeps the finished reply in its page until `release`, and records its location in `parked`. */
   park(parked: Parked): void {
     const page = this.#page;
     page.parked++;
@@ -128,7 +128,10 @@ export class ReplyWriter {
     }
   }
 
-  /** Makes room for so many bulks at once: a large reply that grows bit by bit is copied again and again. */
+  /**
+   * Reserves space for `count` bulk strings of `bytes` bytes in total. Otherwise a large reply would be copied again
+   * and again as it grows.
+   */
   reserveBulks(count: number, bytes: number): void {
     this.#ensure(bytes + count * BULK_EXTRA_BYTES + 2 * HEADER_BYTES_MAX);
   }
@@ -137,14 +140,14 @@ export class ReplyWriter {
     this.#raw(OK);
   }
 
-  /** A simple string; plain ASCII without line breaks. */
+  /** Writes a simple string. `text` must be ASCII without line breaks. */
   simple(text: string): void {
     this.#line(PLUS, text);
   }
 
-  /** An error: its first word is the code. Line breaks become spaces, as in Redis. */
+  /** Writes an error, whose first word is the error code. Line breaks become spaces, as in Redis. */
   error(text: string): void {
-    // In an overload, the same error is sent thousands of times a second.
+    // Reuse the last encoded error: under overload, the same error is sent thousands of times a second.
     const last = this.#lastError;
     if (text === last?.text) {
       this.#ensure(last.line.length);
@@ -159,7 +162,7 @@ export class ReplyWriter {
     this.#header(COLON, value);
   }
 
-  /** A whole number of up to 64 bits that is in decimal already. */
+  /** Writes an integer of up to 64 bits that is given as decimal digits. */
   digits(value: Bytes): void {
     this.#ensure(value.length + HEADER_BYTES_MAX);
     this.bytes[this.end++] = COLON;
@@ -175,7 +178,7 @@ export class ReplyWriter {
     this.#newline();
   }
 
-  /** Text as UTF-8. */
+  /** Writes text as a UTF-8 bulk string. */
   text(value: string): void {
     const { length } = value;
     if (length > SHORT_TEXT || !isAscii(value)) return this.bulk(encoder.encode(value));
@@ -193,7 +196,7 @@ export class ReplyWriter {
     this.#header(STAR, count);
   }
 
-  /** `count` pairs follow. */
+  /** Writes a map header. The caller then writes `count` key-value pairs. */
   map(count: number): void {
     if (this.protocol === 3) this.#header(PERCENT, count);
     else this.#header(STAR, 2 * count);
@@ -229,7 +232,7 @@ export class ReplyWriter {
     }
   }
 
-  /** Text for people, which RESP3 marks as such. */
+  /** Writes human-readable text: a verbatim string in RESP3, a bulk string in RESP2. */
   verbatim(value: string): void {
     if (this.protocol === 2) return this.text(value);
     const bytes = encoder.encode(`txt:${value}`);
@@ -303,7 +306,10 @@ export class ReplyWriter {
     this.end += text.length;
   }
 
-  /** Bytes of an argument that are echoed in an error keep their values; other text is ASCII anyway. */
+  /**
+   * Writes text as Latin-1, so that an argument echoed in an error keeps its original bytes. All other such text is
+   * ASCII.
+   */
   #latin1(text: string): void {
     for (let i = 0; i < text.length; i++) {
       const code = text.charCodeAt(i);
@@ -312,7 +318,10 @@ export class ReplyWriter {
     this.end += text.length;
   }
 
-  /** Room for `count` more bytes. A reply stays in one piece: it moves to a new page when it outgrows this one. */
+  /**
+   * Ensures space for `count` more bytes. A reply stays contiguous: it moves to a new page when it outgrows the current
+   * page.
+   */
   #ensure(count: number): void {
     if (this.end + count > this.bytes.length) this.#moveOn(count);
   }

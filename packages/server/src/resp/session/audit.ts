@@ -1,7 +1,9 @@
-/** Notes in the log who changes users, members or namespaces. */
+/** Audit log of changes to users, members and namespaces. */
 import type { Session } from "./session.ts";
 
-/** `what`: the words of the command, without passwords. */
+/**
+ * Logs an audit event with the user and client address. `what` is the command's text, and must contain no passwords.
+ */
 export function audit({ frontend, user, address }: Session, what: string): void {
   const text = `${user.name} from ${address}: ${what}`;
   frontend.events.event("warn", "audit", text, { user: user.name, address, what });

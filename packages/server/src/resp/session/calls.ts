@@ -1,4 +1,4 @@
-/** Builds requests of plain Redis commands from the defaults of their connection. */
+/** Builds the member requests for plain Redis commands, using the connection's defaults. */
 import { EMPTY_BYTES, type Bytes } from "@kvorum/core";
 import type { GetCall, PutCall } from "./reply-slot.ts";
 import type { Scope } from "./session.ts";
@@ -34,7 +34,7 @@ export function fillDelete(call: PutCall, session: Scope, key: Bytes): PutCall {
   return call;
 }
 
-/** `expiryMs`: ms since 1970; 0: never. */
+/** Fills `call` with a change of the key's expiry. `expiryMs` is Unix time in ms; 0 removes the expiry. */
 export function fillExpire(call: PutCall, session: Scope, key: Bytes, expiryMs: number): PutCall {
   fillPut(call, session, key, EMPTY_BYTES).kind = "expire";
   call.expiryMs = expiryMs;

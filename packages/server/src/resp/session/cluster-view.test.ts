@@ -3,7 +3,7 @@ import { SLOTS } from "@kvorum/core";
 import { ClusterView } from "./cluster-view.ts";
 import { MemoryMember, testMember } from "../memory-member.fixture.ts";
 
-/** Of each of the 16 partitions. */
+/** Returns the id of the master of each of the 16 partitions. */
 function mastersOf(view: ClusterView): number[] {
   return view
     .runs()

@@ -1,14 +1,14 @@
 /**
- * The cluster as Redis Cluster clients see it: ranges of slots with a master and replicas. The master is the first
- * replica that this member can reach, because it coordinates writes. Any member serves any key, so an outdated view
- * costs only a forward.
+ * The cluster as Redis Cluster clients see it: ranges of slots, each with a master and replicas. The master is the
+ * first replica that this member can reach. Any member serves any key, so an outdated view costs only extra messages
+ * between members.
  *
- * In Redis Cluster a master has the same replicas for all its slots, and clients rely on it: ioredis sends a pipeline
- * only if all its keys have equal lists of nodes. Here replicas vary from partition to partition. So each master is
- * listed with those members that share most of its keys.
+ * In Redis Cluster a master has the same replicas for all its slots, and clients rely on that: ioredis sends a pipeline
+ * only if all its keys have equal lists of nodes. In kvorum the replicas vary by partition, so each master is listed
+ * with the members that share the most partitions with it.
  *
- * A member that leaves is listed until it stops, even when it has no keys any more: node-redis drops the connections to who
- * is not listed, with the requests that are under way there.
+ * A leaving member is listed until it stops, even when it has no keys left: node-redis drops its connections to
+ * unlisted nodes, along with the requests in flight on them.
  */
 import { createHash } from "node:crypto";
 import {
@@ -22,16 +22,16 @@ import {
   type Topology,
 } from "@kvorum/core";
 
-/** Neighbouring slots with the same master. */
+/** A range of consecutive slots with the same master. */
 export interface SlotRun {
   readonly first: number;
-  /** Inclusive. */
+  /** Last slot of the range, inclusive. */
   readonly last: number;
-  /** The master, then its replicas: equal for all runs of a master. */
+  /** The master, then its replicas. All runs of one master have the same list. */
   readonly members: readonly MemberInfo[];
 }
 
-/** All slots of a master. */
+/** A master with its replicas and all its slot ranges. */
 export interface Shard {
   readonly members: readonly MemberInfo[];
   readonly runs: readonly SlotRun[];
@@ -40,7 +40,7 @@ export interface Shard {
 export class ClusterView {
   readonly #member: MemberApi;
   readonly #nodeIds = new Map<MemberId, string>();
-  /** What the runs were made of. */
+  /** Cache key of `#runs`: the epoch, members and reachability from which they were built. */
   #epoch = 0;
   #members: readonly MemberInfo[] = [];
   #reached = "";
@@ -51,7 +51,7 @@ export class ClusterView {
     this.#member = member;
   }
 
-  /** In order of slots, covering all of them. */
+  /** Returns the slot ranges in ascending order. Together they cover all slots. */
   runs(): readonly SlotRun[] {
     this.#refresh();
     return this.#runs;
@@ -67,13 +67,16 @@ export class ClusterView {
     return [...byMaster].map(([members, runs]) => ({ members, runs }));
   }
 
-  /** Slots with a majority of replicas within reach. */
+  /** Number of slots for which a majority of replicas is reachable. */
   slotsOk(): number {
     this.#refresh();
     return this.#slotsOk;
   }
 
-  /** 40 hexadecimal digits, the same at every member and in every process: Redis's form of a node's name. */
+  /**
+   * Returns a member's node id in Redis's format, 40 hex digits. Deterministic, so all members agree on it, also across
+   * restarts.
+   */
   nodeId(id: MemberId): string {
     let nodeId = this.#nodeIds.get(id);
     if (nodeId === undefined) {
@@ -90,7 +93,7 @@ export class ClusterView {
     return found;
   }
 
-  /** The replicas of a partition for keys of the namespace that connections begin in. */
+  /** The replicas of `partition` in the default namespace. */
   replicas(partition: number): readonly MemberId[] {
     const { topology } = this.#member;
     return replicasOf(topology, defaultNamespace(topology).n, partition);
@@ -140,7 +143,7 @@ function isLeaver(state: MemberInfo["state"]): boolean {
   return state === "leaves" || state === "left";
 }
 
-/** For each member, how many partitions it shares with each other one. */
+/** Counts, for each pair of members, the partitions that both replicate. */
 function countShared(lists: readonly (readonly MemberId[])[]): ReadonlyMap<MemberId, Map<MemberId, number>> {
   const all = new Map<MemberId, Map<MemberId, number>>();
   for (const replicas of lists) {
@@ -153,7 +156,10 @@ function countShared(lists: readonly (readonly MemberId[])[]): ReadonlyMap<Membe
   return all;
 }
 
-/** The master, then the others that share most partitions with it; of equal ones, the next by id. */
+/**
+ * Picks `count` nodes to list for `master`: the master, then the members that share the most partitions with it. Ties
+ * go to the next member by id.
+ */
 function nodesOf(
   master: MemberId,
   shared: ReadonlyMap<MemberId, number>,
@@ -167,7 +173,7 @@ function nodesOf(
     .slice(0, count);
 }
 
-/** The namespace that connections begin in. */
+/** The namespace that a new connection uses: the one named `default`, or else the first. */
 export function defaultNamespace(topology: Topology): Topology["namespaces"][number] {
   const found = topology.namespaces.find(({ name }) => name === "default") ?? topology.namespaces[0];
   assert(found !== undefined, "a topology has a namespace");

@@ -2,17 +2,21 @@
 import type { Bytes, NamespaceId } from "@kvorum/core";
 import type { CommandTable } from "./command-table.ts";
 
-/** What a command does to keys. Of one connection's commands on one key, none overtakes an earlier one that matters to it. */
+/**
+ * A command's effect on keys. On one connection and key, a command never overtakes an earlier command that it conflicts
+ * with.
+ */
 export type Effect = "none" | "read" | "write";
 
 /**
- * How one call of a command uses its keys. Calls of one connection with the same access may be in flight together, except for
- * `exclusive` ones:
+ * How one call of a command uses its keys. Calls of one connection with the same access may be in flight together,
+ * unless the access is `exclusive`:
  *
- * - `overwrite`: a small write that does not look at the key. The member keeps the order of such writes.
- * - `conditional`: exactly one small conditional write. The member keeps their order because each names the one that it follows.
- * - `exclusive`: any other write, which a later one could overtake. It reads first, is large and travels on a link of its own, or
- *   sends some of its many keys later.
+ * - `overwrite`: a small write that does not read the key. The member keeps such writes in order.
+ * - `conditional`: exactly one small conditional write. The member keeps these in order because each names its
+ *   predecessor.
+ * - `exclusive`: any other write, which a later write could overtake because it reads first, is large and uses the bulk
+ *   link, or sends some of its many keys later.
  */
 export type Access = "none" | "read" | "overwrite" | "conditional" | "exclusive";
 
@@ -20,19 +24,21 @@ export type Access = "none" | "read" | "overwrite" | "conditional" | "exclusive"
 export interface Claim {
   access: Access;
   namespace: NamespaceId;
-  /** One key, or several. Null: all keys, unless the access is `none`. */
+  /** The key or keys used. Null means every key, unless the access is `none`. */
   keys: Bytes | readonly Bytes[] | null;
 }
 
 export interface CommandInfo {
-  /** Its own in tables of counts: from 1, in the order in which commands were made. */
+  /** The command's row in the tables of `CommandMeter`. Numbered from 1, in order of creation. */
   readonly row: number;
-  /** Lower case; a subcommand's is `container|name`. */
+  /** Lower-case name. A subcommand is named `container|name`. */
   readonly name: string;
-  /** Arguments with the name: exactly so many, or at least so many when negative. */
+  /** Number of arguments, including the command name. A negative value -n means at least n. */
   readonly arity: number;
   readonly flags: readonly string[];
-  /** Where keys stand among the arguments; 0: nowhere. `lastKey` -1: to the end. */
+  /**
+   * Positions of the keys among the arguments. `firstKey` 0 means no keys; `lastKey` -1 means up to the last argument.
+   */
   readonly firstKey: number;
   readonly lastKey: number;
   readonly step: number;
@@ -40,18 +46,21 @@ export interface CommandInfo {
   readonly since: string;
   readonly summary: string;
   readonly effect: Effect;
-  /** A write that may look at other replicas before it writes, and so may be overtaken by a later one. */
+  /** Whether the command is a write that may read other replicas first, so that a later write could overtake it. */
   readonly looksFirst: boolean;
-  /** The same of a command that does so only with certain arguments. */
+  /** Like `looksFirst`, for a command that reads first only with certain arguments. */
   readonly looksFirstIf: ((args: readonly Bytes[]) => boolean) | null;
-  /** Whether the command, with these arguments, sends exactly one conditional write as it begins, or fails at once. */
+  /** Whether the command, with these arguments, sends exactly one conditional write as it starts (or fails at once). */
   readonly isOneConditional: ((args: readonly Bytes[]) => boolean) | null;
-  /** A command without keys that neither sees nor changes any state, so it may begin before earlier commands. */
+  /**
+   * Whether the command has no keys and neither reads nor changes any state, so that it may start before earlier
+   * commands.
+   */
   readonly isStateless: boolean;
-  /** Runs between `MULTI` and `EXEC` too, where all others are refused. */
+  /** Whether the command also runs between `MULTI` and `EXEC`, where all other commands are refused. */
   readonly duringMulti: boolean;
-  /** Whether its reply carries values, or a list of any length, and so may be large. */
+  /** Whether the reply contains stored values or a list of unbounded length, and so may be large. */
   readonly carriesValues: boolean;
-  /** Null for a plain command. */
+  /** Table of subcommands; null if the command has none. */
   readonly subcommands: CommandTable<CommandInfo> | null;
 }

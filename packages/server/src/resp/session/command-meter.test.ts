@@ -40,7 +40,7 @@ test("any number of commands of a turn costs two readings", () => {
   for (const each of startedMs.slice(0, 4_000)) meter.ended(get, 0, each);
   meter.onTurnEnd();
   expect(readings()).toBe(2);
-  // More than fit are counted on the way.
+  // Finish more commands than the meter's buffer holds, so that some are counted before the turn ends.
   for (const each of startedMs.slice(4_000)) meter.ended(set, columnOfError("QUORUM too few"), each);
   meter.onTurnEnd();
   expect(meter.read()).toMatchObject([

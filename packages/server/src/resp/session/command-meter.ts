@@ -1,6 +1,6 @@
 /**
- * Counts outcomes and durations of commands: two clock readings per turn and preallocated counters. Slow commands are
- * logged by name, never with keys or values.
+ * Counts the outcomes and durations of commands, cheaply: with two clock readings per turn and preallocated counters.
+ * Slow commands are logged by name, never with keys or values.
  */
 import { OUTCOMES, type Events, type OutcomeCode } from "@kvorum/core";
 import { FixedHistogram, type BucketCounts } from "../../observability/fixed-histogram.ts";
@@ -9,7 +9,7 @@ import { TurnClock } from "../../observability/turn-clock.ts";
 import type { CommandInfo } from "./command-info.ts";
 import type { CommandTable } from "./command-table.ts";
 
-/** For what is not a command. */
+/** Counter row for unknown commands and protocol errors. */
 export const NO_COMMAND_ROW = 0;
 
 const CODES = Object.keys(OUTCOMES) as OutcomeCode[];
@@ -18,21 +18,24 @@ const COLUMN_OF_WORD: ReadonlyMap<string, number> = new Map(
   CODES.map((code) => [OUTCOMES[code].resp, OUTCOMES[code].wire]),
 );
 
-/** What an error reply counts as; words of Redis that no outcome of ours has count as `ERR`. */
+/**
+ * Maps an error reply to its outcome column by its first word. Redis error codes that match no kvorum outcome count as
+ * `ERR`.
+ */
 export function columnOfError(text: string): number {
   const space = text.indexOf(" ");
   return COLUMN_OF_WORD.get(space < 0 ? text : text.slice(0, space)) ?? OUTCOMES.INVALID.wire;
 }
 
-/** So many may end in a turn before they are counted within it. */
+/** Capacity of the buffer of finished commands. If it fills up, it is counted before the turn ends. */
 const ENDED_MAX = 4_096;
 
 export interface CommandCounts {
-  /** As in the table; `unknown` for what is none. */
+  /** Name as in the command table, or `unknown` for unrecognized requests. */
   readonly command: string;
-  /** Such as `OK`, `QUORUM`, `ERR`; only those that have occurred. */
+  /** Counts by outcome, such as `OK`, `QUORUM` or `ERR`. Lists only outcomes that have occurred. */
   readonly outcomes: readonly { readonly outcome: string; readonly count: number }[];
-  /** How many of these did not run: wrong arguments, beyond a limit. */
+  /** Number of calls that were rejected without running, for example for wrong arguments or an exceeded limit. */
   readonly rejected: number;
   readonly latency: BucketCounts;
 }
@@ -46,13 +49,16 @@ export class CommandMeter {
   readonly #rejected: Float64Array;
   readonly #latencies: FixedHistogram;
   readonly #rarely = new Rarely();
-  /** What has ended in this turn: `row * COLUMNS + column`, and when it began. */
+  /**
+   * Commands that finished in this turn: the index of each one's counter (`row * COLUMNS + column`), and its start
+   * time.
+   */
   readonly #endedAt = new Int32Array(ENDED_MAX);
   readonly #startedMs = new Float64Array(ENDED_MAX);
   #ended = 0;
   #slow = 0;
 
-  /** `slowMs`: from how long on a command is slow; 0: none is. */
+  /** Commands that take at least `slowMs` count as slow. 0 disables this. */
   constructor(table: CommandTable<CommandInfo>, events: Events, slowMs: number, nowMs?: () => number) {
     this.clock = new TurnClock(nowMs);
     this.#events = events;
@@ -65,12 +71,12 @@ export class CommandMeter {
     this.#latencies = new FixedHistogram(names.length);
   }
 
-  /** Commands that took `slowMs` or longer. */
+  /** Number of commands that took `slowMs` or longer. */
   get slow(): number {
     return this.#slow;
   }
 
-  /** A command has been answered; how long it took is known at the end of the turn. */
+  /** Records an answered command. Its duration is computed at the end of the turn, to save clock readings. */
   ended(row: number, column: number, startedMs: number): void {
     if (this.#ended === ENDED_MAX) this.#count();
     this.#endedAt[this.#ended] = row * COLUMNS + column;
@@ -78,18 +84,18 @@ export class CommandMeter {
     this.#ended++;
   }
 
-  /** A command is not run; the error that it is answered counts as what it ended in. */
+  /** Counts a command that was rejected without running. Its error reply is counted as an outcome too, by `ended`. */
   rejected(row: number): void {
     this.#rejected[row] = (this.#rejected[row] ?? 0) + 1;
   }
 
-  /** The replies of this turn are about to be sent. */
+  /** Counts the commands that finished in this turn. Called just before their replies are sent. */
   onTurnEnd(): void {
     if (this.#ended > 0) this.#count();
     this.clock.forget();
   }
 
-  /** Of every command that has been answered, in order of name; those of this turn too. */
+  /** Returns the counts of every command answered at least once, sorted by name. Includes the current turn. */
   read(): CommandCounts[] {
     if (this.#ended > 0) this.#count();
     const found: CommandCounts[] = [];

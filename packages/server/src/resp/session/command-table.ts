@@ -9,7 +9,7 @@ interface Entry<Command> {
 }
 
 export class CommandTable<Command extends { readonly name: string }> {
-  /** In order of name. */
+  /** The commands, sorted by name. */
   readonly commands: readonly Command[];
   readonly #entries: (Entry<Command> | undefined)[];
   readonly #mask: number;
@@ -40,7 +40,7 @@ export class CommandTable<Command extends { readonly name: string }> {
   }
 }
 
-/** Names longer than any of ours need not be hashed to their end. */
+/** Only this many bytes of a name are hashed, so that an overlong name is cheap to look up. */
 const HASHED_MAX = 16;
 
 function hashOf(name: Bytes): number {
@@ -56,7 +56,7 @@ function sameName(lower: Bytes, name: Bytes): boolean {
   return true;
 }
 
-/** Whether the bytes are this lower-case word, whatever their case. */
+/** Whether `bytes` equals `word`, ignoring ASCII case. `word` must be lower case. */
 export function isWord(bytes: Bytes, word: string): boolean {
   if (bytes.length !== word.length) return false;
   for (let i = 0; i < bytes.length; i++) if (LOWER[bytes[i] ?? 0] !== word.charCodeAt(i)) return false;

@@ -8,13 +8,19 @@ import type { ServerContext, Session } from "./session.ts";
 
 export interface Command extends CommandInfo {
   readonly subcommands: CommandTable<Command> | null;
-  /** Sees to it that the slot gets its reply. The arguments' array is lent, the arguments are given. */
+  /**
+   * Runs the command, which must eventually write a reply to `slot`. The `args` array is reused after the call, but its
+   * elements may be kept.
+   */
   run(session: Session, slot: ReplySlot, args: readonly Bytes[]): void;
-  /** Called when the command has to wait for its key. Does now what later commands on other keys rely on. */
+  /**
+   * Hook called when the command is queued behind its key. Performs at once any side effect that later commands on
+   * other keys rely on.
+   */
   readonly onQueued: ((session: Session, args: readonly Bytes[]) => void) | null;
 }
 
-/** What connections share: commands that can be run too. */
+/** The `ServerContext` as connections see it, with the handlers of the commands. */
 export interface CommandContext extends ServerContext {
   readonly strangerLimits: RespLimits;
   readonly commands: CommandTable<Command>;
@@ -39,7 +45,7 @@ export type CommandParts = Omit<Command, Optional | "row"> & Partial<Pick<Comman
 
 let rows = 0;
 
-/** A command with the usual things left out: no keys, no effect, no subcommands. */
+/** Creates a command. Omitted fields default to no keys, no effect and no subcommands. */
 export function command(parts: CommandParts): Command {
   rows++;
   return {

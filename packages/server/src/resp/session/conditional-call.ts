@@ -4,7 +4,7 @@ import { argument } from "./arguments.ts";
 import type { ConditionalCall, ConditionalReply, ReplySlot } from "./reply-slot.ts";
 import type { Scope, Session } from "./session.ts";
 
-/** One that changes nothing, whatever is there: what it is to do is filled in by its command. */
+/** Resets the slot's conditional request to a no-op on `key`. The caller then sets the condition and the change. */
 export function fillConditional(slot: ReplySlot, session: Scope, key: Bytes): ConditionalCall {
   const call = slot.conditionalCall;
   call.namespace = session.namespace;
@@ -22,7 +22,10 @@ export function fillConditional(slot: ReplySlot, session: Scope, key: Bytes): Co
   return call;
 }
 
-/** Has this decided of the command's first argument. */
+/**
+ * Sends a conditional write on the key in `args[1]`. `wish` gives the condition and the change; `reply` writes the
+ * reply.
+ */
 export function decide(
   session: Session,
   slot: ReplySlot,
@@ -34,18 +37,18 @@ export function decide(
   slot.conditional(session.frontend.member, reply);
 }
 
-/** The value that was wanted, or nil. */
+/** Replies with the value that the request asked for (`want`), or nil. */
 export function replyBulk(slot: ReplySlot, { bytes }: ConditionalResult): void {
   slot.value(bytes);
 }
 
-/** A number in digits. */
+/** Replies with an integer that the result holds as decimal digits. */
 export function replyDigits(slot: ReplySlot, { bytes }: ConditionalResult): void {
   slot.begin().digits(bytes ?? EMPTY_BYTES);
   slot.end();
 }
 
-/** 1 where the condition held. */
+/** Replies with 1 if the condition held, and 0 otherwise. */
 export function replyHeld(slot: ReplySlot, { code }: ConditionalResult): void {
   slot.integer(code === "OK" ? 1 : 0);
 }

@@ -1,4 +1,4 @@
-/** How many arguments commands take. */
+/** Tests the limits on the number of keys and arguments of a command. */
 import { expect, test } from "vitest";
 import { TestClient, request, startFrontend } from "../resp-server.fixture.ts";
 

@@ -11,20 +11,23 @@ import type { RequestParser } from "../protocol/parser.ts";
 import { LIST } from "../../admission/read-window.ts";
 import type { ServerContext, Session } from "./session.ts";
 
-/** How much of a wrong command is said back. */
+/** Maximum length of a client's input that an error reply echoes. */
 const ECHO_CHARS_MAX = 128;
 
 /** A command with more keys is ordered as if it used all keys. That bounds the time and memory that ordering takes. */
 const CLAIMED_KEYS_MAX = 64;
 
-/** What to do instead of a transaction. */
+/** Advice in the error replies that refuse transactions. */
 export const WITHOUT_MULTI = "use a pipeline without MULTI (redis-py: pipeline(transaction=False))";
 
 interface Described<Command extends CommandInfo> extends CommandInfo {
   readonly subcommands: CommandTable<Command> | null;
 }
 
-/** The command or subcommand; a container stands for itself when its subcommand is not known. */
+/**
+ * Looks up the command or subcommand. Returns the parent command if the subcommand is unknown, and null if the command
+ * is unknown.
+ */
 export function findCommand<Command extends Described<Command>>(
   table: CommandTable<Command>,
   args: readonly Bytes[],
@@ -35,7 +38,10 @@ export function findCommand<Command extends Described<Command>>(
   return found.subcommands.find(second) ?? found;
 }
 
-/** Why the request cannot run, with its code word, and counts it as rejected; empty when it can. */
+/**
+ * Checks whether a request may run. Returns "" if so; otherwise counts it as rejected and returns the error reply,
+ * including its code.
+ */
 export function refusal(session: Asking, found: CommandInfo | null, request: RequestParser): string {
   const { frontend, inMulti, user, choice } = session;
   if (found?.effect === "none") choice.note(found, request.args);
@@ -50,7 +56,7 @@ export function refusal(session: Asking, found: CommandInfo | null, request: Req
 
 type Asking = Pick<Session, "frontend" | "inMulti" | "user" | "namespace" | "address" | "choice">;
 
-/** What the user may not do; empty when it may. */
+/** Checks the user's rights. Returns the `NOAUTH` or `NOPERM` error reply, or "" if the command is allowed. */
 function denial(
   { frontend, user, namespace, address }: Asking,
   rights: Rights,
@@ -64,7 +70,10 @@ function denial(
   return `NOPERM ${denialText(reason, user.name, found.name)}`;
 }
 
-/** The error if the user may not run the command of this name, which a script would call; else empty. */
+/**
+ * Checks the user's right to a command that a script would call. Returns the `NOPERM` error reply, or "" if it is
+ * allowed.
+ */
 export function commandDenial({ frontend, user, address }: Asking, name: string): string {
   if (user.rights === null) return "";
   const [row = 0] = frontend.users.catalogue.rowsOf(name) ?? [];
@@ -73,14 +82,17 @@ export function commandDenial({ frontend, user, address }: Asking, name: string)
   return `NOPERM ${denialText("command", user.name, name)}`;
 }
 
-/** In Redis's words. */
+/** Text of a `NOPERM` error, worded as in Redis. */
 export function denialText(reason: Denial, user: string, command: string): string {
   if (reason === "key") return "No permissions to access a key";
   if (reason === "namespace") return "No permissions to access this namespace; KV.USE chooses another";
   return `User ${user} has no permissions to run the '${command}' command`;
 }
 
-/** Clients show it for the first command of a transaction, or of a pipeline that they wrap in one. */
+/**
+ * Error reply for a command inside `MULTI`. Clients show it for the first command of a transaction, or of a pipeline
+ * that they wrap in one.
+ */
 function notInMulti(name: string): string {
   return `ERR '${name}' was not run, and nothing between MULTI and EXEC is: there are no transactions here; ${WITHOUT_MULTI}`;
 }
@@ -108,13 +120,16 @@ function refusalText(frontend: ServerContext, found: CommandInfo | null, request
   return longKey(frontend, found, args);
 }
 
-/** How many keys a command names that has so many arguments. */
+/** Number of keys in a call with `count` arguments, including the command name. */
 export function keysOf({ firstKey, lastKey, step }: CommandInfo, count: number): number {
   if (firstKey === 0) return 0;
   return lastKey >= 0 ? 1 : Math.floor((count - 1 - firstKey) / step) + 1;
 }
 
-/** How many values its reply may carry that names so many keys; one that names none lists what there is. */
+/**
+ * Number of values that the reply may carry for a call with `keys` keys. `LIST` for a command that names no keys and
+ * returns a list, such as KEYS.
+ */
 export function valuesOf({ carriesValues }: CommandInfo, keys: number): number {
   if (!carriesValues) return 0;
   return keys === 0 ? LIST : keys;
@@ -164,7 +179,10 @@ function isKeyAt({ firstKey, lastKey, step }: CommandInfo, index: number): boole
   return (lastKey < 0 || index <= lastKey) && (index - firstKey) % step === 0;
 }
 
-/** How the command uses its keys with these arguments. An argument of `bulkyBytes` or more goes by the lane of large writes. */
+/**
+ * Classifies how a call uses its keys. A write with an argument of `bulkyBytes` or more is exclusive, because it may
+ * use the bulk link and be overtaken.
+ */
 export function accessOf(found: CommandInfo, args: readonly Bytes[], bulkyBytes: number): Access {
   if (found.effect !== "write") return found.effect;
   for (const arg of args) if (arg.length >= bulkyBytes) return "exclusive";
@@ -172,7 +190,10 @@ export function accessOf(found: CommandInfo, args: readonly Bytes[], bulkyBytes:
   return found.looksFirst || found.looksFirstIf?.(args) === true ? "exclusive" : "overwrite";
 }
 
-/** The keys that the command reads or writes. One key is returned as it is, so that most commands allocate nothing here. */
+/**
+ * Returns the keys that a call reads or writes; null if it names none or more than `CLAIMED_KEYS_MAX`. A single key is
+ * returned without an array, so that most commands allocate nothing.
+ */
 export function keysIn(found: CommandInfo, args: readonly Bytes[]): Claim["keys"] {
   const count = keysOf(found, args.length);
   if (count === 0 || count > CLAIMED_KEYS_MAX || found.effect === "none") return null;
@@ -180,22 +201,22 @@ export function keysIn(found: CommandInfo, args: readonly Bytes[]): Claim["keys"
   return args.filter((_, index) => isKeyAt(found, index));
 }
 
-/** Why a command is refused whose client sends more than is answered. */
+/** Error reply for the excess commands of a client that sends faster than it is answered (ADR 40). */
 export const SURPLUS =
   "OVERLOADED this member gets more requests than it can answer; nothing was done; retry after 50 ms";
 
-/** Why a command is refused when those of all clients hold too much already. */
+/** Error reply for a command that would exceed the in-flight memory budget of all clients. */
 export function overload({ bytes, bytesMax }: Budget): string {
   const limit = `the limit is ${bytesMax} (inFlightTotalBytesMax)`;
   return `OVERLOADED commands in flight hold ${bytes} bytes, ${limit}; nothing was done; retry after 50 ms`;
 }
 
-/** Why a client is closed that has so many bytes of replies unsent. */
+/** Log message for a client that is closed because `bytes` of its replies are unsent. */
 export function unread(bytes: number, { outputBytesMax }: RespLimits): string {
   return `client does not read its replies: ${bytes} bytes are unsent, the limit is ${outputBytesMax} (outputBytesMax)`;
 }
 
-/** The beginning of an argument; like Redis, up to a NUL. */
+/** Returns the start of an argument for an error reply. Stops at a NUL byte, as Redis does. */
 function echo(bytes: Bytes | undefined, charsMax: number): string {
   if (bytes === undefined) return "";
   const start = bytes.subarray(0, charsMax);

@@ -3,12 +3,12 @@ export interface FrontendStats {
   connections: number;
   connectionsReceived: number;
   connectionsRefused: number;
-  /** Closed by the frontend although the client did not ask for it. */
+  /** Connections that the server closed on its own initiative. */
   connectionsClosed: number;
-  /** Refused because too much is in flight. */
+  /** Commands refused with `OVERLOADED` by admission control. */
   commandsShed: number;
   commands: number;
-  /** Keys that reads asked for and that had a value, and those that had none. */
+  /** Keys read that had a value (hits) and that had none (misses). */
   readHits: number;
   readMisses: number;
   bytesIn: number;

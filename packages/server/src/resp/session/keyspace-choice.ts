@@ -1,7 +1,7 @@
 /**
- * Keeps the commands of a connection from reaching other keys than those that its client has asked for. Many clients send
- * `SELECT 1` when they connect and ignore an error, and a pipeline is sent before any reply is read. So after a refused `SELECT`
- * or `KV.USE`, commands on keys are refused too, until the client makes a choice that succeeds.
+ * Keeps a connection's commands from reaching a keyspace that its client did not ask for. Many clients send `SELECT 1`
+ * when they connect and ignore an error, and a pipeline is sent before any reply is read. After a refused `SELECT` or
+ * `KV.USE`, commands on keys are therefore refused too, until the client makes a choice that succeeds.
  */
 import type { Bytes } from "@kvorum/core";
 import { decimalOf } from "../protocol/decimal.ts";
@@ -17,8 +17,8 @@ export class KeyspaceChoice {
   #unmet: keyof typeof REFUSALS | null = null;
 
   /**
-   * Sees each command before anything can refuse it. A choice counts as unmet from here on, whatever goes wrong later: a missing
-   * login or right, `MULTI`, an overload. Only the handler of the command can say that it was met.
+   * Marks a `SELECT` or `KV.USE` as failed before it runs; only its handler clears the mark. Called before any check,
+   * so that every kind of refusal is covered: a missing login or right, `MULTI`, an overload.
    */
   note({ name }: CommandInfo, args: readonly Bytes[]): void {
     const wanted = args[1];

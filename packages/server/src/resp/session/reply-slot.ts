@@ -1,6 +1,6 @@
 /**
- * The place of one command among the replies of its connection. Commands finish in any order; replies leave in order.
- * Slots and their requests are pooled, so a GET or SET allocates almost nothing.
+ * A reply slot holds one command's position in the reply order of its connection. Commands finish in any order; replies
+ * leave in order. Slots and their request objects are pooled, so a GET or SET allocates almost nothing.
  */
 import {
   EMPTY_BYTES,
@@ -43,17 +43,17 @@ import type { Access, Claim } from "./command-info.ts";
 import { columnOfError } from "./command-meter.ts";
 import type { Page, Parked, Protocol, ReplyValue, ReplyWriter } from "../protocol/reply-writer.ts";
 
-/** A connection as its slots see it. */
+/** The interface through which a reply slot reports to its connection. */
 export interface SlotOwner {
   readonly closed: boolean;
   readonly writer: ReplyWriter;
-  /** A key was read; `hasValue`: it has one. */
+  /** Counts a read of one key: a hit if `hasValue`, otherwise a miss. */
   onRead(hasValue: boolean): void;
-  /** The slot's reply has been written. */
+  /** Called when the slot's reply is complete in `writer`. */
   settled(slot: ReplySlot): void;
-  /** The client no longer waits for the reply. */
+  /** Called instead of `settled` when the command ends after its client has disconnected. */
   abandoned(slot: ReplySlot): void;
-  /** Some of the slot's writes begin later. */
+  /** Called when the command defers some of its writes, so that later commands on its keys must wait. */
   delayed(slot: ReplySlot): void;
 }
 
@@ -121,7 +121,7 @@ export class ReplySlot
     NamespaceHandler,
     VerifyHandler
 {
-  /** Requests of this slot; they are the member's until it has answered. */
+  /** Reusable request objects. Once sent, they must not be modified until the member has answered. */
   readonly getCall = new GetCall();
   readonly putCall = new PutCall();
   #conditionalCall: ConditionalCall | null = null;
@@ -130,16 +130,19 @@ export class ReplySlot
   access: Access = "none";
   namespace = 0;
   keys: Claim["keys"] = null;
-  /** How many values its reply may carry; `LIST` for a list. */
+  /** Number of values that the reply may carry, or `LIST` for a list of unknown length. */
   values = 0;
-  /** What is charged for reading them, and what they turned out to take, if that is not what is replied. */
+  /**
+   * `readBytes` is the charge to the shared read budget. `seenBytes` is the size of the values actually read, which can
+   * exceed the size of the reply.
+   */
   readBytes = 0;
   seenBytes = 0;
-  /** Where it is counted: its command, what it ended in, and since when it runs (ms of the meter's clock). */
+  /** For `CommandMeter`: the command's row, the outcome's column, and the start time in ms of the meter's clock. */
   row = 0;
   column = 0;
   startedMs = 0;
-  /** What its arguments keep alive while it is under way. */
+  /** Bytes that the command's arguments keep alive, charged to the in-flight budget. */
   heldBytes = 0;
   page: Page | null = null;
   from = 0;
@@ -170,7 +173,7 @@ export class ReplySlot
     this.#tag = (this.#tag + 1) & 0x3fffffff;
   }
 
-  /** Back to the pool; nothing of the request is kept alive. */
+  /** Drops all references to the request before the slot returns to the pool, so that they can be garbage collected. */
   clear(): void {
     this.#owner = null;
     this.keys = null;
@@ -181,7 +184,7 @@ export class ReplySlot
     this.#conditionalCall = null;
   }
 
-  /** Sends `getCall`; `reply` writes the reply of a success, failures are told as they are. */
+  /** Sends `getCall` to the member. `reply` writes the reply on success; a failure becomes an error reply. */
   get(member: MemberApi, reply: GetReply): void {
     this.#onGet = reply;
     member.get(this.getCall, this, this.#tag);
@@ -192,13 +195,13 @@ export class ReplySlot
     member.put(this.putCall, this, this.#tag);
   }
 
-  /** Fewer commands need one. */
+  /** The conditional request object. Allocated lazily, because few commands need it. */
   get conditionalCall(): ConditionalCall {
     this.#conditionalCall ??= new ConditionalCall();
     return this.#conditionalCall;
   }
 
-  /** Sends `conditionalCall`; `reply` also writes that of a condition that did not hold. */
+  /** Sends `conditionalCall` to the member. `reply` is called on success, and also when the condition did not hold. */
   conditional(member: MemberApi, reply: ConditionalReply): void {
     this.#onConditional = reply;
     member.conditional(this.conditionalCall, this, this.#tag);
@@ -224,7 +227,7 @@ export class ReplySlot
     member.createNamespace(request, this, this.#tag);
   }
 
-  /** Has the topology changed. `reply` writes the answer when that is done. */
+  /** Runs a topology change. `reply` writes the reply on success; a failure becomes an error reply. */
   change(run: (ended: ChangeEnded) => void, reply: () => void): void {
     const tag = this.#tag;
     run((code, text) => {
@@ -249,7 +252,8 @@ export class ReplySlot
   }
 
   onConditional(tag: number, result: ConditionalResult): void {
-    // Without this, the requests of a counter that is never idle would keep each other alive in an endless chain.
+    // Unlink the predecessor. Otherwise the requests on a counter that is never idle would keep each other alive in an
+    // endless chain.
     this.conditionalCall.follows = null;
     if (!this.#answers(tag)) return;
     const { code, text } = result;
@@ -279,7 +283,10 @@ export class ReplySlot
     else this.#onCreated(this, created);
   }
 
-  /** The reply is written into the writer that comes back, at once and whole; then `end`. */
+  /**
+   * Starts the reply and returns the shared writer. The caller must write the whole reply synchronously, then call
+   * `end`.
+   */
   begin(): ReplyWriter {
     return this.#ownerNow().writer.begin(this.protocol);
   }
@@ -310,13 +317,13 @@ export class ReplySlot
     this.end();
   }
 
-  /** Text for people. */
+  /** Replies with human-readable text (a verbatim string in RESP3). */
   verbatim(value: string): void {
     this.begin().verbatim(value);
     this.end();
   }
 
-  /** `text` begins with the error's code word. */
+  /** Replies with an error. `text` starts with the error code, such as `ERR`. */
   error(text: string): void {
     this.column = columnOfError(text);
     this.begin().error(text);
@@ -327,12 +334,15 @@ export class ReplySlot
     this.error(failureText(code, text));
   }
 
-  /** The client no longer waits; the slot is reused when the answer has come. */
+  /** Whether the client has disconnected. The slot returns to the pool only when the member has answered. */
   get isOrphan(): boolean {
     return this.#ownerNow().closed;
   }
 
-  /** Asked once, when the answer has come: whether anybody still waits for it. If not, the slot is gone. */
+  /**
+   * Whether the client still waits for the reply. Call when a result arrives: on false, the slot has been released and
+   * must not be used again.
+   */
   wanted(): boolean {
     const owner = this.#ownerNow();
     if (!owner.closed) return true;
@@ -340,7 +350,7 @@ export class ReplySlot
     return false;
   }
 
-  /** Not all of its writes can begin now, so other writes must wait for its end. */
+  /** Reports that the command cannot send all its writes now, so that later commands on its keys wait until it ends. */
   delay(): void {
     this.#ownerNow().delayed(this);
   }
@@ -357,7 +367,7 @@ export class ReplySlot
   }
 }
 
-/** How a failure reads: the code's word, then the most exact text there is. */
+/** Formats an error reply: the outcome's RESP code, then `text`, or the outcome's default text if `text` is empty. */
 export function failureText(code: OutcomeCode, text: string): string {
   const outcome = OUTCOMES[code];
   return `${outcome.resp} ${text === "" ? outcome.text : text}`;

@@ -11,7 +11,7 @@ export interface RequestDefaults {
   readonly timeoutMs: number;
 }
 
-/** What every connection begins with. */
+/** The defaults of a new connection. */
 export function firstDefaults(limits: Limits): RequestDefaults {
   return {
     r: QUORUM,
@@ -22,7 +22,7 @@ export function firstDefaults(limits: Limits): RequestDefaults {
   };
 }
 
-/** R or W in the word or number that the options take. */
+/** Formats R or W as command options spell it: `quorum`, `each_quorum`, `all` or a number. */
 export function replicasText(replicas: number): string {
   if (replicas === QUORUM) return "quorum";
   if (replicas === EACH_QUORUM) return "each_quorum";

@@ -30,55 +30,61 @@ import type { TurnShares } from "../../admission/turn-shares.ts";
 import type { WalkQueue } from "../../admission/walk-queue.ts";
 
 export interface Session {
-  /** Unique for as long as the process lives. */
+  /** Connection id, unique within the lifetime of the process. */
   readonly id: number;
   readonly frontend: ServerContext;
-  /** Who speaks. */
+  /** The user as whom commands run. */
   readonly user: User;
-  /** The user before a login. */
+  /** The user of the connection before a login. */
   readonly guest: User;
-  /** Its password is being checked: no further command begins. */
+  /** Whether a password check is in progress. No further command starts until it ends. */
   isLoggingIn: boolean;
-  /** From now on this one speaks. */
+  /** Switches the connection to `user`, and applies that user's limits. */
   become(user: User): void;
-  /** Whose keys its commands mean. */
+  /** The namespace that the connection's keys belong to. */
   namespace: NamespaceId;
-  /** Whether its client has asked for other keys than those, in vain. */
+  /** Tracks a failed `SELECT` or `KV.USE`, after which commands on keys are refused. */
   readonly choice: KeyspaceChoice;
-  /** While a write runs that waited unread, its timeout is shorter by that. */
+  /**
+   * Request options set by `KV.DEFAULTS`. While a write starts that waited unread during a pause of the process,
+   * `timeoutMs` is reduced by `ageMs`.
+   */
   defaults: RequestDefaults;
-  /** How long the command that begins may have waited unread, ms. */
+  /** How long the write now starting may have waited unread during a pause of the process. Normally 0. */
   readonly ageMs: number;
-  /** After `MULTI`: nothing is run until `EXEC` or `DISCARD`. */
+  /** True after `MULTI`. Commands are refused until `EXEC` or `DISCARD`. */
   inMulti: boolean;
   protocol: Protocol;
   name: string;
   libraryName: string;
   libraryVersion: string;
-  /** Its client wants to hear where to go before this member stops. Only RESP3 can say so. */
+  /**
+   * Which `MOVING` notice the client wants before this member stops: none, with another member's address, or only the
+   * time. Needs RESP3.
+   */
   wantsMoves: "no" | "address" | "moment";
-  /** `host:port` of the client, and of this end of its connection. */
+  /** `host:port` of the client, and of the server's end of the connection. */
   readonly address: string;
   readonly localAddress: string;
-  /** Ms since 1970. */
+  /** When the client connected, and when it last sent data, as Unix time in ms. */
   readonly connectedMs: number;
   readonly heardMs: number;
-  /** The command that came last; empty before the first. */
+  /** Name of the latest command; empty before the first. */
   readonly lastCommand: string;
-  /** Bytes of a request that has not come in whole. */
+  /** Bytes of buffered input: partly received or not yet parsed. */
   readonly unfinishedBytes: number;
-  /** Bytes of replies that the client has not taken yet. */
+  /** Bytes of replies that have not been sent to the client yet. */
   readonly unsentBytes: number;
-  /** How large the next value that it reads is expected to be. */
+  /** Expected size of the next value that this connection reads. */
   readonly expectedValueBytes: number;
-  /** What the commands before this one were answered is still sent. */
+  /** Accepts no more commands, and closes the connection once the pending replies are sent. */
   closeAfterReplies(): void;
   closeNow(reason: CloseReason, text: string): void;
 }
 
 /**
- * What a command's requests are made with. A command that asks for more once the first answer is there takes it when
- * it begins: what its connection chooses meanwhile is for the commands that come later.
+ * The connection settings that a command's requests use. A command that sends further requests later takes a snapshot
+ * (`scopeOf`) when it starts, so that a later `KV.USE` or `KV.DEFAULTS` does not affect it.
  */
 export type Scope = Readonly<Pick<Session, "id" | "frontend" | "namespace" | "defaults">>;
 
@@ -86,11 +92,11 @@ export function scopeOf({ id, frontend, namespace, defaults }: Scope): Scope {
   return { id, frontend, namespace, defaults };
 }
 
-/** Where those wait who go through keys. */
+/** Queues that limit how many scans and key counts run at a time. */
 export interface WalkQueues {
-  /** For each page of a walk. */
+  /** Queue for the individual pages of scans. */
   readonly pages: WalkQueue;
-  /** For a list of keys that is kept until it is whole: in memory, so only a few are begun at a time. */
+  /** Queue for commands such as KEYS, which collect their whole result in memory, so only a few may run at a time. */
   readonly lists: WalkQueue;
   readonly counts: WalkQueue;
 }
@@ -120,21 +126,21 @@ export interface ServerContext extends TurnEnd {
   readonly logins: Logins;
   readonly accessLog: AccessLog;
   readonly readAhead: ReadAhead;
-  /** This software's release. */
+  /** Release version of kvorum. */
   readonly release: string;
-  /** The process and the machine as they are now. */
+  /** Returns the current status of the process and the machine. */
   readonly host: () => HostStatus;
-  /** Whether FLUSHALL and FLUSHDB do what they say. */
+  /** Whether FLUSHALL and FLUSHDB are enabled. */
   readonly allowFlush: boolean;
-  /** When the frontend began to listen, ms since 1970. */
+  /** When the frontend began to listen, as Unix time in ms. */
   readonly startedMs: number;
-  /** The port it listens on; 0 before. */
+  /** The listening port; 0 until the server listens. */
   readonly port: number;
-  /** All open connections, the oldest first. */
+  /** Returns all open connections, oldest first. */
   sessions(): Iterable<Session>;
-  /** Sees to it that the turn ends soon. */
+  /** Schedules the end-of-turn callbacks, which send replies and resume waiting work. */
   arm(): void;
-  /** A client is closed although it did not ask for it. */
+  /** Counts and logs a connection that the server closes on its own initiative. */
   closing(reason: CloseReason, text: string, address: string): void;
   dirty(connection: Flushable): void;
 }

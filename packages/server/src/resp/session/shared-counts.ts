@@ -1,6 +1,6 @@
 /**
- * Shares key counts: requests for the same namespace that arrive before a count begins get its result. A count is quick,
- * but clients may ask for thousands at once.
+ * Coalesces key counts: all requests for a namespace that arrive before a count starts share its result. A count is
+ * quick, but clients may ask for thousands at once.
  */
 import {
   OUTCOMES,
@@ -14,7 +14,7 @@ import type { Walker, WalkQueue } from "../../admission/walk-queue.ts";
 
 /** How long a command may wait for a count, in ms. */
 const COUNT_TIMEOUT_MS = 10_000;
-/** How long members are waited for: then what others hold is counted without them. */
+/** How long a count waits for members. After that, it uses the answers of the members that have responded. */
 const ANSWER_MS_MAX = 2_000;
 
 export type CountReply = (slot: ReplySlot, keys: number) => void;
@@ -23,18 +23,18 @@ export type CountFailure = (slot: ReplySlot) => void;
 interface Waiter {
   readonly slot: ReplySlot;
   readonly reply: CountReply;
-  /** For commands that have more to say than the number. */
+  /** Handles a failure in place of the error reply, for commands whose reply has more in it than the count. */
   readonly onFailure: CountFailure | null;
   readonly endMs: number;
 }
 
 interface CountContext {
   readonly member: MemberApi;
-  /** Monotonic. */
+  /** Monotonic time in ms. */
   nowMs(): number;
 }
 
-/** A connection, and the namespace whose keys it has counted. */
+/** The id of the asking connection, and the namespace whose keys it wants counted. */
 interface Counted {
   readonly id: number;
   readonly namespace: NamespaceId;
@@ -43,7 +43,7 @@ interface Counted {
 export class SharedCounts {
   readonly #frontend: CountContext;
   readonly #queue: WalkQueue;
-  /** Of each namespace, the one that has not begun. */
+  /** For each namespace, the count that has not started yet and that new requests join. */
   readonly #next = new Map<NamespaceId, SharedCount>();
   readonly #begun = new Set<SharedCount>();
 
@@ -52,7 +52,10 @@ export class SharedCounts {
     this.#queue = queue;
   }
 
-  /** `reply` is given the number; failures are told as they are, or left to `onFailure`. */
+  /**
+   * Counts the keys of the namespace and passes the number to `reply`. A failure goes to `onFailure` if given, and
+   * otherwise becomes an error reply.
+   */
   ask(
     { id, namespace }: Counted,
     slot: ReplySlot,
@@ -77,12 +80,12 @@ export class SharedCounts {
     this.#queue.enter(namespace, count);
   }
 
-  /** Tells those who have waited for too long. */
+  /** Fails the requests whose deadline has passed. */
   sweep(nowMs: number): void {
     for (const count of this.#all()) count.sweep(nowMs);
   }
 
-  /** A connection has gone. */
+  /** Drops the waiting requests of a closed connection. */
   forget(id: number): void {
     for (const count of this.#all()) count.forget(id);
   }
@@ -99,13 +102,13 @@ interface CountKeeper {
 }
 
 class SharedCount implements Walker, CountHandler {
-  /** Those who wait see to their own deadlines. */
+  /** A shared count never expires in the queue. Each waiter has its own deadline, which `sweep` enforces. */
   readonly endMs = Infinity;
   readonly #frontend: CountContext;
   readonly #queue: WalkQueue;
   readonly #namespace: NamespaceId;
   readonly #keeper: CountKeeper;
-  /** By connection, in the order in which they asked. */
+  /** Waiting commands by connection id, in order of arrival. */
   readonly #waiters = new Map<number, Waiter[]>();
   #lastMs = 0;
 
@@ -134,7 +137,7 @@ class SharedCount implements Walker, CountHandler {
   }
 
   dropped(): void {
-    // A count has no owner; each waiter is answered or removed by itself.
+    // No cleanup is needed: a count has no owner, and each waiter is answered or removed individually.
   }
 
   onCounted(_tag: number, code: OutcomeCode, keys: number): void {
@@ -142,7 +145,7 @@ class SharedCount implements Walker, CountHandler {
     for (const line of this.#waiters.values()) {
       for (const { slot, reply, onFailure } of line) {
         if (!slot.wanted()) continue;
-        // `QUORUM`: all keys that can be reached.
+        // With `QUORUM` the count covers only the reachable keys. Reply with it anyway.
         if (code === "OK" || code === "QUORUM") reply(slot, keys);
         else if (onFailure !== null) onFailure(slot);
         else slot.fail(code, "");

@@ -5,7 +5,7 @@ import { ClusterView } from "./cluster-view.ts";
 import { SlotMasters, SlotRedirect } from "./slot-redirect.ts";
 
 const PARTITION_SLOTS = 1024;
-/** Masters of the partitions, in turns. */
+/** Member ids that are the masters of the partitions, in rotation. */
 const MASTERS = [1, 2, 3];
 const KEYS = Array.from({ length: 400 }, (_, i): Bytes => Buffer.from(`key-${i}`));
 
@@ -48,7 +48,7 @@ test("so is one that does not know all members", () => {
 test("a client that does not is served", () => {
   const { ask } = start();
   for (let round = 0; round < 20; round++) for (const key of KEYS) expect(ask(key)).toBe("");
-  // It may have a few keys of one member only.
+  // A client may use a few keys that all happen to belong to one member. That must not count as routing by slot.
   for (let round = 0; round < 100; round++) for (const key of OWN.slice(0, 20)) expect(ask(key)).toBe("");
   expect(ask(FOREIGN)).toBe("");
 });

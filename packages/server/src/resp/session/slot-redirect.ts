@@ -1,33 +1,36 @@
 /**
- * Clients of Redis Cluster ask for the slots again when a member answers MOVED, and some at no other time. Here any member
- * serves any key, so nothing would ever tell them that a member has come, returned, or has another address. So a connection
- * that evidently goes by slots gets a MOVED when it asks the wrong member. Other clients would take it for an error, so
- * there must be no doubt.
+ * Sends `MOVED` so that cluster clients refresh their slot map. Some Redis Cluster clients refresh it at no other time,
+ * and since any member serves any key, they would never learn that a member has joined, returned or changed its
+ * address. A connection that evidently routes by slot therefore gets a `MOVED` when it asks the wrong member. Other
+ * clients would treat `MOVED` as an error, so the evidence must be conclusive.
  */
 import { type Bytes, type MemberId, type MemberInfo, SLOTS, addressText, slotOf } from "@kvorum/core";
 import type { ClusterView } from "./cluster-view.ts";
 
 const LOOK_EVERY_MS = 100;
 /**
- * A member that has just come may not take clients yet, and one that goes still answers some: node-redis fails their requests
- * when it finds that member gone.
+ * No `MOVED` is sent for this long after the slot map changes. A new member may not accept clients yet, and a departing
+ * member still has requests in flight, which node-redis fails when it finds that member gone from the map.
  */
 const SETTLED_MS = 10_000;
 
-/** By chance, one connection in 2^40 looks as if it went by slots. */
+/** Evidence, in bits, that proves that a client routes by slot. By chance, one connection in 2^40 reaches it. */
 const PROVEN_BITS = 40;
 /**
- * Of the slots that such a client asks this member for, so many are its own, or more: one that does not know all members
- * sends the slots of the others anywhere.
+ * Minimum fraction of a slot-routing client's slots that belong to the member it asks. Below 1, because a client that
+ * does not know all members sends their slots to any member.
  */
 const OWN_PART = 0.6;
-/** With so many different slots it begins anew: some connections never tell. */
+/** The test restarts after this many distinct slots without a verdict, because some connections never yield one. */
 const SLOTS_MAX = 256;
-/** After so many requests for slots of others, a connection is not looked at for a while. */
+/**
+ * After this many slots of other members, a connection with no evidence of slot routing is not examined for
+ * `REST_REQUESTS` requests.
+ */
 const STRAYS_MAX = 100;
 const REST_REQUESTS = 1_000;
 
-/** The master of each slot, for every request; at most 100 ms old. */
+/** Cache of each slot's master, cheap enough to consult on every request. At most 100 ms stale. */
 export class SlotMasters {
   readonly #view: ClusterView;
   readonly #self: MemberId;
@@ -35,11 +38,17 @@ export class SlotMasters {
   #runs: ReturnType<ClusterView["runs"]> = [];
   readonly #bySlot: (MemberInfo | undefined)[] = [];
   #changedMs = 0;
-  /** A member hands its data over. node-redis leaves one that is master of nothing, with requests under way. */
+  /**
+   * Whether a member is handing over its data. No `MOVED` is sent then: node-redis disconnects from a node that is
+   * master of no slot, even with requests in flight.
+   */
   #isLeaving = false;
-  /** What one slot more says for a client that goes by slots: log2 of how much likelier that makes it. */
+  /**
+   * Evidence that a client routes by slot, gained when it asks for one more slot of this member: the log2 of the
+   * likelihood ratio.
+   */
   ownBits = 0;
-  /** The same for a slot of another member; negative. */
+  /** Like `ownBits`, for a slot of another member. Negative. */
   strayBits = 0;
 
   constructor(view: ClusterView, self: MemberId) {
@@ -52,7 +61,7 @@ export class SlotMasters {
     return this.#bySlot[slot]?.id === this.#self;
   }
 
-  /** Null while members come and go. */
+  /** Returns the master of `slot`, or null while a member is leaving or the slot map has changed recently. */
   settledMaster(slot: number, nowMs: number): MemberInfo | null {
     const isSettled = !this.#isLeaving && nowMs - this.#changedMs >= SETTLED_MS;
     return isSettled ? (this.#bySlot[slot] ?? null) : null;
@@ -79,7 +88,10 @@ export class SlotMasters {
   }
 }
 
-/** Of one connection: a sequential test (Page's CUSUM) over the different slots that it asks for. */
+/**
+ * Detects whether one connection routes by slot, with a sequential test (Page's CUSUM) over the distinct slots that it
+ * asks for.
+ */
 export class SlotRedirect {
   readonly #masters: SlotMasters;
   readonly #slots = new Set<number>();
@@ -92,8 +104,8 @@ export class SlotRedirect {
   }
 
   /**
-   * The error that sends the client elsewhere; empty: serve the request. `isAlone`: it came by itself. Clients do not
-   * repeat single requests of a pipeline.
+   * Returns the `MOVED` error for this key, or "" to serve the request. Only a request that is not pipelined
+   * (`isAlone`) is redirected, because clients do not retry single requests of a pipeline.
    */
   moved(key: Bytes, isAlone: boolean, nowMs: number): string {
     if (this.#rest > 0) {
@@ -108,7 +120,7 @@ export class SlotRedirect {
     }
     const master = isAlone && !isOwn ? this.#masters.settledMaster(slot, nowMs) : null;
     if (master === null) return "";
-    // Once: a client that cannot do what it is told is served.
+    // Redirect only once per proof, so that a client that cannot follow `MOVED` is still served.
     this.#bits = 0;
     return `MOVED ${slot} ${addressText(master.resp)}`;
   }

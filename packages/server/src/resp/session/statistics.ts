@@ -1,12 +1,12 @@
 /**
- * Counters of INFO since the start or CONFIG RESETSTAT. The underlying counters never reset, because Prometheus reads
- * them too.
+ * The counters that INFO reports, since the start or the last CONFIG RESETSTAT. A reset only stores a baseline: the
+ * underlying counters never reset, because Prometheus reads them too.
  */
 import type { BucketCounts } from "../../observability/fixed-histogram.ts";
 import type { CommandCounts, CommandMeter } from "./command-meter.ts";
 import type { FrontendStats } from "./frontend-stats.ts";
 
-/** Looks over which the rate of commands is taken. */
+/** Number of samples over which the command rate is averaged. */
 const LOOKS = 3;
 
 export class Statistics {
@@ -21,12 +21,12 @@ export class Statistics {
     this.#stats = stats;
   }
 
-  /** Called every half second. */
+  /** Samples the command counter for `rate`. Called every half second. */
   sweep(nowMs: number): void {
     this.#looks = [...this.#looks, { atMs: nowMs, commands: this.#stats.commands }].slice(-LOOKS);
   }
 
-  /** Commands per second, of late. */
+  /** Commands per second over the last `LOOKS` samples. */
   rate(): number {
     const [first] = this.#looks;
     const last = this.#looks.at(-1);
@@ -39,7 +39,7 @@ export class Statistics {
     this.#statsThen = { ...this.#stats };
   }
 
-  /** Of every command that has been answered since, in order of name. */
+  /** Returns the counts of every command answered since the last reset, sorted by name. */
   commands(): CommandCounts[] {
     const all = this.#meter.read().map((now) => {
       const then = this.#commandsThen.get(now.command);
@@ -48,7 +48,7 @@ export class Statistics {
     return all.filter(({ latency }) => latency.count > 0);
   }
 
-  /** `connections` are those that are open now. */
+  /** Returns the frontend's counters since the last reset. `connections` is the number now open, and is not reset. */
   frontend(): FrontendStats {
     const { connections, ...now } = this.#stats;
     const then = this.#statsThen;

@@ -5,12 +5,12 @@ import { CommandTable } from "./command-table.ts";
 import type { ReplySlot } from "./reply-slot.ts";
 import type { Session } from "./session.ts";
 
-/** A part of a container, which gives it its group, and its flags if it has none of its own. */
+/** Definition of a subcommand. It inherits the parent command's group, and the parent's flags unless it has its own. */
 export type Subcommand = Omit<CommandParts, "group" | "flags"> & Partial<Pick<CommandParts, "flags">>;
 
 type ContainerParts = Pick<Command, "name" | "arity" | "flags" | "group" | "summary" | "since"> & {
   readonly subcommands: readonly Subcommand[];
-  /** What the bare name does; only for a container whose arity allows it. */
+  /** Handler for the command without a subcommand. Only for commands whose arity allows that. */
   run?(session: Session, slot: ReplySlot, args: readonly Bytes[]): void;
 };
 

@@ -3,12 +3,12 @@ import type { BudgetStatus, Bytes, MemberApi } from "@kvorum/core";
 import { argument, wholeNumber } from "../../session/arguments.ts";
 import { isWord } from "../../session/command-table.ts";
 
-/** What it is after what was asked for, or what is wrong with that. */
+/** Result of `KV.ADMIN BUDGET`: the budget after the requested change, or an error reply. */
 export type BudgetAnswer =
   | { readonly error: string; readonly status: null }
   | { readonly error: ""; readonly status: BudgetStatus };
 
-/** More than any machine does. */
+/** Upper bounds for the RATE and BYTES arguments, far above what any machine can do. */
 const RATE_MAX = 1_000_000;
 const BYTES_MAX = 2 ** 40;
 

@@ -1,4 +1,4 @@
-/** KV.ADMIN EXCHANGES, HINTS, PARTITIONS and VERIFY: how consistent the replicas are. */
+/** KV.ADMIN EXCHANGES, HINTS, PARTITIONS and VERIFY, which report how consistent the replicas are. */
 import {
   SLOTS,
   slotOfRecordKey,
@@ -12,11 +12,11 @@ import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { Session } from "../../session/session.ts";
 import type { AdminAnswers, AdminVerb } from "./answers.ts";
 
-/** Of one page: 16,384 partitions are 64 answers. */
+/** Partitions per reply of KV.ADMIN PARTITIONS. The maximum of 16,384 partitions takes 64 replies. */
 const PARTITIONS_OF_PAGE = 256;
-/** After which an answer ends, about. */
+/** Approximate number of keys that one call of KV.ADMIN VERIFY compares. */
 const KEYS_OF_STRETCH = 4_000;
-/** A replica that needs a quarter of it for a page is passed over. */
+/** Timeout of one call of KV.ADMIN VERIFY. A replica that needs a quarter of this time for one page is skipped. */
 const STRETCH_MS = 20_000;
 const CURSOR_CHARS_MAX = 8_192;
 
@@ -88,7 +88,7 @@ function verifiedOf({ differences, next, ...page }: VerifyPage): AdminAnswers["V
   };
 }
 
-/** Null for what no answer has ever said. */
+/** Decodes a VERIFY cursor from base64url. Null if it is malformed or too long. */
 function bytesOfCursor(word: Bytes): Bytes | null {
   const text = latin1(word.subarray(0, CURSOR_CHARS_MAX + 1));
   if (text.length > CURSOR_CHARS_MAX || !/^[A-Za-z0-9_-]+$/.test(text)) return null;

@@ -1,4 +1,4 @@
-/** KV.ADMIN: answers the command line in JSON. `answers.ts` has the schemas. */
+/** KV.ADMIN, the command behind the `kvorum` CLI. Replies are JSON; `answers.ts` has the schemas. */
 import {
   dotText,
   localMembers,
@@ -36,7 +36,7 @@ import { changeNamespace, namespacesOf } from "./namespaces-of.ts";
 import { changeRegions, regionsOf } from "./regions-of.ts";
 import { exchangesOf, hintsOf, replyAnswer, replyPartitions, replyVerified } from "./admin-copies.ts";
 
-/** `KV.ADMIN STATUS`. */
+/** The reply of `KV.ADMIN STATUS`. */
 type AdminStatus = MemberStatus & {
   readonly release: string;
   readonly process: HostStatus;
@@ -64,7 +64,10 @@ const CHANGING = new Set([
 ]);
 
 interface Verb {
-  /** Whether one more word follows. `many`: it reads for itself what comes after it. */
+  /**
+   * Whether the verb takes one argument: never, optionally or always. With `many`, the verb parses its arguments
+   * itself.
+   */
   readonly word: "never" | "maybe" | "always" | "many";
   run(session: Session, slot: ReplySlot, word: Bytes | null, words: readonly Bytes[]): void;
 }
@@ -211,14 +214,14 @@ function init(session: Session, slot: ReplySlot): void {
   replyAnswer(slot, "INIT", { refusal });
 }
 
-/** `KV.ADMIN BUDGET` answers the budget as it is in the status. */
+/** `KV.ADMIN BUDGET`: replies with the background budget, in the same form as in `KV.ADMIN STATUS`. */
 function budget(member: MemberApi, slot: ReplySlot, words: readonly Bytes[]): void {
   const { error, status } = adminBudget(member, words);
   if (status === null) slot.error(error);
   else replyAnswer(slot, "BUDGET", status);
 }
 
-/** `KV.ADMIN COMPACT` answers at once; `KV.ADMIN COMPACTION` says when the compaction has ended. */
+/** `KV.ADMIN COMPACT`: starts a compaction and replies at once. `KV.ADMIN COMPACTION` reports when it has ended. */
 function compact(session: Session, slot: ReplySlot): void {
   audit(session, "KV.ADMIN COMPACT");
   session.frontend.space.compactAll();
@@ -267,7 +270,10 @@ function adminRunsOf(lists: readonly PreferenceList[]): AdminRun[] {
   return runs;
 }
 
-/** Of how many partitions each member of this region is a replica, and the first replica. */
+/**
+ * Counts, for each member of this region, the partitions of which it is a replica and those of which it is the first
+ * replica.
+ */
 function sharesOf(topology: Topology): AdminAnswers["RING"]["members"] {
   const { preferenceLists } = topology;
   const replicas = new Map<MemberId, number>();

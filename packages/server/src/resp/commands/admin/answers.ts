@@ -1,10 +1,10 @@
 /**
- * The JSON answers of `KV.ADMIN`, one schema for each verb. The server takes its types from them, and the command line
- * checks with them what a member answered. Addresses are `host:port`; `...Ms` are milliseconds.
+ * Schemas of the JSON replies of `KV.ADMIN`, one for each verb. The server derives its types from them, and the CLI
+ * validates replies with them. Addresses are `host:port`; fields ending in `Ms` are milliseconds.
  */
 import { z } from "zod";
 
-/** Arrays are read-only on both sides. */
+/** Array schema whose inferred type is read-only, for both the server and the CLI. */
 function list<T extends z.ZodType>(item: T): z.ZodReadonly<z.ZodArray<T>> {
   return z.array(item).readonly();
 }
@@ -24,21 +24,24 @@ const member = z.object({
   resp: text,
   http: text,
   reachable: z.boolean(),
-  /** Whether it is the member that answers. */
+  /** True for the member that sent this reply. */
   self: z.boolean(),
   /**
-   * `stays`; `leaves`: its partitions move to others; `left`: they have, and it stops; `lost`: they move, and it will never answer
-   * again.
+   * Membership state:
+   *
+   * - `stays`: a normal member.
+   * - `leaves`: its partitions are moving to other members.
+   * - `left`: its partitions have moved, and it stops.
+   * - `lost`: it will never answer again, and its partitions are moving.
    */
   state: text,
-  /** Partitions that it is a replica of, that it copies, and that it hands over. */
+  /** Numbers of partitions that the member replicates, is copying in, and is handing over. */
   partitions: number,
   arriving: number,
   leaving: number,
 });
 
-/** What is to move until every member has its share. */
-/** `Advice` of core says what each kind means. */
+/** An action that an operator has to take. The type `Advice` in core documents each kind. */
 const advice = z.discriminatedUnion("kind", [
   z.object({ kind: z.enum(["remove-lost", "abandon", "await-repair", "resume-moves"]), members: list(text) }),
   z.object({ kind: z.literal("add-members"), region: text, count: number, replicas: number, left: number }),
@@ -47,23 +50,27 @@ const advice = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("step-refused"), member: text, code: text, text }),
 ]);
 
+/** The partition moves that remain until every member has its share. */
 const moves = z.object({
-  /** No partition begins to move. */
+  /** Whether moves are paused, so that no further partition starts moving. */
   isPaused: z.boolean(),
-  /** Replicas of partitions that are to be copied, and about how many bytes these are. */
+  /** Number of partition replicas still to be copied, and their approximate total size. */
   replicas: number,
   bytes: number,
-  /** Copying cannot take less. */
+  /** Lower bound on the time that copying will take. */
   leastMs: number,
-  /** Partitions that move now, or hand over what is left. */
+  /** Number of partitions that are moving now, or handing over their remaining data. */
   moving: number,
-  /** Members that cannot be reached and that these wait for. */
+  /** Names of the unreachable members that the current moves wait for. */
   awaited: list(text),
-  /** `goal`: of how many partitions it will be a replica. */
+  /** For each member, the number of partitions that it replicates now, and after the moves (`goal`). */
   members: list(z.object({ name: text, partitions: number, goal: number })),
 });
 
-/** `regions`: those that it is in; null: all, also those to come; none: it was lost with them. */
+/**
+ * A namespace. `regions` lists the regions that store it. Null means all regions, including future ones; an empty list
+ * means that the namespace was lost with its regions.
+ */
 const namespace = z.object({
   id: number,
   name: text,
@@ -73,9 +80,15 @@ const namespace = z.object({
 });
 
 /**
- * `decides`: the region that decides conditional writes, or takes over from `before`; both empty where there is one region.
- * `change`: this region does not serve the namespace. It `fills`, and gets the data from the other one; `leaves`, and hands it to
- * that one; or `clears`: it is none of `regions` any more, and removes what it has. Null: all of `regions` serve it.
+ * A namespace with its state across regions. `decides` is the region that decides conditional writes, or is taking that
+ * over from the region `before`. Both are empty in a single-region cluster.
+ *
+ * `change` is null if all of `regions` serve the namespace. Otherwise `change.region` does not serve it, and
+ * `change.state` says why:
+ *
+ * - `fills`: the region is receiving the data from region `other`.
+ * - `leaves`: the region is handing the data to region `other`.
+ * - `clears`: the region is no longer in `regions`, and is deleting its copy.
  */
 const decided = namespace.extend({
   decides: text,
@@ -83,13 +96,16 @@ const decided = namespace.extend({
   change: z.object({ region: text, state: text, other: text }).nullable(),
 });
 
-/** What a region does: `serves`; `announced`: members may join it; `fills`, `leaves`: data comes from the other one, or goes there. */
+/**
+ * A region and its `state`: `serves` (normal), `announced` (members may join it), `fills` (receiving data from region
+ * `other`) or `leaves` (handing its data to `other`).
+ */
 const regionState = z.object({
   name: text,
   state: text,
-  /** Empty while it serves. */
+  /** The region that data is copied from or to. Empty while this region serves. */
   other: text,
-  /** Members that have all data that is to be copied. */
+  /** Number of members that have all the data that is to be copied. */
   ready: number,
   members: number,
   hosts: number,
@@ -106,11 +122,11 @@ const exchange = z.object({
   different: number,
   repaired: number,
   bytes: number,
-  /** Empty before the first has ended. */
+  /** Outcome of the latest anti-entropy exchange with this peer. Empty until the first has ended. */
   lastCode: text,
 });
 
-/** What another region is still to get from a member, and what has come of that since its start. */
+/** A member's backlog of writes for another region, with delivery counters since the member started. */
 const region = z.object({
   name: text,
   keys: number,
@@ -127,7 +143,7 @@ const maintenance = z.object({
   regions: list(region),
 });
 
-/** What one member keeps for another, and what has come of it since its start. */
+/** The hints that a member keeps for one other member, with counters since the member started. */
 const hint = z.object({
   target: number,
   name: text,
@@ -139,13 +155,13 @@ const hint = z.object({
   delivered: number,
   dropped: number,
   refused: number,
-  /** Empty before the first delivery has ended. */
+  /** Outcome of the latest delivery of hints. Empty until the first has ended. */
   lastCode: text,
 });
 
 const peer = z.object({ name: text, state: text, reason: text, roundTripMs: number, clockOffsetMs: number });
 
-/** The last compaction that was asked of a member since it started; bytes are those of its engine's table files. */
+/** The latest manual compaction since the member started. Sizes are those of the storage engine's table files. */
 const compaction = z.object({
   state: z.enum(["none", "running", "done", "failed"]),
   bytesBefore: number,
@@ -153,7 +169,7 @@ const compaction = z.object({
   error: text,
 });
 
-/** The part of the status that the command line reads; a member answers with all of it. */
+/** The fields of a member's status that the CLI reads. The actual reply has more. */
 const status = z.object({
   state: text,
   recovery: text,
@@ -163,7 +179,7 @@ const status = z.object({
   topologyDigest: text,
   peers: list(peer),
   storage: z.object({ journalBytes: number }),
-  /** What the member's disk has not answered; empty unless it has stalled. */
+  /** `stall` describes the operation that the member's disk has not completed. Empty unless the disk has stalled. */
   disk: z.object({ stall: text }),
   clock: z.object({ suspended: z.boolean() }),
   counters: z.object({
@@ -174,7 +190,10 @@ const status = z.object({
     corruptRecords: number,
   }),
   conflicts: z.object({ overflowed: number }),
-  /** Deleted records that wait for members that are away, and for how long. */
+  /**
+   * Tombstones that wait to be removed from disk: their number and size, and for how long and by which absent members
+   * removal has been blocked.
+   */
   forgetting: z.object({ waiting: number, waitingBytes: number, blockedMs: number, awaited: list(text) }),
   maintenance,
   release: text,
@@ -184,13 +203,16 @@ const status = z.object({
     residentBytes: number,
     diskFreeBytes: number,
     diskTotalBytes: number,
-    /** Null before it has been measured. */
+    /** Size of the member's data on disk. Null until it has been measured. */
     dataBytes: number.nullable(),
-    /** Whether the storage engine has met a corrupt block, which only a restart removes. */
+    /** Whether the storage engine has found a corrupt block. Only a restart clears this condition. */
     hasCorruptBlock: z.boolean(),
-    /** Whether other machines can reach a listener, without TLS and passwords. */
+    /** Whether a listener is reachable from other machines without TLS and passwords. */
     insecure: z.boolean(),
-    /** Null: the member speaks no TLS. `problem`: why its certificate files cannot be used; empty when they can. */
+    /**
+     * The member's TLS certificate; null if it uses no TLS. `problem` says why the certificate files are unusable, and
+     * is empty if they are fine.
+     */
     certificate: z.object({ endsMs: number, problem: text }).nullable(),
   }),
 });
@@ -201,12 +223,12 @@ const place = z.object({
   partition: number,
   replicas: ids,
   fallbacks: ids,
-  /** The first replica that can be reached; 0 when none can. */
+  /** Id of the key's first reachable replica; 0 if none is reachable. */
   coordinator: number,
   epoch: number,
 });
 
-/** Partitions `firstPartition .. lastPartition` with the same replicas in the same order, and their slots. */
+/** A range of consecutive partitions that have the same replicas in the same order, and the slots that it covers. */
 const run = z.object({
   firstPartition: number,
   lastPartition: number,
@@ -225,14 +247,17 @@ const ring = z.object({
   runs: list(run),
 });
 
-/** Dots are `member.start.clock`; `expiryMs` 0: never. */
+/**
+ * A key's record as one replica holds it. Dots (write ids) are formatted `member.start.clock`; `expiryMs` 0 means no
+ * expiry.
+ */
 const view = z.object({
   member: number,
   name: text,
   code: text,
   versions: list(z.object({ dot: text, kind: text, expiryMs: number })),
   context: list(text),
-  /** Null: the replica did not say. */
+  /** The replica's Paxos acceptor state for the key. Null if the replica did not report it. */
   acceptor: z.object({ promised: text, accepted: text, unfinished: z.boolean() }).nullable(),
 });
 
@@ -244,20 +269,26 @@ const partition = z.object({
   slotsKnown: number,
   keys: number,
   bytes: number,
-  /** `ageMs` null: not since the start. */
+  /**
+   * For each other replica, how long ago anti-entropy found it in sync. `ageMs` is null if that has not happened since
+   * this member started.
+   */
   verified: list(z.object({ peer: number, ageMs: number.nullable() })),
 });
 
 const difference = z.object({
   keyBase64: text,
-  /** Replicas with the same record, together. */
+  /** Replica ids, grouped so that the replicas in a group hold the same record. */
   groups: list(ids),
   missing: ids,
   corrupt: ids,
 });
 
 export const ADMIN_ANSWERS = {
-  /** With what the member needs to start: its id, the agreed text, and where the others are. */
+  /**
+   * Everything that the new member needs to start: its id, the agreed topology as text, and the addresses of the
+   * members.
+   */
   "ADD-MEMBER": z.object({ id: number, topology: text, members: list(member) }),
   BUDGET: z.object({
     operationsRate: number,
@@ -275,29 +306,32 @@ export const ADMIN_ANSWERS = {
   EXCHANGES: maintenance.extend({ id: number, name: text }),
   EXPLAIN: place.extend({ equal: z.boolean(), views: list(view) }),
   HINTS: z.object({ id: number, name: text, hints: list(hint) }),
-  /** `refusal`: why the cluster cannot be founded now; empty: it is founded. */
+  /** `refusal` says why the cluster cannot be founded now. Empty if the cluster is founded. */
   INIT: z.object({ refusal: text }),
-  /** How many held partitions the member keeps now. */
+  /** Number of partitions that the member had held back after a restore, and now keeps. */
   "KEEP-COPY": z.object({ partitions: number }),
   "KEEP-MEMBER": moves,
   MEMBERS: list(member),
   MOVES: moves,
   NAMESPACES: list(decided),
   "PAUSE-MOVES": moves,
-  /** `next`: the partition where to go on; null: this was the last page. */
+  /** A page of the list of partitions. `next` is the first partition of the next page; null on the last page. */
   PARTITIONS: z.object({
     id: number,
     name: text,
-    /** How many there are in the cluster. */
+    /** Total number of partitions in the cluster. */
     count: number,
     partitions: list(partition),
     next: number.nullable(),
   }),
   PLACE: place,
   "PLACE-NAMESPACE": decided,
-  /** Why keys would be without a quorum, as far as the one that answers can see, if the member named were away. */
+  /**
+   * Reasons why keys would lose their quorum if the named member stopped, as far as the replying member can see. Empty
+   * if a restart is safe.
+   */
   "RESTART-SAFE": z.object({ missing: list(text) }),
-  /** What an operator has to do, as far as the member that answers can see. */
+  /** Actions that an operator has to take, as far as the replying member can see. */
   ADVICE: list(advice),
   "ADD-REGION": list(regionState),
   REGIONS: list(regionState),
@@ -310,18 +344,18 @@ export const ADMIN_ANSWERS = {
   COMPACT: compaction,
   COMPACTION: compaction,
   STATUS: status,
-  /** One stretch of a comparison of all replicas of all keys of the connection's namespace. */
+  /** Result of one step of comparing all replicas of all keys in the connection's namespace. */
   VERIFY: z.object({
     keys: number,
     compared: number,
     different: number,
-    /** Some of the keys that differ. */
+    /** A sample of the keys whose replicas differ. */
     differences: list(difference),
     /** Replicas that could not be asked, and why. */
     unasked: list(z.object({ member: number, code: text })),
-    /** Slots that are done, of 16,384. */
+    /** Progress: the number of slots completed, out of 16,384. */
     slots: number,
-    /** For the next call, at any member; null: all is done. */
+    /** Cursor for the next call, valid at any member. Null when the comparison is complete. */
     cursor: text.nullable(),
   }),
   "WEIGH-MEMBER": moves,

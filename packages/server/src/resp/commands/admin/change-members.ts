@@ -1,4 +1,7 @@
-/** `KV.ADMIN` verbs that change the members, answered when all of them know; then partitions move. And what is to move. */
+/**
+ * The `KV.ADMIN` verbs that change membership. They reply once all members know of the change; partitions move
+ * afterwards. `KV.ADMIN MOVES` reports the pending moves.
+ */
 import {
   type Bytes,
   type MemberApi,
@@ -18,7 +21,9 @@ import { replyAnswer } from "./admin-copies.ts";
 import { membersOf } from "./members-of.ts";
 import { changeTimeoutMs } from "./change-timeout.ts";
 
-/** A member that is there already, at the same address, is no error: one that joins can ask again. */
+/**
+ * `KV.ADMIN ADD-MEMBER`. Adding an existing member at the same address succeeds, so that a joining member can retry.
+ */
 export function addMember(member: MemberApi, slot: ReplySlot, words: readonly Bytes[]): void {
   const change = changeOf(member, slot, ADD, words);
   if (change?.kind !== "add") return;
@@ -42,12 +47,13 @@ function addition(member: MemberApi, words: readonly Bytes[]): MemberChange | st
   if ((words.length !== 9 && !isReplacing) || !peer || !resp || !http || Number.isNaN(weight))
     return "the cluster's name, then the member's name, host, zone, region, weight, and the peer, RESP and HTTP addresses; then REPLACES and the name of a lost member, if it takes its place";
   const wish = { name, host, zone, region, weight, peer, resp, http };
-  // A service keeps its flags: one that has joined asks again after it has lost its disk, and the lost member is gone by then.
+  // Ignore REPLACES if the member has already joined. A service keeps its startup flags, so after losing its disk it
+  // asks again, when the replaced member is long gone.
   const hasJoined = named(member, name) !== undefined;
   return { kind: "add", wish, replaces: isReplacing && !hasJoined ? idOf(member, words.slice(10)) : null };
 }
 
-/** What each of these verbs does with the words after it; a text says how to use it. */
+/** Argument parser of each verb. Returns the change, or a usage text if the arguments are wrong. */
 const CHANGES: Readonly<
   Record<string, (member: MemberApi, words: readonly Bytes[]) => MemberChange | string>
 > = {
@@ -77,21 +83,21 @@ const CHANGES: Readonly<
   "RESUME-MOVES": (_, words) => (words.length === 0 ? { kind: "pause", isPaused: false } : "no words"),
 };
 
-/** No member has it. */
+/** Member id that stands for an unknown name. No real member has this id. */
 const NO_MEMBER = 0;
 
 function idOf(member: MemberApi, words: readonly Bytes[]): MemberId {
   return named(member, utf8(argument(words, 0)))?.id ?? NO_MEMBER;
 }
 
-/** Those that it names. */
+/** Returns the ids of the existing members that `change` refers to. */
 function membersIn(change: MemberChange): readonly MemberId[] {
   if (change.kind === "add") return change.replaces === null ? [] : [change.replaces];
   if ("members" in change) return change.members;
   return "member" in change ? [change.member] : [];
 }
 
-/** Null: it has answered why not. */
+/** Parses and validates a membership change. On failure, writes the error reply and returns null. */
 function changeOf(
   member: MemberApi,
   slot: ReplySlot,
@@ -123,7 +129,10 @@ export function changeMembers(
   );
 }
 
-/** `KV.ADMIN MOVES [verb word …]`: what is to move, or would be if that were done. */
+/**
+ * `KV.ADMIN MOVES [verb word …]`: reports the pending partition moves or, as a dry run, the moves that the given change
+ * would cause.
+ */
 export function moves(member: MemberApi, slot: ReplySlot, words: readonly Bytes[]): void {
   if (words.length === 0) return replyMoves(member, slot, null);
   const verb = latin1(argument(words, 0).subarray(0, 64)).toUpperCase();
@@ -136,7 +145,7 @@ function replyMoves(member: MemberApi, slot: ReplySlot, change: MemberChange | n
   if (typeof plan === "string") return slot.error(`ERR ${plan}; nothing was changed`);
   const { topology } = member;
   const { replicas, moving, awaited, goals, partitionBytes: bytes } = plan;
-  // Partitions move within a region.
+  // List only the members for which the plan has a goal. Partitions move only within a region.
   const members = membersOf(member).flatMap(({ id, name, partitions }) => {
     const goal = goals.get(id);
     return goal === undefined ? [] : [{ name, partitions, goal }];
@@ -144,7 +153,8 @@ function replyMoves(member: MemberApi, slot: ReplySlot, change: MemberChange | n
   const newest = Math.max(...goals.keys());
   if (change?.kind === "add" && !topology.members.some(({ id }) => id === newest))
     members.push({ name: change.wish.name, partitions: 0, goal: goals.get(newest) ?? 0 });
-  // Members copy side by side, each as fast as its budget allows at most.
+  // Members copy in parallel, each at most as fast as its budget allows, so the member that gains the most partitions
+  // sets the minimum time.
   const most = Math.max(...members.map(({ partitions, goal }) => goal - partitions));
   replyAnswer(slot, "MOVES", {
     isPaused: topology.isPaused ?? false,

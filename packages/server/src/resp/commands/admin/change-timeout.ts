@@ -1,6 +1,9 @@
 import { DEFAULT_LIMITS, type MemberApi } from "@kvorum/core";
 
-/** How long a change of the topology may take, in ms. A timeout that was shortened for clients does not shorten it. */
+/**
+ * Timeout of a topology change, in ms. Never below the built-in default, even if the timeout for clients is configured
+ * shorter.
+ */
 export function changeTimeoutMs({ limits }: MemberApi): number {
   return Math.max(limits.timeoutMsDefault, DEFAULT_LIMITS.timeoutMsDefault);
 }

@@ -1,4 +1,7 @@
-/** `KV.ADMIN CREATE-NAMESPACE name [POLICY policy] [N replicas] [REGIONS eu,us]`: all members have it when it is answered. */
+/**
+ * `KV.ADMIN CREATE-NAMESPACE name [POLICY policy] [N replicas] [REGIONS eu,us]`. Replies once all members have the new
+ * namespace.
+ */
 import type { Bytes, MemberApi } from "@kvorum/core";
 import { argument, utf8, wholeNumber } from "../../session/arguments.ts";
 import { defaultNamespace } from "../../session/cluster-view.ts";

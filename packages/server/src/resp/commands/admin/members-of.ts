@@ -1,7 +1,7 @@
 import { addressText, fromAll, type MemberApi } from "@kvorum/core";
 import type { AdminAnswers } from "./answers.ts";
 
-/** The members, as one of them sees them. */
+/** Builds the reply of `KV.ADMIN MEMBERS`: all members, as `member` sees them. */
 export function membersOf(member: MemberApi): AdminAnswers["MEMBERS"] {
   const { members } = member.topology;
   const preferenceLists = fromAll(member.topology).flatMap((seen) => seen.preferenceLists);

@@ -1,6 +1,6 @@
 /**
- * `KV.ADMIN NAMESPACES`; `DECIDE-NAMESPACE name region`: that region comes to decide conditional writes; and `PLACE-NAMESPACE name
- * eu,us`: it comes to be in these regions alone.
+ * The `KV.ADMIN` verbs for namespaces. `NAMESPACES` lists them. `DECIDE-NAMESPACE name region` makes that region decide
+ * the namespace's conditional writes. `PLACE-NAMESPACE name eu,us` keeps the namespace in exactly these regions.
  */
 import {
   type Bytes,
@@ -52,7 +52,10 @@ const USAGES = {
   "PLACE-NAMESPACE": "the name of a namespace, and those of all its regions with commas between them",
 } as const;
 
-/** Answered when all members that can be reached know; then data is copied, while the other region is there. */
+/**
+ * Runs DECIDE-NAMESPACE or PLACE-NAMESPACE, and replies once all reachable members know of the change. Data is copied
+ * afterwards, while the other region is reachable.
+ */
 export function changeNamespace(
   member: MemberApi,
   slot: ReplySlot,

@@ -157,7 +157,10 @@ function counting(
   });
 }
 
-/** Or what is wrong with it. */
+/**
+ * Negates the decimal 64-bit argument of DECRBY. Returns an error reply, as a string, if it is invalid or would
+ * overflow.
+ */
 function negated(bytes: Bytes): Bytes | string {
   const text = latin1(bytes);
   if (text.length > 20 || !/^(0|-?[1-9][0-9]*)$/.test(text)) return NOT_AN_INTEGER;
@@ -199,7 +202,7 @@ function setRange(session: Session, slot: ReplySlot, args: readonly Bytes[]): vo
   else
     decide(session, slot, args, replyDigits, {
       change: "set-range",
-      // Nothing is written then, at any offset.
+      // An empty value writes nothing, so its offset, which may be beyond the size limit, is ignored.
       offset: value.length === 0 ? 0 : offset,
       value,
       expiry: "keep",

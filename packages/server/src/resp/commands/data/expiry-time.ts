@@ -1,4 +1,4 @@
-/** Parses times in commands (relative or absolute, seconds or milliseconds) into instants. */
+/** Parses the expiry arguments of commands (relative or absolute, seconds or milliseconds) into Unix times in ms. */
 import type { Bytes, MemberApi } from "@kvorum/core";
 import { latin1 } from "../../session/arguments.ts";
 import { decimalOf } from "../../protocol/decimal.ts";
@@ -8,9 +8,9 @@ export type ExpiryUnit = "ex" | "px" | "exat" | "pxat";
 export const EXPIRY_UNITS: readonly ExpiryUnit[] = ["ex", "px", "exat", "pxat"];
 
 export interface ExpiryTime {
-  /** With its code word; empty when the time is good. */
+  /** Error reply, including its code; empty if the time is valid. */
   readonly error: string;
-  /** Ms since 1970; it may have passed. */
+  /** Expiry as Unix time in ms. May be in the past. */
   readonly expiryMs: number;
 }
 
@@ -19,7 +19,10 @@ const INT64_MAX = (1n << 63n) - 1n;
 
 export const NOT_AN_INTEGER = "ERR value is not an integer or out of range";
 
-/** `past`: whether a time before 1970, or a TTL below one, is a time at all. `name`: the command, for its errors. */
+/**
+ * Parses an expiry argument. `past` says whether zero and negative amounts are accepted. `name` is the command's name,
+ * for error replies.
+ */
 export function expiryTime(
   member: MemberApi,
   unit: ExpiryUnit,
@@ -42,7 +45,10 @@ export function expiryTime(
   return { error: "", expiryMs };
 }
 
-/** Whether the instant in ms is beyond 64 bits. A double is too coarse for that. */
+/**
+ * Whether the expiry in ms overflows a signed 64-bit integer. Uses BigInt, because a double is too imprecise for this
+ * check.
+ */
 function overflows(text: Bytes, unitMs: number, fromMs: number): boolean {
   const ms = BigInt(latin1(text)) * BigInt(unitMs);
   return ms < INT64_MIN || ms + BigInt(Math.floor(fromMs)) > INT64_MAX;

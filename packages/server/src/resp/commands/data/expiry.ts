@@ -48,12 +48,15 @@ function leftMs({ expiryMs }: Version, nowMs: number): number {
   return Math.max(0, expiryMs - nowMs);
 }
 
-/** As Redis rounds. */
+/** Rounds ms to the nearest second, as Redis does. */
 function nearestSecond(ms: number): number {
   return Math.floor((ms + 500) / 1000);
 }
 
-/** A command that says something of a key's end. `shown` is asked of keys that have one. */
+/**
+ * Defines a command that reports a key's expiry, such as TTL. `shown` computes the reply for a key that exists and has
+ * an expiry.
+ */
 function asking(
   name: string,
   since: string,
@@ -111,7 +114,8 @@ function expire(
   const isPast = expiryMs <= member.nowMs();
   const condition = conditionOf(conditions);
   if (condition !== "none") {
-    // An amendment cannot have a condition: two that overlap would both find it true.
+    // Use a conditional write. An amendment (a plain change of expiry) cannot check a condition: two concurrent
+    // amendments would both find it true.
     const wish = { condition, change: isPast ? "delete" : "touch", expiry: "at" } as const;
     decide(session, slot, args, replyHeld, { ...wish, expiryMs: Math.max(1, expiryMs) });
     return;
@@ -146,7 +150,9 @@ function parseConditions(args: readonly Bytes[]): Conditions {
   return found;
 }
 
-/** A key without an end counts as one that ends later than any other. */
+/**
+ * Maps the options NX, XX, GT and LT to a condition. A key without an expiry counts as expiring later than any time.
+ */
 function conditionOf({ nx, xx, gt, lt }: Conditions): ConditionKind {
   if (nx) return "no-expiry";
   if (gt) return "expires-earlier";

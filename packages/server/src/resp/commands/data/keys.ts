@@ -71,7 +71,7 @@ function del(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
     slot.put(session.frontend.member, replyExisted);
     return;
   }
-  // A key that is named twice is deleted once.
+  // Deduplicate the keys, so that a key named twice is deleted and counted once.
   const requests = new Map<string, PutCall>();
   for (const key of args.slice(1)) requests.set(latin1(key), fillDelete(new PutCall(), session, key));
   new WriteGather(session.frontend, slot, [...requests.values()], replyCount).start();

@@ -17,7 +17,7 @@ async function startWith(...keys: readonly string[]): Promise<TestFrontend> {
   return frontend;
 }
 
-/** All that SCAN says until its cursor is 0 again, and how often it was asked. */
+/** Calls SCAN until the cursor returns to 0. Returns all keys and the number of calls. */
 async function walk(
   frontend: TestFrontend,
   ...options: string[]
@@ -183,7 +183,7 @@ test("randomkey draws from all keys, and is null where there is none", async () 
   const text = await client.until((said) => said.split("\r\n").length === 2_401);
   const drawn = text.split("\r\n").filter((line) => line !== "" && !line.startsWith("$"));
   const counts = names.map((name) => drawn.filter((key) => key === name).length);
-  // 200 expected of each; 12 standard deviations from it would be a miracle.
+  // Each key is expected 200 times. The tolerance is 12 standard deviations, so the test cannot fail by chance.
   for (const count of counts) expect(Math.abs(count - 200)).toBeLessThan(150);
 });
 

@@ -10,17 +10,20 @@ import type { ReplySlot } from "../../session/reply-slot.ts";
 import { ScanWalk, walkTime } from "../../keyspace/scan-walk.ts";
 import type { Session } from "../../session/session.ts";
 
-/** How long a command may go through keys that answers only at the end. */
+/** Time limit for commands such as KEYS, which scan many pages before they reply. */
 export const WALK_TIMEOUT_MS = 10_000;
-/** Keys of a page for such a command. */
+/** Page size, in keys, for commands such as KEYS. */
 export const WALK_COUNT = 1_000;
 
-/** More than in Redis: a page takes a round trip between members. */
+/** Default COUNT of SCAN. Larger than in Redis, because each page costs a round trip between members. */
 const COUNT_DEFAULT = 100;
-/** Larger ones are as good as this: a page has its own bounds. */
+/** A larger COUNT is clamped to this. That changes nothing, because a page has its own limits. */
 const COUNT_MAX = 100_000;
 
-/** How long one call of SCAN goes on while it finds no key. Records that are dead and not removed yet can fill any number of pages. */
+/**
+ * How long one SCAN call keeps fetching pages that have no live key. Tombstones and expired records that are still on
+ * disk can fill any number of pages.
+ */
 const EMPTY_MS_MAX = 1_000;
 
 const group = "generic";
@@ -72,7 +75,7 @@ function scan(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
     return;
   }
   if (!isOfStrings) {
-    // All keys are strings.
+    // Every value is a string, so any other TYPE matches no key.
     replyPage(slot, [], 0);
     return;
   }

@@ -1,21 +1,21 @@
-/** The options of SET. An expiry becomes an absolute instant by the member's clock. */
+/** Parses the options of SET. A relative expiry is converted to an absolute time with the member's clock. */
 import { EMPTY_BYTES, type Bytes, type ConditionKind, type MemberApi } from "@kvorum/core";
 import { isWord } from "../../session/command-table.ts";
 import { EXPIRY_UNITS, expiryTime, type ExpiryUnit } from "./expiry-time.ts";
 
 export interface SetOptions {
-  /** With its code word; empty when the options are good. */
+  /** Error reply, including its code; empty if the options are valid. */
   error: string;
-  /** Ms since 1970; 0: never. */
+  /** Expiry as Unix time in ms; 0 for no expiry. */
   expiryMs: number;
-  /** The instant named has passed already. */
+  /** Whether the given expiry is already in the past. */
   expired: boolean;
-  /** The time to live of the value before stays. */
+  /** KEEPTTL: the new value keeps the expiry of the old value. */
   keepsTtl: boolean;
   condition: ConditionKind;
-  /** What the condition compares with. */
+  /** The value or digest that the condition compares with. */
   operand: Bytes;
-  /** The reply is the value before. */
+  /** GET: the reply is the old value. */
   returnsOld: boolean;
 }
 
@@ -26,7 +26,7 @@ const COMPARISONS: readonly (readonly [word: string, condition: ConditionKind])[
   ["ifdne", "not-digest"],
 ];
 
-/** What `IFEQ`, `IFNE`, `IFDEQ` and `IFDNE` compare; null for other words. */
+/** Maps the options `IFEQ`, `IFNE`, `IFDEQ` and `IFDNE` to their conditions. Null for any other word. */
 export function comparisonOf(word: Bytes): ConditionKind | null {
   return COMPARISONS.find(([name]) => isWord(word, name))?.[1] ?? null;
 }
@@ -75,7 +75,7 @@ export function parseSetOptions(member: MemberApi, args: readonly Bytes[]): SetO
   return options;
 }
 
-/** Whether SET with these arguments looks at what is there first: all but a time from now do. */
+/** Whether SET with these arguments may read the key before writing. True for every option except EX and PX. */
 export function setLooksFirst(args: readonly Bytes[]): boolean {
   for (let i = 3; i < args.length; i++) {
     const word = args[i];

@@ -101,13 +101,13 @@ function set(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
     setIf(session, slot, args, options);
     return;
   }
-  // An instant that has passed: Redis 7 sets the value and lets it expire at once.
+  // An expiry in the past deletes the key. That matches Redis 7, which sets the value and expires it at once.
   if (options.expired) fillDelete(slot.putCall, session, key);
   else fillPut(slot.putCall, session, key, value).expiryMs = options.expiryMs;
   slot.put(member, replyOk);
 }
 
-/** One that depends on the value that is there or on its expiry, or returns the value. */
+/** Runs SET as a conditional write, for options that need the current value: a condition, KEEPTTL or GET. */
 function setIf(session: Session, slot: ReplySlot, args: readonly Bytes[], options: SetOptions): void {
   const call = fillConditional(slot, session, argument(args, 1));
   call.condition = options.condition;
@@ -141,7 +141,7 @@ function mset(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
     slot.error(wrongArity("mset"));
     return;
   }
-  // Of a key that is named twice the last value counts.
+  // Deduplicate the keys: if a key is named twice, its last value wins.
   const requests = new Map<string, PutCall>();
   for (let i = 1; i < args.length; i += 2) {
     const key = argument(args, i);

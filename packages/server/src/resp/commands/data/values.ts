@@ -82,7 +82,7 @@ function getex(session: Session, slot: ReplySlot, args: readonly Bytes[]): void 
     slot.error("ERR syntax error");
     return;
   }
-  // Redis looks at the time only once it has found the key.
+  // Report an invalid time only if the key exists, because Redis validates the time after it has found the key.
   const { unit, amount } = options;
   const { error, expiryMs } =
     unit === null ? { error: "", expiryMs: 0 } : expiryTime(member, unit, amount, "getex", "refused");
@@ -100,12 +100,15 @@ function getex(session: Session, slot: ReplySlot, args: readonly Bytes[]): void 
 }
 
 interface GetexOptions {
-  /** Null: PERSIST. */
+  /** Unit of the expiry option; null for PERSIST. */
   readonly unit: ExpiryUnit | null;
   readonly amount: Bytes;
 }
 
-/** One kind of option, which may be repeated: the last counts. Null: not understood. */
+/**
+ * Parses the options of GETEX; null on a syntax error. Only one kind of option is allowed. If it is repeated, the last
+ * wins.
+ */
 function getexOptions(args: readonly Bytes[]): GetexOptions | null {
   let options: GetexOptions | null = null;
   for (let i = 2; i < args.length; i++) {
@@ -146,7 +149,7 @@ function range(session: Session, slot: ReplySlot, args: readonly Bytes[]): void 
   });
 }
 
-/** Places below 0 count from the end. */
+/** Returns the bytes from `first` to `last`, inclusive. Negative positions count from the end. */
 function part(value: Bytes, first: number, last: number): Bytes {
   if (first < 0 && last < 0 && first > last) return value.subarray(0, 0);
   const from = Math.max(0, first < 0 ? value.length + first : first);

@@ -42,7 +42,7 @@ function conflicts(session: Session, slot: ReplySlot, args: readonly Bytes[]): v
 
 type Wanted = { -readonly [Name in keyof ConflictsRequest]: ConflictsRequest[Name] };
 
-/** A text is what is wrong. */
+/** Parses the options of KV.CONFLICTS into a request. Returns an error reply, as a string, if they are invalid. */
 function requestOf(session: Session, args: readonly Bytes[]): ConflictsRequest | string {
   const { frontend, namespace, user } = session;
   const { limits } = frontend.member;
@@ -70,7 +70,7 @@ function requestOf(session: Session, args: readonly Bytes[]): ConflictsRequest |
   return isOfOne && request.namespace === EVERY_NAMESPACE ? { ...request, namespace } : request;
 }
 
-/** Empty, or what is wrong with the value. */
+/** Applies one option to `request`. Returns an error reply if its value is invalid, and "" otherwise. */
 function take(request: Wanted, session: Session, option: (typeof OPTIONS)[number], value: Bytes): string {
   const { limits } = session.frontend.member;
   switch (option) {

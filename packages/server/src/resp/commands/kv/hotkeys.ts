@@ -1,4 +1,4 @@
-/** KV.HOTKEYS: the keys that clients ask this member for most. */
+/** KV.HOTKEYS: lists the keys that get the most requests at this member. */
 import { EMPTY_BYTES, type Bytes, type HotKey } from "@kvorum/core";
 import { latin1, wholeNumber } from "../../session/arguments.ts";
 import { command, type Command } from "../../session/command.ts";
@@ -33,7 +33,7 @@ function hotKeys(session: Session, slot: ReplySlot, args: readonly Bytes[]): voi
   else slot.value({ reads: shown(session, "reads", count), writes: shown(session, "writes", count) });
 }
 
-/** Only of namespaces that the user may use. */
+/** Returns the `count` hottest keys, only from namespaces that the user may access. */
 function shown({ frontend, user }: Session, kind: "reads" | "writes", count: number): ReplyValue {
   const { topology, hotRequests } = frontend.member;
   const names = new Map(topology.namespaces.map(({ id, name }) => [id, name]));

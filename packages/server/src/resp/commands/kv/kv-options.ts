@@ -1,4 +1,4 @@
-/** The options of the KV commands: keywords in any case and order, each at most once. */
+/** Parses the options of the KV commands. Keywords may come in any case and order, each at most once. */
 import {
   ALL,
   EACH_QUORUM,
@@ -32,27 +32,32 @@ export type KvOption =
   | "ifvalue";
 
 export interface KvOptions {
-  /** With its code word; empty when the options are good. */
+  /** Error reply, including its code; empty if the options are valid. */
   error: string;
-  /** 1 or more, `QUORUM`, `EACH_QUORUM` or `ALL`. */
+  /** Replicas that must answer a read: 1 or more, `QUORUM`, `EACH_QUORUM` or `ALL`. */
   r: number;
-  /** R was given: in a namespace whose policy is `strong` the read is a plain one. */
+  /**
+   * Whether R was given explicitly. The read is then a plain read from R replicas, even in a namespace whose policy is
+   * `strong`.
+   */
   saysR: boolean;
   w: number;
   context: string | null;
   durability: Durability;
   fallbacks: FallbackUse;
-  /** Ms since 1970; 0: never. */
+  /** Expiry as Unix time in ms; 0 for no expiry. */
   expiryMs: number;
   timeoutMs: number;
   repair: ReadRepair;
-  /** To be decided by a majority of the replicas: a serial read, or a write with this condition. */
+  /**
+   * `serial` asks for a serial read, and `condition` for a conditional write. A majority of the replicas decides both.
+   */
   serial: boolean;
   condition: ConditionKind;
   operand: Bytes;
 }
 
-/** These stand by themselves. */
+/** Options that take no value. */
 const ALONE: readonly KvOption[] = ["serial", "ifabsent", "ifpresent"];
 const CONDITIONS: Readonly<Partial<Record<KvOption, ConditionKind>>> = {
   ifcontext: "context",
@@ -60,13 +65,13 @@ const CONDITIONS: Readonly<Partial<Record<KvOption, ConditionKind>>> = {
   ifpresent: "present",
   ifvalue: "value",
 };
-/** What a conditional write or a serial read leaves no choice of. */
+/** Options that cannot be combined with a conditional write or a serial read. */
 const PLAIN: readonly KvOption[] = ["r", "w", "context", "durability", "fallbacks", "repair"];
 
 const ECHO_CHARS_MAX = 64;
 const REPAIRS: readonly ReadRepair[] = ["before", "after", "none"];
 
-/** Reads `args` from `from` on; only the options listed are known. */
+/** Parses the options in `args`, starting at index `from`. An option that is not in `known` is an error. */
 export function parseKvOptions(
   { frontend: { member }, namespace, defaults, ageMs }: Session,
   args: readonly Bytes[],
@@ -110,7 +115,7 @@ export function parseKvOptions(
   return options;
 }
 
-/** Empty, or what does not go together. */
+/** Checks for incompatible options. Returns the error reply, or "" if there are none. */
 function mixed({ serial }: KvOptions, seen: ReadonlySet<KvOption>): string {
   const conditions = [...seen].filter((option) => CONDITIONS[option] !== undefined);
   if (conditions.length > 1) return `ERR a write has one condition, not ${namesOf(conditions)}`;
@@ -120,7 +125,7 @@ function mixed({ serial }: KvOptions, seen: ReadonlySet<KvOption>): string {
   return `ERR ${namesOf([plain])} does not go with ${namesOf([decided])}: a majority of the replicas decides, fsynced`;
 }
 
-/** Empty, or what is wrong with the value. */
+/** Applies one option to `options`. Returns an error reply if its value is invalid, and "" otherwise. */
 function readOption(
   member: MemberApi,
   options: KvOptions,
@@ -154,7 +159,7 @@ function readOption(
   }
 }
 
-/** `most`: the replicas of a key. */
+/** Parses the value of R or W, and returns an error reply or "". `most` is the number of replicas of a key. */
 function readReplicas(most: number, options: KvOptions, option: "r" | "w", value: Bytes): string {
   const replicas = replicasOf(value, most);
   options[option] = replicas;

@@ -4,7 +4,7 @@ import { OK, array } from "../../conversation.fixture.ts";
 import { NOW_MS } from "../../memory-member.fixture.ts";
 import { TestClient, bulk, request, startFrontend, type TestFrontend } from "../../resp-server.fixture.ts";
 
-/** On a connection of its own, with the protocol chosen before. */
+/** Sends a command on a new connection that uses RESP version `protocol`, and checks the reply. */
 async function expectReply(
   frontend: TestFrontend,
   words: string,
@@ -20,7 +20,7 @@ async function expectReply(
   expect({ words, answer }).toEqual({ words, answer: reply });
 }
 
-/** A map as RESP2 and RESP3 have it. */
+/** Encodes a map reply: a flat array in RESP2, a map in RESP3. */
 function map(protocol: number, ...pairs: readonly (readonly [string, string])[]): string {
   const head = protocol === 3 ? `%${pairs.length}` : `*${2 * pairs.length}`;
   return `${head}\r\n${pairs.map(([name, value]) => bulk(name) + value).join("")}`;

@@ -19,7 +19,7 @@ import { fillDelete, fillPut, fillRead } from "../../session/calls.ts";
 import { fillConditional } from "../../session/conditional-call.ts";
 import { parseKvOptions, type KvOption, type KvOptions } from "./kv-options.ts";
 
-/** What all acknowledged writes tell. */
+/** The result fields that plain and conditional writes have in common. */
 type Written = Pick<PutResult, "existed" | "receipt">;
 
 const oneKey = { firstKey: 1, lastKey: 1, step: 1, group: "kvorum" } as const;
@@ -163,7 +163,7 @@ function write(
   slot.put(member, reply);
 }
 
-/** Its condition is decided by a majority of the replicas. */
+/** Runs KV.PUT or KV.DEL as a conditional write, whose condition a majority of the replicas decides. */
 function writeIf(
   session: Session,
   slot: ReplySlot,
@@ -187,7 +187,7 @@ function writeIf(
   });
 }
 
-/** What was found instead, to go on from. */
+/** Describes the key's current state for a `CONDITION` error, with the context that a retry can use. */
 function found({ read, existed }: ConditionalResult): string {
   const token = read?.token() ?? "";
   return `${existed ? "there is a value" : "there is no value"}, its context is ${token}`;
@@ -197,7 +197,7 @@ function replyPut(slot: ReplySlot, { receipt }: Written): void {
   slot.value(receiptValue(receipt));
 }
 
-/** A delete that found nothing to remove wrote nothing, and has no receipt. */
+/** Replies to KV.DEL. The receipt is null if there was nothing to delete, because nothing was written then. */
 function replyDeleted(slot: ReplySlot, { existed, receipt }: Written): void {
   slot.value({ existed: existed ? 1 : 0, receipt: receiptValue(receipt) });
 }

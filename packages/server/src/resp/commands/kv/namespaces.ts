@@ -16,7 +16,10 @@ import type { Session } from "../../session/session.ts";
 const ECHO_BYTES_MAX = 64;
 const LISTED_MAX = 20;
 
-/** The namespace, or why this user cannot have it, as an error of RESP. It lists names only for users who may use all of them. */
+/**
+ * Looks up a namespace for the session's user. Returns an error reply if it is unknown or forbidden. The error lists
+ * the existing names only if the user may access all namespaces.
+ */
 export function namespaceNamed({ frontend, user }: Session, name: Bytes): NamespaceInfo | string {
   const { topology } = frontend.member;
   const { namespaces } = topology;
@@ -32,14 +35,16 @@ export function namespaceNamed({ frontend, user }: Session, name: Bytes): Namesp
   return `ERR no namespace '${shown}'; this cluster has ${listed.join(", ")}${more}`;
 }
 
-/** Why this region has no keys of a namespace, as an error of RESP; empty: it has. */
+/** Returns an error reply if this member's region does not store the namespace, and "" if it does. */
 export function absence({ id, topology }: MemberApi, namespace: NamespaceId): string {
   const info = topology.namespaces.find((each) => each.id === namespace);
   if (info === undefined || isIn(info, regionOf(topology, id))) return "";
   return `ERR ${elsewhereText(topology, info, id)}`;
 }
 
-/** Fewer than the namespace wants where there are too few members. */
+/**
+ * Number of replicas that a key of the namespace has. Less than the namespace's `n` if the cluster has too few members.
+ */
 export function keyReplicas(topology: Topology, namespace: NamespaceId): number {
   const { n = 1 } = topology.namespaces.find(({ id }) => id === namespace) ?? {};
   return replicasOf(topology, n, 0).length;

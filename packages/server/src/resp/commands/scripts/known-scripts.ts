@@ -1,6 +1,6 @@
 /**
- * Scripts that are run here: those of lock libraries, by their digest, and scripts of this kind that people write themselves,
- * by their form. There is no interpreter: each stands for a conditional write.
+ * The Lua scripts that kvorum supports. There is no interpreter: each known script maps to conditional writes. Scripts
+ * of lock libraries are recognized by their SHA1, and similar hand-written scripts by their normalized text (`formOf`).
  */
 import { createHash } from "node:crypto";
 import type { SentScripts } from "../../session/sent-scripts.ts";
@@ -23,13 +23,13 @@ const REPLACE = renewing("px", "set");
 const ACQUIRE = acquiring((call, held) => call.integer(held ? 1 : 0));
 const ACQUIRE_OK = acquiring((call, held) => call.ok(held));
 
-/** By SHA1 of the text: libraries send that first, and some have no other way. */
+/** Scripts of lock libraries by SHA1. Libraries try `EVALSHA` first, and some never send the text. */
 const BY_DIGEST: ReadonlyMap<string, LockOperation> = new Map([
   // redis-py 4 to 8: release, extend, reacquire
   ["c3f8721cbb97f72bc19e972846bd7aaf91901658", RELEASE],
   ["a4e8783852e6b949f9ef3a97212805108459a890", EXTEND],
   ["1cac51482acf5858da00f6d685d68f886cd6b6b2", RENEW],
-  // node-redlock 3; bsm/redislock has the same last two
+  // node-redlock 3. bsm/redislock uses the same release and renew scripts.
   ["862f31bf38e9b63ce28d6e9e5143551bb34ef981", ACQUIRE_OK],
   ["cf0e94b2e9ffc7e04395cf88f7583fc309985910", RELEASE],
   ["a7aba3bc5d6e99b3003da8b9d80a63b9f4092ecf", RENEW],
@@ -60,7 +60,7 @@ const ACTIONS: readonly (readonly [action: string, operation: LockOperation])[] 
   ['redis.call("expire", KEYS[1], ARGV[2])', renewing("ex", "expire")],
 ];
 
-/** By form: if the value is `ARGV[1]`, delete it or give it another time to live. */
+/** Hand-written lock scripts by normalized text: if the key's value is `ARGV[1]`, delete the key or set a new TTL. */
 const BY_FORM: ReadonlyMap<string, LockOperation> = new Map(
   HEADS.flatMap((head) =>
     TAILS.flatMap((tail) =>
@@ -78,13 +78,16 @@ export function digestOf(text: string): string {
   return createHash("sha1").update(text, "latin1").digest("hex");
 }
 
-/** Null: it is not known by this digest. */
+/** Looks up a script by SHA1, among library scripts and scripts that clients have sent. Null if it is unknown. */
 export function scriptNamed(digest: string, sent: SentScripts): LockOperation | null {
   const name = digest.toLowerCase();
   return BY_DIGEST.get(name) ?? BY_FORM.get(sent.formOf(name)) ?? null;
 }
 
-/** Null: it is not run here. One that is can be named by its digest from now on. */
+/**
+ * Looks up a script by its text; null if it is unsupported. A supported script is remembered, so that `EVALSHA` finds
+ * it from now on.
+ */
 export function scriptOf(text: string, sent: SentScripts): LockOperation | null {
   const digest = digestOf(text);
   const named = scriptNamed(digest, sent);

@@ -1,6 +1,6 @@
 /**
- * What the scripts of lock libraries do, as conditional writes of one key. `ARGV[1]` is the holder's token, `ARGV[2]` a time to
- * live. A script that needs more than one of them starts over when another write came between.
+ * Implements the scripts of lock libraries as conditional writes on one key. `ARGV[1]` is the holder's token, and
+ * `ARGV[2]` usually a TTL. A script that needs several conditional writes starts over if another write came in between.
  */
 import { assert, type Bytes, type ConditionalResult, type Version } from "@kvorum/core";
 import { argument, latin1 } from "../../session/arguments.ts";
@@ -31,7 +31,10 @@ export class LockCall {
     return latin1(argument(this.#argv, index));
   }
 
-  /** The instant that a time to live ends; null when it is none, which has been replied. */
+  /**
+   * Converts a TTL to Unix time in ms, by the rules of the command `name`. If the TTL is invalid, writes the error
+   * reply and returns null.
+   */
   expiry(text: Bytes, unit: ExpiryUnit, name: "set" | "pexpire" | "expire"): number | null {
     const past = name === "set" ? "refused" : "allowed";
     const { error, expiryMs } = expiryTime(this.#scope.frontend.member, unit, text, name, past);
@@ -39,12 +42,15 @@ export class LockCall {
     return error === "" ? expiryMs : null;
   }
 
-  /** `ARGV[index]` as such a time. */
+  /** Like `expiry`, for the script argument at `index` (0 is `ARGV[1]`). */
   expiryAt(index: number, unit: ExpiryUnit, name: "set" | "pexpire" | "expire"): number | null {
     return this.expiry(argument(this.#argv, index), unit, name);
   }
 
-  /** A conditional write that is left to `fill`; `then` is told whether its condition held. */
+  /**
+   * Sends a conditional write on the lock's key. `fill` sets its condition and change; `then` learns whether the
+   * condition held.
+   */
   decide(
     fill: (call: ConditionalCall) => void,
     then: (held: boolean, result: ConditionalResult) => void,
@@ -56,7 +62,7 @@ export class LockCall {
     this.#slot.conditional(frontend.member, (_slot, result) => then(result.code === "OK", result));
   }
 
-  /** Does this if the lock is the caller's. */
+  /** Like `decide`, with the condition that the key's value is the caller's token. */
   ifHeld(
     fill: (call: ConditionalCall) => void,
     then: (held: boolean, result: ConditionalResult) => void,
@@ -68,7 +74,7 @@ export class LockCall {
     }, then);
   }
 
-  /** Gives the key another time to live, or deletes it when that has passed, as `PEXPIRE` does. */
+  /** Makes `call` set a new expiry, or delete the key if that time has passed, as `PEXPIRE` does. */
   touch(call: ConditionalCall, expiryMs: number): void {
     const isOver = expiryMs <= this.#scope.frontend.member.nowMs();
     call.change = isOver ? "delete" : "touch";
@@ -98,17 +104,17 @@ export class LockCall {
 }
 
 export interface LockOperation {
-  /** How many arguments it reads. */
+  /** Number of `ARGV` arguments that the script needs. */
   readonly argv: number;
-  /** The commands that its script would call; as in Redis, the user needs the right to them. */
+  /** The commands that the script would call. As in Redis, the user needs the right to run them. */
   readonly calls: readonly string[];
   run(call: LockCall): void;
 }
 
-/** Deletes the lock if it is the caller's: 1, else 0. */
+/** Deletes the lock if the caller holds it. Replies 1 if it was deleted, and 0 otherwise. */
 export const RELEASE = releasing(0);
 
-/** The same, and -1 when there is none. */
+/** Like `RELEASE`, but replies -1 if the lock does not exist. */
 export const RELEASE_OR_ABSENT = releasing(-1);
 
 export function releasing(absent: number, name: "del" | "unlink" = "del"): LockOperation {
@@ -124,7 +130,7 @@ export function releasing(absent: number, name: "del" | "unlink" = "del"): LockO
   };
 }
 
-/** Lets the lock end `ARGV[2]` from now if it is the caller's: 1, else 0. */
+/** Sets the lock's TTL to `ARGV[2]` if the caller holds it. Replies 1 if so, and 0 otherwise. */
 export function renewing(unit: "px" | "ex", name: "set" | "pexpire" | "expire"): LockOperation {
   return {
     argv: 2,
@@ -140,7 +146,7 @@ export function renewing(unit: "px" | "ex", name: "set" | "pexpire" | "expire"):
   };
 }
 
-/** Takes the lock if there is none. */
+/** Acquires the lock, with the TTL `ARGV[2]`, if nobody holds it. `reply` writes the reply. */
 export function acquiring(reply: (call: LockCall, held: boolean) => void): LockOperation {
   return {
     argv: 2,
@@ -159,7 +165,7 @@ export function acquiring(reply: (call: LockCall, held: boolean) => void): LockO
   };
 }
 
-/** Renews the lock if it is the caller's, and takes it if there is none. */
+/** Renews the lock if the caller holds it, and acquires it if nobody does. */
 export const RENEW_OR_ACQUIRE: LockOperation = {
   argv: 2,
   calls: ["get", "pexpire", "set"],
@@ -193,8 +199,8 @@ export const RENEW_OR_ACQUIRE: LockOperation = {
 };
 
 /**
- * redis-py's `extend`: lets the caller's lock end `ARGV[2]` ms later, or that long from now unless `ARGV[3]` is 0. A lock
- * without an end stays as it is: 0.
+ * redis-py's `extend`. Adds `ARGV[2]` ms to the TTL of the caller's lock if `ARGV[3]` is 0, and otherwise sets the TTL
+ * to `ARGV[2]`. A lock without an expiry stays unchanged, and the reply is 0.
  */
 export const EXTEND: LockOperation = {
   argv: 3,
@@ -224,7 +230,7 @@ export const EXTEND: LockOperation = {
             call.touch(asked, expiryMs);
           },
           (isSame, { existed }) => {
-            // It may have expired since it was read.
+            // Check `existed` too: the lock may have expired since it was read.
             if (isSame) call.integer(existed ? 1 : 0);
             else EXTEND.run(call);
           },
@@ -234,7 +240,10 @@ export const EXTEND: LockOperation = {
   },
 };
 
-/** bsm/redislock's `Obtain`: takes the lock, also if its value begins with the caller's token, of `ARGV[2]` bytes. */
+/**
+ * bsm/redislock's `Obtain`. Acquires the lock if it is free, or if its value starts with the caller's token (the first
+ * `ARGV[2]` bytes of `ARGV[1]`).
+ */
 export const OBTAIN: LockOperation = {
   argv: 3,
   calls: ["set"],
@@ -270,7 +279,10 @@ export const OBTAIN: LockOperation = {
   },
 };
 
-/** bsm/redislock's `TTL`: how long the caller's lock lasts, in ms; -1: for ever; -3: it is not the caller's. */
+/**
+ * bsm/redislock's `TTL`. Replies with the lock's remaining time in ms, -1 if it has no expiry, or -3 if the caller does
+ * not hold it.
+ */
 export const TIME_LEFT: LockOperation = {
   argv: 1,
   calls: ["get", "pttl"],

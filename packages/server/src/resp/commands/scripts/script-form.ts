@@ -1,14 +1,14 @@
 /**
- * The form of a short Lua script: its tokens, without what makes no difference. So a script that compares and deletes is
- * recognized however its author spaced, quoted and commented it.
+ * Normalizes a short Lua script to its "form": its tokens, without irrelevant differences. A compare-and-delete script
+ * is then recognized however its author spaced, quoted and commented it.
  */
 
-/** Longer ones are not looked at. */
+/** Scripts longer than this are not normalized, and so not recognized by form. */
 const CHARS_MAX = 2_048;
 
 const TOKENS = /--[^\n]*|"([^"\\\n]*)"|'([^'\\\n]*)'|[A-Za-z_]\w*|\d+|[=~<>]=|\S/g;
 
-/** Empty when the text is too long to be one that is known. */
+/** Returns the normalized text of a script, or "" if it is too long to be a known script. */
 export function formOf(text: string): string {
   if (text.length > CHARS_MAX) return "";
   const tokens: string[] = [];

@@ -1,4 +1,4 @@
-/** EVAL, EVALSHA, SCRIPT: the scripts of lock libraries, each as the conditional write that it stands for. */
+/** EVAL, EVALSHA and SCRIPT. Only lock scripts are supported; each runs as the equivalent conditional writes. */
 import type { Bytes } from "@kvorum/core";
 import { argument, latin1 } from "../../session/arguments.ts";
 import { command, type Command } from "../../session/command.ts";
@@ -29,7 +29,8 @@ export const SCRIPT_COMMANDS: readonly Command[] = [
       "Run a script of a lock library, given as text",
       (text, sent) => scriptOf(text, sent) ?? NOT_RUN,
     ),
-    // Clients send the text once, and name the script by its digest later in the same pipeline.
+    // Register the script even while EVAL is queued: clients send the text once, and use EVALSHA later in the same
+    // pipeline.
     onQueued: ({ frontend }, args) => void scriptOf(latin1(argument(args, 1)), frontend.sentScripts),
   },
   running(
@@ -88,7 +89,7 @@ export const SCRIPT_COMMANDS: readonly Command[] = [
   }),
 ];
 
-/** The operation that a script or its digest stands for, or why there is none. */
+/** Resolves a script's text or SHA1 to its operation. Returns an error reply, as a string, if there is none. */
 type Find = (script: string, sent: SentScripts) => LockOperation | string;
 
 function running(name: string, summary: string, find: Find): Command {
@@ -99,7 +100,7 @@ function running(name: string, summary: string, find: Find): Command {
     group,
     since,
     summary,
-    // The only key that such a script may have.
+    // Supported scripts have exactly one key, which follows the script and the key count.
     firstKey: 3,
     lastKey: 3,
     step: 1,

@@ -1,4 +1,4 @@
-/** Users and rights over real sockets. */
+/** Tests users and rights over real sockets. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "@kvorum/testkit";
@@ -13,7 +13,7 @@ const PASSWORD = "correct horse";
 const WRONG = "-WRONGPASS invalid username-password pair or user is disabled.\r\n";
 const NO_AUTH = "-NOAUTH Authentication required.\r\n";
 
-/** With a first password, as a member that is closed. */
+/** Starts a frontend that requires a login, with `PASSWORD` for the default user. */
 async function closed(usersFile: string | null = null): Promise<TestFrontend> {
   const frontend = await startFrontend({ firstPassword: PASSWORD, usersFile });
   await frontend.server.users.start();
@@ -204,7 +204,7 @@ test("passwords are in no reply and no file as they are", async () => {
   const kept = readFileSync(file, "utf8");
   expect(kept).toContain("scrypt:");
   for (const text of [said, kept, frontend.events.join()]) expect(text).not.toContain("tell-nobody");
-  // The next process knows the user although nobody else is there.
+  // A restarted frontend knows the user from the users file, without asking any other member.
   const next = await startFrontend({ usersFile: file });
   await expectConversation(next, [
     ["auth joe tell-nobody", OK],

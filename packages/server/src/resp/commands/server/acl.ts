@@ -1,4 +1,7 @@
-/** ACL: users and their rights, in Redis's words. Changes are agreed by a majority, and known everywhere within a second. */
+/**
+ * The ACL command: users and their rights, in Redis's syntax. A majority of members agrees on each change, and all
+ * members know of it within a second.
+ */
 import { randomBytes } from "node:crypto";
 import type { Bytes } from "@kvorum/core";
 import { DEFAULT_USER, newAccount, type Account } from "../../../access/account.ts";
@@ -143,7 +146,7 @@ function delUser(session: Session, slot: ReplySlot, args: readonly Bytes[]): voi
   answer(session, slot, remove(), `ACL DELUSER ${known.join(" ")}`, () => slot.integer(known.length));
 }
 
-/** When the change has ended; `what` is for the log. */
+/** Replies when `change` has finished. On success, also writes `what` to the audit log. */
 function answer(
   session: Session,
   slot: ReplySlot,
@@ -217,7 +220,7 @@ function log({ frontend }: Session, slot: ReplySlot, args: readonly Bytes[]): vo
   else slot.value(frontend.accessLog.entries.slice(0, count).map(entryOf));
 }
 
-/** The fields of Redis, in its order. */
+/** Formats an entry of ACL LOG with Redis's fields, in Redis's order. */
 function entryOf(entry: LogEntry): Record<string, string | number> {
   return {
     count: entry.count,

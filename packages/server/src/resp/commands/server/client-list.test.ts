@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { OK, expectReplies } from "../../conversation.fixture.ts";
 import { TestClient, request, startFrontend } from "../../resp-server.fixture.ts";
 
-/** The lines of a verbatim reply to CLIENT LIST or INFO. */
+/** Sends CLIENT LIST or CLIENT INFO, and returns the lines of the reply. */
 async function lines(client: TestClient, ...words: string[]): Promise<string[]> {
   client.send(Buffer.concat([request(...words), request("echo", "end")]));
   const before = client.text.length;

@@ -6,7 +6,7 @@ import { decimalOf } from "../../protocol/decimal.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { Session } from "../../session/session.ts";
 
-/** Every client is an ordinary one here; of Redis's other kinds there are none. */
+/** Client types of Redis that match no connection, because every kvorum client is of type `normal`. */
 const OTHER_TYPES = ["master", "replica", "slave", "pubsub"];
 
 const ECHO_BYTES_MAX = 128;
@@ -28,7 +28,10 @@ export function clientList(session: Session, slot: ReplySlot, args: readonly Byt
   slot.verbatim(lines.join(""));
 }
 
-/** In the form of Redis, and its order. What means nothing here is 0: clients count on these fields being there. */
+/**
+ * Formats one line of CLIENT LIST with Redis's fields, in Redis's order. Fields that mean nothing in kvorum get
+ * constant values, because clients expect them to be present.
+ */
 function lineOf(client: Session, nowMs: number): string {
   const seconds = (sinceMs: number): number => Math.max(0, Math.floor((nowMs - sinceMs) / 1000));
   const fields: readonly (readonly [string, string | number])[] = [
@@ -63,7 +66,7 @@ function lineOf(client: Session, nowMs: number): string {
   return fields.map(([name, value]) => `${name}=${value}`).join(" ");
 }
 
-/** Which clients are listed, or what is wrong with the arguments. */
+/** Parses the filter of CLIENT LIST. Returns an error reply, as a string, if the arguments are invalid. */
 function listTest(args: readonly Bytes[]): Test | string {
   const word = args[2];
   if (word === undefined) return () => true;
@@ -84,7 +87,10 @@ function typeTest(type: Bytes): Test | string {
   return `ERR Unknown client type '${latin1(type.subarray(0, ECHO_BYTES_MAX))}'`;
 }
 
-/** The old form names an address and answers OK; the new one has filters and answers how many were closed. */
+/**
+ * CLIENT KILL. The old syntax takes an address and replies OK; the new syntax takes filters and replies with the number
+ * of closed connections.
+ */
 export function clientKill(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   const isOld = args.length === 3;
   const test = isOld ? addressTest(argument(args, 2)) : killTest(session, args);
@@ -110,7 +116,9 @@ function addressTest(address: Bytes): Test {
   return (client) => client.address === wanted;
 }
 
-/** All filters hold; the client that asks is spared unless it says SKIPME no. */
+/**
+ * Parses the filters of CLIENT KILL, all of which must match. The calling client is spared unless it gives `SKIPME no`.
+ */
 function killTest(session: Session, args: readonly Bytes[]): Test | string {
   const tests: Test[] = [];
   let sparesMe = true;

@@ -97,7 +97,10 @@ export const CLIENT_COMMAND: Command = container({
   ],
 });
 
-/** As in Redis Software: `ON [moving-endpoint-type TYPE]`. Clients that know it move without losing a request. */
+/**
+ * `CLIENT MAINT_NOTIFICATIONS ON [moving-endpoint-type TYPE]`, as in Redis Software. A client that enables it is told
+ * to move before a planned stop, and loses no request.
+ */
 function maintenanceNotifications(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   const isOn = isWord(argument(args, 2), "on");
   const hasType = args.length === 5 && isWord(argument(args, 3), "moving-endpoint-type");

@@ -66,7 +66,7 @@ test("shards: all slots of a master together", async () => {
     `*14\r\n${bulk("id")}${bulk(id(member))}${bulk("port")}:${7400 + member}\r\n${bulk("ip")}${bulk("127.0.0.1")}` +
     `${bulk("endpoint")}${bulk("127.0.0.1")}${bulk("role")}${bulk(role)}${bulk("replication-offset")}:0\r\n` +
     `${bulk("health")}${bulk(member === 3 ? "fail" : "online")}`;
-  /** Partitions of 1,024 slots. */
+  /** Encodes the slot range of the partitions `first` to `last`. Each partition has 1,024 slots. */
   const run = (first: number, last = first): string => `:${first * 1024}\r\n:${last * 1024 + 1023}\r\n`;
   const shard = (runs: readonly string[], order: readonly number[]): string => {
     const nodes = order.map((member, place) => node(member, place === 0 ? "master" : "replica"));

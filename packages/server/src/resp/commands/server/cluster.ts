@@ -98,8 +98,8 @@ function nodeValue({ cluster, member }: ServerContext, info: MemberInfo, isMaste
 }
 
 /**
- * Of this region alone: a client that spreads its requests should not send them far away. Every member is a master here: the
- * first replica of some slots, and a replica of others.
+ * Builds the reply of CLUSTER NODES. Lists only this region, so that a client that spreads its requests does not send
+ * them far away. Every member is listed as a master: it is the first replica of some slots, and a replica of others.
  */
 function nodesText({ member, cluster }: ServerContext): string {
   const ranges = new Map(cluster.shards().map(({ members: [master], runs }) => [master, runs]));

@@ -31,7 +31,7 @@ interface AskedKeys {
   readonly keys: readonly Bytes[];
 }
 
-/** Null: the reply says what is wrong. The words are Redis's. */
+/** Finds the command given in `args` and extracts its keys. On failure, writes Redis's error reply and returns null. */
 function keysAsked(session: Session, slot: ReplySlot, args: readonly Bytes[]): AskedKeys | null {
   const words = args.slice(2);
   const found = findCommand(session.frontend.commands, words);

@@ -72,7 +72,7 @@ export const COMMAND_COMMAND: Command = container({
   },
 });
 
-/** The names as `get` or `client|id`, as Redis takes them. */
+/** Looks up commands by names such as `get` or `client|id`, as Redis does. An unknown name gives null. */
 function named(table: CommandTable<CommandInfo>, names: readonly Bytes[]): (CommandInfo | null)[] {
   return names.map((name) => {
     const bar = name.indexOf(0x7c);
@@ -156,7 +156,7 @@ function list(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   slot.value(kept.map(({ name }) => name));
 }
 
-/** Null: the filter is not understood. */
+/** Applies the FILTERBY clause of COMMAND LIST. Null on a syntax error. */
 function filtered(all: readonly CommandInfo[], args: readonly Bytes[]): readonly CommandInfo[] | null {
   if (args.length !== 5 || !isWord(argument(args, 2), "filterby")) return null;
   const kind = argument(args, 3);

@@ -1,4 +1,4 @@
-/** CONFIG GET with the values in effect. Nothing can be set at run time. */
+/** The CONFIG command. CONFIG GET returns the values in effect; no parameter can be set at run time. */
 import type { Bytes } from "@kvorum/core";
 import { argument, latin1 } from "../../session/arguments.ts";
 import type { Command } from "../../session/command.ts";
@@ -78,14 +78,14 @@ function get(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   for (const pattern of args.slice(2).map(latin1)) {
     for (const name of known.keys()) {
       if (!globMatches(pattern, name) || found.has(name)) continue;
-      // Like Redis: a name that is no pattern comes back as it was asked for.
+      // As in Redis, an exact name (not a pattern) is returned in the client's own spelling.
       found.set(name, name === pattern.toLowerCase() ? pattern : name);
     }
   }
   slot.value(Object.fromEntries([...found].map(([name, shown]) => [shown, known.get(name)])));
 }
 
-/** The words are Redis's for what cannot be set at run time, and for what it does not know. */
+/** CONFIG SET always fails, with Redis's error text for an immutable or an unknown parameter. */
 function set({ frontend }: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   const known = parameters(frontend);
   const name = latin1(argument(args, 2).subarray(0, ECHO_BYTES_MAX));

@@ -1,4 +1,6 @@
-/** PING, ECHO, HELLO, AUTH, SELECT, QUIT, RESET, READONLY, READWRITE, ASKING, and the words of HTTP. */
+/**
+ * PING, ECHO, HELLO, AUTH, SELECT, QUIT, RESET, READONLY, READWRITE and ASKING, and the guard against HTTP requests.
+ */
 import type { Bytes } from "@kvorum/core";
 import { argument, isNameText, latin1 } from "../../session/arguments.ts";
 import { defaultNamespace } from "../../session/cluster-view.ts";
@@ -94,7 +96,8 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
       run: (_session, slot) => slot.ok(),
     }),
   ),
-  // A browser that was made to speak to this port: as Redis does, nothing it says after its request line is run.
+  // Close the connection on `POST` or `Host:`, as Redis does. Otherwise a browser tricked into sending an HTTP request
+  // to this port could run its body as commands.
   ...["post", "host:"].map((name) =>
     command({
       name,

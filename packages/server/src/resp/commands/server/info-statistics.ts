@@ -1,14 +1,20 @@
-/** Command statistics of INFO, in Redis's form. Times include waiting for replicas, where Redis counts only CPU. */
+/**
+ * The command statistics of INFO, in Redis's format. Times include waiting for replicas, whereas Redis counts only CPU
+ * time.
+ */
 import { OUTCOMES } from "@kvorum/core";
 import { BUCKET_SECONDS, type BucketCounts } from "../../../observability/fixed-histogram.ts";
 import type { CommandCounts } from "../../session/command-meter.ts";
 
 export type InfoLine = readonly [name: string, value: string | number];
 
-/** Redis's own choice, unless it is configured otherwise. */
+/** The latency percentiles that Redis reports by default. */
 const PERCENTILES: readonly number[] = [50, 99, 99.9];
 
-/** `calls` are those that ran, `failed_calls` of them were answered with an error, `rejected_calls` did not run. */
+/**
+ * Builds the Commandstats section. `calls` counts the calls that ran, `failed_calls` those of them that returned an
+ * error, and `rejected_calls` those that did not run.
+ */
 export function commandStats(commands: readonly CommandCounts[]): readonly InfoLine[] {
   return known(commands).map(({ command, rejected, outcomes, latency }) => {
     const calls = latency.count - rejected;
@@ -22,7 +28,7 @@ export function commandStats(commands: readonly CommandCounts[]): readonly InfoL
   });
 }
 
-/** By the first word of the error. */
+/** Builds the Errorstats section: the number of error replies for each error code. */
 export function errorStats(commands: readonly CommandCounts[]): readonly InfoLine[] {
   const counts = new Map<string, number>();
   for (const { outcomes } of commands) {
@@ -38,7 +44,7 @@ export function errorReplies(commands: readonly CommandCounts[]): number {
   return commands.reduce((sum, { outcomes }) => sum + errorsOf(outcomes), 0);
 }
 
-/** Microseconds, estimated within buckets. */
+/** Builds the Latencystats section: percentiles in microseconds, estimated from histogram buckets. */
 export function latencyStats(commands: readonly CommandCounts[]): readonly InfoLine[] {
   return known(commands).map(({ command, latency }) => {
     const texts = PERCENTILES.map(
@@ -48,7 +54,7 @@ export function latencyStats(commands: readonly CommandCounts[]): readonly InfoL
   });
 }
 
-/** What is no command has no line. */
+/** Drops the counts of unknown commands, which get no line in INFO. */
 function known(commands: readonly CommandCounts[]): CommandCounts[] {
   return commands.filter(({ command }) => command !== "unknown");
 }
@@ -61,7 +67,10 @@ function isError({ outcome }: CommandCounts["outcomes"][number]): boolean {
   return outcome !== OUTCOMES.OK.resp;
 }
 
-/** As if durations were spread evenly within their bucket; those beyond the last bound count as that. */
+/**
+ * Estimates a percentile by linear interpolation within its bucket. Durations beyond the last bucket count as its upper
+ * bound.
+ */
 function percentileMicros({ cumulative, count }: BucketCounts, percent: number): number {
   const rank = (count * percent) / 100;
   const at = cumulative.findIndex((upTo) => upTo >= rank);

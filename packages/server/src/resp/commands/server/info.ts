@@ -35,7 +35,7 @@ const SECTIONS: ReadonlyMap<string, Section> = new Map<string, Section>([
   ["Kvorum", kvorum],
 ]);
 
-/** Sections that only those get who ask for them or for all. */
+/** Sections left out of the default INFO. They are returned only when named, or with `all` or `everything`. */
 const LONG = new Set(["Commandstats", "Latencystats"]);
 const ALL_WORDS: readonly string[] = ["all", "everything"];
 
@@ -55,11 +55,14 @@ function info(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   }
   const replyWith = (waiting: ReplySlot, keys: number): void =>
     replyTexts(waiting, [...texts, sectionText("Keyspace", keyspace(keys))]);
-  // The other sections are told whatever becomes of the count.
+  // If the key count fails, still reply with the other sections.
   session.frontend.counts.ask(session, slot, replyWith, (waiting) => replyWith(waiting, 0));
 }
 
-/** In Redis's form, since clients take it apart. How many of them end some time is not counted. */
+/**
+ * Builds the Keyspace section in Redis's exact format, because clients parse it. Keys with an expiry are not counted,
+ * so `expires` is always 0.
+ */
 function keyspace(keys: number): readonly InfoLine[] {
   return keys === 0 ? [] : [["db0", `keys=${keys},expires=0,avg_ttl=0`]];
 }
@@ -117,7 +120,7 @@ function memory(): readonly InfoLine[] {
   ];
 }
 
-/** `loading` is what clients wait for before they send commands. */
+/** Builds the Persistence section. Clients wait for `loading` to be 0 before they send commands. */
 function persistence({ member }: ServerContext): readonly InfoLine[] {
   const { state, storage } = member.status();
   return [
@@ -154,7 +157,10 @@ function stats({ member, statistics }: ServerContext): readonly InfoLine[] {
   ];
 }
 
-/** Every member is a master to Redis's clients; copies are kept by replicas, not by followers. */
+/**
+ * Builds the Replication section. Every member reports itself as a master without followers, because kvorum's replicas
+ * are peers.
+ */
 function replication(): readonly InfoLine[] {
   return [
     ["role", "master"],

@@ -1,11 +1,13 @@
-/** AUTH, and the same within HELLO. No command of the connection begins while its password is checked. */
+/**
+ * AUTH, and the AUTH option of HELLO. No other command of the connection starts while its password is being checked.
+ */
 import type { Bytes } from "@kvorum/core";
 import { DEFAULT_USER } from "../../../access/account.ts";
 import { argument, latin1 } from "../../session/arguments.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { Session } from "../../session/session.ts";
 
-/** Redis's words, when the user that is meant by a password alone has none. */
+/** Redis's error for `AUTH password` when the default user has no password. */
 const NO_PASSWORD =
   "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?";
 
@@ -24,7 +26,10 @@ export function auth(session: Session, slot: ReplySlot, args: readonly Bytes[]):
   logIn(session, slot, name, latin1(argument(args, args.length - 1)), () => slot.ok());
 }
 
-/** `reply` answers a success; all else is answered here. */
+/**
+ * Checks the password and switches the session to that user. Calls `reply` on success, and writes the error reply
+ * itself on failure.
+ */
 export function logIn(
   session: Session,
   slot: ReplySlot,

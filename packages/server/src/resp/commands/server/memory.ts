@@ -1,4 +1,4 @@
-/** MEMORY USAGE, which `redis-cli --memkeys` asks of every key. */
+/** MEMORY USAGE, which `redis-cli --memkeys` calls for every key. */
 import type { Bytes } from "@kvorum/core";
 import { argument } from "../../session/arguments.ts";
 import { fillRead } from "../../session/calls.ts";
@@ -34,7 +34,10 @@ export const MEMORY_COMMAND: Command = container({
   ],
 });
 
-/** `SAMPLES` is for types with elements, and makes no difference here. */
+/**
+ * Replies with the size of the key plus its values. `SAMPLES` is validated and ignored, because it applies only to
+ * collection types.
+ */
 function usage(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   const key = argument(args, 2);
   if (args.length > 3) {

@@ -36,7 +36,10 @@ export const SERVER_COMMANDS: readonly Command[] = [
   ),
 ];
 
-/** `ASYNC` and `SYNC` are understood and make no difference: the reply comes when the keys are gone. */
+/**
+ * Runs FLUSHALL or FLUSHDB. `ASYNC` and `SYNC` are accepted and ignored: the reply always comes after the keys are
+ * deleted.
+ */
 function flush(session: Session, slot: ReplySlot, args: readonly Bytes[], name: string): void {
   const { frontend, namespace, address } = session;
   if (!frontend.allowFlush) {

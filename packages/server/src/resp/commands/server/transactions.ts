@@ -1,7 +1,9 @@
 /**
- * MULTI, EXEC, DISCARD, WATCH, UNWATCH. There are no transactions, and a client that sends `MULTI` expects all or nothing: so
- * nothing is run until `EXEC`, which fails. `MULTI` itself is accepted, because then every client reads on as after a command
- * that Redis refuses to queue; after an error some would leave the transaction open, or replies unread.
+ * MULTI, EXEC, DISCARD, WATCH and UNWATCH. kvorum has no transactions, and a client that sends `MULTI` expects all or
+ * nothing, so every command up to `EXEC` is refused and `EXEC` fails.
+ *
+ * `MULTI` itself succeeds, because every client then behaves as when Redis refuses to queue a command. If `MULTI`
+ * failed, some clients would leave the transaction open or replies unread.
  */
 import { command, type Command } from "../../session/command.ts";
 import { WITHOUT_MULTI } from "../../session/dispatch.ts";
