@@ -1,4 +1,4 @@
-/** What `kvorum get`, `put`, `status` and the others print and how they end, against a cluster that runs. */
+/** Tests the output and exit codes of `kvorum get`, `put`, `status` and other commands against a running cluster. */
 import { eventually } from "@kvorum/testkit";
 import { readFileSync, writeFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
@@ -55,7 +55,7 @@ describe("values", () => {
     const back = shop.begin(["get", "photo", "--raw"], { shell: "exec >back" });
     expect((await back.ended).code).toBe(0);
     expect(readFileSync(shop.path("back")).equals(bytes)).toBe(true);
-    // Standard input is empty there.
+    // Without a redirect, standard input is empty. That counts as a value only with an explicit `-`.
     expect(await shop.run("put", "photo")).toMatchObject({ code: 2, err: textLike("nothing was written") });
     expect((await shop.run("put", "photo", "-")).code).toBe(0);
     expect((await shop.run("get", "photo")).out).toBe("\n");
@@ -137,7 +137,7 @@ describe("values", () => {
     const both = await shop.run("get", "cart");
     expect(both.code).toBe(0);
     expect(both.out).toContain("cart has 2 concurrent values, newest first");
-    // What somebody stored must not run on somebody else's terminal.
+    // Escape sequences in a stored value must not reach the reader's terminal unescaped.
     expect(both.out).toContain("pears\\u001b[2J");
     const raw = await shop.run("get", "cart", "--raw");
     expect(raw).toMatchObject({ code: 4, out: "", err: textLike("cart has 2 concurrent values, and") });
@@ -210,7 +210,7 @@ describe("the cluster", () => {
     const status = await shop.run("status");
     expect(status.code).toBe(0);
     for (const name of ["member-1", "member-2", "member-3"]) {
-      // Who is well is not in the way of who is not.
+      // A healthy cluster's output reports no problems.
       expect(status.out).not.toContain("wrong");
       expect(status.out).toMatch(new RegExp(`${name} +127\\.0\\.0\\.1:\\d+ +serving `));
     }
@@ -310,7 +310,7 @@ describe("the cluster", () => {
 
   test("with members gone says so, in words and in exit codes", async () => {
     expect((await shop.run("dev", "kill", "1")).code).toBe(0);
-    // The first of the local cluster's members does not answer: the next one is asked.
+    // The CLI tries member 1 first and, as it is down, falls back to the next.
     expect((await shop.run("get", "greeting")).out).toBe("hello\n");
     const status = await shop.run("status");
     expect(status.code).toBe(1);

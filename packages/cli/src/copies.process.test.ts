@@ -1,4 +1,7 @@
-/** What the commands about copies say while a member misses writes, and after it has caught up. */
+/**
+ * Tests `kvorum verify`, `hints`, `exchanges` and `partitions` while a member misses writes, and after it has caught
+ * up.
+ */
 import { eventually } from "@kvorum/testkit";
 import { describe, expect, test } from "vitest";
 import { Connection } from "./client/connection.ts";
@@ -10,11 +13,11 @@ const KEYS = 2_000;
 
 const { shop, base } = await clusterForFile("--namespace", "carts:siblings");
 
-/** Writes many keys at member 1. */
+/** Writes the keys numbered `from` to `to - 1` through member 1. */
 async function write(from: number, to: number): Promise<void> {
   const connection = await Connection.open(`127.0.0.1:${base + 1}`);
   try {
-    // On a busy machine they take long, all at once.
+    // Raise the timeout: all writes are sent at once, which takes long on a busy machine.
     await connection.call(10_000, "KV.DEFAULTS", "TIMEOUT", "60000");
     const keys = Array.from({ length: to - from }, (_, i) => `key-${from + i}`);
     await Promise.all(keys.map((key) => connection.call(60_000, "SET", key, "v".repeat(100))));

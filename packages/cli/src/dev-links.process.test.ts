@@ -1,4 +1,4 @@
-/** `kvorum dev partition` and `heal` as people use them. */
+/** End-to-end tests of `kvorum dev partition` and `kvorum dev heal`. */
 import { claimPorts, eventually } from "@kvorum/testkit";
 import { afterAll, afterEach, expect, test } from "vitest";
 import { Workshop } from "./kvorum-process.fixture.ts";
@@ -20,7 +20,7 @@ interface Peer {
   readonly state: string;
 }
 
-/** Whom member 1 reaches. */
+/** Names of the peers that member 1 sees as up. */
 async function reachedBy1(): Promise<string[]> {
   const status = (await shop.json("status", "--dir", "links")) as {
     members: readonly { id: number; status: { peers: readonly Peer[] } }[];
@@ -47,7 +47,7 @@ test("links are cut and mended, where everybody can see it", async () => {
   expect((await shop.run("put", "cart", "apples", "--server", `127.0.0.1:${base + 1}`)).code).toBe(0);
   expect((await shop.run("get", "cart", "--server", `127.0.0.1:${base + 2}`)).out).toBe("apples\n");
 
-  // A second cut isolates, here and now.
+  // A second cut isolates member 1 completely.
   expect((await say("partition", "member-3:1")).code).toBe(0);
   expect(cuts()).toEqual(["1>2", "2>1", "1>3", "3>1"]);
   await reaches();
@@ -83,7 +83,7 @@ test("one way, of members that run, are killed, start or are paused", async () =
     "what member-3 sends to member-1 vanishes; connect them again with: kvorum dev heal 3:1\n",
   );
   expect(cuts()).toEqual(["3>1"]);
-  // A dial needs both ways.
+  // The restarted member 1 cannot connect to member 3, because a new connection needs both directions.
   expect((await say("start", "1")).code).toBe(0);
   await reaches("member-2");
   expect((await say("pause", "1")).code).toBe(0);
@@ -94,7 +94,7 @@ test("one way, of members that run, are killed, start or are paused", async () =
   expect((await say("heal")).out).toBe("every link is whole again\n");
   await reaches("member-2", "member-3");
 
-  // A later start in the same directory knows nothing of the cuts.
+  // Cuts do not survive a restart of the cluster.
   expect((await say("partition", "2:3")).code).toBe(0);
   expect((await dev.stop()).code).toBe(0);
   const again = await shop.dev("--dir", "links", "--port-base", String(base));

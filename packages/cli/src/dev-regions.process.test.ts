@@ -1,4 +1,4 @@
-/** `kvorum dev --regions` as people use it: regions that are far apart, cut off, and together again. */
+/** End-to-end test of `kvorum dev --regions`: regions with WAN latency that are cut off and reconnected. */
 import { claimPorts, eventually } from "@kvorum/testkit";
 import { afterAll, afterEach, expect, test } from "vitest";
 import { Workshop } from "./kvorum-process.fixture.ts";
@@ -12,7 +12,7 @@ afterAll(() => {
   ports.release();
 });
 
-/** Members 1 and 2 are in the first region, 3 and 4 in the second. */
+/** Runs a command against one member. Members 1 and 2 are in region-1, members 3 and 4 in region-2. */
 const at = (member: number, ...words: string[]) =>
   shop.run(...words, "--server", `127.0.0.1:${base + member}`);
 const say = (...words: string[]) => shop.run("dev", ...words, "--dir", "far");
@@ -36,7 +36,7 @@ test("both regions go on while they are cut off from each other, and catch up af
       "if region-1 burned down now, region-2 would not have them",
     );
   });
-  // The first region decides; nothing is written where it cannot be reached.
+  // Conditional writes are decided by region-1, so they fail in region-2 during the cut.
   const refused = await at(4, "put", "lock", "mine", "--if-absent");
   expect(refused).toMatchObject({ code: 4 });
   expect(refused.err).toContain("nothing was written");
@@ -51,14 +51,14 @@ test("both regions go on while they are cut off from each other, and catch up af
   expect(everywhere.out).toContain("region-1, region-2");
   expect((await at(2, "get", "cart")).out).toBe("figs\n");
 
-  // Another region decides, and the first again.
+  // Move the deciding of conditional writes to region-2, and back.
   const second = await at(1, "namespace", "decides", "default", "region-2");
   expect(second.out).toBe("region-2 decides conditional writes of default\n");
   expect((await at(1, "put", "lock", "yours", "--if-absent")).code).not.toBe(0);
   expect((await at(2, "namespace", "list")).out).toMatch(/default +siblings +3 +region-2/);
   expect((await at(4, "namespace", "decides", "default", "region-1")).code).toBe(0);
 
-  // Letters stay in the first region, and are lost with it.
+  // The namespace `letters` exists only in region-1, and is lost with that region below.
   const letters = ["--namespace", "letters"];
   const created = await at(3, "namespace", "create", "letters", "--regions", "region-1");
   expect(created.out).toContain("in region-1 only");
@@ -72,7 +72,7 @@ test("both regions go on while they are cut off from each other, and catch up af
     "first: kvorum namespace regions letters region-1,region-2",
   );
 
-  // Notes come to be in both.
+  // The namespace `notes` starts in region-1, is extended to both regions, and ends up in region-2 only.
   const notes = ["--namespace", "notes"];
   expect((await at(1, "namespace", "create", "notes", "--regions", "region-1")).code).toBe(0);
   expect((await at(1, "put", "ann", "hello", ...notes)).code).toBe(0);
@@ -90,7 +90,7 @@ test("both regions go on while they are cut off from each other, and catch up af
   expect((await at(2, "get", "ann", ...notes)).err).toContain("notes is in region-2 only, not in region-1");
   expect((await at(3, "namespace", "list")).out).toContain("region-2, region-1 (removes its data)");
 
-  // The first region burns down.
+  // Lose region-1 permanently.
   await Promise.all([say("kill", "1"), say("kill", "2")]);
   const loss = (await at(3, "region", "lost", "region-1")).out;
   expect(loss).toContain("region-1 has member-1, member-2");

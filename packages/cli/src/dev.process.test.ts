@@ -1,4 +1,7 @@
-/** `kvorum dev` as people use it: real processes, real signals, and a look into /proc after each end. */
+/**
+ * End-to-end tests of `kvorum dev` with real processes and signals. After each test, /proc is checked for leftover
+ * processes.
+ */
 import { existsSync, mkdirSync, readFileSync, renameSync, statSync } from "node:fs";
 import { createServer } from "node:net";
 import { claimPorts, eventually } from "@kvorum/testkit";
@@ -39,7 +42,8 @@ describe("a local cluster", () => {
     ]);
     expect(dev.out).toContain(cluster);
     expect(statSync(shop.path("first")).mode & 0o077).toBe(0);
-    // Threads and the young generation are sized before a member starts, or never.
+    // The supervisor must pass these settings, because thread pool and heap cannot be sized after a process has
+    // started.
     const [member] = members;
     const environment = readFileSync(`/proc/${member?.pid ?? 0}/environ`, "utf8");
     expect(environment).toContain("UV_THREADPOOL_SIZE=8");
@@ -124,7 +128,7 @@ describe("members", () => {
     expect(await say("pause", "3")).toMatchObject({ code: 0, out: "member-3 is paused\n" });
     expect(stateOf(before[2])).toBe("T");
     expect(await say("pause", "3")).toMatchObject({ code: 4 });
-    // What is sent to it before the others have noticed ends with an unknown outcome.
+    // Retry: until the other members notice the pause, a write sent to the paused member ends with an unknown outcome.
     await eventually(async () => {
       expect((await shop.run("put", "cart", "pears", "--dir", "play")).code).toBe(0);
     });
@@ -191,7 +195,7 @@ describe("however it ends, nothing is left behind", () => {
     expect((await shop.run("dev", "pause", "2", "--dir", "ends")).code).toBe(0);
     await dev.stop("SIGKILL");
     await shop.expectNothingLeft();
-    // In order, although nobody was there to ask for it: what is paused is resumed first.
+    // Every member has stopped cleanly even without a supervisor, because the guard first resumes the paused one.
     for (const { log } of members)
       expect(readFileSync(log, "utf8").trimEnd().split("\n").at(-1)).toContain('"stopped"');
   });
@@ -241,7 +245,7 @@ describe("what stands in the way is named", () => {
     expect(refused.err).toContain(`port ${base + 202} (peers of member-2) is in use by another process`);
     expect(refused.err).toContain("--port-base");
     await new Promise((resolve) => holder.close(resolve));
-    // Nothing was settled yet, so other wishes are fine.
+    // The failed start saved no settings, so different options are accepted now.
     const dev = await shop.dev(...devArgs("ports", "--members", "1"));
     expect((await dev.stop()).code).toBe(0);
   });
@@ -270,7 +274,7 @@ describe("what stands in the way is named", () => {
   });
 });
 
-/** As /proc has it: `T` is stopped. */
+/** A process's state letter from /proc; `T` means stopped by a signal. */
 function stateOf(pid = 0): string {
   return /^State:\s+(\w)/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1] ?? "";
 }

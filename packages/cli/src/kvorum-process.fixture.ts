@@ -1,4 +1,4 @@
-/** Runs the built `kvorum` as people do, and makes sure that nothing of it is left behind. */
+/** Runs the built `kvorum` command as a child process, and makes sure that no process is left behind. */
 import {
   CHECKOUT_LAUNCHER,
   claimPorts,
@@ -20,7 +20,7 @@ export interface Ended {
   readonly err: string;
 }
 
-/** A command that runs, with what it has said so far. */
+/** A running command, with its output so far. */
 export class Running {
   readonly child: ChildProcess;
   out = "";
@@ -40,13 +40,13 @@ export class Running {
     return this.child.pid ?? 0;
   }
 
-  /** As Ctrl-C does, or with another signal. */
+  /** Sends `signal` (by default SIGINT, like Ctrl-C) and waits for the exit. */
   stop(signal: NodeJS.Signals = "SIGINT"): Promise<Ended> {
     this.child.kill(signal);
     return this.ended;
   }
 
-  /** Resolves when stdout contains the text; fails when the process ends without having said it. */
+  /** Resolves when stdout contains `text`. Rejects if the text does not appear in time. */
   async says(text: string): Promise<void> {
     await eventually(() => {
       if (!this.out.includes(text)) throw new Error(`no "${text}" in:\n${this.out}${this.err}`);
@@ -72,13 +72,13 @@ export interface DevJson {
   readonly cuts: readonly { readonly from: number; readonly to: number }[];
 }
 
-/** A directory of its own for one test file, and every process that has to do with it. */
+/** A temporary directory for one test file. Runs `kvorum` commands in it and cleans up their processes. */
 export class Workshop {
   readonly root = mkdtempSync(join(tmpdir(), "kvorum-process-"));
   readonly launcher: string;
   readonly #children: ChildProcess[] = [];
 
-  /** `launcher` is the `kvorum` to run. Tests that follow the documents give that of `installedPackage`. */
+  /** `launcher` is the path of the `kvorum` script. Tests of the documents pass the one from `installedPackage`. */
   constructor(launcher = CHECKOUT_LAUNCHER) {
     this.launcher = launcher;
   }
@@ -88,8 +88,8 @@ export class Workshop {
   }
 
   /**
-   * Begins `kvorum WORDS…` in this directory. `shell` stands before it, such as `ulimit -f 10`; `through` is a command
-   * that runs what follows it, such as `ip netns exec NAME`.
+   * Starts `kvorum WORDS…` in this directory. `shell` is a shell command to run first, such as `ulimit -f 10`.
+   * `through` is a wrapper command, such as `ip netns exec NAME`.
    */
   begin(
     words: readonly string[],
@@ -112,7 +112,7 @@ export class Workshop {
     return this.begin(words).ended;
   }
 
-  /** The same, for a command that prints JSON. */
+  /** Runs a command with `--json` and returns its parsed output. */
   async json(...words: string[]): Promise<unknown> {
     const { out, err } = await this.run(...words, "--json");
     try {
@@ -145,7 +145,10 @@ export class Workshop {
     return JSON.parse(readFileSync(join(this.root, dir, "dev.json"), "utf8")) as DevJson;
   }
 
-  /** Waits until all are gone. Kills who is not, so that the next test does not fail for it too. */
+  /**
+   * Waits until all processes of this directory have exited, and fails otherwise. Kills any survivors, so that the next
+   * test does not fail too.
+   */
   async expectNothingLeft(): Promise<void> {
     try {
       await eventually(() => {
@@ -157,7 +160,7 @@ export class Workshop {
     }
   }
 
-  /** Ends whatever still runs and removes the directory. */
+  /** Kills all remaining processes and removes the directory. */
   dispose(): void {
     this.#killAll();
     rmSync(this.root, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 });
@@ -171,7 +174,7 @@ export class Workshop {
   }
 }
 
-/** A local cluster for all tests of a file, on ports of its own. Nothing of it is left behind. */
+/** Runs a local cluster on its own ports for all tests of a file, and cleans it up afterwards. */
 export async function clusterForFile(...words: string[]): Promise<{ shop: Workshop; base: number }> {
   const shop = new Workshop();
   const ports = await claimPorts();

@@ -1,9 +1,9 @@
-/** What `bin/kvorum.js` calls. */
+/** Entry point of the CLI, called by `bin/kvorum.js`. */
 import { EXIT, wordsOf } from "./shell/failure.ts";
 import { run } from "./program.ts";
 import { processTerminal } from "./shell/terminal.ts";
 
-/** `argv` is without node and the script. Sets the exit code of the process. */
+/** Runs a command line and sets the process's exit code. `argv` excludes `node` and the script. */
 export async function main(argv: readonly string[]): Promise<void> {
   const terminal = processTerminal();
   try {

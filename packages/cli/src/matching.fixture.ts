@@ -1,4 +1,4 @@
-/** Matchers to stand inside an expected object; vitest types its own as `any`. */
+/** Wrappers for vitest's asymmetric matchers that return `unknown` instead of `any`. */
 import { expect } from "vitest";
 
 export function textLike(pattern: RegExp | string): unknown {

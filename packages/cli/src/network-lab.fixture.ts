@@ -1,8 +1,11 @@
-/** Machines with addresses and links of their own: network namespaces around a switch, which is one more namespace. */
+/**
+ * Simulates machines with their own addresses and links: one network namespace each, joined by a bridge in a further
+ * namespace.
+ */
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 
-/** The system's words when it may not be done here; empty when it may. */
+/** Returns why network namespaces cannot be used on this machine, or an empty string if they can. */
 export function whyNoNetworks(): string {
   const name = `kv${process.pid}-try`;
   try {
@@ -20,10 +23,10 @@ export class NetworkLab {
   readonly #prefix = `kv${process.pid}`;
   readonly #switch = `${this.#prefix}-switch`;
   readonly #hostsFile: string;
-  /** By name. */
+  /** IP address of each machine, by name. */
   readonly #addresses = new Map<string, string>();
 
-  /** `hostsFile` is made: every machine has it as its `/etc/hosts`. */
+  /** The lab writes `hostsFile`, and every machine sees it as `/etc/hosts`. */
   constructor(hostsFile: string) {
     this.#hostsFile = hostsFile;
     ip("netns", "add", this.#switch);
@@ -31,7 +34,7 @@ export class NetworkLab {
     ip("-n", this.#switch, "link", "set", "bridge", "up");
   }
 
-  /** Plugs in a machine that all others know by this name, of at most 10 letters. */
+  /** Adds a machine that the others can resolve by `name`, which may have at most 10 letters. */
   add(name: string, address: string): void {
     const space = this.#spaceOf(name);
     ip("netns", "add", space);
@@ -42,7 +45,7 @@ export class NetworkLab {
     this.move(name, address);
   }
 
-  /** From now on it has this address only, and the others find it there by its name. */
+  /** Replaces a machine's IP address and updates the hosts file. */
   move(name: string, address: string): void {
     ip("-n", this.#spaceOf(name), "addr", "flush", "dev", "eth0");
     ip("-n", this.#spaceOf(name), "addr", "add", `${address}/24`, "dev", "eth0");
@@ -51,12 +54,12 @@ export class NetworkLab {
     writeFileSync(this.#hostsFile, `127.0.0.1 localhost\n${lines.join("")}`);
   }
 
-  /** Pulls the cable at the switch, or plugs it in again. */
+  /** Takes a machine's link down at the switch, or brings it up again. */
   link(name: string, state: "down" | "up"): void {
     ip("-n", this.#switch, "link", "set", name, state);
   }
 
-  /** What runs a command on that machine, when it stands before it. */
+  /** Returns the command prefix that runs a program on the machine `name`. */
   on(name: string): string[] {
     const withHosts = 'mount --bind "$0" /etc/hosts && exec "$@"';
     return ["ip", "netns", "exec", this.#spaceOf(name), "sh", "-c", withHosts, this.#hostsFile];
@@ -80,6 +83,6 @@ function remove(name: string): void {
   try {
     ip("netns", "delete", name);
   } catch {
-    // It was never made.
+    // The namespace was never created.
   }
 }

@@ -1,4 +1,7 @@
-/** A cluster on three machines, and a client on a fourth: one configuration, names, links that fail. */
+/**
+ * Tests a cluster on three simulated machines with a client on a fourth: a shared configuration, host names and failing
+ * links.
+ */
 import { writeFileSync } from "node:fs";
 import { eventually } from "@kvorum/testkit";
 import { afterAll, expect, test } from "vitest";
@@ -9,7 +12,7 @@ const MEMBERS = ["apple", "pear", "plum"] as const;
 const shop = new Workshop();
 afterAll(() => shop.dispose());
 
-/** One file for all. */
+/** Writes the configuration file that all members share. */
 function writeConfig(): string {
   const members = MEMBERS.map(
     (name, at) =>
@@ -38,7 +41,7 @@ test("writes go on while a member's link is cut, and the member catches up", asy
       await running.says(`${name} is ready: redis-cli -h ${name} -p 7401\n`);
       return running;
     };
-    /** Waits until every member serves, reaches the others, and holds the same of this key. */
+    /** Waits until every member serves and reaches the others, and all replicas of `key` are equal. */
     const untilWhole = (key: string): Promise<void> =>
       eventually(async () => {
         const status = await kvorum("status", "--server", "apple:7401");
@@ -64,7 +67,7 @@ test("writes go on while a member's link is cut, and the member catches up", asy
     lab.link("plum", "up");
     await untilWhole("meanwhile");
 
-    // A container that comes back elsewhere: its name leads there.
+    // Change a member's IP address, as when a container restarts elsewhere. Its peers must find it by name.
     lab.move("pear", "10.77.0.22");
     await untilWhole("meanwhile");
     await put("after", "--w", "all");

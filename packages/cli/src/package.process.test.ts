@@ -1,4 +1,6 @@
-/** What `npm run package` makes can be installed and used without the repository, a registry and a compiler. */
+/**
+ * Checks that the tarball from `npm run package` installs and works without the repository, a registry or a compiler.
+ */
 import { execFile } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { basename, join } from "node:path";

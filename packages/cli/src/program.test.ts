@@ -26,7 +26,7 @@ async function kvorum(...argv: string[]): Promise<Ended> {
   return { code, out, err };
 }
 
-/** Nobody listens there. */
+/** An address at which nothing listens. */
 const nobody = ["--server", "127.0.0.1:1"];
 
 describe("help and version", () => {

@@ -48,7 +48,10 @@ Exit codes: 0 yes; 1 no (absent, differs, a condition does not hold); 2 usage or
 configuration; 3 no member could be reached; 4 refused, or a limit; 5 the
 outcome is unknown.`;
 
-/** Runs one command line, without `node` and the script. Never throws for what a user can do. */
+/**
+ * Runs one command line (`argv` excludes `node` and the script) and returns the exit code. User errors are reported,
+ * not thrown.
+ */
 export async function run(argv: readonly string[], terminal: Terminal): Promise<ExitCode> {
   let code: ExitCode = EXIT.yes;
   const notice = new WaitingNotice(terminal);
@@ -61,7 +64,7 @@ export async function run(argv: readonly string[], terminal: Terminal): Promise<
     await program.parseAsync([...argv], { from: "user" });
     return code;
   } catch (error) {
-    // Help and version arrive here too; commander has printed what there is to say.
+    // Commander also throws for `--help` and `--version`. In every case it has already printed its output.
     if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.yes : EXIT.usage;
     if (!(error instanceof Failure)) throw error;
     report(error, argv, notice.terminal);
@@ -71,7 +74,10 @@ export async function run(argv: readonly string[], terminal: Terminal): Promise<
   }
 }
 
-/** With `--config`, a command that asks a cluster takes from that file what options and variables do not say. */
+/**
+ * Sets up TLS, login and servers for the command. With `--config`, that file supplies whatever options and environment
+ * variables omit.
+ */
 async function chooseAccess(command: Command, env: Terminal["env"]): Promise<void> {
   const options = command.opts<CommonOptions>();
   const { config, server } = options;
@@ -80,7 +86,7 @@ async function chooseAccess(command: Command, env: Terminal["env"]): Promise<voi
       ? await clientSettings(choiceOf(config, {}, env))
       : undefined;
   useAccess(accessOf(options, env, settings));
-  // The members of the file come before KVORUM_SERVER, which may be set for another cluster.
+  // The file's members take precedence over `KVORUM_SERVER`, which may point at another cluster.
   if (settings !== undefined && server === undefined)
     command.setOptionValue("server", settings.servers.join(","));
 }
@@ -132,7 +138,7 @@ function build(terminal: Terminal, done: (code: ExitCode) => void): Command {
   return program;
 }
 
-/** The name and the arguments: that every command has options goes without saying. */
+/** A command's entry in the help: its name and arguments, without `[options]`, which every command has. */
 function termOf(command: Command): string {
   const words = command.registeredArguments.map((each) =>
     each.required ? `<${each.name()}>` : `[${each.name()}]`,
@@ -140,7 +146,7 @@ function termOf(command: Command): string {
   return [command.name(), ...words].join(" ");
 }
 
-/** What a command waits for; null when it asks no cluster, or runs one. */
+/** Describes what a command waits for, to complete "waiting for ...". Null for commands that do not query a cluster. */
 function awaitedBy(command: Command): string | null {
   const name = command.name();
   if (command.parent?.name() === "dev") return `the local cluster to ${[name, ...command.args].join(" ")}`;

@@ -1,4 +1,4 @@
-/** `kvorum start`: single members from configuration files, and everything that keeps one from starting. */
+/** Tests `kvorum start`: running single members from configuration files, and the errors that prevent a start. */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { connect, createServer, type Server } from "node:net";
 import { claimPorts, eventually, HANG_MS } from "@kvorum/testkit";
@@ -23,7 +23,7 @@ interface Wishes {
   readonly more?: string;
 }
 
-/** Writes a configuration and gives its path. */
+/** Writes a configuration file and returns its path. */
 function config(name: string, { self, members = 1, weight = 100, resp, more = "" }: Wishes): string {
   const lines = Array.from({ length: members }, (_, index) => {
     const id = index + 1;
@@ -43,14 +43,14 @@ async function start(path: string, dir: string, shell?: string): Promise<Running
   const words = ["start", "--config", path, "--dir", shop.path(dir)];
   const running = shop.begin(words, shell === undefined ? {} : { shell });
   await Promise.race([
-    // A member that waits takes clients too, but misses other members or `kvorum init`.
+    // "waits" also means that the member accepts clients, although it lacks peers or `kvorum init`.
     eventually(() => expect(running.out).toMatch(/ is ready| waits: /)),
     running.ended.then(({ out, err }) => Promise.reject(new Error(`it ended:\n${out}${err}`))),
   ]);
   return running;
 }
 
-/** Starts the only member of a new cluster and founds that, without the seconds that `kvorum init` grants a lone member. */
+/** Starts a single-member cluster and founds it, skipping the seconds that `kvorum init` waits for a lone member. */
 async function startNew(path: string, dir: string): Promise<Running> {
   const running = await start(path, dir);
   await foundCluster([respOf(1)], HANG_MS, 0);
@@ -100,7 +100,7 @@ describe("a member of its own", () => {
           .trim()
           .split("\n")
           .map((line) => (JSON.parse(line) as { event: string }).event)
-          // What the machine does besides is not the member's doing.
+          // Ignore event loop stalls, which depend on the machine's load.
           .filter((event) => event !== "loop-stalled"),
       ).toEqual(["ready", "stopping", "stopped"]);
     }
@@ -111,7 +111,7 @@ describe("a member of its own", () => {
     const member = await startNew(path, "busy");
     const client = connect(base + 6, "127.0.0.1");
     client.on("error", () => {});
-    // On a busy machine some are refused.
+    // Track which writes were acknowledged, because a busy machine may refuse some.
     let replies = "";
     client.on("data", (chunk) => (replies += chunk.toString("latin1")));
     const acknowledged = (): number[] =>
@@ -308,8 +308,8 @@ describe("a disk that is full", () => {
   test("below the journal: the member stops at once with 70, says why, and has what it acknowledged", async () => {
     const path = config("ending.yaml", { self: 1 });
     await stop(await startNew(path, "ending"));
-    // A limit on the size of files fails a write as a full disk does, on every machine; a shell counts in 512 bytes.
-    // Whichever of journal and engine comes to it first.
+    // Simulate a full disk portably with a file size limit (`ulimit -f` counts blocks of 512 bytes). Either the journal
+    // or the engine may hit the limit first.
     const member = await start(path, "ending", "ulimit -f 512");
     const value = "x".repeat(90_000);
     let written = 0;

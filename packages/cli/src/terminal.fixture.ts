@@ -1,4 +1,4 @@
-/** A terminal for tests: output goes nowhere, input and environment are empty. */
+/** A `Terminal` for tests that discards output, and has no input and an empty environment. */
 import type { Terminal } from "./shell/terminal.ts";
 
 export function pipe(change: Partial<Terminal> = {}): Terminal {

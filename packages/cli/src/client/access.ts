@@ -1,4 +1,4 @@
-/** How this command speaks with members: chosen once, before the first is asked. */
+/** TLS and login settings for this process's connections to members. Chosen once, before the first connection. */
 import { readFileSync } from "node:fs";
 import type { ConnectionOptions } from "node:tls";
 import type { ClientSettings } from "@kvorum/server";
@@ -6,9 +6,9 @@ import { usage, wordsOf } from "../shell/failure.ts";
 import type { AccessOptions } from "../shell/options.ts";
 
 export interface Access {
-  /** Null: without TLS. */
+  /** Null to connect without TLS. */
   readonly tls: Pick<ConnectionOptions, "ca" | "cert" | "key"> | null;
-  /** Null: the members need no password. */
+  /** Null to connect without logging in. */
   readonly login: { readonly user: string; readonly password: string } | null;
 }
 
@@ -16,7 +16,7 @@ type Env = Readonly<Record<string, string | undefined>>;
 
 let chosen: Access = { tls: null, login: null };
 
-/** For every connection from now on. */
+/** Sets the TLS and login settings for all later connections. */
 export function useAccess(access: Access): void {
   chosen = access;
 }
@@ -26,8 +26,8 @@ export function currentAccess(): Access {
 }
 
 /**
- * Options come before the environment, and that before `settings`, which are from a member's configuration. A password is in no
- * option: those can be seen in the list of processes.
+ * Resolves TLS and login settings. Options override environment variables, which override `settings` from a member's
+ * configuration. No option takes the password itself, because arguments are visible in the process list.
  */
 export function accessOf(options: AccessOptions, env: Env, settings?: ClientSettings): Access {
   const file = (option: "ca" | "cert" | "key" | "passwordFile", variable: string): Buffer | undefined => {
@@ -47,7 +47,7 @@ export function accessOf(options: AccessOptions, env: Env, settings?: ClientSett
     ?.toString()
     .replace(/\r?\n$/, "");
   const user = options.user ?? env["KVORUM_USER"] ?? "default";
-  // The password of a configuration is that of the user default, and must not be tried for another user.
+  // The configuration's password belongs to the user `default`, and must not be tried for another user.
   const password = (given ?? env["KVORUM_PASSWORD"]) || (user === "default" && settings?.password()) || "";
   return { tls: isSecure ? { ca, cert, key } : null, login: password === "" ? null : { user, password } };
 }

@@ -1,4 +1,7 @@
-/** Collects the advice of all members: only the member that proposes a step knows that it is refused. */
+/**
+ * Collects operator advice from every member, because only the member that proposes a topology change knows that it was
+ * refused.
+ */
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { askAdmin } from "./ask.ts";
 import { ADMIN_MS } from "./each-member.ts";
@@ -6,31 +9,35 @@ import { ADMIN_MS } from "./each-member.ts";
 export type Advice = AdminAnswers["ADVICE"][number];
 
 /**
- * One list for the whole cluster, from the lists of the members that answered. Each member speaks for itself about its disk and
- * its proposals. For everything else the member that misses the fewest others is believed: one that is cut off would give up all.
+ * Merges the members' advice into one list. Advice about a member's own disk and proposals is taken from that member.
+ * The rest comes from the member that sees the fewest peers as down, because a member that is cut off would advise
+ * giving up all the others.
  */
 function mergedAdvice(lists: readonly (readonly Advice[])[]): Advice[] {
   const [best = []] = lists.toSorted((a, b) => missedIn(a).length - missedIn(b).length);
   return [...best.filter((each) => !("member" in each)), ...lists.flat().filter((each) => "member" in each)];
 }
 
-/** The members that are said not to answer. */
+/** Names of the members that `advice` reports as unreachable. */
 export function missedIn(advice: readonly Advice[]): readonly string[] {
   return advice.flatMap((each) =>
     each.kind === "remove-lost" || each.kind === "abandon" ? each.members : [],
   );
 }
 
-/** `servers`: `HOST:PORT` of each member to ask. Those that do not answer are left out. */
+/** Asks each of `servers` (`HOST:PORT`) for advice and merges the answers. Members that do not answer are skipped. */
 export async function adviceOfEach(servers: readonly string[]): Promise<Advice[]> {
   const asked = await Promise.allSettled(servers.map((server) => askAdmin([server], ADMIN_MS, "ADVICE")));
   return mergedAdvice(asked.flatMap((each) => (each.status === "fulfilled" ? [each.value.value] : [])));
 }
 
-/** The advice about obstacles to moves. `servers`: any members; the first that answers says which others can be reached. */
+/**
+ * Collects advice on obstacles to partition moves. The first of `servers` that answers supplies the list of reachable
+ * members to ask.
+ */
 export async function adviceOnMoves(servers: readonly string[]): Promise<Advice[]> {
   const { value: members } = await askAdmin(servers, ADMIN_MS, "MEMBERS");
   const advice = await adviceOfEach(members.filter(({ reachable }) => reachable).map(({ resp }) => resp));
-  // The report of the moves says these itself.
+  // Drop the kinds of advice that the report on moves already covers.
   return advice.filter(({ kind }) => kind !== "await-repair" && kind !== "resume-moves");
 }

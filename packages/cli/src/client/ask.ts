@@ -1,21 +1,27 @@
-/** Sends a question to the first member that answers. */
+/** Sends a command to a list of members, one after another, until one answers. */
 import { currentAccess } from "./access.ts";
 import { Connection, PING_MS, Unanswered, type Reply } from "./connection.ts";
 import { EXIT, Failure, wordsOf } from "../shell/failure.ts";
 import type { AdminAnswers, AdminVerb } from "@kvorum/server/admin-answers";
 import { parseJson } from "../shell/json.ts";
 
-/** On a busy machine, members that were passed over for their silence may be the only ones that are there. */
+/**
+ * Ping timeout of the second pass, which retries members that timed out. On a busy machine they may be slow, and the
+ * only ones running.
+ */
 const SLOW_PING_MS = 10_000;
 
 export interface Question {
   readonly name: string;
   readonly words: readonly (string | Buffer)[];
-  /** Whose keys the words mean; undefined: those of `default`. */
+  /** Namespace to select before the command is sent; undefined for `default`. */
   readonly namespace?: string | undefined;
-  /** How long an answer may take. */
+  /** Timeout for the reply. */
   readonly timeoutMs: number;
-  /** Whether asking twice would do no harm: then the next member is asked when one does not answer. */
+  /**
+   * Whether the command is safe to repeat. Only then is it sent to the next member after one has received it and not
+   * replied.
+   */
   readonly repeatable: boolean;
 }
 
@@ -43,11 +49,14 @@ export async function ask(servers: readonly string[], question: Question): Promi
   throw new Unreachable(tried);
 }
 
-/** No member has answered. `cause` lets a command give advice that fits its own options. */
+/**
+ * Thrown when no member answers. `cause` is the likely reason, so that a command can give advice that fits its own
+ * options.
+ */
 export class Unreachable extends Failure {
   override readonly cause: keyof typeof NEXT;
 
-  /** `tried`: each server, and why it did not answer. */
+  /** `tried` lists each server and why it did not answer. */
   constructor(tried: string) {
     const cause = likelyCause(tried);
     super(EXIT.unreachable, "UNREACHABLE", `no member answered (${tried})`, NEXT[cause]);
@@ -72,7 +81,10 @@ function likelyCause(tried: string): keyof typeof NEXT {
   return /unable to (verify|get)|self.signed|signature failure/.test(tried) ? "other-authority" : "away";
 }
 
-/** Why another member may be asked. Throws what ends the question. */
+/**
+ * Returns `error` if the next member may be tried. Throws if the error is final, or if a command that is unsafe to
+ * repeat may have run.
+ */
 function passedOver(error: unknown, { repeatable }: Question): unknown {
   const isUnanswered = error instanceof Unanswered;
   if (!isUnanswered && !(error instanceof Failure && error.exitCode === EXIT.unreachable)) throw error;
@@ -97,7 +109,7 @@ async function askOne(server: string, question: Question, pingMs: number): Promi
   }
 }
 
-/** An answer of `KV.ADMIN`: checked, and all of it as it came. */
+/** A reply to `KV.ADMIN`. `value` is validated against the schema; `json` is the complete reply as received. */
 export interface AdminReply<V extends AdminVerb> {
   readonly server: string;
   readonly value: AdminAnswers[V];
@@ -116,7 +128,7 @@ export async function askAdmin<V extends AdminVerb>(
   if (!Buffer.isBuffer(reply))
     throw new Failure(EXIT.refused, "REPLY", `${server} did not answer ${verb} with JSON`);
   const json = parseJson(reply.toString("utf8"), `the answer of ${server}`);
-  // Loaded here: commands that only read and write keys start sooner without it.
+  // Import the schemas lazily, so that commands that only read and write keys start faster.
   const { ADMIN_ANSWERS } = await import("@kvorum/server/admin-answers");
   const parsed = ADMIN_ANSWERS[verb].safeParse(json);
   if (!parsed.success) {

@@ -10,7 +10,10 @@ afterEach(() =>
   Promise.all(servers.splice(0).map((server) => new Promise((resolve) => server.close(resolve)))),
 );
 
-/** Something that answers each command with the given bytes; null hangs up, "" says nothing. */
+/**
+ * Starts a fake member and returns its address. `answer` maps a command's name to the raw reply: null closes the
+ * connection, and "" sends nothing.
+ */
 function fake(answer: (command: string) => string | null): Promise<string> {
   const sockets: Socket[] = [];
   const server = createServer((socket) => {

@@ -1,19 +1,19 @@
-/** A connection to one member, by RESP. */
+/** A RESP connection to one member. */
 import { OUTCOMES } from "@kvorum/core/terms";
 import { parseAddress } from "@kvorum/server";
 import type { Redis } from "ioredis";
 import { EXIT, Failure, wordsOf, type ExitCode } from "../shell/failure.ts";
 import { currentAccess } from "./access.ts";
 
-/** What RESP can say, errors aside. */
+/** Any RESP reply other than an error. */
 export type Reply = null | number | Buffer | readonly Reply[];
 
-/** A member answers a ping within this, or another one is asked first. */
+/** Timeout for connecting and for the first ping. If a member is slower, the other members are tried first. */
 export const PING_MS = 1000;
-/** A member takes its time with a wrong password. */
+/** Timeout for `AUTH`. Long, because a member delays its reply to a wrong password. */
 const LOGIN_MS = 8000;
 
-/** Error codes of a missing login or right. */
+/** Matches the error codes for a missing login, a wrong password or a missing permission. */
 const REFUSED = /^(NOAUTH|WRONGPASS|NOPERM) /;
 
 class Silence extends Error {
@@ -22,11 +22,11 @@ class Silence extends Error {
   }
 }
 
-/** The member could not be asked or did not answer. Another one may. */
+/** A member was unreachable or did not reply. Another member might. */
 export class Unanswered extends Error {
-  /** Whether it may have received the command. */
+  /** Whether the member may have received the command. */
   readonly sent: boolean;
-  /** It said nothing at all, and may do so later. */
+  /** Whether this was a timeout, in which case the member may just be slow. */
   readonly isSilent: boolean;
   readonly reason: string;
 
@@ -48,7 +48,10 @@ export class Connection {
     this.#redis = redis;
   }
 
-  /** Resolves when the member has answered a ping; else rejects with `Unanswered`, after `pingMs` at the latest. */
+  /**
+   * Connects, logs in and pings; `pingMs` limits the connect and the ping. Rejects with `Unanswered`, or with a
+   * `Failure` if access is denied.
+   */
   static async open(server: string, pingMs = PING_MS): Promise<Connection> {
     const address = parseAddress(server);
     if (address === null) throw new Unanswered(server, "is not an address", false);
@@ -57,7 +60,7 @@ export class Connection {
     const redis = new Redis({
       ...address,
       ...(tls === null ? {} : { tls }),
-      // Names may be known by addresses of either family.
+      // Accept both IPv4 and IPv6 addresses for a host name.
       family: 0,
       lazyConnect: true,
       protocol: 2,
@@ -68,7 +71,7 @@ export class Connection {
       enableReadyCheck: false,
       enableOfflineQueue: false,
       disableClientInfo: true,
-      // Else a connection that never came to be keeps the process for two seconds.
+      // With the default timeout, a failed connection keeps the process alive for two seconds.
       disconnectTimeout: 50,
     });
     let reason = "";
@@ -82,12 +85,15 @@ export class Connection {
     } catch (error) {
       connection.close();
       if (error instanceof Error && REFUSED.test(error.message)) throw failureOf(error.message);
-      // The rejected call only says that the connection is closed; the event before it says why.
+      // Prefer the reason from the `error` event: the rejection only says that the connection is closed.
       throw new Unanswered(server, reason === "" ? wordsOf(error) : reason, false, error instanceof Silence);
     }
   }
 
-  /** Chooses whose keys later calls mean. Rejects as `call` does, but nothing has been asked of keys yet. */
+  /**
+   * Selects the namespace for later calls. Rejects like `call`, but with `sent` false, because the actual command has
+   * not been sent.
+   */
   async use(namespace: string, pingMs = PING_MS): Promise<void> {
     try {
       await this.call(pingMs, "KV.USE", namespace);
@@ -97,7 +103,7 @@ export class Connection {
     }
   }
 
-  /** Rejects with `Unanswered`, or with a `Failure` that carries the member's own words. */
+  /** Sends a command. Rejects with `Unanswered`, or with a `Failure` that carries the member's error reply. */
   async call(timeoutMs: number, name: string, ...words: (string | Buffer)[]): Promise<Reply> {
     try {
       return replyOf(await within(timeoutMs, this.#redis.callBuffer(name, ...words)));
@@ -112,7 +118,9 @@ export class Connection {
   }
 }
 
-/** The member's error as a failure: the first word of a RESP error is a code of the one table of outcomes. */
+/**
+ * Converts a RESP error into a `Failure`. The error's first word is looked up in `OUTCOMES` to choose the exit code.
+ */
 export function failureOf(message: string): Failure {
   const [word = "", ...rest] = message.split(" ");
   const outcome = Object.values(OUTCOMES).find((info) => info.resp === word);

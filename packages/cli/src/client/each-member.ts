@@ -1,22 +1,25 @@
-/** Sends the same question to every member. */
+/** Sends the same request to every member of a cluster. */
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { askAdmin } from "./ask.ts";
 import { EXIT, Failure, wordsOf } from "../shell/failure.ts";
 
-/** Longer than a member takes to give up on others. */
+/** Timeout for `KV.ADMIN` commands. Longer than a member waits for its peers. */
 export const ADMIN_MS = 10_000;
 
 export type MemberRow = AdminAnswers["MEMBERS"][number];
 
-/** What one member said; `answer` is null when it said nothing of use. */
+/** Result of asking one member. `answer` is null if the request failed. */
 export interface Told<T> {
   readonly member: MemberRow;
   readonly answer: T | null;
-  /** Why there is none; empty when the member could not be reached. */
+  /** Why `answer` is null. Empty on success, and if the member was unreachable. */
   readonly error: string;
 }
 
-/** `ask` is given the address of one member. Members that were given up are left out: their successors may have their addresses. */
+/**
+ * Fetches the member list and calls `ask` with each member's address, in parallel. Skips members declared lost, because
+ * their replacements may use the same addresses.
+ */
 export async function tellEach<T>(
   servers: readonly string[],
   ask: (server: string) => Promise<T>,
@@ -36,7 +39,7 @@ export async function tellEach<T>(
   );
 }
 
-/** Why a member is missing from an answer. */
+/** Text that explains why a member gave no answer. */
 export function noAnswer({ error }: { readonly error: string }): string {
   return error === "" ? "no answer" : error;
 }

@@ -1,4 +1,4 @@
-/** Founds a cluster, for `kvorum init` and `kvorum dev`. */
+/** Founds (initializes) a new cluster, for `kvorum init` and `kvorum dev`. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { EXIT, Failure } from "../shell/failure.ts";
 import { askAdmin } from "./ask.ts";
@@ -6,16 +6,18 @@ import { ADMIN_MS } from "./each-member.ts";
 
 export interface Founded {
   readonly cluster: string;
-  /** False: the cluster was founded before, and nothing was changed. */
+  /** False if the cluster had already been founded, so that nothing was changed. */
   readonly isNew: boolean;
 }
 
 const ASK_AGAIN_MS = 50;
 
 /**
- * Resolves when the cluster is founded; if by this call, when the asked member serves and reaches all others. Waits up to
- * `patienceMs` for members that are starting, then throws `Failure`. A member whose configuration lists no other is asked only
- * when it has run for `loneUptimeMs`. `check` is given the address of that member first, and may throw to prevent the founding.
+ * Founds the cluster, unless it is founded already. After founding it, waits until the contacted member serves and
+ * reaches all others. Waits up to `patienceMs` for members that are starting, then throws `Failure`.
+ *
+ * A member whose configuration lists no peers must first have run for `loneUptimeMs`. `check` is called with the
+ * member's address before the founding, and may throw to prevent it.
  */
 export async function foundCluster(
   servers: readonly string[],

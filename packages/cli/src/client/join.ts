@@ -6,19 +6,22 @@ import { accessOf, useAccess } from "./access.ts";
 import { askAdmin, Unreachable, type AdminReply } from "./ask.ts";
 import { ADMIN_MS } from "./each-member.ts";
 
-/** A member answers when all that it reaches know of the new one. */
+/** Timeout for `ADD-MEMBER`, which is answered only when every reachable member knows of the new one. */
 const JOIN_MS = 60_000;
 
 export interface JoinOptions {
-  /** Any members of the cluster; empty: those that the configuration names, if it does. */
+  /** Addresses of any running members. If empty, `join` from the configuration is used. */
   readonly servers: readonly string[];
-  /** The name of a lost member whose place it takes. */
+  /** Name of a lost member that the new member replaces. */
   readonly replace?: string | undefined;
   /** Environment variables override `tls` and `passwordFile` of the configuration. */
   readonly env: Terminal["env"];
 }
 
-/** Does nothing for a member that has joined before, or joins none. */
+/**
+ * Adds the configured member to a running cluster. Does nothing if it has joined already, or if no cluster to join is
+ * named.
+ */
 export async function joinCluster(choice: ConfigChoice, options: JoinOptions): Promise<void> {
   await withConfigErrors(async () => {
     const joining = await joiningMember(choice, options.servers);
@@ -32,7 +35,7 @@ export async function joinCluster(choice: ConfigChoice, options: JoinOptions): P
   });
 }
 
-/** What would move, also as the member's own words; null: it has joined before. */
+/** Dry run of a join: returns the partition moves that it would cause. Null if the member has joined already. */
 export function joinTrial(choice: ConfigChoice, options: JoinOptions): Promise<AdminReply<"MOVES"> | null> {
   return withConfigErrors(async () => {
     const joining = await joiningMember(choice, options.servers);
@@ -63,7 +66,10 @@ async function asMember<T>(choice: ConfigChoice, { env }: JoinOptions, ask: () =
   }
 }
 
-/** The usual advice names options such as `--ca`, which `kvorum start` does not have. */
+/**
+ * Advice for a failed join. The usual advice does not fit, because it names options such as `--ca` that `kvorum start`
+ * lacks.
+ */
 function nextStep(failure: Failure, config: string): string {
   const asAdmin = "start once with KVORUM_USER and KVORUM_PASSWORD of a user that may run KV.ADMIN";
   if (failure.code === "NOAUTH")

@@ -1,7 +1,7 @@
-/** Members as a cluster tells of them. */
+/** Builds rows of the `KV.ADMIN MEMBERS` reply for tests. */
 import type { MemberRow } from "./each-member.ts";
 
-/** `m1` on a machine of its own at 10.0.0.1, and so on. */
+/** A healthy member on its own host: id 1 gives `m1` at 10.0.0.1, and so on. */
 export function memberRow(id: number, change: Partial<MemberRow> = {}): MemberRow {
   const at = (port: number): string => `10.0.0.${id}:${port}`;
   const where = { host: `rack-${id}`, zone: "north", region: "eu", weight: 100 };

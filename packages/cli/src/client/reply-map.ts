@@ -1,4 +1,4 @@
-/** Reads the maps of KV replies, which RESP 2 sends as lists of names and values. */
+/** Typed access to the maps in `KV.*` replies, which RESP2 sends as flat lists of names and values. */
 import type { Reply } from "./connection.ts";
 import { JsonError } from "../shell/json.ts";
 
@@ -19,7 +19,7 @@ export class ReplyMap {
     return value;
   }
 
-  /** 0 when it is left out. */
+  /** Like `number`, but 0 if the field is absent. */
   optionalNumber(name: string): number {
     return this.#values.has(name) ? this.number(name) : 0;
   }

@@ -35,7 +35,7 @@ export function addBudget(program: Command, terminal: Terminal, done: (code: Exi
       const { server, dir, rate, bytes } = options;
       const servers = serversToAsk({ server: server ?? null, dir, env: terminal.env });
       const all = (await askAdmin(servers, ADMIN_MS, "MEMBERS")).value;
-      // Who names a member means that one.
+      // With `--server`, show or change only that member's budget.
       const meant = server === undefined ? all : all.filter(({ resp }) => resp === server);
       const words = [
         ...(rate === undefined ? [] : ["RATE", String(rate)]),
@@ -72,7 +72,7 @@ function budgetText(answers: readonly Answered[]): string {
   return `${table(HEAD, answers.map(rowOf))}${done}`;
 }
 
-/** Those that are not 0, such as `hints 12, scrub 3`. */
+/** Formats the non-zero counts, such as `hints 12, scrub 3`. */
 function claims(counts: Readonly<Record<string, number>>): string {
   const some = Object.entries(counts).filter(([, count]) => count > 0);
   return some.map(([claim, count]) => `${claim} ${count}`).join(", ");

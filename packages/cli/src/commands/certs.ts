@@ -1,4 +1,6 @@
-/** `kvorum certs create`: an authority and certificates, for clusters that have none. */
+/**
+ * `kvorum certs create`: creates a certificate authority and certificates, for clusters that have no CA of their own.
+ */
 import type { Command } from "commander";
 import { ConfigError, certificateNeeds } from "@kvorum/server";
 import { existsSync } from "node:fs";
@@ -63,7 +65,7 @@ async function create(options: CreateOptions): Promise<{ dir: string; made: stri
   try {
     const { cluster, members, joins, dir: configured } = await certificateNeeds(config);
     const dir = options.dir === undefined ? configured : resolve(options.dir);
-    // Certificates of a second authority would be rejected by all members of the running cluster.
+    // Do not create a second CA by accident: every member of the running cluster would reject its certificates.
     if ((joins || renew) && !newAuthority && !existsSync(join(dir, "ca.pem"))) {
       const text = `${dir} has no ca.pem, and a running cluster accepts only certificates of its own authority; nothing was made`;
       throw new Failure(EXIT.refused, "FILES", text, WHERE_THE_KEY_IS);

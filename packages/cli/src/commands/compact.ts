@@ -1,4 +1,4 @@
-/** `kvorum compact`: rewrites the files of members without what was deleted or overwritten. */
+/** `kvorum compact`: compacts the members' storage to free the space of deleted and overwritten data. */
 import type { Command } from "commander";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS, type MemberRow } from "../client/each-member.ts";
@@ -33,7 +33,7 @@ export function addCompact(program: Command, terminal: Terminal, done: (code: Ex
       if (meant.length === 0)
         throw usage(`there is no member ${wanted}; there are ${all.map(({ name }) => name).join(", ")}`);
       const results: Compacted[] = [];
-      // Members compact one at a time: a quorum does not wait for one busy disk, but it does for two.
+      // Compact one member at a time: a quorum can avoid one busy disk, but not two.
       for (const member of meant) {
         const result = await compact(member);
         results.push(result);

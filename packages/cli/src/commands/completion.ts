@@ -1,4 +1,4 @@
-/** `kvorum completion bash|zsh`: prints a script for the shell. */
+/** `kvorum completion bash|zsh`: prints a tab-completion script for the shell. */
 import { Argument, type Command } from "commander";
 import { completionScript, SHELLS, type Shell } from "../output/completion-script.ts";
 import type { Terminal } from "../shell/terminal.ts";

@@ -1,4 +1,4 @@
-/** `kvorum conflicts [KEY]`: lists versions that were dropped unread. */
+/** `kvorum conflicts [KEY]`: lists the conflict ledger, the versions that were dropped before any client read them. */
 import type { Command } from "commander";
 import { ask } from "../client/ask.ts";
 import { wholeNumber, withCommonOptions, type CommonOptions } from "../shell/options.ts";
@@ -15,7 +15,7 @@ interface ConflictsOptions extends CommonOptions {
   readonly cursor?: string;
 }
 
-/** More is in the JSON. */
+/** Keys and values are cut to this length in the table. `--json` does not cut them. */
 const SHOWN_CHARS_MAX = 20;
 
 export function addConflicts(program: Command, terminal: Terminal): void {
@@ -79,7 +79,7 @@ function textOf({ conflicts, unasked, cursor }: Page): string {
     droppedText(entry),
   ]);
   const head = ["when", "namespace", "key", "kind", "dropped"];
-  // A page is one of all namespaces, of which those asked for are shown.
+  // A page spans all namespaces and is filtered afterwards, so it can be empty although later pages have matches.
   const none = cursor === "" ? "no conflicts are noted\n" : "no conflicts are noted on this page\n";
   const lines = [conflicts.length === 0 ? none : table(head, rows)];
   if (unasked.length > 0) lines.push(`Members that could not be asked: ${unasked.join(", ")}.\n`);

@@ -18,7 +18,10 @@ interface ControlOptions {
   readonly oneWay?: boolean;
 }
 
-/** A stop waits for the member's engine to close, a start for its journal to be read. */
+/**
+ * Timeout for a control request. Long, because a stop waits for the member's engine to close, and a start for its
+ * journal replay.
+ */
 const CONTROL_MS = 120_000;
 
 const memberVerbs: Readonly<Record<MemberVerb, string>> = {
@@ -89,7 +92,7 @@ function withOptions(command: Command): Command {
   return command.option("--dir <dir>", "where the cluster's data is").option("--json", "print JSON");
 }
 
-/** One region, or two: any name that is not a member's. */
+/** Matches `REGION` or `REGION:REGION`, where a region is any name that does not start with `member-`. */
 const REGIONS = /^(?!member-)[A-Za-z][\w.-]*(?::(?!member-)[A-Za-z][\w.-]*)?$/;
 
 function checkLink(link: string): void {

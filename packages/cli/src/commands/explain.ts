@@ -1,4 +1,4 @@
-/** `kvorum explain KEY`: what each replica of a key holds. */
+/** `kvorum explain KEY`: shows the versions that each replica of a key holds. */
 import type { Command } from "commander";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { askAdmin } from "../client/ask.ts";
@@ -45,7 +45,7 @@ function explanationText(key: string, explanation: AdminAnswers["EXPLAIN"]): str
   return `${title}\n\n${table(["replica", "version", "kind", "expires"], rows)}\n${verdict}\n${ballotsText(views)}`;
 }
 
-/** Of keys that were written conditionally. */
+/** Table of each replica's Paxos state. Empty unless the key has been written conditionally. */
 function ballotsText(views: readonly ViewRow[]): string {
   const rows = views.flatMap(({ name, acceptor }) => {
     if (acceptor === null || acceptor.promised === "-") return [];

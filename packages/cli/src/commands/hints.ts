@@ -1,4 +1,4 @@
-/** `kvorum hints`: writes that members keep for absent ones. */
+/** `kvorum hints`: shows the writes that members keep for absent replicas (hinted handoff). */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
@@ -51,7 +51,7 @@ function kept({ references, copies }: HintRow): number {
   return references + copies;
 }
 
-/** One line: for a log as well as for a terminal. */
+/** A one-line summary for `--watch`, which suits a log as well as a terminal. */
 function summary(answers: Answers): string {
   const rows = answers.flatMap(({ answer }) => answer ?? []);
   const hints = rows.reduce((sum, row) => sum + kept(row), 0);

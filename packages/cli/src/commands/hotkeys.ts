@@ -1,4 +1,4 @@
-/** `kvorum hotkeys`: the keys that clients read and write most, at all members together. */
+/** `kvorum hotkeys`: shows the most read and most written keys, summed over all members. */
 import type { Command } from "commander";
 import { ask } from "../client/ask.ts";
 import { ADMIN_MS, noAnswer, tellEach } from "../client/each-member.ts";
@@ -17,7 +17,10 @@ interface HotKey {
 }
 
 const KINDS = ["reads", "writes"] as const;
-/** The most that a member tells: a key may be among the hottest only when all members are added up. */
+/**
+ * The most hot keys that a member reports. Always requested in full, because a key may rank high only in the sum over
+ * all members.
+ */
 const COUNT_MAX = 100;
 const SHOWN_CHARS_MAX = 60;
 
@@ -67,7 +70,7 @@ async function hotKeysOf(server: string): Promise<Record<(typeof KINDS)[number],
   return { reads: rowsOf("reads"), writes: rowsOf("writes") };
 }
 
-/** Of all members' rows: those of one key become one. */
+/** Sums the members' rates for each key, and returns the `count` hottest keys. */
 export function hottest(rows: readonly HotKey[], count: number): HotKey[] {
   const sums = new Map<string, HotKey>();
   for (const row of rows) {

@@ -15,8 +15,9 @@ interface InitOptions extends CommonOptions {
 }
 
 /**
- * A member that has lost its disk looks new until another member calls it, which they do once a second. If its configuration
- * lists no other member, nothing else would stop a script that runs `kvorum init` at every deployment.
+ * Uptime that a member without configured peers needs before it may found a cluster. A member that has lost its disk
+ * looks new until a peer dials it, which peers try every second. Without this wait, a script that runs `kvorum init` at
+ * every deployment would found a second cluster.
  */
 const LONE_UPTIME_MS = 5_000;
 
@@ -46,7 +47,10 @@ export function addInit(program: Command, terminal: Terminal): void {
     });
 }
 
-/** A member's `host` cannot be changed once the cluster is founded, so a mistake has to be caught before. */
+/**
+ * Refuses to found a cluster in which shared hosts cost replicas, because a member's `host` cannot be changed
+ * afterwards.
+ */
 async function refuseSharedHosts(server: string): Promise<void> {
   const members = await askAdmin([server], ADMIN_MS, "MEMBERS");
   const namespaces = await askAdmin([server], ADMIN_MS, "NAMESPACES");

@@ -1,4 +1,6 @@
-/** What commands share that change the members or partitions: a trial run, the answer, and what to do next. */
+/**
+ * Shared code of the commands that change members or partitions: `--dry-run`, printing the result, and the next step.
+ */
 import type { Command } from "commander";
 import { adviceOnMoves } from "../client/advice.ts";
 import { askAdmin } from "../client/ask.ts";
@@ -32,7 +34,7 @@ export async function changeMembers(
   if (options.json === true) return printJson(terminal, json);
   const next = isMoved(value) ? "" : "Watch it with: kvorum moves --wait\n";
   const advice = isTrial ? [] : await adviceOnMoves(servers);
-  // Said first, because what follows may be bad news although the command has succeeded.
+  // Confirm the success first, because the report that follows may be bad news.
   const done = verb === "ABANDON-MEMBERS" ? `Abandoned: ${words.join(", ")}.\n` : "";
   terminal.out(`${done}${movesText(value, advice)}${isTrial ? "Nothing was changed.\n" : next}`);
 }

@@ -1,4 +1,4 @@
-/** Options that say which member of a configuration file is meant. */
+/** The `--self` and `--dir` options, which select a member of a configuration file and its data directory. */
 import type { Command } from "commander";
 import type { ConfigChoice } from "@kvorum/server";
 import type { Terminal } from "../shell/terminal.ts";

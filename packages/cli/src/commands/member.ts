@@ -60,7 +60,10 @@ export function addMember(program: Command, terminal: Terminal): void {
     });
 }
 
-/** The loss is counted by partitions, as if every member that stays had its data. One that recovers may lack any of it. */
+/**
+ * Warns if members are still recovering. The loss estimate assumes that every remaining member has its data, but a
+ * recovering member may lack any of it.
+ */
 async function recoveringText(servers: readonly string[]): Promise<string> {
   const told = await tellEach(servers, (server) => askAdmin([server], ADMIN_MS, "STATUS"));
   const names = told.flatMap(({ member, answer }) =>

@@ -20,7 +20,7 @@ export function addMembers(program: Command, terminal: Terminal): void {
 }
 
 export function membersText(members: readonly MemberRow[]): string {
-  // What is the same everywhere tells nothing.
+  // Show the optional columns only if they carry information, such as regions or weights that differ.
   const regions = new Set(members.map(({ region }) => region)).size > 1;
   const weights = new Set(members.map(({ weight }) => weight)).size > 1;
   const moves = members.some(({ arriving, leaving, state }) => arriving + leaving > 0 || state !== "stays");
@@ -55,7 +55,7 @@ export function membersText(members: readonly MemberRow[]): string {
   );
 }
 
-/** Such as `+12 -3, leaves`: what it copies and what it hands over. */
+/** Formats a member's incoming and outgoing partitions and its state, such as `+12 -3, leaves`. */
 function moveText({ arriving, leaving, state }: MemberRow): string {
   const moves = [arriving > 0 ? `+${arriving}` : "", leaving > 0 ? `-${leaving}` : ""].filter(
     (text) => text !== "",
@@ -63,7 +63,7 @@ function moveText({ arriving, leaving, state }: MemberRow): string {
   return [moves.join(" "), state === "stays" ? "" : state].filter((text) => text !== "").join(", ");
 }
 
-/** Only the port where the host is that of the other address. */
+/** Shortens `address` to `:PORT` if it has the same host as `other`. */
 function besides(address: string, other: string): string {
   const port = address.lastIndexOf(":");
   const sameHost = address.slice(0, port) === other.slice(0, other.lastIndexOf(":"));

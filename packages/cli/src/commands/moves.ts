@@ -1,4 +1,4 @@
-/** `kvorum moves`: what moves between the members, and a pause of it. */
+/** `kvorum moves`: shows, waits for, pauses and resumes partition moves between members. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { type Advice, adviceOnMoves } from "../client/advice.ts";
@@ -12,12 +12,12 @@ import { printJson, type Terminal } from "../shell/terminal.ts";
 import { serversToAsk } from "./servers.ts";
 
 const LOOK_EVERY_MS = 500;
-/** Advice costs a question to every member. */
+/** Fetch advice only at every fourth poll, because it takes a request to every member. */
 const ADVICE_EVERY_LOOKS = 4;
 const CHANGE_MS = 60_000;
 
 interface MovesOptions extends CommonOptions {
-  /** A name: that member is to join first. */
+  /** Wait for the moves to finish. If a member's name is given, first wait for that member to join. */
   readonly wait?: true | string;
 }
 
@@ -74,7 +74,7 @@ async function joined(name: string, servers: readonly string[], terminal: Termin
   }
 }
 
-/** Shows how far it is, and says what holds it up whenever that changes. */
+/** Polls until no partition moves any more. Shows progress, and prints the obstacles whenever they change. */
 export async function settled(
   look: () => ReturnType<typeof ask>,
   advise: () => Promise<readonly Advice[]>,

@@ -11,7 +11,7 @@ import { placeText } from "../output/region-waits.ts";
 import { table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
 
-/** A member answers sooner, by its own limit. */
+/** Timeout for changes to a namespace. The member's own timeout is shorter, so it answers first. */
 const CREATE_MS = 60_000;
 const TAKEOVER_MS = 10_000;
 const LOOK_EVERY_MS = 200;
@@ -105,7 +105,7 @@ function addChanges(namespace: Command, terminal: Terminal): void {
     });
 }
 
-/** What a region does with the data of a namespace. */
+/** Display text for each state of a region that is gaining or losing a namespace. */
 const DOES: Readonly<Record<string, string>> = {
   fills: "gets its data",
   leaves: "hands it over",
@@ -141,7 +141,10 @@ async function namespaceNamed(servers: readonly string[], name: string): Promise
   return value;
 }
 
-/** Waits until all its regions serve it, and says so when that takes a while. What is left elsewhere goes by itself. */
+/**
+ * Waits until every region of the namespace serves it, and prints a notice if it has to wait. Does not wait for former
+ * regions to delete their copies.
+ */
 async function placed(terminal: Terminal, servers: readonly string[], name: string): Promise<Decided> {
   for (let isTold = false; ; isTold = true) {
     const value = await namespaceNamed(servers, name);
@@ -151,7 +154,10 @@ async function placed(terminal: Terminal, servers: readonly string[], name: stri
   }
 }
 
-/** Waits a while only: as long as the region before is cut off, it cannot hand over. */
+/**
+ * Waits for the new region to take over conditional writes, but only for `TAKEOVER_MS`: the previous region cannot hand
+ * over while it is cut off.
+ */
 async function takenOver(servers: readonly string[], name: string): Promise<Decided> {
   const untilMs = Date.now() + TAKEOVER_MS;
   for (;;) {

@@ -1,6 +1,6 @@
 /**
- * `kvorum partitions`: keys and bytes of each partition at its replicas, and when they were last verified to be in
- * sync. `kvorum partitions split`: more and smaller ones.
+ * `kvorum partitions`: shows the keys and bytes of each partition at its replicas, and when these were last verified to
+ * be in sync. `kvorum partitions split`: divides partitions into smaller ones.
  */
 import type { Command } from "commander";
 import { SLOTS } from "@kvorum/core/terms";
@@ -17,7 +17,7 @@ import { bytesText, durationText } from "../output/units.ts";
 
 export type PartitionRow = AdminAnswers["PARTITIONS"]["partitions"][number];
 
-/** A partition as all of its replicas that answered see it. */
+/** A partition's state, combined from all its replicas that answered. */
 export interface SeenPartition {
   readonly partition: number;
   readonly replicas: readonly number[];
@@ -28,7 +28,10 @@ export interface SeenPartition {
     readonly keys: number;
     readonly bytes: number;
   }[];
-  /** For each pair the later verification of the two; null: neither has one. */
+  /**
+   * For each pair of replicas, the age of the latest in-sync verification that either reports. `ageMs` is null if
+   * neither has one.
+   */
   readonly verified: readonly {
     readonly between: readonly [number, number];
     readonly ageMs: number | null;
@@ -131,7 +134,7 @@ function rowOf({ partition, replicas, copies, verified }: SeenPartition): string
   ];
 }
 
-/** One for all replicas where they are the same, else in the order of the replicas. */
+/** Shows a value once if all replicas agree, otherwise every replica's value in order. */
 function eachOnce(texts: readonly string[]): string {
   return new Set(texts).size === 1 ? (texts[0] ?? "") : texts.join(" / ");
 }

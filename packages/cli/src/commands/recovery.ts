@@ -1,4 +1,4 @@
-/** `kvorum recovery keep`: goes on with outdated copies of data directories when no newer data is left. */
+/** `kvorum recovery keep`: accepts outdated copies of data directories when no newer data is left. */
 import type { Command } from "commander";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS, tellEach } from "../client/each-member.ts";

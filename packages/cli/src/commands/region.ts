@@ -1,4 +1,7 @@
-/** `kvorum region`: regions come and go while the cluster serves, or are lost for ever. */
+/**
+ * `kvorum region`: lists, adds and removes regions while the cluster serves, and gives up a region that is permanently
+ * lost.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
@@ -47,7 +50,7 @@ export function addRegion(program: Command, terminal: Terminal): void {
     .argument("<name>")
     .action(async (name: string, options: CommonOptions) => {
       const servers = serversOf(terminal, options);
-      // Its own members stop.
+      // Follow the progress through other regions' members, because the members of the removed region stop.
       const members = (await askAdmin(servers, ADMIN_MS, "MEMBERS")).value;
       const others = members.filter((each) => each.region !== name && each.reachable).map(({ resp }) => resp);
       await askAdmin(servers, CHANGE_MS, "REMOVE-REGION", [name]);
@@ -83,7 +86,7 @@ function serversOf(terminal: Terminal, { server, dir }: CommonOptions): readonly
   return serversToAsk({ server: server ?? null, dir, env: terminal.env });
 }
 
-/** Waits for a region to come or go, and says so when that takes a while. */
+/** Waits until a region has finished joining or leaving, and prints a notice if it has to wait. */
 async function settled(terminal: Terminal, servers: readonly string[], name: string): Promise<Regions> {
   for (let isTold = false; ; isTold = true) {
     const regions = (await askAdmin(servers, ADMIN_MS, "REGIONS")).value;

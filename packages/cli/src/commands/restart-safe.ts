@@ -14,7 +14,7 @@ interface SafeOptions extends CommonOptions {
 interface Verdict {
   readonly member: string;
   readonly safe: boolean;
-  /** Why not. */
+  /** Why a restart is unsafe; empty if it is safe. */
   readonly reasons: readonly string[];
 }
 
@@ -53,7 +53,10 @@ export function addRestartSafe(program: Command, terminal: Terminal, done: (code
     });
 }
 
-/** `isPatient`: a member that has just been restarted may be the only one that was named. */
+/**
+ * Fetches the member list. With `isPatient`, retries while no server answers: the only one given may just be
+ * restarting.
+ */
 async function membersOf(servers: readonly string[], isPatient: boolean): Promise<readonly MemberRow[]> {
   for (;;) {
     try {
@@ -66,8 +69,8 @@ async function membersOf(servers: readonly string[], isPatient: boolean): Promis
 }
 
 /**
- * Each member sees only whom it reaches itself, and judges only its own partitions, so all must answer. Of one that is down
- * for the others too, they say whether it is missed.
+ * Asks every member whether `member` can be restarted. Each judges only its own partitions and links, so all must
+ * answer. The exception is a member that its peers also see as down: their answers already account for it.
  */
 async function judge(members: readonly MemberRow[], member: string): Promise<Verdict> {
   const told = await Promise.all(

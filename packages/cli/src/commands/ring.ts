@@ -1,4 +1,4 @@
-/** `kvorum ring` and `kvorum ring KEY`: where keys live. */
+/** `kvorum ring [KEY]`: shows which members hold which partitions, or one key. */
 import type { Command } from "commander";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { askAdmin } from "../client/ask.ts";
@@ -27,7 +27,7 @@ export function addRing(program: Command, terminal: Terminal): void {
     });
 }
 
-/** As the member knows them that has answered before, so that both answers agree. */
+/** Fetches the member list from the server that answered the previous request, so that the two answers agree. */
 async function membersOf(server: string): Promise<readonly MemberRow[]> {
   return (await askAdmin([server], ADMIN_MS, "MEMBERS")).value;
 }

@@ -1,4 +1,4 @@
-/** Which servers a command asks, in order. */
+/** Chooses the servers that a command contacts, in order. */
 import { parseAddress } from "@kvorum/server";
 import { accessOf, currentAccess, useAccess } from "../client/access.ts";
 import { DevDirectory } from "../dev/dev-directory.ts";
@@ -6,9 +6,9 @@ import { readDevFile } from "../dev/dev-file.ts";
 import { usage } from "../shell/failure.ts";
 
 export interface ServerChoice {
-  /** `--server`; null when it was not given. */
+  /** Value of `--server`, or null if it was not given. */
   readonly server: string | null;
-  /** Where a local cluster may run. */
+  /** Directory in which to look for a local `kvorum dev` cluster. */
   readonly dir: string;
   readonly env: Readonly<Record<string, string | undefined>>;
 }
@@ -16,8 +16,9 @@ export interface ServerChoice {
 const usual = ["127.0.0.1:7401", "127.0.0.1:7400"];
 
 /**
- * What was named, by `--server` or `KVORUM_SERVER`, and nothing else: one, or several with commas. Else the members of the
- * local cluster, then the usual places. `HOST:PORT` each.
+ * Returns the `HOST:PORT` addresses to try. If `--server` or `KVORUM_SERVER` is set, only its comma-separated
+ * addresses. Otherwise the members of the local cluster, then the default addresses. For a secure local cluster, also
+ * adopts its CA and password.
  */
 export function serversToAsk(choice: ServerChoice): string[] {
   const named = choice.server ?? choice.env["KVORUM_SERVER"] ?? "";

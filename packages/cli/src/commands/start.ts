@@ -1,4 +1,4 @@
-/** `kvorum start`: one member, in this process. */
+/** `kvorum start`: runs one member in this process. */
 import type { Command } from "commander";
 import { joinCluster, joinTrial } from "../client/join.ts";
 import { movesText } from "../output/moves.ts";
@@ -57,7 +57,7 @@ export function addStart(program: Command, terminal: Terminal, done: (code: Exit
         return;
       }
       await joinCluster(choice, way);
-      // Loaded only here: the other commands need no engine, and start sooner without it.
+      // Import lazily: the other commands do not need the storage engine, and start faster without it.
       const { runMember } = await import("@kvorum/server");
       const code = await runMember(choice);
       done(codeOf(code));

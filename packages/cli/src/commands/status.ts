@@ -1,4 +1,4 @@
-/** `kvorum status`: problems first, then one line for each member. */
+/** `kvorum status`: prints the cluster's problems, then one line for each member. */
 import type { Command } from "commander";
 import { adviceOfEach, missedIn } from "../client/advice.ts";
 import { askAdmin } from "../client/ask.ts";
@@ -16,7 +16,7 @@ import { printJson, type Terminal } from "../shell/terminal.ts";
 import { bytesText, durationText, rateText, shortText } from "../output/units.ts";
 import { wrapped } from "../output/wrap.ts";
 
-/** What a member answered, as it came. */
+/** A member's status, together with the raw JSON that it sent. */
 interface Answered extends Seen {
   readonly raw: unknown;
 }
@@ -55,7 +55,7 @@ async function look(options: StatusOptions, terminal: Terminal): Promise<Look> {
     const { value, json } = await askAdmin([server], ADMIN_MS, "STATUS");
     return { raw: json, status: value };
   });
-  // One that has left is listed until the others know that it has stopped.
+  // Skip removed members: they stay in the list until the others know that they have stopped.
   const members = told.filter(({ member }) => member.state !== "left");
   const seen = members.map(({ member, answer, error }): Answered => {
     return { member, raw: answer?.raw ?? null, status: answer?.status ?? null, error };
@@ -69,7 +69,8 @@ async function look(options: StatusOptions, terminal: Terminal): Promise<Look> {
     ),
     adviceOfEach(answering),
   ]);
-  // Members that are missed have a line of their own. One that answers here is not lost, whatever the others see.
+  // Advice on unreachable members goes into `next`. Drop it if such a member answers us: it is not lost, whatever its
+  // peers see.
   const isAnswering = (name: string): boolean =>
     seen.some(({ member, status }) => member.name === name && status !== null);
   const problems = advice.filter((each) => missedIn([each]).length === 0).map(adviceText);
@@ -84,7 +85,10 @@ async function look(options: StatusOptions, terminal: Terminal): Promise<Look> {
   };
 }
 
-/** Problems with the regions and hosts that keys are placed on. A member that cannot answer is reported elsewhere. */
+/**
+ * Finds problems with the placement of keys on regions and hosts. Ignores failed requests, because a silent member is
+ * reported elsewhere.
+ */
 async function placementOf(servers: readonly string[], members: readonly MemberRow[]): Promise<Health> {
   try {
     const namespaces = await askAdmin(servers, ADMIN_MS, "NAMESPACES");
@@ -113,7 +117,7 @@ async function watch(options: StatusOptions, wide: boolean, terminal: Terminal):
       before = seen;
       return text;
     } catch (error) {
-      // A cluster that is down now may be up at the next look.
+      // Keep watching if the cluster is unreachable: it may be back at the next poll.
       if (!(error instanceof Failure) || error.exitCode !== EXIT.unreachable) throw error;
       return options.json === true
         ? `${JSON.stringify({ at, healthy: false, wrong: [error.message] })}\n`
@@ -140,11 +144,14 @@ function jsonOf(seen: readonly Answered[], { wrong, look: toLookAt, next = [] }:
 
 interface TextOptions {
   readonly wide?: boolean;
-  /** An earlier look: rates are those since then, else since the start of each member. */
+  /**
+   * The previous poll of `--watch`, from which rates are computed. Without it, rates are averages since each member's
+   * start.
+   */
   readonly before?: readonly Seen[];
 }
 
-/** For people. */
+/** Formats the status as human-readable text. */
 export function statusText(
   seen: readonly Seen[],
   { wrong, look: toLookAt, next = [] }: Health,
@@ -192,7 +199,7 @@ interface Column {
   readonly cell: (row: Row) => string;
 }
 
-/** The others are 80 characters wide together. */
+/** Columns of the status table. The ones that are not `wide` fit into 80 characters together. */
 const COLUMNS: readonly Column[] = [
   { head: "member", wide: false, cell: ({ member }) => member.name },
   { head: "redis", wide: false, cell: ({ member }) => member.resp },
@@ -230,7 +237,7 @@ function failuresOf({ counters }: StatusRow): number {
 }
 
 function ratesOf(status: StatusRow, before: StatusRow | null): Rates {
-  // A member that has started anew counts from its start.
+  // If the member has restarted since the previous poll, its counters were reset, so measure from its start.
   const since = before !== null && before.process.uptimeMs < status.process.uptimeMs ? before : null;
   const overMs = status.process.uptimeMs - (since?.process.uptimeMs ?? 0);
   return {
@@ -243,13 +250,13 @@ function peersText({ peers }: StatusRow): string {
   return `${peers.filter(({ state }) => state === "up").length} of ${peers.length}`;
 }
 
-/** To the farthest of the others. */
+/** The longest round-trip time to any connected peer. */
 function roundTripText({ peers }: StatusRow): string {
   const longest = Math.max(0, ...peers.filter(({ state }) => state === "up").map((peer) => peer.roundTripMs));
   return longest === 0 ? "" : `${shortText(longest)} ms`;
 }
 
-/** For how long the oldest verification of what the member shares with a peer holds. */
+/** Age of the member's oldest in-sync verification with any peer. */
 function verifiedText({ maintenance }: StatusRow): string {
   if (maintenance.exchanges.length === 0) return "";
   if (maintenance.slotsUnknown > 0) return "reading";

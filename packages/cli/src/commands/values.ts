@@ -33,9 +33,12 @@ interface PutOptions extends WriteOptions {
   readonly ifAbsent?: true;
 }
 
-/** How much longer than the request's deadline an answer is waited for. */
+/** Extra time to wait for a reply beyond the request's own timeout. */
 const PATIENCE_MS = 2000;
-/** The deadline of a read that names none is the member's affair; after this long another member is asked. */
+/**
+ * Assumed timeout of a read without `--timeout-ms`, for which the member uses its own default. After it, the next
+ * member is tried.
+ */
 const READ_MS = 8000;
 
 export function addValues(program: Command, terminal: Terminal, done: (code: ExitCode) => void): void {
@@ -78,7 +81,7 @@ Without a value, or with -, it is read from standard input, byte by byte:
 A condition is decided by a majority of the replicas, so --w, --durability and
 --context do not go with it.`;
 
-/** What a majority decides leaves nothing of this to choose. */
+/** Options that cannot be combined with a condition, because a conditional write is always decided by a majority. */
 const FREE_CHOICES = ["w", "context", "durability"];
 const CONDITIONS = ["ifAbsent", "ifPresent", "ifValue", "ifContext"];
 
@@ -176,7 +179,7 @@ async function valueOf(
   const input = terminal.input();
   if (input === null) command.error("error: missing required argument 'value'");
   const bytes = await readInput(input, VALUE_BYTES_CEILING);
-  // A script without input has /dev/null there, and hardly means to empty the key.
+  // Refuse an implicit empty value: a script's stdin is often /dev/null, and the script hardly means to empty the key.
   if (bytes.length === 0 && value === undefined)
     throw usage(
       "no value was given, and standard input is empty; nothing was written",
@@ -227,7 +230,7 @@ async function send(
   repeatable: boolean,
 ): Promise<Awaited<ReturnType<typeof ask>>["reply"]> {
   const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
-  // A write is not retried, so wait for members with a longer default timeout too.
+  // A write is never retried, so wait for the longest timeout that a member could have as its default.
   const usualMs = repeatable ? READ_MS : DEFAULT_LIMITS.timeoutMsMax;
   const timeoutMs = (options.timeoutMs ?? usualMs) + PATIENCE_MS;
   return (await ask(servers, { name, words, namespace: options.namespace, timeoutMs, repeatable })).reply;

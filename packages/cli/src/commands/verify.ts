@@ -11,9 +11,9 @@ import { serversToAsk } from "./servers.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
 import { isWhole, verdictJson, verdictText, type Verdict } from "../output/verdict.ts";
 
-/** Longer than a member takes for one stretch. */
+/** Timeout for one page of `KV.ADMIN VERIFY`, longer than a member spends on a page. */
 const STRETCH_MS = 30_000;
-/** Keys that differ and are told by name. */
+/** Maximum number of differing keys that are listed by name. */
 const NAMED_MAX = 20;
 
 export function addVerify(program: Command, terminal: Terminal, done: (code: ExitCode) => void): void {
@@ -36,7 +36,7 @@ export function addVerify(program: Command, terminal: Terminal, done: (code: Exi
 
 interface Walk {
   readonly namespace: string;
-  /** Those that have its keys. */
+  /** Addresses of members in the regions that hold the namespace. */
   readonly servers: readonly string[];
 }
 
@@ -73,7 +73,9 @@ async function verify(walks: readonly Walk[], terminal: Terminal): Promise<Verdi
   return verdict;
 }
 
-/** Through one namespace, a stretch at a time; any member goes on where another ended. */
+/**
+ * Verifies one namespace page by page, adding the results to `verdict`. Any member can continue from another's cursor.
+ */
 async function walk({ servers, namespace }: Walk, verdict: Verdict, progress: Progress): Promise<void> {
   for (let words: string[] | null = []; words !== null;) {
     const page: AdminReply<"VERIFY"> = await askAdmin(servers, STRETCH_MS, "VERIFY", words, namespace);

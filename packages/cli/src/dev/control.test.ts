@@ -36,7 +36,7 @@ async function listen(dir: DevDirectory, answer = yes): Promise<Server> {
   return server;
 }
 
-/** What comes back for raw bytes, until the other side closes. */
+/** Sends raw bytes to the control socket and returns everything received until it closes. */
 function raw(path: string, bytes: string): Promise<string> {
   return new Promise((resolve) => {
     const socket = createConnection(path, () => socket.write(bytes));
@@ -68,7 +68,7 @@ describe("the control socket", () => {
 
   test("that nobody listens on any more is taken over", async () => {
     const dir = directory();
-    // A file in its place behaves as the socket of a process that was killed: nobody accepts.
+    // A plain file behaves like the socket of a killed process: connections to it are refused.
     writeFileSync(dir.controlSocket, "");
     await listen(dir);
     expect((await exchange(dir.controlSocket, { verb: "who" }, 1000)).ok).toBe(true);

@@ -1,6 +1,6 @@
 /**
- * The control socket of a local cluster: `kvorum dev stop 2` and others send one line of JSON and get one back. Only
- * one supervisor can listen on it, so it is also the lock of the directory.
+ * The control socket of a local cluster. Commands such as `kvorum dev stop 2` send one line of JSON and get one back.
+ * Only one supervisor can listen on the socket, so it also serves as the directory's lock.
  */
 import { chmodSync, rmSync } from "node:fs";
 import { createConnection, createServer, type Server, type Socket } from "node:net";
@@ -15,26 +15,26 @@ export type ControlRequest = MemberRequest | LinkRequest | AddRequest | WhoReque
 
 export interface MemberRequest {
   readonly verb: MemberVerb;
-  /** A number or a name. */
+  /** The member's number or name. */
   readonly member: string;
 }
 
-/** `oneWay`: only what A sends to B vanishes. */
+/** Request to cut or heal a link `A:B`. With `oneWay`, only traffic from A to B is cut. */
 export interface LinkRequest {
   readonly verb: "partition" | "heal";
-  /** Two members, `A:B`; empty: every link (`heal`). */
+  /** Two members or regions as `A:B`, or a single region. For `heal`, empty means every link. */
   readonly link: string;
   readonly oneWay: boolean;
 }
 
-/** One member more. */
+/** Request to add a member. */
 interface AddRequest {
   readonly verb: "add";
-  /** Its region; empty: the next in turn. */
+  /** Region of the new member. If empty, regions are chosen round-robin. */
   readonly region: string;
 }
 
-/** Asks for nothing: the answer names the supervisor. */
+/** A request without effect, sent to learn the supervisor's pid. */
 interface WhoRequest {
   readonly verb: "who";
 }
@@ -42,13 +42,13 @@ interface WhoRequest {
 export interface ControlAnswer {
   readonly ok: boolean;
   readonly text: string;
-  /** Of the supervisor. */
+  /** Process id of the supervisor. */
   readonly pid: number;
 }
 
 const LINE_BYTES_MAX = 4096;
 
-/** Listens, or fails because another supervisor does. */
+/** Listens on the directory's control socket. Throws `Failure` if another supervisor holds it. */
 export async function listenControl(
   directory: DevDirectory,
   answer: (request: ControlRequest) => Promise<ControlAnswer>,
@@ -90,13 +90,19 @@ function tryListen(server: Server, path: string): Promise<boolean> {
   });
 }
 
-/** Two that start at once may both find the old socket dead, and the slower one removes the other's new one. */
+/**
+ * Confirms that this process still owns the socket. Two supervisors that start at once may both find the old socket
+ * dead, and the slower one then removes the other's new socket.
+ */
 async function stillOurs(path: string): Promise<boolean> {
   await new Promise((resolve) => setTimeout(resolve, 100));
   return (await whoHolds(path)) === process.pid;
 }
 
-/** The pid of the supervisor that listens; 0 when it does not say; null when none does. */
+/**
+ * Returns the pid of the supervisor that listens at `path`, 0 if the listener does not answer, or null if nothing
+ * listens.
+ */
 async function whoHolds(path: string): Promise<number | null> {
   try {
     return (await exchange(path, { verb: "who" }, 2000)).pid;
@@ -150,7 +156,7 @@ function readRequest(line: string): ControlRequest {
   return { verb: known, member: stringOf(request["member"], "member") };
 }
 
-/** Asks the supervisor that listens there. Rejects with the system's error when none does. */
+/** Sends one request to the supervisor at `path`. Rejects with the system's error if none listens there. */
 export function exchange(path: string, request: ControlRequest, timeoutMs: number): Promise<ControlAnswer> {
   return new Promise((resolve, reject) => {
     const socket = createConnection(path);

@@ -5,17 +5,19 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { EXIT, Failure, systemCodeOf, usage, wordsOf } from "../shell/failure.ts";
 
-/** The first of our files that has anything in it, and the last to go. */
+/**
+ * The settings file marks a directory as a cluster's, so it is the first file to be written and the last to be removed.
+ */
 const SETTINGS = "cluster.json";
 
-/** Everything that we create in the directory; whatever else lies there is not ours. */
+/** Names that `kvorum dev` creates in the directory. Any other entry is foreign and must not be touched. */
 const ours = ["certs", "config", "control.sock", "data", "dev.json", "log", "password", SETTINGS];
 
-/** A unix socket's path has 104 bytes on some systems and 108 on others, with a closing zero. */
+/** A Unix socket path is limited to 104 bytes on some systems and 108 on others, including the terminating zero. */
 const SOCKET_PATH_BYTES_MAX = 103;
 
 export class DevDirectory {
-  /** Absolute. */
+  /** Absolute path of the cluster's directory. */
   readonly root: string;
 
   constructor(dir: string) {
@@ -42,7 +44,7 @@ export class DevDirectory {
     return join(this.root, "log", `${member}.log`);
   }
 
-  /** Of a secure cluster. */
+  /** Used only with `--secure`, like `caFile` and `passwordFile`. */
   get certificatesDir(): string {
     return join(this.root, "certs");
   }
@@ -55,7 +57,10 @@ export class DevDirectory {
     return join(this.root, "password");
   }
 
-  /** The control socket; in the system's temporary directory when the path here is too long for a socket. */
+  /**
+   * Path of the control socket. Falls back to the system's temporary directory if the usual path is too long for a
+   * socket.
+   */
   get controlSocket(): string {
     const path = join(this.root, "control.sock");
     if (Buffer.byteLength(path) <= SOCKET_PATH_BYTES_MAX) return path;
@@ -63,7 +68,7 @@ export class DevDirectory {
     return join(tmpdir(), `kvorum-${name}.sock`);
   }
 
-  /** Makes the directory, or makes sure that it is one of ours. */
+  /** Creates the directory and its subdirectories. Throws if it exists and holds foreign files. */
   create(): void {
     try {
       mkdirSync(this.root, { recursive: true, mode: 0o700 });
@@ -75,7 +80,7 @@ export class DevDirectory {
       mkdirSync(join(this.root, part), { recursive: true, mode: 0o700 });
   }
 
-  /** Removes what an earlier cluster left here. Only for the process that listens on the control socket. */
+  /** Deletes an earlier cluster's files. Only the process that holds the control socket may call this. */
   clean(): void {
     this.#refuseForeign();
     for (const name of ours) {
@@ -84,14 +89,14 @@ export class DevDirectory {
     this.create();
   }
 
-  /** Whether a cluster has its settings here. */
+  /** Whether the directory contains a cluster's settings file. */
   holdsCluster(): boolean {
     return this.#names().includes(SETTINGS);
   }
 
   #refuseForeign(): void {
     const isCluster = this.holdsCluster();
-    // Others have directories of these names too.
+    // Names like `data` and `log` are common, so without the settings file they count as ours only if they are empty.
     const isOurs = (name: string): boolean =>
       name.endsWith(".tmp") || (ours.includes(name) && (isCluster || this.#isEmpty(name)));
     const foreign = this.#names().filter((name) => !isOurs(name));
@@ -102,7 +107,7 @@ export class DevDirectory {
     );
   }
 
-  /** Whether nothing is lost with it. */
+  /** Whether deleting the entry would lose nothing: it is an empty directory or the control socket. */
   #isEmpty(name: string): boolean {
     const path = join(this.root, name);
     return lstatSync(path).isDirectory() ? readdirSync(path).length === 0 : name === "control.sock";
@@ -124,7 +129,7 @@ function directoryFailure(root: string, error: unknown): Failure {
   return new Failure(EXIT.refused, code, `cannot use ${root}: ${wordsOf(error)}`, "give another with --dir");
 }
 
-/** Readers see the old text or the new one, never half of it. */
+/** Replaces a file atomically, so that readers see either the old or the new text. */
 export function writeWhole(path: string, text: string): void {
   const temporary = `${path}.${process.pid}.tmp`;
   writeFileSync(temporary, text, { mode: 0o600, flush: true });

@@ -4,10 +4,10 @@ import { systemCodeOf, usage, wordsOf } from "../shell/failure.ts";
 import { listOf, objectOf, parseJson, stringOf } from "../shell/json.ts";
 import { writeWhole, type DevDirectory } from "./dev-directory.ts";
 
-/** `stopped` and `killed` on request; `died` by itself. */
+/** State of a member process. `stopped` and `killed` follow a user's request; `died` means that it exited by itself. */
 export type DevMemberState = "starting" | "up" | "paused" | "stopping" | "stopped" | "killed" | "died";
 
-/** Bytes between these two vanish, one way. */
+/** A one-way cut: traffic from member `from` does not reach member `to`. */
 export interface Cut {
   readonly from: number;
   readonly to: number;
@@ -16,23 +16,26 @@ export interface Cut {
 export interface DevFile {
   readonly format: 1;
   readonly cluster: string;
-  /** Whether members ask for TLS and a password; both are in files beside this one. */
+  /**
+   * Whether members require TLS and a password. The certificates and the password are in the same directory as this
+   * file.
+   */
   readonly secure: boolean;
-  /** Of the supervisor. */
+  /** Process id of the supervisor. */
   readonly pid: number;
   readonly control: string;
   readonly members: readonly DevMember[];
-  /** By the numbers of members; bytes from one to the other vanish. */
+  /** The links that are currently cut, one entry per direction. */
   readonly cuts: readonly Cut[];
 }
 
 export interface DevMember {
   readonly id: number;
   readonly name: string;
-  /** 0 when no process runs. */
+  /** Process id, or 0 if the member is not running. */
   readonly pid: number;
   readonly state: DevMemberState;
-  /** `HOST:PORT` each. */
+  /** `resp`, `http` and `peer` are `HOST:PORT` addresses. */
   readonly resp: string;
   readonly http: string;
   readonly peer: string;
@@ -48,7 +51,7 @@ export function removeDevFile(directory: DevDirectory): void {
   rmSync(directory.devFile, { force: true });
 }
 
-/** What the file says of the control socket and of where members listen, or null when there is none. */
+/** Reads the control socket's path and the members' addresses from `dev.json`. Null if the file does not exist. */
 export function readDevFile(directory: DevDirectory): DevFileView | null {
   let text: string;
   try {
@@ -78,8 +81,8 @@ export function readDevFile(directory: DevDirectory): DevFileView | null {
 export interface DevFileView {
   readonly secure: boolean;
   readonly control: string;
-  /** Where the members speak RESP, in order. */
+  /** The members' RESP addresses, in order. */
   readonly resp: readonly string[];
-  /** All that the members listen on. */
+  /** The members' RESP and peer ports. */
   readonly ports: readonly number[];
 }

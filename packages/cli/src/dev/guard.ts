@@ -1,7 +1,7 @@
 /**
- * Kills members that outlive their supervisor. A member notices its supervisor's end by itself, but not while it is
+ * Kills members that outlive their supervisor. A member notices the supervisor's exit by itself, but not while it is
  * paused. So a shell waits on a pipe that only the supervisor holds. When the pipe closes, the shell resumes the
- * members and kills those that do not end within seconds, after checking that their process ids are still theirs.
+ * members and kills those that have not exited within seconds, after checking that their pids have not been reused.
  */
 import { spawn, type ChildProcess } from "node:child_process";
 
@@ -28,21 +28,21 @@ kill -KILL $left 2>/dev/null
 export class Guard {
   readonly #shell: ChildProcess;
 
-  /** `mark` is what the command line of every member contains. */
+  /** `mark` is a string in every member's command line, by which the guard tells members from reused pids. */
   constructor(mark: string) {
-    // Detached: a Ctrl-C is for the supervisor, and a kill of its whole process group must not reach the guard.
+    // Detach the shell, so that neither Ctrl-C nor a kill of the supervisor's process group reaches it.
     this.#shell = spawn("/bin/sh", ["-c", script, "kvorum-guard", mark], {
       stdio: ["pipe", "ignore", "ignore"],
       detached: true,
       cwd: "/",
     });
-    // Without a shell there is no guard, and members still end with their supervisor unless they are paused.
+    // Ignore a failure to spawn the shell: members that are not paused still exit with their supervisor.
     this.#shell.on("error", () => {});
     this.#shell.stdin?.on("error", () => {});
     this.#shell.unref();
   }
 
-  /** Who is to end with this process. */
+  /** Replaces the list of processes that must not outlive this one. */
   watch(pids: readonly number[]): void {
     this.#shell.stdin?.write(`${pids.join(" ")}\n`);
   }

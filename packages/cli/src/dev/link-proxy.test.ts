@@ -4,7 +4,7 @@ import { eventually } from "@kvorum/testkit";
 import { afterEach, expect, test } from "vitest";
 import { LinkProxy, type ProxyAddress } from "./link-proxy.ts";
 
-/** Long enough for bytes that must not come. */
+/** How long to wait before concluding that no bytes arrive. */
 const SILENCE_MS = 100;
 const cleanups: (() => unknown)[] = [];
 
@@ -12,7 +12,7 @@ afterEach(() => {
   for (const cleanup of cleanups.splice(0).reverse()) cleanup();
 });
 
-/** One end of a connection, with what it has heard. */
+/** A socket that records the data and events that it receives. */
 class End {
   readonly socket: Socket;
   heard = "";
@@ -39,7 +39,7 @@ class Place {
   readonly proxy: LinkProxy;
   readonly address: ProxyAddress;
   readonly server: Server;
-  /** Accepted behind the proxy. */
+  /** Connections accepted by the server behind the proxy. */
   readonly accepted: End[];
 
   private constructor(proxy: LinkProxy, address: ProxyAddress, server: Server, accepted: End[]) {

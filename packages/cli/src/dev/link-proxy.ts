@@ -1,6 +1,6 @@
 /**
- * Proxy between two members that can cut their link: traffic stops silently, as with a broken cable, and connections
- * stay open. While either direction is cut, new connections are not accepted, so they hang.
+ * A proxy between two members that can cut their link. As with a broken cable, traffic stops silently and connections
+ * stay open. While either direction is cut, new connections are not forwarded, so they hang.
  */
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { ProxiedConnection } from "./proxied-connection.ts";
@@ -10,10 +10,12 @@ export interface ProxyAddress {
   readonly port: number;
 }
 
-/** `out`: from the member that dials to the other one. */
+/** A direction of a link: `out` is from the dialing member to the other, and `back` the reverse. */
 export type WayName = "out" | "back";
 
-/** A member dials with one connection for each lane; more than these were abandoned by their callers. */
+/**
+ * Limit on connections held during a cut. A member dials one per lane, so any beyond this number have been abandoned.
+ */
 const HELD_MAX = 4;
 const LOOK_EVERY_MS = 10;
 
@@ -22,11 +24,11 @@ export class LinkProxy {
   readonly #delayMs: number;
   readonly #server: Server;
   readonly #connections = new Set<ProxiedConnection>();
-  /** Accepted while something was cut, the oldest first. */
+  /** Connections accepted during a cut and not forwarded yet, oldest first. */
   #held: Socket[] = [];
   readonly #cut = new Set<WayName>();
 
-  /** `delayMs`: what bytes take, each way. */
+  /** `delayMs` is the latency added in each direction. */
   constructor(target: ProxyAddress, delayMs = 0) {
     this.#target = target;
     this.#delayMs = delayMs;
@@ -34,7 +36,7 @@ export class LinkProxy {
     this.#server = createServer(options, (near) => this.#accept(near));
   }
 
-  /** Resolves to where it listens: a port that the system chooses. */
+  /** Listens on a port that the system chooses, and resolves to that address. */
   listen(): Promise<ProxyAddress> {
     return new Promise((resolve, reject) => {
       this.#server.once("error", reject);
@@ -64,7 +66,9 @@ export class LinkProxy {
     for (const near of this.#held.splice(0)) this.#takeUp(near);
   }
 
-  /** Resolves when so many connections have carried bytes both ways; false when that takes too long. */
+  /**
+   * Resolves to true once this many connections have carried bytes in both directions, or to false after `timeoutMs`.
+   */
   async carries(connections: number, timeoutMs: number): Promise<boolean> {
     const untilMs = performance.now() + timeoutMs;
     while ([...this.#connections].filter(({ isUsed }) => isUsed).length < connections) {

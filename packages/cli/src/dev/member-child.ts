@@ -1,4 +1,4 @@
-/** One member process of a local cluster: started, signalled and watched by the supervisor. */
+/** A member process of a local cluster, which the supervisor starts, signals and watches. */
 import { spawn, type ChildProcess } from "node:child_process";
 import { closeSync, openSync } from "node:fs";
 import { memberEntry, type CallAt } from "@kvorum/server";
@@ -10,17 +10,17 @@ import type { MemberPlan } from "./member-plan.ts";
 export interface ChildHandler {
   /** The state or pid of a member has changed. */
   onChange(child: MemberChild): void;
-  /** It ended without a request to; `how` is a sentence. */
+  /** Called when a running member exits without being asked to. `how` describes the exit. */
   onDeath(child: MemberChild, how: string): void;
 }
 
-/** How a request ended, in words. */
+/** Outcome of a control request, with a message for the user. */
 export interface Verdict {
   readonly ok: boolean;
   readonly text: string;
 }
 
-/** What a member may take to close its engine before it is killed: more than it gives itself. */
+/** Time that a member gets to stop before it is killed. Longer than the member's own limit for a stop. */
 const STOP_MS = 10_000;
 
 export class MemberChild {
@@ -29,10 +29,10 @@ export class MemberChild {
   readonly #handler: ChildHandler;
   #process: ChildProcess | null = null;
   #state: DevMemberState = "stopped";
-  /** Why the member says that it ends; empty when it did not say. */
+  /** The last reason that the member sent over IPC for refusing to start or for exiting. Empty if it sent none. */
   #lastWords = "";
   #mishap = "";
-  /** It is no member of its cluster any more. */
+  /** Whether the member has been removed from its cluster. */
   isRemoved = false;
   #exitCode: number | null = null;
   #ended: Promise<void> = Promise.resolve();
@@ -47,19 +47,19 @@ export class MemberChild {
     return this.#state;
   }
 
-  /** 0 when no process runs. */
+  /** Process id, or 0 if the member is not running. */
   get pid(): number {
     return this.#process?.pid ?? 0;
   }
 
-  /** How its last process ended; empty when that was in order. */
+  /** Describes an abnormal exit of the last process. Empty after a clean exit. */
   get mishap(): string {
     return this.#mishap;
   }
 
   /**
-   * Resolves when it is ready, or has ended without becoming so. One that crashed is started once more, as a service
-   * manager does: it may have found a corrupt engine, which the next start rebuilds.
+   * Starts the member. Resolves when it is ready, or has exited before that. After a crash it is started once more, as
+   * a service manager would: it may have found a corrupt engine, which the next start rebuilds.
    */
   async start(): Promise<Verdict> {
     const verdict = await this.#startOnce();
@@ -89,13 +89,13 @@ export class MemberChild {
     return refusal(`${name} did not start: ${this.#whyEnded()}`);
   }
 
-  /** TERM, and KILL when that was not enough. */
+  /** Sends SIGTERM, and SIGKILL if the member has not exited after `STOP_MS`. */
   async stop(): Promise<Verdict> {
     const { name } = this.plan;
     if (this.#process === null) return refusal(`${name} is already ${wordOf(this.#state)}`);
     this.#become("stopping");
     this.#signal("SIGTERM");
-    // A paused process hears nothing until it is resumed.
+    // A paused process handles SIGTERM only once it is resumed.
     this.#signal("SIGCONT");
     const timer = setTimeout(() => this.#signal("SIGKILL"), STOP_MS);
     await this.#ended;
@@ -134,13 +134,13 @@ export class MemberChild {
     return { ok: true, text: `${name} goes on` };
   }
 
-  /** Tells a running process; one that starts later reads its configuration. */
+  /** Sends an order to the running process, if any. A process that starts later finds the same in its configuration. */
   order(order: CallAt): void {
-    // A channel that closes at this moment is that of a process that ends.
+    // Ignore a failed send: the channel closes only when the process is exiting.
     if (this.#process?.connected === true) this.#process.send(order, () => undefined);
   }
 
-  /** At once and without a word: for when the supervisor itself must end. */
+  /** Sends SIGKILL without waiting, for when the supervisor itself must exit. */
   killNow(): void {
     this.#signal("SIGKILL");
   }
@@ -148,7 +148,8 @@ export class MemberChild {
   #spawn(): ChildProcess {
     const log = openSync(this.#directory.logFile(this.plan.name), "a", 0o600);
     try {
-      // The young generation, the thread pool and the allocator are set before a process starts, or never.
+      // The sizes of V8's young generation, the thread pool and the malloc arenas can only be set before a process
+      // starts.
       return spawn(
         process.execPath,
         ["--max-semi-space-size=32", memberEntry, "--config", this.#directory.configFile(this.plan.name)],
@@ -164,7 +165,7 @@ export class MemberChild {
 
   #untilEnded(child: ChildProcess): Promise<void> {
     return new Promise((resolve) => {
-      // An error here means that it could not be spawned: there is no exit then.
+      // `error` means that the process could not be spawned, so no `exit` event follows.
       child.once("error", (error) => {
         this.#lastWords = wordsOf(error);
         this.#onEnd(child, "it could not be started");
@@ -179,7 +180,7 @@ export class MemberChild {
     });
   }
 
-  /** Whether the member says that it is ready. */
+  /** Handles an IPC message from the member. Returns true if it reports that the member is ready. */
   #onMessage(message: unknown): boolean {
     if (typeof message !== "object" || message === null || !("kind" in message)) return false;
     if (message.kind === "ready") return true;
@@ -207,7 +208,7 @@ export class MemberChild {
     try {
       this.#process?.kill(signal);
     } catch (error) {
-      // It has ended in this very moment; the exit event says the rest.
+      // ESRCH means that the process has just exited, which the `exit` event handles.
       if (systemCodeOf(error) !== "ESRCH") throw error;
     }
   }
@@ -227,7 +228,7 @@ function mishapOf(code: number | null, signal: NodeJS.Signals | null): string {
   return code === 0 ? "" : `it ended with code ${code ?? "unknown"}`;
 }
 
-/** For "it is …". */
+/** Wording of a state that completes the sentence "it is …". */
 function wordOf(state: DevMemberState): string {
   return state === "died" ? "dead (it ended by itself)" : state;
 }

@@ -1,6 +1,7 @@
 /**
- * Links between the members of a local cluster. Members connect directly until the first cut between two of them; then
- * a proxy stays between these two. Between regions that are far apart there are proxies from the beginning.
+ * Cuts and heals links between the members of a local cluster. Two members connect directly until their link is first
+ * cut; from then on a proxy stays between them. With simulated WAN latency, links between regions have proxies from the
+ * start.
  */
 import type { Cut } from "./dev-file.ts";
 import type { Verdict } from "./member-child.ts";
@@ -8,23 +9,26 @@ import { LinkProxy, type ProxyAddress, type WayName } from "./link-proxy.ts";
 import type { MemberPlan } from "./member-plan.ts";
 
 export interface LinksHandler {
-  /** From now on `caller` is to call the other one there. True: the two run, and will. */
+  /**
+   * Makes `caller` dial `called` at the proxy's `address` from now on. Returns true if both are running, and so will
+   * reconnect.
+   */
   callThrough(caller: MemberPlan, called: MemberPlan, address: ProxyAddress): boolean;
   onCutsChange(): void;
 }
 
-/** Members have a connection for requests and one for bulk. */
+/** Connections between two members: one for requests and one for bulk data. */
 const LANES = 2;
-/** How long to wait for the two to meet at the proxy, so that the cut finds their link there. */
+/** How long to wait for two members to reconnect through a new proxy, so that the cut hits their established link. */
 const MEETING_MS = 2_000;
 
-/** Two members; the lower one calls the higher. */
+/** Two members ordered by id. The lower one dials the higher. */
 interface Pair {
   readonly low: MemberPlan;
   readonly high: MemberPlan;
 }
 
-/** Of a link: one member, or several. */
+/** An end of a link: a single member, or all members of one or more regions. */
 interface End {
   readonly name: string;
   readonly members: readonly MemberPlan[];
@@ -34,7 +38,7 @@ interface Ends {
   readonly ok: true;
   readonly from: End;
   readonly to: End;
-  /** As commands take it. */
+  /** The link's name as `kvorum dev partition` and `heal` accept it. */
   readonly name: string;
 }
 
@@ -46,13 +50,13 @@ export class MemberLinks {
   readonly #plans: readonly MemberPlan[];
   readonly #wanLatencyMs: number;
   readonly #handler: LinksHandler;
-  /** By the numbers of the two, such as `1:3`. */
+  /** Proxies, keyed by the ids of their two members, such as `1:3`. */
   readonly #proxied = new Map<string, Proxied>();
-  /** Requests are served one after the other. */
+  /** Promise chain that serializes cuts and heals. */
   #queue: Promise<unknown> = Promise.resolve();
   #isClosed = false;
 
-  /** `wanLatencyMs`: of a round trip between two regions. */
+  /** `wanLatencyMs` is the simulated round-trip time between two regions. */
   constructor(plans: readonly MemberPlan[], wanLatencyMs: number, handler: LinksHandler) {
     this.#plans = plans;
     this.#wanLatencyMs = wanLatencyMs;
@@ -66,7 +70,7 @@ export class MemberLinks {
     ]);
   }
 
-  /** Before these members start: puts regions as far apart as they are to be. */
+  /** Puts delaying proxies between members of different regions. Call before the members start. */
   async spread(): Promise<void> {
     if (this.#wanLatencyMs === 0) return;
     for (const low of this.#plans)
@@ -74,14 +78,17 @@ export class MemberLinks {
         if (low.id < high.id && low.region !== high.region) await this.#proxyBetween({ low, high });
   }
 
-  /** Cuts a link, given as `A:B`: both ways, or only what A sends to B. A region alone is cut off from all others. */
+  /**
+   * Cuts the link `A:B` in both directions, or with `isOneWay` only from A to B. A single region name cuts that region
+   * off from all others.
+   */
   cut(link: string, isOneWay: boolean): Promise<Verdict> {
     const verdict = this.#queue.then(() => this.#cut(link, isOneWay));
     this.#queue = verdict.catch(() => undefined);
     return verdict;
   }
 
-  /** Mends a link, or all when none is given. */
+  /** Heals `link`, or all links if it is empty. */
   heal(link: string): Promise<Verdict> {
     const verdict = this.#queue.then(() => (link === "" ? this.#healAll() : this.#heal(link)));
     this.#queue = verdict.catch(() => undefined);
@@ -113,7 +120,7 @@ export class MemberLinks {
         });
       }
     }
-    // All at once, so that no member passes on what another one does not hear any more.
+    // Apply all cuts at once, so that no member relays messages around a cut that is only partly in place.
     const isNew = cuts.map((cut) => cut()).includes(true);
     const heal = `kvorum dev heal ${ends.name}`;
     if (!isNew) return refusal(`${link} is cut already; connect them again with: ${heal}`);
@@ -141,7 +148,7 @@ export class MemberLinks {
     return { ok: true, text: `${from.name} and ${to.name} can reach each other again` };
   }
 
-  /** Those that are there. */
+  /** The existing proxies between the two ends. */
   #between(from: End, to: End): LinkProxy[] {
     const pairs = from.members.flatMap((a) => to.members.map((b) => nameOf(inOrder(a, b))));
     return pairs.flatMap((name) => this.#proxied.get(name)?.proxy ?? []);
@@ -186,7 +193,7 @@ export class MemberLinks {
     return { ok: true, from, to, name: isRegion ? from.name : `${a}:${b}` };
   }
 
-  /** A member by its number or name, or all of a region. */
+  /** Resolves a member's number or name, or a region's name, to a link end. Null if it is unknown. */
   #find(name: string): End | null {
     const plan = this.#plans.find((each) => each.name === name || String(each.id) === name);
     if (plan !== undefined) return { name: plan.name, members: [plan] };

@@ -21,7 +21,8 @@ export function planMembers(settings: DevSettings): MemberPlan[] {
     return {
       id,
       name: `member-${id}`,
-      // Each its own host: they share a machine, but should hold different replicas.
+      // Give each member its own host name although they share a machine, because a key's replicas must be on different
+      // hosts.
       host: `host-${id}`,
       zone: `zone-${(index % settings.zones) + 1}`,
       region: regionOf(settings, index),
@@ -32,7 +33,10 @@ export function planMembers(settings: DevSettings): MemberPlan[] {
   });
 }
 
-/** Members that were added since go where they were to go, or to the regions in turn. */
+/**
+ * The initial members are split evenly among the regions. A member added later goes to its requested region, or else
+ * round-robin.
+ */
 function regionOf({ members, regions, addedTo }: DevSettings, index: number): string {
   if (index < members) return `region-${1 + Math.floor((index * regions) / members)}`;
   return addedTo[index - members] || `region-${1 + ((index - members) % regions)}`;
@@ -46,10 +50,10 @@ export function portsOf(plan: MemberPlan): WantedPort[] {
   ];
 }
 
-/** Where a member is to call others, by their names; a proxy is there. */
+/** Proxy addresses at which a member dials its peers, by peer name. */
 export type Overrides = Readonly<Record<string, string>>;
 
-/** Writes a member's configuration: the same that `kvorum start` takes. */
+/** Writes a member's configuration file, in the format that `kvorum start` takes. */
 export function writeConfig(
   directory: DevDirectory,
   settings: DevSettings,
@@ -57,7 +61,7 @@ export function writeConfig(
   { id, name }: MemberPlan,
   peerOverrides: Overrides = {},
 ): void {
-  // One that was added lists itself alone: the others tell it the rest.
+  // A member that was added later lists only itself, and learns the other members when it joins.
   const isFirst = (plan: MemberPlan): boolean => plan.id <= settings.members;
   const listed = plans.filter((plan) => (isFirst({ ...plan, id }) ? isFirst(plan) : plan.id === id));
   const members = listed.map((plan) => ({

@@ -1,14 +1,14 @@
-/** Whether the ports that a local cluster needs are free. */
+/** Checks whether the ports that a local cluster needs are free. */
 import { createServer } from "node:net";
 import { systemCodeOf } from "../shell/failure.ts";
 
 export interface WantedPort {
   readonly port: number;
-  /** Such as `redis of member-2`. */
+  /** Purpose of the port for error messages, such as `redis of member-2`. */
   readonly use: string;
 }
 
-/** Those that another process holds. */
+/** Returns the wanted ports that are in use, or that this user may not bind. */
 export async function takenPorts(wanted: readonly WantedPort[]): Promise<WantedPort[]> {
   const free = await Promise.all(wanted.map(({ port }) => isFree(port)));
   return wanted.filter((_, index) => free[index] === false);

@@ -1,10 +1,10 @@
 /**
- * One proxied connection with two directions. A cut direction passes nothing on, not even a close. Data waits in
- * socket buffers, as TCP does after a broken cable, and arrives when the link is connected again.
+ * A proxied connection whose two directions can be cut separately. A cut direction forwards nothing, not even a close.
+ * As after a broken cable, data waits in socket buffers and arrives when the link is healed.
  */
 import type { Socket } from "node:net";
 
-/** What is on its way when nothing is cut: more than any link of members takes in a round trip. */
+/** Limit on delayed bytes in flight per direction. More than any link between members carries in one round trip. */
 const UNDER_WAY_BYTES_MAX = 64 * 1024 * 1024;
 
 class Way {
@@ -14,7 +14,7 @@ class Way {
   #underWayBytes = 0;
   #isCut = false;
   #isSenderGone = false;
-  /** Whether anything has passed. */
+  /** Whether any data has passed in this direction. */
   isUsed = false;
 
   constructor(from: Socket, to: Socket, delayMs: number) {
@@ -43,7 +43,10 @@ class Way {
     else this.#from.resume();
   }
 
-  /** Timers of the same delay fire in their order. */
+  /**
+   * Runs `act` after the link's delay. Order is preserved, because timers with equal delays fire in the order they were
+   * set.
+   */
   #later(act: () => void): void {
     if (this.#delayMs === 0) act();
     else setTimeout(act, this.#delayMs);
@@ -61,13 +64,16 @@ class Way {
 }
 
 export class ProxiedConnection {
-  /** From the one who dialled, and back to it. */
+  /** `out` is the direction from the dialing member, and `back` the direction towards it. */
   readonly out: Way;
   readonly back: Way;
   readonly #near: Socket;
   readonly #far: Socket;
 
-  /** `near` was accepted and is paused; `far` may still be connecting. Both may be half open. `delayMs`: each way. */
+  /**
+   * `near` is the accepted socket, still paused; `far` may still be connecting. Both allow half-open connections.
+   * `delayMs` applies in each direction.
+   */
   constructor(near: Socket, far: Socket, delayMs: number, onGone: (connection: ProxiedConnection) => void) {
     this.#near = near;
     this.#far = far;
@@ -81,7 +87,7 @@ export class ProxiedConnection {
     near.resume();
   }
 
-  /** Both sides have said something to each other. */
+  /** Whether data has passed in both directions. */
   get isUsed(): boolean {
     return this.out.isUsed && this.back.isUsed;
   }

@@ -52,13 +52,13 @@ export async function runDev(options: DevOptions): Promise<ExitCode> {
   }
 }
 
-/** Settings, free ports and a configuration for each member. */
+/** Determines the settings, checks that the ports are free, and writes each member's configuration. */
 async function prepare(
   directory: DevDirectory,
   options: DevOptions,
   wish: StopWish,
 ): Promise<{ settings: DevSettings; plans: MemberPlan[] }> {
-  // A dev.json without its supervisor: that one was killed, and its members are on their way out.
+  // A leftover `dev.json` means that the previous supervisor was killed. Its members may still be exiting.
   const previous = readDevFile(directory);
   if (previous !== null) await untilEnded(previous, wish);
   if (options.clean) directory.clean();
@@ -71,7 +71,10 @@ async function prepare(
   return { settings, plans };
 }
 
-/** After this long, the ports belong to another program. */
+/**
+ * Waits up to `PREVIOUS_RUN_MS` for the previous run's ports to become free. A port still taken then belongs to another
+ * program.
+ */
 async function untilEnded(previous: DevFileView, wish: StopWish): Promise<void> {
   const untilMs = performance.now() + PREVIOUS_RUN_MS;
   const wanted = previous.ports.map((port) => ({ port, use: "" }));
@@ -91,7 +94,7 @@ async function refuseTakenPorts(plans: readonly MemberPlan[]): Promise<void> {
   );
 }
 
-/** Until it is wished away. */
+/** Starts the members and runs until a signal asks for a stop. */
 async function supervise(
   supervisor: Supervisor,
   wish: StopWish,
@@ -100,7 +103,7 @@ async function supervise(
 ): Promise<ExitCode> {
   const stopped = new Promise<void>((resolve, reject) => {
     wish.tell((count) => {
-      // Who asks twice is in a hurry; the data can bear it.
+      // A second signal kills the members at once, which is safe for their data.
       if (count > 1) return supervisor.killNow();
       print("\nkvorum: stopping the members\n");
       supervisor.stop().then(resolve, reject);
@@ -113,7 +116,8 @@ async function supervise(
     process.exit(EXIT.crashed);
   });
   const wrong = await supervisor.start();
-  // A Ctrl-C ends members that are only starting too, and may be heard of later than their end.
+  // Wait briefly before reporting a failed start: Ctrl-C also ends starting members, and their exit may be seen before
+  // our own signal.
   if (wrong !== null) await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS));
   if (wrong !== null && !supervisor.stopping) {
     await supervisor.stop();

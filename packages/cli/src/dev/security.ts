@@ -1,4 +1,4 @@
-/** What a local cluster needs that is closed as one on several machines: certificates and a first password. */
+/** Sets up `kvorum dev --secure`: certificates and an initial password, as for a cluster on several machines. */
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import { accessOf, useAccess } from "../client/access.ts";
@@ -8,7 +8,10 @@ import type { DevSettings } from "./settings.ts";
 
 const DAYS = 365;
 
-/** Makes what is missing, and speaks so with the members from now on. */
+/**
+ * For a secure cluster, creates any missing certificates and password, and uses them for this process's own
+ * connections.
+ */
 export async function secure(
   directory: DevDirectory,
   { cluster, secure: isSecure }: DevSettings,

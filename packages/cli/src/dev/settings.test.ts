@@ -184,7 +184,7 @@ describe("the members", () => {
       ["member-2", "region-1", "zone-2", "host-2"],
       ["member-3", "region-2", "zone-3", "host-3"],
       ["member-4", "region-2", "zone-1", "host-4"],
-      // Those that were added.
+      // The two members that were added later.
       ["member-5", "region-1", "zone-2", "host-5"],
       ["member-6", "asia", "zone-3", "host-6"],
     ]);

@@ -8,21 +8,21 @@ import { writeWhole, type DevDirectory } from "./dev-directory.ts";
 
 export interface DevSettings {
   readonly cluster: string;
-  /** Of all regions together. */
+  /** Number of initial members in all regions together. */
   readonly members: number;
-  /** Members that were added since. */
+  /** Number of members added later with `kvorum dev add`. */
   readonly added: number;
-  /** The region of each of these; empty: the next in turn. */
+  /** Requested region of each added member. An empty string means round-robin. */
   readonly addedTo: readonly string[];
   readonly zones: number;
   readonly regions: number;
-  /** A round trip between regions takes so much longer than on this machine. Each start says it anew. */
+  /** Latency added to a round trip between regions. Not saved; taken from the options at each start. */
   readonly wanLatencyMs: number;
   readonly namespaces: readonly DevNamespace[];
   readonly portBase: number;
-  /** Whether FLUSHALL is allowed. Each start says it anew. */
+  /** Whether `FLUSHALL` is allowed. Not saved; taken from the options at each start. */
   readonly allowFlush: boolean;
-  /** Whether members ask for TLS and a password. Each start says it anew. */
+  /** Whether members require TLS and a password. Not saved; taken from the options at each start. */
   readonly secure: boolean;
 }
 
@@ -31,9 +31,9 @@ export interface DevNamespace {
   readonly policy: ConflictPolicy;
 }
 
-/** Requested settings; null: not given. */
+/** Settings from the command line. Null means that the option was not given. */
 export interface DevWishes {
-  /** In each region. */
+  /** Number of members per region. */
   readonly members: number | null;
   readonly zones: number | null;
   readonly regions: number | null;
@@ -45,12 +45,15 @@ export interface DevWishes {
 }
 
 export const MEMBERS_MAX = 99;
-/** Members take `base + n`, `base + 100 + n` and `base + 200 + n`, for n up to 99. */
+/** Highest usable port base: member n (up to 99) listens on `base + n`, `base + 100 + n` and `base + 200 + n`. */
 export const PORT_BASE_MAX = 65_535 - 200 - MEMBERS_MAX;
 
 const FORMAT = 1;
 
-/** The settings kept in the directory, or new ones; `keepSettings` is to keep them there. */
+/**
+ * Returns the directory's saved settings, or new ones for `keepSettings` to save. Throws if `wishes` contradict the
+ * saved settings.
+ */
 export function settle(directory: DevDirectory, wishes: DevWishes): DevSettings {
   const { allowFlush, wanLatencyMs, secure } = wishes;
   if (!directory.holdsCluster()) {
@@ -59,7 +62,7 @@ export function settle(directory: DevDirectory, wishes: DevWishes): DevSettings 
     if (members > MEMBERS_MAX)
       throw usage(`${regions} regions would have ${members} members; at most ${MEMBERS_MAX} are possible`);
     return {
-      // Told apart from every other local cluster, so that no member ever takes another's data for its own.
+      // Use a random cluster name, so that a member never mistakes another local cluster's data for its own.
       cluster: `dev-${randomBytes(4).toString("hex")}`,
       members,
       added: 0,
@@ -80,7 +83,7 @@ export function settle(directory: DevDirectory, wishes: DevWishes): DevSettings 
     differs("--zones", wishes.zones, kept.zones),
     differs("--namespace", wishes.namespaces && listText(wishes.namespaces), listText(kept.namespaces)),
   ].filter((text) => text !== null);
-  // Ports may move: the data does not know them.
+  // The port base may change between starts, because the stored data does not depend on it.
   const portBase = wishes.portBase ?? kept.portBase;
   if (differing.length === 0) return { ...kept, portBase, allowFlush, wanLatencyMs, secure };
   throw usage(
@@ -140,7 +143,7 @@ function readSettings(directory: DevDirectory): Omit<DevSettings, "allowFlush" |
   }
 }
 
-/** `--namespace NAME:POLICY`. */
+/** Parses the value of `--namespace NAME:POLICY`. */
 export function readNamespace(text: string): DevNamespace {
   const [, name, policy] = /^([A-Za-z0-9._-]{1,64}):([a-z]+)$/.exec(text) ?? [];
   if (name === undefined || policy === undefined) {

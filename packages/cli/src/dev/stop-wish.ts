@@ -3,7 +3,7 @@ export class StopWish {
   #count = 0;
   #listener: ((count: number) => void) | null = null;
 
-  /** From now on the signals end nothing by themselves. */
+  /** Installs signal handlers, so that the signals no longer terminate the process by themselves. */
   constructor() {
     for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
       process.on(signal, () => {
@@ -17,7 +17,10 @@ export class StopWish {
     return this.#count > 0;
   }
 
-  /** Tells of each wish, of an earlier one at once, with the number of wishes so far. */
+  /**
+   * Calls `listener` at each signal, with the number of signals so far. Calls it immediately if one has already
+   * arrived.
+   */
   tell(listener: (count: number) => void): void {
     this.#listener = listener;
     if (this.#count > 0) listener(this.#count);

@@ -18,7 +18,9 @@ import { takenPorts } from "./ports.ts";
 import { secure } from "./security.ts";
 import { keepSettings, MEMBERS_MAX, type DevSettings } from "./settings.ts";
 
-/** A signal meant for all reaches members and supervisor in any order: wait this long before calling it a death. */
+/**
+ * Delay before reporting a member's death. A signal to the whole process group may reach members before the supervisor.
+ */
 const DEATH_WAIT_MS = 200;
 
 export class Supervisor implements ChildHandler, LinksHandler {
@@ -29,11 +31,11 @@ export class Supervisor implements ChildHandler, LinksHandler {
   readonly #guard: Guard;
   readonly #links: MemberLinks;
   readonly #plans: MemberPlan[];
-  /** Where each member calls others through a proxy, by names. */
+  /** Proxy addresses, by the name of the dialing member and then of the dialed member. */
   readonly #overrides = new Map<string, Record<string, string>>();
-  /** Requests about one member are served one after the other. */
+  /** Promise chains that serialize the control requests for each member. */
   readonly #queues = new Map<MemberChild, Promise<unknown>>();
-  /** One member is added after the other. */
+  /** Promise chain that serializes the adding of members. */
   #adding: Promise<unknown> = Promise.resolve();
   #stopping = false;
 
@@ -56,7 +58,7 @@ export class Supervisor implements ChildHandler, LinksHandler {
     return this.#stopping;
   }
 
-  /** Starts all members. Null when they are up, else what went wrong. */
+  /** Starts all members. Resolves to null when they are up, or to an error message. */
   async start(): Promise<string | null> {
     await this.#links.spread();
     const verdicts = await Promise.all(this.#children.map((child) => child.start()));
@@ -72,7 +74,7 @@ export class Supervisor implements ChildHandler, LinksHandler {
     return null;
   }
 
-  /** Ends all members, in order where that is possible, and forgets that they ran. */
+  /** Stops all members, gracefully where possible, and removes `dev.json`. */
   async stop(): Promise<void> {
     this.#stopping = true;
     const running = this.#children.filter(({ pid }) => pid !== 0);
@@ -84,7 +86,7 @@ export class Supervisor implements ChildHandler, LinksHandler {
     removeDevFile(this.#directory);
   }
 
-  /** The same without waiting, for when there is no more time. */
+  /** Kills all members without waiting, for when the supervisor must exit now. */
   killNow(): void {
     this.#stopping = true;
     for (const child of this.#children) child.killNow();
@@ -156,7 +158,10 @@ export class Supervisor implements ChildHandler, LinksHandler {
     return answerOf({ ok, text: ok ? `${text}; ${next}` : text });
   }
 
-  /** A member that was added learns its id from the others, also when it has lost its directory. */
+  /**
+   * Joins an added member to the cluster, which assigns its id. Also needed at a restart, in case it has lost its
+   * directory.
+   */
   async #join({ name }: MemberPlan): Promise<void> {
     const others = this.#children.filter(({ plan }) => plan.name !== name);
     const up = others.filter(({ state }) => state === "up");
@@ -241,7 +246,7 @@ function answerOf({ ok, text }: Verdict): ControlAnswer {
   return { ok, text, pid: process.pid };
 }
 
-/** Closes the control socket and with it the claim on the directory. */
+/** Closes the control socket, which releases the lock on the directory. */
 export function closeControl(server: Server): Promise<void> {
   return new Promise((resolve) => server.close(() => resolve()));
 }

@@ -5,7 +5,7 @@ import type { DevDirectory } from "./dev-directory.ts";
 import type { MemberPlan } from "./member-plan.ts";
 import type { DevSettings } from "./settings.ts";
 
-/** How this command was called: npm and npx tell their children. */
+/** The command as the user typed it, for the examples. npm and npx set `npm_command` for their child processes. */
 const command = process.env["npm_command"] === undefined ? "kvorum" : "npx kvorum";
 
 const ADDRESSES = ["member", "redis", "http", "peers"];

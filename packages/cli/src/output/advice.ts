@@ -1,7 +1,10 @@
-/** Puts the advice of the members into words and commands. What to advise is decided in `core/src/member/advice.ts`. */
+/**
+ * Renders the members' advice as text and commands for the operator. `core/src/member/advice.ts` decides what to
+ * advise.
+ */
 import type { Advice } from "../client/advice.ts";
 
-/** One paragraph that names the problem and the next step. */
+/** Returns a paragraph that names the problem and the next step. */
 export function adviceText(advice: Advice): string {
   switch (advice.kind) {
     case "remove-lost": {

@@ -24,7 +24,7 @@ function program(): Command {
   return kvorum;
 }
 
-/** What bash would offer for each line, whose last word is being typed; one bash for all. */
+/** Returns bash's completions for the last word of each line. All lines run in one bash process. */
 function offered(lines: readonly string[]): string[] {
   const asked = lines.map((line) => {
     const words = line.split(" ").map((word) => `'${word}'`);

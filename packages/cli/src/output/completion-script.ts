@@ -1,16 +1,19 @@
-/** A shell script that completes the words of a program, made of the program's own definition. */
+/** Generates a shell completion script from the program's own command definitions. */
 import type { Command, Option } from "commander";
 
 export const SHELLS = ["bash", "zsh"] as const;
 export type Shell = (typeof SHELLS)[number];
 
-/** The name of arguments that mean a member of the local cluster. */
+/** Arguments with this name are completed with the members of the local cluster. */
 const MEMBER = "member";
 
-/** Only plain names: the shell expands what it is given to choose from. */
+/**
+ * Shell command that lists the members in `dev.json`. Matches only `member-N`, because `compgen` expands the words it
+ * is given.
+ */
 const MEMBERS_THAT_RUN = `sed -n 's/^ *"name": "\\(member-[0-9]*\\)",$/\\1/p' .kvorum/dev.json 2>/dev/null`;
 
-/** zsh can run what is written for bash. */
+/** Preamble for each shell. The script is written for bash, and zsh runs it through `bashcompinit`. */
 const FIRST: Readonly<Record<Shell, readonly string[]>> = {
   bash: [],
   zsh: [
@@ -50,7 +53,7 @@ export function completionScript(program: Command, shell: Shell): string {
 }
 
 interface Place {
-  /** Such as `kvorum dev kill`. */
+  /** The words that lead to the command, such as `kvorum dev kill`. */
   readonly path: string;
   readonly command: Command;
 }
@@ -60,7 +63,7 @@ function placesFrom(command: Command, path: string): Place[] {
   return [{ path, command }, ...below.flatMap((each) => placesFrom(each, `${path} ${each.name()}`))];
 }
 
-/** From the command above, by name or alias. */
+/** The `case` branch that descends from the parent command to this one, by name or alias. */
 function stepsTo({ path, command }: Place): string[] {
   if (command.parent === null) return [];
   const above = path.slice(0, path.lastIndexOf(" "));
@@ -68,7 +71,7 @@ function stepsTo({ path, command }: Place): string[] {
   return [`      ${typed.join(" | ")}) at="${path}" ;;`];
 }
 
-/** What follows options that take a value; those with the same values stand together. */
+/** The `case` branches that complete option values. Options with the same completions share a branch. */
 function valueCases(places: readonly Place[]): string[] {
   const flags = new Map<string, string[]>();
   for (const { path, command } of places) {

@@ -126,7 +126,7 @@ describe("wrong is", () => {
     expect(healthOf([seen(1, { peers: [refused] }), seen(2)]).wrong).toEqual([
       "m2 is refused by m1 (another topology)",
     ]);
-    // A member that has left is not among those that were asked.
+    // Refusing a member that has left the cluster, and so was not asked for its status, is not a problem.
     expect(healthOf([seen(1, { peers: [refused] })]).wrong).toEqual([]);
     expect(healthOf([seen(1, { state: "starting" })]).wrong).toEqual(["m1 is starting, not serving"]);
     const lost = { state: "recovering", recovery: "its disk was lost; it catches up" };

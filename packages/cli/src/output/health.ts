@@ -5,42 +5,42 @@ import { bytesText, durationText } from "./units.ts";
 
 export type StatusRow = AdminAnswers["STATUS"];
 
-/** What one member said; `status` is null when it did not answer. */
+/** A member and its status. `status` is null if the member did not answer. */
 export interface Seen {
   readonly member: MemberRow;
   readonly status: StatusRow | null;
-  /** Why there is no status. */
+  /** The error that came instead of a status. Empty if the member was unreachable, or did answer. */
   readonly error: string;
 }
 
 export interface Health {
-  /** The cluster is not whole: requests fail, or will when one more thing happens. */
+  /** Serious problems: requests fail, or will after one more failure. */
   readonly wrong: readonly string[];
-  /** Everything is served, but needs attention. */
+  /** Warnings: all requests are served, but something needs attention. */
   readonly look: readonly string[];
-  /** The advice about members that do not answer. */
+  /** Advice on what to do about members that do not answer. */
   readonly next?: readonly string[];
 }
 
-/** Less than this share of the disk, or less than so much, is worth a look. */
+/** Warn if free disk space is below this fraction of the disk, or below `FREE_BYTES_MIN`. */
 const FREE_SHARE_MIN = 0.1;
 const FREE_BYTES_MIN = 1024 ** 3;
-/** A tenth of what makes members refuse each other by default. */
+/** Warn at this clock offset, a tenth of the default offset at which members refuse each other. */
 const CLOCK_OFFSET_MS = 1_000;
 
-/** A member may be away for so long before deleted records that wait for it are worth a look. */
+/** Warn if an absent member has blocked the removal of tombstones for longer than this. */
 const BLOCKED_MS_MAX = 86_400_000;
 
-/** As long before its end as the log of a member warns of a certificate. */
+/** Warn this long before a certificate expires, as the member's own log does. */
 const CERTIFICATE_LEFT_MS_MIN = 14 * 86_400_000;
 
-/** Regions are always a little behind each other. */
+/** Replication lag between regions below this is normal and not reported. */
 const BEHIND_MS_MAX = 5_000;
 
-/** Turns of an exchange in which not everything was verified. */
+/** Warn if two replicas have not been verified to be in sync for this many anti-entropy intervals. */
 const VERIFIED_TURNS_MAX = 30;
 
-/** How members begin the reason for refusing a peer that was given other members or namespaces. */
+/** Prefix of the reason with which a member refuses a peer that was configured with other members or namespaces. */
 const TOPOLOGIES_DIFFER = "the topologies differ";
 
 export function healthOf(seen: readonly Seen[]): Health {
@@ -50,7 +50,7 @@ export function healthOf(seen: readonly Seen[]): Health {
     ...refusedLinks(seen),
     ...silentLinks(seen),
   ];
-  // Every member and every link repeats a difference between the topologies, which is one problem.
+  // Report a topology mismatch once, although every member and every link repeats it.
   const isNamed = cause.some((text) => text.includes(TOPOLOGIES_DIFFER));
   return {
     wrong: [...effects.filter((text) => !isNamed || !text.includes(TOPOLOGIES_DIFFER)), ...cause],
@@ -90,7 +90,9 @@ function wrongWith({ member, status, error }: Seen, seen: readonly Seen[]): stri
   return found;
 }
 
-/** Whether the others reach it tells a dead member from one that is only out of reach from here. */
+/**
+ * Describes a member that does not answer. Its peers' view tells a dead member from one that only the CLI cannot reach.
+ */
 function silence({ name, resp }: MemberRow, seen: readonly Seen[]): string {
   const text = `${name} does not answer at ${resp}`;
   const views = seen.flatMap(({ member, status }) =>
@@ -120,7 +122,10 @@ function refusedLinks(seen: readonly Seen[]): string[] {
   });
 }
 
-/** Members that answer here and do not reach one another; each cut is told once, by the member with the most cuts. */
+/**
+ * Describes broken links between members that do answer the CLI. Each is reported once, under the member with the most
+ * broken links.
+ */
 function silentLinks(seen: readonly Seen[]): string[] {
   const answering = new Set(seen.flatMap(({ member, status }) => (status === null ? [] : [member.name])));
   const missing = new Map<string, Set<string>>();
@@ -148,7 +153,9 @@ function silentLinks(seen: readonly Seen[]): string[] {
   return found;
 }
 
-/** Regions of which no member reaches any of the other, told once. Such links are taken out of `missing`. */
+/**
+ * Reports pairs of regions with no working link between them, once per pair, and removes those links from `missing`.
+ */
 function cutRegions(seen: readonly Seen[], missing: ReadonlyMap<string, Set<string>>): string[] {
   const members = new Map<string, string[]>();
   for (const { member } of seen) {
@@ -171,7 +178,10 @@ function cutRegions(seen: readonly Seen[], missing: ReadonlyMap<string, Set<stri
   return found;
 }
 
-/** Members that were given different lists are two clusters of one name. */
+/**
+ * Reports members that disagree on the topology. Members configured with different lists are two clusters with the same
+ * name.
+ */
 function disagreement(seen: readonly Seen[]): string[] {
   const groups = grouped(seen, ({ topologyDigest }) => topologyDigest);
   if (groups.length < 2) return [];
@@ -224,7 +234,7 @@ function toLookAt({ member: { name }, status }: Seen): string[] {
   return found;
 }
 
-/** A certificate that has ended is told among what is wrong. */
+/** Warns of a certificate that expires soon. An expired one is reported by `wrongWith` instead. */
 function certificateEnd(name: string, { process: { certificate } }: StatusRow): string[] {
   const leftMs = (certificate?.endsMs ?? Infinity) - Date.now();
   if (leftMs <= 0 || leftMs >= CERTIFICATE_LEFT_MS_MIN) return [];
@@ -233,7 +243,10 @@ function certificateEnd(name: string, { process: { certificate } }: StatusRow): 
   ];
 }
 
-/** A peer that is away is told of already. */
+/**
+ * Warns of connected peers whose last in-sync verification is overdue. A peer that is down is already reported
+ * elsewhere.
+ */
 function notVerified(name: string, { maintenance, peers }: StatusRow): string[] {
   const late = maintenance.exchanges.filter(
     ({ name: peer, verifiedAgeMs }) =>
@@ -247,7 +260,9 @@ function notVerified(name: string, { maintenance, peers }: StatusRow): string[] 
   );
 }
 
-/** What would be lost if a region burned down now. */
+/**
+ * Reports writes that have not yet reached another region, and would be lost if their own region were destroyed now.
+ */
 function backlogs(seen: readonly Seen[]): string[] {
   const owed = new Map<string, { keys: number; oldestMs: number }>();
   for (const { member, status } of seen) {

@@ -1,18 +1,18 @@
-/** What the loss of several members means for the data. */
+/** Estimates the data loss from abandoning several members. */
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { usage } from "../shell/failure.ts";
 
 export interface Loss {
   readonly partitions: number;
-  /** Partitions of which no other member has anything. */
+  /** Number of partitions that would have no replica left. */
   readonly gone: number;
-  /** Those of which too few replicas are left for a quorum, until others have copied them. */
+  /** Number of partitions left with some replicas but no quorum, until other members have copied them. */
   readonly withoutQuorum: number;
-  /** New members on so many hosts are needed before every key can have all its replicas again. */
+  /** Number of additional hosts needed before every key can have all its replicas again. */
   readonly hostsMissing: number;
 }
 
-/** In the region of the member that was asked. */
+/** Computes the loss if the members in `names` are abandoned, within the region of the member that answered. */
 export function lossOf(
   { partitions, replicas, runs }: AdminAnswers["RING"],
   members: AdminAnswers["MEMBERS"],

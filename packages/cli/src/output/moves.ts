@@ -1,4 +1,4 @@
-/** What is to move between the members. */
+/** Formats the pending partition moves between members. */
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import type { Advice } from "../client/advice.ts";
 import { adviceText } from "./advice.ts";
@@ -11,7 +11,10 @@ export function isMoved({ replicas, moving }: Moves): boolean {
   return replicas === 0 && moving === 0;
 }
 
-/** The advice that says a change is not finished, even when nothing moves. Members that are only away hold up nothing then. */
+/**
+ * Selects the advice that shows a change is unfinished although nothing moves. Advice on members that are merely down
+ * does not count.
+ */
 export function unfinished(advice: readonly Advice[]): Advice[] {
   return advice.filter(({ kind }) => kind === "add-members" || kind === "step-refused");
 }
@@ -39,14 +42,14 @@ export function movesText(moves: Moves, advice: readonly Advice[] = []): string 
   return `${table(["member", "partitions", "will have"], rows)}${sentences.join("\n")}\n`;
 }
 
-/** Why nothing moves until an operator acts: a sentence each. */
+/** Reasons why the moves are blocked, one sentence each. */
 export function obstacles({ isPaused, awaited }: Moves, advice: readonly Advice[]): string[] {
   const found = isPaused ? ["They are paused; go on with: kvorum moves resume"] : [];
   if (awaited.length > 0) found.push(`They wait for ${awaited.join(", ")}, not reached yet.`);
   return [...found, ...advice.map(adviceText)];
 }
 
-/** One line, beside a progress bar. */
+/** A one-line summary to show beside the progress bar. */
 export function movesLine({ bytes, isPaused, awaited }: Moves): string {
   const waits = awaited.length === 0 ? "" : `; waits for ${awaited.join(", ")}`;
   return `${bytesText(bytes)} to copy${isPaused ? "; paused" : waits}`;

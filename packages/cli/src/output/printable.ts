@@ -1,6 +1,6 @@
 /** Makes stored bytes safe for a terminal. */
 
-/** The text that the bytes are in UTF-8; null when they are none. */
+/** Decodes UTF-8. Null if the bytes are not valid UTF-8. */
 function utf8Of(bytes: Uint8Array): string | null {
   try {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
@@ -9,7 +9,7 @@ function utf8Of(bytes: Uint8Array): string | null {
   }
 }
 
-/** One line without control characters, cut where it gets long. */
+/** Formats bytes as one line, with control characters escaped, cut after `charsMax` characters. */
 export function shownBytes(bytes: Uint8Array, charsMax: number): string {
   const text = utf8Of(bytes);
   if (text === null) return `(${bytes.length} bytes that are no text)`;
@@ -17,35 +17,37 @@ export function shownBytes(bytes: Uint8Array, charsMax: number): string {
   return shown.length <= charsMax ? shown : `${shown.slice(0, charsMax)}... (${bytes.length} bytes)`;
 }
 
-/** As JSON escapes it; JSON leaves some alone that turn a terminal's line around. */
+/**
+ * Escapes a character as JSON does, or as `\u{…}` if JSON leaves it alone, like the marks that reverse text direction.
+ */
 function escaped(char: string): string {
   const short = JSON.stringify(char).slice(1, -1);
   return short === char ? `\\u{${(char.codePointAt(0) ?? 0).toString(16)}}` : short;
 }
 
-/** For JSON: `{ "value": text }`, or `{ "valueBase64": … }` where the bytes are no text. */
+/** JSON field for a value: `{ "value": text }`, or `{ "valueBase64": … }` if it is not valid UTF-8. */
 export function jsonValue(bytes: Buffer): { value: string } | { valueBase64: string } {
   const text = utf8Of(bytes);
   return text === null ? { valueBase64: bytes.toString("base64") } : { value: text };
 }
 
-/** The same for a key: `{ "key": text }`, or `{ "keyBase64": … }`. */
+/** JSON field for a key: `{ "key": text }`, or `{ "keyBase64": … }` if it is not valid UTF-8. */
 export function jsonKey(bytes: Buffer): { key: string } | { keyBase64: string } {
   const shown = jsonValue(bytes);
   return "value" in shown ? { key: shown.value } : { keyBase64: shown.valueBase64 };
 }
 
-/** When something expires, or that it never does. */
+/** Formats an expiry time in ms since 1970; 0 means never. */
 export function expiryText(expiryMs: number): string {
   return expiryMs === 0 ? "never" : instantText(expiryMs);
 }
 
-/** To the second: `2026-03-01T12:00:00Z`. */
+/** Formats a time in ms since 1970 to the second, such as `2026-03-01T12:00:00Z`. */
 export function instantText(ms: number): string {
   return `${new Date(ms).toISOString().slice(0, -".000Z".length)}Z`;
 }
 
-/** What became of a question to one replica; only the rare outcomes keep their code. */
+/** Describes a failed request to one replica: common outcomes in words, rare ones by their code. */
 export function outcomeText(code: string): string {
   if (code === "QUORUM") return "no answer";
   return code === "TIMEOUT" ? "no answer in time" : code;

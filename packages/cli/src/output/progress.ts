@@ -2,12 +2,12 @@
 import type { Terminal } from "../shell/terminal.ts";
 
 export interface Progress {
-  /** `done` of all; `text` stands behind the bar. */
+  /** Updates the bar to `done` of the total, with `text` after it. */
   show(done: number, text: string): void;
   end(): void;
 }
 
-/** Nothing is shown without a terminal. */
+/** Creates a progress bar on stderr. If that is not a terminal, the bar shows nothing. */
 export async function progressOf({ progress }: Terminal, total: number): Promise<Progress> {
   if (progress === null) return { show: () => {}, end: () => {} };
   const { Presets, SingleBar } = await import("cli-progress");

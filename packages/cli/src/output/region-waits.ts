@@ -1,4 +1,4 @@
-/** What regions wait for, and what that means for requests. */
+/** Describes unfinished hand-overs between regions, and their effect on requests. */
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import type { Health } from "./health.ts";
 
@@ -27,7 +27,7 @@ export function regionWaits(
   };
 }
 
-/** What happens to the data of a namespace in one region. */
+/** Describes a region that is receiving, handing over or deleting a namespace's data. */
 export function placeText(namespace: string, { region, state, other }: PlaceChange): string {
   if (state === "fills")
     return `${region} gets the data of ${namespace} from ${other}, and does not serve it yet`;

@@ -1,4 +1,4 @@
-/** Shows something again and again: `--watch`. */
+/** Repeated output for `--watch`. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Terminal } from "../shell/terminal.ts";
 
@@ -7,7 +7,8 @@ const CLEAR_LINE = "\u001b[K";
 const CLEAR_BELOW = "\u001b[J";
 
 /**
- * Until Ctrl-C, or until the reader closes the pipe. In place on a terminal, else one text after another.
+ * Prints `textOf()` repeatedly, until Ctrl-C or until the reader closes the pipe. Redraws in place on a terminal, and
+ * appends otherwise.
  */
 export async function repeat(
   terminal: Terminal,
@@ -18,12 +19,12 @@ export async function repeat(
     const text = await textOf();
     const rows = terminal.rows();
     terminal.out(rows === null ? text : inPlace(text, rows));
-    // Rejects when the reader goes, which ends the loop.
+    // The sleep is aborted when the reader closes the pipe, and the loop then ends.
     await sleep(everyMs, undefined, { signal: terminal.readerGone }).catch(() => {});
   }
 }
 
-/** Overwrites what stood there, without a flicker; the end is cut off rather than the beginning. */
+/** Adds escape codes that overwrite the screen without flicker. A text longer than `rows` is cut at the bottom. */
 export function inPlace(text: string, rows: number): string {
   const lines = text.trimEnd().split("\n");
   const shown = lines.length < rows ? lines : [...lines.slice(0, Math.max(0, rows - 2)), "..."];

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { memberRow } from "../client/member-row.fixture.ts";
 import { ringPicture, type RingRow } from "./ring-picture.ts";
 
-/** One run of partitions for each list of replicas. */
+/** Builds consecutive runs of partitions, each given by its last partition and its only replica. */
 function runs(...lasts: readonly (readonly [last: number, replica: number])[]): RingRow["runs"] {
   return lasts.map(([lastPartition, replica], i) => {
     const firstPartition = (lasts[i - 1]?.[0] ?? -1) + 1;

@@ -1,4 +1,4 @@
-/** The ring as text: who holds how much, and the first replica of each partition in order. */
+/** Draws the ring as text: each member's share, and the first replica of each partition in order. */
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import type { MemberRow } from "../client/each-member.ts";
 import { indent, table } from "./table.ts";
@@ -18,7 +18,7 @@ export function ringPicture(ring: RingRow, members: readonly MemberRow[]): strin
   return `${title}\n\n${indent(shares(ring, members))}\n${strip(ring, members)}`;
 }
 
-/** Replicas per member beside what its weight is due. */
+/** Table of each member's number of replicas, beside the number that its weight calls for. */
 function shares(ring: RingRow, members: readonly MemberRow[]): string {
   const weights = members.reduce((sum, { weight }) => sum + weight, 0);
   const most = Math.max(1, ...ring.members.map(({ replicas }) => replicas));
@@ -26,7 +26,7 @@ function shares(ring: RingRow, members: readonly MemberRow[]): string {
     const held = ring.members.find(({ id }) => id === member.id);
     const replicas = held?.replicas ?? 0;
     const firstReplicas = held?.firstReplicas ?? 0;
-    // A member holds a partition once, however heavy it is.
+    // A member holds at most one replica of each partition, whatever its weight.
     const due = Math.min(ring.partitions, (ring.partitions * ring.replicas * member.weight) / weights);
     return [
       signOf(index),

@@ -2,8 +2,8 @@
 import type { MemberRow } from "../client/each-member.ts";
 
 /**
- * One clause for each region whose keys would have more replicas if each member had a host of its own. A cluster that merely has
- * too few members is not reported, and neither are members that share a host while there are enough hosts.
+ * Returns one clause for each region whose keys would have more replicas if every member had its own host. Does not
+ * report a cluster that merely has too few members, or shared hosts while there are still enough hosts.
  */
 export function sharedHosts(
   members: readonly MemberRow[],

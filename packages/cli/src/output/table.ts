@@ -1,8 +1,8 @@
 /** Text tables. */
 
 /**
- * Lines of equal columns, two spaces apart; columns of numbers are set to the right. The last cell of a row that is
- * shorter than the head, such as an error, goes on over the empty columns.
+ * Formats aligned columns two spaces apart, with numeric columns right-aligned. In a row with fewer cells than `head`,
+ * the last cell (such as an error) runs on over the empty columns.
  */
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const all = [head, ...rows];
@@ -27,7 +27,7 @@ export function table(head: readonly string[], rows: readonly (readonly string[]
   return `${lines.join("\n")}\n`;
 }
 
-/** Every line two spaces in. */
+/** Indents every non-empty line by two spaces. */
 export function indent(text: string): string {
   return text.replaceAll(/^(?=.)/gm, "  ");
 }

@@ -1,11 +1,11 @@
-/** Formats amounts with three digits and a unit. */
+/** Formats sizes, durations and rates with few digits and a unit. */
 
 const BYTE_UNITS = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
 
 export function bytesText(bytes: number): string {
   let value = bytes;
   let unit = 0;
-  // What would be rounded up to the next unit is that unit's.
+  // Switch units at 999.5, because a larger value would round to four digits.
   while (value >= 999.5 && unit < BYTE_UNITS.length - 1) {
     value /= 1024;
     unit++;
@@ -18,7 +18,7 @@ const MINUTE_MS = 60 * SECOND_MS;
 const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
 
-/** The two largest units: `3d 4h`, `2m 5s`, `40s`. */
+/** Formats a duration in its two largest units: `3d 4h`, `2m 5s`, `40s`. */
 export function durationText(ms: number): string {
   const two = (large: number, largeUnit: string, small: number, smallUnit: string): string => {
     const rest = Math.floor((ms % large) / small);
@@ -30,12 +30,12 @@ export function durationText(ms: number): string {
   return `${Math.floor(ms / SECOND_MS)}s`;
 }
 
-/** How many a second, over the whole of `overMs`. */
+/** Formats `count` events in `overMs` as a rate per second. */
 export function rateText(count: number, overMs: number): string {
   return shortText(overMs > 0 ? (count * SECOND_MS) / overMs : 0);
 }
 
-/** Three digits where there are so many: `0.12`, `1.5`, `12`, `1234`. */
+/** Formats a number with fewer decimals the larger it is: `0.12`, `1.5`, `12`, `1234`. */
 export function shortText(value: number): string {
   if (value === 0) return "0";
   if (Math.abs(value) < 0.95) return value.toFixed(2);

@@ -7,20 +7,20 @@ const SHOWN_CHARS_MAX = 40;
 interface Difference {
   readonly namespace: string;
   readonly key: Buffer;
-  /** Replicas with the same record, together. */
+  /** Member ids, grouped so that the replicas in a group hold the same record. */
   readonly groups: readonly (readonly number[])[];
   readonly missing: readonly number[];
   readonly corrupt: readonly number[];
 }
 
-/** What a walk through all keys came to. */
+/** Accumulated result of `kvorum verify`. */
 export interface Verdict {
   readonly namespaces: readonly string[];
   keys: number;
   compared: number;
   different: number;
   readonly differences: Difference[];
-  /** By member: why it could not be asked. */
+  /** Members that could not be asked: the error code by member id. */
   readonly unasked: Map<number, string>;
 }
 

@@ -2,7 +2,7 @@
 
 const WIDTH = 80;
 
-/** `lead` and the text in lines of at most 80 characters; further lines begin below the text. */
+/** Wraps `lead` and `text` at 80 characters. Continuation lines are indented by the width of `lead`. */
 export function wrapped(lead: string, text: string): string {
   const lines: string[] = [];
   let line = "";

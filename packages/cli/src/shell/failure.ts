@@ -2,8 +2,15 @@
 import { ConfigError } from "@kvorum/server";
 
 /**
- * The exit codes of `kvorum`. 0 yes; 1 no (absent, differs); 2 usage or configuration; 3 no member could be reached;
- * 4 refused, or a limit; 5 the outcome is unknown. A member that had to stop at once ends with 70 (`EX_SOFTWARE`).
+ * The exit codes of `kvorum`:
+ *
+ * - 0: success, or the answer is yes.
+ * - 1: the answer is no (a key is absent, replicas differ).
+ * - 2: wrong usage or configuration.
+ * - 3: no member could be reached.
+ * - 4: refused, or a limit was hit.
+ * - 5: the outcome is unknown.
+ * - 70 (`EX_SOFTWARE`): a member had to stop at once, or the CLI crashed.
  */
 export const EXIT = { yes: 0, no: 1, usage: 2, unreachable: 3, refused: 4, unknown: 5, crashed: 70 } as const;
 
@@ -11,9 +18,9 @@ export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
 
 export class Failure extends Error {
   readonly exitCode: ExitCode;
-  /** A stable word, such as `QUORUM`. */
+  /** Stable error code for scripts, such as `QUORUM`. */
   readonly code: string;
-  /** What to do next, as a sentence or a command; empty when the message says it. */
+  /** The next step for the user, as a sentence or a command. Empty if the message already names it. */
   readonly next: string;
 
   constructor(exitCode: ExitCode, code: string, message: string, next = "") {
@@ -29,7 +36,7 @@ export function usage(message: string, next = ""): Failure {
   return new Failure(EXIT.usage, "USAGE", message, next);
 }
 
-/** Runs work that reads a configuration; the errors of that become a `Failure`. */
+/** Runs `work`, converting a `ConfigError` into a `Failure` with the usage exit code. */
 export async function withConfigErrors<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work();
@@ -39,9 +46,9 @@ export async function withConfigErrors<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
-/** What an error of unknown make says, on one line or more. */
+/** Returns the message of any thrown value. May span several lines. */
 export function wordsOf(error: unknown): string {
-  // Of a name with several addresses, each has failed in its own way.
+  // A host name with several addresses fails with an `AggregateError` that has one error per address.
   if (error instanceof AggregateError && error.message === "") return error.errors.map(wordsOf).join("; ");
   return error instanceof Error ? error.message : String(error);
 }

@@ -1,7 +1,7 @@
-/** Standard input as one value. */
+/** Reads a value from standard input. */
 import { EXIT, Failure } from "./failure.ts";
 
-/** All of it, as the bytes that came. Stops reading beyond `bytesMax`. */
+/** Reads the whole input as raw bytes. Throws `Failure` as soon as it exceeds `bytesMax`. */
 export async function readInput(input: AsyncIterable<unknown>, bytesMax: number): Promise<Buffer> {
   const chunks: Buffer[] = [];
   let bytes = 0;

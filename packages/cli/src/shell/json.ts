@@ -2,7 +2,7 @@
 
 export type JsonObject = Readonly<Record<string, unknown>>;
 
-/** What is not as expected, and where. */
+/** Thrown when the field named by `what` does not have the expected type. */
 export class JsonError extends Error {
   constructor(what: string, expected: string) {
     super(`${what} is not ${expected}`);

@@ -1,7 +1,7 @@
 /** Options that several commands share. */
 import { InvalidArgumentError, type Command } from "commander";
 
-/** What a member may want to see before it answers. */
+/** TLS and login options for connecting to a member. */
 export interface AccessOptions {
   readonly tls?: boolean;
   readonly ca?: string;
@@ -32,7 +32,7 @@ export function withCommonOptions(command: Command): Command {
     .option("--password-file <file>", "the password of that user (also: KVORUM_PASSWORD)");
 }
 
-/** For commands that are about keys. */
+/** Options of the commands that operate on keys. */
 export interface KeyOptions extends CommonOptions {
   readonly namespace?: string;
 }
@@ -44,7 +44,7 @@ export function withKeyOptions(command: Command): Command {
   );
 }
 
-/** Digits only: no sign, no exponent, no spaces. */
+/** Returns an option parser for an integer from `min` to `max`. Accepts digits only: no sign, exponent or spaces. */
 export function wholeNumber(min: number, max: number): (text: string) => number {
   return (text) => {
     const value = /^[0-9]{1,15}$/.test(text) ? Number(text) : NaN;
@@ -53,7 +53,7 @@ export function wholeNumber(min: number, max: number): (text: string) => number 
   };
 }
 
-/** How many replicas: as the RESP frontend takes it. */
+/** Parses the value of `--r` or `--w`, in the forms that the RESP frontend accepts. */
 export function replicasWanted(text: string): string {
   const word = text.toLowerCase();
   if (["one", "quorum", "each_quorum", "all"].includes(word) || /^[1-9][0-9]{0,2}$/.test(word)) return word;

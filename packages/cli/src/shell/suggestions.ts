@@ -1,13 +1,13 @@
-/** Names the command that was probably meant, and the help that has the rest. */
+/** Improves errors for unknown commands: suggests the command that was probably meant, and points to the help. */
 import type { Command } from "commander";
 import leven from "leven";
 
-/** For a program whose commands are all there. */
+/** Installs the error messages on `command` and its subcommands. Call after all commands have been added. */
 export function explainErrors(command: Command): void {
   command.showHelpAfterError(`(see ${pathOf(command)} --help)`);
   if (command.commands.length === 0) return;
   command.on("command:*", () => refuse(command));
-  // A command that also does something by itself takes no other words than those of its subcommands.
+  // For a command with both subcommands and its own action, treat an extra word as an unknown subcommand.
   command.allowExcessArguments();
   command.hook("preAction", (_, called) => {
     if (called === command && command.args.length > 0) refuse(command);
@@ -33,7 +33,10 @@ function meant(word: string, command: Command): string[] {
   return elsewhere.length > 0 ? elsewhere : nearest(word, names);
 }
 
-/** The names that begin with the word; else the closest ones, unless half of the word would have to change. */
+/**
+ * Returns the names that start with `word`, or else the nearest by edit distance. Empty if more than half of the word
+ * would have to change.
+ */
 export function nearest(word: string, names: readonly string[]): string[] {
   const begun = names.filter((name) => name.startsWith(word));
   if (begun.length > 0) return begun;

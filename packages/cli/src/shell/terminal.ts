@@ -2,18 +2,18 @@
 export interface Terminal {
   out(text: string | Uint8Array): void;
   err(text: string): void;
-  /** Where progress bars are drawn; null: there is no terminal. */
+  /** Stream for progress bars. Null if stderr is not a terminal. */
   readonly progress: NodeJS.WritableStream | null;
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** What is piped in; null: a person types there. */
+  /** Returns piped standard input, or null if stdin is a terminal. */
   input(): AsyncIterable<unknown> | null;
-  /** Lines of the screen that `out` writes to; null: it is a file or a pipe. */
+  /** Height of the terminal that `out` writes to. Null if `out` is a file or a pipe. */
   rows(): number | null;
   /** Aborted when the reader of `out` has closed it, as `| head` does. */
   readonly readerGone: AbortSignal;
 }
 
-/** The real one. A reader that goes away (`kvorum status | head`) is no error. */
+/** The `Terminal` of this process. A closed pipe (`kvorum status | head`) is not treated as an error. */
 export function processTerminal(): Terminal {
   const reader = new AbortController();
   process.stdout.on("error", () => reader.abort());

@@ -1,11 +1,11 @@
-/** Says on a terminal what a command waits for, once that takes longer than a second. */
+/** Shows on the terminal what a command is waiting for, once the wait exceeds a second. */
 import type { Terminal } from "./terminal.ts";
 
 const PATIENCE_MS = 1_000;
 const CLEAR_LINE = "\r\u001b[K";
 
 export class WaitingNotice {
-  /** The same terminal; whatever is written to it replaces the notice. */
+  /** A wrapper of the terminal that clears the notice before any other output. */
   readonly terminal: Terminal;
   readonly #progress: Terminal["progress"];
   #timer: NodeJS.Timeout | null = null;
@@ -24,7 +24,7 @@ export class WaitingNotice {
         end();
         terminal.err(text);
       },
-      /** Read only to draw there, so the notice ends. */
+      /** Callers get this stream only to draw a progress bar, so clear the notice. */
       get progress() {
         end();
         return terminal.progress;
@@ -32,7 +32,7 @@ export class WaitingNotice {
     };
   }
 
-  /** `what` completes "waiting for"; null: the command tells by itself. */
+  /** Schedules the notice "waiting for `what`". Pass null for a command that needs no notice. */
   begin(what: string | null): void {
     if (this.#progress === null || what === null) return;
     this.#timer = setTimeout(() => {
