@@ -23,7 +23,7 @@ function wholeNumber(name: string, text: string | undefined, otherwise: number):
   return Number(text);
 }
 
-/** Each run uses new seeds. */
+/** A first seed derived from the clock, so that each invocation tries new seeds. */
 function freshSeed(): number {
   return Math.floor(Date.now() / 1000) * 1000;
 }
@@ -76,7 +76,7 @@ async function main(words: string[]): Promise<boolean> {
     : runStorms(values.storm, from, count, untilMs);
 }
 
-// A closed pipe, as with `head`, ends the trace.
+// Exit quietly when stdout is closed, as when a trace is piped into `head`.
 process.stdout.on("error", () => process.exit());
 
 try {

@@ -1,7 +1,7 @@
 /**
- * A member that lost its disk, or got an older state of it back, counts again only when every record that it
- * replicates is as new there as at each other replica. An older state may bring back a corrupt record. That is no loss:
- * a reader finds out and replaces it.
+ * Checks a member that counts in quorums again after losing its disk or being restored to an older state: each record
+ * that it replicates must be at least as new as at every other replica. An older state may contain a corrupt record.
+ * That is not a loss, because the next read detects and replaces it.
  */
 import {
   type Bytes,

@@ -10,7 +10,7 @@ const MISSED = "a read returned neither a write that it must meet nor one that h
 const BESIDE = "a read returned a write beside one that had seen it";
 const SEEN = "a read returned what a write that it must meet had seen";
 
-/** Two writes beside each other, after a read of nothing, and one that has seen both. */
+/** Builds a diamond: an empty read, two concurrent writes with its token, and a third write that has seen both. */
 function diamond(): { history: MadeHistory; left: number; right: number; join: number } {
   const history = new MadeHistory();
   const nothing = history.read(0, 5, []);

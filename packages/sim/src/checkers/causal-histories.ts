@@ -1,13 +1,13 @@
 /**
- * An oracle of explicit causal histories, for keys that are only ever put with a token: there it is known exactly what
- * each write had seen, as a set of writes. So the visibility law can be checked in both directions:
+ * Checks visibility against explicit causal histories, for keys that are only written with a token. For such keys the
+ * set of writes that each write has seen is known exactly, so both missing and surplus siblings can be detected:
  *
- * - a read that must meet an acknowledged write returns it, or a write that had seen it;
- * - it returns nothing that such a write had seen;
- * - of two writes that it returns neither has seen the other (no more siblings than there was concurrency).
+ * - A read that must reflect an acknowledged write (see `mustMeet`) returns that write, or a write that has seen it.
+ * - The read returns no version that such a write has seen.
+ * - The writes that a read returns have not seen each other: siblings are always concurrent.
  *
- * The histories are those of Schwarz and Mattern, "Detecting Causal Relationships in Distributed Computations", 1994:
- * what clocks and contexts encode, written out.
+ * Causal histories are the explicit form of the information that clocks and contexts encode. See Schwarz and Mattern,
+ * "Detecting Causal Relationships in Distributed Computations", 1994.
  */
 import type { History, Operation, OperationId, Violation } from "../history/history.ts";
 import { violation } from "../history/history.ts";
@@ -28,7 +28,7 @@ export function checkCausalHistories(
   return [...byKey.values()].flatMap((operations) => new Branch(history, meetings, operations).violations());
 }
 
-/** A set of the writes of one key, by their place. */
+/** A bit set of the writes to one key. A write's "place" is its index in order of invocation. */
 class Past {
   readonly #words: Uint32Array;
 
@@ -56,10 +56,10 @@ class Branch {
   readonly #reads: readonly Operation[];
   readonly #writes: readonly Operation[];
   readonly #places = new Map<OperationId, number>();
-  /** What each write had seen, itself included, by place. */
+  /** The causal history of each write, including the write itself, indexed by place. */
   readonly #pasts: Past[] = [];
 
-  /** In order of invocation, so that whatever a write had seen comes before it. */
+  /** `operations` must be in order of invocation, so that each write comes after all writes that it has seen. */
   constructor(history: History, meetings: Meetings, operations: readonly Operation[]) {
     this.#history = history;
     this.#meetings = meetings;
@@ -77,7 +77,10 @@ class Branch {
     return this.#reads.flatMap((read) => [...this.#siblings(read), ...this.#acknowledged(read)]);
   }
 
-  /** All that the holder of a token had seen: of a read what it returned, of a write what it wrote with, and itself. */
+  /**
+   * The writes covered by the token of `source`: the causal histories of the values that a read returned, or a write's
+   * own causal history.
+   */
   #seenBy(source: Operation | undefined): Past {
     const past = new Past(this.#writes.length);
     if (source === undefined) return past;

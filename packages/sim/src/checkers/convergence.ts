@@ -1,9 +1,12 @@
-/** All replicas of a key hold the same bytes, and none is corrupt. True only after repair had its time. */
+/**
+ * Checks that all replicas of a key hold the same bytes and that no copy is corrupt. Holds only after repair has had
+ * time to finish.
+ */
 import { type Bytes, type MemberId, bytesEqual, isRecord, isRecordKey, slotOfRecordKey } from "@kvorum/core";
 import type { Disks } from "./disks.ts";
 import type { Violation } from "../history/history.ts";
 
-/** Members whose disks are not given are not compared. */
+/** Replicas that are missing from `disks` are not compared. */
 export function checkConvergence(
   disks: Disks,
   replicasOfSlot: (slot: number) => readonly MemberId[],

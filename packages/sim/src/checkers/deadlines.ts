@@ -1,6 +1,6 @@
 /**
- * A write that reaches a member more than a second after its client's deadline is refused, because its author may have
- * written the key again.
+ * Checks that a write is refused if it reaches a member more than a second after its client's deadline, because the
+ * client may have written the key again since.
  */
 import type { History, Violation } from "../history/history.ts";
 import { violation } from "../history/history.ts";

@@ -1,9 +1,11 @@
 /**
- * Every replica that acknowledged a write still has it, or something that had seen it: the record on its disk claims the
- * write's dot. Contexts never shrink, so this needs no reader and no luck. Copies that are corrupt and not replaced yet
- * are passed over; a member that lost its disk, or power before an `os` write was safe, is exempt. What a member has
- * just acknowledged may be in its journal alone; the engine takes what it is given in order, so all that was acknowledged
- * before the oldest write under way there is in it.
+ * Checks that every replica that acknowledged a write still has it, or a version that has seen it: the context of the
+ * record on its disk must cover the write's dot. Contexts never shrink, so the check does not depend on a read
+ * happening to expose the loss.
+ *
+ * Corrupt copies that are not yet replaced are skipped. A member is exempt if it lost its disk, or lost power before an
+ * `os` write was durable. A write that was just acknowledged may be in the journal only. The engine applies writes in
+ * order, so it must hold everything acknowledged before its oldest in-flight write began.
  */
 import {
   type Bytes,
@@ -21,16 +23,19 @@ import { boundHolders, violation } from "../history/history.ts";
 import { NAMESPACE, keyBytes } from "../workloads/key-bytes.ts";
 import type { Disks, Rows } from "./disks.ts";
 
-/** What was looked at at one instant. */
+/** The contents of the members' disks at one instant. */
 export interface Snapshot {
   readonly atUs: number;
-  /** Of members that run and have recovered. */
+  /** The disks of the members that were running and had opened their storage. */
   readonly disks: Disks;
-  /** When the oldest write was begun that such a member's engine has not applied yet. */
+  /** For each member, the start time of its oldest engine write still in flight; Infinity if there is none. */
   readonly applyingUs: ReadonlyMap<MemberId, number>;
 }
 
-/** `found`: one for all instants that are looked at, for most of what disks hold they hold for long. */
+/**
+ * Pass the same `found` cache for all snapshots of a run, because most rows stay unchanged from one snapshot to the
+ * next.
+ */
 export function checkDisks(
   history: History,
   { atUs, disks, applyingUs }: Snapshot,
@@ -52,10 +57,12 @@ export function checkDisks(
   return violations;
 }
 
-/** The context of each record, by its storage key in words; null where the record is corrupt. */
+/** The context of each record, keyed by its storage key as a string; null for a corrupt record. */
 type Contexts = ReadonlyMap<string, Bytes | null>;
 
-/** What rows say, found out once for each row, each set of rows and each key. Nothing may change meanwhile. */
+/**
+ * Caches decoded contexts and key strings by object identity. The rows must not be mutated while the cache is in use.
+ */
 export class FoundRecords {
   readonly #contexts = new Map<Rows, Contexts>();
   readonly #contextOf = new Map<Bytes, Bytes | null>();
@@ -77,7 +84,7 @@ export class FoundRecords {
     });
   }
 
-  /** The storage key of a key, in words. */
+  /** The storage key of a client's key, as the string that indexes `Contexts`. */
   nameOf(key: string): string {
     return remembered(this.#names, key, () => {
       const name = keyBytes(key);

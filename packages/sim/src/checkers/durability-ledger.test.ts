@@ -4,7 +4,7 @@ import type { Operation } from "../history/history.ts";
 import { seenInRegion } from "./regions.ts";
 import { MadeHistory, type Seen, TOMBSTONE } from "./made-history.fixture.ts";
 
-/** The ids of the writes that the ledger calls lost. */
+/** The ids of the writes that `checkDurability` reports as lost if the final read returns `seen`. */
 function lost(history: MadeHistory, ...seen: Seen[]): number[] {
   return checkDurability(history, history.finalRead(...seen)).map(({ operations }) => operations[0] ?? 0);
 }

@@ -1,19 +1,20 @@
 /**
- * The durability ledger: after healing, every acknowledged write is returned by a read of all replicas, or something
- * returned may rightly have replaced it. The same holds for every fsynced write that any read ever returned, though
- * its own client may not know how it ended: readers are shown only what is committed where they read. (Where a disk
- * is lost, what was shown by its member may go with it.)
- * Under `lww` what lost may instead stand in some member's conflict ledger, or be held yet by a replica that has not met
- * what beats it; but it must have been beaten: something with a higher dot is returned.
- * What only fallbacks hold counts like what replicas hold, since all members are back; unless a disk is lost.
- * An `os` acknowledgement counts as long as one of the replicas that gave it has not lost power since the write began.
+ * The durability checker. After healing, a read of all replicas must return every acknowledged write, or a version that
+ * may legitimately have replaced it.
+ *
+ * - The rule also covers every fsynced write that any read has returned, even if its own client never learned the
+ *   outcome, because reads see only committed data. Exception: the read was answered by a member that lost its disk.
+ * - Under `lww`, a losing write may instead be in some member's conflict ledger, or on a replica that has not received
+ *   the winner yet. The read must then return a version with a higher dot.
+ * - A write held only by fallbacks counts like one held by replicas, since all members are back, unless a disk is lost.
+ * - An `os` write counts as long as one replica that acknowledged it has not lost power since the write began.
  */
 import type { History, Operation, Violation } from "../history/history.ts";
 import { isKept, violation } from "../history/history.ts";
 import { type Kept, NOT_KEPT } from "./kept.ts";
 import { Supersession } from "./supersession.ts";
 
-/** `finalReads`: acknowledged reads of all replicas, after healing. */
+/** `finalReads` are successful reads of all replicas, made after healing. */
 export function checkDurability(
   history: History,
   finalReads: readonly Operation[],

@@ -55,7 +55,7 @@ test("called expired before its time by every clock, or though it never expires"
 test.each([
   [[4_000, 4_000, 4_000], []],
   [[4_000, 3_999, 4_000], [ALONE]],
-  // It has started anew.
+  // A clock reading of 0 means that the member restarted during the read.
   [[4_000, 0, 4_000], []],
 ])("called expired when replicas called the time %j", (clocksAfterMs, expected) => {
   const { history, id } = written(4_000);

@@ -1,20 +1,24 @@
 /**
- * Values that expire, and clocks:
+ * Checks expiry and clocks:
  *
- * - A read calls nothing expired before its time by every clock there is.
- * - It shows nothing as live whose time had come, when it began, for its coordinator or for a replica that answered it;
- *   and what it calls expired has expired, when it ends, for all of these. So what one reader has seen expire is found
- *   live by no later one. Where wall clocks are further apart than members follow each other, they make a difference.
- * - A member mints no clock that is further ahead of its own time than clocks may be apart: the wrong clock of another
- *   member is not adopted.
+ * - A read must not report a value as expired if no member's clock has reached its expiry time.
+ * - A read must not show a value as live if, when the read began, it had expired for the coordinator or a replica that
+ *   answered. A value reported as expired must have expired for all of those members when the read ends. So once one
+ *   reader has seen a value expire, no later reader finds it live. These rules are relaxed if wall clocks are further
+ *   apart than members will follow each other (ADR 23).
+ * - A member must not mint a timestamp that is more than `clockBoundMs` ahead of its own clocks: it must not adopt
+ *   another member's wrong clock.
  */
 import { msOfHlc } from "@kvorum/core";
 import type { History, Operation, Violation } from "../history/history.ts";
 import { describe } from "../history/history.ts";
 
-/** Clocks travel in whole milliseconds. */
+/** Tolerance for rounding: members exchange clock readings in whole milliseconds. */
 const SLACK_MS = 2;
-/** Half of what members follow each other by. */
+/**
+ * Wall clocks at most this far apart count as agreeing. This is half of the 500 ms by which members follow each other's
+ * time (ADR 23).
+ */
 const AGREED_MS = 250;
 
 export function checkExpiry(history: History): Violation[] {
@@ -39,7 +43,7 @@ function checkRead({ operations, clocksApartMs }: History, read: Operation): Vio
     if (expiryMs === 0) continue;
     if (!isExpired && members.some((member) => expiryMs + lateMs < (read.clocksMs[member - 1] ?? 0)))
       found("a read showed what had expired when it began", write);
-    // A member that was not there all the time has 0.
+    // Ignore readings of 0, which mark members that were down for part of the read.
     const after = members.map((member) => read.clocksAfterMs[member - 1] ?? 0).filter((ms) => ms !== 0);
     if (isExpired && clocksApartMs <= AGREED_MS && after.some((ms) => ms < expiryMs))
       found("a read called expired what had not, for a replica that answered it", write);

@@ -1,4 +1,7 @@
-/** Writes still to be looked at, the one with the latest limit first: a binary heap. */
+/**
+ * A binary max-heap of the writes that `Supersession.accountedFor` has yet to visit. The write with the latest
+ * `limitUs` comes first.
+ */
 import type { Operation } from "../history/history.ts";
 
 interface Step {

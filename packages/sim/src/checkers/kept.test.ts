@@ -32,7 +32,7 @@ function record(held: Version): Rows {
   return [[recordKey(slotOf(name), NAMESPACE, name), bytes]];
 }
 
-/** Two writes side by side, neither of which had seen the other; a read that came before both gave them their tokens. */
+/** Builds two concurrent writes that have not seen each other. Both use the token of the same earlier read. */
 function sideBySide(): { history: MadeHistory; loser: number; winner: number } {
   const history = new MadeHistory();
   const before = history.read(0, 1, []);
@@ -55,7 +55,7 @@ describe("what lost under lww", () => {
       expect(checkDurability(history, last, new DiskKept([entry(kept)], []))).toEqual([]);
       expect(checkDurability(history, last, new DiskKept([], [entry(kept)]))).toEqual([]);
       expect(checkDurability(history, last, new DiskKept([record(kept)], []))).toEqual([]);
-      // Records change as soon as keys are written again; what they hold then says nothing.
+      // A record on the later disks does not count, because the keys have been written again by then.
       expect(checkDurability(history, last, new DiskKept([], [record(kept)]))).toHaveLength(1);
     }
   });

@@ -1,7 +1,7 @@
 /**
- * What a namespace with the policy `lww` may not show any more and yet has not lost: an acknowledged write that lost
- * against a concurrent one stands in the conflict ledger of a member, or is still held by a replica that has not met the
- * other. Found on disks, by dot, or by the value where its author does not know the dot.
+ * Finds writes that reads under `lww` no longer return, but that are not lost. An acknowledged write that lost to a
+ * concurrent one is in a member's conflict ledger, or still on a replica that has not received the winner. Writes are
+ * looked up on the disks by dot, or by value if the client never learned the dot.
  */
 import {
   type Bytes,
@@ -24,22 +24,28 @@ import type { Rows } from "./disks.ts";
 
 export interface Kept {
   has(write: Operation): boolean;
-  /** Whether some of `others` may have a higher dot, and so be shown instead. */
+  /** Whether any of `others` may have a higher dot than `write`, and so be returned in its place. */
   isBeaten(write: Operation, others: readonly Operation[]): boolean;
 }
 
-/** Where siblings are kept, nothing is excused. */
+/** The `Kept` for the `siblings` policy: no missing write is excused. */
 export const NOT_KEPT: Kept = { has: () => false, isBeaten: () => false };
 
 export class DiskKept implements Kept {
-  /** Otherwise nothing is beaten, and the ledger counts only for displaced conditional writes (`supersession.ts`). */
+  /**
+   * Whether the policy is `lww`. If not, no write is ever beaten, and the ledger matters only for displaced conditional
+   * writes (`supersession.ts`).
+   */
   readonly #isLww: boolean;
   readonly #dots = new Set<string>();
   readonly #writers = new Set<OperationId>();
-  /** Keys of which a tombstone is kept. */
+  /** Keys for which a tombstone was found in a record or a conflict ledger. */
   readonly #tombstones = new Set<string>();
 
-  /** `held`: disks when the last reads began, of which records and ledgers count; `later`: of these the ledgers only. */
+  /**
+   * `held` are the disks when the final reads began: their records and conflict ledgers count. `later` are the disks at
+   * the end: only their ledgers count.
+   */
   constructor(held: readonly Rows[], later: readonly Rows[], isLww = true) {
     this.#isLww = isLww;
     for (const rows of held)
@@ -51,13 +57,13 @@ export class DiskKept implements Kept {
 
   has({ dot, id, kind, key }: Operation): boolean {
     if (kind === "put" && this.#writers.has(id)) return true;
-    // A tombstone may be of any delete of its key whose dot is unknown.
+    // If the client never learned the dot of a delete, any tombstone of the key may come from that delete.
     return dot === null ? kind === "delete" && this.#tombstones.has(key) : this.#dots.has(dotText(dot));
   }
 
   isBeaten({ dot, isConditional }: Operation, others: readonly Operation[]): boolean {
     if (!this.#isLww) return false;
-    // A conditional write stands at its base, which no client knows.
+    // A conditional write is ordered by its base, which clients never learn, so any other write may beat it.
     if (dot === null || isConditional) return others.length > 0;
     return others.some(
       (other) =>

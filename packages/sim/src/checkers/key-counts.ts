@@ -1,4 +1,7 @@
-/** Members count as many keys as there are, from the counts that replicas keep with every write. */
+/**
+ * Checks that each member reports the true number of live keys. Members answer from counters that replicas update with
+ * every write.
+ */
 import { type MemberId, hasLive, isRecordKey, namespaceOfRecordKey } from "@kvorum/core";
 import { type Violation, violation } from "../history/history.ts";
 import { NAMESPACE } from "../workloads/key-bytes.ts";
@@ -6,15 +9,18 @@ import type { Disks } from "./disks.ts";
 
 export interface KeysCounted {
   readonly member: MemberId;
-  /** When it was asked, by its own clock. */
+  /** The time of the request, by the member's own clock. */
   readonly nowMs: number;
   readonly keys: number;
 }
 
-/** A key that expires may be counted for so long after it has. A run has few keys in each slot. */
+/** How long an expired key may still be counted. The bound assumes few keys per slot, as in a simulated run. */
 const LONGER_MS = 1_024;
 
-/** `disks`: of all members, which must be equal. Clocks of members differ by at most `clockBoundMs`. */
+/**
+ * `disks` must hold the disks of all members, after the replicas have converged. The members' clocks differ by at most
+ * `clockBoundMs`.
+ */
 export function checkKeyCounts(
   counted: readonly KeysCounted[],
   disks: Disks,

@@ -1,12 +1,15 @@
-/** Members never remove the last copy of a key, and a restore brings back no forgotten key unless the operator chose that. */
+/**
+ * Checks the outcome of a restore: members never remove the last copy of a key, and no forgotten key returns unless the
+ * operator chose that.
+ */
 import { type Violation, violation } from "../history/history.ts";
 
 export interface RestoreOutcome {
-  /** Keys that no client ever deleted, and that were on some member's disk when the members were started again. */
+  /** Keys that must survive: no client deleted them, and they were on some member's disk when the members restarted. */
   readonly survivors: readonly string[];
-  /** Keys that were deleted and had left all disks before the restore, and that have to stay away. */
+  /** Keys that must not return: they were deleted, and had left all disks before the restore. */
   readonly forgotten: readonly string[];
-  /** Keys that can be read in the end. */
+  /** Keys that reads find at the end. */
   readonly found: ReadonlySet<string>;
 }
 

@@ -1,10 +1,10 @@
 /**
- * Conditional writes and serial reads are linearizable, key by key. Keys are judged alone: a history of many objects
- * is linearizable exactly if that of each is (Herlihy & Wing 1990), and many small searches cost less than a large
- * one (P-compositionality, Horn & Kroening 2015).
+ * Checks that conditional writes and serial reads are linearizable. Each key is checked separately: a history of many
+ * objects is linearizable if and only if the history of each object is (Herlihy & Wing 1990), and many small searches
+ * cost less than one large search (P-compositionality, Horn & Kroening 2015).
  *
- * What failed had no effect and is left out. A history that is not decided within the bound counts as a violation:
- * workloads must be small enough to be judged.
+ * Failed operations had no effect and are left out. A search that exceeds the step limit counts as a violation, so
+ * workloads must stay small enough to be checked.
  */
 import type { Violation } from "../history/history.ts";
 import { quoted, registerModel, type Value } from "./linearizability/register-model.ts";
@@ -15,9 +15,12 @@ import {
   type SerialOperation,
 } from "./linearizability/serial-history.ts";
 
-/** Some seconds' work for one key; ordinary histories of some hundred operations need a few thousand. */
+/**
+ * Step limit for the search of one key: a few seconds of work. A typical history of a few hundred operations needs a
+ * few thousand steps.
+ */
 const STEPS_MAX = 5_000_000;
-/** How much of an order that goes on for long is worth showing. */
+/** A violation shows only this many operations from the end of the longest order found. */
 const SHOWN_MAX = 8;
 
 export function checkLinearizability(history: SerialHistory, stepsMax: number = STEPS_MAX): Violation[] {
@@ -36,7 +39,7 @@ export function checkLinearizability(history: SerialHistory, stepsMax: number = 
   return violations;
 }
 
-/** The operations of each key that may have had an effect. */
+/** Groups the operations by key, leaving out those that definitely failed. */
 function partition({ operations }: SerialHistory): Map<string, SerialOperation[]> {
   const ofKey = new Map<string, SerialOperation[]>();
   for (const operation of operations) {

@@ -1,6 +1,6 @@
 /**
- * Nothing hangs: every operation given to a member that ran is answered by its deadline (and a little), and once
- * faults have healed every operation succeeds and all members read the same.
+ * Checks liveness: a running member answers every operation by its deadline (plus a grace period), every operation
+ * succeeds once the faults have healed, and all members then read the same values.
  */
 import type { History, Operation, Violation } from "../history/history.ts";
 import { violation } from "../history/history.ts";
@@ -22,7 +22,10 @@ function isExcused({ excuses, code }: Operation): boolean {
   return excuses.includes(code);
 }
 
-/** `finalReads`: acknowledged reads of all replicas, with nothing else under way; one key's reads must agree. */
+/**
+ * Checks that all final reads of a key agree. `finalReads` are successful reads of all replicas, made with no other
+ * operation in flight.
+ */
 export function checkAgreement(finalReads: readonly Operation[]): Violation[] {
   const first = new Map<string, Operation>();
   const violations: Violation[] = [];

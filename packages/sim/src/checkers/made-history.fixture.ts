@@ -1,11 +1,14 @@
-/** Made histories, for checkers to be tried on. Times are whole numbers; everything is of one key unless said. */
+/**
+ * Builds histories by hand, to test the checkers. Times are integers, and all operations are on one key unless a test
+ * names another.
+ */
 import { beginOperation } from "../workloads/begin-operation.ts";
 import { plainRead } from "../workloads/stage.ts";
 import type { History, Loss, Operation, OperationId, Walk } from "../history/history.ts";
 
 export const TOMBSTONE = "tombstone";
 
-/** What a read returned. */
+/** A version returned by a read: the id of the put that wrote it, or a tombstone. */
 export type Seen = OperationId | typeof TOMBSTONE;
 
 type Choices = Partial<
@@ -52,7 +55,7 @@ export class MadeHistory implements History {
     return this.#add({ ...base, ...choices, kind: "put", invokedUs, endedUs, ending: "ok" });
   }
 
-  /** A put whose client never learned how it ended. */
+  /** Adds a put whose client never learned the outcome. */
   unknownPut(invokedUs: number, choices: Choices = {}): OperationId {
     return this.#add({ ...base, ...choices, kind: "put", invokedUs, endedUs: Infinity, ending: "unknown" });
   }
@@ -65,7 +68,7 @@ export class MadeHistory implements History {
     return this.#add({ ...base, ...choices, kind: "delete", invokedUs, endedUs, ending: "ok" });
   }
 
-  /** A delete that was acknowledged because there was nothing. */
+  /** Adds a delete that was acknowledged without writing, because it found nothing to remove. */
   idleRemove(invokedUs: number, endedUs: number): OperationId {
     return this.#add({ ...base, kind: "delete", invokedUs, endedUs, ending: "ok", wroteNothing: true });
   }
@@ -96,7 +99,7 @@ export class MadeHistory implements History {
     });
   }
 
-  /** A read of all replicas when everything is over, as the ledger wants it. */
+  /** Adds a last read of all replicas, and returns it as the `finalReads` that `checkDurability` expects. */
   finalRead(...seen: Seen[]): readonly Operation[] {
     const id = this.read(9000, 9001, seen, { replicas: 3 });
     return this.operations.slice(id - 1);
@@ -105,7 +108,7 @@ export class MadeHistory implements History {
   #add(operation: Omit<Operation, "id">): OperationId {
     const id = this.operations.length + 1;
     const isHeld = operation.ending === "ok" && operation.kind !== "get" && !operation.wroteNothing;
-    // Acknowledged by the first replicas, unless the test says otherwise.
+    // By default, a write with quorum W is acknowledged by replicas 1 to W.
     const holders =
       isHeld && operation.holders.length === 0 ? [1, 2, 3].slice(0, operation.replicas) : operation.holders;
     this.operations.push({ ...operation, holders, id });

@@ -1,9 +1,12 @@
-/** Which acknowledged writes each read must account for, found once for all checkers that ask. */
+/**
+ * For each read, finds the acknowledged writes that it must reflect ("meet"). Results are cached and shared by the
+ * checkers.
+ */
 import { type History, type Operation, mustMeet } from "../history/history.ts";
 
 export class Meetings {
   readonly #history: History;
-  /** Acknowledged writes that wrote something lawful, by key, in order of invocation. */
+  /** Acknowledged writes by key, in order of invocation. Writes with another key's token are left out. */
   readonly #writes = new Map<string, Operation[]>();
   readonly #met = new Map<Operation, readonly Operation[]>();
 
@@ -17,7 +20,7 @@ export class Meetings {
     }
   }
 
-  /** Those that ended before the read began and that it must have met. */
+  /** The writes that ended before `read` began and that `read` must reflect, according to `mustMeet`. */
   of(read: Operation): readonly Operation[] {
     let met = this.#met.get(read);
     if (met === undefined) {

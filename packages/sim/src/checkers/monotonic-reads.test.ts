@@ -4,7 +4,7 @@ import { checkMonotonicReads } from "./monotonic-reads.ts";
 
 const level = { levelsFirst: true };
 
-/** Two writes with contexts side by side. */
+/** Builds two concurrent writes with the same context: operations 2 and 3. */
 function siblings(): MadeHistory {
   const history = new MadeHistory();
   const first = history.read(0, 1, []);

@@ -1,9 +1,9 @@
 /**
- * Of reads that bring the replicas level before they are answered, and that ask a majority, none returns less than one that
- * ended before it began: all that the earlier one returned is there, or something that had seen it.
+ * Checks that majority reads with `REPAIR before` never go back in time. For every version returned by one such read,
+ * each later one must return that version or a version that has seen it.
  *
- * Of writes that were only given to operating systems a power cut may take what a read has shown; their keys are left
- * out where there was one, and everything where a disk was lost.
+ * A power cut can destroy an `os` write that a read has already returned, so in runs with a power cut, keys with such
+ * writes are skipped. Runs with a lost disk are skipped entirely.
  */
 import type { History, Operation, Violation } from "../history/history.ts";
 import { violation } from "../history/history.ts";

@@ -1,7 +1,7 @@
 /**
- * All members agree where a key lives, and it lives nowhere else: one topology, whose placement is sound; every member that
- * acknowledges or answers is a replica of the key (or, where it says so, a fallback), each once; and records lie on the
- * disks of their replicas only.
+ * Checks the placement of keys. All members must have the same topology, and its placement must be valid. Every member
+ * that acknowledges a write or answers a read must be a replica of the key (or a fallback, if the receipt says so), and
+ * must be counted only once. Records must be on the disks of their replicas only.
  */
 import {
   type Bytes,
@@ -19,7 +19,7 @@ import type { History, Operation, Violation } from "../history/history.ts";
 import { violation } from "../history/history.ts";
 import { keyBytes } from "../workloads/key-bytes.ts";
 
-/** What one member says and holds. */
+/** A member's topology and the rows on its disk. */
 export interface MemberState {
   readonly member: MemberId;
   readonly topology: Topology;
@@ -70,9 +70,12 @@ function checkHolders(operation: Operation, replicas: readonly MemberId[]): Viol
   return [violation("placement", `an operation ${what} (replicas ${replicas.join(" ")})`, operation)];
 }
 
-/** A member that keeps a write in place of a replica is a fallback of its key, and all that have it are on different hosts. */
+/**
+ * Checks that a member that holds a write in place of a replica is a fallback of the key, and that all holders of the
+ * write are on different hosts.
+ */
 function checkStandIns({ operations }: History, [state]: readonly MemberState[]): Violation[] {
-  // Whenever partitions move, all fallbacks are chosen anew.
+  // Check only the first epoch: whenever partitions move, all fallbacks are chosen again.
   if (state === undefined || state.topology.epoch > 1) return [];
   const hosts = new Map(state.topology.members.map(({ id, host }) => [id, host]));
   const violations: Violation[] = [];

@@ -1,12 +1,15 @@
 /**
- * Reads, judged one by one:
- * - It returns nothing that was never written, had surely failed, or began only after the read had ended.
- * - It accounts for every write that was acknowledged before it began and that so many replicas must hold (those that
- *   acknowledged it; for `os` without those that have lost power since) that it must have asked one of them. Under `lww`
- *   it may show one with a higher dot instead.
- * - It does not return what such a write had surely replaced (no resurrection).
- * - What a plain GET shows of it is one of the values that have not expired, or nothing if there is none.
- * A delete that found nothing to remove is judged as what it is: a read that found nothing.
+ * Checks each successful read:
+ *
+ * - The read returns no value that was never written, whose write definitely failed, or whose write began after the
+ *   read had ended.
+ * - The read reflects every write that was acknowledged before it began, if it must have asked a replica that holds the
+ *   write. Holders are the replicas that acknowledged the write; for an `os` write, only those that have not lost power
+ *   since. Under `lww`, the read may return a version with a higher dot instead.
+ * - The read returns no version that such a write definitely replaced (no resurrection).
+ * - The value that a plain GET would show is one of the unexpired values, or nothing if there is none.
+ *
+ * A delete that found nothing to remove is checked like a read that found nothing.
  */
 import type { History, Operation, Violation } from "../history/history.ts";
 import { describe, violation } from "../history/history.ts";
@@ -42,7 +45,10 @@ function checkShown(read: Operation, violations: Violation[]): void {
   violations.push(violation("quorum", `a plain GET shows ${shown} of what was read`, read));
 }
 
-/** It has asked a majority; so what a majority surely held, and no other write can have removed, it should have found. */
+/**
+ * Checks a delete that found nothing. The delete has read a majority, so it must have found any put that the majority
+ * must reflect, unless another write may have removed that put.
+ */
 function checkIdleDelete(
   idle: Operation,
   history: History,

@@ -1,19 +1,21 @@
 /**
- * What one region promises its clients, who do not wait for other regions: a write of another one may be seen or not, at any
- * time, as one whose end is not known.
+ * Projects a history onto one region, to check the guarantees that the region gives its own clients. They do not wait
+ * for other regions, so a write in another region may become visible at any time or never, like a write with an unknown
+ * outcome.
  */
 import type { MemberId } from "@kvorum/core";
 import type { History, Operation } from "../history/history.ts";
 
-/** `members`: those of the region. */
+/** `members` are the members of the region whose view is returned. */
 export function seenInRegion(history: History, members: readonly MemberId[]): History {
   const isHere = ({ holders, standIns, answered, member }: Operation): boolean =>
     members.includes(holders[0] ?? standIns[0] ?? answered[0] ?? member);
-  // Who was refused may have seen more than its coordinator has: other regions bring records to any replica.
+  // A write refused with CONFLICT is not held against the region. Its client may have seen more than the coordinator
+  // has, because other regions deliver records to any replica.
   const operations = history.operations.map((each) =>
     isHere(each) && each.code !== "CONFLICT" ? each : asElsewhere(each),
   );
-  // A recorder's losses are no fields of its own.
+  // Copy these explicitly: on a `Recorder` they are getters, which the spread below would miss.
   const { lostDisks, powerCuts } = history;
   return { ...history, lostDisks, powerCuts, operations };
 }

@@ -1,4 +1,7 @@
-/** Conditional writes and serial reads are answered by their deadline, and succeed once the members they need have healed. */
+/**
+ * Checks that conditional writes and serial reads are answered by their deadline, and succeed once the members they
+ * need have healed.
+ */
 import type { OpenSerial } from "../workloads/serial-stage.ts";
 import type { Violation } from "../history/history.ts";
 import { describeSerial } from "./linearizability/serial-history.ts";

@@ -6,7 +6,7 @@ function texts(history: MadeHistory): string[] {
   return checkSets(history, () => true).map(({ text }) => text.split("\n")[0] ?? "");
 }
 
-/** Two additions, the second of which had read the first. */
+/** Builds two additions to a set. The second has read the first. */
 function set(): { history: MadeHistory; one: number; two: number } {
   const history = new MadeHistory();
   const one = history.put(0, 10, { elements: [1] });

@@ -1,7 +1,7 @@
 /**
- * Unique elements: an addition writes the union of all that its client had read and one element more, with the read's
- * token. So no element may ever go: a read that must meet an acknowledged addition returns everything it wrote. And
- * no element comes from nowhere.
+ * Checks grow-only sets. An addition writes the union of all elements that its client has read, plus one unique
+ * element, with the read's token. So no element may ever disappear: a read that must reflect an acknowledged addition
+ * returns all of that addition's elements. And every element returned must have been added.
  */
 import type { History, Violation } from "../history/history.ts";
 import { violation } from "../history/history.ts";

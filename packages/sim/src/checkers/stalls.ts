@@ -1,25 +1,28 @@
 /**
- * A member whose disk hangs notices it: soon after `diskStallMs`, it counts itself as absent. That it serves again
- * afterwards is checked by the requests that must succeed after healing.
+ * Checks that a member notices its hung disk: soon after `diskStallMs`, it must count itself as absent. The requests
+ * that must succeed after healing check that the member then serves again.
  */
 import { type Violation, violation } from "../history/history.ts";
 import type { SimProcess } from "../world/sim-member.ts";
 import type { World } from "../world/world.ts";
 
-/** Heartbeats that it may take beyond `diskStallMs`: one to see the call, and others because timers are late. */
+/**
+ * Heartbeats allowed beyond `diskStallMs`: one for the member to see the pending call, and the rest because timers fire
+ * late.
+ */
 const BEATS_MORE = 4;
 
 export class StallChecker {
   readonly violations: Violation[] = [];
   readonly #world: World;
-  /** Since when each process has been seen to serve without a pause. */
+  /** For each process, its pause count and the time since which it has been seen running without a pause. */
   readonly #running = new Map<SimProcess, { readonly pauses: number; readonly sinceUs: number }>();
 
   constructor(world: World) {
     this.#world = world;
   }
 
-  /** To be called often while faults happen. */
+  /** Checks all members once. Call this frequently while faults are being injected. */
   look(): void {
     const { members, scheduler, options } = this.#world;
     const allowedUs = 1_000 * (options.limits.diskStallMs + BEATS_MORE * options.limits.pingEveryMs);

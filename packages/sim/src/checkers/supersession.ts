@@ -1,26 +1,31 @@
 /**
- * Which writes a version may rightly have replaced. A write is gone lawfully only if some version that is still
- * there had seen it, directly or through others that had.
+ * Works out which writes a version may legitimately have replaced. A write may be missing only if a surviving version
+ * has seen it, directly or through other writes.
  *
- * The rules, for writes X and Y to one key, none of which failed:
- * - An overwrite X (put or delete without a context) may have seen every Y that began before X ended: it replaces
- *   what its coordinator and the replicas that acknowledge it hold, and that includes whatever runs beside it. An X
- *   whose end is unknown never ended.
- * - An overwrite X that no majority holds may also displace the conditional writes that follow it closely and have missed it. The
- *   last of them must be in the conflict ledger.
- * - X with a context has seen exactly what its token covers: what the read returned (or the write whose receipt it
- *   is), and what those had seen by the time the token was made.
- * - Seeing is transitive, but no client has seen what began after the token, or the read, was made.
- * - A tombstone may be of any delete of the key that did not fail, whatever its dot: tombstones look alike, and what
- *   looks alike is shown as one.
+ * The rules, for writes X and Y to one key, neither of which failed:
  *
- * This allows more than any correct run does (it knows intervals, not messages), and never less: what it calls
- * lost is lost.
+ * - An overwrite X (a put or delete without a context) may have seen every Y that began before X ended. X replaces the
+ *   versions held by its coordinator and by the replicas that acknowledge it, including concurrent ones. An X with an
+ *   unknown outcome counts as never ending.
+ * - An overwrite X that no majority holds may also displace conditional writes that follow it closely and have missed
+ *   it. The last of those must be in the conflict ledger.
+ * - An X with a context has seen exactly the writes that its token covers: those that the read returned (or the write
+ *   whose receipt had the token), and the writes that these had seen when the token was issued.
+ * - Seeing is transitive, but a token or read cannot cover a write that began after the token was issued or the read
+ *   ended.
+ * - A tombstone may come from any delete of the key that did not fail, whatever its dot, because tombstones look alike
+ *   and identical versions are shown as one.
+ *
+ * The rules know only time intervals, not messages, so they allow more than any correct run does, and never less. A
+ * write reported as lost is really lost.
  */
 import { Frontier } from "./frontier.ts";
 import { boundHolders, type History, type Operation, type OperationId } from "../history/history.ts";
 
-/** As `baseOf` in core says, and the most that the clock of X may be ahead. */
+/**
+ * How long after its end an overwrite can still displace a conditional write: the window of `baseOf` in core, plus the
+ * most that the overwrite's clock may be ahead.
+ */
 const DISPLACES_US = 45_000_000;
 
 export class Supersession {
@@ -58,12 +63,15 @@ export class Supersession {
     return this.#operations[id - 1];
   }
 
-  /** The writes to a key that did not surely fail, in order of invocation. */
+  /** The writes to `key` that did not definitely fail, in order of invocation. */
   writes(key: string): readonly Operation[] {
     return this.#writesOfKey.get(key) ?? [];
   }
 
-  /** The writes that the versions returned by a read may come from, and the dead ones that may have been forgotten. */
+  /**
+   * The writes that the versions returned by `read` may come from, plus deletes and expiring puts that are old enough
+   * to have been forgotten.
+   */
   seenBy(read: Operation): readonly Operation[] {
     const seen: Operation[] = [];
     for (const id of read.values) {
@@ -80,19 +88,25 @@ export class Supersession {
   }
 
   /**
-   * Whether a value may have become a tombstone by a read. A member with a wrong clock can write one that expired long ago by the
-   * clocks of others.
+   * Whether the value had expired so long before the read that it may have been turned into a tombstone. A member with
+   * a wrong clock can write a value that, by the other clocks, expired long ago.
    */
   #isLongExpired({ expiryMs }: Operation, { clocksMs }: Operation): boolean {
     return expiryMs !== 0 && expiryMs + this.#forgetsAfterUs / 1_000 < Math.max(...clocksMs);
   }
 
-  /** All writes that a read saw, or that `also` names, or that what these are may have replaced. */
+  /**
+   * The ids of all writes that `read` saw or that are in `also`, and of all writes that these may have replaced,
+   * transitively.
+   */
   accountedFor(read: Operation, also: readonly Operation[] = []): ReadonlySet<OperationId> {
-    /** For each write reached: until when it may have seen others, as far as this read can know. */
+    /**
+     * For each write reached: the time before which another write must have begun for this write to have seen it, as
+     * far as the read can tell.
+     */
     const limits = new Map<OperationId, number>();
     const frontier = new Frontier();
-    /** Everything that began before this has been reached with this limit, through an overwrite. */
+    /** The latest limit with which an overwrite has already reached all earlier writes. Avoids repeating that sweep. */
     let sweptUs = -1;
     const reach = (write: Operation, limitUs: number): void => {
       if (write.invokedUs >= limitUs || write.ending === "failed") return;
@@ -101,7 +115,8 @@ export class Supersession {
       frontier.push(write, limitUs);
     };
     for (const write of [...this.seenBy(read), ...also]) reach(write, read.endedUs);
-    // The latest limit first, so that no write is looked at twice: what it leads to has no later limit than its own.
+    // Visit the latest limit first, so that no write is visited twice: the writes reached from a write never get a
+    // later limit than its own.
     for (let write = frontier.pop(); write !== undefined; write = frontier.pop()) {
       const limitUs = Math.min(limits.get(write.id) ?? 0, write.endedUs);
       if (write.contextOf === null) {
@@ -120,7 +135,7 @@ export class Supersession {
     return new Set(limits.keys());
   }
 
-  /** The conditional writes that began after an overwrite had ended, and that it may have replaced all the same. */
+  /** The conditional writes that the overwrite `write` may have replaced, even if they began after it had ended. */
   displacedBy(write: Operation): readonly Operation[] {
     if (write.isConditional || write.contextOf !== null || write.ending !== "ok") return [];
     const { n } = this.#history;
@@ -131,18 +146,18 @@ export class Supersession {
   }
 
   /**
-   * Whether an acknowledged `write` surely saw `other`, so that `other` must not be visible beside or after it:
-   * `other` had ended before `write` began, and either those that acknowledged the two have a replica in common that
-   * must have held `other` all the while, or the token says so.
+   * Whether the acknowledged `write` definitely saw `other`, so that `other` must not be visible beside or after it.
+   * `other` must have ended before `write` began. In addition, the token of `write` must cover `other`, or both must
+   * have been acknowledged by a common replica that had to hold `other` throughout.
    */
   surelyCovers(write: Operation, other: Operation, history: History): boolean {
     if (write.ending !== "ok" || other.ending !== "ok" || other === write || write.wroteNothing) return false;
     if (other.endedUs >= write.invokedUs) return false;
     if (write.contextOf === null) {
-      // What is newer by clock than an overwrite that was replaced meanwhile is not for it to remove.
+      // An overwrite does not remove a version with a higher clock if the overwrite itself has been replaced meanwhile.
       if (write.dot !== null && other.dot !== null && write.dot.clock < other.dot.clock) return false;
       const held = boundHolders(other, history, write.endedUs);
-      // Decided by a majority, it has seen what every majority meets.
+      // A conditional write is decided by a majority, so it has seen any write that a majority holds.
       if (write.isConditional) return held.length > history.n / 2;
       return held.some((holder) => write.holders.includes(holder));
     }

@@ -1,10 +1,12 @@
 /**
- * Walks over all keys:
- * - none lists a key twice, or one that was not written by then;
- * - it lists what was acknowledged before it began, by so many replicas that a majority of them must have it, if nobody can
- *   have removed it;
- * - it does not list what was surely removed before it began.
- * A key is judged as a majority read it at some time while the walk lasted.
+ * Checks complete scans of all keys ("walks"):
+ *
+ * - A scan lists no key twice, and no key that had not been written by then.
+ * - A scan lists every key whose put was acknowledged before the scan began, by enough replicas to overlap any
+ *   majority, unless another write may have removed the key.
+ * - A scan lists no key that was definitely deleted before the scan began.
+ *
+ * Each key is judged as if a majority had been read at some time during the scan.
  */
 import type { History, Operation, Violation, Walk } from "../history/history.ts";
 import { describe, mustMeet, seconds } from "../history/history.ts";
@@ -61,7 +63,7 @@ function isMet(walk: Walk, write: Operation, history: History): boolean {
   return mustMeet(look, write, history);
 }
 
-/** Whether the key is neither removed nor expires while or after this was written. */
+/** Whether the key must still exist after `put`: no delete and no expiring put in `begun` can have replaced it. */
 function isSafe(
   put: Operation,
   begun: readonly Operation[],
@@ -78,7 +80,7 @@ function isSafe(
   );
 }
 
-/** Whether all that was put is gone by this delete. */
+/** Whether the delete `removal` definitely covers every put in `begun`. */
 function isLast(
   removal: Operation,
   begun: readonly Operation[],

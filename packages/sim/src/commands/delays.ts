@@ -7,7 +7,10 @@ import { print } from "./print.ts";
 const NAME_WIDTH = 44;
 const CELL_WIDTH = 8;
 
-/** One row for each load and fault whose name contains `only`, with the worst of `count` seeds. True when no fault was felt. */
+/**
+ * Prints one row for each load and fault whose name contains `only`, with the worst delay over `count` seeds. Returns
+ * true if no request failed or was delayed too much.
+ */
 export function printDelays(from: number, count: number, only: string): boolean {
   const problems: string[] = [];
   print(

@@ -1,13 +1,13 @@
-/** Many seeds: what failed, what happened, what should have happened sometimes and did not, and how fast it went. */
+/** Runs many seeds, and reports failures, event counts, missed coverage targets and speed. */
 import * as core from "@kvorum/core";
 import { SOMETIMES } from "../runs/coverage.ts";
 import { firstDivergence } from "../runs/divergence.ts";
 import { type SeedReport, runSeed } from "../runs/run-seed.ts";
 import { print, printCounts, printViolations } from "./print.ts";
 
-/** Every so many seeds one is run again: it must be the same run. */
+/** Every Nth seed runs twice, to check that runs are deterministic. */
 const REPEAT_EVERY = 20;
-/** In so many seeds everything that should happen sometimes has happened. */
+/** Missed coverage targets (`SOMETIMES`) count as a failure only after this many seeds. */
 const SEEDS_FOR_COVERAGE = 1_000;
 
 export class Totals {
@@ -26,14 +26,17 @@ export class Totals {
     for (const [name, count] of happened) this.happened.set(name, (this.happened.get(name) ?? 0) + count);
   }
 
-  /** What has never happened though it should have by now. */
+  /** The coverage targets that never occurred. Empty until `SEEDS_FOR_COVERAGE` seeds have run. */
   missing(): string[] {
     if (this.seeds < SEEDS_FOR_COVERAGE) return [];
     return SOMETIMES.filter((name) => (this.happened.get(name) ?? 0) === 0);
   }
 }
 
-/** True when nothing failed. */
+/**
+ * Runs `count` seeds starting at `from`, or fewer if the time `untilMs` passes. Returns true if no seed failed and no
+ * coverage target was missed.
+ */
 export function runMany(from: number, count: number, untilMs: number): boolean {
   const totals = new Totals();
   const startMs = Date.now();

@@ -1,4 +1,4 @@
-/** One seed: with its trace, made small, with a planted bug in it. */
+/** Commands on a single seed: run or trace it, replay a regression, or shrink it, optionally with a planted bug. */
 import * as core from "@kvorum/core";
 import { MUTANTS } from "../mutants/list.ts";
 import { loadPatchedCore } from "../mutants/patched-core.ts";
@@ -17,7 +17,7 @@ export interface OneOptions {
   readonly planted: string | null;
 }
 
-/** The core that runs: the shipped one, or with this planted bug. */
+/** Loads core with the mutant named `planted`, or returns the unmodified core for null. */
 async function codeWith(planted: string | null): Promise<CoreCode> {
   if (planted === null) return core;
   const mutant = MUTANTS.find(({ name }) => name === planted);
@@ -48,7 +48,7 @@ export async function runOne(
   return report.violations.length === 0;
 }
 
-/** Runs a regression as a seed is run. */
+/** Replays a saved regression, with the same output as `runOne`. */
 export function runRegression(name: string, options: OneOptions): Promise<boolean> {
   const regression = readRegressions().find((one) => one.name === name);
   if (regression === undefined) {
@@ -58,7 +58,10 @@ export function runRegression(name: string, options: OneOptions): Promise<boolea
   return runOne(regression.seed, options, () => regression.options);
 }
 
-/** True when there was something to make small. */
+/**
+ * Shrinks a failing seed, and saves the result as a regression if `save` is a name. Returns false if the seed does not
+ * fail.
+ */
 export async function shrinkOne(seed: number, planted: string | null, save: string | null): Promise<boolean> {
   if (save !== null && !isRegressionName(save))
     throw new UsageError(`a regression is named like its bug, as in "scan-skips-a-key", not "${save}"`);

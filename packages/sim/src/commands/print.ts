@@ -1,4 +1,4 @@
-/** What the command line prints of runs. */
+/** Formats runs for the command line. */
 import type { SeedReport } from "../runs/run-seed.ts";
 import { describe, seconds } from "../history/history.ts";
 import type { TraceLine, Tracer } from "../world/event-log.ts";
@@ -7,7 +7,7 @@ export function print(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
-/** One bug often breaks a hundred promises of one seed. */
+/** Print only the first few violations of a seed, because a single bug often causes a hundred. */
 const VIOLATIONS_PRINTED = 3;
 
 export function printViolations({ seed, violations }: SeedReport): void {
@@ -16,7 +16,7 @@ export function printViolations({ seed, violations }: SeedReport): void {
   if (violations.length > VIOLATIONS_PRINTED) print(`seed ${seed}: ${violations.length} violations in all`);
 }
 
-/** `key`: only what has to do with it, and what happens to members and ways. */
+/** Returns a tracer that prints each event. If `key` is given, it omits disk calls and operations on other keys. */
 export function tracer(key: string | null): Tracer {
   return ({ atUs, member, kind, text }: TraceLine) => {
     const isOfOther = key !== null && (kind === "invoke" || kind === "answer") && !text.includes(` ${key} `);

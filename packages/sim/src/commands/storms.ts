@@ -1,4 +1,6 @@
-/** Many seeds of a storm: directed schedules, where the faults that matter to one mechanism come all the time. */
+/**
+ * Runs many seeds of a storm: a randomized scenario that constantly injects the faults that matter to one mechanism.
+ */
 import * as core from "@kvorum/core";
 import { forgettingStorm } from "../storms/forgetting.ts";
 import { memberStorm } from "../storms/members.ts";
@@ -14,7 +16,7 @@ const STORMS: Readonly<Record<string, (seed: number, code: CoreCode) => readonly
   restores: restoreStorm,
 };
 
-/** True when nothing failed. */
+/** Runs `count` seeds of the storm `name`, or fewer if the time `untilMs` passes. Returns true if no seed failed. */
 export function runStorms(name: string, from: number, count: number, untilMs: number): boolean {
   const storm = STORMS[name];
   if (storm === undefined)
@@ -31,7 +33,7 @@ export function runStorms(name: string, from: number, count: number, untilMs: nu
   return failed === 0;
 }
 
-/** What a storm has found; or the error that ended it, such as a failed assertion of core. */
+/** Returns the problems that a storm found, or the error that ended it, such as a failed assertion in core. */
 function problemsOf(run: () => readonly string[]): readonly string[] {
   try {
     return run();

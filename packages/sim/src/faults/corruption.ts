@@ -1,7 +1,7 @@
 /**
- * Damages stored records, but never the last good copy: a copy may go bad only while another replica holds the very same
- * bytes, as what it has now and where no power cut can take them. Records only grow in what they have seen, so that replica, or whoever has
- * taken over from it, can always give back what was lost. Whatever is lost for good is lost by the store.
+ * Corrupts stored records, but never the last good copy. A copy is corrupted only while another replica holds identical
+ * bytes, both as its current record and flushed to disk. A record's context only grows, so that replica or its
+ * successor can always restore the data. Any permanent loss is therefore a bug in the store.
  */
 import { type Bytes, type MemberId, type Prng, bytesEqual, isRecord, isRecordKey } from "@kvorum/core";
 import { pick } from "../world/draws.ts";
@@ -10,7 +10,7 @@ import type { World } from "../world/world.ts";
 
 type Row = readonly [Bytes, Bytes];
 
-/** Whether some copy is bad and has not been replaced yet, or a read is still to fail. */
+/** Whether any member has a corrupt record that is not yet replaced, or a pending injected read failure. */
 export function isAnythingCorrupt(world: World): boolean {
   return world.members.some(
     ({ disk }) =>
@@ -18,11 +18,13 @@ export function isAnythingCorrupt(world: World): boolean {
   );
 }
 
-/** Damages a record of this member, or has one read of it fail. False: there is none that may be corrupt. */
+/**
+ * Corrupts a record of member `id`, or makes one read of it fail. Returns false if no record can be corrupted safely.
+ */
 export function corruptRecord(world: World, id: MemberId, random: Prng): boolean {
   const { disk } = world.member(id);
   const candidates = disk.engineRows().filter((row) => mayGoBad(world, id, row));
-  // Where replicas differ it matters from whom a copy is fetched.
+  // Prefer records on which replicas differ: there it matters from which replica the repair fetches its copy.
   const telling = candidates.filter((row) => differs(world, row));
   const [first, ...more] = telling.length > 0 && random.u32() % 4 !== 0 ? telling : candidates;
   if (first === undefined) return false;
@@ -44,7 +46,7 @@ function differs(world: World, [key, value]: Row): boolean {
 
 function mayGoBad(world: World, id: MemberId, [key, value]: Row): boolean {
   if (!isRecordKey(key) || !isRecord(value)) return false;
-  // With several regions, no more copies at a time than one region has.
+  // Keep fewer copies bad at once than one region has replicas, even if there are several regions.
   const isBad = ({ disk }: SimMember): boolean =>
     disk.misread.isOpenFor(key) || disk.engineRows().some(([k, v]) => bytesEqual(k, key) && !isRecord(v));
   if (

@@ -1,6 +1,7 @@
 /**
- * Causes the faults of a seed. Each class has its own random stream and timing, so that removing one does not change
- * the others. Each fault ends after a while, and all end with `World.healAll`.
+ * Injects the faults of a seed; one injected fault is a "strike". Each fault class has its own random stream and
+ * timing, so that removing one class does not change the others. Each fault ends after a while, and `World.healAll`
+ * ends all of them.
  */
 import type { MemberChange, MemberId, Prng } from "@kvorum/core";
 import { between, exponential, oneIn, pick } from "../world/draws.ts";
@@ -13,14 +14,14 @@ import { corruptRecord, isAnythingCorrupt } from "./corruption.ts";
 
 const STRIKE = 0;
 
-/** A clock that is set wrong by a person, or by a time zone. */
+/** Size of a clock leap: one hour, as from an operator's mistake or a wrong time zone. */
 const CLOCK_LEAP_MS = 3_600_000;
 
-/** How often, and how many times, a disk is looked at until it is busy. */
+/** Interval and maximum number of the polls with which a power cut waits for an fsync to be in flight. */
 const BUSY_LOOK_US = 100;
 const BUSY_LOOKS = 200;
 
-/** Mean time between two strikes, as a multiple of the seed's own. */
+/** Mean time between two strikes of a class, as a multiple of `faultEveryUs`. The default is 1. */
 const RHYTHM: Readonly<Partial<Record<FaultClass, number>>> = {
   stall: 0.5,
   damage: 0.1,
@@ -31,7 +32,7 @@ const RHYTHM: Readonly<Partial<Record<FaultClass, number>>> = {
   takeover: 2,
 };
 
-/** Partitions are split while there are fewer. */
+/** The `move` fault splits partitions only while there are fewer than this. */
 const PARTITIONS_MAX = 128;
 
 const FAILING: readonly [FileCall, ...FileCall[]] = [
@@ -57,12 +58,15 @@ export class Nemesis {
     }
   }
 
-  /** Strikes are numbered; some may be left out, to see which of them matter. */
+  /**
+   * Numbers the next strike and returns false if it is in `skippedStrikes`. Shrinking skips strikes to find out which
+   * ones matter.
+   */
   mayStrike(): boolean {
     return !this.#skipped.has(++this.#number);
   }
 
-  /** How many there were, left out or not. */
+  /** Number of strikes so far, including the skipped ones. */
   get strikeCount(): number {
     return this.#number;
   }
@@ -71,7 +75,7 @@ export class Nemesis {
     return this.#isOver;
   }
 
-  /** How often each class has struck. */
+  /** Number of injected faults, by class. */
   get strikes(): ReadonlyMap<FaultClass, number> {
     return this.#strikes;
   }
@@ -85,13 +89,15 @@ export class Nemesis {
   }
 }
 
-/** One class of faults. */
+/** Injects the faults of one class, at random intervals. */
 class Striker implements Target {
   readonly #kind: FaultClass;
   readonly #world: World;
-  /** When it strikes. */
+  /** The random stream for the intervals between strikes. */
   readonly #rhythm: Prng;
-  /** What this strike does: each draws from a stream of its own, so that leaving one out shifts none. */
+  /**
+   * The random stream for the current strike. Each strike has its own, so that skipping one does not change the others.
+   */
   #random: Prng;
   readonly #nemesis: Nemesis;
   #strikes = 0;
@@ -116,7 +122,7 @@ class Striker implements Target {
     this.next();
   }
 
-  /** False: there was nothing to strike at. */
+  /** Injects one fault. Returns false if there was no suitable target. */
   #strike(): boolean | void {
     switch (this.#kind) {
       case "kill":
@@ -165,7 +171,7 @@ class Striker implements Target {
     }
   }
 
-  /** Usually one member, sometimes all at once; each comes back on its own, sometimes at another address. */
+  /** Crashes one member, or sometimes all at once. Each restarts after its own delay, sometimes at a new address. */
   #crash(strike: (id: MemberId) => void): void {
     const ids = oneIn(this.#random, 8) ? this.#world.ids : [this.#anyone()];
     for (const id of ids) {
@@ -177,7 +183,7 @@ class Striker implements Target {
     }
   }
 
-  /** While something is on its way to the disk, if that is to be had: then there is most to lose. */
+  /** Cuts the power, preferably during an fsync, when most data is at risk. Polls for an fsync up to `looks` times. */
   #cutPower(id: MemberId, looks: number): void {
     const machine = this.#world.member(id);
     if (machine.disk.isSyncing || looks === 0) machine.powerCut();
@@ -190,7 +196,7 @@ class Striker implements Target {
     this.#later(between(this.#random, 1_000, usMax), () => this.#world.member(id).resume());
   }
 
-  /** One way, both ways, or a member cut off from all others. */
+  /** Cuts a link in one or both directions, or isolates one member from all others. */
   #cut(): void {
     const manner = between(this.#random, 0, 2);
     const forUs = between(this.#random, 10_000, pick(this.#random, [200_000, this.#mendUsMax, 6_000_000]));
@@ -211,7 +217,10 @@ class Striker implements Target {
     });
   }
 
-  /** Ways that lead out of a region, into it, or both. */
+  /**
+   * The directed links across the border of the region of member `id`: at random the outbound ones, the inbound ones,
+   * or both.
+   */
   #borderOf(id: MemberId): (readonly [MemberId, MemberId])[] {
     const inside = this.#world.regionOf(id);
     const outside = this.#world.ids.filter((other) => !inside.includes(other));
@@ -254,7 +263,9 @@ class Striker implements Target {
     });
   }
 
-  /** The process runs on and answers pings. Some hangs end before the member notices them. */
+  /**
+   * Hangs a disk while its process keeps running and answering pings. Some hangs end before the member notices them.
+   */
   #hungDisk(): void {
     const { disk } = this.#world.member(this.#anyone());
     disk.hang(pick<Hang>(this.#random, ["syncs", "syncs", "reads", "all"]));
@@ -271,7 +282,10 @@ class Striker implements Target {
     });
   }
 
-  /** The member stops of itself, and is started again. Often its machine goes down with the disk. */
+  /**
+   * Fails one file call, so that the member stops itself, and restarts it later. Often the machine also loses power
+   * soon after.
+   */
   #failedIo(): void {
     const machine = this.#world.member(this.#anyone());
     machine.disk.failNext(pick(this.#random, FAILING));
@@ -280,7 +294,9 @@ class Striker implements Target {
     this.#later(between(this.#random, 100_000, this.#mendUsMax), () => machine.boot());
   }
 
-  /** Nothing is corrupt beside a lost disk: what only the two of them held would be gone. */
+  /**
+   * Corrupts a record, unless a disk has been lost: data held only by the lost disk and the corrupt copy would be gone.
+   */
   #corruption(): boolean {
     if (this.#world.lasting.length < this.#world.ids.length) return false;
     const id = this.#anyone();
@@ -289,8 +305,8 @@ class Striker implements Target {
   }
 
   /**
-   * Once in a seed, and only where every key has another replica. Half of those to whom it happens start the member on
-   * another machine, with an empty disk, as if nothing were.
+   * Loses a disk, at most once per run and only if every key has another replica. In half of the cases the member is
+   * then restarted at a new address with an empty disk, as a careless operator would do.
    */
   #lostDisk(): boolean {
     const world = this.#world;
@@ -308,7 +324,10 @@ class Striker implements Target {
     this.#world.member(this.#anyone()).stepClock(between(this.#random, -CLOCK_SPREAD_MS, CLOCK_SPREAD_MS));
   }
 
-  /** An hour ahead or back, and set right after a while; often the member is started again in between. */
+  /**
+   * Sets a clock one hour ahead or back, and corrects it after a while. In half of the cases the member restarts in
+   * between.
+   */
   #clockLeap(): boolean {
     const machine = this.#world.member(this.#anyone());
     const before = machine.clock.offsetMs;
@@ -344,7 +363,10 @@ class Striker implements Target {
     return true;
   }
 
-  /** What strikes often is mended soon, or nothing would be left to look at. */
+  /**
+   * Typical upper bound on a fault's duration. Frequent faults must be short, or the cluster would hardly ever serve
+   * requests.
+   */
   get #mendUsMax(): number {
     return this.#world.options.faultEveryUs;
   }
@@ -360,7 +382,9 @@ class Striker implements Target {
     act(a, ((a - 1 + between(this.#random, 1, count - 1)) % count) + 1);
   }
 
-  /** Once the nemesis is over, `World.healAll` ends the remaining faults. */
+  /**
+   * Schedules `mend`, which is skipped if the nemesis has stopped by then: `World.healAll` ends the remaining faults.
+   */
   #later(delayUs: number, mend: () => void): void {
     const onDue = (): void => {
       if (!this.#nemesis.isOver) mend();

@@ -1,106 +1,140 @@
 /**
- * What clients saw: the only thing, besides what disks hold, that checkers may look at. A put writes the id of its
- * operation as its value, so that every value names the one write it comes from. Tombstones carry no bytes and look
- * alike.
+ * The history of operations as clients saw them. Apart from disk contents, checkers may look at nothing else. A put
+ * writes its operation id as its value, so that every value identifies its write. Tombstones carry no bytes and cannot
+ * be told apart.
  */
 import type { Dot, Durability, MemberId } from "@kvorum/core";
 
 export type OperationId = number;
 
-/** `failed`: surely nothing was written. `unknown`: it may have been, or may yet be. */
+/**
+ * How an operation ended. `failed`: definitely nothing was written. `unknown`: the write may have taken effect, or may
+ * do so later.
+ */
 export type Ending = "running" | "ok" | "failed" | "unknown";
 
 export interface Operation {
-  /** From 1. */
+  /** Sequence number in order of invocation, starting at 1. */
   readonly id: OperationId;
   readonly client: number;
-  /** The member that was asked. */
+  /** The member to which the client sent the request. */
   readonly member: MemberId;
   readonly kind: "get" | "put" | "delete";
   readonly key: string;
-  /** Replicas asked for (r or w), as a number. */
+  /** The requested quorum size: R for a read, W for a write. */
   readonly replicas: number;
-  /** Of a get: it was answered when so many replicas held what it returned. */
+  /** For a get: whether it used `REPAIR before`, and so was answered only once `replicas` replicas held its result. */
   readonly levelsFirst: boolean;
   readonly durability: Durability;
-  /** The operation whose token a write was given: a get, or an acknowledged write. Null: an overwrite. */
+  /**
+   * For a write: the get or acknowledged write whose context token it carried. Null for an overwrite without a token.
+   */
   readonly contextOf: OperationId | null;
-  /** Decided by a majority of the replicas: it has seen what any majority of them held. */
+  /**
+   * Whether this is a conditional write. A majority decides it, so it has seen every version that any majority of the
+   * replicas held.
+   */
   readonly isConditional: boolean;
-  /** The token is of another key, and the write has to be refused. */
+  /** Whether the write carried the token of another key, and so must be refused. */
   readonly isForeign: boolean;
-  /** Of a put to a set: the elements it wrote, its own id among them. Of a get: all that it returned. */
+  /**
+   * For a put to a set: the elements written, including the put's own id. For a get: the union of all elements
+   * returned.
+   */
   elements: readonly number[];
   readonly timeoutUs: number;
-  /** Asked when all members it needs had healed: it has to succeed, or to fail with one of these codes. */
+  /**
+   * Whether the operation was sent after all members that it needs had healed. If so, it must succeed or fail with a
+   * code in `excuses`.
+   */
   readonly isAfterHealing: boolean;
   readonly excuses: readonly string[];
   readonly invokedUs: number;
-  /** Infinity while it runs and when its end is unknown: its effect may come at any time. */
+  /**
+   * End time. Infinity while the operation runs or if its outcome is unknown, because it may then take effect at any
+   * later time.
+   */
   endedUs: number;
   ending: Ending;
-  /** The outcome's code, or the client's own word for a lost connection. */
+  /** The member's outcome code, or a client-side code such as `LOST` or `REFUSED` if no answer came. */
   code: string;
-  /** The member answered, or was crashed or held up; false: it should have answered and did not. */
+  /** False if the member failed to answer by the deadline although it neither crashed nor was paused. */
   isInTime: boolean;
-  /** It began long after its client's deadline and was not refused. */
+  /** True if the write reached the member long after the client's deadline and was not refused. */
   wasLate: boolean;
-  /** It was acknowledged and yet wrote nothing: a delete that found nothing to remove. */
+  /** True if the write was acknowledged without writing anything: a delete that found nothing to remove. */
   wroteNothing: boolean;
-  /** Of an acknowledged write: the replicas that its receipt names, the fallbacks, and the dot. */
+  /**
+   * From the receipt of an acknowledged write: the replicas that hold it, the fallbacks that hold it (`standIns`), and
+   * its dot.
+   */
   holders: readonly MemberId[];
   standIns: readonly MemberId[];
   dot: Dot | null;
-  /** Of a get: the writes whose values it returned. */
+  /** For a get: the ids of the writes whose values it returned. */
   values: readonly OperationId[];
-  /** Of a get: the write behind the one value that a plain GET shows, 0 for none; null where that is not known. */
+  /** For a get: the write whose value a plain GET would show. 0 if there is no live value; null if unknown. */
   newest: OperationId | null;
-  /** Of a get: how many tombstones it returned. */
+  /** For a get: the number of tombstones returned. */
   tombstones: number;
-  /** Of a put: the instant at which it expires, ms since 1970; 0: never. */
+  /** For a put: its expiry time in ms since 1970; 0 if it never expires. */
   expiryMs: number;
-  /** Of a get: those of `values` that it called expired, and the instant by which it did. */
+  /**
+   * For a get: the subset of `values` reported as expired, and the time (`judgedMs`) against which expiry was judged.
+   */
   expired: readonly OperationId[];
   judgedMs: number;
-  /** Of a get: the replicas that its answer is made of. */
+  /** For a get: the replicas whose replies make up the answer. */
   answered: readonly MemberId[];
   /**
-   * What each member would have called the time when the operation began; 0 for one that was not there, or is another
-   * process by the time of the answer. By id - 1.
+   * Each member's clock reading when the operation began, indexed by id - 1. The entry is 0 if the member was down, or
+   * if its process had died or been replaced by the time of the answer.
    */
   clocksMs: readonly number[];
-  /** The same when it had ended. */
+  /** Each member's clock reading when the operation ended, in the same form as `clocksMs`. */
   clocksAfterMs: readonly number[];
-  /** The highest that any member had called the time until it ended. */
+  /** The highest clock reading seen at any member up to the end of the operation. */
   latestMs: number;
-  /** The highest that a write's coordinator had called the time until it ended, by its own clocks; 0 when that is not known. */
+  /**
+   * For a write: the highest time that its coordinator's own clocks had shown by the end (`SimMember.ownMs`); 0 if
+   * unknown.
+   */
   ownMs: number;
 }
 
 export interface History {
   /** How many replicas each key has. */
   readonly n: number;
-  /** In order of invocation; `operations[id - 1]` has that id. */
+  /** The operations in order of invocation; the operation with a given id is `operations[id - 1]`. */
   readonly operations: readonly Operation[];
-  /** Of all keys, in order of their ends. */
+  /** The completed scans of all keys, in order of completion. */
   readonly walks: readonly Walk[];
-  /** Who lost power when: what a replica had only acknowledged as `os` may be gone from it. */
+  /** The power cuts. After one, a replica may have lost writes that it acknowledged with durability `os`. */
   readonly powerCuts: readonly Loss[];
-  /** Whose disk was lost when. Its member never comes back; what it may do before it notices counts for nothing. */
+  /**
+   * The lost disks. Checkers treat such a member as gone for good, and rely on nothing that it does before it notices
+   * the loss.
+   */
   readonly lostDisks: readonly Loss[];
-  /** How far clocks may be apart before members refuse each other, and how far ahead a restart may begin. */
+  /**
+   * How far a member's clock may be ahead: the drift at which members refuse each other, plus the lead that restarts
+   * can add.
+   */
   readonly clockBoundMs: number;
-  /** The furthest that wall clocks of two members are apart. */
+  /** The largest possible difference between the wall clocks of two members. */
   readonly clocksApartMs: number;
-  /** A tombstone or an expired value may be gone from all replicas so long after it was written; missing: never. */
+  /**
+   * The age at which a tombstone or an expired value may be removed from all replicas. If missing, they are never
+   * removed.
+   */
   readonly forgetsAfterUs?: number;
 }
 
-/** All keys listed once, from the first page to the last, with all that happened in between. */
+/** A complete scan of all keys, from the first page to the last. Other operations run between its pages. */
 export interface Walk {
   readonly beganUs: number;
   readonly endedUs: number;
-  /** In the order in which they were listed. */
+  /** The keys in the order in which the scan returned them. */
   readonly keys: readonly string[];
 }
 
@@ -109,7 +143,7 @@ export interface Loss {
   readonly atUs: number;
 }
 
-/** What is wrong, in words that need nothing else. */
+/** A broken rule found by a checker. `text` is a self-contained description. */
 export interface Violation {
   readonly checker: string;
   readonly key: string;
@@ -117,7 +151,7 @@ export interface Violation {
   readonly operations: readonly OperationId[];
 }
 
-/** What these operations show to be wrong; all are of one key. */
+/** Builds a violation from the message `what` and the operations that demonstrate it, which must all be on one key. */
 export function violation(checker: string, what: string, ...shown: readonly Operation[]): Violation {
   return {
     checker,
@@ -128,16 +162,18 @@ export function violation(checker: string, what: string, ...shown: readonly Oper
 }
 
 /**
- * Of the replicas that acknowledged a write, those that must still hold it (or what replaced it) at this time. A corrupt
- * copy counts: its member shows nothing until it has fetched what all the others hold.
+ * The replicas that acknowledged `write` and must still hold it, or a version that replaced it, at `atUs`. A replica
+ * with a corrupt copy still counts, because it serves nothing for the key until it has fetched the copies of all other
+ * replicas.
  */
 export function boundHolders(write: Operation, history: History, atUs: number): readonly MemberId[] {
   return stillBound(write, write.holders, history, atUs);
 }
 
 /**
- * Whether an acknowledged write must be found at its replicas when all members are back: a replica must hold it, or a fallback
- * that must have given it to the replica for which it stood in. A replica whose disk is lost never comes back.
+ * Whether an acknowledged write must be on its replicas once all members are back. Either a replica must still hold it,
+ * or a fallback must, which then hands it off. Fallbacks do not count once a disk is lost, because their target may
+ * never return.
  */
 export function isKept(write: Operation, history: History, atUs: number): boolean {
   if (boundHolders(write, history, atUs).length > 0) return true;
@@ -162,8 +198,8 @@ function stillBound(
 }
 
 /**
- * Whether an acknowledged read must account for a write that was acknowledged before it began: a replica that must hold
- * the write gave the read its answer, or so many replicas were asked and hold it that they have one in common.
+ * Whether `read` must reflect `write`, which was acknowledged before the read began. True if a replica that must hold
+ * the write answered the read, or if the read quorum and those replicas are so many that they must overlap.
  */
 export function mustMeet(read: Operation, write: Operation, history: History): boolean {
   const bound = boundHolders(write, history, read.endedUs);
@@ -171,7 +207,7 @@ export function mustMeet(read: Operation, write: Operation, history: History): b
   return bound.some((holder) => read.answered.includes(holder));
 }
 
-/** One line for people. */
+/** Formats an operation as one readable line. */
 export function describe(operation: Operation): string {
   const { id, kind, key, member, replicas, durability, contextOf, invokedUs, endedUs, ending, code } =
     operation;

@@ -1,6 +1,6 @@
 /**
- * Tests that a checker which a planted bug names catches it, in a seed that sound core passes. Any change of core can move
- * what a seed meets: the search begins at the seed that caught it last, and goes on from there.
+ * Tests that each mutant is caught by one of its `checkers`, in a seed that unmodified core passes. Any change to core
+ * can change a seed's run, so the search starts at the seed that last caught the mutant and continues from there.
  */
 import { expect, test } from "vitest";
 import { type Mutant, SEEDS_MAX } from "./mutant.ts";

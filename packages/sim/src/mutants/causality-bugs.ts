@@ -1,4 +1,4 @@
-/** Planted bugs of versions, contexts, clocks, expiry and identity. */
+/** Planted bugs in versions, contexts, clocks, expiry and member identity. */
 import { type Mutant, SAFETY, patch } from "./mutant.ts";
 
 export const CAUSALITY_BUGS: readonly Mutant[] = [

@@ -1,4 +1,4 @@
-/** Planted bugs of namespaces in which the last writer wins, and of the conflict ledger. */
+/** Planted bugs in last-writer-wins namespaces and in the conflict ledger. */
 import { type Mutant, patch } from "./mutant.ts";
 
 export const CONFLICT_BUGS: readonly Mutant[] = [

@@ -1,10 +1,11 @@
-/** Planted bugs of hints, and of fallbacks that stand in for replicas. */
+/** Planted bugs in hinted handoff, and in fallbacks that stand in for replicas. */
 import { type Mutant, SAFETY, patch } from "./mutant.ts";
 import type { Patch } from "./patched-core.ts";
 
 /**
- * Row 3: a fallback mints in the run of its boot, and claims what it has given away. Twice all replicas have to be away, with
- * a delivery in between, and two clients have to write what had seen nothing: a directed schedule makes it happen.
+ * Row 3: a fallback mints all its dots in one run per boot, so a new write claims to have seen a write that the
+ * fallback has already handed off. The bug needs all replicas to be away twice, with a delivery in between, and two
+ * writes with an empty context, so `schedules/fallbacks.test.ts` scripts it.
  */
 export const RUN_OUTLIVES_COPY: readonly Patch[] = [
   patch(

@@ -1,4 +1,4 @@
-/** All mutants: traps of other stores, counterexamples of the design, and former bugs. */
+/** The list of all mutants: bugs that other stores had, counterexamples from the design, and former bugs of kvorum. */
 import type { Mutant } from "./mutant.ts";
 import { CAUSALITY_BUGS } from "./causality-bugs.ts";
 import { CONFLICT_BUGS } from "./conflict-bugs.ts";

@@ -1,26 +1,26 @@
 import type { Patch } from "./patched-core.ts";
 
-/** A planted bug: a small patch of shipped core that a checker must catch. */
+/** A planted bug: a small patch to core's built code that a checker must catch. */
 export interface Mutant {
   readonly name: string;
-  /** What goes wrong, and which rule of the design forbids it. */
+  /** Describes the faulty behaviour and the design rule that it breaks. */
   readonly trap: string;
   readonly patches: readonly Patch[];
-  /** The checkers that may catch it: it has to be seen from outside. */
+  /** The checkers whose violation counts as catching the bug, which must be visible from outside. */
   readonly checkers: readonly string[];
   /**
-   * The seed that caught it last. A search from any seed has to catch it within `SEEDS_MAX`; a bug that chance finds
-   * more rarely has a directed schedule instead.
+   * The seed that last caught the bug. A search from any seed must catch it within `SEEDS_MAX` seeds; a rarer bug gets
+   * a scripted schedule instead.
    */
   readonly seed: number;
 }
 
 export const SEEDS_MAX = 200;
 
-/** One replacement in one file below core's `dist`. */
+/** Creates a patch: one text replacement in `file`, which is relative to core's `dist`. */
 export function patch(file: string, find: string, replace: string): Patch {
   return { file, find, replace };
 }
 
-/** What loses or revives a write is seen by several, whichever looks first. */
+/** The checkers that can catch a lost or resurrected write. A violation of any of them counts. */
 export const SAFETY = ["durability", "quorum", "resurrection", "visibility", "sets"] as const;

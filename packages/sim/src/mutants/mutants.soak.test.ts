@@ -3,7 +3,7 @@ import { SEEDS_MAX } from "./mutant.ts";
 import { MUTANTS } from "./list.ts";
 import { fly } from "./search.ts";
 
-/** Nobody tries the same thousands twice. */
+/** Derived from the clock, so that each soak run tries new seeds. */
 const from = Math.floor(Date.now() / 1000) * 1000;
 
 test.each(MUTANTS)(`caught within ${SEEDS_MAX} seeds from ${from}: $name`, async (mutant) => {

@@ -4,7 +4,10 @@ import { MUTANTS } from "./list.ts";
 import { SEEDS_MAX } from "./mutant.ts";
 import { applyPatch, loadPatchedCore, patched } from "./patched-core.ts";
 
-/** For every checker one planted bug that it must see; the full set tests all planted bugs. */
+/**
+ * Selected mutants with the checkers that must catch them, so that every checker has one. The full test suite runs all
+ * mutants.
+ */
 const SEEN_BY: Readonly<Record<string, readonly string[]>> = {
   "a pause makes old requests new": ["deadlines"],
   "ceiling forgotten": ["stops"],
@@ -24,10 +27,15 @@ const SEEN_BY: Readonly<Record<string, readonly string[]>> = {
   "token of another key": ["tokens"],
   "wiped member counts at once": ["recovery"],
 };
-/** Seen by directed schedules (`schedules/planted.test.ts`), or beside others only. */
+/**
+ * Checkers that fail only in scripted schedules (`schedules/planted.test.ts`), or only together with other checkers.
+ */
 const SEEN_ELSEWHERE = ["agreement", "assertion", "monotonic"];
 
-/** Any change of core can move what a seed meets. Then the search goes on, and `seed` of the planted bug should be brought up to date. */
+/**
+ * After a change to core, the recorded seed may no longer catch a mutant. The test then tries the following seeds, and
+ * the mutant's `seed` should be updated.
+ */
 test.each(Object.entries(SEEN_BY))("%s is seen by %j", async (name, checkers) => {
   const { patches, seed } = MUTANTS.find((one) => one.name === name) ?? { patches: [], seed: 0 };
   const code = await loadPatchedCore(patches);

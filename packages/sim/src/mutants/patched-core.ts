@@ -1,4 +1,4 @@
-/** Builds a copy of core's shipped code with one planted bug in it, and loads it beside the sound one. */
+/** Copies core's built code, applies the patches of a planted bug, and loads the copy beside the unmodified core. */
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -6,24 +6,24 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import type { CoreCode } from "../world/core-code.ts";
 
 export interface Patch {
-  /** Below core's `dist`. */
+  /** Path relative to core's `dist`. */
   readonly file: string;
-  /** Must be found exactly once: a mutant that no longer fits has to be looked at. */
+  /** The text to replace. It must occur exactly once, so that an outdated patch fails instead of going unnoticed. */
   readonly find: string;
   readonly replace: string;
 }
 
-/** The same from `src` and from `dist`. */
+/** This relative path resolves to the same folder from `src` and from `dist`. */
 const shipped = fileURLToPath(new URL("../../../core/dist/", import.meta.url));
 
-/** Applies a patch to a text. */
+/** Returns `text` with the patch applied. Throws unless `find` occurs exactly once. */
 export function applyPatch(text: string, { file, find, replace }: Patch): string {
   const parts = text.split(find);
   if (parts.length !== 2) throw new Error(`${file} has ${parts.length - 1} places like: ${find}`);
   return parts.join(replace);
 }
 
-/** The text of core's shipped file, patched. */
+/** Returns the contents of core's built file with the patch applied. */
 export function patched(patch: Patch): string {
   return applyPatch(readFileSync(join(shipped, patch.file), "utf8"), patch);
 }
@@ -42,7 +42,7 @@ export async function loadPatchedCore(patches: readonly Patch[]): Promise<CoreCo
       writeFileSync(path, applyPatch(readFileSync(path, "utf8"), patch));
     }
     const url = pathToFileURL(join(folder, "dist", "index.js")).href;
-    // The patched modules have the shape of the sound ones: a patch changes what they do, not what they export.
+    // The cast is safe because a patch changes the behaviour of modules, not their exports.
     const code: unknown = await import(/* @vite-ignore */ url);
     return code as CoreCode;
   } finally {

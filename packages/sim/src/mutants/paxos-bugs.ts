@@ -1,7 +1,7 @@
 /**
- * Planted bugs of conditional writes. Two are not here, because seeds meet them once in a thousand and tests of core within
- * moments: an acceptor that takes a lower ballot after it has accepted a higher one (`acceptor.prop.test.ts`), and one that
- * lets go of what it has accepted before that is committed (`unfinished-proposals.test.ts`).
+ * Planted bugs in conditional writes. Two bugs are left to core's own tests, which find them at once, while only one
+ * seed in a thousand does: an acceptor that accepts a lower ballot after a higher one (`acceptor.prop.test.ts`), and an
+ * acceptor that drops its accepted value before that is committed (`unfinished-proposals.test.ts`).
  */
 import { type Mutant, patch } from "./mutant.ts";
 

@@ -1,4 +1,4 @@
-/** Planted bugs of trees, exchanges, repairs and the scrub. */
+/** Planted bugs in hash trees, anti-entropy exchanges, read repair and the scrub. */
 import { type Mutant, SAFETY, patch } from "./mutant.ts";
 
 export const REPAIR_BUGS: readonly Mutant[] = [

@@ -1,4 +1,4 @@
-/** Planted bugs of quorums, of replication and of what is asked again. */
+/** Planted bugs in write replication, and in read and write quorums. */
 import { type Mutant, SAFETY, patch } from "./mutant.ts";
 
 export const REPLICATION_BUGS: readonly Mutant[] = [

@@ -1,4 +1,4 @@
-/** Planted bugs of walks over all keys. */
+/** Planted bugs in scans of all keys. */
 import { type Mutant, patch } from "./mutant.ts";
 
 export const SCAN_BUGS: readonly Mutant[] = [

@@ -1,6 +1,6 @@
 /**
- * Searches a seed for each mutant: a checker that the mutant names must fail within `SEEDS_MAX` seeds that pass
- * without the mutant.
+ * Searches for a seed that catches each mutant: within `SEEDS_MAX` seeds, one of the mutant's checkers must fail on a
+ * seed that passes without the mutant.
  */
 import * as core from "@kvorum/core";
 import { runSeed } from "../runs/run-seed.ts";
@@ -14,7 +14,7 @@ export interface Catch {
   readonly checker: string;
 }
 
-/** Null when no checker caught it. */
+/** Runs seeds from `from` on until one catches the mutant. Returns null if none of `seedsMax` seeds does. */
 export async function fly(mutant: Mutant, from: number, seedsMax: number): Promise<Catch | null> {
   const code = await loadPatchedCore(mutant.patches);
   for (let tried = 0; tried < seedsMax; tried++) {
@@ -28,7 +28,10 @@ export async function fly(mutant: Mutant, from: number, seedsMax: number): Promi
   return null;
 }
 
-/** A table: bug, seeds until caught, checker. True when all were caught. */
+/**
+ * Prints a table of each mutant, the number of seeds needed to catch it, and the checker that did. Returns true if all
+ * were caught.
+ */
 export async function searchMutants(from: number, print: (line: string) => void): Promise<boolean> {
   let caught = 0;
   print(`${"planted bug".padEnd(40)} ${"seeds".padStart(5)}  caught by`);

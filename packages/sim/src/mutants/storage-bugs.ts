@@ -1,4 +1,4 @@
-/** Planted bugs of the journal, of recovery and of what is read back from the disk. */
+/** Planted bugs in the journal, in crash recovery and in reads from the disk. */
 import { type Mutant, SAFETY, patch } from "./mutant.ts";
 
 export const STORAGE_BUGS: readonly Mutant[] = [
@@ -65,7 +65,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
         "return this.#engine.flush(this, FLUSH);",
         "return this.onEngine(FLUSH, null);",
       ),
-      // Else the member finds out at its next start, and recovers.
+      // Also disable the check at startup, or the member would notice the loss and recover.
       patch("storage/journal/recovery.js", "markedThrough < flushedThrough", "false"),
     ],
     checkers: SAFETY,

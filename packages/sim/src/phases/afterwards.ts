@@ -1,6 +1,7 @@
 /**
- * The last phase: everything heals whose disk is not lost. Then every key is read from all replicas at every member,
- * written, and read again. Members whose clock was an hour ahead sleep until time has caught up.
+ * The last phase of a run. All members heal, except those whose disk is lost. Then every key is read from all replicas
+ * at every member, written, and read again. If a member's clock got an hour ahead, the cluster stays down until the
+ * true time has caught up.
  */
 import { type MemberId, type Prng, isRecord, isRecordKey } from "@kvorum/core";
 import { checkCaughtUp } from "../checkers/caught-up.ts";
@@ -22,23 +23,25 @@ import { localReplicasOf, replicasOfSlot, keysOf, wishAfterHealing } from "./key
 import { readSerially } from "./serial-reads.ts";
 
 const HEALING_MS_MAX = 90_000;
-/** Longer than any operation of a client and any retry of the network. */
+/** A wait that outlasts any client operation and any network retry. */
 const SETTLING_MS = 5_000;
 const MOVING_MS_MAX = 300_000;
-/** A partition takes one step after the other. */
+/**
+ * Limit on the waits for the topology to settle. One wait is not enough, because a partition moves in several steps.
+ */
 const MOVING_ROUNDS_MAX = 20;
 const TIMEOUT_MS = 10_000;
 const CATCHING_UP_MS = 3_700_000;
-/** Of a question and its answer, for each partition. */
+/** Bytes per partition that an exchange needs to compare root hashes: request plus answer. */
 const ROOT_BYTES = 21;
-/** For disks and links that are slow. */
+/** Extra time for anti-entropy rounds, to allow for slow disks and links. */
 const ROUND_SLACK_MS = 3_000;
-/** An exchange with a region that is far away, where nearly all keys differ, may take several turns. */
+/** Extra time for an exchange with a distant region, which may take several turns if nearly all keys differ. */
 const FAR_SLACK_MS = 15_000;
-/** For records whose other replicas had no time. */
+/** Extra time for the scrub, for corrupt records whose other replicas could not answer at first. */
 const SCRUB_SLACK_MS = 25_000;
 const STUCK_READ_MS = 3_000;
-/** A read may find a corrupt copy, and has to wait until it has been replaced. */
+/** Attempts per read: a read that finds a corrupt copy is retried until the copy has been replaced. */
 const TRIES = 5;
 const BETWEEN_TRIES_MS = 500;
 
@@ -49,7 +52,7 @@ export class Afterwards {
   readonly #random: Prng;
   #finalReads: readonly Operation[] = [];
   readonly #lastReads = new Map<string, { readonly operation: Operation; readonly token: Token }>();
-  /** Reads that are to be tried again. */
+  /** Number of reads that are waiting for a retry. */
   #waiting = 0;
 
   constructor(world: World, recorder: Recorder, observer: Observer, random: Prng) {
@@ -59,19 +62,20 @@ export class Afterwards {
     this.#recorder = recorder;
   }
 
-  /** The reads of all replicas before anything was written again. */
+  /** The successful reads of all replicas after healing, made before this phase wrote the keys again. */
   get finalReads(): readonly Operation[] {
     return this.#finalReads.filter(({ ending }) => ending === "ok");
   }
 
   run(): Violation[] {
-    // Checkers count on no disk that was ever lost.
+    // Stop members that were restarted after losing their disk: checkers treat them as gone for good.
     for (const machine of this.#world.members) if (machine.diskLostUs < Infinity) machine.kill();
     const violations = this.#heal();
     const copies = new Map(this.#world.members.map(({ id, disk }) => [id, disk.copy()]));
     readSerially(this.#world, this.#recorder);
     violations.push(...this.#deliver());
-    // What is corrupt is found by who reads it, and what is whole is level before anybody reads.
+    // Check convergence before any read can repair replicas. Skip that check under `damage`, because corrupt copies are
+    // found only when they are read.
     const { faults } = this.#world.options;
     if (scrubs(this.#world.options)) violations.push(...this.#scrubbed());
     if (exchanges(this.#world.options) && !faults.includes("damage")) violations.push(...this.#level());
@@ -94,7 +98,7 @@ export class Afterwards {
     return violations;
   }
 
-  /** Members that are there get all their hints. */
+  /** Waits until all hints for surviving members and all region backlogs are delivered, and reports any that remain. */
   #deliver(): Violation[] {
     const world = this.#world;
     const { lasting } = world;
@@ -114,7 +118,7 @@ export class Afterwards {
     return left().map((text) => violation("hints", text));
   }
 
-  /** What regions are still to get from each other. */
+  /** Describes each backlog of keys that a member has yet to deliver to another region. */
   #owed(): string[] {
     const world = this.#world;
     return world.lasting.flatMap((id) => {
@@ -124,7 +128,10 @@ export class Afterwards {
     });
   }
 
-  /** All replicas hold the same after two rounds of exchanges, and from then on nothing is repaired. */
+  /**
+   * Checks that all replicas are equal after two rounds of anti-entropy, and that further rounds find nothing to
+   * repair.
+   */
   #level(): Violation[] {
     const world = this.#world;
     const { exchangeEveryMs } = world.options.limits;
@@ -145,7 +152,10 @@ export class Afterwards {
     ];
   }
 
-  /** Each partition is compared by each of its replicas with each in the other regions, though some turns may be missed. */
+  /**
+   * Waits long enough for each replica of a partition to compare it with each replica in the other regions, allowing
+   * for missed turns.
+   */
   #compareRegions(): void {
     const { regions = 1, replicas, limits } = this.#world.options;
     if (regions === 1) return;
@@ -153,7 +163,10 @@ export class Afterwards {
     this.#world.pass(FAR_SLACK_MS + (2 * replicas ** 2 + 1) * limits.regionExchangeEveryMs);
   }
 
-  /** Nothing on any disk is corrupt after whole passes, if there is a sound replica for everything. */
+  /**
+   * Checks that no corrupt record remains after full scrub passes. Skipped if a disk is lost, since an intact copy may
+   * then be missing.
+   */
   #scrubbed(): Violation[] {
     const world = this.#world;
     if (world.lasting.length < world.ids.length) return [];
@@ -171,7 +184,10 @@ export class Afterwards {
     });
   }
 
-  /** A replica cannot store what repairs bring: a read that finds it behind ends all the same. */
+  /**
+   * Blocks one replica's fsyncs, so that it cannot store a read repair. A read that finds this replica stale must still
+   * finish.
+   */
   #readBesideStuckDisk(keys: readonly string[]): void {
     const world = this.#world;
     const key = keys.find((one) => one.startsWith(FAMILIES.register)) ?? "";
@@ -188,7 +204,10 @@ export class Afterwards {
     world.pass(SETTLING_MS);
   }
 
-  /** What exchanges have come to, and what they take when they find nothing; one with each peer may be under way. */
+  /**
+   * Anti-entropy totals of all members. `rootBytes` is the traffic expected if no exchange finds a difference.
+   * `oneBytes` allows for one more exchange in flight with each peer.
+   */
   #exchanged(): Record<"different" | "bytes" | "rootBytes" | "oneBytes", number> {
     const all = this.#world.lasting.flatMap(
       (id) => this.#world.member(id).process?.api?.status().maintenance.exchanges ?? [],
@@ -204,20 +223,21 @@ export class Afterwards {
   }
 
   /**
-   * One member starts over an empty disk, over an older state of its disk, or of its engine alone. It has everything
-   * when it counts.
+   * Restarts one member with an empty disk, an old snapshot of its disk, or an old snapshot of only its engine. Checks
+   * that the member has all its data by the time it counts in quorums again.
    */
   #comeBack(copies: ReadonlyMap<MemberId, DiskCopy>): Violation[] {
     const world = this.#world;
     const lost = world.members.filter(({ diskLostUs }) => diskLostUs < Infinity);
-    // Records of a member whose clock was an hour ahead are taken over when time has caught up.
+    // Records written while a clock was an hour ahead can be copied only after the true time has caught up.
     if (world.options.faults.includes("clock-leap")) this.#sleep();
     world.passUntil(HEALING_MS_MAX, () => world.isWhole(world.lasting));
     if (world.options.replicas < 2 || isAnythingCorrupt(world) || !world.isWhole(world.lasting)) return [];
     const machine = lost[0] ?? world.member(between(this.#random, 1, world.ids.length));
     const { id, disk } = machine;
     this.#compareRegions();
-    // A peer that lost power soon after they met may have forgotten the member.
+    // Skip the check if no peer remembers this member's directory: a power cut soon after they met may have erased that
+    // record.
     if (!world.lasting.some((other) => other !== id && hasMet(world.member(other).disk.rows(), id)))
       return [];
     const copy = copies.get(id);
@@ -256,7 +276,7 @@ export class Afterwards {
     return [violation("liveness", "the cluster did not become whole after healing")];
   }
 
-  /** Partitions that move arrive, a region that takes over decides, and nothing more is to be moved then. */
+  /** Waits until partition moves and region takeovers have finished and no new ones start. Returns false on timeout. */
   #settles(): boolean {
     const world = this.#world;
     const { faults } = world.options;
@@ -277,13 +297,16 @@ export class Afterwards {
     world.healAll();
   }
 
-  /** Those that this member can ask. */
+  /** Number of replicas of `key` in the region of `member` whose disks are not lost. */
   #replicasLeft(key: string, member: MemberId): number {
     const { lasting } = this.#world;
     return localReplicasOf(this.#world, member)(key).filter((replica) => lasting.includes(replica)).length;
   }
 
-  /** Registers are overwritten; the other families are written as their clients do, with what was read. */
+  /**
+   * Writes each key once. Registers are overwritten; sets and branches are written with the token of the last read, as
+   * their clients do.
+   */
   #writeEach(keys: readonly string[]): void {
     const { lasting } = this.#world;
     keys.forEach((key, index) => {

@@ -1,4 +1,7 @@
-/** A replica that took a clock from the future while its own was wrong, and is right again. */
+/**
+ * Tests `isAstray` on a replica that accepted a future timestamp while its own clock was wrong, and whose clock has
+ * since been corrected.
+ */
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
 import { formed } from "../storms/script.ts";
@@ -6,12 +9,13 @@ import { isAstray } from "./core-phase.ts";
 
 const HOUR_MS = 3_600_000;
 
-// The replica has raised its ceiling to the clock of the write, so its own clock begins there after a restart.
+// The replica has raised its clock ceiling to the write's timestamp, so its clock starts there after a restart.
 test("a replica that has acknowledged a clock from the future is astray, and counts for no write", () => {
   const { script, world, key } = formed(core);
   script.ok(script.put(1, key, { replicas: 3 }));
   world.member(1).kill();
-  // The third starts an hour ahead, and mints there; the second believes it for as long as its own clock says so too.
+  // Member 3 restarts an hour ahead and mints a timestamp there. Member 2 accepts it, because its own clock is an hour
+  // ahead too.
   world.member(3).kill();
   for (const id of [2, 3]) world.member(id).stepClock(HOUR_MS);
   world.member(3).boot();

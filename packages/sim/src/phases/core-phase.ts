@@ -1,6 +1,6 @@
 /**
- * A random majority heals while all other members stay dead, paused or cut off. Whatever the healthy members can serve
- * must succeed at each of them.
+ * The phase in which a random subset of the members (the "core") heals while all others stay dead, paused or cut off.
+ * Every request that the core has enough replicas for must succeed at each of its members.
  */
 import { type MemberId, type Prng, preferenceListOf, slotOf } from "@kvorum/core";
 import { between, pick } from "../world/draws.ts";
@@ -12,16 +12,20 @@ import type { Recorder } from "../workloads/recorder.ts";
 import { replicasOfKey, keysOf, wishAfterHealing } from "./keys.ts";
 
 const HEALING_MS_MAX = 90_000;
-/** Until half-open links have been given up. */
+/** Time for members to give up half-open connections. */
 const SETTLING_MS = 3_000;
-/** A clock that is ahead by more was led astray by a leap; its member is refused until time has caught up. */
+/**
+ * A member whose clock is further ahead than this was affected by a clock leap. Its peers refuse it until the true time
+ * has caught up.
+ */
 const ASTRAY_MS = 60_000;
 const TIMEOUT_MS = 5_000;
-/** More than a run has keys. */
+/** A `hintsMax` of at least this size never fills up, because no run has this many keys. */
 const HINTS_ENOUGH = 100;
 
 export function corePhase(world: World, recorder: Recorder, random: Prng): Violation[] {
-  // While a partition moves it needs other members than the checkers know, and so does each region.
+  // Skip the phase with moves or several regions: requests then need other members than the replicas that this phase
+  // assumes.
   if (world.options.faults.includes(MOVES) || (world.options.regions ?? 1) > 1) return [];
   const core = drawCore(world, random);
   if (core.length === 0) return [];
@@ -42,7 +46,7 @@ function reachesOnly(world: World, core: readonly MemberId[], id: MemberId): boo
   return api !== null && world.ids.every((other) => core.includes(other) || !api.reachable(other));
 }
 
-/** Of those whose disk and clock can still be used, some or all. */
+/** Picks a random subset, possibly all, of the members whose disk and clock are still usable. */
 function drawCore(world: World, random: Prng): readonly MemberId[] {
   const usable = usableMembers(world);
   const left = [...usable];
@@ -51,7 +55,10 @@ function drawCore(world: World, random: Prng): readonly MemberId[] {
   return left;
 }
 
-/** Starts all members that can run, to read their clocks. */
+/**
+ * The members whose disk is not lost and whose clock is not far ahead. Starts the members in order to read their
+ * clocks.
+ */
 function usableMembers(world: World): readonly MemberId[] {
   for (const id of world.lasting) {
     world.member(id).disk.heal();
@@ -84,9 +91,10 @@ function sendAway(world: World, core: readonly MemberId[], id: MemberId, random:
 
 function askAll(world: World, recorder: Recorder, core: readonly MemberId[]): void {
   const replicasOf = replicasOfKey(world);
-  // A corrupt copy is replaced only when all other replicas answer; until then its replica takes no writes of others. And a
-  // clock that was accepted while an own clock was wrong forbids writes until time has caught up, as does one that got
-  // ahead by many restarts, each of which begins where the life before it had reserved to.
+  // Allow two kinds of failure. A corrupt copy is replaced only when all other replicas answer, and until then its
+  // replica accepts no replicated writes. And a member's clock may be ahead, which forbids writes until the true time
+  // has caught up: the member accepted a future timestamp while its own clock was wrong, or it restarted many times,
+  // each time starting at the value that the previous process had reserved.
   const { faults } = world.options;
   const isAhead = core.some((id) => world.member(id).process?.api?.status().clock.suspended === true);
   const excuses = [
@@ -108,7 +116,10 @@ function askAll(world: World, recorder: Recorder, core: readonly MemberId[]): vo
   world.passUntil(2 * TIMEOUT_MS, () => recorder.running === 0);
 }
 
-/** With fallbacks as many members take a write as there are replicas and fallbacks, also where no replica is there. */
+/**
+ * Checks sloppy quorums: a write must succeed with W as large as the healthy replicas and fallbacks together (at most
+ * N), even if no replica is healthy.
+ */
 function askFallbacks(
   world: World,
   recorder: Recorder,
@@ -117,7 +128,8 @@ function askFallbacks(
 ): void {
   const { options, topology } = world;
   if (options.workload.fallbacks === "deny") return;
-  // Without room for hints fallbacks refuse, and who is left to be asked may be one that stays away in silence.
+  // With a small `hintsMax`, fallbacks may refuse the write, and the only member left to ask may be one that never
+  // answers.
   const full = options.limits.hintsMax < HINTS_ENOUGH ? ["OVERLOADED", "UNKNOWN", "TIMEOUT"] : [];
   for (const [index, key] of keysOf(recorder).entries()) {
     const { fallbacks } = preferenceListOf(topology, slotOf(keyBytes(key)));

@@ -1,4 +1,4 @@
-/** Asks members how many keys there are: right after their starts, and all of them when replicas are equal. */
+/** Checks the members' key counts: right after a member starts, and at all members once the replicas have converged. */
 import type { MemberId } from "@kvorum/core";
 import { checkKeyCounts, type KeysCounted } from "../checkers/key-counts.ts";
 import { type Violation, violation } from "../history/history.ts";
@@ -8,14 +8,17 @@ import type { SimProcess } from "../world/sim-member.ts";
 import type { World } from "../world/world.ts";
 
 const TIMEOUT_MS = 2_000;
-/** Until slots have been read whose counts a crash has made doubtful. */
+/** Time allowed for members to recount the slots whose counts are unknown after a crash. */
 const REBUILDING_MS_MAX = 60_000;
-/** Questions travel, and members ask each other. */
+/** Tolerance for keys that expire during a count, which takes time because members ask each other. */
 const CLOCK_BOUND_MS = 1_000;
-/** For so long after its start a member may be reading what its slots hold. */
+/** For this long after its start, a member may still be counting the keys in its slots. */
 const STARTING_US = 1_000_000;
 
-/** While a member starts, all count: it may not know yet what its slots hold, and writes change that. */
+/**
+ * Asks all members for the key count while any member is starting, and reports negative counts. A starting member may
+ * not know its slots' counts yet, while writes already change them.
+ */
 export class EarlyCounts implements Target {
   readonly #world: World;
   readonly #seenUs = new Map<SimProcess, number>();
@@ -37,7 +40,7 @@ export class EarlyCounts implements Target {
   }
 
   onDue(): void {
-    // A paused process is asked again when it goes on.
+    // Ignore the callback for a process that resumes from a pause: a later `look` can ask it again.
   }
 
   #ask({ member, api }: SimProcess): void {
@@ -61,7 +64,7 @@ export function countKeys(world: World): Violation[] {
     const nowMs = api.nowMs();
     const onCounted = (_tag: number, code: string, keys: number): void => {
       ended++;
-      // Without a replica for some partition there is nothing to compare with.
+      // Ignore failed counts: if a partition has no replica left, there is no total to compare.
       if (code === "OK") counted.push({ member, nowMs, keys });
     };
     api.count(NAMESPACE, TIMEOUT_MS, { onCounted }, 0);

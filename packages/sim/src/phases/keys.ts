@@ -1,4 +1,4 @@
-/** The keys of a run, where they live, and how they are asked for when all is calm. */
+/** Helpers for the phases after healing: the keys of a run, their replicas, and the reads that must succeed. */
 import { type MemberId, fromAll, replicasOf, partitionOfSlot, slotOf } from "@kvorum/core";
 import type { World } from "../world/world.ts";
 import { keyBytes } from "../workloads/key-bytes.ts";
@@ -9,7 +9,7 @@ export function keysOf(recorder: Recorder): readonly string[] {
   return [...new Set(recorder.operations.map(({ key }) => key))].toSorted();
 }
 
-/** In all regions. */
+/** Returns a lookup from a slot to its replicas in all regions. */
 export function replicasOfSlot(world: World): (slot: number) => readonly MemberId[] {
   const regions = fromAll(world.latestTopology);
   return (slot) =>
@@ -18,14 +18,14 @@ export function replicasOfSlot(world: World): (slot: number) => readonly MemberI
     );
 }
 
-/** In the region of this member. */
+/** Returns a lookup from a key to its replicas in the region of `member`. */
 export function localReplicasOf(world: World, member: MemberId): (key: string) => readonly MemberId[] {
   const local = world.regionOf(member);
   const replicas = replicasOfKey(world);
   return (key) => replicas(key).filter((replica) => local.includes(replica));
 }
 
-/** Whether a key has had the same replicas from the beginning. */
+/** Returns a predicate that is true for a key whose replicas have changed since the first epoch. */
 export function hasMoved(world: World): (key: string) => boolean {
   const regions = fromAll(world.latestTopology);
   return (key) =>
@@ -40,7 +40,7 @@ export function replicasOfKey(world: World): (key: string) => readonly MemberId[
   return (key) => replicas(slotOf(keyBytes(key)));
 }
 
-/** A read with a long timeout. */
+/** A read that must succeed, because the members that it needs have healed. */
 export function wishAfterHealing(member: MemberId, key: string, replicas: number, timeoutMs: number): Wish {
   return { ...plainRead(member, key, replicas, timeoutMs), isAfterHealing: true };
 }

@@ -27,7 +27,10 @@ export class Observer {
   }
 }
 
-/** The disks of members that run and have recovered. What a dead one holds is still to be merged. */
+/**
+ * The disks of the members that are running and have opened their storage. A dead member's journal has yet to be
+ * replayed into its engine.
+ */
 function disksOf(world: World): Disks {
   return new Map(
     world.members

@@ -1,4 +1,7 @@
-/** When all have healed that can, every key of conditional writes is read at every member, and counted up once more. */
+/**
+ * After the final healing, reads every key of the serial clients at every member, and increments each counter once
+ * more.
+ */
 import type { GetResult, MemberId, OutcomeCode } from "@kvorum/core";
 import type { RegisterAction } from "../checkers/linearizability/register-model.ts";
 import type { World } from "../world/world.ts";
@@ -8,7 +11,10 @@ import { beginSerial } from "../workloads/serial-stage.ts";
 import { localReplicasOf } from "./keys.ts";
 
 const TIMEOUT_MS = 10_000;
-/** A read replaces a corrupt copy; a member that is alone with it is asked again. */
+/**
+ * Codes after which a request is retried. For example, a read that meets a corrupt copy may fail while the copy is
+ * being replaced.
+ */
 const EXCUSED = ["CORRUPT", "CLOCK"];
 const TRIES = 5;
 const BETWEEN_TRIES_MS = 500;
@@ -35,7 +41,7 @@ export function readSerially(world: World, recorder: Recorder): void {
   }
 }
 
-/** A member of the region that decides. */
+/** A member of the region that decides conditional writes. */
 function deciderOf(world: World): MemberId {
   const { namespaces, regions = [], members } = world.latestTopology;
   const [info] = namespaces;
@@ -43,7 +49,7 @@ function deciderOf(world: World): MemberId {
   return members.find((member) => member.region === region?.name)?.id ?? 1;
 }
 
-/** A read of all copies replaces the corrupt ones; a serial read asks only a majority. */
+/** Reads `key` from all local replicas, so that corrupt copies are replaced. A serial read asks only a majority. */
 function heal(world: World, key: string, member: MemberId, replicas: number): void {
   if (replicas === 0) return;
   for (let tries = 1; tries <= TRIES; tries++) {

@@ -6,7 +6,7 @@ import type { Struck } from "./strikes.ts";
 
 const SECOND = 1_000_000;
 
-/** Ten puts a second at each of three members; those of `failing` fail. */
+/** Builds ten puts per second at each of three members. A put fails if `failing` is true for its second and member. */
 function puts(seconds: number, failing: (second: number, member: number) => boolean): Operation[] {
   const history = new MadeHistory();
   return Array.from({ length: seconds }, (_, second) =>

@@ -1,6 +1,6 @@
 /**
- * Reports how many operations succeeded at members without faults while at most one other had one. Informational: a
- * shared machine cannot always keep deadlines.
+ * Reports how many operations succeeded at healthy members while at most one other member had a fault. For information
+ * only, because a shared machine cannot always meet deadlines.
  */
 import type { MemberId } from "@kvorum/core";
 import type { Operation } from "../history/history.ts";
@@ -8,15 +8,21 @@ import { struckBy } from "./strike.ts";
 import type { Struck } from "./strikes.ts";
 
 const SECOND_US = 1_000_000;
-/** What a strike meets under way is not counted, nor what begins before others have noticed it. */
+/**
+ * Time for the other members to notice a fault. Operations from the second in which a fault begins until this much
+ * later are not counted.
+ */
 const NOTICE_US = 2 * SECOND_US;
 
 export interface Availability {
-  /** Whole seconds that were counted. */
+  /** Number of one-second intervals in which operations were counted. */
   readonly seconds: number;
   readonly operations: number;
   readonly succeeded: number;
-  /** Of the worst second with ten operations or more: which one, and the part that succeeded, 0 to 1. */
+  /**
+   * The worst second among those with at least ten operations, and its success rate (`part`, 0 to 1). Null if there is
+   * no such second.
+   */
   readonly worst: { readonly second: number; readonly part: number } | null;
 }
 
@@ -58,13 +64,16 @@ export function availability(
   };
 }
 
-/** Whom something had struck in a second; null when a strike began then or a moment before. */
+/**
+ * The members affected by a fault during `second`. Null if the second must not be counted, as when a fault began in it
+ * or shortly before.
+ */
 function downDuring(second: number, struck: readonly Struck[]): ReadonlySet<MemberId> | null {
   const fromUs = second * SECOND_US;
   const toUs = fromUs + SECOND_US;
   if (struck.some((one) => one.fromUs < toUs && one.fromUs + NOTICE_US > fromUs)) return null;
   const lasting = struck.filter((one) => one.fromUs < toUs && one.toUs + SECOND_US >= fromUs);
-  // Two that are cut off from each other still reach the others, unless something has struck those too.
+  // Two members cut off from each other still reach the rest, unless another fault hits those too. Skip such overlaps.
   if (lasting.length > 1 && lasting.some(({ strike }) => strike.cuts.length > 0)) return null;
   return new Set(lasting.flatMap(({ strike }) => struckBy(strike)));
 }

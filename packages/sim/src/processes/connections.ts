@@ -1,4 +1,4 @@
-/** Clients' connections to the members: one for each pair, as separate programs would have them. */
+/** The clients' connections to real members: one per pair of client and member, as separate programs would have. */
 import type { MemberId } from "@kvorum/core";
 import { Redis } from "ioredis";
 import { sleep } from "./sleep.ts";
@@ -21,12 +21,12 @@ export class Connections implements Wire {
     this.#parts = parts;
   }
 
-  /** Begins to connect a client to all members, and goes on trying. */
+  /** Starts connecting `client` to all members. Lost connections are retried indefinitely. */
   open(client: number): void {
     for (const member of this.#parts.members) {
       const redis = new Redis(this.#parts.portOf(member), "127.0.0.1", {
         protocol: 2,
-        // Who has hung up is back at once.
+        // Make the first retry immediate, so that a client that hung up can reconnect at once.
         retryStrategy: (times) => (times > 1 ? RETRY_MS : 1),
         connectTimeout: CONNECT_MS,
         maxRetriesPerRequest: 0,
@@ -35,13 +35,13 @@ export class Connections implements Wire {
         autoResendUnfulfilledCommands: false,
         disableClientInfo: true,
       });
-      // What goes wrong is told by the requests.
+      // Ignore connection errors here: the affected requests report them.
       redis.on("error", () => undefined);
       this.#open.set(nameOf(client, member), redis);
     }
   }
 
-  /** Resolves to whether the client is connected to every member, within that time. */
+  /** Waits until `client` is connected to every member. Resolves to false after `timeoutMs`. */
   async isReady(client: number, timeoutMs: number): Promise<boolean> {
     const untilMs = performance.now() + timeoutMs;
     const all = this.#parts.members.map((member) => this.#open.get(nameOf(client, member)));

@@ -1,9 +1,11 @@
-/** A local cluster of real processes with overlapping faults; records when members were held up. */
+/**
+ * A local cluster of real processes that tolerates overlapping faults, and records when members were killed or paused.
+ */
 import type { MemberId } from "@kvorum/core";
 import { LocalCluster, type Verb } from "@kvorum/testkit";
 import { HeldUp } from "./held-up.ts";
 
-/** What the faults need of a cluster. */
+/** The cluster operations that `Strikes` needs to inject and end faults. */
 export interface Breakable {
   readonly members: readonly MemberId[];
   kill(member: MemberId): Promise<void>;
@@ -18,11 +20,11 @@ export class DevCluster implements Breakable {
   readonly local: LocalCluster;
   readonly heldUp: HeldUp;
 
-  /** So many members in each region. */
+  /** Starts a cluster with `members` members in each of `regions` regions. */
   static async start(members: number, regions: number, nowUs: () => number): Promise<DevCluster> {
     const local = await LocalCluster.start({ members, regions });
     if (regions > 1) {
-      // What references did not bring is found soon.
+      // Run anti-entropy every second, so that writes that the region backlog did not deliver are repaired soon.
       for (const member of local.members)
         local.configure(member, "limits:\n  regionExchangeEveryMs: 1000\n  exchangeEveryMs: 1000");
       await local.do("stop", ...local.members);
@@ -52,7 +54,7 @@ export class DevCluster implements Breakable {
 
   async pause(member: MemberId): Promise<void> {
     this.heldUp.begin(member);
-    // A member that is killed or paused already is reported by the strike that did it.
+    // The result is ignored: if the member is killed or paused already, the strike that did so has reported it.
     await this.#do("pause", member);
   }
 
@@ -68,7 +70,7 @@ export class DevCluster implements Breakable {
     await this.local.ask({ verb: "heal", link: `${a}:${b}`, oneWay: false });
   }
 
-  /** Undoes every fault and resolves when all members serve and have met. */
+  /** Ends every fault, and resolves when all members serve and are connected. */
   async mendAll(): Promise<void> {
     await this.local.heal();
     await Promise.all(
@@ -80,12 +82,15 @@ export class DevCluster implements Breakable {
     await this.local.serves();
   }
 
-  /** What the supervisor reported of members that ended although nothing had asked them to. */
+  /** The supervisor's log lines about members that exited without being told to. */
   deaths(): string[] {
     return this.local.said.split("\n").filter((line) => line.includes(" is gone: "));
   }
 
-  /** Whether it was done: where faults overlap, the member may have been killed, paused or started already. */
+  /**
+   * Returns whether the supervisor did it. When faults overlap, the member may have been killed, paused or started
+   * already.
+   */
   async #do(verb: Verb, member: MemberId): Promise<boolean> {
     const { ok } = await this.local.ask({ verb, member: String(member) });
     return ok;

@@ -1,6 +1,6 @@
 /**
- * The end of a workload, when all is calm: every key is read from all replicas at every member, written once more, and
- * read again. All of it has to succeed.
+ * The last phase of a workload, after all faults have ended: every key is read from all replicas at every member,
+ * written once more, and read again. Every operation must succeed.
  */
 import type { MemberId } from "@kvorum/core";
 import type { RegisterAction } from "../checkers/linearizability/register-model.ts";
@@ -11,9 +11,9 @@ import type { Asker, Token, Wish } from "../workloads/stage.ts";
 import { beginSerial } from "../workloads/serial-stage.ts";
 import type { ProcessStage } from "./process-stage.ts";
 
-/** The client that does it. */
+/** The client id used for the final round. */
 export const READER = 0;
-/** The machine is shared, and many ask at once. */
+/** A generous timeout, because the machine is shared and many requests run at once. */
 const TIMEOUT_MS = 20_000;
 
 interface LastRead {
@@ -38,7 +38,7 @@ export class FinalRound {
     this.#keys = [...new Set(stage.operations.map(({ key }) => key))].toSorted();
   }
 
-  /** The reads of all replicas before anything was written again. */
+  /** The successful reads of all replicas, made before `writeAll` wrote the keys again. */
   get finalReads(): readonly Operation[] {
     return this.#finalReads.filter(({ ending }) => ending === "ok");
   }
@@ -49,7 +49,7 @@ export class FinalRound {
     this.#finalReads = this.#stage.operations.slice(first);
   }
 
-  /** Keys of conditional writes are read at every member, and numbers counted up. */
+  /** Reads every key of the serial clients at every member, and increments the counters. */
   async readSerially(): Promise<void> {
     const keys = [...new Set(this.#stage.serial.map(({ key }) => key))].toSorted();
     for (const key of keys) {
@@ -67,7 +67,10 @@ export class FinalRound {
     this.#stage.askSerial({ operation, member, timeoutMs: TIMEOUT_MS, onEnded: () => undefined });
   }
 
-  /** Registers are overwritten; the other families are written as their clients do, with what was read. */
+  /**
+   * Writes each key once, then reads all keys again. Registers are overwritten; sets and branches are written with the
+   * token of the last read, as their clients do.
+   */
   async writeAll(): Promise<void> {
     this.#keys.forEach((key, index) => {
       const wish = this.#wish(key, this.#members[index % this.#members.length] ?? 1);

@@ -7,7 +7,7 @@ test("a member is held up from before the fault until it is over", () => {
   expect(heldUp.since(1, 0)).toBe(false);
   heldUp.begin(1);
   nowUs = 200;
-  // Paused while it is dead: one thing, which ends when it is back.
+  // A pause of a member that is already dead joins the same interval, which ends when the member is back.
   heldUp.begin(1);
   expect(heldUp.since(1, 200)).toBe(true);
   nowUs = 300;

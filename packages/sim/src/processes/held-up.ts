@@ -1,26 +1,29 @@
-/** When members were held up: killed and not yet back, or paused. Meanwhile they do not answer. */
+/**
+ * Tracks when members were "held up": paused, or killed and not yet restarted. Such a member cannot be expected to
+ * answer.
+ */
 import type { MemberId } from "@kvorum/core";
 
 export class HeldUp {
   readonly #nowUs: () => number;
-  /** Until when each was last held up; Infinity while it is. */
+  /** For each member, the time at which it was last held up; Infinity while it still is. */
   readonly #untilUs = new Map<MemberId, number>();
 
   constructor(nowUs: () => number) {
     this.#nowUs = nowUs;
   }
 
-  /** To be told before it happens. */
+  /** Call this before killing or pausing the member. */
   begin(member: MemberId): void {
     this.#untilUs.set(member, Infinity);
   }
 
-  /** To be told after it is over. */
+  /** Call this after the member has restarted or resumed. */
   end(member: MemberId): void {
     if (this.#untilUs.get(member) === Infinity) this.#untilUs.set(member, this.#nowUs());
   }
 
-  /** Whether it was at any time from then on. */
+  /** Whether `member` was held up at any time since `sinceUs`. */
   since(member: MemberId, sinceUs: number): boolean {
     return (this.#untilUs.get(member) ?? -1) >= sinceUs;
   }

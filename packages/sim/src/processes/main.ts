@@ -64,7 +64,7 @@ async function main(words: string[]): Promise<number> {
   const minutes = number("minutes", values.minutes, 5, /^[0-9]{1,4}(\.[0-9]{1,3})?$/);
   const members = number("members", values.members, 3, /^[35]$/);
   const regions = number("regions", values.regions, 1, /^[123]$/);
-  // A fresh one unless told otherwise: each run has other faults.
+  // The default seed comes from the clock, so that each run has different faults.
   const seed = number("seed", values.seed, Math.floor(Date.now() / 1000), /^[0-9]{1,15}$/);
   const interrupted = new AbortController();
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)

@@ -1,10 +1,10 @@
-/** Members that are a map: one copy of each key that is always right, to try the harness itself on. */
+/** A fake cluster for testing the harness itself: an in-memory map with one always-correct copy of each key. */
 import type { MemberId } from "@kvorum/core";
 import { ErrorReply, type Wire, type Word } from "./wire.ts";
 
 interface Version {
   readonly number: number;
-  /** Null: a tombstone. */
+  /** The value, or null for a tombstone. */
   readonly value: Buffer | null;
 }
 
@@ -15,7 +15,7 @@ const REPLICAS = [1, 2, 3];
 export class MemoryWire implements Wire {
   readonly #records = new Map<string, Version[]>();
   #numbers = 0;
-  /** Instead of an answer, for the next command. */
+  /** A failure to simulate for the next command, instead of answering it. */
   next: "error" | "lost" | "silence" | "refused" | "garbage" | null = null;
   errorText = "";
   heldUp = false;
@@ -80,7 +80,7 @@ function token(key: string, versions: readonly Version[]): Buffer {
   return Buffer.from([key, ...versions.map(({ number }) => String(number))].join("|"));
 }
 
-/** The versions that a token covers; an empty one covers none. */
+/** The version numbers that a token covers. An empty token covers none. */
 function numbersOf(key: string, context: string): number[] {
   const [of = "", ...numbers] = context.split("|");
   if (of !== "" && of !== key) throw new ErrorReply("BADCONTEXT this context is not one of this key");
@@ -91,7 +91,10 @@ function map(fields: Readonly<Record<string, unknown>>): unknown[] {
   return Object.entries(fields).flatMap(([name, value]) => [Buffer.from(name), value]);
 }
 
-/** Acknowledges every so manieth put without sending it, in the words of the put before. */
+/**
+ * A `Wire` that loses writes: it acknowledges every `loseEvery`-th put without sending it, by replaying the previous
+ * put's receipt.
+ */
 export class LosingWire implements Wire {
   readonly #wire: Wire;
   readonly #loseEvery: number;

@@ -1,6 +1,6 @@
 /**
- * One operation on its way to a real member. What its client comes to know of it is noted as in the simulator: an
- * answer that says so was definite; whatever was sent and not answered may have happened, and may yet.
+ * An operation in flight to a real member. The outcome is recorded as in the simulator: an error counts as `failed`
+ * only if its code is definite, and a request that was sent but not answered may have taken effect, or may do so later.
  */
 import { OUTCOMES, type OutcomeCode } from "@kvorum/core";
 import type { Ending, Operation } from "../history/history.ts";
@@ -12,16 +12,19 @@ import { ErrorReply, NotSent, type Wire, type Word } from "./wire.ts";
 
 /** How long after the deadline a client hangs up on a member that is known to be held up. */
 export const PATIENCE_MS = 300;
-/** And on any other: the machine is shared, and may be slow for seconds. */
+/**
+ * How long after the deadline a client hangs up on a member that is not held up. The machine is shared, and may be slow
+ * for seconds.
+ */
 export const SLACK_MS = 15_000;
 
 export interface CallParts {
   readonly wire: Wire;
   readonly clock: RealClock;
-  /** What keys begin with on the wire. */
+  /** The prefix added to every key on the wire. */
   readonly prefix: string;
   readonly onEnd: (call: ProcessCall) => void;
-  /** A reply that cannot be read. */
+  /** Called when a reply cannot be parsed. */
   readonly onGarbled: (operation: Operation, why: string) => void;
 }
 
@@ -31,7 +34,7 @@ export class ProcessCall {
   readonly #wish: Wish;
   readonly #asker: Asker;
   #timer: NodeJS.Timeout;
-  /** Its client leaves. */
+  /** Timer that makes an impatient client hang up after `patienceMs`; null for a client that waits. */
   readonly #leaving: NodeJS.Timeout | null;
 
   constructor(parts: CallParts, operation: Operation, wish: Wish, asker: Asker) {
@@ -44,7 +47,7 @@ export class ProcessCall {
     this.#timer = setTimeout(() => this.#lookLate(), timeoutMs + PATIENCE_MS);
     const reply = parts.wire.send(client, member, wordsOf(wish, operation, parts.prefix));
     if (reply === null) {
-      // Clients expect to hear of an end after they have asked.
+      // Report the failure asynchronously: clients do not expect `onEnded` before `ask` has returned.
       setImmediate(() => this.#end("failed", "REFUSED", ""));
       return;
     }
@@ -73,7 +76,7 @@ export class ProcessCall {
     this.#end("ok", "OK", token);
   }
 
-  /** Notes what the answer says; returns its token. */
+  /** Parses the reply into the operation's history entry, and returns the context token ("" if there is none). */
   #take(answer: unknown): string {
     const operation = this.#operation;
     if (operation.kind === "get") {
@@ -116,7 +119,10 @@ export class ProcessCall {
     this.#leave("SILENCE");
   }
 
-  /** Hangs up: an answer that still came on that connection would be taken for one to the next question. */
+  /**
+   * Gives up on the operation and closes the connection, so that a late reply cannot be mistaken for the reply to the
+   * next request.
+   */
   #leave(code: string): void {
     this.#parts.wire.hangUp(this.#wish.client, this.#wish.member);
     this.#end("unknown", code, "");
@@ -147,7 +153,7 @@ function wordsOf(wish: Wish, operation: Operation, prefix: string): [string, ...
   return ["KV.PUT", key, Buffer.from(valueOf(operation.id, valueBytes, operation.elements)), ...how];
 }
 
-/** The outcome that the first word of an error stands for. */
+/** Maps the first word of a RESP error to its outcome code; null for an unknown word. */
 export function codeOf(word: string): OutcomeCode | null {
   const entry = Object.entries(OUTCOMES).find(([, { resp }]) => resp === word);
   return entry === undefined ? null : asCode(entry[0]);

@@ -20,7 +20,7 @@ function stageOn(wire: Wire): ProcessStage {
 
 const wish: Wish = { ...plainRead(2, "k", 2, 300), client: 1, kind: "put" };
 
-/** Asks, and lets so much time pass. */
+/** Sends one operation, advances the fake timers by `ms`, and returns the operation with its token. */
 async function ask(stage: ProcessStage, choices: Partial<Wish> = {}, ms = 1): Promise<[Operation, string]> {
   let token = "";
   const operation = stage.ask({ ...wish, ...choices }, { onEnded: (_, given) => (token = given) });
@@ -150,7 +150,10 @@ const workload: WorkloadOptions = {
 
 const WORK_MS = 10_000;
 
-/** Clients at work, then a read of everything at every member; `read` changes what it returned. */
+/**
+ * Runs clients, then reads every key at every member, and returns the checkers that fail. `read` may tamper with the
+ * result of each final read.
+ */
 async function judged(wire: Wire, read: (operation: Operation) => void = () => undefined): Promise<string[]> {
   const stage = stageOn(wire);
   const shape = { members: 3, replicas: 3, workload };

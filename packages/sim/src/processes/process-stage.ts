@@ -1,6 +1,6 @@
 /**
- * The stage of clients that act on real members in real time, with the history of one workload. Keys carry a prefix
- * on the wire, so that many workloads can follow each other in one cluster, each with a history of its own.
+ * The `Stage` for clients of real members, which records the history of one workload. Keys get a prefix on the wire, so
+ * that many workloads can run in turn on one cluster, each with its own history.
  */
 import type { Target } from "../world/scheduler.ts";
 import { DEFAULT_LIMITS } from "@kvorum/core";
@@ -27,12 +27,12 @@ export class ProcessStage implements Stage, SerialStage, History {
   readonly operations: Operation[] = [];
   readonly walks: readonly Walk[] = [];
   readonly serial: OpenSerial[] = [];
-  /** Kills lose nothing that an operating system has. */
+  /** Always empty: killing a process loses nothing that has reached the operating system. */
   readonly powerCuts: readonly Loss[] = [];
   readonly lostDisks: readonly Loss[] = [];
   readonly clockBoundMs = DEFAULT_LIMITS.maxClockDriftMs + DEFAULT_LIMITS.clockReserveMs;
   readonly clocksApartMs = 0;
-  /** Replies that could not be read, in words. */
+  /** Descriptions of the replies that could not be parsed. */
   readonly garbled: string[] = [];
   readonly #clock: RealClock;
   readonly #callParts: CallParts;
@@ -67,7 +67,8 @@ export class ProcessStage implements Stage, SerialStage, History {
 
   ask(wish: Wish, asker: Asker): Operation {
     const id = this.operations.length + 1;
-    // No value expires here: what has is not shown to clients, so it would look like a lost value.
+    // Workloads on real members use no TTLs: an expired value is hidden from clients, so it would look like a lost
+    // write.
     const operation = beginOperation(id, wish, this.#clock.nowUs, []);
     this.operations.push(operation);
     this.#calls.add(new ProcessCall(this.#callParts, operation, wish, asker));
@@ -88,13 +89,16 @@ export class ProcessStage implements Stage, SerialStage, History {
     if (this.#calls.size === 0) for (const resolve of this.#idle.splice(0)) resolve();
   }
 
-  /** Resolves when no operation runs. Each ends of itself, some time after its deadline at the latest. */
+  /**
+   * Resolves when no operation is in flight. Every operation ends by itself, at the latest some time after its
+   * deadline.
+   */
   finish(): Promise<void> {
     if (this.#calls.size === 0) return Promise.resolve();
     return new Promise((resolve) => this.#idle.push(resolve));
   }
 
-  /** Clients go replica: nothing that is still running is waited for, and nothing more is begun. */
+  /** Ends all running operations as `unknown`, and cancels the clients' timers so that no new operation begins. */
   abandon(): void {
     for (const timer of this.#timers) clearTimeout(timer);
     this.#timers.clear();

@@ -1,4 +1,7 @@
-/** Real time for histories: whole microseconds since the run began, and no instant twice, so that what happened first stands first. */
+/**
+ * The clock for histories of real runs: whole microseconds since the run began. It never returns the same value twice,
+ * so timestamps preserve the order of events.
+ */
 export class RealClock {
   readonly #startMs = performance.now();
   #lastUs = 0;

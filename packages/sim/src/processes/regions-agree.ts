@@ -1,4 +1,4 @@
-/** Waits until all regions show the same of every key of a workload, as they must in the end. */
+/** Waits until all regions return the same versions for every key of a workload, as they eventually must. */
 import { HANG_MS } from "@kvorum/testkit";
 import type { MemberId } from "@kvorum/core";
 import { READER } from "./final-round.ts";
@@ -10,7 +10,7 @@ import type { Wire } from "./wire.ts";
 const LOOK_EVERY_MS = 500;
 const TIMEOUT_MS = "20000";
 
-/** `members`: one of each region. False: they do not. */
+/** `members` has one member of each region. Resolves to false if the regions still differ at the timeout. */
 export async function regionsAgree(
   stage: ProcessStage,
   wire: Wire,
@@ -32,7 +32,7 @@ export async function regionsAgree(
   return true;
 }
 
-/** Empty: it did not answer. */
+/** Reads `key` at `member` and returns the context token as a fingerprint of the result; "" if the read failed. */
 async function show(wire: Wire, member: MemberId, key: string): Promise<string> {
   try {
     const reply = await wire.send(READER, member, ["KV.GET", key, "R", "3", "TIMEOUT", TIMEOUT_MS]);

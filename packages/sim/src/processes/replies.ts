@@ -1,11 +1,11 @@
-/** Reads the replies of the KV commands: over RESP 2 their maps are flat lists of names and values. */
+/** Parses the replies of the KV commands. In RESP 2, their maps arrive as flat lists of names and values. */
 import type { MemberId } from "@kvorum/core";
 import type { OperationId } from "../history/history.ts";
 import { readValue } from "../workloads/values.ts";
 
 export interface Seen {
   readonly values: readonly OperationId[];
-  /** Of a set: all that the values name. */
+  /** For a set: the union of the elements in all returned values. */
   readonly elements: readonly number[];
   readonly tombstones: number;
   readonly answered: readonly MemberId[];
@@ -18,7 +18,7 @@ export interface Written {
   readonly token: string;
 }
 
-/** The reply of KV.GET. */
+/** Parses the reply of KV.GET. */
 export function readSeen(reply: unknown): Seen {
   const versions = list(field(reply, "versions")).map((version) => readValue(bytes(field(version, "value"))));
   return {
@@ -30,12 +30,12 @@ export function readSeen(reply: unknown): Seen {
   };
 }
 
-/** The live values in a reply of KV.GET, the newest first, as texts of one byte a character. */
+/** The live values in a reply of KV.GET, newest first, as Latin-1 strings. */
 export function readValues(reply: unknown): string[] {
   return list(field(reply, "versions")).map((version) => text(field(version, "value")));
 }
 
-/** The reply of KV.PUT. */
+/** Parses the reply of KV.PUT. */
 export function readWritten(reply: unknown): Written {
   return {
     holders: list(field(reply, "replicas")).map(whole),
@@ -44,7 +44,7 @@ export function readWritten(reply: unknown): Written {
   };
 }
 
-/** The reply of KV.DEL; null when there was nothing to remove. */
+/** Parses the reply of KV.DEL. Returns null if there was nothing to remove. */
 export function readRemoved(reply: unknown): Written | null {
   const receipt = field(reply, "receipt");
   return receipt === null ? null : readWritten(receipt);

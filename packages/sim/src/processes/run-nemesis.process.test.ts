@@ -1,4 +1,7 @@
-/** A minute of faults against real processes; and a cluster that seems to lose writes, which must be noticed. */
+/**
+ * Runs a minute of faults against real processes, and checks that the harness notices a cluster that seems to lose
+ * writes.
+ */
 import { readdirSync, rmSync } from "node:fs";
 import { expect, test } from "vitest";
 import { LosingWire } from "./memory-wire.fixture.ts";
@@ -21,7 +24,7 @@ async function run(choices: Partial<NemesisOptions>): Promise<NemesisReport & { 
 test("a minute of kills, pauses and cuts breaks no promise", async () => {
   const { violations, operations, serial, struck, lines, kept } = await run({});
   const words = violations.slice(0, 5).map(({ checker, text }) => `${checker}: ${text}`);
-  // What happened before, and where the logs are, says more than the violation alone.
+  // On failure, also show the fault log and the path of the kept data, which explain more than the violation alone.
   expect({ words, kept, lines: words.length > 0 ? lines : [] }).toEqual({ words: [], kept: "", lines: [] });
   expect(struck.length).toBeGreaterThan(4);
   expect(operations.filter(({ ending }) => ending === "ok").length).toBeGreaterThan(500);

@@ -6,7 +6,7 @@ const RUN_MINUTES_MAX = 10;
 
 test(`kills, pauses and cuts break no promise for ${minutes} minutes`, async () => {
   for (let left = minutes; left > 0; left -= RUN_MINUTES_MAX) {
-    // Nobody meets the same faults twice.
+    // Derive the seed from the clock, so that each run has different faults.
     const seed = Math.floor(Date.now() / 1000);
     const report = await runNemesis({
       seed,

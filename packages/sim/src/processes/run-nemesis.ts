@@ -1,7 +1,7 @@
 /**
- * The simulator's workloads and checkers against real processes. Clients work while members are killed and paused
- * and links are cut; then everything is mended, everything is read from all replicas at every member, and every key is
- * written and read once more. Then the checkers judge, each workload by its own history.
+ * Runs the simulator's workloads and checkers against real processes. Clients send requests while members are killed
+ * and paused and links are cut. Then all faults end, and every key is read from all replicas at every member, written,
+ * and read again. Finally the checkers examine each workload's history separately.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -29,15 +29,15 @@ import type { Wire } from "./wire.ts";
 
 export interface NemesisOptions {
   readonly seed: number;
-  /** In each region. */
+  /** Number of members in each region. */
   readonly members: number;
-  /** Missing: one. */
+  /** Number of regions. Defaults to 1. */
   readonly regions?: number;
   readonly durationMs: number;
   readonly log: (text: string) => void;
-  /** Ends the run at once, without a judgement. */
+  /** Aborts the run at once, without running the checkers. */
   readonly signal: AbortSignal;
-  /** What to put between clients and members: a lie, in tests of the checkers. */
+  /** Wraps the connection between clients and members. Tests use it to fake bugs that the checkers must find. */
   readonly between?: (wire: Wire) => Wire;
 }
 
@@ -49,22 +49,25 @@ export interface NemesisReport {
   readonly struck: readonly Struck[];
   readonly workloads: number;
   readonly availability: Availability;
-  /** Where data and logs are, kept because something is wrong; empty when nothing is. */
+  /** The directory in which data and logs were kept because of violations; empty if there were none. */
   readonly kept: string;
 }
 
-/** Replicas of each key: what `kvorum dev` makes. */
+/** Number of replicas of each key, as `kvorum dev` configures it. */
 const REPLICAS = 3;
-/** One workload follows the other, with keys and a history of its own: checkers look at every pair of its operations. */
+/**
+ * Duration of one workload. Each has its own keys and history, to keep the checkers fast: they compare all pairs of its
+ * operations.
+ */
 const WORKLOAD_MS = 15_000;
-/** They contend for a text and a number. */
+/** Number of serial clients. They all contend for one string key and one counter. */
 const SERIAL_CLIENTS = 3;
-/** No strike takes more of a run than this part. */
+/** A single fault lasts at most the run's duration divided by this number. */
 const HOLD_PART = 6;
-/** Longer than any operation of a client may still be under way in the cluster. */
+/** Wait after healing, longer than any client operation can still be in flight in the cluster. */
 const SETTLING_MS = 4_000;
 
-/** Null: it was told to end. */
+/** Resolves to null if `options.signal` aborted the run. */
 export async function runNemesis(options: NemesisOptions): Promise<NemesisReport | null> {
   const clock = new RealClock();
   const cluster = await DevCluster.start(options.members, options.regions ?? 1, () => clock.nowUs);
@@ -89,7 +92,7 @@ class NemesisRun {
   readonly #wire: Wire;
   readonly #strikes: Strikes;
   readonly #root: Prng;
-  /** The members of each. */
+  /** The members of each region. */
   readonly #regions: readonly (readonly MemberId[])[];
   readonly #stages: ProcessStage[] = [];
   readonly #violations: Violation[] = [];
@@ -150,7 +153,7 @@ class NemesisRun {
     };
   }
 
-  /** Workloads, one after the other, while the strikes go on. */
+  /** Runs workloads one after the other while faults are injected. */
   async #disturb(): Promise<void> {
     const { durationMs, signal } = this.#options;
     const over = new AbortController();
@@ -211,7 +214,7 @@ class NemesisRun {
     for (const client of [...working, ...serial]) client.stop();
   }
 
-  /** Another region may come to decide conditional writes. Nobody waits for that. */
+  /** Asks a random region to take over deciding conditional writes, without waiting for the result. */
   #letDecide(random: Prng): void {
     const region = `region-${between(random, 1, this.#regions.length)}`;
     this.#log(`${region} is to decide`);
@@ -222,7 +225,10 @@ class NemesisRun {
     });
   }
 
-  /** Regions bring each other what they have missed. */
+  /**
+   * Waits until the regions have delivered their missed writes to each other, and reports a violation if they do not
+   * converge.
+   */
   async #meet(): Promise<void> {
     if (this.#regions.length === 1) return;
     this.#log("regions meet");
@@ -262,7 +268,7 @@ class NemesisRun {
     for (const each of found) this.#violations.push({ ...each, text: `workload ${workload}: ${each.text}` });
   }
 
-  /** For the analysis of a violation. */
+  /** Writes the faults and all operations to `history.json`, for analysing a violation. */
   #keepHistory(): void {
     const { seed, members, durationMs } = this.#options;
     const workloads = this.#stages.map(({ operations, serial }) => ({ operations, serial }));
@@ -270,7 +276,7 @@ class NemesisRun {
     writeFileSync(join(this.#cluster.local.root, "history.json"), JSON.stringify(history));
   }
 
-  /** No member ends of itself: no disk fails here. */
+  /** Reports every member that exited by itself. None may, because no disk faults are injected here. */
   #checkDeaths(): void {
     for (const text of this.#cluster.deaths()) this.#violate("fatal", text);
   }

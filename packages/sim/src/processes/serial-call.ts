@@ -1,4 +1,4 @@
-/** One conditional write or serial read at a real member, in the words of Redis where it has them. */
+/** Sends one conditional write or serial read to a real member, using standard Redis commands where they exist. */
 import { OUTCOMES, type OutcomeCode } from "@kvorum/core";
 import type { RegisterAction, Value } from "../checkers/linearizability/register-model.ts";
 import type { OpenSerial, SerialRequest } from "../workloads/serial-stage.ts";
@@ -82,7 +82,7 @@ function wordsOf(action: RegisterAction, key: string): [string, ...Word[]] {
     case "read":
       return ["KV.GET", key, "SERIAL"];
     case "write":
-      // SET by itself is a plain one.
+      // Use GETSET, because a SET without options is a plain write, not a conditional one.
       return ["GETSET", key, action.value];
     case "get-and-set":
       return action.value === null ? ["GETDEL", key] : ["GETSET", key, action.value];
@@ -132,7 +132,10 @@ function withResult(action: RegisterAction, answer: unknown): RegisterAction {
   }
 }
 
-/** With GET the reply is the value before: of NX a value says no, of XX nil does. */
+/**
+ * Interprets the reply of a conditional SET. With GET, the reply is the previous value: a value means that NX failed,
+ * and nil means that XX failed.
+ */
 function comparedOf({ condition }: CompareAndSet, reply: Value): CompareAndSet["result"] {
   if (condition.is === "absent") return reply === null ? "done" : { current: reply };
   if (condition.is === "present") return reply === null ? { current: null } : "done";

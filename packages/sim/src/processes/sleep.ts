@@ -1,4 +1,4 @@
-/** Resolves after so many ms, or as soon as the signal says so. */
+/** Resolves after `ms` milliseconds, or as soon as `signal` is aborted. */
 export function sleep(ms: number, signal: AbortSignal | null = null): Promise<void> {
   return new Promise((resolve) => {
     if (signal?.aborted === true) {

@@ -50,7 +50,7 @@ test("a region is cut off from all others, beside what happens within it", () =>
   }
 });
 
-/** What is broken at the moment. */
+/** A fake cluster that records which faults are currently active. */
 class Ledger implements Breakable {
   readonly members = members;
   readonly broken = new Set<string>();

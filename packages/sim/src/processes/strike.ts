@@ -1,4 +1,4 @@
-/** Draws faults of real members: kills, pauses and network partitions of random length. */
+/** Draws faults ("strikes") for real members: kills, pauses and network partitions of random length. */
 import type { MemberId, Prng } from "@kvorum/core";
 import { between, oneIn, pick } from "../world/draws.ts";
 
@@ -12,11 +12,11 @@ export const STRIKE_KINDS = [
   "isolate",
 ] as const;
 
-/** The last one only where there are several regions. */
+/** `cut-region` occurs only in clusters with several regions. */
 export type StrikeKind = DrawnKind | "cut-region";
 type DrawnKind = (typeof STRIKE_KINDS)[number];
 
-/** Bytes from one to the other vanish, or both ways. */
+/** A cut that blocks traffic from `from` to `to`, and also the reverse unless `isOneWay`. */
 export interface LinkCut {
   readonly from: MemberId;
   readonly to: MemberId;
@@ -25,16 +25,16 @@ export interface LinkCut {
 
 export interface Strike {
   readonly kind: StrikeKind;
-  /** How long after the step began. */
+  /** Delay before the fault begins, counted from the end of the step's calm period. */
   readonly delayMs: number;
-  /** Until it is mended. */
+  /** Duration of the fault. */
   readonly holdMs: number;
   readonly killed: readonly MemberId[];
   readonly paused: readonly MemberId[];
   readonly cuts: readonly LinkCut[];
 }
 
-/** One strike, or two that overlap, and the calm before. */
+/** A fault-free period of `calmMs`, followed by one strike or by several that overlap. */
 export interface Step {
   readonly calmMs: number;
   readonly strikes: readonly Strike[];
@@ -45,14 +45,19 @@ const CALM_MS_MAX = 5_000;
 const OVERLAP_ONE_IN = 5;
 const REGION_ONE_IN = 2;
 
-/** The usual ones are drawn more often than those that stop everything. */
+/**
+ * The kinds to draw from, weighted by repetition: common faults are more likely than those that stop the whole cluster.
+ */
 const DRAWN: readonly [DrawnKind, ...DrawnKind[]] = [
   ...(["kill-one", "kill-one", "kill-one", "kill-some", "kill-all"] as const),
   ...(["pause", "pause", "pause"] as const),
   ...(["cut", "cut", "cut-one-way", "cut-one-way", "isolate", "isolate"] as const),
 ];
 
-/** `regions`: the members of each, where there are several. One may be cut off beside everything else. */
+/**
+ * Draws the next step. `regions` lists the members of each region; if there are several, one may be cut off in addition
+ * to the other faults.
+ */
 export function drawStep(
   random: Prng,
   members: readonly MemberId[],
@@ -61,7 +66,7 @@ export function drawStep(
 ): Step {
   const calmMs = between(random, CALM_MS_MIN, CALM_MS_MAX);
   const first = drawStrike(random, members, holdMsMax, 0);
-  // Drawn in any case, so that what follows does not depend on it.
+  // Always draw the second strike, so that later draws do not depend on whether it is used.
   const second = drawStrike(random, members, holdMsMax, between(random, 0, first.holdMs));
   const strikes = oneIn(random, OVERLAP_ONE_IN) ? [first, second] : [first];
   if (regions.length < 2 || !oneIn(random, REGION_ONE_IN)) return { calmMs, strikes };
@@ -101,7 +106,10 @@ function drawStrike(random: Prng, members: readonly MemberId[], holdMsMax: numbe
   }
 }
 
-/** Short ones end before the link is given up, which takes six seconds; long ones after it. */
+/**
+ * Draws an upper bound for the duration of a cut. Members give up a link after six seconds, so only the long cuts
+ * outlast it.
+ */
 function cutMs(random: Prng): number {
   return pick(random, [1_000, 6_000, 30_000]);
 }
@@ -113,13 +121,16 @@ function shuffled(random: Prng, members: readonly MemberId[]): MemberId[] {
     .map(({ member }) => member);
 }
 
-/** Whom clients cannot count on while it lasts. Two that are cut off from each other only still reach the others. */
+/**
+ * The members that clients cannot rely on during a strike. A two-way cut between two members affects neither, because
+ * both still reach the others.
+ */
 export function struckBy({ kind, killed, paused, cuts }: Strike): MemberId[] {
   if (kind === "isolate" || kind === "cut-one-way") return cuts.slice(0, 1).map(({ from }) => from);
   return [...killed, ...paused];
 }
 
-/** For people. */
+/** Formats a strike for the log. */
 export function strikeText({ kind, killed, paused, cuts, holdMs }: Strike): string {
   if (kind === "cut-region") {
     const region = [...new Set(cuts.map(({ from }) => from))];

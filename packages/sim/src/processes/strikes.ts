@@ -1,4 +1,4 @@
-/** Causes and ends faults of a cluster until stopped. */
+/** Injects random faults into a real cluster and ends them again, until it is stopped. */
 import type { MemberId, Prng } from "@kvorum/core";
 import type { Breakable } from "./dev-cluster.ts";
 import { sleep } from "./sleep.ts";
@@ -7,14 +7,14 @@ import { drawStep, type Strike, strikeText } from "./strike.ts";
 export interface Struck {
   readonly strike: Strike;
   readonly fromUs: number;
-  /** When it was mended; Infinity while it is not. */
+  /** The time at which the fault ended; Infinity while it lasts. */
   toUs: number;
 }
 
 export interface StrikesParts {
   readonly cluster: Breakable;
   readonly random: Prng;
-  /** The members of each, where there are several. */
+  /** The members of each region. */
   readonly regions: readonly (readonly MemberId[])[];
   readonly holdMsMax: number;
   readonly nowUs: () => number;
@@ -29,7 +29,7 @@ export class Strikes {
     this.#parts = parts;
   }
 
-  /** Resolves when the signal has come and everything is mended that was broken here. */
+  /** Injects faults until `signal` is aborted. Resolves when all of them have been ended. */
   async run(signal: AbortSignal): Promise<void> {
     const { cluster, random, holdMsMax, regions } = this.#parts;
     while (!signal.aborted) {

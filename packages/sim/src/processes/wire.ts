@@ -1,22 +1,23 @@
-/** How operations get to members; what lies between, as far as a client can tell. */
+/** The interface through which clients send commands to real members. */
 import type { MemberId } from "@kvorum/core";
 
 export type Word = string | Buffer;
 
 export interface Wire {
   /**
-   * Sends a command on the client's connection to a member. Null: there is none at the moment, and nothing was sent.
-   * Rejects with `ErrorReply` when the member answers with an error, with anything else when the connection is lost.
+   * Sends a command on the client's connection to a member. Returns null, without sending, if there is no connection at
+   * the moment. Rejects with `ErrorReply` if the member answers with an error, with `NotSent` if the socket took no
+   * bytes, and with another error if the connection is lost.
    */
   send(client: number, member: MemberId, words: readonly [string, ...Word[]]): Promise<unknown> | null;
-  /** The client gives up waiting, and hangs up. */
+  /** Closes the client's connection to `member`, when the client gives up waiting. */
   hangUp(client: number, member: MemberId): void;
-  /** Whether the member was killed or paused at any time from then on. */
+  /** Whether the member was dead or paused at any time since `sinceUs`. */
   wasHeldUp(member: MemberId, sinceUs: number): boolean;
 }
 
-/** What a member says instead of a reply, such as `QUORUM fewer replicas …`. */
+/** An error reply from a member, such as `QUORUM fewer replicas …`. */
 export class ErrorReply extends Error {}
 
-/** The connection took no bytes, so the member has not heard of it. */
+/** The connection accepted no bytes, so the member never received the command. */
 export class NotSent extends Error {}

@@ -27,7 +27,7 @@ export function happenings(
   return happened;
 }
 
-/** What is remarkable in what a client saw. */
+/** Labels for the notable features of an operation's result, such as siblings or tombstones. */
 function sights(operation: Operation): string[] {
   const { kind, ending, values, expired, tombstones, elements, isForeign, wroteNothing, key } = operation;
   const { holders, standIns } = operation;
@@ -46,7 +46,7 @@ function sights(operation: Operation): string[] {
   return seen;
 }
 
-/** Each of these has to have happened in a thousand seeds. */
+/** Coverage targets: each of these events must occur at least once in a thousand seeds. */
 export const SOMETIMES: readonly string[] = [
   ...[...FAULT_CLASSES, ...REGION_FAULTS, HANGS, MOVES, TAKEOVERS].map((kind) => `fault ${kind}`),
   "put failed QUORUM",

@@ -16,15 +16,15 @@ afterAll(() => rmSync(elsewhere, { recursive: true, force: true }));
 const SEED = 14;
 
 interface Surroundings {
-  /** Given to Node before the program. */
+  /** Command-line flags for Node itself. */
   readonly flags?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
   readonly folder?: string;
-  /** Given to the program after the seed. */
+  /** Extra arguments for the simulator, after the seed. */
   readonly options?: readonly string[];
 }
 
-/** What the built simulator prints of the seed, in a process of its own. */
+/** Runs the built simulator on `SEED` in a child process and returns its output. */
 function printed({ flags = [], environment = {}, folder, options = [] }: Surroundings): string {
   const words = [...flags, main, "--seed", `${SEED}`, "--checkpoints", ...options];
   const env = { ...process.env, ...environment };
@@ -52,7 +52,10 @@ describe("a seed is the same run in another process", () => {
   let here = "";
   beforeAll(() => void (here = printed({ environment: { TZ: "UTC", LANG: "C" } })));
 
-  /** Everything that is printed is equal but for the trace, and if not, the first checkpoint that differs is named. */
+  /**
+   * Asserts that the output matches the reference run, apart from any trace. A failure names the first checkpoint that
+   * differs.
+   */
   function checkSame(surroundings: Surroundings): void {
     const there = printed(surroundings);
     expect(trailOf(here).checkpoints.length).toBeGreaterThan(5);
@@ -89,7 +92,7 @@ describe("a seed is the same run in another process", () => {
   ])("%s", (_, surroundings) => checkSame(surroundings));
 
   test("beside others that want the processor", () => {
-    // They end by themselves, in case this process does not live to end them.
+    // The busy loops stop by themselves after two minutes, in case this process dies before it can kill them.
     const loop = "const endMs = Date.now() + 120_000; while (Date.now() < endMs);";
     const busy = [1, 2, 3].map(() => spawn(process.execPath, ["-e", loop], { stdio: "ignore" }));
     try {
@@ -101,7 +104,7 @@ describe("a seed is the same run in another process", () => {
 });
 
 test("planted: what leaks from one run into the next is found when a seed is run twice", async () => {
-  // Plain arithmetic on a variable of a module: the guard has nothing to see in it.
+  // The planted bug keeps state in a module-level variable. It uses no host API, so the guard cannot catch it.
   const code = await loadPatchedCore([
     {
       file: "replica/minter.js",
@@ -121,7 +124,7 @@ test("planted: what leaks from one run into the next is found when a seed is run
   expect(firstDivergence(runSeed(3, { code: core }), runSeed(3, { code: core }))).toBeNull();
 });
 
-/** Runs a seed twice with a core that took the host's time zone down when it was loaded. */
+/** A script that runs a seed twice, with a patched core that reads the host's time zone at load time. */
 const ABROAD = `
   import { loadPatchedCore } from ${JSON.stringify(new URL("../../dist/mutants/patched-core.js", import.meta.url).href)};
   import { firstDivergence } from ${JSON.stringify(new URL("../../dist/runs/divergence.js", import.meta.url).href)};

@@ -2,10 +2,10 @@
 import type { SeedReport } from "./run-seed.ts";
 import { EVENTS_PER_CHECKPOINT } from "../world/event-log.ts";
 
-/** What of a report says which run it was. */
+/** The hashes that identify a run. */
 export type RunTrail = Pick<SeedReport, "checkpoints" | "digest">;
 
-/** Null when they are the same run; else in words the first checkpoint at which they differ. */
+/** Describes the first checkpoint at which two runs differ. Returns null if the runs are identical. */
 export function firstDivergence(a: RunTrail, b: RunTrail): string | null {
   const shorter = Math.min(a.checkpoints.length, b.checkpoints.length);
   for (let index = 0; index < shorter; index++) {

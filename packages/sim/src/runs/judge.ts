@@ -26,7 +26,10 @@ import { type History, type Operation, type Violation, violation } from "../hist
 import type { Recorder } from "../workloads/recorder.ts";
 import type { World } from "../world/world.ts";
 
-/** `finalReads`: acknowledged reads of all replicas that are left, with nothing else under way. */
+/**
+ * Runs the checkers that need only the history. `finalReads` are successful reads of all surviving replicas, made with
+ * no other operation in flight.
+ */
 export function judgeHistory(
   history: History,
   finalReads: readonly Operation[],
@@ -48,7 +51,7 @@ export function judgeHistory(
   ];
 }
 
-/** `finalReads`: as for `judgeHistory`. */
+/** Runs the history, disk and linearizability checkers on a finished run. See `judgeHistory` for `finalReads`. */
 export function judge(
   world: World,
   recorder: Recorder,
@@ -57,7 +60,8 @@ export function judge(
 ): Violation[] {
   const { serial } = recorder;
   const history = historyOf(recorder);
-  // Where a write was acknowledged says nothing of where it is now, if its partition has moved since.
+  // Leave moved keys out of the disk and placement checks: the members that acknowledged a write may no longer be its
+  // replicas.
   const isElsewhere = hasMoved(world);
   const atRest = { ...history, operations: history.operations.filter(({ key }) => !isElsewhere(key)) };
   const found = new FoundRecords();
@@ -81,8 +85,8 @@ function regionsOf(world: World): readonly (readonly MemberId[])[] {
 }
 
 /**
- * Each region keeps its promises by itself; and in the end nothing is lost in any, and all show the same. `regions`: the
- * members of each.
+ * Checks that each region keeps the guarantees for its own clients, and that in the end no region has lost a write and
+ * all regions agree. `regions` lists the members of each region.
  */
 export function judgeRegions(
   regions: readonly (readonly MemberId[])[],
@@ -101,15 +105,18 @@ export function judgeRegions(
   ];
 }
 
-/** All is over. Checkers ask for losses a million times, and a recorder would look at its whole world for each answer. */
+/**
+ * Copies the finished history into a plain object. Checkers read `powerCuts` and `lostDisks` very often, and the
+ * recorder's getters scan all members each time.
+ */
 function historyOf(recorder: Recorder): History {
   const { n, operations, walks, powerCuts, lostDisks, clockBoundMs, clocksApartMs } = recorder;
   return { n, operations, walks, powerCuts, lostDisks, clockBoundMs, clocksApartMs };
 }
 
 /**
- * Of keys none of whose replicas has lost its disk. A member on an empty disk may serve until it meets a peer that knows
- * better, and an acceptor that has forgotten what it promised is worse than none.
+ * The serial operations on keys none of whose replicas has lost its disk. A member with an empty disk may serve until a
+ * peer tells it of the loss, and an acceptor that has forgotten its promises breaks linearizability.
  */
 function judged(world: World, { serial, lostDisks }: Recorder): SerialOperation[] {
   const replicasOf = localReplicasOf(world, 1);
@@ -117,8 +124,9 @@ function judged(world: World, { serial, lostDisks }: Recorder): SerialOperation[
 }
 
 /**
- * What disks held that the last reads need not show: when they began, and what the ledgers came to hold later. An entry may have
- * gone with its disk, and what it named was replaced elsewhere by then.
+ * Finds the writes that disks hold although the final reads need not return them: on the disks when those reads began,
+ * and in the conflict ledgers at the end. Lost disks count too, because a ledger entry may have been lost with its disk
+ * after the write was replaced everywhere else.
  */
 function keptOf(world: World, { snapshots }: Observer, [first]: readonly Operation[]): Kept {
   const beganUs = first?.invokedUs ?? Infinity;
@@ -129,7 +137,9 @@ function keptOf(world: World, { snapshots }: Observer, [first]: readonly Operati
   return new DiskKept([...held.values()], later, world.options.policy === "lww");
 }
 
-/** A member stops of itself only when its disk has failed it, and believes that it forgot only when its disk did. */
+/**
+ * Checks that a member stops itself only after a disk failure, and starts a recovery only if its disk really lost data.
+ */
 function checkStops(world: World): Violation[] {
   const violations: Violation[] = [];
   const found = (text: string): void => void violations.push(violation("stops", text));

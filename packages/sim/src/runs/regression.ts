@@ -1,6 +1,6 @@
 /**
- * Failing runs, kept with all their drawn options so that later changes of the drawing do not alter them. `npm test`
- * repeats them.
+ * Saved failing runs, which `npm test` repeats. Each stores all its drawn options, so that later changes to
+ * `drawOptions` do not alter it.
  */
 import { readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -11,16 +11,16 @@ import { type WorkloadOptions, type WorldOptions, drawOptions } from "../world/o
 export interface Regression {
   readonly name: string;
   readonly seed: number;
-  /** What was wrong, for people. */
+  /** A readable description of the bug. */
   readonly bug: string;
-  /** The checker that found it. */
+  /** The checker that reported the bug. */
   readonly checker: string;
-  /** The planted bug that brings it back, when there is one. */
+  /** The name of the mutant that reintroduces the bug; null if there is none. */
   readonly mutant: string | null;
   readonly options: WorldOptions;
 }
 
-/** The same from `src` and from `dist`. */
+/** This relative path resolves to the same folder from `src` and from `dist`. */
 const folder = fileURLToPath(new URL("../../regressions/", import.meta.url));
 
 const NAME = /^[a-z0-9]+(-[a-z0-9]+)*$/;
@@ -36,7 +36,10 @@ export function readRegressions(): Regression[] {
     });
 }
 
-/** What a file knows nothing of, because it is older than that option, is as the seed draws it, or as usual. */
+/**
+ * Fills in options that were added after the regression was saved, with neutral defaults or else with the values that
+ * the seed draws.
+ */
 function completed(seed: number, kept: WorldOptions): WorldOptions {
   const drawn = drawOptions(seed, new Prng(seed));
   const before: Partial<WorldOptions> = { policy: "siblings", sharedHost: false, regions: 1 };
@@ -59,7 +62,7 @@ export function isRegressionName(name: string): boolean {
   return NAME.test(name);
 }
 
-/** Returns where it was written. */
+/** Saves a run as a regression file and returns the file's path. */
 export function writeRegression(
   name: string,
   report: SeedReport,

@@ -9,7 +9,7 @@ test(`fresh seeds break nothing for ${minutes} minutes, and everything happens t
   const untilMs = Date.now() + minutes * 60_000;
   const totals = new Totals();
   const failed: number[] = [];
-  // Nobody tries the same thousands twice.
+  // Derive the first seed from the clock, so that each soak run tries new seeds.
   let seed = Math.floor(Date.now() / 1000) * 1000;
   do {
     const report = runSeed(seed, { code: core });

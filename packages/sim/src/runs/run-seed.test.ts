@@ -8,7 +8,7 @@ const SEEDS = 60;
 const SEEDS_MIN = 20;
 const ENOUGH_MS = 40_000;
 
-/** What a failing seed is reported with. */
+/** The first three violations of a run, formatted for the test's failure message. */
 function words({ seed, violations }: SeedReport): string[] {
   return violations.slice(0, 3).map(({ checker, text }) => `seed ${seed}: ${checker}: ${text}`);
 }
@@ -27,15 +27,18 @@ test("a timeout at one of two proposers does not say that nothing was written", 
   expect(words(runSeed(1_042, { code: core }))).toEqual([]);
 });
 
-/** Each state of the repository tries others, and the same on every machine: its verdict does not depend on luck. */
+/**
+ * Derives the first seed from the git tree hash. Each state of the repository tries new seeds, but the same ones on
+ * every machine, so the result is reproducible.
+ */
 function firstSeed(): number {
   const { status, stdout } = spawnSync("git", ["rev-parse", "HEAD^{tree}"], { encoding: "utf8" });
-  // Without git, or outside of a repository, the clock chooses.
+  // Without git, or outside a repository, fall back to the clock.
   const tree = status === 0 ? Number.parseInt(stdout.slice(0, 9), 16) : NaN;
   return (Number.isNaN(tree) ? Math.floor(Date.now() / 1000) : tree) * 1000;
 }
 
-/** How many are tried follows the machine; what must hold does not. */
+/** Tries between `SEEDS_MIN` and `SEEDS` seeds, depending on the speed of the machine. */
 test("fresh seeds break nothing", () => {
   const first = firstSeed();
   const fromMs = performance.now();

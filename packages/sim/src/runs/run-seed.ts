@@ -1,13 +1,14 @@
 /**
- * One seed from beginning to end:
+ * Runs one seed from beginning to end:
  *
- * 1. the cluster forms;
- * 2. clients work while the nemesis strikes, until enough has happened;
- * 3. a random core of members heals while all others stay away: what the core can serve has to succeed;
- * 4. all members heal whose disk is not lost; every key is read from all replicas at every member, written once more,
- *    and read again.
+ * 1. The cluster forms.
+ * 2. Clients send requests while the nemesis injects faults, until the run is long enough.
+ * 3. A random subset of the members (the "core") heals while all others stay away. Requests that the core can serve
+ *    must succeed.
+ * 4. All members heal, except those whose disk is lost. Every key is read from all replicas at every member, written
+ *    once more, and read again.
  *
- * Then the checkers judge what clients saw and what disks hold.
+ * Then the checkers examine the clients' history and the disks.
  */
 import { Prng } from "@kvorum/core";
 import { StallChecker } from "../checkers/stalls.ts";
@@ -37,26 +38,28 @@ export interface SeedReport {
   readonly violations: readonly Violation[];
   readonly events: number;
   readonly operations: readonly Operation[];
-  /** The hash of the event log, and what it was every 1,000 events. */
+  /** The final hash of the event log. `checkpoints` has the hash after every 1,000 events. */
   readonly digest: string;
   readonly checkpoints: readonly string[];
-  /** What happened, and how often. */
+  /** Number of occurrences of each kind of event, by name, for coverage. */
   readonly happened: ReadonlyMap<string, number>;
-  /** For how long clients worked, and how many times the nemesis struck. */
+  /**
+   * The duration of the client workload, and the number of faults (`strikes`) drawn during it, including skipped ones.
+   */
   readonly workedUs: number;
   readonly strikes: number;
 }
 
 export interface RunChoices {
-  /** The core that runs; a patched copy when a mutant flies. */
+  /** The core to run: the real one, or a patched copy to test a mutant. */
   readonly code: CoreCode;
   readonly tracer?: Tracer;
-  /** What to change of what the seed draws. */
+  /** Modifies the options that the seed has drawn. */
   readonly change?: (options: WorldOptions) => WorldOptions;
 }
 
 const FORMING_MS_MAX = 30_000;
-/** Clients look this often whether enough has happened. */
+/** Interval at which the run samples the cluster and checks whether the workload has run long enough. */
 const SLICE_MS = 100;
 
 export function runSeed(seed: number, choices: RunChoices): SeedReport {

@@ -1,4 +1,7 @@
-/** With a planted bug, because nothing else fails: the copy of core with the bug in it is made of built code. */
+/**
+ * Tests shrinking with a planted bug, since correct core has no failing seed. The bug is patched into core's built
+ * code.
+ */
 import * as core from "@kvorum/core";
 import { describe, expect, test } from "vitest";
 import type { Mutant } from "../mutants/mutant.ts";
@@ -8,7 +11,7 @@ import { readRegressions } from "./regression.ts";
 import { runSeed } from "./run-seed.ts";
 import { shrink } from "./shrink.ts";
 
-/** Seeds that are tried with the options of a regression. */
+/** Number of seeds to try with a regression's options. */
 const SEEDS_MAX = 30;
 
 function bugNamed(named: string): Mutant | undefined {
@@ -35,7 +38,7 @@ test("a failing seed gets small, and still fails in the same way", async () => {
   expect(report.options.faults.length).toBeLessThan(whole.options.faults.length);
   expect(runs).toBeLessThanOrEqual(300);
   expect(told.length).toBeGreaterThan(3);
-  // What was found is a run like any other: it can be run again.
+  // The shrunk run must be reproducible from its seed and options.
   const again = runSeed(seed, { code, change: () => report.options });
   expect(again.digest).toBe(report.digest);
 });
@@ -52,7 +55,7 @@ describe("regressions come back with their bug", () => {
       runSeed(seed + tried, { code, change: () => options }).violations.some(
         (one) => one.checker === checker,
       );
-    // Any change of core shifts what a seed does.
+    // Try several seeds, because any change to core changes the run that a seed produces.
     expect(Array.from({ length: SEEDS_MAX }, (_, i) => i).some(isCaught)).toBe(true);
   });
 });

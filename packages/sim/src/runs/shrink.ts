@@ -1,7 +1,7 @@
 /**
- * Makes a failing seed small: leaves out classes of faults, then time, members, clients and keys, then whatever makes
- * the world uneven, then single strikes (delta debugging: Zeller and Hildebrandt, "Simplifying and Isolating
- * Failure-Inducing Input", 2002). A change stays if the same checker still finds something.
+ * Shrinks a failing run. Removes fault classes, then time, members, clients and keys, then irregularities such as clock
+ * skew, and finally single faults (delta debugging: Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing
+ * Input", 2002). A change is kept if the same checker still fails.
  */
 import { type SeedReport, runSeed } from "./run-seed.ts";
 import type { CoreCode } from "../world/core-code.ts";
@@ -19,7 +19,7 @@ const TIME_FACTORS = [0.25, 0.5, 0.75, 0.9] as const;
 
 type Change = (options: WorldOptions) => WorldOptions;
 
-/** Null when the seed does not fail. `tell` hears what was left out. */
+/** Returns null if the seed does not fail. `tell` receives a progress line for each successful reduction. */
 export function shrink(seed: number, code: CoreCode, tell: (line: string) => void): Shrunk | null {
   const first = runSeed(seed, { code });
   const [violation] = first.violations;
@@ -62,7 +62,7 @@ class Shrinking {
     return { report: this.#best, checker: this.#checker, runs: this.#runs };
   }
 
-  /** What getting smaller means, in one number. */
+  /** A single measure of the best run's size. The main loop stops when it no longer changes. */
   #size(): number {
     const { options, events } = this.#best;
     return events + 1000 * (options.faults.length + options.members + options.workload.clients);
@@ -133,7 +133,7 @@ class Shrinking {
     if (workload.keys > 1) this.#try("1 key", inWorkload({ keys: 1 }));
   }
 
-  /** Everything even and calm that need not be otherwise. */
+  /** Tries to turn off each optional feature of the workload, clocks and network. */
   #flatten(): void {
     const { workload } = this.#best.options;
     const families: readonly WorldOptions["workload"]["families"][] = [
@@ -164,7 +164,7 @@ class Shrinking {
     if (turnUsMax > 0) this.#try("short turns", (options) => ({ ...options, turnUsMax: 0 }));
   }
 
-  /** Leaves out ever smaller parts of the strikes. */
+  /** Tries to skip groups of strikes, halving the group size in each pass. */
   #dropStrikes(): void {
     for (let parts = 2; ; parts *= 2) {
       const left = this.#strikesLeft();

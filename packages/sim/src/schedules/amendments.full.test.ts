@@ -1,4 +1,7 @@
-/** EXPIRE and PERSIST beside other writes (ADR 56): for each rule, the schedule that goes wrong without it. */
+/**
+ * Tests EXPIRE and PERSIST concurrent with other writes (ADR 56). Each rule has a schedule that fails when the rule is
+ * patched out.
+ */
 import { patch } from "../mutants/mutant.ts";
 import { FORGETS_SOON } from "../storms/forgetting.ts";
 import { A, B, C, type OneKey, REPLICAS, X, Y, onOneKey } from "./one-key.fixture.ts";
@@ -22,7 +25,10 @@ function expireBesideSet(k: OneKey): readonly string[] {
   return k.endsWith("new", 0);
 }
 
-/** The conditional write is decided, then an EXPIRE is acknowledged, and then the conditional write is committed. Returns the expiry. */
+/**
+ * Interleaves an EXPIRE with a conditional write: the write is decided, the EXPIRE is acknowledged, and only then the
+ * write is committed. Returns the EXPIRE's expiry time.
+ */
 function expireWithin(k: OneKey, write: () => ReturnType<OneKey["incr"]>): number {
   k.ok(k.set(A, "1", { expiryMs: k.in(HOUR_MS) }));
   k.hold(A, [B, C], /ACCEPT /);
@@ -41,14 +47,17 @@ function expireWithinIncrement(k: OneKey): readonly string[] {
   return k.endsWith("2", expiryMs);
 }
 
-/** A reader has seen the old value with the EXPIRE, so the SET XX comes after the EXPIRE. */
+/**
+ * A reader has seen the old value with the EXPIRE applied, so the SET XX is ordered after the EXPIRE, and its own
+ * expiry must win.
+ */
 function expireWithinSetIfPresent(k: OneKey): readonly string[] {
   const expiryMs = k.in(2 * HOUR_MS);
   expireWithin(k, () => k.conditional(A, "new", { condition: "present", expiry: "at", expiryMs }));
   return k.endsWith("new", expiryMs);
 }
 
-/** In either order of the two, the key ends with the later expiry. */
+/** Races EXPIRE GT with a plain EXPIRE. In either order, the key must end with the later expiry. */
 function expireWithinExpireIfGreater(k: OneKey): readonly string[] {
   const wish = { condition: "expires-earlier", change: "touch", expiry: "at" } as const;
   const expiryMs = expireWithin(k, () => k.conditional(A, "", { ...wish, expiryMs: k.in(2 * HOUR_MS) }));
@@ -66,7 +75,10 @@ function replicaFreesPersistedValue(k: OneKey): readonly string[] {
   return k.endsWith(value, 0);
 }
 
-/** The proposer has a promise from its last round, and has missed the extension of the lock. */
+/**
+ * The proposer still holds a promise from its last round, and has missed the EXPIRE that extended the lock. The lock
+ * must not be granted again.
+ */
 function lockIsExtended(k: OneKey): readonly string[] {
   k.ok(k.conditional(A, "first", { condition: "absent", expiry: "at", expiryMs: k.in(100) }));
   k.hold(X, A, REPLICATE);
@@ -103,7 +115,10 @@ function incrementAfterLateExpiry(k: OneKey): readonly string[] {
   return k.endsWith("");
 }
 
-/** An EXPIRE has reached only A, which refuses an EXPIRE NX because of it and falls silent. B repeats that outcome. */
+/**
+ * An EXPIRE has reached only A, which therefore refuses an EXPIRE NX and then falls silent. B repeats that refusal, so
+ * B and C must have the EXPIRE by then.
+ */
 function refusalRestsOnAmendment(k: OneKey): readonly string[] {
   const expiryMs = k.in(HOUR_MS);
   k.ok(k.set(A, "value"));
@@ -124,7 +139,10 @@ function shortExpiryWhileClocksAreAhead(k: OneKey): readonly string[] {
   return k.wrong;
 }
 
-/** The EXPIRE has reached only C, and the increment only A and B. The two first meet at the next proposer. */
+/**
+ * The EXPIRE reaches only C, and the increment only A and B. The two writes are first merged by the proposer of the
+ * next increment.
+ */
 function proposerMeetsLateExpiry(k: OneKey): readonly string[] {
   k.ok(k.set(A, "1"));
   k.hold(X, [A, B], REPLICATE);

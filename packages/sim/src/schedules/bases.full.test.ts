@@ -1,4 +1,7 @@
-/** Plain writes beside conditional ones (ADR 56): for each rule, the schedule that goes wrong without it. */
+/**
+ * Tests plain writes concurrent with conditional writes (ADR 56). Each rule has a schedule that fails when the rule is
+ * patched out.
+ */
 import { patch } from "../mutants/mutant.ts";
 import { FORGETS_SOON } from "../storms/forgetting.ts";
 import { A, B, BULKY_BYTES, C, F, FAR, type OneKey, REPLICAS, X, Y, onOneKey } from "./one-key.fixture.ts";
@@ -11,7 +14,10 @@ const CROSSING_MS = 300;
 
 const NO_FLOOR = patch(VERDICT, "Math.max(0, clock - Math.floor(underWayMs) * HLC_TICKS)", "0");
 
-/** The increment reads, the DEL is acknowledged, and the increment is minted with a higher clock. */
+/**
+ * An increment reads the key, a DEL is acknowledged, and then the increment is minted with a higher clock. The DEL must
+ * still win.
+ */
 function deleteWithinIncrement(k: OneKey): readonly string[] {
   k.ok(k.set(A, "1"));
   k.hold([B, C, X], A);
@@ -24,7 +30,10 @@ function deleteWithinIncrement(k: OneKey): readonly string[] {
   return k.endsWith("");
 }
 
-/** A SET reaches C alone, and its coordinator is gone. A hears nothing from C until it is released. */
+/**
+ * Makes a SET reach only C, and kills its coordinator. Messages from C to A are held back until the caller releases
+ * them.
+ */
 function setOnlyAtC(k: OneKey): void {
   k.hold(X, [A, B], /REPLICATE /);
   k.set(X, "set");
@@ -74,7 +83,7 @@ function incrementMissesWriteToOneReplica(k: OneKey): readonly string[] {
   return k.endsWith(value);
 }
 
-/** By their clocks: the SET, the far write, the increment. The increment has seen neither. */
+/** In clock order: a local SET, a write in the other region, and an increment that has seen neither. */
 function farWriteBetweenSetAndIncrement(k: OneKey): readonly string[] {
   k.hold(FAR, NEAR);
   setOnlyAtC(k);
@@ -86,7 +95,7 @@ function farWriteBetweenSetAndIncrement(k: OneKey): readonly string[] {
   return k.endsWith("far");
 }
 
-/** The same, but the increment has seen the far write. */
+/** Like `farWriteBetweenSetAndIncrement`, but the increment has seen the other region's write. */
 function incrementOfFarWrite(k: OneKey): readonly string[] {
   setOnlyAtC(k);
   k.ok(k.set(F, "10"));
@@ -95,7 +104,10 @@ function incrementOfFarWrite(k: OneKey): readonly string[] {
   return k.endsWith("11");
 }
 
-/** Nothing crosses between the regions but what the client's own requests carry. */
+/**
+ * A client increments in the region that does not decide. No data crosses between the regions except with the client's
+ * own requests.
+ */
 function clientInRegionThatDoesNotDecide(k: OneKey): readonly string[] {
   k.ok(k.set(F, "10"));
   k.expect("the increment", k.ok(k.incr(F)).value, "11");

@@ -1,4 +1,7 @@
-/** SET and DEL at any member (ADR 55): for each rule, the schedule that goes wrong without it. */
+/**
+ * Tests SET and DEL coordinated by any member (ADR 55). Each rule has a schedule that fails when the rule is patched
+ * out.
+ */
 import {
   DEFAULT_LIMITS,
   EACH_QUORUM,
@@ -30,7 +33,10 @@ const PUT = "coordinator/write/put-operation.js";
 const WRITES = "coordinator/write/writes.js";
 const REPLICATE = /REPLICATE /;
 
-/** A write with a context is minted in the replica's own run, which no shared dot covers by itself. */
+/**
+ * Writes with a context, so that the dot is minted in the replica's own run. A dot of the region's shared run does not
+ * implicitly cover it.
+ */
 function putInOwnRun(k: OneKey, at: number, value: string): void {
   k.ok(k.set(at, value, { context: k.get(at, { r: 1 }).token() }));
 }
@@ -61,7 +67,7 @@ function deleteBeforeSecondRound(k: OneKey): readonly string[] {
 
 function coordinatorWakesUp(k: OneKey): readonly string[] {
   const context = k.get(X).token();
-  // A answers the clock round first, so the write is forwarded there.
+  // Let A answer the clock round first, so that X forwards the write to A.
   k.hold([B, C], X);
   k.hold(X, A, /WRITE /);
   const put = k.set(X, "value", { context });
@@ -96,7 +102,10 @@ function equalClocks(k: OneKey): readonly string[] {
   throw new Error("X and Y never mint the same clock");
 }
 
-/** Of all who have heard of the first SET's clock, only A is left, and A has restarted. */
+/**
+ * A is the only running member that has seen the first SET's clock, and A has restarted since. The second SET must
+ * still win.
+ */
 function restartAfterAcknowledging(k: OneKey): readonly string[] {
   k.hold([A, B, X], [C, Y]);
   k.pass(300);
@@ -128,7 +137,10 @@ function setOverAnotherRun(k: OneKey): readonly string[] {
   return k.endsWith("new");
 }
 
-/** The SET ends with A, where another SET has replaced the old value, and with C, which never had it. */
+/**
+ * The SET is acknowledged by A, where another SET has already replaced the old value, and by C, which never had it. The
+ * old value on B must still be covered.
+ */
 function onlyAClaimIsLeft(k: OneKey): readonly string[] {
   k.hold(B, C, REPLICATE);
   putInOwnRun(k, B, "old");
@@ -196,7 +208,10 @@ function setCrosses(k: OneKey): readonly string[] {
   return k.wrong;
 }
 
-/** A has missed the old value. The record of its first round crosses before A hears of that value. */
+/**
+ * A has missed the old value, and its first-round record reaches the other region before A learns of that value. The
+ * second round must be sent there too.
+ */
 function secondRoundCrosses(k: OneKey): readonly string[] {
   k.hold(B, A, REPLICATE);
   putInOwnRun(k, B, "old");
@@ -211,7 +226,10 @@ function secondRoundCrosses(k: OneKey): readonly string[] {
   return k.wrong;
 }
 
-/** The second SET waits for the round of the first. The third needs a fallback, so X forwards it to a replica. */
+/**
+ * The second SET waits for the round of the first. The third SET needs a fallback, so X forwards it to a replica. The
+ * third must not overtake the second.
+ */
 function pipelineLosesReplica(k: OneKey): readonly string[] {
   const set = (value: string): Reply => {
     const reply = k.set(X, value, { w: 3, fallbacks: "allow" });
@@ -230,7 +248,7 @@ function pipelineLosesReplica(k: OneKey): readonly string[] {
   return k.wrong;
 }
 
-/** A write with `EACH_QUORUM` shares no round. */
+/** A write with `EACH_QUORUM` shares no round with others, but must not overtake the SETs that wait for one. */
 function unsharedBehindSets(k: OneKey): readonly string[] {
   for (const reply of [k.set(X, "first"), k.set(X, "second"), k.set(X, "third", { w: EACH_QUORUM })])
     k.ok(reply);
@@ -238,7 +256,7 @@ function unsharedBehindSets(k: OneKey): readonly string[] {
   return k.wrong;
 }
 
-/** The region of F begins to leave while a write there waits for its clock round. */
+/** The region of F begins to leave while a write there waits for its clock round. The write must be refused. */
 function regionLeavesInClockRound(k: OneKey): readonly string[] {
   k.hold(FAR, FAR, /PROBE/);
   const set = k.set(F, "value");
@@ -255,7 +273,10 @@ function regionLeavesInClockRound(k: OneKey): readonly string[] {
   return k.wrong;
 }
 
-/** C leaves, and X or Y takes its place while writes are under way there. Nothing reaches the other region. */
+/**
+ * C leaves, and X or Y takes its place while coordinating `EACH_QUORUM` writes. No record reaches the other region, so
+ * no write may be acknowledged.
+ */
 function coordinatorBecomesReplica(k: OneKey): readonly string[] {
   const { world } = k;
   const guest = (): PreferenceList["guest"] =>

@@ -1,4 +1,7 @@
-/** Copies that go bad: they are fetched from the other replicas before anybody builds on them, and nobody waits in vain. */
+/**
+ * Tests corrupt records: a member fetches a good copy from the other replicas before any write builds on it, and
+ * requests that cannot succeed fail at once.
+ */
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
 import { keyBytes } from "../workloads/key-bytes.ts";
@@ -6,7 +9,7 @@ import { type Script, formed } from "../storms/script.ts";
 
 const SUSPICION_MS = 1_000;
 
-/** The copy of the key's record at this member goes bad, and the member forgets it. */
+/** Corrupts the record of `key` on the member's disk, then reads other keys to evict it from the member's cache. */
 function spoil(script: Script, member: number, key: string): void {
   const { disk } = script.world.member(member);
   const name = keyBytes(key);
@@ -17,7 +20,7 @@ function spoil(script: Script, member: number, key: string): void {
   for (let i = 0; i < 12; i++) script.ok(script.get(member, `{${other}}other-${i}`, { replicas: 1 }));
 }
 
-/** Nothing stays in memory, so that the disk is asked. */
+/** Starts a cluster and writes one key. The caches are minimal, so that reads go to the disk. */
 function written(): { script: Script; key: string; value: number } {
   const limits = { ...core.DEFAULT_LIMITS, valueCacheBytesMax: 0, contextCacheEntriesMax: 1 };
   const { script, key } = formed(core, { limits: core.checkLimits(limits) });
@@ -48,7 +51,7 @@ test("with another replica away a read of the corrupt copy alone says so at once
   script.world.member(3).kill();
   script.world.pass(SUSPICION_MS);
   spoil(script, 1, key);
-  // Its first replica refuses, so the next one coordinates.
+  // The key's first replica refuses the write, so the next replica coordinates it.
   const next = script.ok(script.put(2, key, { replicas: 1 }));
   expect(next.holders).toEqual([2]);
   expect(script.ok(script.get(1, key, { replicas: 1 })).values).toEqual([next.id]);

@@ -1,4 +1,7 @@
-/** Disasters from which the advised commands must lead back to a serving cluster, and repairs that must not make them worse. */
+/**
+ * Tests disasters from which the advised commands must lead back to a serving cluster, and repairs that must not make a
+ * disaster worse.
+ */
 import * as core from "@kvorum/core";
 import type { ConditionalRequest, ConditionalResult, MemberId, PreferenceList } from "@kvorum/core";
 import { describe, expect, test } from "vitest";
@@ -46,7 +49,10 @@ class Site {
     return results[0];
   }
 
-  /** What is wrong, in words. One client asks, so each counter must grow by one each time. */
+  /**
+   * Reads, writes and increments every key through member `at`, and describes each problem. There is only one client,
+   * so each probe must raise each counter by exactly one.
+   */
   probe(at: MemberId, replicas = 2): string[] {
     return KEYS.flatMap((key) => {
       const read = this.script.ended(this.script.get(at, key));
@@ -77,7 +83,7 @@ class Site {
   }
 }
 
-/** Whether the move to a newcomer has come so far in a partition. */
+/** For each stage of a move, a predicate for whether a partition's move to the new member has reached that stage. */
 const STAGES = {
   added: () => true,
   fills: ({ guest }, id) => guest?.member === id && guest.stage === "fills",
@@ -87,7 +93,10 @@ const STAGES = {
 
 type Stage = keyof typeof STAGES;
 
-/** A newcomer dies for good. Every key had a quorum before it came, so every key must have one throughout. */
+/**
+ * A new member is lost permanently at the given stage of a move. Every key had a quorum before the member joined, so
+ * every key must keep one throughout.
+ */
 function newcomerDies(
   code: CoreCode,
   members: number,
@@ -133,7 +142,10 @@ test("what is written while a lost replica is replaced outlives the loss of anot
   expect(site.probe(4)).toEqual([]);
 });
 
-/** Each partition keeps a replica. That has every write, since all replicas were asked for. */
+/**
+ * Loses the members `lost`, leaving each partition at least one replica. That replica has every write, because the
+ * writes waited for all replicas.
+ */
 function majorityLost(code: CoreCode, members: number, lost: readonly MemberId[]): readonly string[] {
   const site = new Site(code, members);
   const problems = site.probe(1, 3);
@@ -181,7 +193,10 @@ test.each([1, 2])("a cluster of %i loses a newcomer while that counts in its quo
   expect([...followAdvice(world, false), ...site.probe(1)]).toEqual([]);
 });
 
-/** All disks are down to their reserve, and one of them got there first, so replicas differ. */
+/**
+ * Every disk is down to its reserve. Member 3 got there first and missed writes, so the replicas differ. Deletes and
+ * moves must still work.
+ */
 function disksAtReserve(code: CoreCode): readonly string[] {
   const site = new Site(code, 3);
   const { world, script } = site;

@@ -1,6 +1,6 @@
 /**
- * Counters are incremented from everywhere while one member after the other gets an empty disk, or an older state of its
- * own, and whoever is in the middle of its recovery is killed, cut off or slow. No value may be given twice.
+ * A counter is incremented through all members while one member after another gets an empty disk or an old copy of its
+ * own. During each recovery, members are killed, cut off or slow. No counter value may be returned by two increments.
  */
 import * as core from "@kvorum/core";
 import { Prng } from "@kvorum/core";
@@ -59,7 +59,7 @@ class Storm {
     }
   }
 
-  /** One member is slow, or does not reach another one, or only late. */
+  /** Randomly slows a disk, cuts a link and slows a link, then sends a few requests. */
   #disturb(): void {
     const { world } = this.#script;
     if (this.#below(3) === 0) world.member(this.#anyone()).disk.slowness = 1 + this.#below(200);
@@ -111,7 +111,7 @@ class Storm {
   }
 }
 
-/** The first thing that goes wrong; empty: nothing does. */
+/** Runs the storm for all seeds and describes the first problem; "" if there is none. */
 function search(code: CoreCode): string {
   for (let seed = 0; seed < SEEDS; seed++) {
     const storm = new Storm(seed, code);

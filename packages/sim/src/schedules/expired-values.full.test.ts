@@ -1,4 +1,7 @@
-/** While a member is away, the bytes of expired values leave the disks of the others, and no value goes that may live. */
+/**
+ * Tests that, while a member is away, the other members free the bytes of expired values, and never free a value that
+ * may still be live.
+ */
 import { type MemberId, isRecordKey, keyOfRecordKey, versionsOf } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
 import { FORGETS_SOON } from "../storms/forgetting.ts";
@@ -8,7 +11,10 @@ import type { CoreCode } from "../world/core-code.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
 const AGE_MS = 5_000;
-/** Until a clock has been believed for long enough, and the turn of each slot has come. */
+/**
+ * Time until an expired value is freed: its clock reading must have been trusted for long enough, and every slot must
+ * have been visited.
+ */
 const FREED_MS = 5 * AGE_MS;
 const LIMITS = { ...FORGETS_SOON, expiredAgeMsMax: AGE_MS };
 const BYTES = 1_000;
@@ -17,7 +23,7 @@ function cluster(code: CoreCode, members = 3): Formed {
   return formed(code, { members, limits: LIMITS });
 }
 
-/** Bytes of the key's values on the disk of a member. */
+/** Total size of the values of key `wanted` on the member's disk. */
 function bytesAt({ world }: Formed, member: MemberId, wanted: string): number {
   const { disk } = world.member(member);
   const records = disk.rows().filter(([key]) => isRecordKey(key) && keyText(keyOfRecordKey(key)) === wanted);
@@ -26,7 +32,10 @@ function bytesAt({ world }: Formed, member: MemberId, wanted: string): number {
     .reduce((sum, { value }) => sum + value.length, 0);
 }
 
-/** Member 3 has a value that expires while it is away. When it is back, member 4 is away, so that nothing is forgotten. */
+/**
+ * A value expires while member 3 is away. When member 3 returns, the freed bytes must not come back. Member 4 is down
+ * by then, so that the record cannot be forgotten entirely.
+ */
 function freed(code: CoreCode): readonly string[] {
   const at = cluster(code, 4);
   const { script, world, key } = at;
@@ -40,7 +49,7 @@ function freed(code: CoreCode): readonly string[] {
   world.member(4).kill();
   world.member(3).boot();
   world.passUntil(AGE_MS, () => world.isWhole([1, 2, 3]));
-  // It repairs all replicas with what it has merged, its own value first.
+  // This read merges all copies, starting with member 3's own unfreed value, and repairs every replica with the result.
   script.ended(script.get(3, key, { replicas: 3, levelsFirst: true }));
   world.pass(FREED_MS);
   for (const member of [1, 2, 3]) if (bytesAt(at, member, key) > 0) found.push(`back at member ${member}`);
@@ -48,7 +57,10 @@ function freed(code: CoreCode): readonly string[] {
   return freedBytes === BYTES ? found : [...found, `${freedBytes} bytes were freed`];
 }
 
-/** Whether a value that expires in ten minutes is there after all this. */
+/**
+ * Writes a value with ten minutes to live, runs `happen`, and reports a problem if the value has been freed or has
+ * expired.
+ */
 function outlives(at: Formed, happen: () => void): readonly string[] {
   const { script, world, key } = at;
   const written = script.ok(script.put(1, key, { replicas: 3, ttlMs: 600_000, valueBytes: BYTES }));
@@ -61,7 +73,7 @@ function outlives(at: Formed, happen: () => void): readonly string[] {
   return script.valuesAt(2, key).includes(written.id) ? [] : ["a value is gone before its time"];
 }
 
-/** The clock of the first replica is an hour ahead for long. Those of the other two are right. */
+/** The first replica's clock is an hour ahead for a long time. The clocks of the other two are right. */
 function ahead(code: CoreCode): readonly string[] {
   const at = cluster(code);
   const { world } = at;
@@ -73,7 +85,7 @@ function ahead(code: CoreCode): readonly string[] {
   });
 }
 
-/** The clocks of both members that are left leap ahead by an hour, and are set right before long. */
+/** The clocks of both running members leap an hour ahead, and are corrected before `AGE_MS` has passed. */
 function leapt(code: CoreCode): readonly string[] {
   const at = cluster(code);
   const { world } = at;

@@ -1,4 +1,7 @@
-/** Times to live while the clock of one member is wrong, and what others have seen expire. */
+/**
+ * Tests that one wrong clock does not change a TTL, and that a value seen as expired by one reader is not live for a
+ * later one.
+ */
 import { DEFAULT_LIMITS } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
 import type { CoreCode } from "../world/core-code.ts";
@@ -6,10 +9,10 @@ import { type Schedule, testPlanted } from "./planted.fixture.ts";
 import { Script, formed } from "../storms/script.ts";
 
 const TTL_MS = 12_000;
-/** Clocks that agree, and the time that a request takes. */
+/** Tolerance for the measured lifetime of a lock: small clock differences, and the duration of a request. */
 const SLACK_MS = 100;
 
-/** `SET key value NX PX ttl` through this member. Whether it was granted. */
+/** Sends `SET key value NX PX ttl` through `member`, and returns whether the lock was granted. */
 function lock(script: Script, member: number, key: string): boolean {
   const { process } = script.world.member(member);
   const expiryMs = (process?.api?.nowMs() ?? 0) + TTL_MS;
@@ -22,14 +25,17 @@ function lock(script: Script, member: number, key: string): boolean {
   return ended === "OK";
 }
 
-/** Member 3 starts with a clock that is wrong by so much, and a client at each member asks for the lock. Returns the faults. */
+/**
+ * Member 3 starts with a clock that is off by `offsetMs`, while clients at all members keep asking for a held lock.
+ * Reports a problem unless the lock lasts for its TTL.
+ */
 function heldTooShort(code: CoreCode, offsetMs: number, replicas: readonly number[]): string[] {
   const script = new Script({ members: 3, code });
   const { world } = script;
   script.form();
   world.member(3).kill();
   world.member(3).stepClock(offsetMs);
-  // A request that is forwarded to the dead member would end with an unknown outcome.
+  // Wait until member 3 is known to be down: a request forwarded to it would end with an unknown outcome.
   world.passUntil(5_000, () => [1, 2].every((id) => world.member(id).process?.api?.reachable(3) === false));
   const key = script.keyAt(...replicas);
   const beganUs = world.scheduler.nowUs;
@@ -47,12 +53,13 @@ function heldTooShort(code: CoreCode, offsetMs: number, replicas: readonly numbe
 }
 
 /**
- * Member 1 believes that most clocks are 200 ms ahead, as they were before that of member 3 was set and the two were cut
- * off. A value expires by its clock, `earlyMs` after a read has begun there. Whether member 3 finds it live afterwards.
+ * Member 1 believes that most clocks are 200 ms ahead, as they were before member 3's clock was corrected and the two
+ * were cut off from each other. By member 1's clock, a value expires `earlyMs` after a read has begun there. Reports a
+ * problem if member 3 finds the value live afterwards.
  */
 function revived(code: CoreCode, earlyMs: number): string[] {
   const machines = [200, 0, 200].map((clockOffsetMs) => ({ clockOffsetMs, clockDriftPpm: 0 }));
-  // Asked again sooner, a slow replica would hear that the value has expired.
+  // Delay hedged reads: a hedge would tell the slow replica that the value has expired, and hide the bug.
   const limits = { ...DEFAULT_LIMITS, exchangeEveryMs: 1e9, readHedgeMs: 500 };
   const { script, world } = formed(code, { machines, limits });
   const nowMs = (): number => world.member(1).process?.api?.nowMs() ?? 0;
@@ -60,7 +67,7 @@ function revived(code: CoreCode, earlyMs: number): string[] {
   world.cut(1, 3);
   world.member(3).stepClock(0);
   world.pass(3_000);
-  // It expires between two pings, which tell the time too.
+  // Choose the TTL so that the value expires between two pings, because pings also carry the time.
   const { expiryMs } = script.ok(script.put(2, key, { ttlMs: 1_250 }));
   world.pass(expiryMs - nowMs() - earlyMs);
   if (earlyMs > 0) world.network.slow(1, 2, 200);
@@ -75,7 +82,8 @@ const schedules: readonly Schedule[] = [
     bug: "expiry by the hybrid clock, which follows the furthest member",
     patches: [patch("version/hlc.js", "return this.expiry.nowMs();", "return msOfHlc(this.reading());")],
     run: (code) =>
-      // Its first replica decides on a lock: now a member with the right clock, now the one with the wrong one.
+      // The key's first replica decides on the lock. Try both a member with the right clock and the member with the
+      // wrong one.
       [
         [1, 2, 3],
         [3, 1, 2],

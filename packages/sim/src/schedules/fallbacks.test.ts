@@ -1,7 +1,7 @@
 /**
- * A fallback that mints for a key twice, with a delivery in between, must not claim the first with the second (row 3).
- * The clients had seen nothing, and say so with their tokens; so both writes stay. The planted bug shows that the
- * schedule can fail.
+ * A fallback mints two writes for one key, and hands the first off before the second. The second must not claim to have
+ * seen the first (row 3). Both clients send an empty context, so both writes must survive as siblings. The planted bug
+ * shows that the schedule can fail.
  */
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";

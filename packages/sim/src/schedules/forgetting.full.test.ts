@@ -1,4 +1,7 @@
-/** Storms in which replicas forget as soon as they may, and schedules that once brought something back. */
+/**
+ * Runs storms in which replicas remove tombstones as early as they may, and schedules that once brought a deleted value
+ * back.
+ */
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
@@ -73,7 +76,10 @@ test.each([
   expect(search(await loadPatchedCore(patches), shapes, from)).not.toEqual([]);
 });
 
-/** A value is kept by member 4 in place of replica 3. It is deleted, and the copy arrives long after that. */
+/**
+ * Fallback 4 holds a copy of a value for replica 3. The key is deleted, and the copy is delivered long after that. The
+ * value must not return.
+ */
 function lateCopy(code: CoreCode): readonly string[] {
   const { script, world, key } = formed(code, { members: 4, limits: FORGETS_SOON });
   world.member(3).kill();
@@ -89,7 +95,10 @@ function lateCopy(code: CoreCode): readonly string[] {
   return script.valuesAt(3, key).map((id) => `write ${id} is back`);
 }
 
-/** The same copy was delivered and all is forgotten. Then member 4 gets a disk on which it still is. */
+/**
+ * Fallback 4 has delivered its copy of a value, and the key was then deleted and forgotten. Member 4 is then restored
+ * from a disk that still has the copy.
+ */
 function restoredCopy(code: CoreCode): readonly string[] {
   const { script, world, key } = formed(code, { members: 4, limits: FORGETS_SOON });
   const { disk } = world.member(4);
@@ -104,7 +113,7 @@ function restoredCopy(code: CoreCode): readonly string[] {
   world.member(4).kill();
   disk.goBack(copy);
   disk.doubt = { text: "a copy", resolve: () => void (disk.doubt = null) };
-  // The restored member reaches the copy's target before it has heard from all what they have forgotten.
+  // Let the restored member reach the copy's target before it has learned from all members what they have forgotten.
   world.cut(2, 4);
   world.member(4).boot();
   world.pass(5_000);
@@ -114,7 +123,9 @@ function restoredCopy(code: CoreCode): readonly string[] {
   return script.valuesAt(3, key).map((id) => `write ${id} is back`);
 }
 
-/** A value that was written conditionally is deleted and forgotten. Then another one wants to be the first. */
+/**
+ * A conditionally written value is deleted and forgotten. A second write with the condition "absent" must then succeed.
+ */
 function firstAgain(code: CoreCode): readonly string[] {
   const { script, world, key } = formed(code, { limits: FORGETS_SOON });
   const codes: string[] = [];
@@ -131,8 +142,8 @@ function firstAgain(code: CoreCode): readonly string[] {
 }
 
 /**
- * The order to forget a conditional write does not reach member 1, and then its record becomes corrupt. The others have nothing to
- * replace it with.
+ * Member 1 misses the order to forget a deleted conditional write, and then its record becomes corrupt. The other
+ * replicas have no record to replace it with. The deleted value must not return.
  */
 function missedOrder(code: CoreCode): readonly string[] {
   const limits = { ...FORGETS_SOON, exchangeEveryMs: 1e9 };
@@ -153,7 +164,7 @@ function missedOrder(code: CoreCode): readonly string[] {
   world.cut(3, 1);
   world.pass(3_000);
   const first = world.member(1);
-  // A start reads the journal back into the engine, and remembers no record.
+  // Restart the member, which replays the journal into the engine and empties the caches.
   first.kill();
   first.boot();
   world.passUntil(5_000, () => first.hasRecovered && recordsOf(1).length > 0);
@@ -163,7 +174,7 @@ function missedOrder(code: CoreCode): readonly string[] {
   script.ended(script.get(1, key, { replicas: 3 }));
   world.pass(5_000);
   expect([first.events.get("record-repaired"), isForgotten()]).toEqual([1, true]);
-  // Without it no majority leaves out member 1.
+  // With member 3 down, every majority includes member 1.
   world.member(3).kill();
   world.pass(2_000);
   const found: string[] = [];
@@ -179,7 +190,8 @@ testPlanted([
     bug: "copies that are kept for others do not count",
     patches: [
       patch("antientropy/forget-server.js", "if (hints.keepsCopy(storageKey))", "if (false)"),
-      // Members 3 and 4 cannot repair each other, which holds forgetting up too and would hide this bug.
+      // Also disable the check for recent repair: members 3 and 4 cannot repair each other, which blocks forgetting too
+      // and would hide this bug.
       patch("antientropy/forget-server.js", "!this.#parts.isRepairedWithin(waitedMs)", "false"),
     ],
     run: lateCopy,

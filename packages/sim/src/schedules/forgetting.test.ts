@@ -1,4 +1,7 @@
-/** What is deleted or has expired leaves all disks, and what is alive stays. Storms are in the full set. */
+/**
+ * Tests that deleted and expired keys leave all disks, and that live keys stay. The storms are in
+ * `forgetting.full.test.ts`.
+ */
 import * as core from "@kvorum/core";
 import { type MemberId, isRecordKey, keyOfRecordKey } from "@kvorum/core";
 import { expect, test } from "vitest";
@@ -10,10 +13,12 @@ import type { SimMember } from "../world/sim-member.ts";
 import { Script, formed } from "../storms/script.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
-/** A round of questions, and a slot's turn before it. */
+/**
+ * Time for a dead record to be forgotten: the wait for its slot to be visited, plus one round of asking all members.
+ */
 const FORGOTTEN_MS = 3 * FORGETS_SOON.recordAgeMsMax;
 
-/** Keys of which any of these has a record. */
+/** The keys that have a record on the disk of any of these members. */
 function keysOnDisk({ members }: { readonly members: readonly SimMember[] }): Set<string> {
   const keys = members.flatMap(({ disk }) => disk.rows().map(([key]) => key));
   return new Set(keys.filter(isRecordKey).map((key) => keyText(keyOfRecordKey(key))));
@@ -72,7 +77,7 @@ test("keys are forgotten while fallbacks keep copies of others", () => {
   script.ok(script.put(1, key, { replicas: 3 }));
   script.ok(script.remove(1, key, { replicas: 3 }));
   for (let i = 0; i < 12; i++) {
-    // A moment is enough for member 4 to stand in for it, and too short for the others to give it up.
+    // Pause member 3 long enough for member 4 to stand in for it, but too briefly for the others to give it up.
     world.member(3).pause();
     script.ok(script.put(1, other, { replicas: 3, fallbacks: "allow" }));
     world.member(3).resume();
@@ -97,8 +102,8 @@ test("a large slot is read when it has enough dead records to be worth it", () =
 });
 
 /**
- * Members get their disks as they were before a key was deleted and forgotten. `between` happens while they start. What each
- * member reads of that key in the end, and of one that was there all the time.
+ * Restores the members `ids` to their state before a key was deleted and forgotten. `between` runs while they start.
+ * Returns how many values each member finally reads, first for the deleted key, then for a key that was never deleted.
  */
 function restore(script: Script, ids: readonly MemberId[], between: () => void): readonly number[][] {
   const { world } = script;
@@ -151,7 +156,7 @@ test("a restored member acknowledges nothing that it removes with what others ha
   script.ok(script.remove(1, key, { replicas: 3 }));
   world.pass(FORGOTTEN_MS);
   first.kill();
-  // Without it two must acknowledge of members 1, 3 and 4, which is a fallback.
+  // With member 2 down, the two acknowledgements must come from replicas 1 and 3 and fallback 4.
   world.member(2).kill();
   world.pass(2_000);
   first.disk.goBack(copy);
@@ -161,7 +166,8 @@ test("a restored member acknowledges nothing that it removes with what others ha
     world.members.filter(({ disk }) => disk.rows().some(([row]) => keyText(row).endsWith(written))).length;
   const written: string[] = [];
   const single = new Set<string>();
-  // Later it has copied them again.
+  // Count the copies after every write: a later check would miss the loss, because the restored member copies the
+  // records again.
   for (let i = 0; i < 30; i++) {
     written.push(`{${key}}-${i}`);
     script.ok(script.put(3, `{${key}}-${i}`, { replicas: 2, fallbacks: "allow" }));
@@ -171,7 +177,10 @@ test("a restored member acknowledges nothing that it removes with what others ha
   expect([...single]).toEqual([]);
 });
 
-/** An order to forget reaches one member alone. That one misses a write, and then all directories move to other machines. */
+/**
+ * An order to forget reaches only member 3. That member then misses a write, and all directories are copied to other
+ * machines. The write must survive.
+ */
 function moveAll(code: CoreCode): readonly string[] {
   const { script, world, key } = formed(code, { limits: FORGETS_SOON });
   const third = world.member(3);

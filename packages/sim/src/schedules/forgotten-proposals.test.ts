@@ -1,4 +1,4 @@
-/** What acceptors know of a key goes with it, whatever became of the proposals. */
+/** Tests that the Paxos acceptor state of a key is removed together with the key, however its proposals ended. */
 import * as core from "@kvorum/core";
 import { type Bytes, type ConditionalRequest, isAcceptorKey, isRecordKey } from "@kvorum/core";
 import { expect, test } from "vitest";
@@ -7,10 +7,10 @@ import { type Formed, formed } from "../storms/script.ts";
 import type { SimMember } from "../world/sim-member.ts";
 
 const VALUE = new Uint8Array(100);
-/** Also of a proposal that was not finished: it counts for twice as long. */
+/** Time for a key to be forgotten even with an unfinished proposal, which is kept twice as long. */
 const FORGOTTEN_MS = 5 * FORGETS_SOON.recordAgeMsMax;
 
-/** Keys on the disk of a member. */
+/** The storage keys on the member's disk that match `isWanted`. */
 function rowsOf({ disk }: SimMember, isWanted: (key: Bytes) => boolean): readonly Bytes[] {
   return disk
     .rows()
@@ -26,7 +26,10 @@ function attempt({ script, key }: Formed, wish: Partial<ConditionalRequest>): st
   return codes;
 }
 
-/** Records and rows of acceptors that are left when the key has been deleted for long. */
+/**
+ * Deletes the key, waits until it should be forgotten, and returns the number of records and acceptor rows left on each
+ * member.
+ */
 function leftOf({ script, world, key }: Formed): readonly number[] {
   script.ok(script.put(1, key, { replicas: 3 }));
   script.ok(script.remove(1, key, { replicas: 3 }));
@@ -66,7 +69,7 @@ test("a deleted key is forgotten though what an acceptor has promised is corrupt
   const second = world.member(2);
   attempt(all, { condition: "absent" });
   world.pass(1_000);
-  // A start reads the journal back into the engine, and remembers no row.
+  // Restart the member, which replays the journal into the engine and empties the caches.
   second.kill();
   second.boot();
   script.whole();

@@ -1,4 +1,7 @@
-/** An empty data directory never founds a cluster by itself, and two clusters of one name never merge (ADR 45). */
+/**
+ * Tests that an empty data directory never founds a cluster by itself, and that two clusters with the same name never
+ * merge (ADR 45).
+ */
 import * as core from "@kvorum/core";
 import { type MemberId, isRecordKey } from "@kvorum/core";
 import { expect, test } from "vitest";
@@ -33,7 +36,7 @@ function checkAnswers(script: Script, member: MemberId, expected: string): strin
   return answers === expected ? [] : [`member ${member} answers ${answers}, not ${expected}`];
 }
 
-/** `kvorum init`. Returns why it was refused; empty: the cluster is founded. */
+/** Runs `kvorum init` at `member`. Returns the reason for a refusal, or "" if the cluster is founded. */
 function init(world: World, member: MemberId): string {
   const { process } = world.member(member);
   if (process === null || process.api === null || !process.admits({ onDue: () => undefined }, 0))
@@ -88,7 +91,10 @@ function loseFirstMember(code: CoreCode): string[] {
   return checkLoss(script, [1]);
 }
 
-/** The two wiped members are a majority, and reach each other. The operator says `kvorum init` at both by mistake. */
+/**
+ * Two wiped members form a majority and reach each other. The operator mistakenly runs `kvorum init` at both, which
+ * must be refused.
+ */
 function loseTwoOfThree(code: CoreCode): string[] {
   const script = new Script({ members: 3, code });
   const { world } = script;
@@ -103,7 +109,10 @@ function loseTwoOfThree(code: CoreCode): string[] {
   return checkLoss(script, [1, 2]);
 }
 
-/** `kvorum init` at a wiped member that lists only itself cannot be refused. The cluster that it founds must stay apart. */
+/**
+ * `kvorum init` cannot be refused at a wiped member whose configuration lists only itself. The new cluster must then
+ * stay separate from the old one.
+ */
 function foundAgain(code: CoreCode): string[] {
   const script = grown(code);
   const { world } = script;
@@ -117,7 +126,7 @@ function foundAgain(code: CoreCode): string[] {
   if (first.process?.api?.topology.epoch !== 1) return ["member 1 has adopted the first cluster's topology"];
   expect(script.reported("peer-refused")).toBeGreaterThan(0);
   const apart = [...checkAnswers(script, 1, "2 CONDITION"), ...checkAnswers(script, 2, "1001 CONDITION")];
-  // The refusal advises to move the directory away, and to start the member without `kvorum init`.
+  // Follow the advice in the refusal: move the directory away, and start the member without `kvorum init`.
   first.kill();
   first.disk.lose();
   first.bootWhatIsThere();
@@ -125,7 +134,10 @@ function foundAgain(code: CoreCode): string[] {
   return [...apart, ...checkAnswers(script, 1, "1002 CONDITION")];
 }
 
-/** Member 1 of a grown cluster starts, cut off from the others, on a copy from the time when it was the only member. */
+/**
+ * Restores member 1 of a grown cluster from a copy made when it was the only member, and starts it cut off from the
+ * others.
+ */
 function restoredApart(code: CoreCode): Script {
   const copies: DiskCopy[] = [];
   const script = grown(code, (world) => void copies.push(world.member(1).disk.copy()));
@@ -145,7 +157,7 @@ function restoreAndCallSoon(code: CoreCode): string[] {
   return checkLoss(script, [1]);
 }
 
-/** The copy has ended its recovery alone when the others reach it. */
+/** The restored member finishes its recovery alone, before the others reach it. It must then recover again. */
 function restoreAndCallLate(code: CoreCode): string[] {
   const script = restoredApart(code);
   const { world } = script;

@@ -1,4 +1,4 @@
-/** A slow replica delays few reads, and hedges add little load when all are slow. */
+/** Tests hedged reads: a slow replica delays few reads, and hedges add little load when all replicas are slow. */
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
@@ -9,22 +9,25 @@ import { testPlanted } from "./planted.fixture.ts";
 
 const HEDGES = "control/read-hedges.js";
 
-/** Stalls a member, and returns what ends the stall. */
+/** Stalls a member, and returns a function that ends the stall. */
 type Stall = (member: SimMember) => () => void;
 
-/** Probes notice this stall. */
+/** Pauses the whole process. Probes notice this kind of stall. */
 const pause: Stall = (member) => {
   member.pause();
   return () => member.resume();
 };
 
-/** The member still answers probes, so only hedges help. */
+/** Hangs only the disk's reads. The member still answers probes, so only hedges help. */
 const hangReads: Stall = ({ disk }) => {
   disk.hang("reads");
   return () => disk.hang(null);
 };
 
-/** Reads go round `keys` keys, which are stored and not cached: each read needs the disks. */
+/**
+ * Sets up a cluster whose reads cycle through `keys` stored keys. The caches are minimal, so that every read goes to
+ * the disks.
+ */
 function reading(code: CoreCode, keys: number) {
   const limits = { ...core.DEFAULT_LIMITS, valueCacheBytesMax: 0, contextCacheEntriesMax: 1 };
   const { script, world } = formed(code, { limits });
@@ -40,7 +43,10 @@ function reading(code: CoreCode, keys: number) {
   };
 }
 
-/** After many fast reads, each of the other replicas stalls in turn, for less time than it takes to suspect it. */
+/**
+ * After many fast reads, each of the other two replicas stalls in turn, too briefly to be suspected. No read may wait
+ * for it.
+ */
 function oneStalls(code: CoreCode, stall: Stall): readonly string[] {
   const { script, world, read, hedged } = reading(code, 100);
   for (let i = 0; i < 20; i++) for (const each of read(100)) script.ok(each);
@@ -58,7 +64,10 @@ function oneStalls(code: CoreCode, stall: Stall): readonly string[] {
   });
 }
 
-/** 1,000 reads are under way while both other replicas stall, as they have done shortly before. */
+/**
+ * Both other replicas stall, shortly after an earlier stall, while 1,000 reads are in flight. Only a few reads may
+ * hedge early, but all must once they are overdue.
+ */
 function allStall(code: CoreCode, stall: Stall): readonly string[] {
   const { world, read, hedged } = reading(code, 1_010);
   const stallBoth = () => [2, 3].map((id) => stall(world.member(id)));

@@ -1,4 +1,7 @@
-/** What a hot key costs while its clients wait for each answer before they ask again (ADR 60), counted in fsyncs. */
+/**
+ * Measures, in fsyncs, the cost of a hot key whose clients wait for each answer before they send the next request (ADR
+ * 60).
+ */
 import { patch } from "../mutants/mutant.ts";
 import { A, B, C, type OneKey, REPLICAS, type Reply, onOneKey } from "./one-key.fixture.ts";
 import { testPlanted } from "./planted.fixture.ts";
@@ -7,7 +10,10 @@ const CLIENTS = 20;
 const REQUESTS = 1_000;
 const NO_LINGER = patch("coordinator/operation/linger.js", "ANSWERED_MIN = 4", "ANSWERED_MIN = 1e9");
 
-/** `syncsPerRound`: at each replica. All clients are to share each round, but for the first rounds. */
+/**
+ * Returns a schedule that checks that all clients share each round, apart from the first few. `syncsPerRound` is the
+ * number of fsyncs per round at each replica.
+ */
 function closedLoop(ask: (k: OneKey) => Reply, syncsPerRound: number): (k: OneKey) => readonly string[] {
   return (k) => {
     const syncs = (): number => k.world.member(C).process?.api?.status().storage.syncs ?? NaN;
@@ -24,7 +30,10 @@ function closedLoop(ask: (k: OneKey) => Reply, syncsPerRound: number): (k: OneKe
   };
 }
 
-/** Answers have been taking 12 ms, as they do under load. Then the proposer pauses for as long. */
+/**
+ * The proposer's answers have been taking 12 ms, as they do under load. A pause of the same length must then not send
+ * the request to a second proposer.
+ */
 function busyProposer(k: OneKey): readonly string[] {
   const holdSyncs = (isHeld: boolean): void => {
     for (const replica of REPLICAS) k.world.member(replica).disk.holdSyncs(isHeld);

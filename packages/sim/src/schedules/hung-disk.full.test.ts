@@ -1,6 +1,7 @@
 /**
- * The disk of a key's first replica hangs while its process runs and answers pings. Clients of the other members must see
- * no failure, the member's own clients a definite refusal, and it must serve again when the disk does.
+ * The disk of a key's first replica hangs while its process keeps running and answering pings. Clients of the other
+ * members must see no failure, and the member's own clients must get a definite refusal. The member must serve again
+ * when the disk does.
  */
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
@@ -14,17 +15,17 @@ import { testPlanted } from "./planted.fixture.ts";
 
 const { diskStallMs, timeoutMsDefault: timeoutMs } = core.DEFAULT_LIMITS;
 const STEP_MS = 250;
-/** Longer than a request that began before the member noticed the hang may take. */
+/** Duration of the hang. It outlasts any request that began before the member noticed the hang. */
 const HANG_MS = 2 * diskStallMs + timeoutMs;
 const ONE = new TextEncoder().encode("1");
 
-/** What went wrong, in words. */
+/** Runs the scenario with the given kind of disk calls hanging, and returns a description of each problem. */
 function hang(code: CoreCode, calls: Hang): string[] {
   const { script, world, key } = formed(code, {
     members: 5,
     limits: { ...core.DEFAULT_LIMITS, scrubPassMs: 0 },
   });
-  // Only an engine that held rows at the start is asked for keys that were never written.
+  // Write a key and restart the member: it reads its engine for unknown keys only if the engine held rows at startup.
   script.ok(script.put(1, key, { replicas: 3 }));
   world.member(1).kill();
   world.member(1).boot();
@@ -38,7 +39,7 @@ function hang(code: CoreCode, calls: Hang): string[] {
   const early = script.put(1, `{${key}}early`, { timeoutMs });
   for (let step = 0; step < HANG_MS / STEP_MS; step++) {
     const member = 2 + (step % 4);
-    // The hash tag gives each key the same replicas.
+    // The hash tag gives all these keys the same replicas.
     asked.push(
       script.put(member, `{${key}}${step % 3}`, { timeoutMs }),
       script.get(member, key, { timeoutMs }),

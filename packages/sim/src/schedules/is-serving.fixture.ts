@@ -1,6 +1,6 @@
 import type { SimMember } from "../world/sim-member.ts";
 
-/** It has all its data and answers clients. */
+/** Whether the member is running, has all its data, and answers clients. */
 export function isServing({ process }: SimMember): boolean {
   return process?.api?.status().state === "serving";
 }

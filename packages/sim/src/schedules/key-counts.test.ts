@@ -1,14 +1,17 @@
-/** Members are asked how many keys there are while one of them starts. */
+/** Tests key counts that are requested while a member is starting. */
 import type { CoreCode } from "../world/core-code.ts";
 import { patch } from "../mutants/mutant.ts";
 import { EarlyCounts } from "../phases/key-counts.ts";
 import { formed } from "../storms/script.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
-/** So a member is still reading what its slots hold when its first write comes. */
+/** Slow reads, so that a member is still counting the keys in its slots when its first write arrives. */
 const DISK = { writeUs: 20, syncUs: 50, readUs: 20_000 };
 
-/** A key is deleted at a member that has just started. It is cut off, so that nobody else can count its partitions for it. */
+/**
+ * Deletes a key at a member that has just started. The member is cut off, so that no peer can count its partitions for
+ * it.
+ */
 function deleteEarly(code: CoreCode): readonly string[] {
   const { script, world, key } = formed(code, { disk: DISK });
   script.ok(script.put(1, key, { replicas: 3 }));

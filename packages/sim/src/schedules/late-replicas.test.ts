@@ -1,6 +1,6 @@
 /**
- * Reads do not ask fallbacks. So while all members are up, no fallback may acknowledge a write: a read right after it would
- * miss it at the replicas that are only slow, or that have refused it.
+ * Tests that no fallback acknowledges a write while all members are up. Reads do not ask fallbacks, so the next read
+ * would miss the write at replicas that are merely slow or have refused it.
  */
 import * as core from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
@@ -9,7 +9,10 @@ import type { CoreCode } from "../world/core-code.ts";
 import type { SimDisk } from "../world/disk.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
-/** The disks of these replicas are impaired; a write is followed by a read at the last replica. What is wrong, in words. */
+/**
+ * Impairs the disks of `replicas`, writes a key, and reads it at the last replica. Returns a description of each
+ * problem.
+ */
 function readAfterWrite(
   code: CoreCode,
   replicas: readonly number[],
@@ -21,7 +24,7 @@ function readAfterWrite(
   const context = hasContext ? { contextOf: first } : {};
   for (const id of replicas) impair(world.member(id).disk);
   const write = script.put(1, key, { fallbacks: "allow", timeoutMs: 5_000, ...context });
-  // Less than `diskStallMs`: these disks are late, not away.
+  // Wait less than `diskStallMs`, so that these replicas count as slow, not as absent.
   world.passUntil(1_000, () => write.ending !== "running");
   if (write.ending === "running") for (const id of replicas) world.member(id).disk.heal();
   if (script.ended(write).ending !== "ok") return write.code === "TIMEOUT" ? ["the write timed out"] : [];
@@ -51,7 +54,8 @@ testPlanted([
   {
     bug: "a fallback coordinates a write that all replicas have refused",
     patches: [ANY_REPLICA, patch("coordinator/write/writes.js", "present < replicas.length ?", "true ?")],
-    // A fallback keeps a write itself only if it mints in its own run, as it does for a write with a context.
+    // Try both kinds of write: a fallback stores a write itself only if it mints in its own run, as it does for a write
+    // with a context.
     run: (code) => [false, true].flatMap((hasContext) => readAfterWrite(code, [1, 2, 3], fill, hasContext)),
   },
 ]);

@@ -1,4 +1,4 @@
-/** Links that come and go under load. */
+/** Tests connections between members that break and are re-established under load. */
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
 import { Script, formed } from "../storms/script.ts";
@@ -32,7 +32,7 @@ test("a way that is cut in one direction only is noticed as soon as one that is 
   script.whole();
 });
 
-// TCP believes in a connection to a dead process until something is sent on it, and what is sent is lost.
+// A TCP connection to a dead process looks alive until something is sent on it, and those bytes are lost.
 test("large requests do not go to a process that is dead when its next one has been met", () => {
   const { script, key } = formed(core);
   const large = { valueBytes: 200_000, replicas: 3, timeoutMs: 5_000 };

@@ -1,12 +1,13 @@
 /**
- * One member id, several lives: over its own disk it comes back at once, over an empty one when it has got from the others
- * what it has forgotten, however often it has started there since. It is known by the id of its directory.
+ * Tests restarts of a member, which peers recognize by the id of its directory. With its own disk the member counts
+ * again at once. With an empty disk it counts only after copying its data back from the others, no matter how often it
+ * has started on that disk in between.
  */
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
 import { type Script, formed } from "../storms/script.ts";
 
-/** Three members; the first has written. */
+/** Starts three members, and writes one key to all of them through member 1. */
 function cluster(): { script: Script; key: string; written: number } {
   const { script, key } = formed(core);
   const { id } = script.ok(script.put(1, key, { replicas: 3 }));
@@ -26,19 +27,19 @@ function join({ world }: Script): void {
   }
 }
 
-/** Member 1 starts with what its disk holds, and runs cut off from all others until it is killed. */
+/** Starts member 1 with whatever its disk holds, runs it cut off from all others, and kills it. */
 function liveAlone(script: Script): void {
   const member = script.world.member(1);
   isolate(script);
   member.bootWhatIsThere();
   script.world.pass(10_000);
-  // With its own disk the member serves what needs nobody else. With an empty one it serves nothing.
+  // With its own disk, the member serves requests that need no other replica. With an empty disk it serves nothing.
   const { code } = script.ended(script.put(1, script.keyAt(1, 2, 3), { replicas: 1 }));
   expect(code).toBe(member.diskLostUs === Infinity ? "OK" : "LOADING");
   member.kill();
 }
 
-/** It has caught up, and counts again. */
+/** Starts member 1, and asserts that it recovers exactly once and serves again. */
 function comesBack({ world }: Script): void {
   const member = world.member(1);
   member.bootWhatIsThere();

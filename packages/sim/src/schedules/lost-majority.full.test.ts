@@ -1,4 +1,7 @@
-/** Several machines are gone for ever, and with them the majority of some partitions. The others go on without them. */
+/**
+ * Several machines are lost permanently, and with them the majority of some partitions. The remaining members abandon
+ * them and carry on.
+ */
 import * as core from "@kvorum/core";
 import type { MemberId } from "@kvorum/core";
 import { expect, test } from "vitest";
@@ -26,7 +29,7 @@ function abandon(script: Script, at: MemberId, members: readonly MemberId[]): En
   return ended;
 }
 
-/** Seven machines; so many of them burn. */
+/** Starts seven members, writes keys, and kills the last `count` members. */
 function burnt(
   count: number,
   code: CoreCode,
@@ -40,7 +43,7 @@ function burnt(
   return { script, lost };
 }
 
-/** What is wrong, in words. */
+/** Abandons four of seven members and checks the keys. Returns a description of each problem. */
 function run(code: CoreCode): readonly string[] {
   const { script, lost } = burnt(4, code);
   const { world } = script;
@@ -57,7 +60,7 @@ function run(code: CoreCode): readonly string[] {
     const read = script.ended(script.get(3, `key-${i}`, { timeoutMs: 10_000 }));
     const slot = core.slotOf(new TextEncoder().encode(`key-${i}`));
     const since = preferenceLists[core.partitionOfSlot(slot, preferenceLists.length)]?.since ?? 1;
-    // A partition that began anew had no replica left.
+    // An empty read is expected if the partition had no replica left and was recreated (`since` > 1).
     if (read.ending !== "ok" || (read.values.length === 0 && since === 1)) problems.push(`key-${i} is lost`);
     script.ok(script.put(3, `key-${i}`));
   }
@@ -86,7 +89,7 @@ test("members are given up only by those that all of the others can hear", () =>
   });
   expect(script.world.latestTopology.epoch).toBe(1);
   expect(abandon(script, 1, lost).code).toBe("OK");
-  // One of them was not lost after all. What it is told ends it.
+  // An abandoned member turns out not to be lost. It must stop itself when it learns that it was abandoned.
   script.world.member(7).boot();
   expect(script.world.passUntil(60_000, () => script.world.member(7).process === null)).toBe(true);
 });

@@ -1,4 +1,4 @@
-/** All members of a region lose their data at once. Other regions have it. */
+/** Tests the recovery of a region whose members all lose their data at once, while other regions still have it. */
 import { DEFAULT_LIMITS, type MemberId } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
 import { ApartKeys } from "../storms/apart-keys.ts";
@@ -28,13 +28,13 @@ function formed(code: CoreCode, change: Partial<WorldOptions>): Script {
   return script;
 }
 
-/** They start again with empty directories. */
+/** Restarts these members with empty directories. */
 function wipe(world: World, members: readonly MemberId[]): void {
   for (const member of members) world.member(member).loseDisk();
   for (const member of members) world.member(member).bootWhatIsThere();
 }
 
-/** They start again with their data as it is now, whenever that is called. */
+/** Copies the disks of these members now, and returns a function that restarts the members from those copies. */
 function copyOf(world: World, members: readonly MemberId[]): () => void {
   const copies = members.map((id) => ({ member: world.member(id), rows: world.member(id).disk.copy() }));
   return () => {
@@ -47,7 +47,7 @@ function copyOf(world: World, members: readonly MemberId[]): () => void {
   };
 }
 
-/** None answers before it has what the other region has. */
+/** A whole region restarts empty. No member of it may answer before it has copied the other region's data. */
 function startEmpty(code: CoreCode): readonly string[] {
   const script = formed(code, {});
   const { world } = script;
@@ -66,7 +66,10 @@ function startEmpty(code: CoreCode): readonly string[] {
   });
 }
 
-/** No member of the region can know that it had data before. The others are far away. */
+/**
+ * A region restarts empty while cut off from the other, so none of its members can know that it had data. A held lock
+ * must not be granted again.
+ */
 function lockAgain(code: CoreCode): readonly string[] {
   const script = formed(code, {});
   const { world } = script;
@@ -83,7 +86,10 @@ function lockAgain(code: CoreCode): readonly string[] {
   return early !== "OK" && late === "CONDITION" ? [] : [`the lock is taken again: ${early} ${late}`];
 }
 
-/** Two of three regions, of one member each, have old copies. They reach each other before they reach the third one. */
+/**
+ * Three regions have one member each. Two are restored from old copies, and reach each other before they reach the
+ * third.
+ */
 function restoreTwo(code: CoreCode): readonly string[] {
   const script = formed(code, { members: 3, replicas: 1, regions: 3 });
   const { world } = script;
@@ -95,7 +101,7 @@ function restoreTwo(code: CoreCode): readonly string[] {
   restore();
   world.pass(20_000);
   if (isServing(world.member(1))) return ["member 1 serves with an old copy"];
-  // From now on the first one can get the data from the second one alone.
+  // Heal only the link between members 2 and 3, so that member 1 can get the data only through member 2.
   for (const [a, b] of [
     [2, 3],
     [3, 2],
@@ -106,7 +112,10 @@ function restoreTwo(code: CoreCode): readonly string[] {
   return found.join() === String(id) ? [] : [`member 1 has ${found.join()}, not ${id}`];
 }
 
-/** Of a namespace with one replica in each region, that one loses its disk. Its neighbours have lost nothing. */
+/**
+ * A namespace has one replica in each region, and one of these replicas loses its disk. The other members of its region
+ * have lost nothing, but never held that data.
+ */
 function loseOnly(code: CoreCode): readonly string[] {
   const script = formed(code, { namespaces: [{ name: "apart", policy: "siblings", n: 1 }] });
   const { world } = script;
@@ -118,7 +127,10 @@ function loseOnly(code: CoreCode): readonly string[] {
   return keys.judge(world.ids);
 }
 
-/** A region that is being filled has lost nothing, and has little yet. */
+/**
+ * A restored member can reach only a new region that is still being filled. That region has lost nothing, but has too
+ * little data to recover from.
+ */
 function askNew(code: CoreCode): readonly string[] {
   const change = { members: 3, spares: 1, replicas: 1, regions: 3 };
   const script = new Script({ members: 3, code, change: { ...change, limits: LIMITS } });

@@ -1,4 +1,4 @@
-/** Storms in which members come and go, and schedules of single changes. */
+/** Runs storms in which members join and leave, and schedules for single membership changes. */
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
@@ -57,7 +57,10 @@ test("keys of the only member get replicas on those that join, and outlive it", 
     expect(script.ended(script.get(2, key, { timeoutMs: 10_000 })).values).toEqual([id]);
 });
 
-/** A member joins while one replica of each partition has missed every write. No other repair is at work. */
+/**
+ * A member joins while one replica of each partition has missed every write. All background repair is off, so only the
+ * move itself can copy the data.
+ */
 function joinBesideStaleReplica(code: CoreCode): readonly string[] {
   const newcomer = 4;
   const script = new Script({ members: newcomer, code, change: { replicas: 3, spares: 1 } });

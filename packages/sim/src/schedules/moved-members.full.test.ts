@@ -1,10 +1,10 @@
-/** Members that come back at other addresses, which no other member's configuration has. */
+/** Tests members that restart at new addresses, which are in no other member's configuration. */
 import type { CoreCode } from "../world/core-code.ts";
 import { patch } from "../mutants/mutant.ts";
 import { testPlanted } from "./planted.fixture.ts";
 import { Script } from "../storms/script.ts";
 
-/** Each member moves, then all are stopped at the same time, then one moves and leaves its disk behind. */
+/** Each member moves in turn, then all restart at the same time, and then each moves again without its disk. */
 function moveAll(code: CoreCode): readonly string[] {
   const script = new Script({ members: 3, code });
   const { world } = script;

@@ -1,6 +1,7 @@
 /**
- * Schedules of one key, message by message. Members A, B and C are its replicas, in this order; X and Y are none. A schedule holds
- * ways back at chosen messages, sends requests as Redis clients would, and compares what they get with what they must get.
+ * A fixture for message-level schedules on one key. Members A, B and C are the key's replicas, in this order; X and Y
+ * are not replicas. A schedule holds links back at chosen messages, sends requests as Redis clients would, and compares
+ * the replies with the expected ones.
  */
 import {
   ALL,
@@ -28,7 +29,7 @@ import type { World } from "../world/world.ts";
 
 export const [A, B, C, X, Y] = [1, 2, 3, 4, 5] as const;
 export const REPLICAS = [A, B, C];
-/** With `regions: 2`: the members of the region that does not decide. */
+/** With `regions: 2`, the members of the second region, which does not decide conditional writes. */
 export const FAR = [6, 7, 8, 9, 10] as const;
 export const [F] = FAR;
 
@@ -43,17 +44,17 @@ const STEP_MS = 0.1;
 type Members = MemberId | readonly MemberId[];
 
 export interface Setting extends Pick<Partial<WorldOptions>, "policy" | "regions"> {
-  /** This member's clock is five seconds ahead. */
+  /** A member whose clock is five seconds ahead. */
   readonly ahead?: MemberId;
   readonly limits?: Partial<Limits>;
 }
 
-/** The answer to a write; `code` is empty until there is one. */
+/** The reply to a write, filled in when it arrives. `code` is "" until then. */
 export interface Reply {
   code: string;
-  /** What a conditional write has returned. */
+  /** The value returned by a conditional write. */
   value: string;
-  /** Of the dot that a plain write has minted. */
+  /** The clock of the dot that a plain write has minted. */
   clock: number;
 }
 
@@ -61,7 +62,7 @@ export class OneKey {
   readonly script: Script;
   readonly world: World;
   readonly key: string;
-  /** What went wrong so far, in words. */
+  /** Descriptions of the expectations that have failed so far. */
   readonly wrong: string[] = [];
 
   constructor(code: CoreCode, { ahead, limits = {}, ...change }: Setting = {}) {
@@ -74,36 +75,45 @@ export class OneKey {
     this.world = this.script.world;
     this.script.form();
     this.key = this.script.keyAt(A, B, C);
-    // Members that have just started count as slow, and idle ones need their disks before they mint.
+    // Warm up: members that have just started count as slow, and idle members need an fsync before they can mint.
     this.pass(300);
     for (const member of this.world.ids) this.ok(this.set(member, "", { key: keyBytes("another") }));
     this.pass(10);
   }
 
-  /** Stops these ways before the first message whose line in a transcript matches; without `at`, before the next one. */
+  /**
+   * Stalls the links from `from` to `to` at the first message whose transcript line matches `at`, or at the next
+   * message if `at` is not given.
+   */
   hold(from: Members, to: Members, at?: RegExp): void {
     this.#holdWays(from, to, (chunk) => at === undefined || linesOf(chunk).some((line) => at.test(line)));
   }
 
-  /** Stops only what is at least `BULKY_BYTES` long. */
+  /** Stalls the links from `from` to `to` only at a chunk of at least `BULKY_BYTES`. */
   holdBulky(from: Members, to: Members): void {
     this.#holdWays(from, to, (chunk) => chunk.length >= BULKY_BYTES);
   }
 
-  /** Opens these ways, or all, and lets what was held back arrive. */
+  /** Releases the given links, by default all, and lets the held messages arrive. */
   release(from: Members = this.world.ids, to: Members = this.world.ids): void {
     this.#holdWays(from, to, null);
     this.pass(2);
   }
 
-  /** What is held back on these ways is lost with their connections, and the members connect again. */
+  /**
+   * Resets the connections between `from` and `to`, so that the held messages are lost, and waits for the members to
+   * reconnect.
+   */
   lose(from: MemberId, to: Members): void {
     for (const other of [to].flat()) this.world.network.reset(from, other);
     this.release(from, to);
     this.pass(SUSPICION_MS);
   }
 
-  /** Two milliseconds are enough for any request that nothing holds back, and too few to call a peer slow. */
+  /**
+   * Advances virtual time. The default of 2 ms is enough for any request that is not held back, and too short for a
+   * peer to count as slow.
+   */
   pass(ms = 2): void {
     this.world.pass(ms);
   }
@@ -136,17 +146,17 @@ export class OneKey {
     return this.set(at, "", { kind: "delete" });
   }
 
-  /** `expiryMs`: an instant; 0 is PERSIST. */
+  /** Sends an EXPIRE. `expiryMs` is an absolute time; 0 means PERSIST. */
   expire(at: MemberId, expiryMs: number, options: Partial<PutRequest> = {}): Reply {
     return this.set(at, "", { kind: "expire", expiryMs, ...options });
   }
 
-  /** The instant so many ms from now, by which values expire. */
+  /** The absolute expiry time `ms` milliseconds from now, by member A's clock. */
   in(ms: number): number {
     return this.#api(A).nowMs() + ms;
   }
 
-  /** A conditional write of this value: a put, unless `wish` says otherwise. */
+  /** Sends a conditional write of `value`: a put, unless `wish` says otherwise. */
   conditional(at: MemberId, value: string, wish: Partial<ConditionalRequest> = {}): Reply {
     return this.propose(at, this.request(value, wish));
   }
@@ -188,7 +198,7 @@ export class OneKey {
     }
   }
 
-  /** A read of a majority that repairs nothing, unless `options` say otherwise. */
+  /** Reads the key and waits for the result. By default it reads a majority and repairs nothing. */
   get(at: MemberId, options: Partial<GetRequest> = {}): GetResult {
     const results: GetResult[] = [];
     const request = { namespace: NAMESPACE, key: keyBytes(this.key), timeoutMs: TIMEOUT_MS };
@@ -222,7 +232,7 @@ export class OneKey {
     return versionsOf(row?.[1] ?? null);
   }
 
-  /** The values that the conflict ledgers have of the key, each once. */
+  /** The distinct values that the conflict ledgers hold for the key, sorted and joined by ` | `. */
   ledger(): string {
     const values: string[][] = [];
     const query = { namespace: NAMESPACE, key: keyBytes(this.key), count: 100, below: null };
@@ -239,7 +249,10 @@ export class OneKey {
     if (found !== wanted) this.wrong.push(`${what}: ${JSON.stringify(found)}, not ${JSON.stringify(wanted)}`);
   }
 
-  /** Opens all ways and lets everything arrive. Then all replicas together must show these values, and this expiry if one is given. */
+  /**
+   * Releases all links, lets all messages arrive, and expects a read of all replicas to return `values`, with
+   * `expiryMs` if given. Returns all failed expectations.
+   */
   endsWith(values: string, expiryMs?: number): readonly string[] {
     this.release();
     this.script.world.passUntil(5_000, () => this.world.isWhole(REPLICAS));
@@ -262,7 +275,7 @@ export class OneKey {
   }
 }
 
-/** Makes the `run` of a planted schedule. */
+/** Adapts a one-key schedule to the `run` function that `testPlanted` expects. */
 export function onOneKey(
   schedule: (key: OneKey) => readonly string[],
   setting: Setting = {},

@@ -1,4 +1,7 @@
-/** A conditional write that reaches two proposers takes effect once (ADR 57): for each rule, the schedule that goes wrong without it. */
+/**
+ * Tests that a conditional write that reaches two proposers takes effect once (ADR 57). Each rule has a schedule that
+ * fails when the rule is patched out.
+ */
 import { patch } from "../mutants/mutant.ts";
 import { A, B, BULKY_BYTES, C, FAR, type OneKey, REPLICAS, X, Y, onOneKey } from "./one-key.fixture.ts";
 import { testPlanted } from "./planted.fixture.ts";
@@ -18,7 +21,7 @@ const ANSWERS_WHAT_IT_FINDS = [
   CALLS_ALL_RECORDED,
 ];
 
-/** A's proposal is chosen. Then A falls silent, before any other replica has the record. */
+/** A's proposal is chosen, but A falls silent before any other replica has the committed record. */
 function proposerStopsBeforeCommit(k: OneKey): readonly string[] {
   k.ok(k.set(A, "0"));
   k.hold(A, [B, C], /REPLICATE /);
@@ -28,7 +31,7 @@ function proposerStopsBeforeCommit(k: OneKey): readonly string[] {
   return k.endsWith("1");
 }
 
-/** Only A has accepted its proposal. B finds it there after A's restart, and then A is gone. */
+/** Only A has accepted its own proposal. B finds the proposal there after A's restart, and then A goes down again. */
 function proposalAtOneAcceptor(k: OneKey): readonly string[] {
   k.ok(k.set(A, "0"));
   k.hold(A, [B, C], /ACCEPT /);
@@ -56,7 +59,10 @@ function refusedCopyArrivesLate(k: OneKey): readonly string[] {
   return k.endsWith("");
 }
 
-/** A refuses without a round. Its answer is late, so X has sent the request to others too, and those copies are later still. */
+/**
+ * A refuses the request without a Paxos round. A's answer is late, so X has also sent the request to other proposers,
+ * and those copies arrive later still.
+ */
 function refusalWhileCopyIsUnderWay(k: OneKey): readonly string[] {
   k.ok(k.set(A, "first"));
   k.hold(A, X);
@@ -76,7 +82,10 @@ function copyArrivesAfterItsOutcomeIsDropped(k: OneKey): readonly string[] {
   return k.endsWith("2");
 }
 
-/** The answers to the first increment's look have left before the SET. The second increment comes after the SET. */
+/**
+ * The replies to the first increment's read round (its "look") are sent before a SET. A second increment arrives after
+ * the SET, so it must not use those replies.
+ */
 function requestComesDuringLook(k: OneKey): readonly string[] {
   k.ok(k.incr(A));
   k.hold([B, C, X], A);
@@ -99,7 +108,10 @@ function pipelinedRequestOvertakes(k: OneKey): readonly string[] {
   return k.endsWith("second");
 }
 
-/** The outcome has only the dot of a large answer, so the next proposer cannot repeat the answer. */
+/**
+ * For a large reply, the recorded outcome holds only the dot. The next proposer therefore cannot repeat the reply, and
+ * must answer UNKNOWN.
+ */
 function largeAnswerIsLost(k: OneKey): readonly string[] {
   k.ok(k.set(A, "v".repeat(5_000)));
   k.hold(A, X, /CONDITIONAL_DONE/);
@@ -111,7 +123,10 @@ function largeAnswerIsLost(k: OneKey): readonly string[] {
   return k.wrong;
 }
 
-/** A has decided the increment, but X has not heard of that. Then another region takes over, whose acceptors have no outcome. */
+/**
+ * A has decided the increment, but X has not received the answer. Then another region takes over, whose acceptors have
+ * no record of the outcome. The increment must not be applied again.
+ */
 function anotherRegionTakesOver(k: OneKey): readonly string[] {
   k.hold(A, X, /CONDITIONAL_DONE/);
   k.hold(X, [B, C, ...FAR], /CONDITIONAL/);

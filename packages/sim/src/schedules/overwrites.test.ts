@@ -1,4 +1,7 @@
-/** An overwrite supersedes what its coordinator and the replicas that acknowledge it hold, and nothing that it cannot have seen. */
+/**
+ * Tests that an overwrite supersedes the versions held by its coordinator and by the replicas that acknowledge it, and
+ * no version that it cannot have seen.
+ */
 import * as core from "@kvorum/core";
 import { describe, expect, test } from "vitest";
 import { checkDurability } from "../checkers/durability-ledger.ts";
@@ -6,10 +9,10 @@ import { checkReads } from "../checkers/quorum-reads.ts";
 import type { Operation } from "../history/history.ts";
 import { type Script, formed } from "../storms/script.ts";
 
-/** Members suspect each other after half a second of silence. */
+/** Long enough for members to suspect a peer, which they do after half a second of silence. */
 const SUSPICION_MS = 1_000;
 
-/** Member 1 was away while `key` was overwritten. */
+/** Returns a cluster in which member 1 is stale: it was down while `key` was overwritten. */
 function staleReplica(): { script: Script; key: string } {
   const { script, key } = formed(core);
   script.ok(script.put(1, key, { replicas: 3 }));
@@ -35,8 +38,8 @@ describe("a replica that was away coordinates", () => {
   });
 });
 
-// Each hears from replica 2 of a version that it has not covered. If both then claimed what they heard of, newer or not, their
-// records would claim each other and nothing would be left.
+// Each coordinator learns from replica 2 of a version that its write has not covered. If both then claimed that
+// version, newer or not, the two writes would supersede each other and no value would be left.
 test("two overwrites that cross at their coordinators do not remove each other", () => {
   for (const slowness of [1, 5, 20, 100]) {
     const { script, world, key } = formed(core);
@@ -55,8 +58,8 @@ test("two overwrites that cross at their coordinators do not remove each other",
   }
 });
 
-// The first overwrite is gone from its coordinator when it hears of what it has not covered, and the second one was
-// acknowledged before it could hear. Somebody has to cover it all the same.
+// The second overwrite replaces the first at their coordinator, before the first learns of the version that it has not
+// covered. The second is acknowledged before it could learn of that version. The version must be covered all the same.
 test("an overwrite that is overtaken at its coordinator supersedes what the other replicas hold", () => {
   const { script, key } = staleReplica();
   script.world.member(1).disk.holdSyncs(true);
@@ -67,12 +70,13 @@ test("an overwrite that is overtaken at its coordinator supersedes what the othe
   script.world.member(1).disk.holdSyncs(false);
   script.ok(second);
   script.ok(first);
-  // It was superseded while it went on covering, but it had been acknowledged: its receipt says by whom.
+  // The first write was superseded during its second round, but its receipt must still name the replicas that
+  // acknowledged it.
   expect(first.holders.length).toBeGreaterThanOrEqual(2);
   for (const id of script.world.ids) expect(script.valuesAt(id, key)).toEqual([second.id]);
 });
 
-/** Writes at this replica alone, while the others are away. */
+/** Writes `key` at `replica` only, while the other members are down. */
 function putAlone(script: Script, replica: number, key: string): Operation {
   const { world } = script;
   const others = world.ids.filter((id) => id !== replica);
@@ -110,7 +114,7 @@ test("an overwrite keeps what a replica holds that answers in its second round o
   for (const id of world.ids) expect(script.valuesAt(id, key)).toEqual([unseen.id, last.id]);
 });
 
-// Nobody who is there to be asked holds the write that the token names, so nobody can supersede just that.
+// No reachable replica holds the write that the token names, so no member can supersede exactly that write.
 test("a write with a token whose write is out of reach is refused, and works when it is back", () => {
   const { script, world, key } = formed(core);
   world.member(1).kill();
@@ -130,7 +134,8 @@ test("a write with a token whose write is out of reach is refused, and works whe
   for (const id of world.ids) expect(script.valuesAt(id, key)).toEqual([second.id]);
 });
 
-// Clocks travel with frames; between two frames the clock of a member that is behind stands nearly still.
+// Members learn each other's clocks from frames. Between two frames, the hybrid clock of a member whose wall clock is
+// behind hardly advances.
 test("an overwrite supersedes what was acknowledged before it, though its coordinator's clock is behind", () => {
   const machines = [0, 0, -2_000].map((clockOffsetMs) => ({ clockOffsetMs, clockDriftPpm: 0 }));
   const { script, world } = formed(core, { machines });

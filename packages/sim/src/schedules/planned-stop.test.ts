@@ -1,4 +1,4 @@
-/** Planned stops of members: no request may end differently because of one. */
+/** Tests that the planned stop of a member makes no request fail. */
 import { patch } from "../mutants/mutant.ts";
 import { testPlanted } from "./planted.fixture.ts";
 import { formed } from "../storms/script.ts";
@@ -14,10 +14,11 @@ testPlanted([
       ),
     ],
     run: (code) => {
-      // Under `lww`, any number of writes may have the same context.
+      // Use `lww`, under which any number of writes may have the same context.
       const { script, world, key } = formed(code, { members: 4, policy: "lww" });
       const leaving = world.member(3);
-      // Member 4 is no replica, so it forwards a write with a context to the replica that answers first.
+      // Member 4 is not a replica, so it forwards a write with a context to the replica that answers first. Make that
+      // the leaving member.
       for (const other of [1, 2]) world.network.slow(other, 4, 5);
       const contextOf = script.ok(script.get(4, key));
       const writes = [script.put(1, key)];

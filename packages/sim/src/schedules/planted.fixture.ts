@@ -1,6 +1,6 @@
 /**
- * Runs a schedule with correct core, which must pass, and with a mutant, which must fail. For bugs that seeds rarely
- * reach.
+ * Runs a scripted schedule twice: it must pass with the real core, and fail with a planted bug. Meant for bugs that
+ * random seeds rarely reach.
  */
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
@@ -10,7 +10,7 @@ import type { CoreCode } from "../world/core-code.ts";
 export interface Schedule {
   readonly bug: string;
   readonly patches: readonly Patch[];
-  /** What is wrong, in words; empty where nothing is. */
+  /** Runs the schedule on `code`, and returns a description of each problem found. */
   readonly run: (code: CoreCode) => readonly string[];
 }
 

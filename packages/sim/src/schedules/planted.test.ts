@@ -1,4 +1,7 @@
-/** Runs of a member, reads that level first, receipts, and directories that lack something. */
+/**
+ * Schedules for planted bugs in the minting of dots, in reads of uncommitted data, in `REPAIR before`, and in
+ * directories that have lost data.
+ */
 import { isRecordKey } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
 import { checkMonotonicReads } from "../checkers/monotonic-reads.ts";
@@ -7,7 +10,7 @@ import type { DiskCopy, SimDisk } from "../world/disk.ts";
 import { type Schedule, testPlanted } from "./planted.fixture.ts";
 import { type Script, formed } from "../storms/script.ts";
 
-/** Resolves to nothing that passes between the two, and to both knowing it. */
+/** Cuts the link between `a` and `b`, and waits until both have noticed. */
 function cutOff(script: Script, a: number, b: number): void {
   script.world.cut(a, b);
   const { world } = script;
@@ -15,19 +18,28 @@ function cutOff(script: Script, a: number, b: number): void {
   world.passUntil(5_000, () => world.member(b).process?.api?.reachable(a) === false);
 }
 
-/** The second patch keeps the directory's id: peers would notice a new one, and send the member into recovery after all. */
+/**
+ * Patches that make a member ignore that its directory may have lost data. The second keeps the directory's id: peers
+ * would notice a new id, and send the member into recovery after all.
+ */
 const ignoresDoubt = [
   patch("member/boot.js", "(memory.isRecovering || doubt !== null)", "false"),
   patch("member/boot.js", "directoryId === 0 || isRecovering || doubt !== null", "directoryId === 0"),
 ];
 
 interface Loss {
-  /** Before a write that members 1 and 3 acknowledge, and after it, when all have been killed. */
+  /**
+   * Hooks on member 3's disk. `before` runs before a write that members 1 and 3 acknowledge; `after` runs after it,
+   * when all members have been killed.
+   */
   readonly before: (disk: SimDisk) => void;
   readonly after: (disk: SimDisk) => void;
 }
 
-/** Member 3 comes back without a write that it has acknowledged, and nobody but its machine knows. */
+/**
+ * Member 3 restarts without a write that it has acknowledged. No running peer knows of the loss; only its own machine
+ * suspects it (`disk.doubt`).
+ */
 function forgets(code: CoreCode, { before, after }: Loss): string[] {
   const { script, world, key } = formed(code);
   const forgetful = world.member(3);
@@ -35,7 +47,7 @@ function forgets(code: CoreCode, { before, after }: Loss): string[] {
   before(forgetful.disk);
   world.member(2).kill();
   const { id } = script.ok(script.put(1, key, { contextOf: script.ok(script.get(1, key)) }));
-  // A start brings what only the journal has into the engine.
+  // Restart the member, which replays the journal into the engine.
   forgetful.kill();
   forgetful.boot();
   world.passUntil(60_000, () => world.isWhole([1, 3]));
@@ -54,14 +66,14 @@ function forgets(code: CoreCode, { before, after }: Loss): string[] {
 
 const schedules: readonly Schedule[] = [
   {
-    // All boots of a member share one run, so a dot claims what the member forgot (kv679).
+    // Bug: all boots of a member share one run of dots, so a new dot claims a write that the member has lost (kv679).
     bug: "dots per member",
     patches: [patch("replica/minter.js", "this.#actorStart = start;", "this.#actorStart = 1;")],
     run: (code) => {
       const { script, world, key } = formed(code);
       const forgetful = world.member(1);
       script.reserveClocks(1);
-      // Only a write with a context is minted in the member's own run.
+      // Use a context, because only a write with a context is minted in the member's own run.
       const contextOf = script.ok(script.get(1, key));
       forgetful.disk.holdSyncs(true);
       const first = script.ok(script.put(1, key, { contextOf }));
@@ -76,7 +88,7 @@ const schedules: readonly Schedule[] = [
     },
   },
   {
-    // Readers are shown what a replica has not on disk yet, and a power cut takes it back.
+    // Bug: reads return a write that is not on the replica's disk yet, and a power cut then destroys it.
     bug: "uncommitted is served",
     patches: [
       patch("replica/replica.js", "this.#latest ? entry.latest : entry.committed", "entry.latest"),
@@ -104,7 +116,8 @@ const schedules: readonly Schedule[] = [
     },
   },
   {
-    // The read is answered when the repairs are sent, and the next one asks replicas that do not have them yet.
+    // Bug: the read answers as soon as its repairs are sent, so the next read can ask replicas that do not have them
+    // yet.
     bug: "read that levels first does not wait",
     patches: [
       patch(
@@ -128,7 +141,7 @@ const schedules: readonly Schedule[] = [
     },
   },
   {
-    // A copy of a directory is put back, and nobody is left whom its member told of what was acknowledged since.
+    // A directory is restored from a copy, while no running peer knows what its member has acknowledged since.
     bug: "a copy counts as if it were the directory",
     patches: ignoresDoubt,
     run: (code) => {
@@ -140,7 +153,7 @@ const schedules: readonly Schedule[] = [
     },
   },
   {
-    // A compaction met a corrupt block, and the engine was copied without the range around it.
+    // Simulates an engine that was copied without the key range around a corrupt block that a compaction had found.
     bug: "rows left out of the engine pass for never written",
     patches: ignoresDoubt,
     run: (code) =>

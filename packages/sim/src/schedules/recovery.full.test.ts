@@ -1,6 +1,6 @@
 /**
- * Members that have lost their disk, or part of it, or run on a copy: whatever they had acknowledged is at as many
- * replicas as was promised when they count again.
+ * Tests members that have lost all or part of their disk, or run on a copy. By the time such a member counts in quorums
+ * again, every write that it acknowledged must be on as many replicas as was promised.
  */
 import * as core from "@kvorum/core";
 import { type Bytes, isAcceptorKey, isRecordKey } from "@kvorum/core";
@@ -14,12 +14,12 @@ import { isServing } from "./is-serving.fixture.ts";
 import { type Schedule, testPlanted } from "./planted.fixture.ts";
 import { type Formed, formed } from "../storms/script.ts";
 
-/** Its directory is a copy of the one it had. */
+/** Marks the member's directory as a copy, so that its next process suspects data loss. */
 function copied({ disk }: SimMember): void {
   disk.doubt = { text: "a copy", resolve: () => void (disk.doubt = null) };
 }
 
-/** Empty when the read failed or returned the write. */
+/** Reports a problem if both operations succeeded and `read` did not return `write`. */
 function missing(read: Operation, write: Operation): string[] {
   if (write.ending !== "ok" || read.ending !== "ok" || read.values.includes(write.id)) return [];
   return [`read ${read.id} does not return write ${write.id}`];
@@ -29,7 +29,7 @@ interface Lock {
   readonly code: string;
 }
 
-/** Takes a lock: creates the key unless it is there. Null: looks who has it. */
+/** Takes a lock by creating the key if it is absent. With a null `value`, only reads the current holder. */
 function take({ script, key }: Formed, member: number, value: string | null, timeoutMs: number): Lock {
   const lock = { code: "" };
   const creation = { condition: "absent", change: "put", value: keyBytes(value ?? "") } as const;
@@ -38,7 +38,7 @@ function take({ script, key }: Formed, member: number, value: string | null, tim
   return lock;
 }
 
-/** What the acceptor of a member has on disk; empty: nothing. */
+/** The first Paxos acceptor row on the member's disk; null if there is none. */
 function accepted({ disk }: SimMember): Bytes | null {
   const [row] = disk.rows().filter(([key]) => isAcceptorKey(key));
   return row?.[1] ?? null;
@@ -46,7 +46,8 @@ function accepted({ disk }: SimMember): Bytes | null {
 
 const schedules: readonly Schedule[] = [
   {
-    // 1 has accepted a value that reaches nobody, 2 and 3 choose another one. 2 loses its disk and hears of the first alone.
+    // Member 1 accepts a value that reaches no other member, and members 2 and 3 choose a different one. Member 2 then
+    // loses its disk, and with the bug learns only of the first value.
     bug: "what an acceptor has let go of is not taken over",
     patches: [
       patch(
@@ -74,7 +75,7 @@ const schedules: readonly Schedule[] = [
       world.pass(200);
       const look = take(all, 2, null, 5_000);
       world.passUntil(10_000, () => look.code !== "");
-      // The next promise is written over what is in the record by now.
+      // Make member 3 drop its accepted value: that value is in the record by now, so the next promise overwrites it.
       const rowBytes = (): number => accepted(world.member(3))?.length ?? 0;
       const whole = rowBytes();
       const wish = { condition: "present", change: "put", value: keyBytes("third") } as const;
@@ -90,7 +91,7 @@ const schedules: readonly Schedule[] = [
     },
   },
   {
-    // 3 acknowledges, loses its disk and recovers from members that do not have the write yet.
+    // Member 3 acknowledges a write, loses its disk, and recovers from members that have not committed the write yet.
     bug: "what a member acknowledged before it lost its disk is counted",
     patches: [patch("member/member.js", "operation.onPeerForgot(peer)", "void operation")],
     run: (code) => {
@@ -112,7 +113,8 @@ const schedules: readonly Schedule[] = [
     },
   },
   {
-    // 3 compares itself with 2, and 2 has the write later: with what 3 had acknowledged that is enough for 1.
+    // Recovering member 3 compares itself with member 2 before that has the write. Member 1, unaware of the loss, then
+    // counts the old acknowledgement of 3 and the new one of 2 as a quorum.
     bug: "an exchange counts that began before all had heard of the loss",
     patches: [patch("member/recovery.js", "const unmet = links.unmet();", "const unmet = [];")],
     run: (code) => {
@@ -126,7 +128,7 @@ const schedules: readonly Schedule[] = [
       third.loseDisk();
       world.cut(1, 3);
       third.bootWhatIsThere();
-      // Until it has been compared with 2.
+      // Wait until member 3 has compared its data with member 2.
       world.pass(2_000);
       world.cut(2, 3);
       second.disk.holdSyncs(false);
@@ -146,8 +148,8 @@ const schedules: readonly Schedule[] = [
     },
   },
   {
-    // The volumes of two members are reverted, which they cannot notice by themselves as they would an empty one. Only the third
-    // member has heard of their later state, and it runs on a copy of its directory.
+    // The volumes of two members are reverted to snapshots. Unlike an empty disk, they cannot notice that themselves.
+    // Only the third member knows of their later state, and it is itself recovering, on a copy of its directory.
     bug: "what a member remembers that recovers itself is ignored",
     patches: [
       patch(
@@ -178,7 +180,7 @@ const schedules: readonly Schedule[] = [
     },
   },
   {
-    // 2 and 5 share no partition, so neither needs the other to recover. Each does while the other is down.
+    // Members 2 and 5 share no partition, so neither needs the other to recover. Each recovers while the other is down.
     bug: "a peer is known by its newest directory alone",
     patches: [
       patch("peers/hello-check.js", "if (memory.formerDirectoryIds.includes(known))", "if (false)"),
@@ -208,7 +210,8 @@ const schedules: readonly Schedule[] = [
     },
   },
   {
-    // The journal has let go of what the engine had flushed, and then the engine's files are those of before.
+    // The journal has dropped the rounds that the engine had flushed, and then the engine's files are reverted to an
+    // older state.
     bug: "an engine that is older than its journal counts",
     patches: [patch("storage/journal/recovery.js", "markedThrough < flushedThrough", "false")],
     run: (code) => {
@@ -217,7 +220,7 @@ const schedules: readonly Schedule[] = [
       const old = third.disk.copy();
       world.member(2).kill();
       const write = script.ok(script.put(1, key, { replicas: 2 }));
-      // Each start flushes, and begins a new segment.
+      // Restart twice: each start flushes the engine and begins a new journal segment.
       for (let i = 0; i < 2; i++) {
         third.kill();
         third.boot();
@@ -232,7 +235,8 @@ const schedules: readonly Schedule[] = [
     },
   },
   {
-    // The engine was copied without a corrupt block. The sums on disk are those of before.
+    // Simulates an engine that was copied without a corrupt block. The saved hash trees still describe the missing
+    // records.
     bug: "sums on disk are believed of a directory that lacks records",
     patches: [patch("antientropy/hash-trees.js", "if (this.#parts.isDoubted)", "if (false)")],
     run: (code) => {
@@ -255,7 +259,8 @@ const schedules: readonly Schedule[] = [
     },
   },
   {
-    // 1 asks for what is corrupt there, 3 waits until it is the same at 1.
+    // With the bug, a deadlock: member 1 needs recovering member 3 to replace its corrupt record, and member 3 waits
+    // until that record matches at member 1.
     bug: "a corrupt record is not fetched from a member that recovers",
     patches: [
       patch(
@@ -269,7 +274,7 @@ const schedules: readonly Schedule[] = [
       script.ok(script.put(1, key, { replicas: 3 }));
       world.pass(2_000);
       const first = world.member(1);
-      // A start brings what only the journal has into the engine.
+      // Restart the member, which replays the journal into the engine.
       first.kill();
       first.boot();
       script.whole();
@@ -348,7 +353,8 @@ test("a member that has recovered does not begin again because of one that was a
   fifth.kill();
   fifth.disk.lose();
   fifth.boot();
-  // 2 shares no partition with it, and may still coordinate writes: for a minute.
+  // Member 2 shares no partition with member 5, but may still be coordinating writes, so the recovery waits a minute
+  // for it.
   const hasRecovered = (): boolean => fifth.events.get("recovered") === 1;
   expect(world.passUntil(50_000, hasRecovered)).toBe(false);
   expect(world.passUntil(20_000, hasRecovered)).toBe(true);
@@ -384,7 +390,7 @@ test.each(["moved", "copied"])(
   "the directory of another cluster of this name brings nothing when it is %s",
   (how) => {
     const other = formed(core);
-    // Other directory ids than those of the first start.
+    // Wipe and found the other cluster again, so that its directory ids differ from those that a first start draws.
     for (const member of other.world.members) member.kill();
     for (const member of other.world.members) member.disk.lose();
     other.world.found();

@@ -1,4 +1,7 @@
-/** A region comes, and another one leaves, while clients write. Nothing crosses but what those regions ask for. */
+/**
+ * Tests adding and removing regions, for a cluster and for a namespace. Background replication is off, so only the data
+ * that the change itself copies crosses between regions.
+ */
 import { DEFAULT_LIMITS } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
 import type { CoreCode } from "../world/core-code.ts";
@@ -18,7 +21,10 @@ const LIMITS = {
 };
 const KEYS = 30;
 
-/** What members lack of these keys: every third was deleted. */
+/**
+ * Lists the keys that each member reads wrongly: every third key was deleted and must be absent, and all others must be
+ * present.
+ */
 function lacking(script: Script, members: readonly number[]): readonly string[] {
   return Array.from({ length: KEYS }, (_, i) => `key-${i}`).flatMap((key, i) =>
     members
@@ -60,7 +66,7 @@ function shrink(code: CoreCode): readonly string[] {
   return lacking(script, [4, 5, 6]);
 }
 
-/** A namespace that one region has comes to be in the other one, too. */
+/** A namespace stored in one region is extended to the other region. */
 function spread(code: CoreCode): readonly string[] {
   const script = new Script({ members: 6, code, change: { replicas: 3, regions: 2, limits: LIMITS } });
   const { world } = script;
@@ -76,7 +82,7 @@ function spread(code: CoreCode): readonly string[] {
   return keys.judge([4, 5, 6]);
 }
 
-/** A namespace is taken away from a region that has written something of it. */
+/** A namespace is removed from a region that has acknowledged writes to it. */
 function gather(code: CoreCode): readonly string[] {
   const limits = { ...LIMITS, timeoutMsMax: 5_000, recordAgeMsMax: 15_000 };
   const script = new Script({ members: 6, code, change: { replicas: 3, regions: 2, limits } });

@@ -1,4 +1,4 @@
-/** Storms in which regions come and go. */
+/** Runs storms in which regions are added and removed. */
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
 import { regionStorm } from "../storms/regions.ts";

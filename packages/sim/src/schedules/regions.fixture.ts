@@ -1,4 +1,4 @@
-/** Conditional writes in a scripted cluster of several regions. */
+/** Helpers for scripted clusters of several regions: conditional writes and topology changes. */
 import {
   type ConditionalRequest,
   type MemberChange,
@@ -13,7 +13,7 @@ import { infoOf } from "../world/topology.ts";
 import type { World } from "../world/world.ts";
 import type { Script } from "../storms/script.ts";
 
-/** A key with these replicas, in this order, in the region of the first of them. */
+/** Finds a key that has exactly these replicas, in this order, in the region of the first of them. */
 export function keyIn(world: World, replicas: readonly number[]): string {
   const topology = seenBy(world.topology, replicas[0] ?? 0);
   for (let i = 0; ; i++) {
@@ -22,12 +22,12 @@ export function keyIn(world: World, replicas: readonly number[]): string {
   }
 }
 
-/** How it ended; empty while it runs. */
+/** The outcome code of a request; "" while it is running. */
 export interface Ending {
   code: string;
 }
 
-/** Begins to write a text on a condition. */
+/** Starts a conditional write of `text`, without waiting for the outcome. */
 export function attempt(
   script: Script,
   member: number,
@@ -51,7 +51,7 @@ export function decide(script: Script, member: number, key: string, text: string
   if (code !== "OK") throw new Error(`${text} ends in ${code}`);
 }
 
-/** Asks a member, again and again. */
+/** Requests a topology change at `member`, retrying until it succeeds. Throws if the change is invalid or times out. */
 export function change({ world }: Script, member: number, wish: MemberChange): void {
   let isDone = false;
   const ask = (code: string): void => {
@@ -63,7 +63,9 @@ export function change({ world }: Script, member: number, wish: MemberChange): v
   if (!world.passUntil(60_000, () => isDone)) throw new Error(`${wish.kind} does not end`);
 }
 
-/** A spare machine joins the cluster through member 1, in the region that is named if there are several. */
+/**
+ * Adds the spare machine `id` to the cluster through member 1, in `place.region` if given, and waits until it serves.
+ */
 export function addMember({ world }: Script, id: number, place: { region?: string } = {}): void {
   const { id: _, ...wish } = { ...infoOf(world.options, id), ...place };
   const api = world.member(1).process?.api;
@@ -77,14 +79,14 @@ export function addMember({ world }: Script, id: number, place: { region?: strin
     throw new Error(`member ${id} does not join`);
 }
 
-/** Members that have not run yet become a region. It has no data then. */
+/** Adds a region made of the spare machines `ids`. The region has no data yet when this returns. */
 export function addRegion(script: Script, region: string, ids: readonly number[]): void {
   change(script, 1, { kind: "add-region", region });
   for (const id of ids) addMember(script, id, { region });
   change(script, 1, { kind: "add-region", region });
 }
 
-/** A region decides conditional writes, and has taken over. */
+/** Makes `region` decide conditional writes, and waits until the takeover is complete. */
 export function takeOver(script: Script, member: number, region: string): void {
   const { world } = script;
   change(script, member, { kind: "decide", namespace: 1, region });

@@ -1,4 +1,7 @@
-/** Two regions of two members. What one writes reaches the other by references alone: nobody compares anything. */
+/**
+ * Tests replication between regions, by default two regions of two members. Unless a test turns anti-entropy on, writes
+ * cross only through the region backlog's references.
+ */
 import { DEFAULT_LIMITS, type GetResult } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
 import { keyBytes } from "../workloads/key-bytes.ts";
@@ -9,7 +12,7 @@ import { decide, keyIn } from "./regions.fixture.ts";
 import { ApartKeys } from "../storms/apart-keys.ts";
 import { Script } from "../storms/script.ts";
 
-/** A tenth of a second, and more. */
+/** A slowdown factor that makes a one-way delay at least 100 ms. */
 const SLOW = 2_000;
 
 function formed(code: CoreCode, change: Partial<WorldOptions> = {}): Script {
@@ -19,7 +22,7 @@ function formed(code: CoreCode, change: Partial<WorldOptions> = {}): Script {
   return script;
 }
 
-/** Writes of a key follow each other faster than records cross. */
+/** Overwrites a key faster than its records reach the other region. The last write must still arrive. */
 function writeOften(code: CoreCode, writes: number): readonly string[] {
   const script = formed(code);
   const { world } = script;
@@ -36,7 +39,7 @@ function writeOften(code: CoreCode, writes: number): readonly string[] {
   return found.every((id) => id === last) ? [] : [`the other region has ${found.join()}, not ${last}`];
 }
 
-/** Each replica there has what crossed, without the other. */
+/** Each replica in the other region must have the write, so that it can answer a read alone. */
 function readAlone(code: CoreCode): readonly string[] {
   const script = formed(code);
   const { id } = script.ok(script.put(1, "key"));
@@ -47,14 +50,15 @@ function readAlone(code: CoreCode): readonly string[] {
   });
 }
 
-/** The way is cut while records are on it. */
+/** A key is written while the regions are cut off from each other. The write must cross after the link heals. */
 function writeWhileCut(code: CoreCode): readonly string[] {
   const script = formed(code);
   const { world } = script;
   for (const a of [1, 2]) for (const b of [3, 4]) world.cut(a, b);
   world.pass(2_000);
   const { id } = script.ok(script.put(2, "key"));
-  // Also that of the member which owes it.
+  // Cut the power of both members, including the one that has the write in its backlog, which must therefore be on
+  // disk.
   for (const member of [1, 2]) world.member(member).powerCut();
   world.pass(1_000);
   world.healAll();
@@ -65,8 +69,8 @@ function writeWhileCut(code: CoreCode): readonly string[] {
 }
 
 /**
- * The region that decides is lost, after it has acknowledged a conditional write that has crossed to one replica alone. That one
- * is not asked when the next write is decided.
+ * The deciding region is lost after it has acknowledged a conditional write that has reached only one replica of the
+ * other region. That replica is not asked when the next write is decided. Both writes must survive.
  */
 function loseDecider(code: CoreCode): readonly string[] {
   const script = new Script({ members: 6, code, change: { replicas: 3, regions: 2 } });
@@ -105,7 +109,10 @@ function loseDecider(code: CoreCode): readonly string[] {
   return found === "second,third" ? [] : [`the key has ${found}: an acknowledged write is gone`];
 }
 
-/** Each member that may compare a key is there in every other turn only, and references bring nothing. */
+/**
+ * Each member that may compare the key with the other region is awake only in every second anti-entropy interval, and
+ * the backlog is off. The write must still cross.
+ */
 function missTurns(code: CoreCode): readonly string[] {
   const turnMs = 300;
   const limits = {
@@ -117,7 +124,7 @@ function missTurns(code: CoreCode): readonly string[] {
   return [0, turnMs].flatMap((laterMs) => {
     const script = formed(code, { limits });
     const { world } = script;
-    // In the middle of a turn, so that none begins while a member is awake.
+    // Wake members in the middle of an interval, so that no interval begins while a member is awake.
     const passToMiddle = (): void =>
       world.pass((1.5 * turnMs - ((world.scheduler.nowUs / 1_000) % turnMs)) % turnMs);
     passToMiddle();
@@ -139,7 +146,10 @@ function missTurns(code: CoreCode): readonly string[] {
   });
 }
 
-/** One region has a namespace that the other one must not get, whether by references or by comparing. */
+/**
+ * A namespace is stored in one region only. The other region must not get it, neither from the backlog nor by
+ * anti-entropy.
+ */
 function writeApart(code: CoreCode): readonly string[] {
   const limits = { ...DEFAULT_LIMITS, exchangeEveryMs: 1_000, regionExchangeEveryMs: 300 };
   const script = formed(code, { members: 6, replicas: 3, limits });
@@ -173,7 +183,7 @@ testPlanted([
   {
     bug: "a record counts as sent as it was when it left",
     patches: [patch("hints/hint-sender.js", "revision === hint.revision", "true")],
-    // The last write must come while a record is on its way.
+    // Try several counts, because the bug shows only if the last write comes while a record is in flight.
     run: (code) => [2, 3, 4, 5].flatMap((writes) => writeOften(code, writes)),
   },
   {

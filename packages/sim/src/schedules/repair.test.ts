@@ -1,16 +1,19 @@
-/** Hints and exchanges bring a replica what it has missed, whatever breaks on the way. */
+/**
+ * Tests that hinted handoff and anti-entropy bring a replica the writes that it has missed, even if links break on the
+ * way.
+ */
 import { type Limits, isRecordKey } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import { testPlanted } from "./planted.fixture.ts";
 import { type Formed, formed } from "../storms/script.ts";
 
-/** What takes 50 µs otherwise takes 250 ms. */
+/** A slowdown factor that turns a delay of 50 µs into 250 ms. */
 const SLOW = 5_000;
 
 /**
- * Member 3 has the first key, misses the write of the second, and is about to start. Without a second one it is a key that
- * member 1 coordinates.
+ * Returns a cluster whose member 3 has the key `first`, has missed the write of `second`, and is just restarting.
+ * `second` defaults to a key whose first replica is member 1.
  */
 function missed(code: CoreCode, limits: Partial<Limits>, first: string, second?: string): Formed {
   const quiet = { exchangeEveryMs: 1e9, hintsMax: 0, readRepairsMax: 0, scrubPassMs: 0 };
@@ -31,7 +34,7 @@ function records({ world }: Formed, member: number): number {
     .filter(([key]) => isRecordKey(key)).length;
 }
 
-/** Empty when member 3 has both in the end. */
+/** Waits a minute for repair, and reports a problem unless member 3 then has both records. */
 function lacks(cluster: Formed): readonly string[] {
   cluster.world.pass(60_000);
   const found = records(cluster, 3);
@@ -52,7 +55,7 @@ testPlanted([
       const cluster = missed(code, { hintsMax: 100 }, "another");
       const { world } = cluster;
       world.network.slow(1, 3, SLOW);
-      // The hint is on its way.
+      // Wait until the hint is in flight, then break the link.
       const sent = (): number => world.member(1).process?.api?.status().budget.bytes.hints ?? 0;
       world.passUntil(10_000, () => sent() > 0);
       world.network.reset(1, 3);
@@ -61,7 +64,7 @@ testPlanted([
     },
   },
   {
-    // Both keys are in one slot, so it is not one in which member 3 has nothing.
+    // Put both keys in one slot, so that member 3's slot is not empty and the keys must be compared.
     bug: "leaves are compared by the keys that both have",
     patches: [patch("antientropy/leaf-difference.js", "if (!isSame)", "if (!isSame && isHere && isThere)")],
     run: (code) => lacks(missed(code, { exchangeEveryMs: 500 }, "{slot}a", "{slot}b")),

@@ -1,4 +1,4 @@
-/** Members are restored from copies of their directories that are older than what the cluster has forgotten. */
+/** Tests restoring members from copies of their directories that predate the removal of some tombstones. */
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
@@ -7,7 +7,7 @@ import { Restores, keysOnDisks, restoreStorm } from "../storms/restores.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
-/** Five members, copied one after the other while keys are forgotten, and all put back. */
+/** Restores all five members: four from copies made before keys were forgotten, and one from a copy made afterwards. */
 function copiesOfAllAges(code: CoreCode): Restores {
   const restores = new Restores(code, 5);
   restores.write();
@@ -17,7 +17,7 @@ function copiesOfAllAges(code: CoreCode): Restores {
   return restores;
 }
 
-/** Members 1, 2 and 3 are joined by `count` others, one after the other. */
+/** Adds `count` members, one after the other. */
 function grow(restores: Restores, count: number): void {
   for (let i = 0; i < count; i++) {
     join(restores.world, restores.world.member(1));
@@ -31,7 +31,7 @@ function remove(restores: Restores, member: number): void {
   restores.settle();
 }
 
-/** Keys are forgotten, then all members but the first are exchanged, and the first gets its old copy. */
+/** Keys are forgotten, then all members except the first are replaced, and the first is restored from an old copy. */
 function othersExchanged(code: CoreCode): readonly string[] {
   const restores = new Restores(code, 5, { spares: 2 });
   restores.write();
@@ -45,7 +45,10 @@ function othersExchanged(code: CoreCode): readonly string[] {
   return problems;
 }
 
-/** Partitions have moved to newcomers. The old replicas get copies from before that, and the newcomers lose their disks. */
+/**
+ * Partitions have moved to new members. The old replicas are then restored from copies made before the moves, and the
+ * new members lose their disks.
+ */
 function restoredAcrossMoves(code: CoreCode): readonly string[] {
   const restores = new Restores(code, 7, { spares: 4 });
   restores.write();
@@ -56,13 +59,16 @@ function restoredAcrossMoves(code: CoreCode): readonly string[] {
     restores.world.member(1).process?.api?.changeMembers({ ...heavy, member }, 3_000, () => undefined);
     restores.settle();
   }
-  // The last newcomer keeps its disk, and with it the topology. It holds few partitions.
+  // Add one more member, which keeps its disk and so preserves the topology. It holds few partitions.
   grow(restores, 1);
   restores.restore([...copies, ...[4, 5, 6].map((id) => [id, null] as const)]);
   return restores.judge();
 }
 
-/** All replicas of some partitions lose their disks and start empty. Afterwards an old copy of one of them is found. */
+/**
+ * Every replica of some partitions loses its disk and starts empty. Later, an old copy of one of those disks is found
+ * and restored.
+ */
 function copyFoundLater(code: CoreCode): readonly string[] {
   const restores = new Restores(code, 5);
   restores.write();
@@ -74,7 +80,10 @@ function copyFoundLater(code: CoreCode): readonly string[] {
   return restores.judge();
 }
 
-/** Member 3 misses writes and is kept from catching up, while other keys could be forgotten. The other two are restored. */
+/**
+ * Member 3 misses a write and cannot catch up, while other keys become ready to be forgotten. Then the other two
+ * members are restored. The write must survive.
+ */
 function replicaBehind(code: CoreCode): readonly string[] {
   const limits = { ...new Restores(core, 3).world.options.limits, hintsMax: 0, exchangeEveryMs: 1e9 };
   const restores = new Restores(code, 3, { limits });

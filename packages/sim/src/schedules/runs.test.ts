@@ -1,6 +1,7 @@
 /**
- * A member that forgot what it wrote must not claim it: after a restart its dots are of a new run. The client that
- * writes there has seen nothing, and says so with its token; so what the others still hold stays beside.
+ * Tests that a member that has lost one of its own writes does not claim to have seen it: after a restart, its dots
+ * belong to a new run. The client that then writes there sends an empty context, so the write that the other replicas
+ * still hold must stay as a sibling.
  */
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
@@ -24,7 +25,8 @@ test("a member dies before its own fsync of a write that the others acknowledged
 
 test("a member loses an os write in a power cut", () => {
   const { script, world, key } = formed(core);
-  // What members note, fsynced, about whom they have just met would take the write along.
+  // Wait for the fsyncs with which members record the peers they have just met. Those would make the `os` write durable
+  // too.
   world.pass(1_000);
   const first = script.ok(script.put(1, key, { durability: "os", replicas: 3 }));
   world.member(1).powerCut("everything");

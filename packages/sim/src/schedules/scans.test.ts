@@ -1,6 +1,6 @@
 /**
- * A scan whose member goes away in the middle goes on at another one, with the cursor it has: keys that are there all
- * the while are shown once, and none is shown twice.
+ * Tests that a scan whose member goes away continues at another member with the same cursor. Keys that exist throughout
+ * the scan are returned exactly once, and no key is returned twice.
  */
 import * as core from "@kvorum/core";
 import { DEFAULT_LIMITS, type MemberId, SLOTS, type ScanResult, checkLimits } from "@kvorum/core";
@@ -14,7 +14,7 @@ import { testPlanted } from "./planted.fixture.ts";
 const MEMBERS: readonly MemberId[] = [1, 2, 3];
 const COUNT = 7;
 
-/** One page, whenever it comes; `null`: whoever was asked has gone. */
+/** Requests one page from member `at` and waits for it. Returns null if the member is down or does not answer. */
 function page(script: Script, at: MemberId, cursor: number): ScanResult | null {
   const answers: ScanResult[] = [];
   const request = { namespace: 1, cursor, slotEnd: SLOTS, count: COUNT, timeoutMs: 2_000 };
@@ -34,7 +34,7 @@ interface Scan {
   readonly failures: string[];
 }
 
-/** Asks members in turn until the scan is over; `between` happens before each page. */
+/** Runs a whole scan, asking the members in turn. `between` is called before each page. */
 function scan(script: Script, between: (pages: number) => void): Scan {
   const found: Scan = { keys: [], failures: [] };
   let cursor = 0;
@@ -70,7 +70,7 @@ test("while members are killed and start again, and other keys come and go", () 
   const { script, kept, passing } = cluster(60);
   let victim: MemberId = 2;
   const found = scan(script, (pages) => {
-    // Now and then the member that is to be asked.
+    // The victim is sometimes the very member that is asked next.
     if (pages % 4 === 1) script.world.member(victim).kill();
     if (pages % 4 === 3) {
       script.world.member(victim).boot();
@@ -106,10 +106,13 @@ test("a member that hears nobody says so, and the others go on", () => {
   expect(new Set(found.failures)).toEqual(new Set(["QUORUM"]));
 });
 
-/** Keys are deleted, and then others are written while one member is away. It is asked for all keys when it is back. */
+/**
+ * Keys are deleted, and then other keys are written while member 3 is cut off. A scan at member 3 right after its
+ * return must find the new keys.
+ */
 function scanAfterAbsence(code: CoreCode): readonly string[] {
   const limits = checkLimits({ ...DEFAULT_LIMITS, scanPageRowsMax: 3, hintsMax: 0 });
-  // Its own answer comes first.
+  // Fast disk reads, so that member 3's own answer arrives first.
   const disk = { writeUs: 20, syncUs: 50, readUs: 1 };
   const { script, world } = formed(code, { limits, disk });
   for (let i = 0; i < 40; i++) {
@@ -120,7 +123,7 @@ function scanAfterAbsence(code: CoreCode): readonly string[] {
   world.pass(1_000);
   const written = Array.from({ length: 10 }, (_, i) => `written-${i}`);
   for (const key of written) script.ok(script.put(1, key));
-  // Until the writes are given up that wait for it.
+  // Wait until the writes that are still pending for member 3 have been given up.
   world.pass(30_000);
   world.healWays(MEMBERS);
   const reaches = (): boolean => MEMBERS.every((id) => world.member(3).process?.api?.reachable(id) !== false);

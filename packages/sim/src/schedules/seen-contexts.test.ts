@@ -1,11 +1,13 @@
-/** Writes with a token of what one replica has, at members that have missed it. */
+/**
+ * Tests writes whose token names a version that only one member holds, sent to members that have missed that version.
+ */
 import { DEFAULT_LIMITS } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import { testPlanted } from "./planted.fixture.ts";
 import { type Formed, Script, formed } from "../storms/script.ts";
 
-/** Quick to forget, so that minutes need not pass; nothing is repaired meanwhile. */
+/** Limits under which tombstones are forgotten in seconds instead of minutes, and background repair is off. */
 const LIMITS = {
   ...DEFAULT_LIMITS,
   timeoutMsMax: 5_000,
@@ -17,7 +19,10 @@ const LIMITS = {
   scrubPassMs: 0,
 };
 
-/** These members are dead from now on; all others run, reach each other, and know it. */
+/**
+ * Kills the members `dead` and starts all others. Waits until those reach each other and know that the dead ones are
+ * down.
+ */
 function without({ world }: Formed, ...dead: readonly number[]): void {
   for (const { id } of world.members) if (dead.includes(id)) world.member(id).kill();
   const others = world.ids.filter((id) => !dead.includes(id));
@@ -27,16 +32,20 @@ function without({ world }: Formed, ...dead: readonly number[]): void {
     throw new Error("they do not meet");
 }
 
-/** The author of an old write that only one replica has replaces it while that one is away. */
+/**
+ * A client replaces its old write, which only one replica has, while that replica is down. If the new write succeeds,
+ * the old one must not stay as a sibling.
+ */
 function replaceUnknown(code: CoreCode): readonly string[] {
   const cluster = formed(code, { limits: LIMITS });
   const { script, world, key } = cluster;
   without(cluster, 1, 2);
-  // The token of a write with a token names its dot, and claims no more than was read before.
+  // Write with a token, so that the receipt's token names this write's dot and claims nothing more than the earlier
+  // read.
   const nothing = script.ok(script.get(3, key, { replicas: 1 }));
   const old = script.ok(script.put(3, key, { replicas: 1, contextOf: nothing }));
   without(cluster);
-  // All are told to forget something else, so that the old write could have been forgotten too.
+  // Make all members forget another key, so that the old write could plausibly have been forgotten too.
   script.ok(script.put(1, "other", { replicas: 3 }));
   script.ok(script.remove(1, "other", { replicas: 3 }));
   world.pass(8 * LIMITS.recordAgeMsMax);
@@ -47,7 +56,10 @@ function replaceUnknown(code: CoreCode): readonly string[] {
   return isBeside ? [`write ${write.id} was to replace ${old.id}, and stays beside it`] : [];
 }
 
-/** Another member keeps a write for its only replica. That one starts with a clock far ahead, and gets the write's successor. */
+/**
+ * A fallback holds a write for the key's only replica. That replica starts with a clock far ahead, and receives a write
+ * that is meant to replace the first.
+ */
 function replaceAfterLeap(code: CoreCode): readonly string[] {
   const limits = { ...LIMITS, hintsMax: DEFAULT_LIMITS.hintsMax };
   const script = new Script({ members: 3, code, change: { replicas: 1, limits } });
@@ -69,7 +81,7 @@ function replaceAfterLeap(code: CoreCode): readonly string[] {
   world.healWays(world.ids);
   world.pass(4 * limits.recordAgeMsMax);
   without(cluster);
-  // The hint comes.
+  // Wait for the fallback to deliver its hint.
   world.pass(limits.recordAgeMsMax);
   const isBeside = write.ending === "ok" && script.valuesAt(3, key).includes(old.id);
   return isBeside ? [`write ${write.id} was to replace ${old.id}, and stays beside it`] : [];

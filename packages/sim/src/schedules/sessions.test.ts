@@ -1,12 +1,15 @@
 /**
- * Answers belong to the process that asked. A member that starts again begins to number its requests anew, and an
- * answer to the one before must not be taken for an answer to the one after.
+ * Tests that a reply reaches only the process that sent the request. A restarted member numbers its requests from the
+ * start again, so a reply to its previous process must not be mistaken for a reply to the new one.
  */
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
 import { type Script, formed } from "../storms/script.ts";
 
-/** A write of member 1's first life is late on its way to member 2 by so much, and meets its second life's HELLO there. */
+/**
+ * A write from member 1's first process is delayed on its way to member 2, and races the HELLO of member 1's second
+ * process there. `lateMs` varies the timing.
+ */
 function lateWrite(lateMs: number): { script: Script; ending: string } {
   const { script, world, key } = formed(core);
   world.pass(1_000);
@@ -21,7 +24,7 @@ function lateWrite(lateMs: number): { script: Script; ending: string } {
   world.member(1).boot();
   world.passUntil(5_000, () => world.member(1).process?.api?.reachable(2) === true);
   world.pass(40);
-  // What the second life sends does not arrive, and what the first one had sent is stored only now.
+  // Drop the second process's messages, and let member 2 store and acknowledge the first process's write only now.
   world.network.cut(1, 2);
   world.network.slow(2, 1, 1);
   const write = script.put(1, key, { timeoutMs: 3_000 });
@@ -38,7 +41,8 @@ test("an answer to an earlier life is not taken for one to the next, however lat
   }
 });
 
-// It begins at the ceiling that it had persisted, and loses the next one with the power: so does its successor.
+// A process starts its clock at the persisted ceiling. If a power cut destroys the raised ceiling, the next process
+// starts at the same clock.
 test("two processes that began at the same clock are two sessions", () => {
   const { script, world } = formed(core, { limits: core.DEFAULT_LIMITS });
   const key = script.keyAt(2, 3, 1);
@@ -66,7 +70,7 @@ test("two processes that began at the same clock are two sessions", () => {
   expect(write.ending).toBe("running");
 });
 
-// The other side takes nothing else before the first ping.
+// The peer accepts no other message on a new link before the first ping.
 test("what a lost link had asked is asked again only behind the first ping of the next one", () => {
   const { script, world, key } = formed(core);
   script.ok(script.put(1, key, { replicas: 3 }));

@@ -1,4 +1,7 @@
-/** Requests of one key that wait share the next round, never the one under way. */
+/**
+ * Tests that waiting requests for one key share the next round of messages, and never join a round that is already in
+ * flight.
+ */
 import { patch } from "../mutants/mutant.ts";
 import { type Schedule, testPlanted } from "./planted.fixture.ts";
 import { formed } from "../storms/script.ts";

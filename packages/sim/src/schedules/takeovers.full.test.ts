@@ -1,4 +1,7 @@
-/** Another region comes to decide conditional writes, while the one before is there. */
+/**
+ * Tests takeovers: another region becomes the one that decides conditional writes, while the previous region is still
+ * running.
+ */
 import { DEFAULT_LIMITS, type NamespaceInfo } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
 import type { CoreCode } from "../world/core-code.ts";
@@ -7,7 +10,7 @@ import { testPlanted } from "./planted.fixture.ts";
 import { type Ending, attempt, change, decide, ended, keyIn, takeOver } from "./regions.fixture.ts";
 import { Script } from "../storms/script.ts";
 
-/** Nothing crosses but what a region asks for that takes over. */
+/** Turns background replication off, so that only the data that a takeover fetches crosses between the regions. */
 const LIMITS = {
   ...DEFAULT_LIMITS,
   exchangeEveryMs: 1e9,
@@ -19,10 +22,10 @@ const LIMITS = {
   timeoutMsMax: 30_000,
 };
 
-/** About a second. */
+/** A slowdown factor that makes a one-way delay about a second. */
 const VERY_SLOW = 15_000;
 
-/** Members 1 to 3 are in the first region, which decides, 4 to 6 in the second. `aheadMs`: the clock of member 1. */
+/** Starts two regions: members 1 to 3, which decide, and members 4 to 6. The clock of member 1 is `aheadMs` ahead. */
 function formed(code: CoreCode, aheadMs = 0): { readonly script: Script; readonly key: string } {
   const machines = [1, 2, 3, 4, 5, 6].map((id) => ({
     clockOffsetMs: id === 1 ? aheadMs : 0,
@@ -34,7 +37,7 @@ function formed(code: CoreCode, aheadMs = 0): { readonly script: Script; readonl
   return { script, key: keyIn(script.world, [1, 2, 3]) };
 }
 
-/** What one region has acknowledged, the next one knows. */
+/** A lock granted by the first region must still be held after the second region has taken over. */
 function lockTwice(code: CoreCode): readonly string[] {
   const { script, key } = formed(code);
   decide(script, 1, key, "first");
@@ -44,8 +47,8 @@ function lockTwice(code: CoreCode): readonly string[] {
 }
 
 /**
- * Begins a conditional write at member 1, and returns when the other acceptors have answered its look. Their answers are still on the
- * way, so whatever happens to the network next hits the proposal itself.
+ * Begins a conditional write at member 1, and returns once the other acceptors have answered its read round (the
+ * "look"). Their answers are still in flight, so the next network fault hits the proposal itself.
  */
 function pastLook({ world }: Script, begin: () => Ending): Ending {
   for (const member of [2, 3]) world.network.slow(member, 1, 100);
@@ -73,8 +76,8 @@ function acceptLate(code: CoreCode): readonly string[] {
 }
 
 /**
- * A member whose clock is ahead accepts what nobody else hears of. When its region decides again, the other one has decided
- * otherwise.
+ * A member whose clock is ahead accepts a value that no other member receives. The other region takes over and decides
+ * a different value. When the first region decides again, the stale accepted value must not count.
  */
 function remember(code: CoreCode): readonly string[] {
   const { script, key } = formed(code, 0.8 * DEFAULT_LIMITS.maxClockDriftMs);
@@ -97,7 +100,10 @@ function remember(code: CoreCode): readonly string[] {
   return last === "OK" ? [] : [`what was never chosen stands beside what was: ${last}`];
 }
 
-/** A member is ready, and loses its disk before its region decides. Those beside it have not heard of what is decided so far. */
+/**
+ * Member 4 reports ready for the takeover, and loses its disk before the takeover completes. The other members of its
+ * region do not have the decided writes yet.
+ */
 function loseReady(code: CoreCode): readonly string[] {
   const { script, key } = formed(code);
   const { world } = script;

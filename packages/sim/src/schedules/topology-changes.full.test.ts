@@ -1,6 +1,6 @@
 /**
- * Members create namespaces at the same time while they are killed, lose power and are cut off. No epoch may have two
- * topologies, and what was acknowledged is there at the end, everywhere, with the id that was told.
+ * Members create namespaces concurrently while they are killed, lose power and are cut off. No epoch may have two
+ * topologies, and in the end every member must have each acknowledged namespace, with the id that was returned.
  */
 import { type OutcomeCode, Prng } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
@@ -13,9 +13,9 @@ const SEEDS = 40;
 class Storm {
   readonly #random: Prng;
   readonly #script: Script;
-  /** By epoch, the digest that members have shown. */
+  /** The topology digest first seen for each epoch. */
   readonly #digests = new Map<number, string>();
-  /** By name, the id that was acknowledged. */
+  /** The acknowledged id of each created namespace, by name. */
   readonly #created = new Map<string, number>();
   wrong = "";
 
@@ -94,7 +94,7 @@ class Storm {
   }
 }
 
-/** The first thing that goes wrong. */
+/** Runs the storm for all seeds, and returns a description of the first problem, if any. */
 function search(code: CoreCode): readonly string[] {
   for (let seed = 0; seed < SEEDS; seed++) {
     const storm = new Storm(seed, code);

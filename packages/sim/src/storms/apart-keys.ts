@@ -1,6 +1,7 @@
 /**
- * Writes to a namespace that is in some of the regions only, and what has to become of them: those regions have all that was
- * acknowledged, and no other one has a trace of it. Each key is written once, and may be deleted once.
+ * A workload and checker for a namespace that is stored in only some regions. Those regions must have every
+ * acknowledged write, and the other regions must have no trace of the namespace's keys. Each key is written once, and
+ * may be deleted once.
  */
 import {
   type GetResult,
@@ -23,17 +24,20 @@ const NAME = "apart";
 const TIMEOUT_MS = 3_000;
 
 interface Key {
-  /** Who wrote it. Another region may not have it yet, and could delete nothing. */
+  /**
+   * The member that wrote the key. Only its region deletes the key: another region may not have it yet, and would
+   * delete nothing.
+   */
   readonly writer: MemberId;
-  /** `unknown`: the last write of it was not acknowledged. */
+  /** The state is `unknown` while the key's last write is not acknowledged. */
   state: "unknown" | "written" | "deleted";
 }
 
 export class ApartKeys {
   readonly #world: World;
-  /** Those that it was ever to be in. */
+  /** Every region in which the namespace was ever placed. */
   readonly #regions: Set<string>;
-  /** Replicas in each region. */
+  /** Number of replicas in each region. */
   readonly #n: number;
   readonly #keys = new Map<string, Key>();
 
@@ -53,18 +57,21 @@ export class ApartKeys {
     if (code !== "OK") throw new Error(`the namespace ${NAME} is not created: ${code ?? "no answer"}`);
   }
 
-  /** It comes to be in these regions. */
+  /** Asks `member` to place the namespace in exactly these regions. */
   place(member: MemberId, regions: readonly string[]): void {
     for (const region of regions) this.#regions.add(region);
     this.#change(member, { kind: "place", namespace: this.#namespace?.id ?? 0, regions });
   }
 
-  /** This region comes to decide its conditional writes: it can be taken away from others then. */
+  /**
+   * Asks `member` to make `region` decide the namespace's conditional writes, so that the namespace can be removed from
+   * the other regions.
+   */
   decide(member: MemberId, region: string): void {
     this.#change(member, { kind: "decide", namespace: this.#namespace?.id ?? 0, region });
   }
 
-  /** Which region comes to have it, or has it no more; empty: none. */
+  /** The pending change of the namespace's regions, as JSON; "" if there is none. */
   get waits(): string {
     return JSON.stringify(this.#namespace?.change) ?? "";
   }
@@ -75,7 +82,7 @@ export class ApartKeys {
     this.#put(member, name, "put");
   }
 
-  /** One that its region has written. */
+  /** Deletes one key that was written in the region of `member`, if there is any. */
   remove(member: MemberId): void {
     const local = this.#world.regionOf(member);
     const found = [...this.#keys].find(
@@ -87,7 +94,7 @@ export class ApartKeys {
     this.#put(member, name, "delete");
   }
 
-  /** What is wrong when all is calm, in words. */
+  /** Checks the namespace after all faults have ended, and returns a description of each problem. */
   judge(serving: readonly MemberId[]): readonly string[] {
     const having = serving.filter((member) => this.#namespaceAt(member) !== 0);
     if (having.length === 0) return [`no region has the namespace ${NAME} any more`];
@@ -102,7 +109,10 @@ export class ApartKeys {
     return [...this.traces(), ...wrong];
   }
 
-  /** Members that hold something of it though their region does not have it, or never had when it left. */
+  /**
+   * Reports members that hold keys of the namespace although their region does not have it. A member that has left the
+   * cluster is reported only if its region never had it.
+   */
   traces(): readonly string[] {
     const { latestTopology: topology, options, members } = this.#world;
     const isAbsent = (member: MemberId): boolean =>
@@ -152,13 +162,13 @@ export class ApartKeys {
     return found ?? "no answer";
   }
 
-  /** Null: it does not run. */
+  /** The API of `member`; null if it is not running. */
   #apiOf(member: MemberId): MemberApi | null {
     const { process } = this.#world.member(member);
     return process?.admits({ onDue: () => undefined }, 0) === true ? process.api : null;
   }
 
-  /** 0: its region does not have the namespace. */
+  /** The id of the namespace; 0 if the region of `member` does not have it. */
   #namespaceAt(member: MemberId): NamespaceId {
     const { latestTopology: topology } = this.#world;
     const info = this.#namespace;

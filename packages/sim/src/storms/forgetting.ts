@@ -1,8 +1,10 @@
 /**
- * Keys are deleted, expire, and are locked and released, while members are killed, lose power, are paused and cut off, clocks
- * leap and records become corrupt. Replicas forget what is dead as soon as they may, and free the bytes of expired values while
- * one member is away for long. Nothing comes back, no lock has two holders, a value with hours to live is still there, and in
- * the end the disks have what is alive and no more.
+ * The storm for tombstone removal ("forgetting"). Keys are deleted, expire, and are locked and released, while members
+ * are killed, lose power and are cut off, clocks leap and records become corrupt. Replicas forget dead records as early
+ * as they may, and free the bytes of expired values while one member is away for long.
+ *
+ * No deleted value may return, no lock may have two holders, a value with hours to live must survive, and in the end
+ * the disks must hold only live keys.
  */
 import { DEFAULT_LIMITS, Prng, checkLimits, isRecordKey, keyOfRecordKey } from "@kvorum/core";
 import { checkReads } from "../checkers/quorum-reads.ts";
@@ -18,26 +20,26 @@ import type { SimMember } from "../world/sim-member.ts";
 
 const KEYS = 6;
 const STEPS = 90;
-/** Of each third of the steps, those in which one member is away. */
+/** Within each third of the steps, one member stays down from step `AWAY_FROM` until step `AWAY_TO`. */
 const AWAY_FROM = 4;
 const AWAY_TO = 27;
-/** More than a storm takes, and less than a clock leaps. */
+/** TTL of the long-lived value: longer than a storm, but shorter than a clock leap. */
 const SESSION_MS = 6 * 3_600_000;
 const LEAP_MS = 7 * 3_600_000;
-/** Enough to be worth freeing. */
+/** A value size large enough for replicas to free the value when it expires. */
 const VALUE_BYTES = 200;
 export const SETTLING_MS_MAX = 600_000;
 export const CATCHING_UP_MS = 60_000;
-/** Eight times what a replica waits before it may forget. */
+/** Time limit for tombstones to disappear: eight times `recordAgeMsMax`, which a replica waits before it may forget. */
 const FORGETTING_MS_MAX = 120_000;
-/** Whether the disks are empty: all rows are read for it. */
+/** Interval between checks for leftover records. Each check reads all rows. */
 const LOOK_EVERY_MS = 5_000;
 
-/** One region, and two with as many members. */
+/** The cluster shapes: four members in one region, or in two regions. */
 export const TWO_REGIONS: Partial<WorldOptions> = { replicas: 2, regions: 2 };
 export const SHAPES: readonly Partial<WorldOptions>[] = [{ replicas: 3 }, TWO_REGIONS];
 
-/** Rounds take a quarter of a minute. */
+/** Limits under which a round of forgetting takes only 15 seconds. */
 export const FORGETS_SOON = checkLimits({
   ...DEFAULT_LIMITS,
   timeoutMsDefault: 3_000,
@@ -46,7 +48,7 @@ export const FORGETS_SOON = checkLimits({
   expiredAgeMsMax: 15_000,
   exchangeEveryMs: 2_000,
   regionExchangeEveryMs: 4_000,
-  // Heartbeats are most of what happens in so long a time.
+  // Heartbeats make up most of the events in such a long run.
   pingEveryMs: 200,
 });
 
@@ -55,13 +57,13 @@ class Storm {
   readonly #script: Script;
   #holder = 0;
   #locks = 0;
-  /** Of these it is not known whether they have the lock. */
+  /** Lock holders whose last request had an unknown outcome, and who may therefore hold the lock. */
   readonly #unsure: number[] = [];
   #wrong = "";
-  /** 0: no member is to stay away. */
+  /** The member that is being kept down; 0 if there is none. */
   #away = 0;
 
-  /** A member is away most of the time, clocks leap, and records become corrupt. */
+  /** Enables the harsher variant: one member is down most of the time, clocks leap, and records become corrupt. */
   readonly #isIncomplete: boolean;
 
   constructor(seed: number, code: CoreCode, shape: Partial<WorldOptions>, isIncomplete: boolean) {
@@ -74,7 +76,7 @@ class Storm {
     });
   }
 
-  /** What is wrong, in words. */
+  /** Runs the storm and returns a description of each problem found. */
   run(): readonly string[] {
     const { world } = this.#script;
     this.#script.form();
@@ -89,14 +91,14 @@ class Storm {
       for (let i = this.#below(4); i > 0; i--) this.#read();
       world.pass(1 + this.#below(this.#below(4) === 0 ? 20_000 : 50));
       this.#strike();
-      // A member that gets an old copy may have been the last with a sound record.
+      // Corrupt records only after the restore: the restored member might have had the last intact copy.
       const mayCorrupt = this.#isIncomplete && step > (2 * STEPS) / 3;
       if (mayCorrupt && this.#below(4) === 0) corruptRecord(world, this.#anyone(), this.#random);
     }
     this.#mend();
     const isSettled = (): boolean => world.isSettled(world.ids) && world.isWhole(world.ids);
     if (!world.passUntil(SETTLING_MS_MAX, isSettled)) return ["it does not become whole"];
-    // A delete removes what its region has.
+    // Let the regions catch up first, because a delete removes only the versions that its own region has.
     world.pass(CATCHING_UP_MS);
     if (session !== null && !this.#isThere(session)) return ["a value is gone before its time"];
     for (let i = 0; i < KEYS; i++) this.#script.remove(this.#anyone(), `key-${i}`, { timeoutMs: 3_000 });
@@ -120,14 +122,14 @@ class Storm {
     return this.#script.ok(this.#script.put(1, "session", manner));
   }
 
-  /** One member is away for longer than values take to become tombstones. */
+  /** Keeps one member down for longer than expired values take to become tombstones. */
   #takeAway(step: number): void {
     if (step === AWAY_FROM) this.#away = this.#anyone();
     if (step === AWAY_TO) this.#away = 0;
     if (this.#away !== 0) this.#script.world.member(this.#away).kill();
   }
 
-  /** Member 1 gets an old copy of its disk. */
+  /** Restores member 1 from an old copy of its disk. Returns false if the cluster does not recover. */
   #restore(copy: DiskCopy): boolean {
     const { world } = this.#script;
     const { disk } = world.member(1);
@@ -146,7 +148,8 @@ class Storm {
     world.healWays(world.ids);
     for (const each of world.members) {
       each.disk.heal();
-      // While a member is away, a wrong clock stays wrong for long enough to do harm. A member that starts with it is refused.
+      // While a member is away, leave wrong clocks of running members uncorrected, so that they can do harm. Correct
+      // the clock before a boot, because peers refuse a member that starts with a wrong one.
       const isRunning = this.#away !== 0 && each.process !== null;
       if (!isRunning && each.clock.offsetMs !== 0) each.stepClock(0);
       if (each.id !== this.#away) each.boot();
@@ -172,10 +175,10 @@ class Storm {
     this.#script.get(member, `key-${this.#below(KEYS)}`, { timeoutMs: 3_000 });
   }
 
-  /** Takes the lock, or gives it back. */
+  /** Acquires the lock, or releases it if someone holds it or may hold it. */
   #lock(): void {
     const holder = this.#holder === 0 ? (this.#unsure.pop() ?? 0) : this.#holder;
-    // From now on another one may have it.
+    // Once a release is sent, another client may legitimately acquire the lock.
     this.#holder = 0;
     const taken = holder === 0 ? ++this.#locks : holder;
     const value = new TextEncoder().encode(`holder ${taken}`);
@@ -191,13 +194,16 @@ class Storm {
     });
   }
 
-  /** A corrupt record is repaired first. */
+  /**
+   * Whether the value of this write can still be read. Tries five times, because a corrupt record must be repaired
+   * first.
+   */
   #isThere({ id, key }: Operation): boolean {
     const reads = Array.from({ length: 5 }, () => this.#script.ended(this.#script.get(this.#anyone(), key)));
     return reads.some(({ values, expired }) => values.includes(id) && !expired.includes(id));
   }
 
-  /** Keys of which a replica has anything. */
+  /** The workload's keys that still have a record on any disk. */
   #left(): readonly string[] {
     const keys = this.#script.world.members.flatMap(({ disk }) =>
       disk.rows().flatMap(([key]) => (isRecordKey(key) ? [keyText(keyOfRecordKey(key))] : [])),
@@ -219,7 +225,10 @@ class Storm {
     else if (what < 9) this.#mend();
   }
 
-  /** One clock at a time, and not that of a member that is starting: the others refuse one that starts with a wrong clock. */
+  /**
+   * Makes the member's clock leap, unless another clock is already wrong or the member is starting: peers refuse a
+   * member that starts with a wrong clock.
+   */
   #leap(member: SimMember): void {
     for (const { clock } of this.#script.world.members) if (clock.offsetMs !== 0) return;
     const ms = this.#below(2) === 0 ? LEAP_MS : -LEAP_MS;
@@ -227,7 +236,7 @@ class Storm {
     if (process === null || process.api?.status().state === "serving") member.stepClock(ms);
   }
 
-  /** Other members become replicas of some keys. */
+  /** Changes the weight of a random member, so that some partitions move. */
   #move({ process }: SimMember): void {
     const wish = { kind: "weigh", member: this.#anyone(), weight: 1 + this.#below(4) } as const;
     process?.api?.changeMembers(wish, 3_000, () => undefined);
@@ -243,8 +252,9 @@ class Storm {
 }
 
 /**
- * What is wrong, in words. Without a shape, seeds take turns with all. In every other pair of seeds a member is away most of
- * the time: little is forgotten then, and expired values are freed.
+ * Runs the storm for one seed and returns a description of each problem found. By default, seeds cycle through
+ * `SHAPES`. In every other pair of seeds a member is down most of the time, so that little is forgotten and expired
+ * values are freed instead.
  */
 export function forgettingStorm(
   seed: number,

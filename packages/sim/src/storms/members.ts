@@ -1,7 +1,8 @@
 /**
- * Members come, go and get other shares of the data, and partitions are split, while members are killed, lose power and are cut
- * off, and clients write. Some members are lost for ever, at any stage of a move. Then an operator who only follows the advice must
- * end with a serving cluster. What was acknowledged is there at the end, unless all members that had it may be among the lost.
+ * The storm for membership changes. Members join, leave and change weight, and partitions are split, while members are
+ * killed, lose power and are cut off, and clients write. Some members are lost permanently, at any stage of a move.
+ * Afterwards, an operator who only follows the cluster's advice must end up with a serving cluster. Acknowledged writes
+ * must survive, unless all members that held them may be among the lost.
  */
 import { Prng, type MemberChange } from "@kvorum/core";
 import { checkReads } from "../checkers/quorum-reads.ts";
@@ -13,19 +14,25 @@ import type { CoreCode } from "../world/core-code.ts";
 import type { SimMember } from "../world/sim-member.ts";
 
 const MACHINES = 11;
-/** The storm uses the first of them. The others are for the operator, who may have to replace each member that is lost. */
+/**
+ * The storm itself uses only this many machines. The rest are reserved for the operator, who may have to replace each
+ * lost member.
+ */
 const STORMY_MACHINES = 7;
-/** Of these as many members form the cluster, by seed. With few of them keys get more replicas when others join. */
+/** The initial number of members, chosen by seed. In the small clusters, keys gain replicas as members join. */
 const FIRST = [4, 4, 1, 2];
 const KEYS = 12;
 const STEPS = 60;
 const PARTITIONS_MAX = 128;
-/** So many members are lost for ever in a storm at most, by seed. */
+/** The maximum number of members that a storm loses permanently, chosen by seed. */
 const DEATHS = [0, 1, 1, 2, 3];
 
 /** Tombstones are forgotten after half a minute. */
 const FORGETS_SOON = { timeoutMsMax: 10_000, recordAgeMsMax: 30_000 };
-/** Members are lost for ever only after the lull at this step: nothing is forgotten while one is missing. */
+/**
+ * The step at which faults pause so that tombstones are forgotten. Members are lost only later, because nothing is
+ * forgotten while one is missing.
+ */
 const LULL_STEP = 15;
 
 class Storm {
@@ -33,7 +40,7 @@ class Storm {
   readonly #script: Script;
   readonly #writes: Operation[] = [];
   #deathsLeft: number;
-  /** How many of the lost members may have held acknowledged writes; one that was the only replica counts as two. */
+  /** Number of lost members that may have held acknowledged writes. A partition's only replica counts as two. */
   #copiesLost = 0;
 
   constructor(seed: number, code: CoreCode) {
@@ -43,7 +50,7 @@ class Storm {
     this.#script = new Script({ members: MACHINES, code, change, limits: FORGETS_SOON });
   }
 
-  /** What is wrong, in words. */
+  /** Runs the storm and returns a description of each problem found. */
   run(): readonly string[] {
     const { world } = this.#script;
     world.boot();
@@ -108,7 +115,7 @@ class Storm {
     else for (const each of world.members) each.boot();
   }
 
-  /** Where a member is lost for ever, the new one takes its place. */
+  /** Adds a member through `teller`. If a member has been lost permanently, the new one replaces it. */
   #join(teller: SimMember): void {
     const { world } = this.#script;
     const { lastId = 0, members } = world.latestTopology;
@@ -116,7 +123,10 @@ class Storm {
     if (lastId < STORMY_MACHINES) join(world, teller, lost?.id ?? null);
   }
 
-  /** Mostly a member that is the guest of a partition, since each stage of a move lasts only a moment. */
+  /**
+   * Sometimes destroys a member permanently. Prefers the target of a partition move (its `guest`), because each stage
+   * of a move is too short to be hit by chance.
+   */
   #loseForEver(): void {
     const { world } = this.#script;
     const { members, preferenceLists: lists } = world.latestTopology;
@@ -132,7 +142,7 @@ class Storm {
     world.member(victim).loseDisk();
   }
 
-  /** Each key can be written and read again. */
+  /** Writes and reads each key, and reports those for which that fails. */
   #unserved(): readonly string[] {
     const script = this.#script;
     return Array.from({ length: KEYS }, (_, i) => `key-${i}`).flatMap((key) => {
@@ -142,7 +152,10 @@ class Storm {
     });
   }
 
-  /** Each key shows a write that was acknowledged last, or one that began later, at all members. */
+  /**
+   * Reports lost writes: at every member, each key must return its last acknowledged write, or a write that may be
+   * newer.
+   */
   #lost(): readonly string[] {
     const { world } = this.#script;
     const problems: string[] = [];
@@ -170,7 +183,7 @@ class Storm {
   }
 }
 
-/** What is wrong, in words. */
+/** Runs the storm for one seed and returns a description of each problem found. */
 export function memberStorm(seed: number, code: CoreCode): readonly string[] {
   return new Storm(seed, code).run();
 }

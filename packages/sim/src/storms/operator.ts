@@ -1,6 +1,6 @@
 /**
- * An operator who knows nothing but what `kvorum status` advises. Following the advice must lead from every state to a cluster that
- * serves, in which no partition moves and nothing more is advised.
+ * A simulated operator who does only what `kvorum status` advises. From every state, following the advice must lead to
+ * a cluster that serves, moves no partition and has no more advice.
  */
 import {
   type Advice,
@@ -17,13 +17,16 @@ import type { World } from "../world/world.ts";
 
 export const SETTLING_MS_MAX = 600_000;
 
-/** Long enough for a member that was started to be linked, and for a command to end. */
+/**
+ * Interval between the operator's status checks: long enough for a started member to connect and for a command to
+ * finish.
+ */
 const LOOK_EVERY_MS = 5_000;
 const COMMAND_MS = 3_000;
 
 /**
- * Returns what is wrong at the end, in words. Where the advice leaves a choice, `replaces` makes it: a new member takes the place
- * of a lost one, or the others go on without it.
+ * Follows the advice until the cluster has settled. Returns an empty list then, or a description of the problem on
+ * timeout. `replaces` chooses whether a lost member is replaced by a new one or simply removed.
  */
 export function followAdvice(world: World, replaces: boolean): readonly string[] {
   let advice: readonly Advice[] = [];
@@ -33,7 +36,7 @@ export function followAdvice(world: World, replaces: boolean): readonly string[]
     const running = world.members.flatMap(({ process }) => process?.api ?? []);
     advice = running.flatMap((api) => api.advice());
     if (advice.length === 0 && epoch === world.latestTopology.epoch && isFinished(world)) return [];
-    // Each look asks another member, as commands with several addresses do.
+    // Send each command to a different member, as a CLI with several addresses would.
     const asked = running[(waitedMs / LOOK_EVERY_MS) % running.length];
     const [first] = advice;
     if (asked !== undefined && first !== undefined) follow(world, asked, first, replaces);
@@ -78,7 +81,10 @@ function follow(world: World, api: MemberApi, advice: Advice, replaces: boolean)
   }
 }
 
-/** Starts these members. Returns them if all are lost for ever; if one is not, the advice may be another once it runs. */
+/**
+ * Tries to start the named members, and returns their ids if all of them are permanently lost. Otherwise returns none,
+ * because the advice may change once a member runs.
+ */
 function lostAfterStarting(world: World, names: readonly string[]): readonly MemberId[] {
   const machines = names.map((name) => machineOf(world, name));
   for (const machine of machines) {
@@ -92,10 +98,13 @@ function machineOf(world: World, name: string): SimMember {
   return world.member(world.ids.find((id) => infoOf(world.options, id).name === name) ?? 0);
 }
 
-/** One machine more, told by a member that has decided it. `replaces`: a member that is lost. */
+/**
+ * Adds the next spare machine to the cluster through `teller`, and starts it with the topology of `teller`. `replaces`
+ * is a lost member whose place it takes.
+ */
 export function join(world: World, teller: SimMember, replaces: MemberId | null = null): void {
   const api = teller.process?.api ?? null;
-  // The id of a machine is that of its member, and ids are given in order.
+  // Pick the machine by the next member id: machine ids equal member ids, which are assigned in order.
   const machine = world.members.find(({ id }) => id > (api?.topology.lastId ?? 0));
   if (machine === undefined || api === null) return;
   const { id: _, ...wish } = infoOf(world.options, machine.id);
@@ -104,7 +113,7 @@ export function join(world: World, teller: SimMember, replaces: MemberId | null 
   });
 }
 
-/** Gives a spare machine the topology, in words, as its operator does. */
+/** Starts a spare machine with `topology`, passed through its text form as an operator would pass it. */
 export function start(world: World, machine: SimMember, topology: Topology): void {
   if (!machine.isSpare || machine.joined !== null) return;
   machine.joined = readTopology(topologyText(topology), (id) => infoOf(world.options, id));

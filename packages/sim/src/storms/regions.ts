@@ -1,7 +1,8 @@
 /**
- * A region comes and others go, and the decision on conditional writes moves, while members are killed, regions are cut off and
- * clients write and delete. What was acknowledged is in every region that is left. With every other seed there is a namespace
- * that the third region must not get, or, with each fourth, one whose regions change all the time.
+ * The storm for region changes. A region is added, others are removed, and the region that decides conditional writes
+ * changes, while members are killed, regions are cut off, and clients write and delete. Every remaining region must
+ * have all acknowledged writes. Every second seed adds a namespace that the third region must not get; in every fourth
+ * seed, that namespace's regions keep changing instead.
  */
 import {
   DEFAULT_LIMITS,
@@ -35,7 +36,8 @@ class Storm {
   constructor(seed: number, code: CoreCode) {
     this.#random = new Prng(seed);
     this.#isRoaming = seed % 4 === 0;
-    // Tombstones are to be forgotten, and regions that a namespace has left to have it again, before the storm is over.
+    // Short limits, so that within one storm tombstones are forgotten, and a namespace can return to a region that it
+    // has left.
     const soon = { timeoutMsMax: 3_000, recordAgeMsMax: 9_000 };
     const limits = { ...DEFAULT_LIMITS, exchangeEveryMs: 1_000, regionExchangeEveryMs: 1_000, ...soon };
     const change = { replicas: 3, regions: 3, spares: 3, limits };
@@ -43,7 +45,7 @@ class Storm {
     this.#apart = seed % 2 === 0 ? new ApartKeys(this.#script.world, REGIONS.slice(0, 2)) : null;
   }
 
-  /** What is wrong, in words. */
+  /** Runs the storm and returns a description of each problem found. */
   run(): readonly string[] {
     const { world } = this.#script;
     world.boot();
@@ -81,7 +83,7 @@ class Storm {
     return [...this.#judge(), ...tombstones.judge(this.#serving()[0] ?? 1)];
   }
 
-  /** The namespace is to be in other regions. */
+  /** Randomly changes the regions that store the extra namespace, or the region that decides its conditional writes. */
   #roam(): void {
     const teller = 1 + this.#random.below(9);
     if (this.#random.below(3) === 0) this.#apart?.decide(teller, REGIONS[this.#random.below(3)] ?? "");
@@ -92,7 +94,7 @@ class Storm {
       );
   }
 
-  /** Members of regions that have partitions. */
+  /** The members that belong to a current region and are neither leaving nor lost. */
   #serving(): readonly MemberId[] {
     const { members, regions = [] } = this.#script.world.latestTopology;
     const names = regions.map(({ name }) => name);
@@ -142,7 +144,7 @@ class Storm {
         .process?.api?.changeMembers({ kind: "add", wish, replaces: null }, 3_000, () => this.#start(id));
   }
 
-  /** As its operator does, once it is known to have joined. */
+  /** Starts spare machine `id` once the topology lists it, as its operator would. */
   #start(id: MemberId): void {
     const { world } = this.#script;
     const machine = world.member(id);
@@ -184,7 +186,7 @@ class Storm {
   }
 }
 
-/** What is wrong, in words. */
+/** Runs the storm for one seed and returns a description of each problem found. */
 export function regionStorm(seed: number, code: CoreCode): readonly string[] {
   return new Storm(seed, code).run();
 }

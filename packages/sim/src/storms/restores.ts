@@ -1,7 +1,7 @@
 /**
- * Several or all members are restored from copies of different ages, after keys were forgotten and members came, went and got
- * other shares. The operator follows the advice. No key that was on any disk is lost, and forgotten keys stay away unless the
- * operator had to keep an outdated copy.
+ * The storm for restores. Several or all members are restored from disk copies of different ages, after tombstones were
+ * forgotten and members joined, left and changed weight. The operator then follows the advice. No key that was on any
+ * disk may be lost, and no forgotten key may return, unless the operator had to keep an outdated copy.
  */
 import { type MemberId, Prng, isRecordKey, keyOfRecordKey } from "@kvorum/core";
 import { checkLastCopies } from "../checkers/last-copies.ts";
@@ -14,11 +14,11 @@ import { FORGETS_SOON } from "./forgetting.ts";
 import { followAdvice, join } from "./operator.ts";
 import { Script } from "./script.ts";
 
-/** Keys that stay, and keys that are deleted, in each batch. */
+/** Each call of `write` adds this many permanent keys, and as many keys to be deleted. */
 const BATCH = 24;
 const FORGETTING_MS_MAX = 12 * FORGETS_SOON.recordAgeMsMax;
 
-/** Keys of which any running or stopped member has a record in its engine. */
+/** The keys that have a record on the disk of any of the members `ids`, running or not. */
 export function keysOnDisks(world: World, ids: readonly MemberId[] = world.memberIds): Set<string> {
   const keys = ids.flatMap((id) =>
     world
@@ -29,7 +29,7 @@ export function keysOnDisks(world: World, ids: readonly MemberId[] = world.membe
   return new Set(keys.filter(isRecordKey).map((key) => keyText(keyOfRecordKey(key))));
 }
 
-/** The steps of a restore, for the storm and for directed schedules. */
+/** The building blocks of a restore scenario, shared by the storm and by scripted schedules. */
 export class Restores {
   readonly script: Script;
   readonly world: World;
@@ -45,13 +45,13 @@ export class Restores {
     this.settle();
   }
 
-  /** Waits until no partition moves, and all members serve. */
+  /** Follows the advice until no partition moves and all members serve. Throws on timeout. */
   settle(): void {
     const [problem] = followAdvice(this.world, false);
     if (problem !== undefined) throw new Error(problem);
   }
 
-  /** Writes keys that stay, and keys that the next `forget` deletes. */
+  /** Writes a batch of permanent keys, and a batch that the next `forget` deletes. */
   write(): void {
     for (let i = 0; i < BATCH; i++) {
       const keys = [`kept-${this.#kept.length}`, `deleted-${this.#kept.length}`] as const;
@@ -79,7 +79,10 @@ export class Restores {
     return [member, this.world.member(member).disk.copy()];
   }
 
-  /** Stops these members, puts the copies in place, and starts them. Null: an empty directory. */
+  /**
+   * Stops the given members, replaces their disks with the copies, and restarts them. A null copy means an empty
+   * directory.
+   */
   restore(copies: Iterable<readonly [MemberId, DiskCopy | null]>): void {
     for (const [id, copy] of copies) {
       const member = this.world.member(id);
@@ -97,12 +100,15 @@ export class Restores {
       if (this.world.member(id).fatals.length === 0) this.world.member(id).boot();
   }
 
-  /** Follows the advice, and returns what is wrong then. `isRemembered`: some directory still knows of the last order to forget. */
+  /**
+   * Follows the advice, then returns a description of each problem. Forgotten keys must stay away only if
+   * `isRemembered`: some directory still knows of the last order to forget.
+   */
   judge(isRemembered = true): readonly string[] {
     const { script, world } = this;
     const stuck = followAdvice(world, false);
     if (stuck.length > 0) return stuck;
-    // Partitions that a member no longer owns are swept a few seconds later.
+    // Wait for the cleanup: a member removes the partitions that it no longer owns a few seconds later.
     world.pass(10_000);
     this.settle();
     const forgotten = isRemembered && script.reported("copy-kept") === 0 ? this.#deleted : [];
@@ -121,7 +127,10 @@ export class Restores {
   }
 }
 
-/** Three members, five, one that grows, and two regions. */
+/**
+ * The cluster shapes, as machine count and options: three members, five members, one member that grows, and two
+ * regions.
+ */
 const SHAPES: readonly (readonly [number, Partial<WorldOptions>])[] = [
   [6, { spares: 3 }],
   [7, { spares: 2 }],
@@ -130,7 +139,7 @@ const SHAPES: readonly (readonly [number, Partial<WorldOptions>])[] = [
 ];
 const ROUNDS = 4;
 
-/** What is wrong, in words. */
+/** Runs the storm for one seed and returns a description of each problem found. */
 export function restoreStorm(seed: number, code: CoreCode): readonly string[] {
   const random = new Prng(seed);
   const [machines, shape] = SHAPES[seed % SHAPES.length] ?? [3, {}];
@@ -153,7 +162,7 @@ export function restoreStorm(seed: number, code: CoreCode): readonly string[] {
         : ({ kind: "weigh", member: anyone(), weight: 1 + random.below(4) } as const);
     if (what === 0) join(world, teller);
     else teller.process?.api?.changeMembers(wish, 3_000, () => undefined);
-    // Copies are made during moves too.
+    // Wait only briefly, so that some copies are taken during a move.
     world.pass(random.below(2_500));
     if (random.below(2) === 0) takeCopies();
     restores.settle();
@@ -162,7 +171,8 @@ export function restoreStorm(seed: number, code: CoreCode): readonly string[] {
   const { memberIds } = world;
   const isAll = random.below(2) === 0;
   const chosen = [...copies].filter(([id]) => memberIds.includes(id) && (isAll || random.below(2) === 0));
-  // With all members restored, the copies may end before a member was removed, and the operator would have to give it up.
+  // If all members are restored, give one a current copy. Otherwise all copies might predate a member's removal, and
+  // the operator would have to abandon that member.
   if (chosen.length === memberIds.length) chosen.push(restores.copy(anyone()));
   restores.restore(chosen);
   return restores.judge();

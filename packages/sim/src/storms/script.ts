@@ -1,4 +1,7 @@
-/** Scripted schedules: a calm cluster in which only scripted faults and requests happen. */
+/**
+ * Support for scripted tests ("schedules"): a simulated cluster with no faults or requests except those that the test
+ * issues.
+ */
 import {
   type ConditionalRequest,
   type ConditionalResult,
@@ -27,19 +30,19 @@ export interface ScriptChoices {
   readonly code: CoreCode;
   readonly tracer?: Tracer;
   readonly change?: Partial<WorldOptions>;
-  /** Changes single limits; `change` replaces all of them. */
+  /** Overrides individual limits, whereas `change.limits` replaces all of them. */
   readonly limits?: Partial<Limits>;
 }
 
-/** What an operation may say beyond its member and key. */
+/** Options of a scripted operation. */
 export interface Manner {
-  /** Replicas asked for: a majority unless said. */
+  /** The quorum size, R or W. Defaults to a majority. */
   readonly replicas?: number;
-  /** A read that brings the replicas level before it is answered. */
+  /** For a read: repair stale replicas before answering (`REPAIR before`). */
   readonly levelsFirst?: boolean;
   readonly durability?: Durability;
   readonly fallbacks?: FallbackUse;
-  /** Write with the token that this operation got. */
+  /** For a write: use the context token that this earlier operation returned. */
   readonly contextOf?: Operation;
   readonly timeoutMs?: number;
   readonly ttlMs?: number;
@@ -59,7 +62,7 @@ export class Script {
     this.recorder = new Recorder(this.world);
   }
 
-  /** Starts everybody and waits until all reach each other. */
+  /** Starts all members and waits until they serve and reach each other. */
   form(): void {
     this.world.boot();
     this.whole();
@@ -70,7 +73,7 @@ export class Script {
       throw new Error("the cluster does not become whole");
   }
 
-  /** A key that lives on these replicas, in this order. */
+  /** Finds a key whose replicas are exactly these members, in this order. */
   keyAt(...replicas: readonly MemberId[]): string {
     const topology = this.world.member(1).process?.api?.topology;
     if (topology === undefined) throw new Error("ask for a key when the cluster has formed");
@@ -94,7 +97,10 @@ export class Script {
     return this.#ask("get", member, key, manner);
   }
 
-  /** A conditional write or a serial read. Nothing happens where the member does not run. */
+  /**
+   * Sends a conditional write or a serial read. If the member is not running, nothing is sent and `onEnded` is never
+   * called.
+   */
   conditional(
     member: MemberId,
     key: string,
@@ -109,15 +115,15 @@ export class Script {
   }
 
   /**
-   * Lets this member write a key of its own. A member that has been idle needs a sync to reserve clocks before its next write, so
-   * a schedule calls this before it holds the syncs of a member that is to coordinate.
+   * Makes `member` reserve clock values, by writing a key through it. An idle member needs an fsync to reserve them
+   * before its next write, so call this before blocking the fsyncs of a coordinator.
    */
   reserveClocks(member: MemberId): void {
     const others = this.world.ids.filter((id) => id !== member).toReversed();
     this.ok(this.put(member, this.keyAt(member, ...others), { replicas: this.world.options.replicas }));
   }
 
-  /** Waits until it has ended, and says that it succeeded. */
+  /** Waits until `operation` has ended, and throws unless it succeeded. */
   ok(operation: Operation): Operation {
     this.ended(operation);
     if (operation.ending !== "ok")
@@ -125,7 +131,7 @@ export class Script {
     return operation;
   }
 
-  /** Waits until it has ended, well or not. */
+  /** Waits until `operation` has ended, with any outcome. */
   ended(operation: Operation): Operation {
     if (!this.world.passUntil(120_000, () => operation.ending !== "running")) {
       throw new Error(`operation ${operation.id} does not end`);
@@ -133,14 +139,14 @@ export class Script {
     return operation;
   }
 
-  /** How often members have reported this event. */
+  /** Number of times that all members together have reported the event `name`. */
   reported(name: string): number {
     return this.world.members
       .map(({ events }) => events.get(name) ?? 0)
       .reduce((sum, count) => sum + count, 0);
   }
 
-  /** What a read of all replicas at this member returns now: the writes its values come from, in their order. */
+  /** Reads `key` from all replicas through `member`, and returns the ids of the writes found, in ascending order. */
   valuesAt(member: MemberId, key: string): readonly OperationId[] {
     const read = this.ok(this.get(member, key, { replicas: this.world.options.replicas }));
     return read.values.toSorted((a, b) => a - b);
@@ -162,16 +168,16 @@ export class Script {
 export interface Formed {
   readonly script: Script;
   readonly world: World;
-  /** Of which members 1, 2 and 3 are the replicas, in this order. */
+  /** A key whose replicas are members 1, 2 and 3, in this order. */
   readonly key: string;
 }
 
-/** In one storm of three, members hold journal rounds back from their engines. */
+/** Options with which, for every third seed, members batch journal rounds before writing them to the engine. */
 export function batchesOf(seed: number): Partial<WorldOptions> {
   return { engineBatchBytes: seed % 3 === 2 ? 2_000 : 0 };
 }
 
-/** A cluster that has formed: three members, unless more are wanted. */
+/** Starts a cluster, of three members by default, and waits until it serves. */
 export function formed(code: CoreCode, change: Partial<WorldOptions> = {}): Formed {
   const { members = 3 } = change;
   const script = new Script({ members, code, change: { replicas: 3, ...change } });
@@ -190,7 +196,10 @@ export const CALM_NETWORK: WorldOptions["network"] = {
   dialTimeoutUs: 2_000_000,
 };
 
-/** No chance but in microseconds, no faults, nothing small. */
+/**
+ * Turns drawn options into a quiet cluster: no faults, exact clocks, latencies of microseconds, and no background
+ * repair. The other limits stay as drawn.
+ */
 function calm(drawn: WorldOptions, members: number): WorldOptions {
   return {
     ...drawn,

@@ -1,7 +1,7 @@
 /**
- * One slow member must not be felt by clients of the others. The same requests are sent twice, at the same virtual times: to a
- * calm cluster, and to one in which one member has a fault. None may fail, counters must be exact, and no request may take more
- * than `DELAY_MS_MAX` longer with the fault.
+ * Checks that one slow member does not delay clients of the other members. The same requests are sent twice, at the
+ * same virtual times: to a healthy cluster, and to one in which one member has a fault. No request may fail, counters
+ * must be exact, and no request may take more than `DELAY_MS_MAX` longer with the fault.
  */
 import {
   DEFAULT_LIMITS,
@@ -24,18 +24,21 @@ const DELAY_MS_MAX = 30;
 /** The member that has the fault. */
 const SLOW = 1;
 const GAP_US = 2_000;
-/** Load before the fault, and after its end: a member that comes back must not be felt either. */
+/** Duration of the load before the fault and after its end. The member's return must not delay clients either. */
 const BEFORE_MS = 500;
 const AFTER_MS = 1_000;
-/** Long enough for the others to suspect a silent member, and for a member to notice that its disk hangs. */
+/**
+ * Duration of the fault: long enough for peers to suspect a silent member, and for a member to notice that its disk
+ * hangs.
+ */
 const FAULT_MS = DEFAULT_LIMITS.diskStallMs + 500;
 const SPREAD_KEYS = 100;
-/** One way between two regions. */
+/** The one-way delay between the two regions. */
 const FAR_US = 3_000;
 /** The commands to which `each_quorum` applies. */
 const FAR_COMMANDS = ["GET", "SET", "DEL", "EXPIRE"] as const;
 
-/** What is done to the world, and how many ms after the fault's beginning. */
+/** A step of a fault: its delay from the beginning of the fault, and the action to take. */
 type Step = readonly [afterMs: number, act: (world: World) => void];
 
 const pause = (world: World): void => world.member(SLOW).pause();
@@ -63,7 +66,7 @@ const FAULTS = {
     [0, (world) => world.member(SLOW).disk.hang("all")],
     [FAULT_MS, (world) => world.member(SLOW).disk.hang(null)],
   ],
-  // A new process has not compiled its code yet, so it answers in bursts.
+  // The stutter models a new process, which answers in bursts until the JIT has compiled its code.
   restarted: [
     [0, (world) => world.member(SLOW).kill()],
     [300, (world) => world.member(SLOW).boot()],
@@ -77,18 +80,26 @@ export const SLOW_FAULTS = Object.keys(FAULTS) as readonly SlowFault[];
 
 export interface SlowLoad {
   readonly members: number;
-  /** `pool`: each request on its own, at any member but the slow one. `pipeline`: one connection to one of these.
-   * `each_quorum`: a pool whose plain reads and writes wait for both of two regions, which have half of the members each. */
+  /**
+   * How the client connects:
+   *
+   * - `pool`: each request has its own connection, to any member except the slow one.
+   * - `pipeline`: one connection to one such member.
+   * - `each_quorum`: a pool whose plain reads and writes wait for two regions, each with half of the members.
+   */
   readonly client: "pool" | "pipeline" | "each_quorum";
-  /** `hot`: all commands go to one key and one counter, of which the slow member is a replica. */
+  /**
+   * With `hot`, all commands go to one key and one counter, both replicated on the slow member. With `spread`, they go
+   * to `SPREAD_KEYS` keys.
+   */
   readonly keys: "spread" | "hot";
   /** Chooses the requests and their times, the pipeline's member, and the slow member's rank among the hot key's replicas. */
   readonly seed: number;
-  /** The load ends so long after the fault can have begun. Unless given, it outlasts the fault. */
+  /** Ends the load this long after the earliest start of the fault. By default the load outlasts the fault. */
   readonly shortMs?: number;
 }
 
-/** Every combination of size, client and keys. */
+/** Returns a load for every tested combination of cluster size, client and keys. */
 export function slowLoads(seed: number): SlowLoad[] {
   const inOneRegion = [3, 5, 9].flatMap((members) =>
     (["pool", "pipeline"] as const).map((client) => ({ members, client })),
@@ -105,10 +116,10 @@ export function slowLoads(seed: number): SlowLoad[] {
 
 export interface SlowVerdict {
   readonly fault: SlowFault;
-  /** By command, the most that a request took longer than without the fault, in ms. */
+  /** For each command, the largest extra latency that the fault caused, in ms. */
   readonly delaysMs: ReadonlyMap<Command, number>;
   readonly failed: number;
-  /** In words; empty when the fault was not felt. */
+  /** Descriptions of failed requests, excessive delays and wrong counters; empty if the fault did no harm. */
   readonly problems: readonly string[];
 }
 
@@ -152,7 +163,8 @@ function play(code: CoreCode, load: SlowLoad, steps: readonly Step[]): TimedRequ
   const script = new Script({ members: load.members, code, change });
   script.form();
   const { world } = script;
-  // A member reads its disk for keys that it has not cached only if its engine held rows when it started.
+  // Write a key and restart the slow member: a member reads its disk for uncached keys only if its engine held rows at
+  // startup.
   script.ok(script.put(SLOW, keyWithRank(world, 0), { replicas: change.replicas }));
   world.member(SLOW).kill();
   world.member(SLOW).boot();
@@ -173,14 +185,15 @@ function play(code: CoreCode, load: SlowLoad, steps: readonly Step[]): TimedRequ
   const endUs = world.scheduler.nowUs + (BEFORE_MS + (load.shortMs ?? FAULT_MS + AFTER_MS)) * 1000;
   while (world.scheduler.nowUs < endUs) {
     const command = pick(random, isFar ? FAR_COMMANDS : COMMANDS);
-    // Nothing overwrites a counter, so its value is known. The hash tag gives a key and its counter the same replicas.
+    // Only commands that cannot overwrite a counter may go to it, so that its value stays known. The hash tag gives a
+    // key and its counter the same replicas.
     const isCounter = !["SET", "DEL", "SET NX"].includes(command) && oneIn(random, 2);
     const key = `{${tags[between(random, 0, tags.length - 1)]}}${isCounter ? COUNTER : ""}`;
     requests.push(client.send(member(), command, key));
     world.pass(between(random, 0, 2 * GAP_US) / 1000);
   }
   untilIdle(world, client);
-  // An increment that was applied twice at the very end shows only in one more.
+  // Increment each counter once more, or a last increment that was applied twice would go unnoticed.
   for (const tag of tags) requests.push(client.send(member(), "INCR", `{${tag}}${COUNTER}`));
   untilIdle(world, client);
   return requests;
@@ -196,7 +209,7 @@ function others(world: World): MemberId[] {
   return world.ids.filter((id) => id !== SLOW);
 }
 
-/** A key among whose replicas the slow member has this place, from 0. */
+/** Finds a key for which the slow member is the replica at index `rank`, counted from 0. */
 function keyWithRank({ topology }: World, rank: number): string {
   for (let i = 0; ; i++) {
     const key = `key-${i}`;
@@ -204,7 +217,7 @@ function keyWithRank({ topology }: World, rank: number): string {
   }
 }
 
-/** The increments of a counter must have answered 1, 2, 3 and so on, each once. */
+/** Reports counters whose increments did not return 1, 2, 3 and so on, each exactly once. */
 function wrongCounters(requests: readonly TimedRequest[]): string[] {
   const counts = new Map<string, number[]>();
   for (const { command, key, count } of requests)

@@ -1,9 +1,15 @@
-/** Makes sure that tombstones are really forgotten in the middle of a storm, and that their keys do not return afterwards. */
+/**
+ * Ensures that some tombstones are really removed ("forgotten") in the middle of a storm, and checks that their keys do
+ * not return afterwards.
+ */
 import type { MemberId } from "@kvorum/core";
 import type { Script } from "./script.ts";
 
 const KEYS = 8;
-/** In times `recordAgeMsMax`: partitions that move forget nothing, so the moves have to end first. */
+/**
+ * Time limit for `forget`, in multiples of `recordAgeMsMax`. Moving partitions forget nothing, so moves must have time
+ * to end first.
+ */
 const LULL_AGES_MAX = 20;
 
 export class Tombstones {
@@ -15,7 +21,10 @@ export class Tombstones {
     this.#script = script;
   }
 
-  /** A lull in the storm: `mend` ends the faults, keys are deleted, and time passes until a member has forgotten some. */
+  /**
+   * Pauses the storm: calls `mend` to end the faults, writes and deletes keys, and waits until a member has forgotten
+   * some tombstones.
+   */
   forget(mend: () => void): void {
     const script = this.#script;
     const { world } = script;
@@ -35,7 +44,7 @@ export class Tombstones {
     }
   }
 
-  /** What is wrong at the end of the storm, as `member` reads it. */
+  /** Reads the deleted keys through `member` at the end of the storm, and returns a description of each problem. */
   judge(member: MemberId): readonly string[] {
     if (!this.#isForgotten) return ["no tombstone was forgotten during the storm"];
     const script = this.#script;

@@ -1,8 +1,8 @@
-/** An operation as it stands when its client has just asked for it, on whatever stage. */
+/** Creates the history entry of a newly invoked operation, for simulated and real clusters alike. */
 import type { Operation, OperationId } from "../history/history.ts";
 import type { Wish } from "./stage.ts";
 
-/** `clocksMs`: what each member calls the time, where that can be known. */
+/** `clocksMs` has each member's current clock reading, if the stage can observe it. */
 export function beginOperation(
   id: OperationId,
   wish: Wish,

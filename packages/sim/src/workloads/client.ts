@@ -1,12 +1,12 @@
 /**
- * A client with mixed habits, at any member, one operation after the other, over three families of keys:
+ * A client that sends a random mix of operations to random members, one at a time, on three families of keys:
  *
- * - registers `key-N`: overwrites, writes with the token of what it last read or wrote, deletes, puts that expire,
- *   reads, with mixed quorums and durabilities;
- * - sets `set-N`: reads the set, adds an element of its own to the union of all siblings, writes that with the read's
- *   token. No client overwrites or deletes one, so no element may ever go. Where fallbacks may stand in it also adds
- *   without reading again, with a token that covers nothing;
- * - branches `pure-N`: puts with tokens only, so that what each of them had seen is known exactly.
+ * - Registers (`key-N`): overwrites, writes with the token of the last read or write, deletes, expiring puts and reads,
+ *   with mixed quorums and durabilities.
+ * - Sets (`set-N`): the client reads the set, adds a new element to the union of all siblings, and writes the result
+ *   with the read's token. Sets are never overwritten or deleted, so no element may ever disappear. If fallbacks are
+ *   allowed, the client also adds without reading first, with a token that covers nothing.
+ * - Branches (`pure-N`): puts with tokens only, so that the causal history of every write is known exactly.
  */
 import type { FallbackUse, Prng } from "@kvorum/core";
 import { between, exponential, oneIn, pick } from "../world/draws.ts";
@@ -16,21 +16,21 @@ import type { Operation } from "../history/history.ts";
 import { type Asker, type Stage, type Token, type Wish, plainRead } from "./stage.ts";
 import { Zipf } from "./zipf.ts";
 
-/** What clients know of the cluster they work on, and how they are to work. */
+/** The cluster size and workload settings that clients need. */
 export interface Shape {
   readonly members: number;
-  /** Replicas of each key. */
+  /** Number of replicas of each key. */
   readonly replicas: number;
   readonly workload: WorkloadOptions;
 }
 
-/** After a failure clients wait a little, or they would do nothing but fail. */
+/** Pause after a failed operation. Without it, failures would make up most of the history. */
 const BACKOFF_US = 30_000;
 
-/** A token goes to the wrong key once in so many writes with one. */
+/** A register write with a token uses the token of another key once in this many times. */
 const FOREIGN_ONE_IN = 60;
 
-/** Larger sets only cost time. */
+/** Clients stop adding to a set at this size, because larger sets only slow the run down. */
 const ELEMENTS_MAX = 300;
 
 const KINDS: readonly [Wish["kind"], ...Wish["kind"][]] = [
@@ -44,7 +44,7 @@ const KINDS: readonly [Wish["kind"], ...Wish["kind"][]] = [
   "delete",
 ];
 
-/** What a family's keys begin with. */
+/** The key prefix of each family. */
 export const FAMILIES = { register: "key", set: "set", branch: "pure" } as const;
 
 export class Client implements Target, Asker {
@@ -54,14 +54,14 @@ export class Client implements Target, Asker {
   readonly #random: Prng;
   readonly #ranks: Zipf;
   readonly #tokens = new Map<string, Token>();
-  /** Of reads that found no set. */
+  /** By set key, the token of a read that found the set empty. `#onSet` uses it to add without reading. */
   readonly #nothing = new Map<string, Token>();
-  /** The read of a set that an addition is to follow. */
+  /** The set read that has just succeeded, if any. The next operation adds an element to that set. */
   #setRead: Operation | null = null;
-  /** Requests for sets and branches so far. */
+  /** Number of requests on set and branch keys so far, for `touchEvery`. */
   #touchable = 0;
   #wishes = 0;
-  /** Of sets whose absence was seen. */
+  /** Counts the chances to add to a set without reading it; every second one is taken. */
   #visits = 0;
   #isOver = false;
   #reads = 0;
@@ -78,7 +78,7 @@ export class Client implements Target, Asker {
     this.#rest(0);
   }
 
-  /** It asks for nothing more. */
+  /** Stops sending new operations. */
   stop(): void {
     this.#isOver = true;
   }
@@ -102,7 +102,7 @@ export class Client implements Target, Asker {
     this.#stage.after(1 + atLeastUs + thinkUs, this, 0);
   }
 
-  /** Every so many reads go first. */
+  /** Turns every `levelEvery`-th read into a read with `REPAIR before`. */
   #levelling(wish: Wish): Wish {
     const { levelEvery } = this.#shape.workload;
     if (wish.kind !== "get" || levelEvery === 0) return wish;
@@ -138,8 +138,8 @@ export class Client implements Target, Asker {
   }
 
   /**
-   * It reads first, mostly. Where fallbacks may take writes it also adds with the token of when there was nothing, which
-   * needs no replica to be there.
+   * Usually reads the set. If fallbacks are allowed, sometimes adds an element blindly with the token of an earlier
+   * empty read, which works even while no replica is reachable.
    */
   #onSet(key: string): Wish {
     const context = this.#nothing.get(key) ?? null;
@@ -147,7 +147,7 @@ export class Client implements Target, Asker {
     return isBlind ? { ...this.#usual(key), kind: "put", context } : this.#usual(key);
   }
 
-  /** Without a token it reads first. */
+  /** Writes or reads a branch key. Always reads if the client has no token for the key yet. */
   #onBranch(key: string): Wish {
     const context = this.#tokens.get(key) ?? null;
     const writes = context !== null && this.#percent(60);
@@ -159,13 +159,16 @@ export class Client implements Target, Asker {
     return conditionalPercent > 0 && this.#percent(conditionalPercent);
   }
 
-  /** Only where no value expires, because checkers take a value's expiry from the write that made it. */
+  /**
+   * Whether to send an EXPIRE with this request. Never for registers: their values can expire, and checkers take a
+   * value's expiry from the write that created it.
+   */
   #touches(key: string): boolean {
     const { touchEvery } = this.#shape.workload;
     return touchEvery > 0 && !key.startsWith(FAMILIES.register) && ++this.#touchable % touchEvery === 0;
   }
 
-  /** A read, as clients of this seed read. */
+  /** A read of `key` with random settings from this seed's workload. Writes are built by overriding its fields. */
   #usual(key: string): Wish {
     const { members, replicas, workload } = this.#shape;
     const isImpatient = this.#percent(workload.impatiencePercent);

@@ -1,6 +1,6 @@
 /**
- * A crowd at one key: now and again many clients read and write it at about the same time, and ask for the same, so that
- * members let those that wait share rounds.
+ * A hot-key workload: repeated bursts of reads and writes on one key, at one member and with the same options, so that
+ * the waiting requests share rounds of messages.
  */
 import type { Prng } from "@kvorum/core";
 import { between, exponential, oneIn, pick } from "../world/draws.ts";
@@ -9,7 +9,7 @@ import { FAMILIES, type Shape } from "./client.ts";
 import { type Asker, type Stage, type Wish, plainRead } from "./stage.ts";
 
 const REST_US = 100_000;
-/** Pauses between two of a crowd: about as long as rounds take on a fast and on a slow network. */
+/** Mean gaps between the requests of a burst: about the duration of a round on a fast to a slow network. */
 const APART_US = [50, 500, 5_000] as const;
 
 export class Crowd implements Target, Asker {
@@ -49,7 +49,7 @@ export class Crowd implements Target, Asker {
   }
 
   onEnded(): void {
-    // Others come, whatever happened to this one.
+    // Open loop: the next request is sent regardless of how this one ended.
   }
 
   #common(): Wish {

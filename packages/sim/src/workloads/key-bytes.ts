@@ -1,7 +1,7 @@
-/** Keys as members know them. */
+/** Converts keys between strings and the bytes that core uses. */
 import type { Bytes } from "@kvorum/core";
 
-/** All keys of a world are in the first namespace. */
+/** The id of the default namespace, which holds all keys of the workloads. */
 export const NAMESPACE = 1;
 
 /** Keys are plain ASCII. */

@@ -1,4 +1,4 @@
-/** Sends operations to members and records what clients come to know of them. */
+/** Sends operations to simulated members and records the history that clients observe. */
 import {
   type ConditionalResult,
   type ConditionalHandler,
@@ -31,12 +31,15 @@ import { SerialAsk } from "./serial-ask.ts";
 import type { OpenSerial, SerialRequest, SerialStage } from "./serial-stage.ts";
 import { readValue, valueOf } from "./values.ts";
 
-/** Each restart begins where the one before had reserved to; a member that does nothing but restart gets ahead. */
+/**
+ * Allowance for the clock lead that a crash loop builds up: each restart begins at the clock value that the previous
+ * process had reserved.
+ */
 const CRASH_LOOP_MS = 60_000;
 
-/** A member may be late by as much: its timers are coarse and its turns take time. */
+/** Grace period for an answer after its deadline, because a member's timers are coarse and its turns take time. */
 const SLACK_US = 100_000;
-/** The longest after a client's deadline that its write may still begin. */
+/** A write must not begin later than this after its client's deadline. */
 const LATE_US = 1_000_000;
 
 export class Recorder implements History, Stage, SerialStage {
@@ -96,7 +99,7 @@ export class Recorder implements History, Stage, SerialStage {
     new SerialAsk(this.#world, request).start();
   }
 
-  /** For `Call`: it has ended. */
+  /** Called by a `Call` that has ended. Records the members' clock readings in its operation. */
   close(call: Call, operation: Operation): void {
     this.#calls.delete(call);
     const { processes } = call;
@@ -109,12 +112,12 @@ export class Recorder implements History, Stage, SerialStage {
     operation.ownMs = this.#world.members.find(({ id }) => id === minter)?.ownMs ?? 0;
   }
 
-  /** Operations that have not ended for their clients. */
+  /** Number of operations for which a client is still waiting. */
   get running(): number {
     return this.#calls.size;
   }
 
-  /** Clients go replica: nothing that is still running is waited for. */
+  /** Stops waiting for all running operations. Each ends as `unknown`. */
   abandon(): void {
     for (const call of this.#calls) call.abandon();
   }
@@ -128,7 +131,9 @@ export class Recorder implements History, Stage, SerialStage {
   }
 }
 
-/** Drift adds little to that in a run. */
+/**
+ * The largest difference between two wall clocks that this seed allows. Ignores drift, which adds little during a run.
+ */
 function clocksApartMs({ faults, machines }: WorldOptions): number {
   if (faults.includes("clock-leap")) return Infinity;
   if (faults.includes("clock-step")) return 2 * CLOCK_SPREAD_MS;
@@ -137,7 +142,7 @@ function clocksApartMs({ faults, machines }: WorldOptions): number {
 }
 
 const NOTHING = new Uint8Array(0);
-/** Longer than any run, and any leap of a clock. */
+/** TTL of the extra EXPIRE (`Wish.touches`). Longer than any run and any clock leap, so that it never fires. */
 const TOUCH_MS = 1e9;
 const TOUCH = { kind: "expire", value: NOTHING, context: null, wantReceipt: false } as const;
 const UNHEARD: PutHandler = { onPut: () => undefined };
@@ -146,20 +151,20 @@ const ARRIVE = 0;
 const GIVE_UP = 1;
 const LEAVE = 2;
 
-/** One operation on its way. */
+/** An operation in flight at a simulated member. */
 class Call implements Target, GetHandler, PutHandler, ConditionalHandler {
   readonly #world: World;
   readonly #operation: Operation;
   readonly #wish: Wish;
   readonly #asker: Asker;
   readonly #recorder: Recorder;
-  /** Who ran when it began. */
+  /** Each member's process when the operation began, indexed by id - 1; null for a member that was down. */
   readonly processes: readonly (SimProcess | null)[];
   #process: SimProcess | null = null;
-  /** How often the process had been paused when the operation came to it, a pause under way not counted. */
+  /** The process's pause count when the operation arrived, not counting a pause in progress. */
   #pauses = 0;
   #isBegun = false;
-  /** It began so long after its client's deadline that it had to be refused. */
+  /** Whether the operation began so long after its client's deadline that the member must refuse it. */
   #isLate = false;
 
   constructor(recorder: Recorder, world: World, operation: Operation, wish: Wish, asker: Asker) {
@@ -174,7 +179,7 @@ class Call implements Target, GetHandler, PutHandler, ConditionalHandler {
   }
 
   onDue(tag: number): void {
-    // What is in a socket is read, though its client is gone.
+    // A write that already waits in a paused member's socket is still executed, even if its client has gone.
     const isUnread = tag === ARRIVE && this.#process !== null && this.#operation.kind !== "get";
     if (this.#operation.ending !== "running" && !isUnread) return;
     if (tag === GIVE_UP) this.#giveUp();
@@ -238,7 +243,7 @@ class Call implements Target, GetHandler, PutHandler, ConditionalHandler {
     this.#end("unknown", "ABANDONED", Infinity, "");
   }
 
-  /** Nothing listens there. */
+  /** Fails the operation with "connection refused": no process listens at the member. */
   #refuse(): void {
     this.#end("failed", "REFUSED", this.#world.scheduler.nowUs, "");
   }
@@ -246,7 +251,7 @@ class Call implements Target, GetHandler, PutHandler, ConditionalHandler {
   #arrive(): void {
     if (this.#process === null) {
       this.#process = this.#world.member(this.#operation.member).process;
-      // A process that is still starting does not listen, so nothing waits in its sockets either.
+      // A process that is still starting does not listen yet, so the request is refused rather than queued.
       if (this.#process === null || this.#process.api === null) return this.#refuse();
       this.#pauses = this.#process.pauses - (this.#process.isPaused ? 1 : 0);
       this.#world.scheduler.after(this.#operation.timeoutUs + SLACK_US, this, GIVE_UP);
@@ -305,7 +310,10 @@ class Call implements Target, GetHandler, PutHandler, ConditionalHandler {
     api.put(request, this, this.#operation.id);
   }
 
-  /** The process was to answer by now, unless it died or was held up. */
+  /**
+   * Ends an unanswered operation as `unknown`. The silence counts against the member unless its process died or was
+   * paused.
+   */
   #giveUp(): void {
     const process = this.#process;
     if (process === null) return;

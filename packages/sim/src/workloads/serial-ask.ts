@@ -1,4 +1,4 @@
-/** One conditional write or serial read at a member, as a client comes to know of it. */
+/** Sends one conditional write or serial read to a simulated member, and records the outcome that the client sees. */
 import {
   type Bytes,
   type ConditionalRequest,
@@ -13,7 +13,7 @@ import type { World } from "../world/world.ts";
 import { NAMESPACE, keyBytes, keyText } from "./key-bytes.ts";
 import type { OpenSerial, SerialRequest } from "./serial-stage.ts";
 
-/** A member may be late by as much: its timers are coarse and its turns take time. */
+/** Grace period for an answer after its deadline, because a member's timers are coarse and its turns take time. */
 const SLACK_US = 100_000;
 
 const ARRIVE = 0;
@@ -54,7 +54,8 @@ export class SerialAsk implements Target, ConditionalHandler {
     const answered = code === "OK" || code === "CONDITION";
     if (answered) this.#operation.action = withResult(this.#operation.action, result);
     if (answered) this.#end("ok", code);
-    // A member is held to what it says, whatever its code leaves open.
+    // If the error text says that nothing was written, hold the member to that, even if the code alone leaves the
+    // outcome open.
     else
       this.#end(OUTCOMES[code].definite || text.includes("nothing was written") ? "failed" : "unknown", code);
   }
@@ -91,7 +92,7 @@ export class SerialAsk implements Target, ConditionalHandler {
   }
 }
 
-/** A serial read, and what conditional writes are made of. */
+/** The request for a serial read. Conditional writes are built by overriding its fields. */
 export const PLAIN: Omit<ConditionalRequest, "key" | "timeoutMs"> = {
   namespace: NAMESPACE,
   condition: "none",

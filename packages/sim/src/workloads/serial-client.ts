@@ -1,6 +1,6 @@
 /**
- * A client of conditional writes and serial reads, at any member, one after the other. Few keys, so that clients are in
- * each other's way; `serial-text-N` hold texts that name who wrote them, `serial-count-N` numbers.
+ * A client that sends conditional writes and serial reads to random members, one at a time. There are few keys, so that
+ * clients contend. `serial-text-N` keys hold strings that identify their writer; `serial-count-N` keys hold counters.
  */
 import type { Prng } from "@kvorum/core";
 import type { Condition, RegisterAction } from "../checkers/linearizability/register-model.ts";
@@ -11,9 +11,12 @@ import { type OpenSerial, type SerialStage, beginSerial } from "./serial-stage.t
 
 export const SERIAL = "serial";
 
-/** After a failure clients wait a little. */
+/** Pause after a failed operation. */
 const BACKOFF_US = 30_000;
-/** Of one key: more would take long to be judged, and each that may have happened or not doubles what there is to try. */
+/**
+ * Limits per key that keep the linearizability check fast. Each operation with an unknown outcome doubles the search
+ * space.
+ */
 const OPERATIONS_MAX = 150;
 const UNKNOWN_MAX = 8;
 
@@ -22,7 +25,7 @@ export class SerialClient implements Target {
   readonly #stage: SerialStage;
   readonly #shape: Pick<Shape, "members" | "workload">;
   readonly #random: Prng;
-  /** What it last saw of a key. */
+  /** The last value that this client saw for each key; null if the key was absent. */
   readonly #seen = new Map<string, string | null>();
   #isOver = false;
   #writes = 0;
@@ -55,7 +58,7 @@ export class SerialClient implements Target {
     this.#stage.askSerial({ operation, member, timeoutMs, onEnded: (ended) => this.#onEnded(ended) });
   }
 
-  /** A key that has seen enough gives way to another one. */
+  /** Returns the first of `name`, `name.1`, `name.2`, … that is still below `OPERATIONS_MAX` and `UNKNOWN_MAX`. */
   #fresh(name: string): string {
     for (let turn = 0; ; turn++) {
       const key = turn === 0 ? name : `${name}.${turn}`;

@@ -1,39 +1,39 @@
-/** Where clients of conditional writes act, in the simulator or on real processes. */
+/** The interface through which clients of conditional writes reach a cluster, simulated or real. */
 import type { MemberId } from "@kvorum/core";
 import type { RegisterAction } from "../checkers/linearizability/register-model.ts";
 import type { SerialOperation } from "../checkers/linearizability/serial-history.ts";
 import type { Target } from "../world/scheduler.ts";
 
-/** A serial operation that may be told to have ended. */
+/** A `SerialOperation` with mutable fields, which are filled in when it ends. */
 export interface OpenSerial extends SerialOperation {
   endedUs: number;
   ending: SerialOperation["ending"];
   action: RegisterAction;
   code: string;
-  /** False: its member should have answered and did not. */
+  /** False if the member should have answered by the deadline and did not. */
   isInTime: boolean;
-  /** Asked when all members it needs had healed: it has to succeed. */
+  /** Whether the operation was sent after all members that it needs had healed. If so, it must succeed. */
   isAfterHealing: boolean;
 }
 
 export interface SerialRequest {
-  /** As `beginSerial` has written it down. */
+  /** The history entry created by `beginSerial`. */
   readonly operation: OpenSerial;
   readonly member: MemberId;
   readonly timeoutMs: number;
-  /** Called once. */
+  /** Called exactly once, when the operation ends. */
   onEnded(operation: OpenSerial): void;
 }
 
 export interface SerialStage {
   readonly nowUs: number;
-  /** All that were asked, in order of invocation. */
+  /** The serial operations so far, in order of invocation. */
   readonly serial: OpenSerial[];
   after(delayUs: number, target: Target, tag: number): void;
   askSerial(request: SerialRequest): void;
 }
 
-/** Writes down an operation that begins. */
+/** Appends a new, running operation to the stage's serial history and returns it. */
 export function beginSerial(
   { serial, nowUs }: SerialStage,
   client: number,

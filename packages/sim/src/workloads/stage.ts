@@ -1,50 +1,55 @@
 /**
- * Where clients act: a simulated cluster under virtual time, or real processes under real time. Clients know nothing
- * but this, so the same workloads run on both.
+ * The interface through which clients reach a cluster: a simulated one in virtual time, or real processes in real time.
+ * Clients use nothing else, so the same workloads run on both.
  */
 import type { Durability, FallbackUse, MemberId } from "@kvorum/core";
 import type { Target } from "../world/scheduler.ts";
 import type { Operation, OperationId } from "../history/history.ts";
 
-/** A token to write with, where it came from, and whether that was another key. */
+/** A context token for a write, the operation that returned it, and whether it belongs to another key (`isForeign`). */
 export interface Token {
   readonly token: string;
   readonly from: OperationId;
   readonly isForeign: boolean;
 }
 
-/** What a client asks for. */
+/** A request that a client wants to send. */
 export interface Wish {
   readonly client: number;
   readonly member: MemberId;
   readonly kind: "get" | "put" | "delete";
   readonly key: string;
-  /** 1 .. n. */
+  /** The quorum size, R or W: from 1 to N. */
   readonly replicas: number;
-  /** Of a get: replicas that are behind are brought level before the answer, not after it. */
+  /** For a get: repair stale replicas before answering instead of afterwards. */
   readonly levelsFirst: boolean;
   readonly durability: Durability;
   /** Whether fallbacks may stand in for replicas. */
   readonly fallbacks: FallbackUse;
   readonly context: Token | null;
-  /** An EXPIRE far into the future is sent beside it. That must change nothing that a checker sees. */
+  /**
+   * Whether to also send an EXPIRE with a time far in the future. The EXPIRE must change nothing that a checker sees.
+   */
   readonly touches: boolean;
-  /** Decided by a majority of the replicas, and linearizable among its like; a put without a token. */
+  /**
+   * Whether to send the put as a conditional write: decided by a majority, and linearizable with other conditional
+   * writes. Only for puts without a token.
+   */
   readonly isConditional: boolean;
-  /** The elements of a set that the value shall name beside the write itself; null: it is no set. */
+  /** The set elements to store in the value, in addition to the write's own id; null if the key is not a set. */
   readonly elements: readonly number[] | null;
   readonly valueBytes: number;
-  /** For a put: how long it lives; 0: for ever. */
+  /** For a put: its time to live; 0 means no expiry. */
   readonly ttlMs: number;
   readonly timeoutMs: number;
-  /** The client waits no longer than this; Infinity: until it is told. */
+  /** How long the client waits before it disconnects; Infinity to wait for the outcome. */
   readonly patienceMs: number;
-  /** It has to succeed, or to fail with one of these codes. */
+  /** If true, the operation must succeed, or fail with a code in `excuses`. */
   readonly isAfterHealing: boolean;
   readonly excuses: readonly string[];
 }
 
-/** A read that asks for nothing else. */
+/** A read with default options. */
 export function plainRead(member: MemberId, key: string, replicas: number, timeoutMs: number): Wish {
   return {
     client: 0,
@@ -68,16 +73,19 @@ export function plainRead(member: MemberId, key: string, replicas: number, timeo
   };
 }
 
-/** Hears when an operation has ended, well or not; `token` is empty unless there is one. */
+/**
+ * Callback for the end of an operation, successful or not. `token` is the returned context token, or "" if there is
+ * none.
+ */
 export interface Asker {
   onEnded(operation: Operation, token: string): void;
 }
 
 export interface Stage {
-  /** Microseconds since some beginning. */
+  /** The current time in microseconds, from an arbitrary origin. */
   readonly nowUs: number;
-  /** `target.onDue(tag)` when so much time has passed. */
+  /** Calls `target.onDue(tag)` after `delayUs`. */
   after(delayUs: number, target: Target, tag: number): void;
-  /** Sends an operation, and records what its client comes to know of it. */
+  /** Sends an operation and records its outcome in the history. */
   ask(wish: Wish, asker: Asker): Operation;
 }

@@ -35,15 +35,15 @@ export type Command = (typeof COMMANDS)[number];
 
 export interface TimedRequest {
   readonly command: Command;
-  /** `SCAN` begins at the slot of this key. */
+  /** The command's key. For `SCAN`, the scan starts at the slot of this key. */
   readonly key: string;
   readonly member: MemberId;
   readonly sentUs: number;
-  /** When the client had the reply; Infinity until then. */
+  /** The time at which the client received the reply; Infinity until then. */
   repliedUs: number;
   /** Empty until the member has answered. */
   code: OutcomeCode | "";
-  /** What `INCR` answered. */
+  /** The value that `INCR` returned; otherwise null. */
   count: number | null;
 }
 
@@ -59,9 +59,9 @@ export class TimedClient {
   readonly #world: World;
   readonly #isPipelined: boolean;
   readonly #quorum: number;
-  /** Sent but not begun, in order. */
+  /** Requests that are sent but not yet passed to the member, in order. */
   readonly #unread: TimedRequest[] = [];
-  /** Begun but without a reply, in order. */
+  /** Requests that were passed to the member and whose reply has not reached the client, in order. */
   #begun: TimedRequest[] = [];
 
   /**
@@ -118,7 +118,8 @@ export class TimedClient {
     call(api, request, this.#quorum, (code, count) => {
       request.code = code;
       request.count = count ?? null;
-      // A member may answer inside the call, and must not be called from inside its own code.
+      // Defer the reply: the member may answer synchronously, and `#reply` may begin new requests, which must not
+      // re-enter the member.
       this.#world.scheduler.after(0, { onDue: () => this.#reply() }, 0);
     });
   }

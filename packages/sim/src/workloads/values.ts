@@ -1,6 +1,6 @@
 /**
- * Values that name the write they come from, and that show it when a byte of them is wrong. A value may name the
- * elements of a set: id u32, count u16, sum u32, elements u32 each, then filler that follows from the id.
+ * Test values that identify the write they came from and reveal any corrupted byte. A value may also list the elements
+ * of a set. Layout: id u32, count u16, checksum u32, one u32 per element, then filler derived from the id.
  */
 import type { Bytes } from "@kvorum/core";
 import type { OperationId } from "../history/history.ts";
@@ -9,14 +9,14 @@ const FIXED_BYTES = 10;
 const ELEMENT_BYTES = 4;
 
 export interface ReadValue {
-  /** The write it comes from; 0 when it is not a value that anybody wrote. */
+  /** The id of the write that produced the value; 0 if the bytes are not a valid test value. */
   readonly writer: OperationId;
   readonly elements: readonly number[];
 }
 
 const UNKNOWN_WRITER: ReadValue = { writer: 0, elements: [] };
 
-/** `length` is at least that; less is made as long as it must be. */
+/** Builds the value for write `id`: `length` bytes, or more if the header and the elements need more. */
 export function valueOf(id: OperationId, length: number, elements: readonly number[] = []): Bytes {
   const fillFrom = FIXED_BYTES + ELEMENT_BYTES * elements.length;
   const value = new Uint8Array(Math.max(length, fillFrom));

@@ -1,6 +1,6 @@
 /**
- * A client that lists all keys again and again, one page at a time, each page at whatever member it finds: the cursor
- * is all that it carries from one to the next.
+ * A client that scans all keys repeatedly. It requests each page from a random member, and carries only the cursor from
+ * page to page.
  */
 import { type Prng, SLOTS, type ScanResult, type ScanHandler } from "@kvorum/core";
 import { between, exponential } from "../world/draws.ts";
@@ -14,7 +14,7 @@ import { SERIAL } from "./serial-client.ts";
 const NEXT = -1;
 const PAGE_TIMEOUT_MS = 2_000;
 const BACKOFF_US = 30_000;
-/** Then it asks another member: this one may be dead or paused. */
+/** Time after which the walker retries the page at a random member, since the first may be dead or paused. */
 const GIVE_UP_US = 1000 * (PAGE_TIMEOUT_MS + 100);
 
 export class Walker implements Target, ScanHandler {
@@ -25,13 +25,13 @@ export class Walker implements Target, ScanHandler {
   #beganUs = 0;
   #keys: string[] = [];
   #cursor = 0;
-  /** The number of the page that is asked for; answers to earlier ones come too late. */
+  /** Sequence number of the current page request. Answers with an older number are ignored. */
   #page = 0;
   #isAsked = false;
   #process: SimProcess | null = null;
   #isOver = false;
 
-  /** Walks that are done go to `walks`. */
+  /** Completed scans are appended to `walks`. */
   constructor(world: World, random: Prng, thinkUs: number, walks: Walk[]) {
     this.#world = world;
     this.#random = random;
@@ -67,7 +67,7 @@ export class Walker implements Target, ScanHandler {
       this.#next(BACKOFF_US);
       return;
     }
-    // Those are judged elsewhere.
+    // Leave out the keys of serial clients: the linearizability checker covers them.
     this.#keys.push(...keys.map(keyText).filter((key) => !key.startsWith(SERIAL)));
     this.#cursor = cursor;
     if (cursor === 0) this.#end();

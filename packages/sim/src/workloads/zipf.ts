@@ -1,14 +1,14 @@
-/** Ranks by Zipf's law: rank k comes in proportion to 1 / k^skew. */
+/** Draws ranks from a Zipf distribution: the probability of rank k is proportional to 1 / k^skew. */
 import type { Random } from "@kvorum/core";
 import { between } from "../world/draws.ts";
 
-/** Whole numbers, so that a last digit of a power changes nothing. */
+/** Weights are scaled and rounded to integers, so that differences in the last digit of `**` cannot change a run. */
 const SCALE = 1_000_000;
 
 export class Zipf {
   readonly #bounds: number[] = [];
 
-  /** Ranks 1 .. `count`; `skew` 0 makes all alike. */
+  /** Draws ranks from 1 to `count`. A `skew` of 0 makes the distribution uniform. */
   constructor(count: number, skew: number) {
     let sum = 0;
     for (let rank = 1; rank <= count; rank++) {

@@ -1,17 +1,21 @@
-/** Where members listen. They move, and the configurations of the others do not say so. */
+/**
+ * The addresses at which members listen. A member can move to a new address, and the other members' configurations are
+ * not updated.
+ */
 import type { Address, MemberId } from "@kvorum/core";
 
 type Moves = ReadonlyMap<MemberId, number>;
 
 export class Addresses {
-  /** How often each member has moved. */
+  /** Number of times each member has changed its address. */
   readonly #moves = new Map<MemberId, number>();
-  /** The same as it was when a member's configuration was written. */
+  /** For each member, a snapshot of `#moves` from the time its configuration was last written. */
   readonly #configured = new Map<MemberId, Moves>();
 
   /**
-   * The member's next process listens at another address. Unless it moves `alone`, its new configuration says where the
-   * others are by now: if all had moved, and none knew of any other, they could not meet. Returns how often it has moved.
+   * Gives the member's next process a new address, and returns how often the member has moved. With "informed", its
+   * configuration also gets the current addresses of its peers: if all members moved and none knew a new address, they
+   * could never reconnect.
    */
   move(id: MemberId, manner: "informed" | "alone"): number {
     const count = (this.#moves.get(id) ?? 0) + 1;
@@ -24,7 +28,7 @@ export class Addresses {
     return peerAddress(id, this.#moves.get(id) ?? 0);
   }
 
-  /** What a member's configuration says of members that have moved, itself among them. */
+  /** The addresses in the configuration of member `id`: its own, and those of the peers that it knows to have moved. */
   configuredAt(id: MemberId): ReadonlyMap<MemberId, Address> {
     const others = [...(this.#configured.get(id) ?? new Map<MemberId, number>())];
     return new Map([
@@ -34,7 +38,7 @@ export class Addresses {
   }
 }
 
-/** Of a member that has moved so often. */
+/** The peer address of member `id` after it has moved `moves` times. */
 export function peerAddress(id: MemberId, moves: number): Address {
   return { host: `10.0.${moves}.${id}`, port: 7600 };
 }

@@ -1,4 +1,7 @@
-/** A process's one wake-up. Nothing is taken back in the scheduler: a wake-up that comes too early is ignored. */
+/**
+ * The Alarm port of a simulated process: a single wake-up time. The scheduler cannot cancel events, so an outdated
+ * wake-up is ignored when it fires.
+ */
 import type { Alarm } from "@kvorum/core";
 import type { ProcessClock } from "./clock.ts";
 import type { Host } from "./host.ts";
@@ -14,7 +17,7 @@ export class SimAlarm implements Alarm, Target {
   readonly #scheduler: Scheduler;
   readonly #wakeable: Wakeable;
   #wantedUs = Infinity;
-  /** The earliest instant at which the scheduler will call. */
+  /** Virtual time of the earliest wake-up queued in the scheduler; Infinity if none is known to be queued. */
   #armedUs = Infinity;
 
   constructor(host: Host, clock: ProcessClock, scheduler: Scheduler, wakeable: Wakeable) {

@@ -1,11 +1,11 @@
 /**
- * A machine's clocks. Both run at the machine's own rate; the wall clock is off by an offset, which may step. The
- * monotonic clock of a process begins at zero when the process does.
+ * The wall clock and monotonic clock of a simulated machine. Both drift at the machine's own rate. The wall clock also
+ * has an offset, which faults can change. The monotonic clock starts at zero with each process.
  */
 import type { Clock } from "@kvorum/core";
 import type { Scheduler } from "./scheduler.ts";
 
-/** Virtual time 0: 2025-01-01T00:00Z in ms since 1970. */
+/** The wall-clock time at virtual time 0: 2025-01-01T00:00Z, in ms since 1970. */
 const EPOCH_MS = 1_735_689_600_000;
 
 export class MachineClock {
@@ -14,7 +14,7 @@ export class MachineClock {
   #offsetMs: number;
   #highestMs = 0;
 
-  /** `driftPpm`: how many microseconds it gains in a second. */
+  /** `driftPpm` is the number of microseconds that the clock gains per second. */
   constructor(scheduler: Scheduler, driftPpm: number, offsetMs: number) {
     this.#scheduler = scheduler;
     this.#rate = 1 + driftPpm / 1_000_000;
@@ -36,18 +36,18 @@ export class MachineClock {
     return wallMs;
   }
 
-  /** The highest that its wall clock has shown. */
+  /** The highest time that the wall clock has ever shown, which matters after it has stepped back. */
   get highestMs(): number {
     this.wallMs();
     return this.#highestMs;
   }
 
-  /** How far the wall clock is ahead of the true time, in ms. */
+  /** How far the timestamp `wallMs` is ahead of the true (virtual) time, in ms. */
   aheadMs(wallMs: number): number {
     return wallMs - EPOCH_MS - this.#scheduler.nowUs / 1000;
   }
 
-  /** How long it takes this clock to advance from one instant of virtual time to now. */
+  /** Milliseconds that this drifting clock has counted since the virtual time `sinceUs`. */
   elapsedMs(sinceUs: number): number {
     return ((this.#scheduler.nowUs - sinceUs) / 1000) * this.#rate;
   }
@@ -75,7 +75,7 @@ export class ProcessClock implements Clock {
     return this.#machine.elapsedMs(this.#bootUs);
   }
 
-  /** When, in virtual time, `monoMs` will have reached this. */
+  /** The virtual time at which this process's monotonic clock reaches `monoMs`. */
   instantUs(monoMs: number): number {
     return this.#machine.instantUs(this.#bootUs, monoMs);
   }

@@ -1,4 +1,7 @@
-/** Puts core together for a simulated process, as a server does for a real one: storage, what it remembers, the member. */
+/**
+ * Assembles core for a simulated process, as the server does for a real one: opens the storage, then boots the member
+ * from its saved state.
+ */
 import type { JournaledStorage, Member, MemberId, StorageRefusal, Topology } from "@kvorum/core";
 import type { CoreCode } from "./core-code.ts";
 import type { WorldOptions } from "./options.ts";

@@ -1,10 +1,13 @@
-/** Calls to a simulated disk that are under way. Each takes effect when it is due, unless its process is dead or the disk hangs. */
+/**
+ * In-flight calls to a simulated disk. A call completes when its latency has passed, unless its process has died or the
+ * disk hangs.
+ */
 import type { FileHandler } from "@kvorum/core";
 import type { FileCall } from "./disk-ports.ts";
 import type { Host } from "./host.ts";
 import type { Target } from "./scheduler.ts";
 
-/** What a call asks of its disk; `SimDisk` explains each. */
+/** The methods of `SimDisk` that a pending call uses. */
 interface CallQueue {
   completes(call: PendingFileCall): boolean;
   holds(call: PendingEngineCall): boolean;
@@ -36,7 +39,7 @@ export class PendingFileCall implements Target {
     this.#handler = handler;
   }
 
-  /** It was done, but the process did not live to hear of it. */
+  /** Applies the call to the disk without a callback: the process died before it learned the result. */
   takeEffect(): void {
     this.#run(NO_HANDLER);
   }

@@ -1,4 +1,7 @@
-/** The Files and Engine ports of one process, over a disk that outlives it. A dead process's calls go nowhere. */
+/**
+ * The Files and Engine ports of one process, backed by a simulated disk that outlives the process. Calls from a dead
+ * process are ignored.
+ */
 import type { Bytes, Engine, EngineHandler, FileHandle, Files, FileHandler, OpenMode } from "@kvorum/core";
 import type { ForgetfulFiles, MemoryEngine } from "@kvorum/core/memory";
 import type { Host } from "./host.ts";
@@ -6,10 +9,10 @@ import type { Misread } from "./misread.ts";
 
 export type FileCall = keyof Files;
 
-/** What the files of a process ask of their disk. */
+/** The part of `SimDisk` that `SimFiles` uses. */
 export interface FileCalls {
   readonly inner: ForgetfulFiles;
-  /** Has `run` done after a while, unless the process is dead by then. */
+  /** Calls `run` after a simulated latency. If the process dies first, `handler` is never called. */
   callFile(
     host: Host,
     kind: FileCall,
@@ -74,7 +77,7 @@ export class SimFiles implements Files {
   }
 }
 
-/** The Engine port of one process: a dead one's calls go nowhere. */
+/** The Engine port of one process. Calls are ignored once the process is dead. */
 export class SimEngine implements Engine {
   readonly #engine: MemoryEngine;
   readonly #misread: Misread;

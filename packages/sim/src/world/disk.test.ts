@@ -5,7 +5,7 @@ import { EventLog } from "./event-log.ts";
 import type { Host } from "./host.ts";
 import { Scheduler } from "./scheduler.ts";
 
-/** A process that uses a disk: every call waits for its answer unless told otherwise. */
+/** A fake process that records the results of its disk calls. */
 class DiskHandler implements Host, FileHandler, EngineHandler {
   readonly member = 1;
   isAlive = true;

@@ -1,11 +1,10 @@
 /**
- * A machine's disk: the journal's files and the engine. It outlives processes. What a process that is killed had
- * written stays, synced or not; what was not synced is at the mercy of the next power cut, also when another
- * process has read it in the meantime.
+ * A machine's disk: the journal's files and the engine. The disk outlives processes. Data written by a killed process
+ * stays, synced or not. Unsynced data can still be lost in the next power cut, even if a later process has read it.
  *
- * Files: a call takes effect when it completes, in one step. Of the calls under way when the process dies the first
- * few, as drawn, have still taken effect. Engine: as MemoryEngine has it; a power cut leaves a prefix of the writes
- * since the last flush, as an unsynced write-ahead log does.
+ * A file call takes effect atomically when it completes. When the process dies, a random prefix of its in-flight calls
+ * still takes effect. The engine is a `MemoryEngine`: a power cut keeps a prefix of the writes since the last flush, as
+ * an unsynced write-ahead log does.
  */
 import {
   type Bytes,
@@ -35,25 +34,27 @@ import { Misread } from "./misread.ts";
 import type { Scheduler } from "./scheduler.ts";
 
 export interface DiskOptions {
-  /** Mean latencies, exponentially distributed above a fifth of themselves. */
+  /** Mean latencies. A call takes a fifth of the mean, plus an exponentially distributed time with that mean. */
   readonly writeUs: number;
   readonly syncUs: number;
   readonly readUs: number;
 }
 
-/** A disk as it was at one time. */
+/** A point-in-time snapshot of a disk. */
 export interface DiskCopy {
   readonly files: DiskContents;
   readonly rows: EngineRows;
 }
 
-/** What of the unsynced a power cut takes. */
+/** How much unsynced data a power cut destroys: all of it, or a random part. */
 export type PowerLoss = "everything" | "drawn";
 
-/** Which calls of a disk that hangs do not return: its fsyncs, the engine's reads, or all. */
+/** The calls that block on a hung disk: fsyncs, the engine's point reads, or all calls. */
 export type Hang = "syncs" | "reads" | "all";
 
-/** The slowest call. So calls of a slow disk have ended soon after `heal`, when requests must succeed again. */
+/**
+ * Cap on the latency of a call, so that a slow disk's calls finish soon after `heal`, when requests must succeed again.
+ */
 const LATENCY_US_MAX = 2_000_000;
 
 const LOSE_EVERYTHING: Survival = { keepsSector: () => false, keepsChange: () => false };
@@ -69,30 +70,35 @@ export class SimDisk implements FileCalls {
   #files: ForgetfulFiles;
   #engine: MemoryEngine;
   #host: Host | null = null;
-  /** Calls to files under way, the oldest first. */
+  /** In-flight file calls, oldest first. */
   #fileCalls: PendingFileCall[] = [];
-  /** Calls to the engine under way, the oldest first. */
+  /** In-flight engine calls, oldest first. */
   #engineCalls: PendingEngineCall[] = [];
-  /** The next call of this kind fails. */
+  /** The next file call of this kind fails with EIO; null if no failure is planned. */
   #failing: FileCall | null = null;
   readonly misread = new Misread();
   #failures = 0;
   readonly #rows = new Remains(Infinity);
   readonly #durableRows = new Remains(0);
-  /** Of the last process, if it holds rounds back from the engine. */
+  /**
+   * The storage of the latest process, if it batches journal rounds before it writes them to the engine; otherwise
+   * null.
+   */
   #storage: JournaledStorage | null = null;
-  /** The last result of `rows`, and what it was made of. */
+  /**
+   * Cached result of `rows()`, with its inputs: the engine's rows and the sequence number of the last unapplied round.
+   */
   #merged: { readonly base: EngineRows; readonly through: number; readonly rows: EngineRows } | null = null;
   #hang: Hang | null = null;
-  /** Calls that would have completed but for the hang, and since when each waits; the oldest first. */
+  /** Calls that are due but blocked by the hang, oldest first, with the time at which each was blocked. */
   #held: { readonly call: PendingFileCall | PendingEngineCall; readonly sinceUs: number }[] = [];
-  /** All latencies are multiplied; 1 is usual. */
+  /** Factor applied to all latencies; 1 is normal speed. */
   slowness = 1;
-  /** Nothing is left but what is reserved: the member is told so. */
+  /** When set, the member is told that the disk has no free space. Writes do not actually fail. */
   isFull = false;
-  /** What the machine knows of its directory when a process starts. */
+  /** Unresolved suspicion that the data directory has lost data, passed to each new process; null if there is none. */
   doubt: Doubt | null = null;
-  /** It was lost, or put back to an earlier state. */
+  /** Whether the disk was ever wiped or restored to an earlier state. */
   hasGoneBack = false;
 
   constructor(member: MemberId, scheduler: Scheduler, random: Random, log: EventLog, options: DiskOptions) {
@@ -105,7 +111,7 @@ export class SimDisk implements FileCalls {
     this.#engine = this.#newEngine([]);
   }
 
-  /** The ports for a new process. */
+  /** Attaches a new process to the disk and returns its ports. */
   mount(host: Host): { readonly files: Files; readonly engine: Engine } {
     this.#host = host;
     this.#storage = null;
@@ -113,21 +119,27 @@ export class SimDisk implements FileCalls {
     return { files: new SimFiles(this, host), engine: new SimEngine(this.#engine, this.misread, host) };
   }
 
-  /** The process is dead (its host says so already). */
+  /** Settles the in-flight calls of a killed process. The process's `isAlive` must be false already. */
   afterKill(): void {
     this.#endCalls(false);
   }
 
-  /** Of what was under way some is done, or nothing: a sync in the air would save what is to be lost. */
+  /**
+   * Applies a random prefix of the in-flight file calls. With `inVain` none is applied, because an in-flight fsync
+   * would save data that the power cut is meant to destroy.
+   */
   #endCalls(inVain: boolean): void {
     const pending = this.#takeFileCalls();
     const done = inVain ? 0 : between(this.#random, 0, pending.length);
     for (const call of pending.slice(0, done)) call.takeEffect();
-    // What the engine had been given is with the operating system. The answer is lost with the process.
+    // // Engine calls have already reached the operating system, so they take effect. Only their callbacks are lost.
     for (const call of this.#engineCalls.splice(0)) call.deliver();
   }
 
-  /** The process is dead, and what was not synced is lost: all of it, or as drawn. */
+  /**
+   * Discards unsynced data after a power cut: all of it or a random part, depending on `loss`. The process must be
+   * dead.
+   */
   afterPowerCut(loss: PowerLoss): void {
     this.#endCalls(loss === "everything");
     const survival = loss === "everything" ? LOSE_EVERYTHING : this.#drawSurvival();
@@ -138,17 +150,17 @@ export class SimDisk implements FileCalls {
     this.#engine = this.#newEngine(this.#engine.remains(kept));
   }
 
-  /** The disk is replaced by a new one. The process must be dead. */
+  /** Replaces the disk with an empty one. The process must be dead. */
   lose(): void {
     this.goBack({ files: new Map(), rows: [] });
   }
 
-  /** As a snapshot of the volume has it, also while a process runs. */
+  /** Takes a snapshot of the volume, including unsynced data. May be called while a process runs. */
   copy(): DiskCopy {
     return { files: this.#files.remains(KEEP_EVERYTHING), rows: this.#engine.remains(Infinity) };
   }
 
-  /** The disk is as it was then, restored from a copy. The process must be dead. */
+  /** Restores the whole disk from a snapshot. The process must be dead. */
   goBack({ files, rows }: DiskCopy): void {
     this.afterKill();
     this.hasGoneBack = true;
@@ -158,36 +170,44 @@ export class SimDisk implements FileCalls {
     this.#engine = this.#newEngine(rows);
   }
 
-  /** The engine's files are as they were then, and the journal is not. The process must be dead. */
+  /** Restores only the engine from a snapshot and leaves the journal as it is. The process must be dead. */
   engineGoesBack({ rows }: DiskCopy): void {
     this.afterKill();
     this.hasGoneBack = true;
     this.#engine = this.#newEngine(rows);
   }
 
-  /** A process has found that its directory lacks something. */
+  /**
+   * Records that the engine has lost journal rounds, so that later processes know it too until the doubt is resolved.
+   */
   noteLoss(): Doubt {
     this.doubt = { text: "the engine lacks rounds", resolve: () => (this.doubt = null) };
     return this.doubt;
   }
 
-  /** How many calls have failed so far. */
+  /** Number of injected I/O failures so far, in file calls and engine reads. */
   get failures(): number {
     return this.#failures + this.misread.failures;
   }
 
-  /** The next call of this kind fails, and with it whatever the process makes of that. */
+  /** Makes the next file call of this kind fail with EIO. */
   failNext(kind: FileCall): void {
     this.#failing = kind;
   }
 
-  /** The process holds journal rounds back from the engine. */
+  /**
+   * Registers a storage that batches journal rounds before writing them to the engine, so that `rows()` can include
+   * them.
+   */
   holdsRounds(storage: JournaledStorage): void {
     this.#storage = storage;
     this.#merged = null;
   }
 
-  /** What the engine holds, with the rounds that are held back from it; the same array for as long as that is the same. */
+  /**
+   * The engine's rows with the journal rounds that are still batched applied on top. Returns the same array until the
+   * contents change.
+   */
   rows(): EngineRows {
     const base = this.engineRows();
     const rounds = this.#storage?.unapplied ?? [];
@@ -198,28 +218,28 @@ export class SimDisk implements FileCalls {
     return this.#merged.rows;
   }
 
-  /** The same without these rounds. */
+  /** The engine's rows, without the journal rounds that are still batched. */
   engineRows(): EngineRows {
     return this.#rows.of(this.#engine);
   }
 
-  /** What of it no power cut can take away. */
+  /** The engine's flushed rows, which survive any power cut. */
   durableRows(): EngineRows {
     return this.#durableRows.of(this.#engine);
   }
 
-  /** When the oldest write was begun that the engine has not applied yet; Infinity: it has all that it was given. */
+  /** Start time of the oldest engine write still in flight; Infinity if there is none. */
   get applyingUs(): number {
     return this.#engineCalls.find(({ isWrite }) => isWrite)?.sinceUs ?? Infinity;
   }
 
-  /** A byte of a stored value changes. */
+  /** Corrupts one byte of the value stored under `key`. */
   spoil(key: Bytes, at: number): void {
     this.#engine.spoil(key, at);
     this.note("engine", "spoil", at);
   }
 
-  /** The disk is as good and as fast as new. */
+  /** Ends all disk faults: planned failures, slowness, lack of space and hangs. Corrupt records stay corrupt. */
   heal(): void {
     this.#failing = null;
     this.misread.clear();
@@ -228,23 +248,23 @@ export class SimDisk implements FileCalls {
     this.holdSyncs(false);
   }
 
-  /** Whether anything is on its way to stable storage. */
+  /** Whether an fsync is in flight. */
   get isSyncing(): boolean {
     return this.#fileCalls.some(({ kind }) => kind === "datasync");
   }
 
-  /** While held, no datasync completes. */
+  /** Blocks all fsyncs, or with `false` ends any hang. */
   holdSyncs(isHeld: boolean): void {
     this.hang(isHeld ? "syncs" : null);
   }
 
-  /** From now on these calls do not return. Null: the disk answers again, first the calls that it has held. */
+  /** Blocks the given kind of calls from now on. Null ends the hang, and the blocked calls complete first. */
   hang(calls: Hang | null): void {
     this.#hang = calls;
     if (calls === null) for (const { call } of this.#held.splice(0)) this.#scheduler.after(0, call, 0);
   }
 
-  /** Since when an fsync of the journal or a point read has been held by a hang; Infinity: none is. */
+  /** The time since which a hang has blocked a journal fsync or a point read; Infinity if neither is blocked. */
   get hungSinceUs(): number {
     return (
       this.#held.find(({ call }) => call.kind === "datasync" || call.kind === "engine-get")?.sinceUs ??
@@ -252,7 +272,10 @@ export class SimDisk implements FileCalls {
     );
   }
 
-  /** For pending calls: whether a hang holds this one. It is due again when the hang ends. */
+  /**
+   * Blocks `call` if the current hang applies to it, and returns whether it did. The call is rescheduled when the hang
+   * ends.
+   */
   holds(call: PendingFileCall | PendingEngineCall): boolean {
     const kind = call.kind === "datasync" ? "syncs" : call.kind === "engine-get" ? "reads" : "all";
     if (this.#hang !== "all" && this.#hang !== kind) return false;
@@ -260,7 +283,7 @@ export class SimDisk implements FileCalls {
     return true;
   }
 
-  /** For `SimFiles`. */
+  /** Queues a call from `SimFiles`, to complete after a random latency. */
   callFile(
     host: Host,
     kind: FileCall,
@@ -274,7 +297,9 @@ export class SimDisk implements FileCalls {
     this.#scheduler.after(this.#latencyUs(kind, bytes), call, 0);
   }
 
-  /** For `PendingFileCall`: whether it may complete now. */
+  /**
+   * Removes a file call that is due from the in-flight list. Returns false, and keeps the call, if a hang blocks it.
+   */
   completes(call: PendingFileCall): boolean {
     if (this.holds(call)) return false;
     this.#fileCalls.splice(this.#fileCalls.indexOf(call), 1);
@@ -288,7 +313,7 @@ export class SimDisk implements FileCalls {
     }
   }
 
-  /** For `PendingEngineCall`. */
+  /** Removes a completed engine call from the in-flight list. */
   forget(call: PendingEngineCall): void {
     this.#engineCalls.splice(this.#engineCalls.indexOf(call), 1);
   }
@@ -338,7 +363,10 @@ export class SimDisk implements FileCalls {
     return Math.min(Math.round(usualUs * this.slowness), LATENCY_US_MAX);
   }
 
-  /** All, nothing, or each sector and change by a throw of its own. */
+  /**
+   * Draws which unsynced data survives a power cut: none, all, or each sector and directory change by its own coin
+   * toss.
+   */
   #drawSurvival(): Survival {
     const manner = between(this.#random, 0, 3);
     const keeps = () => (manner === 0 ? false : manner === 1 ? true : oneIn(this.#random, 2));

@@ -1,15 +1,19 @@
 /**
- * The doors to the host that no simulated code may use: whatever tells two runs of a seed apart. Core takes time,
- * chance, timers and the network through its ports, and the world takes them from its scheduler and its seed.
+ * The host APIs ("doors") that simulated code must not use, because they could make two runs of a seed differ. Core
+ * gets time, randomness, timers and the network through its ports; the simulator gets them from its scheduler and its
+ * seed.
  */
 export interface Doors {
-  /** What to use in their place. */
+  /** Advice for the error message: the deterministic alternative to these APIs. */
   readonly instead: string;
-  /** From the global object. `.*`: every member. With a question mark at its end: Node 20 may not have it. */
+  /** Property paths from `globalThis`. `.*` means every property. A trailing `?` marks an API that Node 20 may lack. */
   readonly paths: readonly string[];
 }
 
-/** Other code of the host's uses these while a run prints something, so they are replaced and not changed. */
+/**
+ * Globals that the guard hides behind a proxy instead of modifying them, because Node itself uses them while a run
+ * prints output.
+ */
 export const HOST_OBJECTS: readonly string[] = ["performance", "process", "crypto", "Intl"];
 
 export const DOORS: readonly Doors[] = [

@@ -1,7 +1,7 @@
-/** What the simulator draws from a stream of chance. */
+/** Helpers that draw random values from a seeded generator. */
 import type { Random } from "@kvorum/core";
 
-// Taken before any run begins: the guard keeps it closed, for core must not use it at all.
+// Capture `Math.log` before any run starts: the guard blocks it during runs, because core must not use it.
 const { log } = Math;
 
 /** A whole number in `low .. high`, both included. */
@@ -9,7 +9,7 @@ export function between(random: Random, low: number, high: number): number {
   return low + Math.floor((random.u32() / 0x1_0000_0000) * (high - low + 1));
 }
 
-/** True once in `oneIn` times. */
+/** Returns true with probability 1 / `times`. */
 export function oneIn(random: Random, times: number): boolean {
   return random.u32() < 0x1_0000_0000 / times;
 }
@@ -18,7 +18,10 @@ export function pick<T>(random: Random, choices: readonly [T, ...T[]]): T {
   return choices[between(random, 0, choices.length - 1)] ?? choices[0];
 }
 
-/** Exponentially distributed with this mean, at most twelve times it, rounded: engines differ in a logarithm's last digits. */
+/**
+ * An exponentially distributed number, capped at 12 times `mean`. Rounded, because JavaScript engines differ in the
+ * last digits of a logarithm.
+ */
 export function exponential(random: Random, mean: number): number {
   const uniform = (random.u32() + 1) / 0x1_0000_0000;
   return Math.round(Math.min(-log(uniform), 12) * mean);

@@ -10,13 +10,13 @@ import { type MemoryEngine, MemoryTable } from "@kvorum/core/memory";
 
 export type EngineRows = readonly (readonly [Bytes, Bytes])[];
 
-/** Whether the directory of this member is written down in the rows. */
+/** Whether the member that owns `rows` has recorded the directory id of member `id`. */
 export function hasMet(rows: EngineRows, id: MemberId): boolean {
   const row = rows.find(([key]) => isClockMemoryKey(key));
   return row !== undefined && decodeClockMemory(row[1])?.directoryIds.has(id) === true;
 }
 
-/** The rows when these journal rounds have been applied. */
+/** Returns `rows` with the writes and range deletes of the journal `rounds` applied. */
 export function withRounds(rows: EngineRows, rounds: JournaledStorage["unapplied"]): EngineRows {
   const table = new MemoryTable();
   for (const [key, value] of rows) table.set(key, value);
@@ -32,7 +32,7 @@ export function withRounds(rows: EngineRows, rounds: JournaledStorage["unapplied
   return [...table];
 }
 
-/** What remains of an engine, put together anew only when it has changed: observers and faults ask all the time. */
+/** Caches `engine.remains(kept)` until the engine changes, because observers and faults read the rows very often. */
 export class Remains {
   readonly #kept: number;
   #engine: MemoryEngine | null = null;

@@ -1,10 +1,10 @@
 /**
- * What happened, as a rolling hash: two runs of a seed are the same run if and only if their hashes are equal at
- * every checkpoint. A readable line per event is made only for a trace.
+ * A rolling hash of all simulated events. Two runs of a seed are identical if and only if their hashes are equal at
+ * every checkpoint. Readable lines are produced only when tracing.
  */
 import type { Bytes, MemberId } from "@kvorum/core";
 
-/** Everything that enters the hash, with its number in it. */
+/** The kinds of events that are hashed, each with the code that represents it in the hash. */
 const KINDS = {
   "link-up": 1,
   "link-down": 2,
@@ -36,7 +36,7 @@ export type EventKind = keyof typeof KINDS;
 
 export interface TraceLine {
   readonly atUs: number;
-  /** 0: the world itself. */
+  /** The member at which the event happened; 0 for the simulator itself. */
   readonly member: MemberId;
   readonly kind: EventKind;
   readonly text: string;
@@ -57,12 +57,12 @@ export class EventLog {
     this.#tracer = tracer;
   }
 
-  /** Ask before putting a text together. */
+  /** Whether a trace is being recorded. Check this before building the text of a trace line. */
   get tracing(): boolean {
     return this.#tracer !== null;
   }
 
-  /** The hash every 1,000 events: the first that differs bounds where two runs parted. */
+  /** The hash after every 1,000 events. The first checkpoint that differs shows roughly where two runs diverged. */
   get checkpoints(): readonly string[] {
     return this.#checkpoints;
   }
@@ -99,7 +99,10 @@ export class EventLog {
     if (this.#tracer !== null) this.#tracer({ atUs, member, kind, text });
   }
 
-  /** Two lanes of murmur's mixing step; the second takes in the first, so that together they are one 64-bit state. */
+  /**
+   * Applies MurmurHash's mixing step to two 32-bit halves. The high half feeds into the low half, so they act as one
+   * 64-bit state.
+   */
   #mix(word: number): void {
     let high = Math.imul(this.#high ^ word, 0xcc9e2d51);
     high = (high << 15) | (high >>> 17);

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { DOORS, HOST_OBJECTS } from "./doors.ts";
 import { GuardError, guarded, unguarded } from "./guard.ts";
 
-/** What a run that does this ends with. */
+/** Calls `run` under the guard and returns its result, or the error that it threw. */
 function endOf(run: () => unknown, who?: () => number): unknown {
   try {
     return guarded(run, who);
@@ -11,14 +11,14 @@ function endOf(run: () => unknown, who?: () => number): unknown {
   }
 }
 
-/** What is at the end of a path from the global object. */
+/** Resolves a dotted property path, starting at `globalThis`. */
 function at(path: string): unknown {
   let found: unknown = globalThis;
   for (const step of path.split(".")) found = Reflect.get(Object(found) as object, step);
   return found;
 }
 
-/** Every property on the way to every door, with what it is now. */
+/** The current descriptor of every property along the path to every forbidden API. */
 function hostNow(): Map<string, PropertyDescriptor | undefined> {
   const found = new Map<string, PropertyDescriptor | undefined>();
   for (const path of DOORS.flatMap(({ paths }) => paths.map((one) => one.replace(/\?$|\.\*\??$/, "")))) {

@@ -1,20 +1,20 @@
 /**
- * Keeps simulated code away from the host: while it runs, every door in `doors.ts` throws. It finds what the linter
- * cannot see, such as a door reached through a variable. What it cannot see itself is a door that was taken hold of
- * before the run began (`const { now } = Date` in a module); that shows when a seed is run twice.
+ * Keeps runs deterministic: while simulated code runs, every host API listed in `doors.ts` (a "door") throws. This
+ * catches uses that the linter misses, such as a call through a variable. The guard cannot catch a reference taken
+ * before the run began (`const { now } = Date` at module level); running a seed twice reveals those.
  */
 import { promiseHooks } from "node:v8";
 import type { MemberId } from "@kvorum/core";
 import { DOORS, HOST_OBJECTS } from "./doors.ts";
 
-/** Simulated code used a door. */
+/** Thrown when simulated code uses a forbidden host API. */
 export class GuardError extends Error {
-  /** Not a field: the stack's first line is written before a field would be. */
+  /** A getter, because the first line of the stack trace is built before class fields are initialized. */
   override get name(): string {
     return "GuardError";
   }
 
-  /** Whose code it was; 0: the world's. */
+  /** The member whose code used the API; 0 for the simulator's own code. */
   readonly member: MemberId;
 
   constructor(member: MemberId, door: string, instead: string) {
@@ -25,7 +25,7 @@ export class GuardError extends Error {
 
 type Callable = (...words: unknown[]) => unknown;
 
-/** A property of the host that is another while simulated code runs. */
+/** A host property that is replaced during a run: `was` is the original descriptor, `is` the replacement. */
 interface StandIn {
   readonly holder: object;
   readonly key: string;
@@ -33,7 +33,7 @@ interface StandIn {
   readonly is: PropertyDescriptor;
 }
 
-/** The doors that are functions, and the way to each. */
+/** The forbidden functions outside of `HOST_OBJECTS`, each with its property path from `globalThis`. */
 const FUNCTIONS = DOORS.flatMap(({ instead, paths }) =>
   paths.map((path) => {
     const door = path.replace("?", "");
@@ -42,15 +42,15 @@ const FUNCTIONS = DOORS.flatMap(({ instead, paths }) =>
   }),
 ).filter(({ steps: [first = ""] }) => !HOST_OBJECTS.includes(first));
 
-// There is one host, so there is one guard. Nothing of this outlives a run.
+// The guard patches globals, so its state is global too. The state is reset at the end of each run.
 let depth = 0;
 let suspensions = 0;
 let whoRuns: () => MemberId = () => 0;
 let firstBreach: GuardError | null = null;
 
 /**
- * Runs with all doors closed; `who` says whose code runs. A breach is thrown where it happens, and once more from
- * here in case it was caught on its way. May be nested. Nothing asynchronous may be given to it.
+ * Calls `run` with all forbidden APIs blocked. `who` returns the member whose code is running. A `GuardError` is thrown
+ * at the point of use, and again from here in case `run` caught it. Calls may be nested. `run` must be synchronous.
  */
 export function guarded<T>(run: () => T, who: () => MemberId = () => 0): T {
   const outerWho = whoRuns;
@@ -62,7 +62,7 @@ export function guarded<T>(run: () => T, who: () => MemberId = () => 0): T {
     if (firstBreach !== null) throw firstBreach;
     return result;
   } catch (error) {
-    // Whatever else went wrong after a breach may have come of it.
+    // Prefer the guard's error: any later error may be only a consequence of it.
     throw firstBreach ?? error;
   } finally {
     whoRuns = outerWho;
@@ -74,7 +74,7 @@ export function guarded<T>(run: () => T, who: () => MemberId = () => 0): T {
   }
 }
 
-/** Lets the host do something in the middle of a run, such as print a trace. */
+/** Suspends the guard while `run` executes, for example to print a trace in the middle of a simulation. */
 export function unguarded<T>(run: () => T): T {
   suspensions++;
   try {
@@ -88,7 +88,10 @@ function isClosed(): boolean {
   return depth > 0 && suspensions === 0;
 }
 
-/** Null outside of a run, when a leaked stand-in may still be called. */
+/**
+ * Creates and records the error for a forbidden call. Returns null while the guard is inactive: a proxy kept from a run
+ * may be called later.
+ */
 function breachOf(door: string, instead: string): GuardError | null {
   if (!isClosed()) return null;
   const breach = new GuardError(whoRuns(), door, instead);
@@ -101,12 +104,13 @@ function pass(door: string, instead: string): void {
   if (breach !== null) throw breach;
 }
 
-/** Returns what opens them again. */
+/** Blocks all forbidden APIs, and returns a function that restores them. */
 function closeAll(): () => void {
-  // All are found before any is replaced: some doors are members of others.
+  // Look up all originals before replacing any, because some are properties of others (`Date.now` of `Date`).
   const standIns = [...hostFunctions(), ...hostObjects()];
   for (const { holder, key, is } of standIns) Object.defineProperty(holder, key, is);
-  // An async function makes its promise without passing a door. An error thrown in a hook would end the process.
+  // An async function creates its promise without calling a blocked API, so hook promise creation too. The hook only
+  // records the violation, because throwing in a hook would end the process.
   const unhook = promiseHooks.onInit(() => {
     breachOf("a promise", "use an operation object or a generator, or let the scheduler call");
   });
@@ -130,7 +134,7 @@ function* hostFunctions(): Generator<StandIn> {
   }
 }
 
-/** As a function and as a constructor; its members are those of the original. */
+/** Wraps `original` in a proxy that checks the guard on calls and on `new`. Property reads pass through. */
 function standInFor(original: Callable, door: string, instead: string): Callable {
   return new Proxy(original, {
     apply: (target, self, given): unknown => {

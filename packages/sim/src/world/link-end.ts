@@ -1,4 +1,4 @@
-/** One process's end of a connection: its link number, the buffer it writes to, and what it is told. */
+/** A process's end of a connection: its link id, its write buffer, and the delivery of link events to the process. */
 import {
   type Bytes,
   type Lane,
@@ -14,7 +14,7 @@ import type { Scheduler, Target } from "./scheduler.ts";
 const UP = 1;
 const DOWN = 2;
 
-/** Buffers start small, so that growing is exercised. */
+/** Write buffers start small, so that runs exercise the code that grows them. */
 const FIRST_BUFFER_BYTES = 256;
 
 class SimWriter implements LinkWriter {
@@ -30,7 +30,7 @@ class SimWriter implements LinkWriter {
     this.view = new DataView(wider.buffer);
   }
 
-  /** What was written, as a copy; the writer is empty again. */
+  /** Returns a copy of the written bytes and empties the buffer. */
   take(): Bytes {
     const taken = transientCopy(this.bytes.subarray(0, this.end));
     this.end = 0;
@@ -42,7 +42,7 @@ export class LinkEnd implements Target {
   readonly host: Host;
   readonly link: LinkId;
   readonly writer = new SimWriter();
-  /** The member that was dialled; 0 at the accepting end, which must be told. */
+  /** The member that this end dialled; 0 at the accepting end, which learns the peer from the handshake. */
   readonly #dialled: MemberId;
   readonly #lane: Lane | null;
   readonly #scheduler: Scheduler;
@@ -66,7 +66,7 @@ export class LinkEnd implements Target {
     this.#log = log;
   }
 
-  /** False from the moment the operating system or the process has given the connection up. */
+  /** False as soon as the operating system or the process has closed the connection, or the process has died. */
   get isOpen(): boolean {
     return this.#isOpen && this.host.isAlive;
   }
@@ -75,12 +75,12 @@ export class LinkEnd implements Target {
     this.#scheduler.at(atUs, this, UP);
   }
 
-  /** The connection is over for this end; the process learns it as its next input or soon after. */
+  /** Closes this end at once. The process gets `onLinkDown` as its next input or soon after. */
   shut(reason: string): void {
     if (!this.#isOpen) return;
     this.#isOpen = false;
     this.#downReason = reason;
-    // One microsecond later, so that it cannot overtake an announcement of the same instant.
+    // Delay by one microsecond, so that the link-down event cannot overtake a link-up event of the same instant.
     this.#scheduler.after(1, this, DOWN);
   }
 
@@ -88,7 +88,7 @@ export class LinkEnd implements Target {
     const { member, links } = this.host;
     this.#log.noteBytes(this.#scheduler.nowUs, member, "bytes", this.link, chunk);
     links.onLinkBytes(this.link, chunk);
-    // Chunks are lent until return: a view that was kept reads garbage from now on.
+    // A chunk is valid only during the callback. Overwrite it, so that code that kept a view of it reads garbage.
     chunk.fill(0xdb);
   }
 

@@ -1,7 +1,8 @@
 /**
- * A read that fails, once: planted for one value, and met only while that very value is there. A batch that holds
- * it fails as a whole, and the failure applies to the next read of the one key. From then on the copy is as good
- * as corrupt, because its member will put another in its place; until it has, or is started anew.
+ * Injects a single failed engine read. The failure is planted for one key and value, and fires only while the key still
+ * has that value. A batch read that includes the key fails as a whole, and the failure stays armed until the key is
+ * read alone. After that the copy counts as corrupt, since the member will replace it, until it is overwritten or the
+ * member restarts.
  */
 import { type Bytes, type EngineError, type EngineHandler, bytesEqual } from "@kvorum/core";
 
@@ -10,7 +11,7 @@ const READ_ERROR: EngineError = { code: "EIO", text: "input/output error" };
 export class Misread {
   #key: Bytes | null = null;
   #value: Bytes | null = null;
-  /** What a member could not read and has not replaced yet. */
+  /** Keys whose read failed and which the member has not overwritten yet. */
   #unread: Bytes[] = [];
   #failures = 0;
 
@@ -23,7 +24,7 @@ export class Misread {
     this.#value = value;
   }
 
-  /** Whether a read is still to fail, or has failed and left a copy to be replaced. */
+  /** Whether a failure is still armed, or has fired and its record has not been replaced yet. */
   get isOpen(): boolean {
     return this.#key !== null || this.#unread.length > 0;
   }
@@ -33,29 +34,32 @@ export class Misread {
     return this.#unread.some((unread) => bytesEqual(unread, key));
   }
 
-  /** What is planted is taken back. */
+  /** Disarms the planted failure. */
   clear(): void {
     this.#key = null;
     this.#value = null;
   }
 
-  /** A new process knows nothing of what an earlier one could not read. */
+  /** Forgets the failed reads, because a new process does not know about them. */
   restarted(): void {
     this.#unread = [];
   }
 
-  /** Another record is on its way to the place of each of these. */
+  /** Notes that `keys` are being overwritten, so that they no longer count as corrupt. */
   written(keys: readonly Bytes[]): void {
     if (this.#unread.length === 0) return;
     this.#unread = this.#unread.filter((unread) => !keys.some((key) => bytesEqual(key, unread)));
   }
 
-  /** Handler between the engine and the reader. */
+  /**
+   * Wraps `handler` so that the planted failure can replace a read's result. Returns `handler` itself if nothing is
+   * planted.
+   */
   between(handler: EngineHandler): EngineHandler {
     return this.#key === null ? handler : new Misreader(this, handler);
   }
 
-  /** Whether the answer to this read is lost. */
+  /** Whether the read that returned these rows must fail. Also updates the state of the planted failure. */
   takes(keys: readonly Bytes[], values: readonly (Bytes | null)[]): boolean {
     const planted = this.#key;
     const wanted = this.#value;

@@ -18,7 +18,7 @@ const plain: NetworkOptions = {
   giveUpUsMax: 20_000_000,
 };
 
-/** A process without core: it notes what it is told, byte by byte. */
+/** A fake process, without core, that records its link events and the bytes it receives. */
 class Listening implements Host, LinkInputs {
   readonly member: MemberId;
   readonly links = this;

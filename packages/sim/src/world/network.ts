@@ -1,6 +1,6 @@
 /**
- * The network between the members: who can be dialled, what is cut, how long bytes take. Connections are pairs of
- * pipes; core sees them through `SimTransport`.
+ * The simulated network between members: listeners, partitions and delays. A connection is a pair of `Pipe`s, which
+ * core uses through `SimTransport`.
  */
 import {
   type Address,
@@ -21,25 +21,25 @@ import type { Scheduler, Target } from "./scheduler.ts";
 
 export interface NetworkOptions extends StreamOptions {
   readonly delayUsMin: number;
-  /** Mean of what is added to it, exponentially distributed. */
+  /** Mean of the exponentially distributed delay that is added to `delayUsMin`. */
   readonly delayUsMean: number;
   readonly dialTimeoutUs: number;
-  /** What is added to it between regions; missing: nothing. */
+  /** Extra one-way delay between members of different regions. Defaults to 0. */
   readonly farUs?: number;
 }
 
 /** Holds the links of one process. */
 export interface LinkCarrier {
   nextLink(): LinkId;
-  /** What is written to the link's end goes into this pipe. */
+  /** Registers a new link. Bytes written to `end` are sent through `pipe`. */
   adopt(end: LinkEnd, pipe: Pipe): void;
 }
 
-/** A process that listens, with the transport that numbers its links. */
+/** A process that accepts connections, with the transport that assigns its link ids. */
 export interface Listener {
   readonly host: Host;
   readonly transport: LinkCarrier;
-  /** Calls to any other address are refused. */
+  /** The address at which the process listens. Dialling the member at any other address is refused. */
   readonly address: Address;
 }
 
@@ -54,7 +54,10 @@ export class Network implements Route {
   readonly #random: Random;
   readonly #log: EventLog;
   readonly #options: NetworkOptions;
-  /** Ids run from 1 to `#side - 1`; a pair's place is `from * #side + to`. */
+  /**
+   * Side length of the per-pair matrices below. Member ids run from 1 to `#side - 1`; a pair's index is `from * #side +
+   * to`.
+   */
   readonly #side: number;
   readonly #cut: Uint8Array;
   readonly #generation: Int32Array;
@@ -64,7 +67,10 @@ export class Network implements Route {
   readonly #listeners: (Listener | null)[];
   readonly #holds = new Map<number, (chunk: Bytes) => boolean>();
   #pipes: Pipe[] = [];
-  /** The newest pipe from a caller to whom it called. */
+  /**
+   * For each pair, the outbound pipe of the latest connection that `from` dialled to `to`. `ghost` replays its
+   * handshake.
+   */
   readonly #calls: (Pipe | null)[];
 
   constructor(
@@ -93,7 +99,7 @@ export class Network implements Route {
     return this.#delayUs(from.host.member, to.host.member);
   }
 
-  /** What a machine sent before its power went still arrives. */
+  /** Only the receiver's power matters here: bytes sent before the sender lost power still arrive. */
   isBlocked(from: LinkEnd, to: LinkEnd): boolean {
     return this.#isLost(from.host.member, to.host.member);
   }
@@ -106,7 +112,7 @@ export class Network implements Route {
     return this.#generation[this.#place(from.host.member, to.host.member)] ?? 0;
   }
 
-  /** Bytes from `from` to `to` vanish until `heal`. */
+  /** Blocks traffic from `from` to `to`, in this direction only, until `heal`. */
   cut(from: MemberId, to: MemberId): void {
     this.#change(from, to, 1);
   }
@@ -120,7 +126,7 @@ export class Network implements Route {
     return this.#cut[this.#place(from, to)] === 1;
   }
 
-  /** Delays on this way are multiplied; 1 is usual. */
+  /** Multiplies the delays from `from` to `to` by `factor`; 1 is normal speed. */
   slow(from: MemberId, to: MemberId, factor: number): void {
     if (this.#slowness[this.#place(from, to)] === factor) return;
     this.#slowness[this.#place(from, to)] = factor;
@@ -132,8 +138,9 @@ export class Network implements Route {
   }
 
   /**
-   * Each connection from `from` to `to` stops before the first chunk (whole frames) that `isFirst` picks, until the next call for
-   * this way. Null lets everything through. What is held back is lost if its connection is reset or its sender dies.
+   * Stalls each connection from `from` to `to` at the first chunk (whole frames) for which `isFirst` returns true,
+   * until `hold` is called again for this direction. Null releases everything. Held chunks are lost if the connection
+   * is reset or the sender dies.
    */
   hold(from: MemberId, to: MemberId, isFirst: ((chunk: Bytes) => boolean) | null): void {
     if (isFirst === null) this.#holds.delete(this.#place(from, to));
@@ -142,7 +149,7 @@ export class Network implements Route {
       if (pipe.from.host.member === from && pipe.to.host.member === to) pipe.release();
   }
 
-  /** Every connection between the two is reset, in the middle of whatever is under way. */
+  /** Resets every connection between `a` and `b`, possibly in the middle of a message. */
   reset(a: MemberId, b: MemberId): void {
     for (const pipe of this.#pipes) {
       const from = pipe.from.host.member;
@@ -154,8 +161,8 @@ export class Network implements Route {
   }
 
   /**
-   * A connection that says again, whole or in part, how an earlier one began, and then nothing more: what a doubled
-   * or half-dead way makes of a reconnect. It hangs up after a while.
+   * Opens a phantom connection that replays all or half of the latest handshake from `from` to `to`, stays silent, and
+   * hangs up after `forUs`. This models a reconnect over a path that duplicates packets or is half dead.
    */
   ghost(from: MemberId, to: MemberId, forUs: number): void {
     const greeting = this.#calls[this.#place(from, to)]?.greeting ?? null;
@@ -178,7 +185,7 @@ export class Network implements Route {
     this.#scheduler.after(forUs, { onDue: hangUp }, 0);
   }
 
-  /** The machine answers again, be it with refusals. */
+  /** Makes the machine reachable again. Until a process listens, it refuses connections. */
   powerOn(member: MemberId): void {
     this.#setPower(member, true);
     this.#wake();
@@ -188,7 +195,10 @@ export class Network implements Route {
     this.#listeners[listener.host.member] = listener;
   }
 
-  /** The process is gone. Its machine's operating system says so to the peers, unless that has no power either. */
+  /**
+   * Ends the connections of a dead process. With `withPower`, the machine's operating system resets them; otherwise the
+   * peers are told nothing.
+   */
   silence(member: MemberId, withPower: boolean): void {
     this.#listeners[member] = null;
     this.#setPower(member, withPower);
@@ -206,7 +216,7 @@ export class Network implements Route {
     this.#scheduler.after(this.#delayUs(from.host.member, peer), dial, SYN);
   }
 
-  /** For `Dial`: one attempt to reach the peer. Whether and when the caller hears again, and as what. */
+  /** Handles one SYN of `dial`, and schedules what follows: an answer, a refusal, a retry or a timeout. */
   attempt(dial: Dial): void {
     const from = dial.from.host.member;
     const backUs = this.#delayUs(dial.peer, from);
@@ -220,7 +230,10 @@ export class Network implements Route {
     }
   }
 
-  /** For `Dial`: the peer has answered. False: it is gone meanwhile. */
+  /**
+   * Creates the connection after the peer has answered `dial`. Returns false if the peer has stopped listening
+   * meanwhile.
+   */
   connect(dial: Dial): boolean {
     const { from, peer, lane } = dial;
     const acceptor = this.#acceptor(dial);
@@ -236,7 +249,7 @@ export class Network implements Route {
       this.#scheduler,
       this.#log,
     );
-    // Bytes never arrive before the announcement of their link.
+    // Start both pipes after `acceptedUs`, so that bytes never arrive before the link-up event.
     const outward = this.#pipe(near, far, acceptedUs + 1);
     const inward = this.#pipe(far, near, acceptedUs + 1);
     this.#calls[this.#place(from.host.member, peer)] = outward;
@@ -301,7 +314,7 @@ export class Network implements Route {
   }
 }
 
-/** One attempt to connect. */
+/** A pending connection attempt, including its SYN retries. */
 class Dial implements Target {
   readonly from: Listener;
   readonly peer: MemberId;
@@ -347,7 +360,7 @@ class Dial implements Target {
   }
 }
 
-/** Discards everything that is sent to a dead member. */
+/** The fake sender of a phantom connection (see `Network.ghost`). Discards everything that it receives. */
 class Ghost implements Host {
   readonly member: MemberId;
   readonly isAlive = true;

@@ -1,6 +1,7 @@
 /**
- * What a seed makes of a world: its size, its limits, the tempers of its network, disks and clocks, and which classes
- * of faults it has. Every group has a stream of its own, so that taking a fault away shifts nothing else.
+ * Derives the options of a simulation from its seed: cluster size, limits, the behaviour of network, disks and clocks,
+ * and the fault classes. Each group of options has its own random stream, so that removing a fault does not change the
+ * other draws.
  */
 import {
   type ConflictPolicy,
@@ -14,7 +15,7 @@ import { between, oneIn, pick } from "./draws.ts";
 import type { DiskOptions } from "./disk.ts";
 import type { NetworkOptions } from "./network.ts";
 
-/** Each is switched off with probability one half. */
+/** The basic fault classes. A seed enables each with probability 1/2. */
 export const FAULT_CLASSES = [
   "kill",
   "power-cut",
@@ -33,16 +34,22 @@ export const FAULT_CLASSES = [
   "clock-leap",
 ] as const;
 
-/** Members get other shares of the data, so partitions move. A stream of its own decides whether. */
+/**
+ * Fault class that changes member weights or splits partitions, so that data moves. Enabled by its own random stream.
+ */
 export const MOVES = "move";
 
-/** A disk does not answer for a while. A stream of its own decides whether. */
+/** Fault class in which a disk stops answering for a while. Enabled by its own random stream. */
 export const HANGS = "hung-disk";
 
-/** A region is cut off from the others, or far from them. Only where there are several. */
+/**
+ * Fault classes that cut a region off or slow its links to the other regions. Only for clusters with several regions.
+ */
 export const REGION_FAULTS = ["region-cut", "region-slow"] as const;
 
-/** Another region comes to decide conditional writes. Only where there are several. */
+/**
+ * Fault class in which another region takes over deciding conditional writes. Only for clusters with several regions.
+ */
 export const TAKEOVERS = "takeover";
 
 export type FaultClass =
@@ -57,50 +64,57 @@ export interface MachineOptions {
   readonly clockDriftPpm: number;
 }
 
-/** Whether writes allow fallbacks to stand in for replicas: none, all, or every second. */
+/** Which writes allow fallbacks to stand in for replicas: none, all, or every second write. */
 export type FallbackTemper = "deny" | "allow" | "mixed";
 
-/** How many replicas clients ask for: a majority, mostly one, or now this and now that. */
+/**
+ * How many replicas clients ask for: always a majority, mostly one, or mostly a majority and sometimes a random number.
+ */
 export type QuorumTemper = "majority" | "one" | "mixed";
 
 export interface WorkloadOptions {
   readonly quorums: QuorumTemper;
   readonly fallbacks: FallbackTemper;
-  /** Of a hundred writes so many are `os`. Where few are fsynced, a power cut takes much. */
+  /** Percentage of writes with durability `os`. The fewer writes are fsynced, the more a power cut destroys. */
   readonly osPercent: number;
-  /** Of a hundred writes so many carry a token. */
+  /** Percentage of register writes that carry a context token. */
   readonly contextPercent: number;
-  /** Of a hundred puts so many expire, after a time up to `ttlMsMax`. */
+  /** Percentage of register puts that expire, with a TTL of up to `ttlMsMax`. */
   readonly ttlPercent: number;
   readonly ttlMsMax: number;
-  /** Of a hundred operations so many are given up by their client before they end. */
+  /** Percentage of operations whose client may disconnect before the answer. */
   readonly impatiencePercent: number;
-  /** Every so many requests for sets and branches come with an EXPIRE; 0: none. */
+  /** Every Nth request on a set or branch key is sent together with an EXPIRE; 0 means never. */
   readonly touchEvery: number;
-  /** Every so many reads bring the replicas that they ask level before they are answered; 0: none. */
+  /** Every Nth read repairs stale replicas before it answers (`REPAIR before`); 0 means never. */
   readonly levelEvery: number;
-  /** Clients of conditional writes and serial reads, and keys of each of their families. */
+  /**
+   * Number of clients that send conditional writes and serial reads, and number of keys in each of their key families.
+   */
   readonly serialClients: number;
   readonly serialKeys: number;
-  /** Of a hundred puts without a token so many are decided by a majority of the replicas. */
+  /** Percentage of register puts without a token that are sent as conditional writes. */
   readonly conditionalPercent: number;
-  /** So many requests for one key come at about the same time, again and again; 0: that never happens. */
+  /** Number of requests in each of the repeated bursts on one hot key; 0 means no bursts. */
   readonly crowd: number;
-  /** Clients that list all keys. */
+  /** Number of clients that scan all keys repeatedly. */
   readonly walkers: number;
   readonly clients: number;
-  /** Keys of each family: registers, sets, and those that are only ever written with a context. */
+  /** Number of keys in each family: registers, sets, and branches (keys that are only written with a context). */
   readonly keys: number;
-  /** Of a hundred operations so many are of registers, of sets, and of the last family. */
+  /** Percentages of operations on registers, sets and branches. */
   readonly families: readonly [number, number, number];
-  /** The exponent of Zipf's law by which keys are drawn; 0: all alike. */
+  /** Exponent of the Zipf distribution from which keys are drawn; 0 is uniform. */
   readonly skew: number;
   /** Mean pause of a client between two operations. */
   readonly thinkUs: number;
   /** The largest value, in bytes; most are far smaller. */
   readonly valueBytesMax: number;
   readonly timeoutMs: number;
-  /** Clients run until so much has happened, and at least so long and for so many operations. */
+  /**
+   * Clients run until `eventsMin`, `operationsMin` and `durationUsMin` are all reached, but no longer than
+   * `durationUsMax`.
+   */
   readonly eventsMin: number;
   readonly operationsMin: number;
   readonly durationUsMin: number;
@@ -109,34 +123,36 @@ export interface WorkloadOptions {
 
 export interface WorldOptions {
   readonly seed: number;
-  /** Of the namespace that all keys are in. */
+  /** Conflict policy of the default namespace, which holds all keys. */
   readonly policy: ConflictPolicy;
-  /** Beside the default one. */
+  /** Additional namespaces besides the default one. */
   readonly namespaces?: Parameters<typeof formTopology>[0]["namespaces"];
-  /** Of all regions together. */
+  /** Total number of members in all regions. */
   readonly members: number;
-  /** Missing: one. Each has as many members. */
+  /** Number of regions, all of the same size. Defaults to 1. */
   readonly regions?: number;
-  /** In each region. */
+  /** Number of replicas of a key in each region. */
   readonly replicas: number;
   readonly partitions: number;
   readonly limits: Limits;
   readonly segmentBytes: number;
-  /** Without it, each journal round goes to the engine at once. */
+  /**
+   * Bytes of journal rounds to batch before writing them to the engine. If missing or 0, each round is written at once.
+   */
   readonly engineBatchBytes?: number;
   readonly machines: readonly MachineOptions[];
-  /** So many of the machines, the last ones, are no members before they join. */
+  /** Number of machines, at the end of `machines`, that start outside the cluster and can join later. */
   readonly spares?: number;
-  /** The last two members are on one host. */
+  /** Whether the last two members share a host. */
   readonly sharedHost: boolean;
   readonly network: NetworkOptions;
   readonly disk: DiskOptions;
-  /** The longest that a burst of inputs lasts before its turn ends. */
+  /** Upper bound on the time from a process's first input to the end of its turn. */
   readonly turnUsMax: number;
   readonly faults: readonly FaultClass[];
   /** Mean time between two faults of one class. */
   readonly faultEveryUs: number;
-  /** The numbers of strikes that are left out. */
+  /** Sequence numbers of the injected faults (strikes) to skip. Used to shrink a failing run. */
   readonly skippedStrikes: readonly number[];
   readonly workload: WorkloadOptions;
 }
@@ -155,7 +171,7 @@ export function drawOptions(seed: number, root: Prng): WorldOptions {
     ...workloadFor(policy, drawWorkload(root.fork("options-workload"))),
     fallbacks: pick<FallbackTemper>(hints, ["deny", "deny", "allow", "mixed"]),
     touchEvery: pick(lists, [0, 2, 7]),
-    // A walk goes on at any member, and another region may lack what this one has just written.
+    // A scan continues at any member, and a member of another region may still lack a key that was just written.
     walkers: pick(lists, [0, 1]) * (regions === 1 ? 1 : 0),
     levelEvery: pick(background, [0, 3]),
     serialClients: pick(root.fork("options-serial"), [0, 0, 2, 5]),
@@ -185,19 +201,20 @@ export function drawOptions(seed: number, root: Prng): WorldOptions {
       diskStallMs: pick(root.fork("options-stalls"), [1_000, DEFAULT_LIMITS.diskStallMs]),
       readRepairsMax: pick(background, [0, 2, DEFAULT_LIMITS.readRepairsMax]),
       scrubPassMs: pick(background, [0, 0, 2_000, 10_000]),
-      // Slow networks and disks hold it at its least.
+      // With slow networks and disks, the background budget stays at this minimum.
       backgroundOpsMin: pick(background, [50, DEFAULT_LIMITS.backgroundOpsMin]),
-      // A page of a replica often ends before its range does.
+      // Small pages, so that a replica's page often ends before the scanned range does.
       scanPageRowsMax: pick(lists, [3, 20, DEFAULT_LIMITS.scanPageRowsMax]),
     }),
-    // Only what the engine has flushed may be corrupt elsewhere, and it flushes when a segment is full.
+    // Small segments for `damage`: a record may be corrupted only if another replica's engine has flushed it, and the
+    // engine flushes when a segment is full.
     segmentBytes: Math.min(
       pick(shape, [4 * 1024, 16 * 1024, 64 * 1024, 1024 * 1024]),
       faults.includes("damage") ? 8 * 1024 : Infinity,
     ),
     engineBatchBytes: pick(root.fork("options-engine"), [0, 0, 1_000, 128 * 1024]),
     machines: drawMachines(root.fork("options-machines"), members),
-    // So many hosts as replicas remain, and one for a fallback.
+    // Share a host only if there are still enough hosts for all replicas and one fallback.
     sharedHost: members >= replicas + 2 && oneIn(hints, 2) && regions === 1,
     network: { ...drawNetwork(root.fork("options-network")), farUs: pick(far, [0, 10_000, 100_000]) },
     disk: drawDisk(root.fork("options-disk")),
@@ -211,15 +228,16 @@ export function drawOptions(seed: number, root: Prng): WorldOptions {
 
 type Size = Readonly<Record<"regions" | "membersEach" | "replicas", number>>;
 
-/** Changes of the topology that this world bears. */
+/** Draws the fault classes that change the topology, as far as this cluster can tolerate them. */
 function drawChanges(
   root: Prng,
   drawn: readonly FaultClass[],
   { regions, membersEach, replicas }: Size,
 ): FaultClass[] {
-  // What only a lost disk has cannot be moved, and a replica that leaves may have had the last sound copy.
+  // No topology changes together with data loss: data held only by a lost disk cannot be moved, and a departing replica
+  // may have had the last intact copy.
   if (drawn.includes("lost-disk") || drawn.includes("damage")) return [];
-  // Where all members have all partitions nothing can move.
+  // If every member holds every partition, there is nothing to move.
   const mayMove = membersEach > replicas && oneIn(root.fork("options-moves"), 2);
   const mayTakeOver = regions > 1 && oneIn(root.fork("options-takeovers"), 2);
   const changes: FaultClass[] = mayMove ? [MOVES] : [];
@@ -243,7 +261,10 @@ function drawRegionLimits(far: Prng): Partial<Limits> {
   };
 }
 
-/** What has a stream of its own, so that it shifted nothing when it came. */
+/**
+ * The options that `drawWorkload` draws. The omitted ones come from other random streams, so that adding them did not
+ * change existing seeds.
+ */
 type DrawnWorkload = Omit<
   WorkloadOptions,
   | "touchEvery"
@@ -256,27 +277,27 @@ type DrawnWorkload = Omit<
   | "crowd"
 >;
 
-/** Longer than any run. */
+/** An interval longer than any run, which disables a periodic task. */
 const NEVER_MS = 1e9;
 
-/** Whether replicas compare what they hold, and mend what they have missed. */
+/** Whether anti-entropy exchanges run in this simulation. */
 export function exchanges({ limits }: WorldOptions): boolean {
   return limits.exchangeEveryMs < NEVER_MS;
 }
 
-/** Whether members look for corruption themselves. */
+/** Whether the scrub runs in this simulation. */
 export function scrubs({ limits }: WorldOptions): boolean {
   return limits.scrubPassMs > 0;
 }
 
 const LWW_ONE_IN = 5;
 const REGIONS_ONE_IN = 6;
-/** More cost time, and show nothing that one region with as many does not. */
+/** Larger regions cost time and reveal nothing that a single region of that size does not. */
 const MEMBERS_OF_REGION_MAX = 4;
 
 /**
- * Sets and branches say what siblings promise; under `lww` all keys are registers. Few keys and many tokens, since
- * what overwrites see of each other makes no conflicts.
+ * Adapts the workload to `lww`. Only registers are used, because sets and branches test the guarantees of siblings.
+ * There are few keys and many tokens, because overwrites see each other and so cause no conflicts.
  */
 function workloadFor(policy: ConflictPolicy, workload: DrawnWorkload): DrawnWorkload {
   if (policy !== "lww") return workload;
@@ -284,9 +305,13 @@ function workloadFor(policy: ConflictPolicy, workload: DrawnWorkload): DrawnWork
   return { ...workload, families: [100, 0, 0], contextPercent, keys: Math.min(5, workload.keys) };
 }
 
-/** Small caches and an early bulk lane, so that their edges are met in short runs. Corruption is found only by who looks. */
+/**
+ * Draws limits, often with small caches and a low threshold for the bulk lane, so that short runs reach the edge cases.
+ * `looksOften` minimizes the caches, because corruption is found only by reads that go to the disk.
+ */
 function drawLimits(random: Prng, valueBytesMax: number, looksOften: boolean): Limits {
-  // The value cache must hold the largest record there can be. Writes stop at `siblingsMax`; merges may go beyond.
+  // The value cache must fit the largest possible record. Writes stop at `siblingsMax` siblings, but merges may exceed
+  // it.
   const siblingsMax = pick(random, [4, DEFAULT_LIMITS.siblingsMax]);
   const smallCacheBytes = siblingsMax * (1_000 + 4 * valueBytesMax);
   const valueCacheBytesMax = pick(random, [
@@ -301,27 +326,33 @@ function drawLimits(random: Prng, valueBytesMax: number, looksOften: boolean): L
   return {
     ...DEFAULT_LIMITS,
     siblingsMax,
-    // Where hardly anything is to be remembered, no whole record is.
+    // When the context cache is minimal, turn the value cache off too.
     valueCacheBytesMax: contextCacheEntriesMax === 1 ? 0 : valueCacheBytesMax,
     contextCacheEntriesMax,
     bulkBytesMin: pick(random, [200, 4_096, DEFAULT_LIMITS.bulkBytesMin]),
     readHedgeMs: pick(random, [1, 25, 500]),
     clockReserveMs: pick(random, [100, 3_000]),
-    // Values are whole in the ledger, or their writers would be unknown.
+    // Keep values untruncated in the conflict ledger, or checkers could not tell which write each came from.
     conflictValueBytesMax: 256 * 1024,
     redialMsMin: pick(random, [1, 50]),
-    // Heartbeats are most of what happens while nothing else does.
+    // Heartbeats make up most of the events of an idle cluster.
     pingEveryMs: 200,
-    // Checkers find old writes by the contexts of later ones, which shrink when deletes are forgotten. Schedules of their own
-    // look at that.
+    // Keep tombstones for longer than a normal run. Checkers recognize old writes in the contexts of later ones, and
+    // contexts shrink when deletes are forgotten. Dedicated schedules test forgetting.
     recordAgeMsMax: 3_600_000,
   };
 }
 
-/** Wall clocks stay within this of the true time, but for leaps; a restart may jump ahead by `clockReserveMs` more. */
+/**
+ * Wall clocks stay within this distance of the true time, except in a `clock-leap`. A restart may put a member's clock
+ * another `clockReserveMs` ahead.
+ */
 export const CLOCK_SPREAD_MS = 3_000;
 
-/** Offsets between any two stay within what members bear (`maxClockDriftMs`), also with steps on top. */
+/**
+ * Draws clock offsets and drift rates. Any two clocks stay within `maxClockDriftMs` of each other, even after
+ * `clock-step` faults.
+ */
 function drawMachines(random: Prng, members: number): MachineOptions[] {
   const spreadMs = pick(random, [0, 50, CLOCK_SPREAD_MS]);
   const driftPpm = pick(random, [0, 200]);
@@ -331,7 +362,10 @@ function drawMachines(random: Prng, members: number): MachineOptions[] {
   }));
 }
 
-/** Without faults, silences stay well below `suspectAfterMs`, and buffers hold what a burst of reads brings. */
+/**
+ * Draws the network options. Without faults, delays stay well below `suspectAfterMs`, and send buffers can hold the
+ * replies to a burst of reads.
+ */
 function drawNetwork(random: Prng): NetworkOptions {
   const delayUsMin = pick(random, [20, 100, 1_000, 10_000]);
   return {

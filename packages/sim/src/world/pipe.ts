@@ -1,41 +1,45 @@
 /**
- * One direction of a connection: a byte stream that keeps its order, as TCP does. Chunks may be split or run
- * together; nothing is lost or doubled in the middle. What the network loses shows as a stall, and a stall that
- * lasts ends with the sender's operating system giving up. The receiver may then believe in the connection for as
- * long as it has nothing to say.
+ * A pipe is one direction of a connection: an ordered byte stream, like TCP. Chunks may be split or coalesced, but no
+ * bytes are lost or duplicated mid-stream. Packet loss appears as a stall, and after a long stall the sender's
+ * operating system drops the connection. The receiver may not notice that until it sends something itself.
  */
 import type { Bytes, Random } from "@kvorum/core";
 import { between, oneIn } from "./draws.ts";
 import type { LinkEnd } from "./link-end.ts";
 import type { Scheduler, Target } from "./scheduler.ts";
 
-/** What a pipe asks of the network between its two ends. */
+/** The part of `Network` that a pipe uses. */
 export interface Route {
-  /** One draw of the time from end to end. */
+  /** Draws a random one-way delay. */
   delayUs(from: LinkEnd, to: LinkEnd): number;
-  /** Packets this way vanish: the way is cut, or the machine at its end has no power. */
+  /** Whether packets in this direction are dropped, because the path is cut or the receiving machine has no power. */
   isBlocked(from: LinkEnd, to: LinkEnd): boolean;
-  /** Whether a schedule holds the stream back from this chunk on. */
+  /** Whether a scripted test holds back the stream from this chunk on (see `Network.hold`). */
   isHeld(from: LinkEnd, to: LinkEnd, chunk: Bytes): boolean;
-  /** Changes whenever the way between the two (either direction) is cut or healed. */
+  /**
+   * A counter that changes whenever the path between the two ends is cut or healed in either direction, or an end's
+   * power goes off or on.
+   */
   generation(from: LinkEnd, to: LinkEnd): number;
 }
 
 export interface StreamOptions {
-  /** A chunk is split once in so many times; 0: never. */
+  /** A delivery is split in two with probability 1 / `splitOneIn`; 0 means never. */
   readonly splitOneIn: number;
-  /** A chunk waits for the next ones once in so many times; 0: never. */
+  /**
+   * A delivery is delayed with probability 1 / `lingerOneIn`, so that it coalesces with later chunks; 0 means never.
+   */
   readonly lingerOneIn: number;
-  /** More unsent bytes than this and the writer is withheld. */
+  /** Backpressure limit: while more bytes than this are queued, the transport hands out no writer. */
   readonly sendBufferBytes: number;
-  /** How long a sender's operating system tries before it gives a connection up. */
+  /** Range of the time for which a sender's operating system retransmits before it drops the connection. */
   readonly giveUpUsMin: number;
   readonly giveUpUsMax: number;
 }
 
 const ARRIVE = 0;
 const RESET_SENDER = -1;
-/** Tags from here on: give up, if the way is still of this generation. */
+/** A tag of `GIVE_UP + generation` drops the connection, unless the route's generation has changed since. */
 const GIVE_UP = 1;
 
 const LINGER_US_MAX = 1000;
@@ -50,19 +54,21 @@ export class Pipe implements Target {
   readonly #options: StreamOptions;
   #chunks: Bytes[] = [];
   #arriveAtUs: number[] = [];
-  /** Chunks that a schedule holds back; they come after all others. */
+  /** Chunks held back by `Network.hold`. In the stream they follow all of `#chunks`. */
   #held: Bytes[] = [];
   #lastAtUs: number;
   #queuedBytes = 0;
   #isStalled = false;
   #armedGeneration = -1;
-  /** Once the bytes before it have arrived, the receiver learns that the connection is over. */
+  /**
+   * Reason for the close, reported to the receiver after all earlier bytes have arrived; null while the stream is open.
+   */
   #endReason: string | null = null;
   #endAtUs = 0;
-  /** A copy of what was sent first: how the sender introduced itself. */
+  /** A copy of the first chunk sent: the sender's handshake. */
   #greeting: Bytes | null = null;
 
-  /** Nothing arrives before `notBeforeUs`. */
+  /** `notBeforeUs` is the earliest virtual time at which bytes may arrive. */
   constructor(
     from: LinkEnd,
     to: LinkEnd,
@@ -89,13 +95,13 @@ export class Pipe implements Target {
     return this.#queuedBytes <= this.#options.sendBufferBytes;
   }
 
-  /** Whether it can still carry anything or change anybody's mind. */
+  /** Whether both ends are closed, so that the pipe can be discarded. */
   get isFinished(): boolean {
     return !this.from.isOpen && !this.to.isOpen;
   }
 
   send(chunk: Bytes): void {
-    // A connection that was reset swallows what is written to it until its end learns.
+    // After a reset, writes are dropped silently until the sending end learns of it.
     if (this.#endReason !== null) return;
     if (this.#held.length > 0 || this.#route.isHeld(this.from, this.to, chunk)) {
       this.#held.push(chunk);
@@ -114,7 +120,7 @@ export class Pipe implements Target {
     for (const chunk of this.#held.splice(0)) this.send(chunk);
   }
 
-  /** The sender is through: after what is under way the receiver learns it. */
+  /** Closes the stream. The receiver learns of it after the bytes in flight have arrived. */
   end(reason: string): void {
     if (this.#endReason !== null) return;
     this.#endReason = reason;
@@ -122,7 +128,7 @@ export class Pipe implements Target {
     this.#scheduler.at(this.#endAtUs, this, ARRIVE);
   }
 
-  /** Of the bytes under way only a drawn part, from the front, will arrive; it may end in the middle of anything. */
+  /** Drops all but a random prefix of the bytes in flight. The cut may fall in the middle of a frame. */
   truncate(): void {
     this.#held = [];
     let keep = between(this.#random, 0, this.#queuedBytes);
@@ -137,7 +143,9 @@ export class Pipe implements Target {
     this.#arriveAtUs.length = kept.length;
   }
 
-  /** The way is fast again: what is under way on it arrives as if it had been sent now, unless it comes sooner. */
+  /**
+   * Call when a slow link returns to normal speed: bytes in flight then arrive no later than if they had been sent now.
+   */
   hurry(): void {
     const latestUs = this.#scheduler.nowUs + this.#route.delayUs(this.from, this.to);
     if (this.#lastAtUs <= latestUs) return;
@@ -147,12 +155,12 @@ export class Pipe implements Target {
     this.#scheduler.at(latestUs, this, ARRIVE);
   }
 
-  /** The sending machine has lost its power, and with it what waited to be sent again. */
+  /** Drops the bytes that wait for retransmission, because the sending machine has lost power. */
   forgetStalled(): void {
     if (this.#isStalled) this.#drop();
   }
 
-  /** The way is open again: what was held back is sent again, after the pause that TCP makes. */
+  /** Resumes a stalled stream after the path has healed, following a random TCP retransmission delay. */
   wake(): void {
     if (!this.#isStalled) return;
     this.#isStalled = false;
@@ -189,7 +197,10 @@ export class Pipe implements Target {
     if (this.#endAtUs <= this.#scheduler.nowUs) this.to.shut(this.#endReason);
   }
 
-  /** The process is gone: the receiving machine answers with a reset, unless that is lost as well. */
+  /**
+   * Handles bytes that arrive at a closed end: the receiving machine answers with a reset, unless the return path is
+   * blocked.
+   */
   #refuse(): void {
     this.#drop();
     if (!this.from.isOpen) return;
@@ -204,7 +215,10 @@ export class Pipe implements Target {
     return true;
   }
 
-  /** What has arrived by now, in one piece, or a drawn part of it: then the rest follows. */
+  /**
+   * Takes the bytes that have arrived by now as one chunk; null if there are none. Sometimes takes only a random prefix
+   * and schedules the rest.
+   */
   #takeArrived(): Bytes | null {
     const nowUs = this.#scheduler.nowUs;
     let arrived = 0;

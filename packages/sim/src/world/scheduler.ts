@@ -1,18 +1,17 @@
 /**
- * Virtual time: whole microseconds, and a binary heap of what is due, ordered by (time, drawn priority, sequence).
- * The drawn priority lets two things of one instant happen in either order, as the seed says. Nothing is ever taken
- * out of the heap early: a target that is no longer interested ignores its call. Entries live in flat arrays, so
- * that a simulated event costs no allocation here.
+ * The event queue that drives virtual time, in whole microseconds. A binary heap orders events by (time, random
+ * priority, sequence); the priority lets the seed decide the order of simultaneous events. Events cannot be cancelled:
+ * a target ignores a call that it no longer needs. Entries live in flat arrays, so that scheduling allocates nothing.
  */
 import type { Random } from "@kvorum/core";
 
-/** Something that time can happen to. */
+/** The receiver of a scheduled event. */
 export interface Target {
   onDue(tag: number): void;
 }
 
 export interface StopCondition {
-  /** Asked after every event. */
+  /** Checked after every event; true stops `Scheduler.run`. */
   isMet(): boolean;
 }
 
@@ -24,10 +23,10 @@ export class Scheduler {
   #happened = 0;
   #ticks = 0;
   #sequence = 0;
-  /** Slots of what is due, as a heap. */
+  /** Binary heap of the pending events, each given by its slot: an index into the arrays below. */
   #heap: Int32Array;
   #count = 0;
-  /** By slot. */
+  /** The fields of the events, in parallel arrays indexed by slot. */
   #atUs: Float64Array;
   #priority: Uint32Array;
   #order: Float64Array;
@@ -49,17 +48,17 @@ export class Scheduler {
     return this.#nowUs;
   }
 
-  /** Everything that has happened so far, timer ticks left out. */
+  /** Number of events run so far, not counting timer ticks. */
   get events(): number {
     return this.#happened - this.#ticks;
   }
 
-  /** The event that is running was a mere tick of a timer. */
+  /** Marks the current event as a timer tick, which `events` does not count. */
   countTick(): void {
     this.#ticks++;
   }
 
-  /** `target.onDue(tag)` at this instant, or now if it has passed. */
+  /** Schedules `target.onDue(tag)` for the virtual time `atUs`, or for now if that time has passed. */
   at(atUs: number, target: Target, tag: number): void {
     const slot = this.#takeSlot();
     this.#atUs[slot] = Math.max(Math.round(atUs), this.#nowUs);
@@ -75,7 +74,7 @@ export class Scheduler {
     this.at(this.#nowUs + delayUs, target, tag);
   }
 
-  /** Lets everything happen that is due up to and including `untilUs`, or less if `stop` is met first. */
+  /** Runs all events due up to and including `untilUs`. Returns early when `stop` is met. */
   run(untilUs: number, stop: StopCondition | null): void {
     while (this.#count > 0) {
       const slot = this.#heap[0] ?? 0;

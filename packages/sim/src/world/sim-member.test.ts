@@ -19,7 +19,7 @@ const network = {
   dialTimeoutUs: 1000,
 };
 
-/** A machine whose processes only note what happens to them. */
+/** Builds a machine whose fake processes only record their alarms and turn ends. */
 function machine(options: { driftPpm?: number; offsetMs?: number } = {}) {
   const root = new Prng(1);
   const scheduler = new Scheduler(root.fork("schedule"));

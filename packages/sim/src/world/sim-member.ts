@@ -1,7 +1,6 @@
 /**
- * One machine of the cluster, with its clock and disk, and the processes that run on it one after the other. A
- * process that dies simply hears nothing more: what was under way for it is dropped when it comes. A paused one hears
- * everything when it goes on, in order and in one burst.
+ * A simulated machine: its clock, its disk, and the successive processes that run on it. Inputs for a dead process are
+ * dropped on arrival. Inputs for a paused process are queued, and delivered in order in one burst when it resumes.
  */
 import type {
   Address,
@@ -33,7 +32,7 @@ import type { Network } from "./network.ts";
 import type { Scheduler, Target } from "./scheduler.ts";
 import { SimTransport } from "./transport.ts";
 
-/** Core, composed for one process. */
+/** The instance of core that runs in one simulated process. */
 export interface CoreProcess {
   /** Null until the storage has been opened. */
   readonly member: (MemberApi & LinkInputs) | null;
@@ -41,38 +40,40 @@ export interface CoreProcess {
   onTurnEnd(): void;
 }
 
-/** Everything core is given. */
+/** The ports and startup information that a simulated process passes to core. */
 export interface ProcessPorts {
   readonly clock: Clock;
   readonly alarm: Alarm;
   readonly random: Random;
   readonly transport: Transport;
-  /** What its configuration says of members that have moved, itself among them. */
+  /** The configured addresses of this member and of the peers that it knows to have moved. */
   readonly moved: ReadonlyMap<MemberId, Address>;
-  /** What it was told when it joined; null: it was there from the beginning. */
+  /** The topology that the member received when it joined; null for a founding member. */
   readonly joined: Topology | null;
   readonly files: Files;
   readonly engine: Engine;
   readonly events: Events;
   readonly freeDiskBytes: () => number;
   readonly doubt: Doubt | null;
-  /** Hears that the directory lacks something, and which rounds the engine lacks. */
+  /**
+   * Lets the process tell the simulated disk about lost data, and about journal rounds not yet written to the engine.
+   */
   readonly disk: Pick<SimDisk, "noteLoss" | "holdsRounds">;
 }
 
-/** `onReady` is called when there is a member, before it starts. */
+/** Creates core for a new process. `onReady` is called once the member object exists, just before it starts. */
 export type Compose = (member: MemberId, ports: ProcessPorts, onReady: () => void) => CoreProcess;
 
-/** What all machines of a world share. */
+/** The objects and settings shared by all machines of a world. */
 export interface Surroundings {
   readonly scheduler: Scheduler;
   readonly log: EventLog;
   readonly network: Network;
   readonly compose: Compose;
-  /** The longest that a burst of inputs lasts before its turn ends. */
+  /** Upper bound on the time from a process's first input to the end of its turn. */
   readonly turnUsMax: number;
   readonly addresses: Addresses;
-  /** The member whose code runs now, for blaming an assertion. */
+  /** The member whose code is running, so that a failed assertion can be attributed to it. */
   current: MemberId;
 }
 
@@ -86,22 +87,25 @@ export class SimMember {
   readonly #random: Prng;
   #process: SimProcess | null = null;
   #boots = 0;
-  /** A spare machine has no member before it joins. */
+  /** A spare machine runs no process until it joins the cluster. */
   isSpare = false;
-  /** Its free space is down to the reserve, but not gone as with `disk.isFull`. */
+  /** When set, the reported free space equals the disk reserve. With `disk.isFull` it is zero. */
   isAtReserve = false;
   joined: Topology | null = null;
   #hasPower = true;
-  /** The last process died, and the world has not seen it yet. */
+  /** True between a process's fatal error and the `kill` that cleans up after it. */
   #isDying = false;
   #powerCutsUs: number[] = [];
   #diskLostUs = Infinity;
-  /** What was on its disk when that was lost. */
+  /** The engine's rows at the moment when the disk was lost. */
   lostRows: DiskCopy["rows"] = [];
   #ownMs = 0;
-  /** Codes with which processes stopped of themselves. */
+  /** The error codes with which this machine's processes stopped themselves. */
   readonly fatals: string[] = [];
-  /** How often each event was reported, and what processes counted until they died. */
+  /**
+   * Totals by name, over all processes: how often each event was reported, and the counters of the processes that have
+   * ended.
+   */
   readonly events = new Map<string, number>();
 
   constructor(id: MemberId, disk: SimDisk, clock: MachineClock, random: Prng, surroundings: Surroundings) {
@@ -117,12 +121,12 @@ export class SimMember {
     return this.#hasPower ? "dead" : "unpowered";
   }
 
-  /** The process that lives now. */
+  /** The live process, running or paused; null if there is none. */
   get process(): SimProcess | null {
     return this.#process !== null && this.#process.isAlive ? this.#process : null;
   }
 
-  /** It runs, and its storage has been opened. */
+  /** Whether a process is alive and has opened its storage. */
   get hasRecovered(): boolean {
     return this.process !== null && this.process.api !== null;
   }
@@ -131,23 +135,23 @@ export class SimMember {
     return this.#powerCutsUs;
   }
 
-  /** The highest that it has called the time by its own clocks: the wall's, and what its processes counted on from it. */
+  /** The highest time that this machine's own clocks have shown: the wall clock, or any process's `countedMs`. */
   get ownMs(): number {
     this.#ownMs = Math.max(this.#ownMs, this.clock.highestMs, this.process?.countedMs ?? 0);
     return this.#ownMs;
   }
 
-  /** When its disk was replaced by an empty one; Infinity while it has its own. */
+  /** The virtual time at which the disk was lost; Infinity if it never was. */
   get diskLostUs(): number {
     return this.#diskLostUs;
   }
 
-  /** A machine whose disk is lost stays away: its member's id is used no more. */
+  /** Starts a process, unless the machine has lost its disk: such a member stays down. */
   boot(): void {
     if (this.#diskLostUs === Infinity) this.bootWhatIsThere();
   }
 
-  /** Also with an empty disk in place of the member's own, as an operator may do by mistake. */
+  /** Starts a process even if the disk was lost and is now empty, as an operator might do by mistake. */
   bootWhatIsThere(): void {
     if (this.process !== null || this.#isDying || (this.isSpare && this.joined === null)) return;
     this.#hasPower = true;
@@ -157,12 +161,12 @@ export class SimMember {
     this.#process = new SimProcess(this, random, this.#surroundings);
   }
 
-  /** Its next process listens at another address. */
+  /** Makes the machine's next process listen at a new address. See `Addresses.move` for `manner`. */
   move(manner: "informed" | "alone" = "informed"): void {
     this.#note("moved", this.#surroundings.addresses.move(this.id, manner));
   }
 
-  /** As kill -9: the machine goes on. */
+  /** Kills the process, like `kill -9`. The machine stays up, so unsynced data survives. */
   kill(): void {
     if (this.process === null && !this.#isDying) return;
     this.#end("crash");
@@ -170,7 +174,7 @@ export class SimMember {
     this.#surroundings.network.silence(this.id, true);
   }
 
-  /** Also of a machine whose process is dead: what that had not synced is lost now. */
+  /** Cuts the machine's power. Unsynced data can be lost even if the process that wrote it is dead already. */
   powerCut(loss: PowerLoss = "drawn"): void {
     this.#end("power-cut");
     this.#hasPower = false;
@@ -179,7 +183,7 @@ export class SimMember {
     this.#surroundings.network.silence(this.id, false);
   }
 
-  /** The disk is gone, and the process with it. */
+  /** Kills the process and replaces the disk with an empty one. */
   loseDisk(): void {
     if (this.#diskLostUs < Infinity) return;
     this.#end("disk-lost");
@@ -189,7 +193,7 @@ export class SimMember {
     this.#surroundings.network.silence(this.id, true);
   }
 
-  /** Takes over what a process has counted; called when it ends. */
+  /** Adds the counters of a process that is ending to `events`. */
   keepCounters(process: SimProcess): void {
     this.#ownMs = Math.max(this.#ownMs, process.countedMs);
     const status = process.api?.status();
@@ -211,7 +215,10 @@ export class SimMember {
     if (count > 0) this.events.set(name, (this.events.get(name) ?? 0) + count);
   }
 
-  /** The process has stopped of itself. The world sees it as the next thing that happens. */
+  /**
+   * Handles a process that has stopped itself with a fatal error. The cleanup (`kill`) runs as a separate event at the
+   * same instant.
+   */
   stopped(code: string): void {
     this.#isDying = true;
     this.fatals.push(code);
@@ -306,7 +313,7 @@ export class SimProcess implements Host, Target, Events {
     this.#armTurn();
   }
 
-  /** Null until its storage has been opened: it does not listen before that. */
+  /** The member's API; null until the storage is open. The process accepts no connections before that. */
   get api(): MemberApi | null {
     return this.#core.member;
   }
@@ -317,7 +324,7 @@ export class SimProcess implements Host, Target, Events {
     return member;
   }
 
-  /** The wall clock at its start, and what has passed since. */
+  /** The wall-clock time at process start plus the monotonic time since. Later clock steps do not affect it. */
   get countedMs(): number {
     return this.#bootMs + this.#clock.monoMs();
   }
@@ -330,7 +337,7 @@ export class SimProcess implements Host, Target, Events {
     return this.#isPaused;
   }
 
-  /** How often it has been paused so far. */
+  /** Number of times this process has been paused. */
   get pauses(): number {
     return this.#pauses;
   }
@@ -387,7 +394,10 @@ export class SimProcess implements Host, Target, Events {
     }
   }
 
-  /** Nothing more gets out of this process; what its death does to the world follows when it has returned. */
+  /**
+   * Marks the process dead at once, so that it produces no more output. The effects on disk and network follow after
+   * core's code has returned.
+   */
   fatal(code: string, text: string): void {
     if (!this.#isAlive) return;
     const { log, scheduler } = this.#surroundings;

@@ -4,7 +4,7 @@ import { peerAddress } from "./addresses.ts";
 import type { CoreCode } from "./core-code.ts";
 import type { WorldOptions } from "./options.ts";
 
-/** Every member on a host of its own (but for twins), in three zones, with equal weights. */
+/** Forms the initial topology: equal weights, three zones, and one host per member (except with `sharedHost`). */
 export function topologyOf(code: Pick<CoreCode, "formTopology">, options: WorldOptions): Topology {
   const first = options.machines.length - (options.spares ?? 0);
   const members = Array.from({ length: first }, (_, index) => infoOf(options, index + 1));
@@ -25,7 +25,7 @@ export function topologyOf(code: Pick<CoreCode, "formTopology">, options: WorldO
   return formed.topology;
 }
 
-/** What a member's configuration says of it. */
+/** The configured name, location and addresses of member `id`. */
 export function infoOf(options: WorldOptions, id: MemberId): MemberInfo {
   const { machines, sharedHost, regions = 1 } = options;
   const index = id - 1;
@@ -42,7 +42,7 @@ export function infoOf(options: WorldOptions, id: MemberId): MemberInfo {
   };
 }
 
-/** From 1. */
+/** The number of the region of member `id`, counted from 1. */
 export function regionOf({ members, regions = 1 }: WorldOptions, id: MemberId): number {
   return 1 + Math.floor(((id - 1) * regions) / members);
 }

@@ -1,6 +1,6 @@
 /**
- * A cluster under virtual time. Everything that can be done to it is a method here: the nemesis draws what it does,
- * a directed schedule says it.
+ * A simulated cluster in virtual time, with methods to control its machines and network. The nemesis calls them at
+ * random; a scripted schedule calls them in a fixed order.
  */
 import { type MemberId, type Prng, type Topology, formTopology, fromAll } from "@kvorum/core";
 import { Addresses } from "./addresses.ts";
@@ -15,14 +15,14 @@ import { type Compose, SimMember, type Surroundings } from "./sim-member.ts";
 
 export class World {
   readonly options: WorldOptions;
-  /** As sound code forms it, whatever the members' own code does. */
+  /** The initial topology, always formed by unmodified core, even if the members run a mutant. */
   readonly topology: Topology;
   readonly scheduler: Scheduler;
   readonly log: EventLog;
   readonly network: Network;
   readonly members: readonly SimMember[];
   readonly #surroundings: Surroundings;
-  /** Of the wall clocks, at the beginning. */
+  /** The initial offset of each machine's wall clock, which `heal` restores. */
   readonly #offsetsMs: readonly number[];
   #isFounding = false;
 
@@ -55,12 +55,12 @@ export class World {
     for (const member of this.members) member.isSpare = member.id > this.topology.members.length;
   }
 
-  /** The member whose code ran last: whom to blame for an assertion. */
+  /** The member whose code ran last, so that a failed assertion can be attributed to it. */
   get current(): MemberId {
     return this.#surroundings.current;
   }
 
-  /** Members with this one in a region. */
+  /** The members of the region that member `id` is in, including `id`. */
   regionOf(id: MemberId): readonly MemberId[] {
     const region = regionOf(this.options, id);
     return this.ids.filter((each) => regionOf(this.options, each) === region);
@@ -76,13 +76,13 @@ export class World {
     return member;
   }
 
-  /** Starts all machines. The first time, the operator also founds the cluster. */
+  /** Starts all machines. The first call also founds the cluster. */
   boot(): void {
     for (const member of this.members) member.boot();
     if (!this.#isFounding) this.found();
   }
 
-  /** As `kvorum init` at member 1: asks again until all members have met. */
+  /** Founds the cluster like `kvorum init` at member 1, retrying every 20 ms until all members have met. */
   found(): void {
     this.#isFounding = true;
     const { process } = this.member(1);
@@ -91,12 +91,12 @@ export class World {
       this.scheduler.after(20_000, { onDue: () => this.found() }, 0);
   }
 
-  /** Lets virtual time pass. */
+  /** Runs the simulation for `ms` of virtual time. */
   pass(ms: number): void {
     this.scheduler.run(this.scheduler.nowUs + ms * 1000, null);
   }
 
-  /** Lets time pass until it is so, looking every 20 ms. False: it never was. */
+  /** Runs the simulation until `isSo` returns true, checking every 20 ms. Returns false if `msMax` passes first. */
   passUntil(msMax: number, isSo: () => boolean): boolean {
     const endUs = this.scheduler.nowUs + msMax * 1000;
     while (!isSo()) {
@@ -106,7 +106,7 @@ export class World {
     return true;
   }
 
-  /** Cuts both ways between two members. */
+  /** Cuts the network between two members in both directions. */
   cut(a: MemberId, b: MemberId): void {
     this.network.cut(a, b);
     this.network.cut(b, a);
@@ -118,8 +118,8 @@ export class World {
   }
 
   /**
-   * These run, every way between them is open, their disks, ways and clocks are as they were at the beginning. What
-   * is lost stays lost.
+   * Ends the faults of the given members: heals the links between them, their disks and their clocks, and resumes or
+   * restarts their processes. A lost disk stays lost.
    */
   heal(ids: readonly MemberId[]): void {
     this.healWays(ids);
@@ -132,7 +132,7 @@ export class World {
     }
   }
 
-  /** Every way between these is open, and as fast as it was. */
+  /** Ends all cuts and slowdowns on the links between the given members. */
   healWays(ids: readonly MemberId[]): void {
     for (const a of ids) {
       for (const b of ids) {
@@ -147,19 +147,21 @@ export class World {
     this.heal(this.lasting);
   }
 
-  /** Whether each of these serves, reaches every other, and may coordinate. */
-  /** Those that the latest topology has. */
+  /** The ids of the members in the latest topology. */
   get memberIds(): readonly MemberId[] {
     return this.latestTopology.members.map(({ id }) => id);
   }
 
-  /** The latest that a member uses now. */
+  /** The topology with the highest epoch at any live member, or else the initial one. */
   get latestTopology(): Topology {
     const all = this.members.flatMap(({ process }) => process?.api?.topology ?? []);
     return all.reduce((latest, each) => (each.epoch > latest.epoch ? each : latest), this.topology);
   }
 
-  /** These use the same topology, no partition moves, and no region takes over. */
+  /**
+   * Whether the given members all use the latest topology, no partition is moving, and no region takeover is in
+   * progress.
+   */
   isSettled(ids: readonly MemberId[]): boolean {
     const { epoch } = this.latestTopology;
     const lists = fromAll(this.latestTopology).flatMap(({ preferenceLists }) => preferenceLists);
@@ -170,6 +172,9 @@ export class World {
     );
   }
 
+  /**
+   * Whether each of the given members is serving, reaches all the others, and is not suspended because of its clock.
+   */
   isWhole(ids: readonly MemberId[]): boolean {
     return ids.every((id) => {
       const api = this.member(id).process?.api ?? null;

@@ -1,7 +1,10 @@
-/** Linearizability by its definition: all orders of all operations, with every choice of those of unknown end. */
+/**
+ * A brute-force linearizability check, straight from the definition: tries all orders of the operations, with every
+ * subset of those whose outcome is unknown.
+ */
 import type { SequentialModel, Timed } from "./sequential-model.ts";
 
-/** Some hundred orders at six operations; do not give it many more. */
+/** Use only for tiny histories: six operations already have several hundred orders. */
 export function isLinearizable<State, Action>(
   model: SequentialModel<State, Action>,
   operations: readonly Timed<Action>[],
@@ -12,8 +15,8 @@ export function isLinearizable<State, Action>(
 }
 
 /**
- * Whether the order is a proof: it holds everything of known end once, goes against no two operations of which one
- * had ended before the other began, and the model agrees with all results.
+ * Whether `order` proves the history linearizable. It must contain each completed operation exactly once, respect the
+ * real-time order of operations that do not overlap, and produce all results in the model.
  */
 export function explains<State, Action>(
   model: SequentialModel<State, Action>,
@@ -31,7 +34,10 @@ export function explains<State, Action>(
   return states.length > 0;
 }
 
-/** A client knows the order of its own operations even if one begins at the instant at which another ends. */
+/**
+ * Whether `one` must be ordered before `other`. A client's own operations are ordered even if one begins at the instant
+ * at which the other ends.
+ */
 function precedes<Action>(
   operations: readonly Timed<Action>[],
   one: Timed<Action>,
@@ -43,7 +49,7 @@ function precedes<Action>(
   return !isAlsoBehind || operations.indexOf(one) < operations.indexOf(other);
 }
 
-/** Everything of known end, with every set of the others. */
+/** Returns every combination of all completed operations with a subset of those whose outcome is unknown. */
 function choices<Action>(operations: readonly Timed<Action>[]): Timed<Action>[][] {
   let found: Timed<Action>[][] = [[]];
   for (const one of operations) {

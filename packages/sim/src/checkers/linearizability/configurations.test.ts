@@ -50,7 +50,7 @@ test("many are kept apart, also those whose hashes are equal", () => {
   let word = 1;
   const next = (): number => (word = (Math.imul(word, 1664525) + 1013904223) | 0) >>> 15;
   let wrong = 0;
-  // Among so many some ten pairs share a hash of 32 bits.
+  // Among 300,000 entries, about ten pairs have the same 32-bit hash.
   for (let i = 0; i < 300_000; i++) {
     const [one, two] = [next(), next()];
     const key = one * 2 ** 17 + two;

@@ -1,17 +1,23 @@
 /**
- * The configurations that a search has been in (Lowe 2017): which operations were placed, and the state they led to.
- * What comes after depends on nothing else, so no configuration is worth a second visit.
+ * The set of configurations that a search has visited (Lowe 2017). A configuration is the set of placed operations and
+ * the model state that they led to. The rest of the search depends on nothing else, so no configuration needs a second
+ * visit.
  *
- * Nor is one worth a first visit that another covers: same state, same operations of known end, and only some of its
- * operations of unknown end. Those may come at any later time or never, so a configuration with more of them left can do
- * all that the other can. Without this a dozen of them cost a factor of 2^12.
+ * A configuration is also skipped if a visited one covers it: same state, same completed operations, and a subset of
+ * its operations with unknown outcome. Unknown operations may take effect at any later time or never, so the
+ * configuration with more of them left can do everything that the other can. Without this rule, a dozen unknown
+ * operations cost a factor of 2^12.
  *
- * Hashes find candidates; every word is compared. All is held in one growing array, for there may be millions.
+ * A hash finds candidates, and then all words are compared. There may be millions of configurations, so they share one
+ * growing array.
  */
 const EMPTY = -1;
 const CAPACITY_FIRST = 8;
 
-/** Words before the bits of a configuration: its hash, its state, and the next with the same state and known part. */
+/**
+ * Word offsets within a stored configuration: its hash, its state, the next entry of its group (same state and
+ * completed operations), and its bit set.
+ */
 const HASH = 0;
 const STATE = 1;
 const NEXT = 2;
@@ -21,12 +27,15 @@ export class Configurations {
   readonly #knownWords: number;
   readonly #stride: number;
   #words: Int32Array;
-  /** Where in `#words` the first configuration with its known part and state begins. */
+  /** Open-addressing hash table. Each entry is the offset in `#words` of a group's first configuration, or `EMPTY`. */
   #table: Int32Array;
   #groups = 0;
   #size = 0;
 
-  /** How many words of a configuration's bits are operations of known end, and how many of unknown end. */
+  /**
+   * A configuration's bit set has `knownWords` words for completed operations, followed by `unknownWords` for those
+   * with unknown outcome.
+   */
   constructor(knownWords: number, unknownWords: number) {
     this.#knownWords = knownWords;
     this.#stride = BITS + knownWords + unknownWords;
@@ -34,7 +43,7 @@ export class Configurations {
     this.#table = new Int32Array(2 * CAPACITY_FIRST).fill(EMPTY);
   }
 
-  /** False if it was there, or one that covers it. */
+  /** Records a configuration. Returns false if it, or one that covers it, was recorded before. */
   add(bits: Int32Array, state: number): boolean {
     const hash = this.#hash(bits, state);
     let slot = this.#slotOf(hash);
@@ -59,7 +68,7 @@ export class Configurations {
     return true;
   }
 
-  /** Whether one of the group has placed nothing of unknown end that these bits have not. */
+  /** Whether the unknown operations placed by some configuration of the group are a subset of those in `bits`. */
   #isCovered(first: number, bits: Int32Array): boolean {
     for (let at = first; at !== EMPTY; at = this.#word(at + NEXT)) {
       let extra = 0;
@@ -104,7 +113,7 @@ export class Configurations {
     return hash & (this.#table.length - 1);
   }
 
-  /** Of the state and the known part. */
+  /** Hashes only the state and the completed operations, so that all configurations of a group share a slot. */
   #hash(bits: Int32Array, state: number): number {
     let hash = Math.imul(state + 1, 0x9e3779b1);
     for (let i = 0; i < this.#knownWords; i++) {

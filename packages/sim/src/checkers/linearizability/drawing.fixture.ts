@@ -1,11 +1,12 @@
 /**
- * Histories as drawings: a line for each client, a column for each instant.
+ * Parses histories from ASCII drawings, with one line per client and one column per instant.
  *
  *     a: [w1   ] [c1>2]      `[` a call, `]` its return
  *     b:    [r1|w3  ?        `|` a return, and at the same instant the next call; `?` the end stays unknown
  *     c: [i5!                `!` the operation failed
  *
- * What happens, with its result, which is left out if the end is unknown. A value is letters and digits, `-` nothing:
+ * The text in the brackets gives the action and its result. The result is left out if the outcome is unknown. A value
+ * consists of letters and digits; `-` means that the key is absent.
  *
  *     w1             write
  *     r1  r-         read
@@ -16,7 +17,7 @@
  *     g2=1  g-=1     get and set to 2, was 1
  *     d+  d-         delete: it was there; it was not
  *
- * `@x` behind it names the key: `w1@x`; else it is `k`.
+ * A suffix such as `@x` names the key, as in `w1@x`. The default key is `k`.
  */
 import type { Ending } from "../../history/history.ts";
 import type { Condition, RegisterAction, Value } from "./register-model.ts";
@@ -32,7 +33,10 @@ interface Drawn {
 
 const ENDINGS: Readonly<Record<string, Ending>> = { "]": "ok", "|": "ok", "?": "unknown", "!": "failed" };
 
-/** Operations are numbered from 1 by their calls, those of one instant from the top line down. */
+/**
+ * Parses a drawing. Operations are numbered from 1 in the order of their calls; simultaneous calls from the top line
+ * down.
+ */
 export function draw(drawing: string): SerialHistory {
   const lines = drawing.split("\n").filter((line) => line.trim() !== "");
   const drawn = lines.flatMap((line, client) => operationsOf(line, client + 1));

@@ -1,4 +1,4 @@
-/** A model that knows the operations of one history and the states met so far by their numbers. */
+/** Wraps a sequential model for one history, so that the search can refer to operations and states by number. */
 import type { SequentialModel, StateKey, Timed } from "./sequential-model.ts";
 import { NONE } from "./timeline.ts";
 
@@ -27,7 +27,7 @@ export class NumberedModel<State, Action> {
     return nexts.map((next) => this.#numberOf(next));
   }
 
-  /** Whether the operation can have its result in this state. */
+  /** Whether `operation` can produce its recorded result in `state`. */
   fits(state: number, operation: number): boolean {
     return this.#model.step(this.#state(state), this.#action(operation)).length > 0;
   }
@@ -36,7 +36,7 @@ export class NumberedModel<State, Action> {
     return this.#model.mayGrowInto(this.#state(state), this.#action(operation));
   }
 
-  /** The state that the operation always leaves behind, or NONE. */
+  /** The state that `operation` always leaves behind, or `NONE` if that depends on the previous state. */
   outcome(operation: number): number {
     return this.#outcomes[operation] ?? NONE;
   }
@@ -45,7 +45,7 @@ export class NumberedModel<State, Action> {
     return this.#readOnly[operation] ?? false;
   }
 
-  /** Neither read-only nor with an outcome: what it leads to depends on what it finds. */
+  /** Whether `operation` changes the state in a way that depends on the previous state, as an append does. */
   isGrowing(operation: number): boolean {
     return !this.isReadOnly(operation) && this.outcome(operation) === NONE;
   }

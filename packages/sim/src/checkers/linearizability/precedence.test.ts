@@ -3,7 +3,10 @@ import { draw } from "./drawing.fixture.ts";
 import { precedenceOf } from "./precedence.ts";
 import { registerModel } from "./register-model.ts";
 
-/** What waits for what, by the numbers that the drawing gives; those of unknown end have to be called last. */
+/**
+ * Lists the constraints of a drawing as "2 for 1": operation 2 waits for operation 1. Operations with unknown outcome
+ * must be called last in the drawing.
+ */
 function waits(drawing: string): string[] {
   const { operations } = draw(drawing);
   return precedenceOf(registerModel, operations).flatMap((earlier, at) =>

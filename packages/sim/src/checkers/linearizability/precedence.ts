@@ -1,33 +1,39 @@
 /**
- * What must be placed before what, besides what the timeline says:
- * - A client knows its own order. If it calls at the very instant at which its last operation ended, that one came
- *   first, though to other clients the two look concurrent.
- * - Of two operations of unknown end that do the same, the one called first goes first. They cannot be told apart,
- *   so no order is lost, and k of n unknown increments are tried in one way instead of all there are.
+ * Ordering constraints in addition to those of the timeline:
+ *
+ * - If a client calls at the very instant at which its previous operation ended, the previous operation comes first,
+ *   although the timeline treats the two as concurrent.
+ * - If two operations with unknown outcome have the same action, the one called first is placed first. They are
+ *   interchangeable, so no order is lost, and the search tries one way to pick k of n unknown increments instead of all
+ *   of them.
  */
 import type { SequentialModel, Timed } from "./sequential-model.ts";
 
-/** By the numbers of operations, which ascend with their calls, first those of known end, then the others. */
+/**
+ * For each operation, the operations that must be placed before it. Operations are numbered in the order of their
+ * calls: first the completed ones, then those with unknown outcome.
+ */
 export type Precedence = readonly (readonly number[])[];
 
 export function precedenceOf<State, Action>(
   model: SequentialModel<State, Action>,
   operations: readonly Timed<Action>[],
 ): Precedence {
-  /** What each client had ended when. */
+  /** Completed operations, keyed by client and end time. */
   const ended = new Map<string, number[]>();
   const sharedHost = new Map<string, { readonly number: number; readonly sinceUs: number }>();
   return operations.map(({ client, invokedUs, endedUs, action }, number) => {
     const own = ended.get(`${client} ${invokedUs}`) ?? [];
     if (endedUs !== Infinity) {
-      // Its own list may be the one just read: what has no length ends when it begins.
+      // Copy the list instead of pushing: for an operation of zero duration, it is the same array as `own`.
       const place = `${client} ${endedUs}`;
       ended.set(place, [...(ended.get(place) ?? []), number]);
       return own;
     }
     const words = model.describe(action);
     const twin = sharedHost.get(words);
-    // One that waits for an operation of its client can be waited for only by who began after that had ended.
+    // If this operation must follow one of its own client, only identical operations called strictly later may be made
+    // to wait for it.
     sharedHost.set(words, { number, sinceUs: own.length > 0 ? invokedUs : -Infinity });
     return twin !== undefined && twin.sinceUs < invokedUs ? [...own, twin.number] : own;
   });

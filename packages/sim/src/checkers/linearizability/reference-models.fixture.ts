@@ -1,13 +1,13 @@
-/** Two models that published histories of other stores are judged by: etcd's register, and a store of strings. */
+/** Models by which published histories of other stores are checked: etcd's register, and a store of strings. */
 import type { SequentialModel } from "./sequential-model.ts";
 
 export type EtcdAction =
   | { readonly kind: "read"; readonly value: number | null }
   | { readonly kind: "write"; readonly value: number }
-  /** Null: whether it was done is unknown. */
+  /** `isDone` is null if the outcome of the compare-and-set is unknown. */
   | { readonly kind: "cas"; readonly from: number; readonly to: number; readonly isDone: boolean | null };
 
-/** A register of numbers; a compare-and-set that was not done says only that the value was another. */
+/** A register of numbers. A failed compare-and-set reveals only that the value differed from the expected one. */
 export const etcdRegister: SequentialModel<number | null, EtcdAction> = {
   initial: null,
   step(state, action) {
@@ -35,11 +35,11 @@ export const etcdRegister: SequentialModel<number | null, EtcdAction> = {
 
 export interface TextAction {
   readonly kind: "get" | "put" | "append";
-  /** What was got, or is to be put or appended. */
+  /** The value that a get returned, or the argument of a put or append. */
   readonly text: string;
 }
 
-/** One key of a store of strings, empty at first. */
+/** A single key in a store of strings, initially the empty string. */
 export const textRegister: SequentialModel<string, TextAction> = {
   initial: "",
   step(state, { kind, text }) {

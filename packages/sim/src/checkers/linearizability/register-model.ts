@@ -1,28 +1,32 @@
 /**
- * One key as conditional writes and serial reads see it: a register that holds a value or nothing. Each action
- * carries its result, null if it is unknown. Values are strings of one byte a character.
+ * The sequential model of one key under conditional writes and serial reads: a register that holds a value or nothing.
+ * Each action carries its result, which is null if unknown. Values are strings with one byte per character.
  */
 import type { SequentialModel } from "./sequential-model.ts";
 
-/** Null: nothing is there. */
+/** The register's value; null if the key is absent. */
 export type Value = string | null;
 
 export type Condition =
   | { readonly is: "absent" | "present" }
-  /** Nothing is different from every value. */
+  /** An absent key counts as different from every value. */
   | { readonly is: "equal" | "different"; readonly to: string };
 
 export type RegisterAction =
   | { readonly kind: "read"; readonly result: { readonly value: Value } | null }
   | { readonly kind: "write"; readonly value: string; readonly result: "done" | null }
-  /** Refused: the condition did not hold, for the current value, if the answer told it. */
+  /**
+   * If the condition failed, `result` is `{ current }` when the reply gave the current value, and "refused" otherwise.
+   */
   | {
       readonly kind: "compare-and-set";
       readonly condition: Condition;
       readonly value: Value;
       readonly result: "done" | "refused" | { readonly current: Value } | null;
     }
-  /** Counts from 0 if nothing is there, and is refused (left out) by what is no integer as we write it. */
+  /**
+   * An absent key counts as 0. An increment of anything but a canonical integer fails, and is left out of the history.
+   */
   | { readonly kind: "increment"; readonly by: number; readonly result: { readonly value: number } | null }
   | { readonly kind: "append"; readonly text: string; readonly result: { readonly length: number } | null }
   | {
@@ -108,7 +112,10 @@ function isReadOnly(action: RegisterAction): boolean {
   }
 }
 
-/** Counts and texts grow; a count that was told is known. */
+/**
+ * The state that `action` always leaves behind. Undefined for reads, refusals, appends, and increments with an unknown
+ * result.
+ */
 function outcome(action: RegisterAction): Value | undefined {
   switch (action.kind) {
     case "write":
@@ -126,7 +133,10 @@ function outcome(action: RegisterAction): Value | undefined {
   }
 }
 
-/** By appends and increments: text only gets longer at its end, and a number may become any number, and text then. */
+/**
+ * Whether appends and increments could turn `state` into a state in which `action` has its result. A string only grows
+ * at its end; a number can become any number, and then be appended to.
+ */
 function mayGrowInto(state: Value, action: RegisterAction): boolean {
   if (step(state, action).length > 0) return true;
   switch (action.kind) {
@@ -158,7 +168,7 @@ function mayBecome(state: Value, value: Value): boolean {
   return value.startsWith(state) || (mayCount(state) && /^-?\d/.test(value));
 }
 
-/** Whether it is a number, or perhaps the beginning of one. */
+/** Whether `value` is an integer or could be the prefix of one. */
 function mayCount(value: string): boolean {
   return /^-?\d*$/.test(value);
 }

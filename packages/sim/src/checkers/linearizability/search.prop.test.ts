@@ -9,7 +9,7 @@ import { actions as unanswered, answered, historyOf, type Step, steps } from "./
 
 const STEPS_MAX = 1_000_000;
 
-/** What a register did with these steps, without what failed. */
+/** The history of a correct register that executes these steps, without the failed operations. */
 function done(list: readonly Step[], paceUs: number): readonly SerialOperation[] {
   return historyOf(list, paceUs).operations.filter(({ ending }) => ending !== "failed");
 }
@@ -37,7 +37,7 @@ describe("what a register really did is linearizable", () => {
   });
 });
 
-/** Few instants, so that many are the same. */
+/** Generates timed operations from a small range of instants, so that ties are common. */
 function timed<Action>(
   action: fc.Arbitrary<Action>,
   unended: fc.Arbitrary<Action>,
@@ -57,7 +57,7 @@ function timed<Action>(
 
 type CoinAction = "toss" | "turn" | "see heads" | "see tails";
 
-/** Heads up at first. What a toss leads to nobody knows. */
+/** A nondeterministic model: a coin that starts heads up, and that a toss can leave on either side. */
 const coin: SequentialModel<boolean, CoinAction> = {
   initial: true,
   step(state, action) {
@@ -74,7 +74,7 @@ const coin: SequentialModel<boolean, CoinAction> = {
 
 const coinActions = fc.constantFrom<CoinAction>("toss", "turn", "see heads", "see tails");
 
-/** Judges and brute force side by side; returns how often each verdict was right. */
+/** Asserts that `judge` agrees with the brute-force check. Returns how often each verdict occurred. */
 function agree<State, Action>(
   model: SequentialModel<State, Action>,
   histories: fc.Arbitrary<readonly Timed<Action>[]>,
@@ -93,7 +93,7 @@ function agree<State, Action>(
   return counts;
 }
 
-/** Short ones that a register did, or nearly: one result may be another. */
+/** Short histories of a correct register, in which one operation may be replaced by a random action and result. */
 const nearlyLawful = fc
   .tuple(steps({ minLength: 1, maxLength: 6 }, 8), fc.integer({ min: 1, max: 6 }), fc.nat(9), answered)
   .map(([list, paceUs, at, action]) =>

@@ -95,7 +95,7 @@ describe("work", () => {
     expect(steps).toBeLessThan(10_000);
   });
 
-  /** A line for each action of unknown end, all called at once. */
+  /** Draws one client per action. All actions are called at the same instant and have an unknown outcome. */
   const lines = (...actions: string[]): string =>
     actions.map((action, i) => `u${i}: [${action} ?`).join("\n");
 

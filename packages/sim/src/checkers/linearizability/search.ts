@@ -1,17 +1,19 @@
 /**
- * Whether a history of one object is linearizable: whether each operation can be thought to happen at one instant
- * between its call and its return, so that the sequential model agrees with every result.
+ * Decides whether the history of one object is linearizable: whether each operation can be assigned one instant between
+ * its call and its return, so that the sequential model produces every result.
  *
- * The search is Wing & Gong's (1993): place an operation that may come next, go on from there, take it back if that
- * leads nowhere; with Lowe's memory of configurations (2017). To this it adds what loses no order:
- * - What changes nothing is placed as soon as it fits: an order that has it later is as good with it here.
- * - What is of unknown end is placed only right before something of known end, for only that can show it. It is not
- *   placed where less of it would lead to the same.
- * - A configuration is left at once if the operation that has to be placed before anything more is called cannot have
- *   its result any more, whatever of the rest comes before it.
+ * The algorithm is Wing & Gong's backtracking search (1993): place an operation that may come next, continue from
+ * there, and undo the step at a dead end. Visited configurations are memoized (Lowe 2017). Three pruning rules are
+ * added, none of which loses a valid order:
  *
- * The problem is NP-complete, so work is bounded: by steps, not by time, and the verdict of a history is the same on
- * every machine. What makes it costly are many unknown ends of actions that grow the state, each in its own way.
+ * - A read-only operation is placed as soon as its result fits: any order that has it later stays valid with it here.
+ * - An operation with unknown outcome is placed only directly before a completed operation, since only those can
+ *   observe it. It is not placed if fewer unknown operations would reach the same state.
+ * - A configuration is abandoned if the unplaced operation that returned first can no longer have its result, whichever
+ *   of the others is placed before it.
+ *
+ * The problem is NP-complete, so the work is bounded. The bound counts steps, not time, so the verdict is the same on
+ * every machine. The expensive histories have many different appends or increments with unknown outcome.
  */
 import { Configurations } from "./configurations.ts";
 import { NumberedModel } from "./numbered-model.ts";
@@ -23,15 +25,18 @@ export type Verdict = "linearizable" | "not-linearizable" | "undecided";
 
 export interface Judgement<O> {
   readonly verdict: Verdict;
-  /** An order that explains everything; else the longest beginning of one that was found. */
+  /** A valid order of the operations if the history is linearizable; otherwise the longest valid prefix found. */
   readonly order: readonly O[];
-  /** After that order the operation that returned first of those left: it has no place. Null if linearizable. */
+  /**
+   * The earliest-returning operation missing from `order`, which the search could not place. Null if the history is
+   * linearizable.
+   */
   readonly unplaced: O | null;
-  /** How often an operation was placed. */
+  /** Number of times that the search placed an operation. */
   readonly steps: number;
 }
 
-/** What is not to be placed must not be given: operations that surely had no effect. */
+/** Checks `operations` against `model`. The caller must leave out operations that definitely had no effect. */
 export function judge<State, Action, O extends Timed<Action>>(
   model: SequentialModel<State, Action>,
   operations: readonly O[],
@@ -42,7 +47,10 @@ export function judge<State, Action, O extends Timed<Action>>(
 
 class Search<State, Action, O extends Timed<Action>> {
   readonly #model: NumberedModel<State, Action>;
-  /** Numbered in the order of their calls: first those of known end, then the others. */
+  /**
+   * The operations, indexed by number: first the completed ones, then those with unknown outcome, each group in the
+   * order of calls.
+   */
   readonly #operations: readonly O[];
   readonly #known: number;
   readonly #knownWords: number;
@@ -53,10 +61,10 @@ class Search<State, Action, O extends Timed<Action>> {
   readonly #stepsMax: number;
   readonly #placed: Int32Array;
   readonly #order: number[] = [];
-  /** For each operation on the way to the present configuration: what else there was to try. */
+  /** The backtracking stack: for each configuration on the current path, an iterator over the moves not yet tried. */
   readonly #untried: Iterator<void, void>[] = [];
   #state: number;
-  /** How many of known end are still to be placed. */
+  /** Number of completed operations that are still to be placed. */
   #open: number;
   #openLeast = Infinity;
   #steps = 0;
@@ -64,7 +72,7 @@ class Search<State, Action, O extends Timed<Action>> {
 
   constructor(model: SequentialModel<State, Action>, operations: readonly O[], stepsMax: number) {
     const known = operations.filter(({ endedUs }) => endedUs !== Infinity);
-    // A read without a known end says nothing.
+    // Drop reads with an unknown outcome, because they constrain nothing.
     const unknown = operations.filter(
       ({ endedUs, action }) => endedUs === Infinity && !model.isReadOnly(action),
     );
@@ -103,7 +111,7 @@ class Search<State, Action, O extends Timed<Action>> {
     return { verdict, ...this.#best, steps: this.#steps };
   }
 
-  /** Makes one move after the other, to configurations not seen before; asked for the next it takes back the last. */
+  /** Yields once per move to an unvisited configuration. Resuming the generator undoes the previous move. */
   *#moves(): Generator<void, void> {
     const free = this.#callsNow().filter((operation) => this.#isFree(operation));
     for (const operation of free) yield* this.#placeKnown(operation);
@@ -131,18 +139,22 @@ class Search<State, Action, O extends Timed<Action>> {
     }
   }
 
-  /** Places, one or more in all orders that may make a difference, what is of unknown end, and then the target. */
+  /**
+   * Places one or more operations with unknown outcome, in every order that can matter, and then the completed
+   * operation `target`. `start` is the state before the first of them.
+   */
   *#placeUnknown(target: number, start: number, been: Configurations): Generator<void, void> {
     const state = this.#state;
     const height = this.#order.length;
     for (const unknown of this.#unknownNow()) {
       if (!this.#isFree(unknown)) continue;
       for (const next of this.#model.step(state, unknown)) {
-        // Without what stands between the start and here it would lead to the same.
+        // Skip this step if `unknown` reaches the same state directly from `start`: the operations in between would be
+        // redundant.
         if (state !== start && this.#model.step(start, unknown).includes(next)) continue;
         this.#put(unknown);
         this.#state = next;
-        // Many steps may lie between here and the next configuration.
+        // Yield so that `run` can enforce the step limit: many steps may pass before the next configuration is reached.
         if (this.#steps >= this.#stepsMax) yield;
         if (been.add(this.#placed, next) && this.#mayLead(target, start)) {
           yield* this.#placeKnown(target);
@@ -158,7 +170,8 @@ class Search<State, Action, O extends Timed<Action>> {
     while (operation !== NONE) {
       if (this.#isFittingRead(operation)) {
         this.#put(operation);
-        // Its return may have been the one that kept others out.
+        // Restart from the first call: removing the read's return from the timeline may have made more operations
+        // eligible.
         operation = this.#timeline.firstCall();
       } else operation = this.#timeline.callAfter(operation);
     }
@@ -170,7 +183,9 @@ class Search<State, Action, O extends Timed<Action>> {
     );
   }
 
-  /** Whether the operation that has to come before anything is called anew can no longer have its result. */
+  /**
+   * Whether this configuration is a dead end: the unplaced operation that returned first can no longer have its result.
+   */
   #isLost(): boolean {
     const first = this.#timeline.firstReturn();
     if (first === NONE) return false;
@@ -185,7 +200,10 @@ class Search<State, Action, O extends Timed<Action>> {
     });
   }
 
-  /** Whether from here more of unknown end may lead to the target: all that helps grows the state, or waits for it. */
+  /**
+   * Whether placing more unknown operations could still let `target` have its result: by growing the current state, or
+   * by enabling an unknown operation that did not fit at `start`.
+   */
   #mayLead(target: number, start: number): boolean {
     if (this.#model.mayGrowInto(this.#state, target)) return true;
     return this.#unknownNow().some(
@@ -196,7 +214,10 @@ class Search<State, Action, O extends Timed<Action>> {
     );
   }
 
-  /** Whether it fits, and what comes before makes no difference to it or may as well come after it. */
+  /**
+   * Whether no more unknown operations need to be tried before `target`: its result fits already, and they would make
+   * no difference or could equally be placed after it.
+   */
   #isSettled(target: number): boolean {
     return !this.#model.isGrowing(target) && this.#model.fits(this.#state, target);
   }
@@ -206,7 +227,7 @@ class Search<State, Action, O extends Timed<Action>> {
     return true;
   }
 
-  /** Those of known end that were called before anything left returned. */
+  /** The unplaced completed operations that were called before the first unplaced return. */
   #callsNow(): readonly number[] {
     const found: number[] = [];
     let operation = this.#timeline.firstCall();
@@ -214,7 +235,7 @@ class Search<State, Action, O extends Timed<Action>> {
     return found;
   }
 
-  /** Those of unknown end that were called before anything left returned, and are not placed. */
+  /** The unplaced operations with unknown outcome that were called before the first unplaced return. */
   #unknownNow(): readonly number[] {
     const first = this.#timeline.firstReturn();
     const untilUs = first === NONE ? -Infinity : this.#get(first).endedUs;
@@ -271,7 +292,10 @@ class Search<State, Action, O extends Timed<Action>> {
     this.#placed[word] = (this.#placed[word] ?? 0) ^ this.#bitOf(operation);
   }
 
-  /** Those of unknown end have words of their own. */
+  /**
+   * The index of the operation's word in `#placed`. Operations with unknown outcome use separate words, after the
+   * completed ones.
+   */
   #wordOf(operation: number): number {
     if (operation < this.#known) return operation >>> 5;
     return this.#knownWords + ((operation - this.#known) >>> 5);

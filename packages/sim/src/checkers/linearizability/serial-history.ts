@@ -1,4 +1,4 @@
-/** What clients saw of conditional writes and serial reads: what the linearizability checker looks at. */
+/** The history of conditional writes and serial reads as clients saw them: the input of the linearizability checker. */
 import type { Ending, OperationId } from "../../history/history.ts";
 import { seconds } from "../../history/history.ts";
 import { type RegisterAction, registerModel } from "./register-model.ts";
@@ -7,16 +7,16 @@ import type { Timed } from "./sequential-model.ts";
 export interface SerialOperation extends Timed<RegisterAction> {
   readonly id: OperationId;
   readonly key: string;
-  /** Only what ended `ok` has a result, and an end that counts. */
+  /** The action's result and `endedUs` are meaningful only if this is `ok`. */
   readonly ending: Ending;
 }
 
 export interface SerialHistory {
-  /** In any order. */
+  /** The operations, in any order. */
   readonly operations: readonly SerialOperation[];
 }
 
-/** One line for people. */
+/** Formats a serial operation as one readable line. */
 export function describeSerial(operation: SerialOperation): string {
   const { id, client, invokedUs, endedUs, action } = operation;
   const end = endedUs === Infinity ? ", end unknown" : ` to ${seconds(endedUs)}`;

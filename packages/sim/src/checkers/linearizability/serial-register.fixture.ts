@@ -1,9 +1,12 @@
-/** A register that does what it is told, one action after the other, and histories of it with instants to choose. */
+/** A correct sequential register, and generators for concurrent histories that it explains. */
 import fc from "fast-check";
 import type { Condition, RegisterAction, Value } from "./register-model.ts";
 import type { SerialHistory, SerialOperation } from "./serial-history.ts";
 
-/** Does an action, or finds (null) that it is refused, and says with what result. It knows nothing of the model. */
+/**
+ * A register implemented independently of `registerModel`. `perform` returns the action with its result, or null if the
+ * action is rejected.
+ */
 class SerialRegister {
   #value: Value = null;
 
@@ -43,23 +46,26 @@ class SerialRegister {
   }
 }
 
-/** What becomes of an operation: it ends; it does not, and took effect or not; it fails. */
+/**
+ * The outcome of a step: it completes, is unanswered but takes effect ("is late"), is unanswered and has no effect
+ * ("never comes"), or fails.
+ */
 type Fate = "ends" | "is late" | "never comes" | "fails";
 
 export interface Step {
   readonly client: number;
   readonly action: RegisterAction;
   readonly fate: Fate;
-  /** How long before its effect it was called, and how long after it returned. */
+  /** The operation is called `beforeUs` before it takes effect, and returns `afterUs` after that. */
   readonly beforeUs: number;
   readonly afterUs: number;
 }
 
-/** How much longer than others those of unknown end take. */
+/** Factor applied to `beforeUs` for steps with the fate "is late". */
 const LATE = 10;
 const UNKNOWN_MAX = 12;
 
-/** What a register does with these steps, one each `paceUs`, as its clients see it. */
+/** Executes the steps on a correct register, one every `paceUs`, and returns the history that its clients see. */
 export function historyOf(list: readonly Step[], paceUs: number): SerialHistory {
   const register = new SerialRegister();
   const operations = list.map(({ client, action, fate, beforeUs, afterUs }, at): SerialOperation => {
@@ -84,7 +90,7 @@ const conditions: fc.Arbitrary<Condition> = fc.oneof(
   fc.record({ is: fc.constantFrom<"equal" | "different">("equal", "equal", "different"), to: values }),
 );
 
-/** Actions whose results nobody knows yet. */
+/** Generates actions without a result. */
 export const actions: fc.Arbitrary<RegisterAction> = fc.oneof(
   fc.constant<RegisterAction>({ kind: "read", result: null }),
   fc.constant<RegisterAction>({ kind: "delete", result: null }),
@@ -100,7 +106,7 @@ export const actions: fc.Arbitrary<RegisterAction> = fc.oneof(
   valueOrNothing.map((value): RegisterAction => ({ kind: "get-and-set", value, result: null })),
 );
 
-/** An action with a result, which need not be one that it can have. */
+/** Generates actions with a random result, which may be impossible. */
 export const answered: fc.Arbitrary<RegisterAction> = fc
   .tuple(actions, valueOrNothing, fc.integer({ min: -1, max: 3 }), fc.boolean())
   .map(([action, value, number, flag]): RegisterAction => {
@@ -122,7 +128,7 @@ export const answered: fc.Arbitrary<RegisterAction> = fc
     }
   });
 
-/** With a dozen of unknown end at most. */
+/** Generates lists of steps, at most `UNKNOWN_MAX` of which have an unknown outcome. */
 export function steps(
   counts: { minLength: number; maxLength: number },
   spanUs: number,

@@ -5,7 +5,7 @@ function timelineOf(...spans: [number, number][]): Timeline {
   return new Timeline(spans.map(([invokedUs, endedUs]): Span => ({ invokedUs, endedUs })));
 }
 
-/** The operations that may come next. */
+/** The operations that may be placed next: those called before the first return. */
 function calls(timeline: Timeline): number[] {
   const found: number[] = [];
   let operation = timeline.firstCall();

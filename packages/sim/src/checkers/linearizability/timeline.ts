@@ -1,21 +1,24 @@
 /**
- * The calls and returns of all operations whose end is known, in the order of time, as a doubly linked list from
- * which placed operations are lifted and into which they are put back (Wing & Gong 1993). What may come next are the
- * calls before the first return: everything later began only after an operation that is still to be placed had ended.
- * At one instant calls stand before returns: who meets for an instant is concurrent.
+ * The calls and returns of all completed operations in time order, as a doubly linked list (Wing & Gong 1993). The
+ * search lifts an operation out when it places it, and puts it back when it backtracks. Only operations called before
+ * the first return may be placed next, because all later ones began after an unplaced operation had ended. At the same
+ * instant, calls sort before returns, so operations that touch count as concurrent.
  */
 
-/** No operation. */
+/** Sentinel for "no operation". */
 export const NONE = -1;
 
 export interface Span {
   readonly invokedUs: number;
-  /** Finite. */
+  /** The time of the return, which must be finite. */
   readonly endedUs: number;
 }
 
 export class Timeline {
-  /** Operation i has node 2i for its call and 2i + 1 for its return; the last node is the ring's own. */
+  /**
+   * The links of a circular list. Operation i has node 2i for its call and node 2i + 1 for its return; the last node,
+   * `#ring`, is the sentinel.
+   */
   readonly #next: Int32Array;
   readonly #previous: Int32Array;
   readonly #ring: number;
@@ -42,7 +45,7 @@ export class Timeline {
     return this.#callAt(this.#at(this.#next, this.#ring));
   }
 
-  /** The next operation called, if that was before the first return; else NONE. */
+  /** The operation called next after `operation`, or `NONE` if a return comes before that call. */
   callAfter(operation: number): number {
     return this.#callAt(this.#at(this.#next, 2 * operation));
   }
@@ -60,7 +63,7 @@ export class Timeline {
     this.#unlink(2 * operation + 1);
   }
 
-  /** Only ever the one that was lifted last of those that still are. */
+  /** Undoes `lift`. Operations must be put back in the reverse order of their lifting. */
   putBack(operation: number): void {
     this.#relink(2 * operation + 1);
     this.#relink(2 * operation);

@@ -1,4 +1,4 @@
-/** Histories with operations that may have taken effect, or may yet; vectors.fixture.ts says how to read them. */
+/** Test histories with operations whose outcome is unknown. vectors.fixture.ts explains the format. */
 export const UNKNOWN_ENDS = `
 yes: an unknown write is seen
   a: [w1     ?

@@ -1,6 +1,6 @@
 /**
- * Histories and what is to be said of them, drawn as drawing.fixture.ts says. `yes`: linearizable; `no`: not.
- * Where a rule has two sides, both stand here, one below the other.
+ * Test histories with their expected verdicts, in the notation of drawing.fixture.ts. `yes` means linearizable, `no`
+ * means not. Where a rule has a boundary, the cases on both sides follow each other.
  */
 import type { SerialHistory } from "./serial-history.ts";
 import { draw } from "./drawing.fixture.ts";
