@@ -1,4 +1,4 @@
-// A tiny round of the control, to see that the benchmark works; its result is not judged.
+// Smoke tests of the benchmark program: very short runs that check that it works. The measured speeds are not judged.
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -23,7 +23,7 @@ it.skipIf(noTool)("measures rows in rounds, writes them down, and cleans up", ()
   const data = mkdtempSync(join(dir, "data-"));
   const words = ["--only", "echo", "--rounds", "2", "--seconds", "0.2", "--json", json];
   const { status, stdout, stderr } = bench(...words, "--dir", data);
-  // A machine that is busy with other tests makes a run void.
+  // Accept exit code 1 too: other tests keep the machine busy, which makes a run void.
   if (status !== 0 && status !== 1) throw new Error(`the run ended with code ${status}:\n${stderr}`);
   expect(stdout).toContain("| echo/set/256/16/spread |");
   const run = JSON.parse(readFileSync(json, "utf8")) as {
@@ -62,7 +62,7 @@ it("drives a store with constant arrivals", () => {
   expect(run.rows.map(({ system }) => system)).toEqual(["kvorum", "kvorum", "kvorum"]);
   for (const { reports } of run.rows) {
     const [phase] = reports.flatMap(({ phases }) => phases);
-    // Every request that was due is in the figures, answered or not.
+    // Every scheduled request must be counted, as a reply or as an error: 200 a second for 0.5 s.
     if (phase === undefined) throw new Error(stderr);
     expect(phase.count + phase.errors).toBe(100);
   }

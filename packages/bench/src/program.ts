@@ -16,7 +16,7 @@ const afterHelp = `
 Exit codes: 0 measured; 1 measured, but void: the machine was busy or unsteady; 2 usage; 4 something did not
 start or answer. docs/performance.md says what the rows mean.`;
 
-/** Runs one command line, without `node` and the script. */
+/** Runs one command line and returns its exit code. `argv` does not include `node` and the script. */
 export async function run(argv: readonly string[]): Promise<ExitCode> {
   let code: ExitCode = EXIT.measured;
   try {

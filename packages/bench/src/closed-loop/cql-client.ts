@@ -1,4 +1,6 @@
-/** Load for Cassandra: prepared statements at QUORUM, sent to its nodes in turn by `cassandra-driver`. */
+/**
+ * Load generator for Cassandra: prepared statements at QUORUM, which `cassandra-driver` sends to the nodes round-robin.
+ */
 import { Prng } from "@kvorum/core";
 import { Client, policies, types } from "cassandra-driver";
 import { BenchFailure } from "../processes/failure.ts";
@@ -9,10 +11,10 @@ export const CQL_OPERATIONS = ["set", "set-if", "get"] as const;
 
 export interface CqlLoad {
   readonly operation: (typeof CQL_OPERATIONS)[number];
-  /** Over all nodes; the requests to a node share one connection. */
+  /** Requests in flight to all nodes together. The requests to one node share a connection. */
   readonly inFlight: number;
   readonly valueBytes: number;
-  /** Random keys of so many. */
+  /** Size of the key space. Each request picks a key from it at random. */
   readonly keys: number;
 }
 
@@ -20,7 +22,7 @@ const SCHEMA = [
   "CREATE KEYSPACE bench WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",
   "CREATE TABLE bench.pairs (k text PRIMARY KEY, v blob)",
   "CREATE TABLE bench.counts (k text PRIMARY KEY, n counter)",
-  // Stays empty. Reading all of it involves every node.
+  // The `probe` table stays empty. `reachesAll` scans it, which involves every node.
   "CREATE TABLE bench.probe (k text PRIMARY KEY)",
 ];
 const STATEMENTS = {
@@ -32,7 +34,10 @@ const AT_QUORUM = { prepare: true, isIdempotent: true, consistency: types.consis
 const ANSWER_MS_MAX = 60_000;
 const RETRIES_MAX = 5;
 
-/** A write may time out while code is cold, or when two conditional ones meet at a key. */
+/**
+ * Retries writes that time out, which happens before the JIT has warmed up, or when two conditional writes contend for
+ * a key.
+ */
 class RepeatWrites extends policies.retry.RetryPolicy {
   override onWriteTimeout({ nbRetry }: policies.retry.OperationInfo): policies.retry.DecisionInfo {
     return nbRetry < RETRIES_MAX ? this.retryResult(AT_QUORUM.consistency) : this.rethrowResult();
@@ -43,13 +48,13 @@ export class CqlClient {
   readonly #client: Client;
   readonly #random = new Prng(1);
 
-  /** Connects with its first request. */
+  /** The client connects lazily, on its first request. */
   constructor(hosts: readonly string[], port: number) {
     this.#client = new Client({
       contactPoints: [...hosts],
       protocolOptions: { port, maxSchemaAgreementWaitSeconds: ANSWER_MS_MAX / 1000 },
       policies: { loadBalancing: new policies.loadBalancing.RoundRobinPolicy(), retry: new RepeatWrites() },
-      // Paused nodes answer no heartbeats.
+      // Disable heartbeats: the nodes are paused while other systems are measured, and could not answer.
       pooling: { heartBeatInterval: 0 },
       socketOptions: { readTimeout: ANSWER_MS_MAX },
       isMetadataSyncEnabled: false,
@@ -60,7 +65,7 @@ export class CqlClient {
     for (const statement of SCHEMA) await this.#client.execute(statement);
   }
 
-  /** Whether every node answers the node that is asked. */
+  /** Whether all nodes are up and reachable, tested with a read at consistency ALL. */
   async reachesAll(): Promise<boolean> {
     const options = { consistency: types.consistencies.all };
     return this.#client.execute("SELECT k FROM bench.probe", [], options).then(

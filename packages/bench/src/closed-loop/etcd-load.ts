@@ -1,16 +1,18 @@
 /**
- * etcd's own load tools. `benchmark` (go.etcd.io/etcd/tools/benchmark) is the better one and not packaged;
- * `etcdctl check perf` comes with etcd and always takes a minute.
+ * Runs etcd's own load tools. `benchmark` (go.etcd.io/etcd/tools/benchmark) is the better tool but is not packaged.
+ * `etcdctl check perf` ships with etcd and always takes a minute.
  */
 import { BenchFailure } from "../processes/failure.ts";
 import { runProgram } from "../processes/run-program.ts";
 import type { Throughput } from "./redis-benchmark.ts";
 
-/** What `check perf --load=xl` does: values of 1 KiB, 1,000 clients, at most 15,000 puts a second, for a minute. */
+/**
+ * Duration of `check perf --load=xl`, which writes values of 1 KiB from 1,000 clients, at most 15,000 puts a second.
+ */
 export const CHECK_PERF_SECONDS = 60;
 const MS = 1000;
 
-/** `put` of the tool `benchmark`. */
+/** Command-line arguments for a `put` run of etcd's `benchmark` tool. */
 export function etcdBenchmarkWords(
   ports: readonly number[],
   connections: number,
@@ -34,7 +36,7 @@ function endpoints(ports: readonly number[]): string {
   return ports.map((port) => `127.0.0.1:${port}`).join(",");
 }
 
-/** The summary that the tool prints. */
+/** Parses throughput and latencies from the summary that etcd's `benchmark` tool prints. */
 export function parseEtcdBenchmark(out: string): Omit<Throughput, "operations"> {
   const number = (pattern: RegExp): number => {
     const [, text] = pattern.exec(out) ?? [];
@@ -49,7 +51,7 @@ export function parseEtcdBenchmark(out: string): Omit<Throughput, "operations"> 
   };
 }
 
-/** `PASS: Throughput is 150 writes/s` or `FAIL: Throughput too low: 3400 writes/s`. */
+/** Parses writes per second from `PASS: Throughput is 150 writes/s` or `FAIL: Throughput too low: 3400 writes/s`. */
 export function parseCheckPerf(out: string): number {
   const [, text] = /Throughput(?: is| too low:) ([0-9]+) writes\/s/.exec(out) ?? [];
   if (text === undefined) throw new BenchFailure("LOAD", `etcdctl check perf printed no throughput:\n${out}`);
@@ -77,7 +79,7 @@ export async function runEtcdBenchmark(
 
 export async function runCheckPerf(etcdctl: string, ports: readonly number[]): Promise<Throughput> {
   const words = [`--endpoints=${endpoints(ports)}`, "check", "perf", "--load=xl"];
-  // It ends with 1 when a cluster is slower than it likes; the numbers are good all the same.
+  // Ignore the exit code: `check perf` exits with 1 if the cluster misses its target, but the figures are still valid.
   const { out, err } = await runProgram(etcdctl, words);
   const perSecond = parseCheckPerf(`${out}${err}`);
   return { operations: perSecond * CHECK_PERF_SECONDS, perSecond, p50Ms: 0, p99Ms: 0 };

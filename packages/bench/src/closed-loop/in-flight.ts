@@ -1,7 +1,7 @@
-/** A closed loop in this process, for a system whose client is a library. */
+/** A closed-loop load generator that runs in this process, for a system whose client is a library. */
 import type { Throughput } from "./redis-benchmark.ts";
 
-/** Keeps so many requests under way until all are answered. The first failure ends it. */
+/** Sends `operations` requests, keeping `inFlight` of them in flight at a time. Rejects on the first failure. */
 export async function keepInFlight(
   inFlight: number,
   operations: number,
@@ -19,7 +19,8 @@ export async function keepInFlight(
       await request(index);
       latenciesMs[index] = performance.now() - atMs;
       answered++;
-      // The rate is that under full load: the wait for a last slow request would distort it.
+      // Take the rate as soon as no request is left to start. Waiting for a last slow reply would understate the
+      // throughput under full load.
       if (begun === operations && perSecond === 0)
         perSecond = (1000 * answered) / (performance.now() - startMs);
     }

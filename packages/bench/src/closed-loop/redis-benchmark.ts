@@ -1,13 +1,17 @@
 /**
- * `redis-benchmark`, the closed-loop driver of Redis: each connection asks again when it has been answered. A client
- * that knows no slots is one process for each member; `--cluster` is one process that knows them.
+ * Runs `redis-benchmark`, the closed-loop load tool of Redis: each connection sends its next command when the last is
+ * answered. A load that ignores slots runs one process per member. With `--cluster`, a single process routes by slot.
  */
 import { BenchFailure } from "../processes/failure.ts";
 import { runProgram } from "../processes/run-program.ts";
 
 /**
- * `set-os`: acknowledged by operating systems; `set-if`: on condition that the key is there; `get-serial`: linearizable
- * among conditional writes; `incr`: all connections count up one key; `set-hot`: all connections overwrite one key.
+ * The operations that are measured, besides plain `set` and `get`:
+ * - `set-os`: a write that is acknowledged once the operating systems have it, without fsync.
+ * - `set-if`: a write on condition that the key exists.
+ * - `get-serial`: a read that is linearizable with conditional writes.
+ * - `incr`: all connections increment one key.
+ * - `set-hot`: all connections overwrite one key.
  */
 export type RespOperation = "set" | "set-os" | "set-if" | "get" | "get-serial" | "incr" | "set-hot";
 
@@ -16,32 +20,38 @@ export interface RespLoad {
   /** Commands that each connection sends before it waits for the first reply. */
   readonly depth: number;
   readonly valueBytes: number;
-  /** `spread`: over all ports alike. `slots`: each key to the member that coordinates it. */
+  /** `spread` sends requests evenly to all ports. `slots` sends each key to the member that coordinates it. */
   readonly route: "spread" | "slots";
-  /** Over all members. */
+  /** Number of connections to all members together. */
   readonly connections: number;
-  /** Random keys of so many. */
+  /** Size of the key space. Each request picks a key from it at random. */
   readonly keys: number;
 }
 
 export interface Throughput {
   readonly operations: number;
   readonly perSecond: number;
-  /** Of the closed loop: it shows the latency without load. 0 where the tool does not say. */
+  /**
+   * Median latency in the closed loop, which is no guide to latency at a fixed arrival rate. 0 if the tool reports
+   * none.
+   */
   readonly p50Ms: number;
   readonly p99Ms: number;
 }
 
-/** What depends on the system: how to connect, and the words of a write that is not fsynced. */
+/** System-specific arguments for `redis-benchmark`: connection flags, and the command for a write without fsync. */
 export interface SystemWords {
   readonly connectWords: readonly string[];
   readonly osWords: readonly string[];
 }
 
-/** A cluster client of `redis-benchmark` writes to one slot of each master, whatever its tags promise. */
+/**
+ * In cluster mode, `redis-benchmark` uses only one slot per master, despite its hash tags. The key count is divided by
+ * this.
+ */
 const MASTERS = 3;
 
-/** The command line for one process. */
+/** Command-line arguments for one `redis-benchmark` process. */
 export function benchmarkWords(
   load: RespLoad,
   port: number,
@@ -77,7 +87,7 @@ export function benchmarkWords(
   }
 }
 
-/** What `--csv` prints, of one test. */
+/** Parses the `--csv` output of `redis-benchmark` for a single test. */
 export function parseBenchmarkCsv(out: string): { perSecond: number; p50Ms: number; p99Ms: number } {
   const lines = out.split("\n").map((line) => cellsOf(line));
   const head = lines.findIndex((cells) => cells[0] === "test");
@@ -91,13 +101,13 @@ export function parseBenchmarkCsv(out: string): { perSecond: number; p50Ms: numb
   return { perSecond: at("rps"), p50Ms: at("p50_latency_ms"), p99Ms: at("p99_latency_ms") };
 }
 
-/** `"GET key","12.00"`; the command in the first cell may hold anything. */
+/** Splits a CSV line such as `"GET key","12.00"`. The first cell is the command and may contain any character. */
 function cellsOf(line: string): string[] {
   const [, inside] = /^"(.*)"$/.exec(line.trim()) ?? [];
   return inside === undefined ? [] : inside.split('","');
 }
 
-/** Runs so many operations. Servers that answer with an error end the run. */
+/** Runs about `operations` requests and returns the throughput. Rejects if a server replies with an error. */
 export async function runRespLoad(
   load: RespLoad,
   ports: readonly number[],

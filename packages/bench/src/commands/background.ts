@@ -1,4 +1,4 @@
-/** `npm run bench -- background`: what a member that comes back costs requests, with background work on and off. */
+/** `npm run bench -- background`: how a returning member affects request latency, with background work on and off. */
 import type { Command } from "commander";
 import type { ExitCode } from "../processes/failure.ts";
 import { backgroundText, type BackgroundRun, type Mode } from "../report/background.ts";
@@ -7,10 +7,10 @@ import { deliver, onGround, progress, wholeNumber, type CommonFlags } from "./co
 
 const QUICK = { rounds: 1, seconds: 10, keys: 20_000 };
 const FULL = { rounds: 3, seconds: 30, keys: 100_000 };
-/** Of what the cluster takes when nothing else is to be done. */
+/** The offered load, as a fraction of the cluster's maximum throughput when it has no other work. */
 const SHARE = 0.8;
 
-/** Less than one operation per second cannot be had, and that is as good as none. */
+/** Limits that turn background work off. One operation per second is the lowest possible budget, and is negligible. */
 const OFF = { backgroundOpsMax: 1, scrubPassMs: 0 };
 
 interface BackgroundFlags extends CommonFlags {
@@ -28,12 +28,12 @@ export function addBackground(program: Command, done: (code: ExitCode) => void):
 async function background(flags: BackgroundFlags): Promise<ExitCode> {
   const sizes = flags.quick === true ? QUICK : FULL;
   const runs: { readonly mode: Mode; readonly faults: Faults }[] = [];
-  // The rate that the first run finds is that of all others.
+  // Unless `--rate` is given, the first run determines the request rate and all later runs reuse it.
   let perSecond = flags.rate ?? null;
   for (let round = 1; round <= (flags.rounds ?? sizes.rounds); round++) {
     for (const mode of ["on", "off"] as const) {
       progress(`round ${round}: background ${mode}`);
-      // Each on members of its own, that have never missed anything.
+      // Each run gets a fresh cluster, whose members have not missed any writes yet.
       const faults = await onGround(flags, (ground) =>
         runFaults(ground, {
           rounds: 1,

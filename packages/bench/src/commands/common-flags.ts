@@ -1,4 +1,4 @@
-/** What every command of the benchmark takes, and how each of them runs. */
+/** Flags and helpers that all benchmark commands share. */
 import { writeFileSync } from "node:fs";
 import { InvalidArgumentError } from "commander";
 import { EXIT, type ExitCode } from "../processes/failure.ts";
@@ -11,7 +11,7 @@ export interface CommonFlags {
   readonly quick?: true;
   readonly rounds?: number;
   readonly seconds?: number;
-  /** Parts of names. */
+  /** Run only the rows or scenarios whose name contains one of these strings. */
   readonly only?: readonly string[];
   readonly json?: string;
   readonly write?: true;
@@ -33,12 +33,12 @@ export function another(text: string, before: readonly string[] = []): string[] 
   return [...before, text];
 }
 
-/** Tells what is going on; results alone go to the standard output. */
+/** Prints a progress message to stderr. Stdout is reserved for results. */
 export function progress(text: string): void {
   process.stderr.write(`${text}\n`);
 }
 
-/** Gives a run a directory and ports; the directory goes with it. */
+/** Runs `use` with a temporary work directory and a port allocator, and removes the directory afterwards. */
 export async function onGround<T>({ dir }: CommonFlags, use: (ground: Ground) => Promise<T>): Promise<T> {
   const work = new WorkDirectory(dir);
   try {
@@ -48,7 +48,7 @@ export async function onGround<T>({ dir }: CommonFlags, use: (ground: Ground) =>
   }
 }
 
-/** Prints a run, writes it down where that is wished, and says how the benchmark ends. */
+/** Prints the results, writes them to files if `--json` or `--write` is given, and returns the exit code. */
 export function deliver(
   run: { readonly void: string | null },
   text: string,
@@ -57,7 +57,7 @@ export function deliver(
 ): ExitCode {
   process.stdout.write(text);
   if (json !== undefined) writeFileSync(json, `${JSON.stringify(run, null, 2)}\n`);
-  // A void run says so in its first line, and is still better than a page that says nothing.
+  // Write the table even for a void run: its text says that it is void, which is better than an empty page.
   if (write === true) writeTable(table, text);
   return run.void === null ? EXIT.measured : EXIT.void;
 }

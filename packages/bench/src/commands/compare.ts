@@ -1,4 +1,4 @@
-/** `npm run bench`: the comparison. */
+/** `npm run bench`: compares kvorum with other stores, or with another commit. */
 import type { Command } from "commander";
 import type { ExitCode } from "../processes/failure.ts";
 import { comparisonText, makeComparison } from "../report/comparison.ts";
@@ -9,7 +9,9 @@ import { another, deliver, onGround, progress, type CommonFlags } from "./common
 
 const QUICK = { rounds: 3, seconds: 1.5 };
 const FULL = { rounds: 5, seconds: 3 };
-/** The speed of a shared machine changes within seconds, so pairs need many short windows. */
+/**
+ * Sizes for `--baseline`. The speed of a shared machine changes within seconds, so use many short measurement windows.
+ */
 const PAIRED = { rounds: 15, seconds: 1 };
 
 interface CompareFlags extends CommonFlags {
@@ -19,7 +21,7 @@ interface CompareFlags extends CommonFlags {
   readonly etcdBenchmark: string;
 }
 
-/** It is what the program does when no other command is named. */
+/** Registers the comparison as the default action, which runs when no subcommand is given. */
 export function addCompare(program: Command, done: (code: ExitCode) => void): void {
   program
     .option(
@@ -58,7 +60,7 @@ async function compare(flags: CompareFlags): Promise<ExitCode> {
   );
   const comparison = makeComparison(run);
   const code = deliver(comparison, comparisonText(comparison), isPaired ? "baseline" : "comparison", flags);
-  // The README shows whole runs only.
+  // Update the README only after a full run of all systems.
   if (flags.write === true && flags.quick !== true && flags.only === undefined && !isPaired)
     writeTable("overview", overviewText(comparison));
   return code;

@@ -1,4 +1,4 @@
-/** `npm run bench -- copying`: how long a new member takes to get its share. */
+/** `npm run bench -- copying`: how long a new member takes to receive its share of the data. */
 import type { Command } from "commander";
 import type { ExitCode } from "../processes/failure.ts";
 import { copyingText } from "../report/copying.ts";

@@ -1,4 +1,4 @@
-/** `npm run bench -- deletes`: whether disk and memory stay level while keys are deleted. */
+/** `npm run bench -- deletes`: whether disk and memory use stay flat while keys are written and deleted. */
 import type { Command } from "commander";
 import type { ExitCode } from "../processes/failure.ts";
 import { deletesText } from "../report/deletes.ts";

@@ -1,4 +1,4 @@
-/** `npm run bench -- faults`: latencies and errors while something happens to the cluster. */
+/** `npm run bench -- faults`: latencies and errors while faults are injected into the cluster. */
 import { Option, type Command } from "commander";
 import type { ExitCode } from "../processes/failure.ts";
 import { faultsText } from "../report/faults.ts";

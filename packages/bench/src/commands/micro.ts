@@ -1,4 +1,4 @@
-/** `npm run bench -- micro`: hot functions one by one. */
+/** `npm run bench -- micro`: micro-benchmarks of functions on the hot path. */
 import type { Command } from "commander";
 import type { ExitCode } from "../processes/failure.ts";
 import { microText } from "../report/micro.ts";

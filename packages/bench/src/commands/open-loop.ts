@@ -1,4 +1,4 @@
-/** `npm run bench -- open-loop`: latencies under constant arrivals. */
+/** `npm run bench -- open-loop`: latencies at a constant request rate. */
 import type { Command } from "commander";
 import type { ExitCode } from "../processes/failure.ts";
 import { openLoopText } from "../report/open-loop.ts";

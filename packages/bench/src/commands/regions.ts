@@ -1,4 +1,4 @@
-/** `npm run bench -- regions`: what another region costs the clients of this one. */
+/** `npm run bench -- regions`: how a remote region affects the latency of clients in the local region. */
 import type { Command } from "commander";
 import type { ExitCode } from "../processes/failure.ts";
 import { regionsText } from "../report/regions.ts";

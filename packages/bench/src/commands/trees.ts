@@ -1,4 +1,4 @@
-/** `npm run bench -- trees`: what exchanges between two replicas cost. */
+/** `npm run bench -- trees`: the cost in bytes and CPU of anti-entropy exchanges between two replicas. */
 import type { Command } from "commander";
 import type { ExitCode } from "../processes/failure.ts";
 import { treesText } from "../report/trees.ts";

@@ -1,13 +1,13 @@
 /**
- * Commands of RESP as arrays of bulk strings, and nothing else of the protocol. It trusts its input: the echo
- * shows what the path costs without the checks of a server.
+ * A minimal RESP parser that understands only commands sent as arrays of bulk strings. It does not validate its input,
+ * because the echo server measures the request path without the checks of a real server.
  */
 const CR = 0x0d;
 const ZERO = 0x30;
 const NOTHING = Buffer.alloc(0);
 
 export class CommandParser {
-  /** Views into the chunk, valid as long as they are referenced. */
+  /** Arguments of the last parsed command. They are views into the received chunk, and stay valid while referenced. */
   readonly args: Buffer[] = [];
   #bytes: Buffer = NOTHING;
   #at = 0;
@@ -19,7 +19,7 @@ export class CommandParser {
     this.#at = 0;
   }
 
-  /** Reads the next command into `args`; false: more bytes are needed. */
+  /** Parses the next command into `args`. Returns false if more bytes are needed. */
   next(): boolean {
     const start = this.#at;
     if (this.#readCommand()) return true;
@@ -41,7 +41,7 @@ export class CommandParser {
     return true;
   }
 
-  /** `*3` or `$5` with the end of its line. */
+  /** Parses a header line such as `*3` or `$5` into `#number`. Returns false if the line is incomplete. */
   #readHeader(): boolean {
     const bytes = this.#bytes;
     let number = 0;

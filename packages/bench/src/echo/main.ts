@@ -1,12 +1,12 @@
 /**
- * The control: `node main.js PORT` answers `+OK` to every command, as fast as Node can. It parses commands as a
- * server must, since replies have to be as many as commands, and does nothing else.
+ * The echo server, which is the benchmark's control: `node main.js PORT` replies `+OK` to every command, as fast as
+ * Node can. It parses commands only because it must send one reply for each.
  */
 import { createServer } from "node:net";
 import { CommandParser } from "./command-parser.ts";
 
 const OK = "+OK\r\n";
-/** More replies than a chunk of 64 KiB can hold commands. */
+/** Preallocated replies: more than the number of commands that fit in a 64 KiB chunk. */
 const replies = Buffer.from(OK.repeat(8192));
 
 const server = createServer({ noDelay: true }, (socket) => {

@@ -1,6 +1,7 @@
 /**
- * The storage of one member alone: `node main.js DIR`. Told `{ operations, depth, valueBytes, keys }` by its parent it
- * keeps `depth` fsynced appends under way until so many have been answered, and says how long that took.
+ * Benchmarks one member's storage alone: `node main.js DIR`. The parent process sends `{ operations, depth, valueBytes,
+ * keys }`. This process keeps `depth` fsynced appends in flight until `operations` have completed, and reports the time
+ * taken.
  */
 import { randomBytes } from "node:crypto";
 import { Prng, type Bytes } from "@kvorum/core";
@@ -35,7 +36,7 @@ function keyOf(keys: number): Bytes {
   return Buffer.from(`key:${String(random.below(keys)).padStart(12, "0")}`);
 }
 
-/** Resolves to how many seconds it took. */
+/** Runs the requested appends, and resolves to the elapsed time in seconds. */
 function run({ storage }: OpenedStorage, wish: EngineWish): Promise<number> {
   const value = randomBytes(wish.valueBytes);
   const startMs = performance.now();

@@ -1,10 +1,10 @@
-/** What the engine's process is asked to do, as it travels between processes. */
+/** The IPC message that tells the storage benchmark process which load to run. */
 export interface EngineWish {
   readonly operations: number;
-  /** Appends under way at a time. */
+  /** Number of appends in flight at a time. */
   readonly depth: number;
   readonly valueBytes: number;
-  /** Random keys of so many. */
+  /** Size of the key space. Each append picks a key from it at random. */
   readonly keys: number;
 }
 

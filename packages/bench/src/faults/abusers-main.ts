@@ -1,4 +1,7 @@
-/** The process of the abusive clients: `node abusers-main.js PORT`. They stay until it ends. */
+/**
+ * Runs idle and abusive clients in a separate process: `node abusers-main.js PORT`. They continue until the process
+ * ends.
+ */
 import { Abusers } from "@kvorum/testkit";
 
 process.on("disconnect", () => process.exit());

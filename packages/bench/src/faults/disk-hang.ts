@@ -1,13 +1,16 @@
 /**
- * Makes the disk of a process hang, whatever language the process is written in. A small library is compiled and loaded into it
- * (`LD_PRELOAD`); it holds every call that syncs a file for as long as a marker file exists.
+ * Makes the disk of a process hang, whatever language the process is written in. A small C library, loaded with
+ * `LD_PRELOAD`, blocks every call that syncs a file for as long as a marker file exists.
  */
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { BenchFailure } from "../processes/failure.ts";
 import { runProgram } from "../processes/run-program.ts";
 
-/** A held call creates the file `HELD`, which proves that the fault happened. Java looks at `errno` even after a success. */
+/**
+ * Source of the library. A blocked call creates the file `HELD`, which proves that the fault happened. `errno` is
+ * restored because Java reads it even after a successful call.
+ */
 const SOURCE = `#define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -35,12 +38,12 @@ HOOK(msync, (void *address, size_t bytes, int flags), (address, bytes, flags))
 `;
 
 export class DiskHang {
-  /** For the processes whose disks are to hang. */
+  /** Environment variables that load the library. Pass them to each process whose disk should hang. */
   readonly environment: Readonly<Record<string, string>>;
   readonly #marker: string;
   readonly #held: string;
 
-  /** Compiles the library in `dir`. Returns the reason in words where that is not possible. */
+  /** Compiles the library in `dir`. Returns an error message if that fails. */
   static async build(dir: string): Promise<DiskHang | string> {
     const source = join(dir, "hang.c");
     const library = join(dir, "hang.so");
@@ -64,7 +67,7 @@ export class DiskHang {
     writeFileSync(this.#marker, "");
   }
 
-  /** Throws if no call was held. */
+  /** Ends the hang. Throws if no sync call was blocked, since the fault then had no effect. */
   end(): void {
     rmSync(this.#marker);
     if (!existsSync(this.#held))

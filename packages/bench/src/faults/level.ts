@@ -7,7 +7,7 @@ import { pause } from "../processes/pause.ts";
 const LEVEL_SECONDS_MAX = 300;
 const POLL_MS = 250;
 
-/** Waits until no member keeps anything for another; after how many seconds. */
+/** Waits until no member holds hints for another. Returns the seconds elapsed since `sinceMs`. */
 export function untilDelivered({ ports }: KvorumCluster, sinceMs: number): Promise<number> {
   return until(sinceMs, async () => {
     const kept = await Promise.all(ports.map((port) => keptForOthers(port)));
@@ -16,8 +16,9 @@ export function untilDelivered({ ports }: KvorumCluster, sinceMs: number): Promi
 }
 
 /**
- * Waits until all replicas of all keys hold the same; after how many seconds the comparison began that found it so. A
- * comparison takes long, so none begins before every member has proofs that are younger than `sinceMs`.
+ * Waits until the replicas of all keys are equal. Returns the seconds from `sinceMs` to the start of the comparison
+ * that found them equal. A full comparison is slow, so it starts only after anti-entropy has verified every member
+ * since `sinceMs`.
  */
 export async function untilEqual({ ports }: KvorumCluster, sinceMs: number): Promise<number> {
   await until(sinceMs, async () => {
@@ -57,7 +58,7 @@ async function verifiedSince(port: number, sinceMs: number): Promise<boolean> {
   );
 }
 
-/** Keys whose replicas differ, in `default`. */
+/** Counts the keys in namespace `default` whose replicas differ. NaN if a replica could not be asked. */
 async function different(port: number): Promise<number> {
   let count = 0;
   for (let words: string[] | null = []; words !== null;) {
@@ -70,7 +71,7 @@ async function different(port: number): Promise<number> {
   return count;
 }
 
-/** What was not answered is nothing, and no number. */
+/** Treats a missing reply as an empty object, whose fields `numberOf` then reads as NaN. */
 function objectOf(value: unknown): Readonly<Record<string, unknown>> {
   return typeof value === "object" && value !== null ? { ...value } : {};
 }

@@ -1,13 +1,13 @@
 /**
- * Loaded before a member (`node --import`), so that a benchmark can make its disk slow and its engine compact while
- * everything else is as in production. Told by the parent:
+ * Fault hooks that are preloaded into a member (`node --import`). They let a benchmark slow the member's disk or force
+ * compactions, while everything else runs as in production. The parent process sends these messages:
  *
- *   { kind: "sync-delay", ms }     every fdatasync takes so much longer; with 0 as it is, and the answer is
- *                                  { kind: "synced", count }: how many were delayed
- *   { kind: "compact", isOn }      compacts all of the engine again and again; when it is told to stop and has ended,
- *                                  the answer is { kind: "compacted", count }
+ *     { kind: "sync-delay", ms }     delays every fdatasync by `ms`. 0 ends the delay, and the reply is
+ *                                    { kind: "synced", count }: the number of delayed calls
+ *     { kind: "compact", isOn }      compacts the whole engine in a loop. When the loop has been turned off and has
+ *                                    ended, the reply is { kind: "compacted", count }
  *
- * The counts show that the fault really happened.
+ * The counts prove that the fault really happened.
  */
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
@@ -35,7 +35,7 @@ function slowSync(file: number, done: fs.NoParamCallback): void {
 fs.fdatasync = Object.assign(slowSync, sync);
 syncBuiltinESMExports();
 
-/** The member's database is known from the moment at which it is opened. */
+/** Patches `RocksDB.ready` to capture the member's database handle when it is opened. */
 function watchOpening(): void {
   const property = Object.getOwnPropertyDescriptor(RocksDB.prototype, "ready");
   const ready: unknown = property?.value;
@@ -54,7 +54,8 @@ watchOpening();
 async function compact(): Promise<void> {
   let count = 0;
   while (isCompacting) {
-    // With nothing new to compact it returns at once, and this loop would keep the member busy.
+    // Make each pass last a minimum time: with nothing to compact, `compactRange` returns at once and the loop would
+    // spin.
     await Promise.all([...databases.map((database) => database.compactRange()), pause(COMPACT_MS_MIN)]);
     count += databases.length;
   }

@@ -1,8 +1,8 @@
-/** The part of rocksdb-native 3.18.1 that a member with hooks needs; it ships no types of its own. */
+/** Types for the part of rocksdb-native 3.18.1 that `member-hooks.ts` uses. The package ships no types. */
 declare module "rocksdb-native" {
   class RocksDB {
     ready(): Promise<void>;
-    /** Everything, where no range is given. */
+    /** Without a range, compacts the whole database. */
     compactRange(): Promise<void>;
   }
 

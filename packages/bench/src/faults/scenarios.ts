@@ -1,4 +1,4 @@
-/** What is done to a cluster under load, and undone. */
+/** Fault scenarios: each injects a fault into a cluster under load, and then undoes it. */
 import { BenchFailure } from "../processes/failure.ts";
 import type { KvorumCluster } from "../systems/kvorum.ts";
 import type { ServerProcess } from "../processes/server-process.ts";
@@ -7,59 +7,62 @@ import type { SilentConnections } from "./silent-connections.ts";
 
 export interface Stage {
   readonly cluster: KvorumCluster;
-  /** Writes the keys of the mass load; resolves when all are there. */
+  /** Bulk-writes `massKeys` keys as fast as possible, and resolves when all writes have ended. */
   readonly loadKeys: () => Promise<void>;
-  /** Writes so many keys past a member that is away. */
+  /** Writes `keys` keys through the other members while member `index` is down. */
   readonly writePast: (index: number, keys: number) => Promise<void>;
   readonly silent: SilentConnections;
   /**
-   * Asks for as much beside the load that both together are twice what the cluster takes. When members have begun to
-   * refuse the surplus, the phase `REFUSING` begins.
+   * Adds enough load that the total is twice the cluster's capacity. The phase `REFUSING` begins once members have had
+   * time to start refusing the surplus.
    */
   readonly flood: () => Promise<void>;
-  /** Finds out what the cluster takes now; `flood` goes by it. */
+  /** Measures the cluster's current capacity, from which `flood` derives its rate. */
   readonly saturate: () => Promise<void>;
-  /** For the time of a phase, other clients send `CROWD_SHARE` of the load. */
+  /** Sends `CROWD_SHARE` of the load from other clients for one phase, to uniformly chosen keys or to one hot key. */
   readonly crowd: (keys: "uniform" | "hot") => Promise<void>;
-  /** Measures the throughput of one key beside that of all keys. */
+  /** Measures the throughput of a single hot key, relative to that of uniformly chosen keys. */
   readonly compareHotKey: () => Promise<void>;
-  /** Idle and abusive clients connect to a member, and stay for the time of a phase. */
+  /** Connects idle and abusive clients to member `index` for one phase. */
   readonly abuse: (index: number) => Promise<void>;
-  /** For the time of a phase, another process keeps one core busy. */
+  /** Keeps one core busy with another process for one phase. */
   readonly spin: () => Promise<void>;
-  /** A member was level so many seconds after it was started again. */
+  /** Records how many seconds a restarted member took to get back in sync. */
   readonly levelled: (seconds: number) => void;
 }
 
 export interface FaultGoal {
   readonly must: number;
   readonly aim: number;
-  /** Whose p99 is meant. */
+  /** The phase whose p99 is compared with that of the phase "before". */
   readonly phase: "during" | "after";
 }
 
-/** `On`: what the scenario works on. */
+/** A fault and how to undo it. `On` is the type of the stage object that is passed to each step. */
 export interface Scenario<On = Stage> {
   readonly name: string;
-  /** For people: what is done while the phase "during" lasts. */
+  /** Human-readable description of the fault in the phase "during". */
   readonly what: string;
-  /** The part of the load whose latencies are measured, if not all. */
+  /** The fraction of the load that the measuring client sends. Default 1. */
   readonly share?: number;
-  /** Before the load begins. */
+  /** Runs before the load starts. */
   readonly prepare?: (stage: On) => Promise<void>;
-  /** Beside the phase "before". */
+  /** Runs during the phase "before". */
   readonly before?: (stage: On) => Promise<void>;
-  /** The phase lasts until this has ended, and for its usual time at least. */
+  /** Injects the fault. The phase "during" lasts until this resolves, and at least for its configured time. */
   readonly strike: (stage: On) => Promise<void>;
-  /** The phase "after" begins with it. */
+  /** Undoes the fault. Called at the start of the phase "after". */
   readonly mend: (stage: On) => Promise<void>;
-  /** After the load has ended; `mendedMs`: when `mend` began, by `performance.now`. */
+  /** Runs after the load has ended. `mendedMs` is the `performance.now()` at which `mend` was called. */
   readonly check?: (stage: On, mendedMs: number) => Promise<void>;
-  /** How many times the p99 before that of a phase may be: what must hold, and what is aimed at. */
+  /**
+   * Limits for the p99 of a phase, as multiples of the p99 before the fault: a hard limit (`must`) and a target
+   * (`aim`).
+   */
   readonly goal?: FaultGoal;
 }
 
-/** The index of the member that a fault strikes. */
+/** Index of the member into which faults are injected. */
 export const STRUCK = 2;
 const SYNC_DELAY_MS = 100;
 export const REFUSING = "refusing";
@@ -67,10 +70,10 @@ export const CROWD_SHARE = 0.8;
 const MISSED_KEYS = 100_000;
 
 export async function nothing(): Promise<void> {
-  // The same phases with nothing in between show what chance does.
+  // Deliberately empty. A scenario without a fault shows how much the phases differ by chance.
 }
 
-/** Ends what the hooks of a member do, and makes sure that they did it. */
+/** Turns off a fault in `member-hooks.ts`, and throws if the member reports that the fault never took effect. */
 async function undo(
   member: ServerProcess,
   message: Readonly<Record<string, unknown>>,

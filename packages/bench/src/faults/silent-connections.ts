@@ -1,15 +1,18 @@
-/** Connections that hold a port and never log in: most send nothing, some only the beginning of a TLS handshake. */
+/**
+ * Connections that occupy a port and never log in. Most send nothing, and the rest send only the start of a TLS
+ * handshake.
+ */
 import { connect, type Socket } from "node:net";
 
 const SILENT = 2_000;
 const HALF = 500;
-/** The head of a TLS record that promises a handshake of 512 bytes. */
+/** The header of a TLS record that announces a handshake of 512 bytes. */
 const HALF_HANDSHAKE = Buffer.from([0x16, 0x03, 0x01, 0x02, 0x00, 0x01]);
 
 export class SilentConnections {
   readonly #sockets: Socket[] = [];
 
-  /** Resolves when each connection to each port is open, or was refused. */
+  /** Opens the connections to each port. Resolves when every one is established or refused. */
   async open(ports: readonly number[]): Promise<void> {
     for (const port of ports) {
       await Promise.all(Array.from({ length: SILENT }, () => this.#hold(port, null)));

@@ -1,13 +1,13 @@
 /**
- * Cuts a process off as a pulled cable does: the packets of its connections vanish, and nobody gets a reset. It uses a table of
- * nftables that matches only these connections, and new ones to the ports on which the members listen for each other.
+ * Cuts a process off the network like a pulled cable: its packets are dropped, and no peer gets a TCP reset. An
+ * nftables table matches only the existing connections of the process, and new connections to the members' peer ports.
  */
 import { BenchFailure } from "../processes/failure.ts";
 import { runProgram } from "../processes/run-program.ts";
 
 const TABLE = `ip kvorum_bench_${process.pid}`;
 
-/** Empty if a cut is possible here. */
+/** Returns why packets cannot be dropped on this machine, or "" if they can. */
 export async function whyNoCuts(): Promise<string> {
   const probes = [runProgram("nft", ["--check", `add table ${TABLE}`]), runProgram("ss", ["--version"])];
   const ended = await Promise.all(probes).catch(() => null);
@@ -16,8 +16,9 @@ export async function whyNoCuts(): Promise<string> {
 }
 
 /**
- * `peerPorts`: no new connection to these gets through, since a rule cannot tell which process dials; the other members keep
- * the connections that they have. `secondsMax`: the rules lapse after this time, even if the benchmark is killed.
+ * Drops all packets on the connections of process `pid`. New connections to `peerPorts` are blocked for every process,
+ * since a rule cannot tell which process is connecting; the other members keep their existing connections. The rules
+ * expire after `secondsMax`, even if the benchmark is killed.
  */
 export async function cutOff(pid: number, peerPorts: readonly number[], secondsMax: number): Promise<void> {
   const { out } = await runProgram("ss", ["-Htnp4", "state", "established"]);
@@ -27,7 +28,7 @@ export async function cutOff(pid: number, peerPorts: readonly number[], secondsM
     `add set ${TABLE} ${name} { type ${type}; timeout ${Math.ceil(secondsMax)}s; elements = { ${elements.join(", ")} }; }`;
   await nft(
     `add table ${TABLE}`,
-    // On input, so that the sender sees no error.
+    // Drop in the input hook, so that the sender sees no error.
     `add chain ${TABLE} cut { type filter hook input priority 0; }`,
     set("flows", "ipv4_addr . inet_service . ipv4_addr . inet_service", flows),
     set("ports", "inet_service", peerPorts),
@@ -36,7 +37,7 @@ export async function cutOff(pid: number, peerPorts: readonly number[], secondsM
   );
 }
 
-/** Throws if no packet was dropped. */
+/** Removes the rules. Throws if they dropped no packet, since the fault then had no effect. */
 export async function endCut(): Promise<void> {
   const rules = await nft(`list table ${TABLE}`);
   await nft(`delete table ${TABLE}`);
@@ -44,7 +45,7 @@ export async function endCut(): Promise<void> {
     throw new BenchFailure("FAULT", "no packet was dropped during the cut");
 }
 
-/** Both directions of each connection of a process, as elements of a set, from the output of `ss`. */
+/** Turns the output of `ss` into nftables set elements: one for each direction of each connection of `pid`. */
 function flowsOf(sockets: string, pid: number): string[] {
   return sockets
     .split("\n")

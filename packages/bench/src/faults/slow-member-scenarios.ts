@@ -7,9 +7,9 @@ import { cutOff, endCut } from "./silent-cut.ts";
 
 export interface SlowStage {
   readonly cluster: Cluster;
-  /** How long a fault lasts. */
+  /** Duration of each fault. */
   readonly seconds: number;
-  /** Null where it cannot be built; its scenario is then left out. */
+  /** Null if the library that blocks fsyncs was not built. The scenario "disk hangs" is then skipped. */
   readonly disk: DiskHang | null;
 }
 
@@ -18,7 +18,7 @@ export const CUT = "cut off";
 export const DISK = "disk hangs";
 export const RESTART = "restarted";
 
-/** The rules of a cut outlast its phase by this much, in case the machine is busy. */
+/** The firewall rules of a cut expire this long after its phase should end, in case the machine is busy. */
 const CUT_SPARE_SECONDS = 60;
 
 function stutter(stoppedMs: number, everyMs: number): Scenario<SlowStage> {

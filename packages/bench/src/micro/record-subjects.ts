@@ -1,4 +1,4 @@
-/** Records: how a write is made, compared and merged. */
+/** Micro-benchmarks of encoding, comparing and merging records. */
 import type { Bytes } from "@kvorum/core";
 import { contextWith, encodeSingle, headOf, mergeRecords, supersedes } from "@kvorum/core/parts";
 import { bytesOf, VALUE_BYTES, type Subject } from "./subject.ts";
@@ -6,7 +6,7 @@ import { bytesOf, VALUE_BYTES, type Subject } from "./subject.ts";
 const NO_CONTEXT = new Uint8Array(0);
 const RUN_START = 1000;
 
-/** The record of a write at this member, which had seen what `context` says. */
+/** Builds the record of a write by `member` at `clock`, which has seen the versions in `context`. */
 function recordBy(member: number, clock: number, context: Bytes): Bytes {
   const own = contextWith(context, member, RUN_START, clock);
   return encodeSingle(own, member, RUN_START, clock, false, 0, bytesOf(VALUE_BYTES, member));

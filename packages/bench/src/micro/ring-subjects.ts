@@ -1,4 +1,4 @@
-/** From a key to its replicas, and to what is kept of it in memory. */
+/** Micro-benchmarks of finding a key's replicas and its in-memory entry, and of topology changes. */
 import {
   formTopology,
   readTopology,
@@ -50,7 +50,7 @@ function topologyOf({ members: count, partitions }: typeof SMALL): Topology {
   return formed.topology;
 }
 
-/** What a change of a cluster costs each member, and the one that plans it. */
+/** The functions that a topology change runs: on every member, and on the member that plans it. */
 function topologySubjects(size: typeof SMALL): Subject[] {
   const topology = topologyOf(size);
   const text = topologyText(topology);

@@ -1,15 +1,15 @@
-/** One function of the path that a request takes, with what it works on. */
+/** A micro-benchmark: one function of the request path, with its input. */
 export interface Subject {
   readonly name: string;
-  /** What it works on, in a few words. */
+  /** Short description of the input, for the report. */
   readonly on: string;
-  /** Runs it once. What it returns is used, so that no compiler leaves it out. */
+  /** Calls the function once. Return its result, so that the JIT cannot optimize the call away. */
   readonly run: () => unknown;
 }
 
 export const VALUE_BYTES = 256;
 
-/** Different in every byte, and the same in every run. */
+/** Deterministic filler bytes, in which neighbouring bytes differ. */
 export function bytesOf(length: number, salt = 0): Uint8Array {
   return Uint8Array.from({ length }, (_, index) => (index * 31 + salt * 17 + 7) & 0xff);
 }

@@ -1,4 +1,4 @@
-/** What goes over sockets and to the disk: commands, frames, journal rounds. */
+/** Micro-benchmarks of the formats on sockets and on disk: RESP commands, peer frames and journal rounds. */
 import { DEFAULT_LIMITS, type LinkWriter } from "@kvorum/core";
 import {
   ByteWriter,

@@ -1,27 +1,27 @@
 /**
- * A closed loop over the same channels: keeps so many requests under way, to fill a store with keys, or to find out
- * how much it can take.
+ * A closed-loop driver that uses the same channels as the open loop. It keeps a fixed number of requests in flight, to
+ * fill a store with keys or to measure its capacity.
  */
 import { Call, type CallHandler, type Channel } from "./driver.ts";
 import type { RequestKind } from "./mix.ts";
 
 export interface ClosedParts {
   readonly channelsFor: (key: number) => readonly Channel[];
-  /** What comes next, or null: nothing any more. */
+  /** Returns the next request, or null when there are no more. */
   readonly next: () => { readonly key: number; readonly kind: RequestKind } | null;
-  /** Requests under way at a time. */
+  /** Number of requests to keep in flight. */
   readonly outstandingMax: number;
 }
 
 export interface ClosedReport {
   readonly answered: number;
   readonly errors: number;
-  /** The code of the first of them; empty when there is none. */
+  /** Code of the first error, or "" if there was none. */
   readonly firstError: string;
   readonly seconds: number;
 }
 
-/** Whether what the driver's process has sent is such a report. */
+/** Type guard for a report received from the driver process. */
 export function isClosedReport(report: unknown): report is ClosedReport {
   if (typeof report !== "object" || report === null) return false;
   return "answered" in report && "errors" in report && "firstError" in report && "seconds" in report;
@@ -46,7 +46,7 @@ export class ClosedDriver implements CallHandler {
     return this.#isDry && this.#outstanding === 0;
   }
 
-  /** Begins as many as may be under way. */
+  /** Starts requests until `outstandingMax` are in flight. */
   onTick(nowMs: number): void {
     while (!this.#isDry && this.#outstanding < this.#parts.outstandingMax) {
       const wish = this.#parts.next();
@@ -79,7 +79,10 @@ export class ClosedDriver implements CallHandler {
     return { answered: this.#answered, errors: this.#errors, firstError: this.#firstError, seconds };
   }
 
-  /** Faults are not for this loop: a channel that is down answers with an error by itself. */
+  /**
+   * Does not skip channels that are down, since this loop is not meant for faults. Such a channel fails the call
+   * itself.
+   */
   #send(call: Call, nowMs: number): void {
     const channels = this.#parts.channelsFor(call.key);
     channels[this.#turn++ % channels.length]?.send(call, nowMs);

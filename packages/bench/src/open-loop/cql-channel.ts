@@ -6,13 +6,13 @@ import { keyName } from "./key-chooser.ts";
 import { SCAN_COUNT, TTL_SECONDS, type RequestKind } from "./mix.ts";
 
 export interface CqlChannelOptions {
-  /** The nodes that coordinate requests, in turn. The client connects to no other. */
+  /** The nodes that coordinate requests, round-robin. The client connects to no other node. */
   readonly hosts: readonly string[];
   readonly port: number;
   readonly value: string;
   readonly timeoutMs: number;
   readonly nowMs: () => number;
-  /** Called after a reply has been handed over. */
+  /** Called after a reply has been passed to its call's handler. */
   readonly onInput: () => void;
 }
 
@@ -25,7 +25,7 @@ const STATEMENTS: Readonly<Record<RequestKind, string>> = {
   write: UPDATE,
   discard: UPDATE,
   delete: "DELETE FROM bench.pairs WHERE k = :k",
-  // Cassandra changes a time to live only by writing the value again.
+  // Cassandra can change a TTL only by rewriting the value.
   expire: `UPDATE bench.pairs USING TTL ${TTL_SECONDS} SET v = :v WHERE k = :k`,
   increment: "UPDATE bench.counts SET n = n + 1 WHERE k = :k",
   create: "INSERT INTO bench.pairs (k, v) VALUES (:k, :v) IF NOT EXISTS",
@@ -33,7 +33,7 @@ const STATEMENTS: Readonly<Record<RequestKind, string>> = {
   scan: `SELECT k FROM bench.pairs WHERE token(k) > :start LIMIT ${SCAN_COUNT}`,
 };
 
-/** A scan begins at one of as many evenly spaced tokens as kvorum has slots. */
+/** Maps a slot number to a Cassandra token, so that scans start at as many evenly spaced positions as in kvorum. */
 const TOKEN_SHIFT = 64 - Math.log2(SLOTS);
 
 export class CqlChannel implements DriverChannel {
@@ -51,7 +51,7 @@ export class CqlChannel implements DriverChannel {
     this.#client = new Client({
       contactPoints: [...hosts],
       protocolOptions: { port },
-      // Clients of kvorum repeat nothing here either.
+      // No retries, because the benchmark's clients of kvorum do not retry either.
       policies: {
         loadBalancing: new AllowListPolicy(new RoundRobinPolicy(), allowed),
         retry: new policies.retry.FallthroughRetryPolicy(),
@@ -59,7 +59,7 @@ export class CqlChannel implements DriverChannel {
       socketOptions: { readTimeout: timeoutMs, defunctReadTimeoutThreshold: Infinity },
       isMetadataSyncEnabled: false,
     });
-    // The driver waits for `isUp`, and reports a connection that never comes.
+    // Ignore a failure here: the driver polls `isUp`, and reports a connection that never comes up.
     this.#connect().catch(() => undefined);
   }
 
@@ -76,14 +76,14 @@ export class CqlChannel implements DriverChannel {
   }
 
   flush(): void {
-    // `cassandra-driver` sends and times out by itself.
+    // No-op: `cassandra-driver` sends requests and times them out itself.
   }
 
   close(): void {
     void this.#client.shutdown();
   }
 
-  /** Runs each statement once, so that none is prepared while latencies are measured. */
+  /** Connects and runs each statement once, so that no statement has to be prepared during the measurement. */
   async #connect(): Promise<void> {
     await this.#client.connect();
     await Promise.allSettled(Object.keys(STATEMENTS).map((kind) => this.#execute(kind as RequestKind, 0)));

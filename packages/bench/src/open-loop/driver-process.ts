@@ -1,4 +1,4 @@
-/** Starts and controls the driver's process. */
+/** Starts and controls the driver: the child process that generates load. */
 import { fileURLToPath } from "node:url";
 import { BenchFailure } from "../processes/failure.ts";
 import { nodeProcess } from "../systems/node-process.ts";
@@ -16,7 +16,7 @@ const FILL_OUTSTANDING = 1024;
 const SEED = 1;
 
 const FILLS_MAX = 5;
-/** A client gives up after so long; one that fills a store has more patience. */
+/** Request timeout for each driver mode. Closed loops and fills saturate the store, so they wait longer. */
 const REQUEST_MS_MAX = { open: 1000, closed: 30_000, fill: 30_000 };
 
 export class DriverProcess {
@@ -36,7 +36,7 @@ export class DriverProcess {
     return this.#process.pid;
   }
 
-  /** Constant arrivals; `mark` names the phases after the first. */
+  /** Runs an open loop at a constant request rate. `mode` names the first phase; call `mark` to begin further ones. */
   open(
     target: DriverTarget,
     load: DriverLoad,
@@ -45,7 +45,7 @@ export class DriverProcess {
     return this.#run({ target, load, mode }, isDriverReport);
   }
 
-  /** How much the store takes when each connection asks again as soon as it has been answered. */
+  /** Measures the store's capacity in requests per second, with a closed loop of `outstanding` requests in flight. */
   async capacity(
     target: DriverTarget,
     load: DriverLoad,
@@ -57,13 +57,13 @@ export class DriverProcess {
     return answered / took;
   }
 
-  /** Writes every key once, as fast as the store takes them. Some may fail; the report says how many. */
+  /** Writes every key once, as fast as the store accepts them. The report counts the writes that failed. */
   load(target: DriverTarget, load: DriverLoad): Promise<ClosedReport> {
     const mode = { kind: "fill", outstanding: FILL_OUTSTANDING } as const;
     return this.#run({ target, load, mode }, isClosedReport);
   }
 
-  /** The same where every key is needed afterwards. What a busy machine answers too late is written again. */
+  /** Like `load`, but every key must be written. Repeats the load if writes fail, as they may on a busy machine. */
   async fill(target: DriverTarget, load: DriverLoad): Promise<void> {
     let report = await this.load(target, load);
     for (let again = 1; report.errors > 0 && again < FILLS_MAX; again++)
@@ -80,12 +80,12 @@ export class DriverProcess {
     await this.#process.hears("begun");
   }
 
-  /** Requests that are to start from now on belong to this phase. */
+  /** Begins a new phase. Requests that are scheduled from now on are counted in it. */
   mark(name: string): void {
     this.#process.notify({ kind: "phase", name });
   }
 
-  /** Ends the open loop that is under way before its time; its report follows. */
+  /** Ends the running open loop early. The promise returned by `open` then resolves with the report. */
   finish(): void {
     this.#process.notify({ kind: "finish" });
   }
@@ -110,14 +110,19 @@ export class DriverProcess {
   }
 }
 
-/** Where the driver connects: to every member alike; to the master of a key's slot where only that one serves it. */
+/**
+ * Decides how the driver routes requests: evenly to all members, or for Redis Cluster to the master of each key's slot.
+ */
 export async function targetOf({ name, ports }: System): Promise<DriverTarget> {
   const connectionsOfEach = Math.ceil(CONNECTIONS / ports.length);
   if (name !== "redis-cluster") return { ports, slots: [], connectionsOfEach };
   return { ports, slots: readSlots(await ask(ports[0] ?? 0, "CLUSTER", "SLOTS")), connectionsOfEach };
 }
 
-/** The reply of CLUSTER SLOTS: from, to, then the master's host and port, then its replicas. */
+/**
+ * Parses the reply of CLUSTER SLOTS. Each entry is: first slot, last slot, the master's host and port, then its
+ * replicas.
+ */
 export function readSlots(reply: unknown): SlotRange[] {
   if (!Array.isArray(reply)) throw new BenchFailure("LOAD", "CLUSTER SLOTS was not answered");
   return reply.map((range: unknown) => {

@@ -5,7 +5,7 @@ import type { RequestKind } from "./mix.ts";
 import { Recorder } from "./recorder.ts";
 import { Schedule } from "./schedule.ts";
 
-/** Answers after a millisecond, unless it stalls: then everything waits until the stall is over. */
+/** Queues calls until the test calls `answer`. A test simulates a stall by not calling it. */
 class FakeServer implements Channel {
   isUp = true;
   readonly kinds: RequestKind[] = [];
@@ -54,7 +54,8 @@ describe("open loop", () => {
     expect(driver.isOver).toBe(true);
     const [phase] = recorder.report(2500).phases;
     expect(phase?.count).toBe(2000);
-    // One request a millisecond: a quarter of all were due in the stall, so its middle is the 87.5th percentile.
+    // At one request per ms, a quarter of all requests were due during the 500 ms stall. The p50 is unaffected, and the
+    // p99 is about 480 ms.
     expect(phase?.p50Ms).toBeLessThanOrEqual(1.01);
     expect(phase?.p99Ms).toBeGreaterThan(475);
     expect(phase?.p99Ms).toBeLessThan(485);

@@ -1,6 +1,6 @@
 /**
- * The open loop: begins each request when it is due, whatever became of those before it. It knows neither clocks nor
- * sockets, so that a test can stall a server by the millisecond.
+ * The open-loop driver: starts each request at its scheduled time, whether or not earlier requests have completed. It
+ * uses no clock or socket directly, so a test can simulate a stall to the millisecond.
  */
 import type { KeyChooser } from "./key-chooser.ts";
 import { SECOND, type RequestKind } from "./mix.ts";
@@ -8,15 +8,17 @@ import type { Recorder } from "./recorder.ts";
 import type { Schedule } from "./schedule.ts";
 
 export interface CallHandler {
-  /** `error`: the code of an error, or null. Called once for each `send`, never within it. */
+  /** Called exactly once for each `send`, never synchronously. `error` is the error code, or null on success. */
   onEnd(call: Call, error: string | null, nowMs: number): void;
 }
 
-/** One request under way. */
+/** A request in flight. */
 export class Call {
   readonly dueMs: number;
   readonly key: number;
-  /** What is left to do; a `modify` becomes a `write` when it has read, a `discard` a `delete` when it has written. */
+  /**
+   * The current step. A `modify` becomes a `write` after its read, and a `discard` becomes a `delete` after its write.
+   */
   kind: RequestKind;
   readonly handler: CallHandler;
 
@@ -28,15 +30,15 @@ export class Call {
   }
 }
 
-/** A way to a server. */
+/** A connection to a server. */
 export interface Channel {
   readonly isUp: boolean;
   send(call: Call, nowMs: number): void;
 }
 
-/** A channel as the driver's process handles it. */
+/** A `Channel` plus the methods with which the driver process manages it. */
 export interface DriverChannel extends Channel {
-  /** Sends what was asked for since the last call, and gives up on what takes too long. */
+  /** Sends the requests buffered since the last call, and fails requests that have timed out. */
   flush(nowMs: number): void;
   close(): void;
 }
@@ -46,9 +48,9 @@ export interface DriverParts {
   readonly keys: KeyChooser;
   readonly drawKind: () => RequestKind;
   readonly recorder: Recorder;
-  /** The channels over which a request for this key may go. */
+  /** Returns the channels that may carry a request for `key`. */
   readonly channelsFor: (key: number) => readonly Channel[];
-  /** With so many under way the server cannot keep up, and further ones fail with `OVERRUN`. */
+  /** Limit on requests in flight. At this limit the server is not keeping up, and new requests fail with `OVERRUN`. */
   readonly outstandingMax: number;
 }
 
@@ -69,7 +71,7 @@ export class Driver implements CallHandler {
     return this.#parts.schedule.isOver && this.#outstanding === 0;
   }
 
-  /** Begins everything that is due. */
+  /** Starts all requests that are due by `nowMs`. */
   onTick(nowMs: number): void {
     const { schedule, keys, recorder, drawKind, outstandingMax } = this.#parts;
     for (let dueMs = schedule.take(nowMs); dueMs !== null; dueMs = schedule.take(nowMs)) {
@@ -102,7 +104,7 @@ export class Driver implements CallHandler {
     else recorder.answered(call.dueMs, nowMs, call.kind);
   }
 
-  /** In turns over those that are up; null when none is. */
+  /** Picks a channel for `key`, round-robin among those that are up. Null if all are down. */
   #pick(key: number): Channel | null {
     const channels = this.#parts.channelsFor(key);
     for (let tried = 0; tried < channels.length; tried++) {

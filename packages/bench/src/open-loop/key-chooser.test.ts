@@ -10,7 +10,7 @@ const harmonic = Array.from({ length: KEYS }, (_, index) => (index + 1) ** -ZIPF
   0,
 );
 
-/** The part of all requests that the key of this rank, from 1, should get. */
+/** The expected fraction of requests for the key of this rank. The hottest key has rank 1. */
 function zipfShare(rank: number): number {
   return rank ** -ZIPF_SKEW / harmonic;
 }
@@ -26,7 +26,7 @@ function frequencies(distribution: Distribution): number[] {
   return counts;
 }
 
-/** Six standard deviations of a binomial count: a right chooser misses it once in 500 million. */
+/** Allows six standard deviations of a binomial count, so a correct chooser fails once in 500 million checks. */
 function expectCount(count: number, share: number): void {
   const expected = DRAWS * share;
   expect(Math.abs(count - expected)).toBeLessThan(6 * Math.sqrt(expected * (1 - share)));
@@ -43,7 +43,7 @@ describe("zipfian", () => {
   const sorted = counts.toSorted((a, b) => b - a);
 
   it("gives the hottest keys what Zipf's law with 0.99 says", () => {
-    // Further down neighbours are so alike that chance orders them.
+    // Check only the top ten: lower ranks have such similar frequencies that chance decides their order.
     for (let rank = 1; rank <= 10; rank++) expectCount(sorted[rank - 1] ?? 0, zipfShare(rank));
   });
 

@@ -1,22 +1,22 @@
-/** Which key a request is about: all alike, or by Zipf's law as in YCSB. */
+/** Chooses the key of each request: uniformly, or by Zipf's law as in YCSB. */
 import type { Random } from "@kvorum/core";
 
 export const DISTRIBUTIONS = ["uniform", "zipfian"] as const;
 
-/** `hot`: always the same key, which is none of the others. */
+/** `hot` always picks the same key, which lies outside the key range of the other distributions. */
 export type Distribution = (typeof DISTRIBUTIONS)[number] | "hot";
 
-/** YCSB's: the first of a million keys gets 1 request in 15. */
+/** The skew that YCSB uses. The hottest of a million keys gets 1 request in 15. */
 export const ZIPF_SKEW = 0.99;
 
 const TWO_32 = 2 ** 32;
 
 export interface KeyChooser {
-  /** 0 .. count − 1; the hot key is `count`. */
+  /** Returns a key index from 0 to `count` − 1. The `hot` distribution returns `count`. */
   next(): number;
 }
 
-/** 0 .. 1, 1 excluded. */
+/** A random number in [0, 1). */
 function unit(random: Random): number {
   return random.u32() / TWO_32;
 }
@@ -35,7 +35,7 @@ class Uniform implements KeyChooser {
   }
 }
 
-/** Rank k comes in proportion to 1 ÷ k^skew: exactly, from a table of sums. */
+/** Draws rank k with probability proportional to 1 ÷ k^skew. Exact: it searches a table of cumulative sums. */
 class Zipfian implements KeyChooser {
   readonly #sums: Float64Array;
   readonly #random: Random;
@@ -66,7 +66,10 @@ class Zipfian implements KeyChooser {
   }
 }
 
-/** Neighbours in rank are far apart in keys, as hot keys are. A bijection, since the step shares no factor with `count`. */
+/**
+ * Maps a rank to a key so that hot keys are scattered, as in real data. A bijection, since `step` and `count` are
+ * coprime.
+ */
 function keyOfRank(rank: number, step: number, count: number): number {
   return (rank * step) % count;
 }
@@ -86,7 +89,7 @@ export function keyChooser(distribution: Distribution, count: number, random: Ra
   return distribution === "uniform" ? new Uniform(count, random) : new Zipfian(count, random);
 }
 
-/** As `redis-benchmark` names them. */
+/** The name of a key, in the format that `redis-benchmark` uses. */
 export function keyName(index: number): string {
   return `key:${String(index).padStart(12, "0")}`;
 }

@@ -1,4 +1,4 @@
-/** Latencies in a histogram of three significant digits (HdrHistogram, as Node has it). */
+/** Records latencies in Node's HdrHistogram, with three significant digits. */
 import { createHistogram, type RecordableHistogram } from "node:perf_hooks";
 
 export interface LatencySummary {
@@ -9,7 +9,7 @@ export interface LatencySummary {
   readonly maxMs: number;
 }
 
-/** What is recorded, in µs, and an hour at most. */
+/** Latencies are recorded in µs, and capped at one hour. */
 const US_MAX = 3_600_000_000;
 
 export class Latencies {

@@ -1,6 +1,6 @@
 /**
- * The driver's process. It is told a plan, carries it out and reports; one plan at a time. Processes of their own, so
- * that what drives the load never waits for what starts and stops servers.
+ * Entry point of the driver process, which generates load. It receives one plan at a time, runs it and sends back a
+ * report. It is a separate process so that starting and stopping servers never delays the load.
  */
 import { randomBytes } from "node:crypto";
 import { Prng, slotOf, type Random } from "@kvorum/core";
@@ -16,7 +16,7 @@ import { Schedule } from "./schedule.ts";
 
 const TICK_MS = 1;
 const CONNECT_MS_MAX = 60_000;
-/** A store that cannot keep up is not pressed further; the run shows it as errors. */
+/** Cap on requests in flight. If a store falls this far behind, further requests are not sent and count as errors. */
 const OUTSTANDING_MAX = 50_000;
 
 const nowMs = () => performance.now();
@@ -55,7 +55,7 @@ class Channels {
   readonly forKey = (key: number): readonly DriverChannel[] =>
     this.#bySlot.length === 0 ? this.#all : (this.#bySlot[slotOf(Buffer.from(keyName(key)))] ?? []);
 
-  /** Resolves when all are up. */
+  /** Resolves when all channels are connected. */
   async up(): Promise<void> {
     const untilMs = nowMs() + CONNECT_MS_MAX;
     while (!this.#all.every(({ isUp }) => isUp)) {
@@ -75,13 +75,13 @@ class Channels {
   }
 }
 
-/** So that turns go from member to member. */
+/** Interleaves the members' channels, so that round-robin sends consecutive requests to different members. */
 function interleaved(groups: readonly (readonly DriverChannel[])[]): DriverChannel[] {
   const [first = []] = groups;
   return first.flatMap((_, index) => groups.flatMap((group) => group[index] ?? []));
 }
 
-/** Ticks every millisecond, and after replies, until the loop is over. */
+/** Calls `loop.onTick` every millisecond and after replies arrive, until the loop is over. */
 function drive(loop: Loop, channels: Channels): Promise<void> {
   return new Promise((resolve) => {
     let isArmed = false;
@@ -103,7 +103,7 @@ function drive(loop: Loop, channels: Channels): Promise<void> {
   });
 }
 
-/** The open loop that is under way. */
+/** Delivers `phase` and `finish` messages to the running open loop. Null while no open loop runs. */
 let onMark: ((mark: DriverMark) => void) | null = null;
 
 async function runOpen(plan: DriverPlan, channels: Channels): Promise<DriverReport> {

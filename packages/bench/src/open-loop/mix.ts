@@ -1,7 +1,10 @@
-/** What requests do: the mixes of YCSB, one that deletes, and one with each kind of command. */
+/** Request mixes: those of YCSB, one with deletes, and one with every kind of command. */
 import type { Random } from "@kvorum/core";
 
-/** `modify` reads a key, then writes it; `discard` writes one, then deletes it. Their latency is that of both requests. */
+/**
+ * `modify` reads a key and then writes it. `discard` writes a key and then deletes it. Their latency covers both
+ * requests.
+ */
 export type RequestKind =
   | "read"
   | "write"
@@ -14,12 +17,12 @@ export type RequestKind =
   | "serial-read"
   | "scan";
 
-/** What an `expire` sets: longer than any run. */
+/** The TTL that an `expire` request sets. Longer than any run, so no key expires. */
 export const TTL_SECONDS = 86_400;
-/** Keys that a `scan` asks for. */
+/** Number of keys that a `scan` requests. */
 export const SCAN_COUNT = 10;
 
-/** What follows when the first request of two has been answered. */
+/** For two-step request kinds, the request that is sent when the first has succeeded. */
 export const SECOND: Readonly<Partial<Record<RequestKind, RequestKind>>> = {
   modify: "write",
   discard: "delete",
@@ -27,12 +30,12 @@ export const SECOND: Readonly<Partial<Record<RequestKind, RequestKind>>> = {
 
 export interface Mix {
   readonly name: MixName;
-  /** Per cent; what is left is shared evenly by the entries of `rest`. */
+  /** Percentage of reads. The remaining requests are split evenly among the entries of `rest`. */
   readonly reads: number;
   readonly rest: readonly RequestKind[];
 }
 
-/** YCSB A, B and F. */
+/** The mixes that correspond to YCSB workloads A, B and F. */
 export const MIX_NAMES = ["50/50", "95/5", "modify"] as const;
 
 export type MixName = (typeof MIX_NAMES)[number] | "discard" | "commands";

@@ -1,21 +1,21 @@
-/** What the driver's process is told to do, as it travels between processes. */
+/** The IPC messages that tell the driver process which load to run. */
 import type { Distribution } from "./key-chooser.ts";
 import type { MixName } from "./mix.ts";
 
-/** Requests go to the server of their key's slot. */
+/** A range of slots, and the port of the server that receives the requests for its keys. */
 export interface SlotRange {
   readonly from: number;
-  /** Included. */
+  /** Last slot of the range, inclusive. */
   readonly to: number;
   readonly port: number;
 }
 
 export interface DriverTarget {
   readonly ports: readonly number[];
-  /** Empty: any port takes any key. */
+  /** Routing table by slot. If empty, any port serves any key. */
   readonly slots: readonly SlotRange[];
   readonly connectionsOfEach: number;
-  /** Given for Cassandra: the nodes to use, which all listen on the first port. */
+  /** For Cassandra only: the addresses of the nodes to use. They all listen on `ports[0]`. */
   readonly cqlHosts?: readonly string[];
 }
 
@@ -32,13 +32,13 @@ export type DriverMode =
   /** Writes every key once. */
   | { readonly kind: "fill"; readonly outstanding: number };
 
-/** A type, since messages are records. */
+/** A type alias, not an interface, so that it is assignable to the `Record` type of IPC messages. */
 export type DriverPlan = {
   readonly kind: "run";
   readonly target: DriverTarget;
   readonly load: DriverLoad;
   readonly mode: DriverMode;
-  /** A request that has not been answered for so long has failed. */
+  /** A request fails if it gets no reply within this time. */
   readonly timeoutMs: number;
   readonly seed: number;
 };
@@ -47,7 +47,7 @@ export function isDriverPlan(message: unknown): message is DriverPlan {
   return typeof message === "object" && message !== null && "kind" in message && message.kind === "run";
 }
 
-/** Requests that are to start from now on belong to another phase, or there are none. */
+/** A message to a running open loop: `phase` begins a new phase, and `finish` stops scheduling requests. */
 export type DriverMark = { readonly kind: "phase"; readonly name: string } | { readonly kind: "finish" };
 
 export function isDriverMark(message: unknown): message is DriverMark {

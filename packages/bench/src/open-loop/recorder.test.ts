@@ -5,7 +5,7 @@ it("counts each request in the phase and the second in which it was to start", (
   const recorder = new Recorder(10_000, "before");
   recorder.answered(10_100, 10_110, "read");
   recorder.beginPhase("during", 11_000);
-  // Due before the phase began, answered within it.
+  // This request was due in "before" and answered in "during". It must count in "before".
   recorder.answered(10_900, 11_400, "write");
   recorder.failed(11_200, "QUORUM", 11_201);
   recorder.failed(11_300, "OVERLOADED", 11_330);

@@ -1,4 +1,6 @@
-/** What became of the requests of a run, by phase and by second: each belongs to when it was to start. */
+/**
+ * Records latencies and errors by phase and by second. A request counts at the time at which it was scheduled to start.
+ */
 import { Latencies, type LatencySummary } from "./latencies.ts";
 import type { RequestKind } from "./mix.ts";
 
@@ -6,16 +8,16 @@ export interface PhaseReport extends LatencySummary {
   readonly name: string;
   readonly seconds: number;
   readonly errors: number;
-  /** How many errors had each code. */
+  /** Number of errors for each error code. */
   readonly codes: Readonly<Record<string, number>>;
-  /** After how long `OVERLOADED` was answered. */
+  /** The p99 latency of requests that were refused with `OVERLOADED`. */
   readonly refusedP99Ms: number;
-  /** Of the kinds that were answered. Two requests in a row count under the kind of the second. */
+  /** The p99 of each request kind that got a reply. A two-step request counts under the kind of its second step. */
   readonly p99MsByKind: Readonly<Partial<Record<RequestKind, number>>>;
 }
 
 export interface SecondReport {
-  /** From the start of the run. */
+  /** Seconds since the start of the run. */
   readonly second: number;
   readonly answered: number;
   readonly errors: number;
@@ -26,11 +28,11 @@ export interface SecondReport {
 export interface DriverReport {
   readonly phases: readonly PhaseReport[];
   readonly seconds: readonly SecondReport[];
-  /** How late requests were sent: what of their latency is the driver's own. */
+  /** Delay between scheduling and sending a request: the part of the latency that the driver itself caused. */
   readonly lateness: LatencySummary;
 }
 
-/** Whether what the driver's process has sent is such a report. */
+/** Type guard for a report received from the driver process. */
 export function isDriverReport(report: unknown): report is DriverReport {
   if (typeof report !== "object" || report === null) return false;
   return "phases" in report && Array.isArray(report.phases) && "seconds" in report && "lateness" in report;
@@ -66,7 +68,7 @@ export class Recorder {
     this.#phases = [new Phase(phase, startMs)];
   }
 
-  /** Requests that are to start from now on belong to this phase. */
+  /** Begins a new phase. Requests that are scheduled from `nowMs` on are counted in it. */
   beginPhase(name: string, nowMs: number): void {
     this.#phases.push(new Phase(name, nowMs));
   }

@@ -1,4 +1,4 @@
-/** Replies of RESP2, of which only the kind matters: whether it is an error, and which. */
+/** A minimal parser of RESP2 replies. It reports only whether each reply is an error, and the error code. */
 const CR = 0x0d;
 const MINUS = 0x2d;
 const DOLLAR = 0x24;
@@ -9,15 +9,18 @@ const NOTHING = Buffer.alloc(0);
 export class ReplyReader {
   readonly #onReply: (error: string | null) => void;
   #rest: Buffer = NOTHING;
-  /** Elements that the arrays of the current reply still lack. */
+  /** Number of array elements still needed to complete the current reply. */
   #missing = 0;
 
-  /** `onReply` gets the first word of an error, such as `QUORUM`, or null. */
+  /** `onReply` is called for each reply, with the first word of an error (such as `QUORUM`), or null on success. */
   constructor(onReply: (error: string | null) => void) {
     this.#onReply = onReply;
   }
 
-  /** Simple strings, errors, integers, bulk strings and arrays, split anywhere. The chunk is only lent. */
+  /**
+   * Parses simple strings, errors, integers, bulk strings and arrays, split at any byte. The caller may reuse `chunk`
+   * afterwards.
+   */
   push(chunk: Buffer): void {
     const bytes = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk]);
     let at = 0;

@@ -1,6 +1,6 @@
 /**
- * A connection that behaves as that of a careful client: it counts as up once it has answered a PING; a request that is
- * not answered in time ends the connection, and with it all that waits on it; it comes back after a moment.
+ * A RESP connection that behaves like a careful client. It counts as up once the server has answered a PING. If a
+ * request times out, it closes the socket, fails all pending requests, and reconnects after a short delay.
  */
 import { connect, type Socket } from "node:net";
 import { SLOTS, slotCursor } from "@kvorum/core";
@@ -10,20 +10,23 @@ import { SCAN_COUNT, TTL_SECONDS } from "./mix.ts";
 import { ReplyReader } from "./reply-reader.ts";
 
 const DIAL_AGAIN_MS = 200;
-/** One for all channels: the CPU that the driver takes is missing at the servers. */
+/** A read buffer shared by all channels, to save CPU: the driver competes with the servers for the same cores. */
 const READ_BUFFER = Buffer.alloc(64 * 1024);
 const PING = "*1\r\n$4\r\nPING\r\n";
-/** Tells kvorum to let requests wait rather than refuse them. The error of another store serves as an answer too. */
+/**
+ * Sets a 30 s timeout, so that kvorum queues requests instead of refusing them. Other stores reply with an error, which
+ * also marks the connection as up.
+ */
 const PATIENCE = "*3\r\n$11\r\nKV.DEFAULTS\r\n$7\r\nTIMEOUT\r\n$5\r\n30000\r\n";
 
 export interface ChannelOptions {
   readonly port: number;
   readonly value: string;
   readonly timeoutMs: number;
-  /** It belongs to a bulk load, and begins with `PATIENCE` instead of a PING. */
+  /** True for closed loops and fills. The connection then starts with `PATIENCE` instead of a PING. */
   readonly isPatient: boolean;
   readonly nowMs: () => number;
-  /** Called after replies have been handed over. */
+  /** Called after received replies have been passed to their calls' handlers. */
   readonly onInput: () => void;
 }
 
@@ -57,7 +60,7 @@ function wordsOf({ kind, key: index }: Call, value: string): string[] {
 
 export class RespChannel implements DriverChannel {
   readonly #options: ChannelOptions;
-  /** In the order of the requests; those before `first` are answered. */
+  /** Requests in the order in which they were sent. Entries before index `#first` have been answered. */
   #waiting: Waiting[] = [];
   #first = 0;
   #socket: Socket | null = null;
@@ -78,7 +81,7 @@ export class RespChannel implements DriverChannel {
   send(call: Call, nowMs: number): void {
     this.#waiting.push({ call, sentMs: nowMs });
     if (!this.#isUp) {
-      // Answered like everything else: not within the call.
+      // Fail the call asynchronously: `onEnd` must never be called from within `send`.
       setImmediate(() => this.#failAll("DISCONNECTED"));
       return;
     }

@@ -1,7 +1,7 @@
 /**
- * Constant arrivals: request k is due k ÷ rate after the start, however long the ones before it take. What a request
- * waited because the driver was late, or because others before it were slow, belongs to its latency (G. Tene's
- * "coordinated omission" is to leave it out).
+ * A constant-rate schedule: request k is due k ÷ rate after the start, however long earlier requests take. Latency is
+ * measured from the due time, so it includes delays caused by the driver or by slow earlier requests. Leaving those out
+ * is what G. Tene calls "coordinated omission".
  */
 export class Schedule {
   readonly #startMs: number;
@@ -9,7 +9,7 @@ export class Schedule {
   #count: number;
   #next = 0;
 
-  /** `perSecond` requests a second from `startMs` on, for so many seconds. */
+  /** Schedules `perSecond` requests a second for `seconds`, starting at `startMs`. */
   constructor(startMs: number, perSecond: number, seconds: number) {
     this.#startMs = startMs;
     this.#perMs = perSecond / 1000;
@@ -20,12 +20,12 @@ export class Schedule {
     return this.#next >= this.#count;
   }
 
-  /** Nothing more is due, now or later. */
+  /** Ends the schedule early: `take` returns no more requests. */
   end(): void {
     this.#count = this.#next;
   }
 
-  /** When the next request was to start, if that is now or in the past; null when none is due. */
+  /** Takes the next request if it is due by `nowMs`, and returns its due time. Null if no request is due. */
   take(nowMs: number): number | null {
     if (this.isOver) return null;
     const dueMs = this.#startMs + this.#next / this.#perMs;

@@ -2,15 +2,15 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { BenchFailure, wordsOf } from "./failure.ts";
 
-/** `USER_HZ`, which Linux has fixed at 100 for everything that /proc shows. */
+/** Length of a clock tick in /proc. Linux fixes `USER_HZ` at 100 ticks a second. */
 export const TICK_US = 10_000;
 
-/** Fields of /proc/PID/stat after the name in brackets, counted from the state. */
+/** Field indexes in /proc/PID/stat. Index 0 is the state, which follows the process name in parentheses. */
 const FIELD = { utime: 11, stime: 12, cutime: 13, cstime: 14 } as const;
 
 /**
- * User and system time of a process and of its children that have ended, in µs and in steps of 10 ms, from the line of
- * /proc/PID/stat. The name in it may hold spaces and brackets.
+ * Parses /proc/PID/stat into the user plus system time of a process and its exited children, in µs with 10 ms
+ * resolution. The process name in the line may contain spaces and parentheses.
  */
 export function parseCpuUs(stat: string): number {
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
@@ -24,19 +24,22 @@ export function parseCpuUs(stat: string): number {
   return ticks * TICK_US;
 }
 
-/** Memory in RAM, in bytes, from the text of /proc/PID/status. */
+/** Parses the resident set size, in bytes, from the text of /proc/PID/status. */
 export function parseResidentBytes(status: string): number {
   const [, kib] = /^VmRSS:\s+([0-9]+) kB$/m.exec(status) ?? [];
   if (kib === undefined) throw new BenchFailure("PROC", "a process's status does not say its VmRSS");
   return Number(kib) * 1024;
 }
 
-/** CPU time of all these processes together, in µs. Fails when one of them is gone. */
+/** Total CPU time of the processes, in µs. Throws if one of them has exited. */
 export function cpuUsOf(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => sum + parseCpuUs(read(pid, "stat")), 0);
 }
 
-/** The same of those of their threads whose line of statistics, with the name in it, matches. */
+/**
+ * Total CPU time, in µs, of the threads of `pids` whose stat line matches `pattern`. The line includes the thread's
+ * name.
+ */
 export function threadsCpuUsOf(pids: readonly number[], pattern: RegExp): number {
   return pids
     .flatMap((pid) => readdirSync(`/proc/${pid}/task`).map((thread) => threadStat(pid, thread)))
@@ -44,7 +47,7 @@ export function threadsCpuUsOf(pids: readonly number[], pattern: RegExp): number
     .reduce((sum, stat) => sum + parseCpuUs(stat), 0);
 }
 
-/** Empty when the thread has ended. */
+/** Reads a thread's stat line. Returns "" if the thread has exited. */
 function threadStat(pid: number, thread: string): string {
   try {
     return readFileSync(`/proc/${pid}/task/${thread}/stat`, "utf8");
@@ -53,7 +56,7 @@ function threadStat(pid: number, thread: string): string {
   }
 }
 
-/** Memory of the process, in bytes. */
+/** Resident set size of the process, in bytes. */
 export function residentBytesOf(pid: number): number {
   return parseResidentBytes(read(pid, "status"));
 }

@@ -1,12 +1,15 @@
-/** How a run of the benchmark ends when it does not end well: words for people, and a stable code. */
+/** Exit codes, and the error that ends a failed benchmark run with a readable message and a stable code. */
 
-/** 0 measured; 1 measured, but void; 2 usage; 4 something that was to be measured did not start or answer. */
+/**
+ * Exit codes. `void`: the figures do not count, because the machine was busy. `failed`: a system did not start or
+ * reply.
+ */
 export const EXIT = { measured: 0, void: 1, usage: 2, failed: 4 } as const;
 
 export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
 
 export class BenchFailure extends Error {
-  /** Such as `START`, `LOAD`, `USAGE`. */
+  /** Stable error code, such as `START`, `LOAD` or `USAGE`. */
   readonly code: string;
   readonly exitCode: ExitCode;
 

@@ -2,18 +2,18 @@
 import { createServer } from "node:net";
 import { BenchFailure } from "./failure.ts";
 
-/** Below what systems give to outgoing connections, and away from what the tests use. */
+/** The port range lies below the ephemeral ports of the operating system, and apart from the ports that tests use. */
 const PORT_FIRST = 20_000;
 const PORT_LAST = 22_699;
-/** Redis Cluster's bus listens so far above its port. */
+/** Redis Cluster's bus listens on the client port plus this offset, so that port must be free too. */
 const BUS_APART = 10_000;
 
-/** Hands out each port once. */
+/** Allocates free ports in ascending order, so that a run does not get the same port twice. */
 export class FreePorts {
   #next: number;
 
   constructor() {
-    // Runs that begin at the same moment should not try the same ports.
+    // Start at an offset derived from the pid, so that concurrent runs do not probe the same ports.
     this.#next = PORT_FIRST + (process.pid % (PORT_LAST - PORT_FIRST));
   }
 
@@ -29,7 +29,9 @@ export class FreePorts {
     return found;
   }
 
-  /** A base for `kvorum dev`, whose member n listens on base + n, base + 100 + n and base + 200 + n. */
+  /**
+   * Finds a free `--port-base` for `kvorum dev`, whose member n listens on base + n, base + 100 + n and base + 200 + n.
+   */
   async base(members: number): Promise<number> {
     const used = [0, 100, 200].flatMap((kind) => Array.from({ length: members }, (_, i) => kind + i + 1));
     for (let base = PORT_FIRST; base + 300 <= PORT_LAST; base += 300) {

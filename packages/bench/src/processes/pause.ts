@@ -1,4 +1,4 @@
-/** Waiting. Where an event tells that something has happened, wait for the event instead. */
+/** A promise-based sleep. Prefer waiting for an event where there is one. */
 export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }

@@ -2,16 +2,18 @@
 import { pause } from "./pause.ts";
 
 export interface RestOptions {
-  /** How long one look lasts. */
+  /** Length of one CPU sampling interval. */
   readonly lookMs?: number;
-  /** After so long it is as it is. */
+  /** Maximum time to wait. After it, `untilAtRest` resolves even if the servers are still busy. */
   readonly mostMs?: number;
 }
 
-/** Of one core; heartbeats and timers take less. */
+/** Servers count as idle below this fraction of one core. Heartbeats and timers use less. */
 const REST_SHARE = 0.1;
 
-/** Waits until servers use next to nothing, during one whole look. `cpuUs`: their CPU time so far, in µs. */
+/**
+ * Waits until the servers are idle for a whole sampling interval. `cpuUs` returns their total CPU time so far, in µs.
+ */
 export async function untilAtRest(
   cpuUs: () => number,
   { lookMs = 1_000, mostMs = 60_000 }: RestOptions = {},

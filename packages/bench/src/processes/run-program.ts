@@ -1,4 +1,4 @@
-/** Runs a program to its end and takes what it prints. */
+/** Runs a program to completion and captures its output. */
 import { spawn, spawnSync } from "node:child_process";
 import { BenchFailure } from "./failure.ts";
 
@@ -8,11 +8,11 @@ export interface ProgramOutput {
   readonly err: string;
 }
 
-/** Rejects when it cannot be started; how it ended is for the caller to judge. */
+/** Rejects only if the program cannot be started. The caller must check the exit code. */
 export function runProgram(program: string, words: readonly string[]): Promise<ProgramOutput> {
   return new Promise((resolve, reject) => {
     const child = spawn(program, words, { stdio: ["ignore", "pipe", "pipe"] });
-    // Tools that count on with ^C go with us; nothing else would end them.
+    // Kill the child when this process exits. A tool that keeps running after Ctrl-C would otherwise be left behind.
     const end = () => child.kill("SIGKILL");
     process.once("exit", end);
     let out = "";
@@ -30,7 +30,7 @@ export function runProgram(program: string, words: readonly string[]): Promise<P
   });
 }
 
-/** The first line that `PROGRAM WORDS…` prints, or null where it is not installed. */
+/** Runs `program` with the arguments `words` and returns its first line of output, or null if it is not installed. */
 export function firstLineOf(program: string, words: readonly string[]): string | null {
   const { error, stdout } = spawnSync(program, words, { encoding: "utf8" });
   return error === undefined ? (stdout.split("\n")[0] ?? "") : null;

@@ -1,13 +1,16 @@
 /**
- * A server that is measured: started, waited for, and ended with us however we end. Ours end by themselves when the
- * channel to their parent closes; for others a watchdog waits until we are gone.
+ * A child process under measurement, which stops when the benchmark ends, even by a crash. kvorum's own processes exit
+ * when their IPC channel to the parent closes. For other programs, a watchdog process kills them.
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { closeSync, openSync, readFileSync } from "node:fs";
 import { BenchFailure } from "./failure.ts";
 import { pause } from "./pause.ts";
 
-/** Its input closes when we are gone; the command line tells the process from a later one with the same id. */
+/**
+ * Shell script that waits for its stdin to close, which means that the benchmark has ended, and then kills process
+ * `$1`. It first checks the command line for `$2`, in case the pid has been reused.
+ */
 const WATCHDOG = 'cat >/dev/null; grep -qF "$2" "/proc/$1/cmdline" 2>/dev/null && kill -KILL "$1"';
 
 const READY_MS_MAX = 180_000;
@@ -16,15 +19,18 @@ const LOOK_EVERY_MS = 50;
 const LOG_CHARS_SHOWN = 2_000;
 
 export interface ServerCommand {
-  /** For people, such as `redis 2`. */
+  /** Display name, such as `redis 2`. */
   readonly name: string;
   readonly program: string;
   readonly words: readonly string[];
   readonly logFile: string;
   readonly env?: Readonly<Record<string, string>>;
-  /** It says `{ kind: "ready" }` on a channel, and ends when that closes. Else `isReady` is asked. */
+  /**
+   * True if the process has an IPC channel: it sends `{ kind: "ready" }` and exits when the channel closes. Otherwise
+   * poll it with `answers`.
+   */
   readonly speaks: boolean;
-  /** How long it may take to become ready; three minutes unless given. */
+  /** Startup timeout. Default: three minutes. */
   readonly readyMsMax?: number;
 }
 
@@ -35,7 +41,7 @@ export class ServerProcess {
   readonly #ended: Promise<void>;
   #hasEnded = false;
 
-  /** Begins the process; `ready` says when it serves. */
+  /** Spawns the process. Use `saysReady` or `answers` to wait until it serves. */
   constructor(command: ServerCommand) {
     this.#command = command;
     const log = openSync(command.logFile, "a");
@@ -43,8 +49,9 @@ export class ServerProcess {
       this.#child = spawn(command.program, command.words, {
         stdio: command.speaks ? ["ignore", log, log, "ipc"] : ["ignore", log, log],
         env: { ...process.env, ...command.env },
-        // Of our session. Linux shares the cores between sessions first (sched_autogroup_enabled): with one for each
-        // server, a thread that yields would yield to those of its own server alone.
+        // Not detached, so all servers stay in this process's Linux session. The scheduler divides the cores among
+        // sessions first (sched_autogroup_enabled): with one per server, a low-priority thread would yield only to its
+        // own server.
       });
     } finally {
       closeSync(log);
@@ -68,24 +75,24 @@ export class ServerProcess {
     return this.#child.pid ?? 0;
   }
 
-  /** Resolves when it has said that it serves. Rejects when it ends before, or takes too long. */
+  /** Resolves when the process sends its `ready` message. Rejects if it exits first, or on timeout. */
   async saysReady(): Promise<void> {
     await this.#orFail(this.#says("ready").then(() => true));
   }
 
-  /** Sends a message that is not answered. */
+  /** Sends an IPC message without waiting for a reply. */
   notify(message: Readonly<Record<string, unknown>>): void {
     this.#child.send(message);
   }
 
-  /** Sends a message; resolves to the next one of this kind that comes. Rejects when the process ends before. */
+  /** Sends an IPC message and resolves to the next message of kind `answerKind`. Rejects if the process exits first. */
   tell(message: Readonly<Record<string, unknown>>, answerKind: string): Promise<object> {
     const answer = this.hears(answerKind);
     this.notify(message);
     return answer;
   }
 
-  /** Resolves to the next message of this kind. Rejects when the process ends before. */
+  /** Resolves to the next IPC message of this kind. Rejects if the process exits first. */
   async hears(kind: string): Promise<object> {
     const found = await Promise.race([this.#says(kind), this.#ended.then(() => null)]);
     if (found !== null) return found;
@@ -107,7 +114,7 @@ export class ServerProcess {
     });
   }
 
-  /** Resolves when `isReady` says yes; it is asked again and again. */
+  /** Polls `isReady` until it returns true. Rejects if the process exits first, or on timeout. */
   async answers(isReady: () => Promise<boolean>): Promise<void> {
     let isOver = false;
     const ask = async (): Promise<boolean> => {
@@ -125,11 +132,11 @@ export class ServerProcess {
     this.#child.kill(signal);
   }
 
-  /** In order if possible, else by force. */
+  /** Stops the process with SIGTERM, and with SIGKILL if it has not exited after `STOP_MS_MAX`. */
   async stop(): Promise<void> {
     if (!this.#hasEnded) {
       this.signal("SIGTERM");
-      // A paused process hears nothing until it is resumed.
+      // A paused process cannot handle SIGTERM until it is resumed.
       this.signal("SIGCONT");
       const timer = setTimeout(() => this.signal("SIGKILL"), STOP_MS_MAX);
       await this.#ended;

@@ -1,4 +1,4 @@
-/** A directory for one run: data of the servers, logs, sockets. It goes with the run. */
+/** The temporary directory of one run, for server data, logs and sockets. It is removed when the run ends. */
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -6,10 +6,10 @@ import { BenchFailure, EXIT, wordsOf } from "./failure.ts";
 
 export class WorkDirectory {
   readonly root: string;
-  /** Also removed when the run is interrupted. */
+  /** Exit hook that removes the directory also when the run is interrupted. */
   readonly #onExit = (): void => this.remove();
 
-  /** `parent`: on the disk that is to be measured; by default the system's directory for temporary files. */
+  /** Creates the directory in `parent`, which should be on the disk to be measured. */
   constructor(parent: string = tmpdir()) {
     try {
       this.root = mkdtempSync(join(parent, "kvorum-bench-"));
@@ -20,7 +20,7 @@ export class WorkDirectory {
     process.once("exit", this.#onExit);
   }
 
-  /** Makes a directory below it. */
+  /** Creates a subdirectory if it does not exist, and returns its path. */
   make(name: string): string {
     const path = join(this.root, name);
     mkdirSync(path, { recursive: true });

@@ -1,4 +1,4 @@
-/** The table of background work, on and off. */
+/** Formats the table that compares latencies with background work on and off. */
 import { median } from "../rounds/statistics.ts";
 import type { Faults } from "../runs/run-faults.ts";
 import { summarisePhases } from "./faults.ts";
@@ -10,7 +10,7 @@ export type Mode = "on" | "off";
 export interface BackgroundRun {
   readonly kind: "background";
   readonly void: string | null;
-  /** By turns, each on a cluster of its own. */
+  /** The runs, alternating between on and off. Each used a fresh cluster. */
   readonly runs: readonly { readonly mode: Mode; readonly faults: Faults }[];
 }
 

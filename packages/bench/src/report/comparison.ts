@@ -1,4 +1,4 @@
-/** One run of the comparison, whole: what goes into the JSON file and what the tables are made of. */
+/** The complete result of a comparison run, which is written to the JSON file and formatted as tables. */
 import type { Measured, LeftOut } from "../rounds/interleave.ts";
 import { DESCRIPTIONS, SYSTEM_NAMES, type SystemName } from "../systems/system.ts";
 import type { ComparisonRun } from "../runs/run-comparison.ts";
@@ -16,7 +16,7 @@ export interface Comparison extends Run {
   readonly windowSeconds: number;
   readonly connections: number;
   readonly keys: number;
-  /** The part of the machine, 0 .. 1, that neither the servers nor the load used during the rounds. */
+  /** Fraction of the machine's CPU, 0 to 1, that unrelated processes used during the rounds. */
   readonly othersShare: number;
   readonly rows: readonly RowSummary[];
   readonly ratios: readonly Ratio[];
@@ -79,7 +79,7 @@ function whoTable({ versions }: Comparison): string {
   return markdownTable(["who", "version", "is"], ["left", "left", "left"], rows);
 }
 
-/** For the terminal and for docs/performance.md, in Markdown. */
+/** Formats the comparison as Markdown, for the terminal and for docs/performance.md. */
 export function comparisonText(comparison: Comparison): string {
   const { at, machine, rounds, windowSeconds, connections, keys, leftOut } = comparison;
   const blocks = [

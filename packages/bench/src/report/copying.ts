@@ -1,4 +1,4 @@
-/** How fast partitions move. */
+/** Formats the report on how fast partitions move to a new member. */
 import type { Copying } from "../runs/run-copying.ts";
 import { machineLine } from "../rounds/machine.ts";
 import { median } from "../rounds/statistics.ts";
@@ -6,7 +6,7 @@ import { grouped } from "./markdown.ts";
 
 const MB = 1e6;
 const TB = 1e12;
-/** Each of four members has three quarters of all keys. */
+/** With three replicas on four members, each member holds three quarters of all keys. */
 const SHARE = 0.75;
 
 export function copyingText({ at, machine, keys, valueBytes, seconds, cpuSeconds }: Copying): string {

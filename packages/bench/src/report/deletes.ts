@@ -1,4 +1,4 @@
-/** What deleted keys leave behind. */
+/** Formats the report on the disk and memory that deleted keys occupy. */
 import { machineLine } from "../rounds/machine.ts";
 import type { Deletes } from "../runs/run-deletes.ts";
 import { WALKS } from "../runs/time-walks.ts";

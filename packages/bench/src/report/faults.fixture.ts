@@ -1,4 +1,4 @@
-/** Runs with faults, for tables of tests. */
+/** Builders of fault-run results, for tests of the report tables. */
 import type { DriverReport, PhaseReport } from "../open-loop/recorder.ts";
 import { A_MACHINE } from "../rounds/machine.fixture.ts";
 import { noFindings } from "../runs/fault-stage.ts";

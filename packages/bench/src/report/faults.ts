@@ -1,4 +1,4 @@
-/** The table of the faults. */
+/** Formats the report of the fault scenarios. */
 import type { ClosedReport } from "../open-loop/closed-driver.ts";
 import type { DriverReport, PhaseReport } from "../open-loop/recorder.ts";
 import { REFUSING, type FaultGoal } from "../faults/scenarios.ts";
@@ -12,16 +12,16 @@ const MIB = 1024 ** 2;
 export interface PhaseSummary {
   readonly scenario: string;
   readonly phase: string;
-  /** Medians over the rounds, as all that follow. */
+  /** This field and the next three are medians over the rounds. */
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly p999Ms: number;
   readonly errorsPerSecond: number;
-  /** The lowest and the highest p99 of a round. */
+  /** The lowest and highest p99 among the rounds, as text. */
   readonly p99Range: string;
-  /** p99 ÷ that of the phase before. */
+  /** The p99 of this phase divided by the p99 of the phase "before". */
   readonly timesBefore: number;
-  /** Of all rounds. */
+  /** The error codes that occurred in any round. */
   readonly codes: readonly string[];
 }
 
@@ -60,7 +60,7 @@ function massLoadText({ answered, errors, firstError, seconds }: ClosedReport): 
   return `The mass load wrote ${grouped(answered / seconds)} keys a second for ${seconds.toFixed(0)} s; ${failed}.`;
 }
 
-/** What both kinds of clients got together in one round. */
+/** Figures of one overload round during the phase `REFUSING`, for the flooding and the steady clients together. */
 function floodFigures(flood: DriverReport, steady: DriverReport | undefined, capacity: number) {
   const phases = [...flood.phases, ...(steady?.phases ?? [])].filter(({ name }) => name === REFUSING);
   const perSecond = (of: (phase: PhaseReport) => number): number =>
@@ -98,7 +98,10 @@ function floodText({ floods, rows, capacities }: Faults): string {
   );
 }
 
-/** Normal is a second without errors whose p99 is at most twice that of the phase before. `Infinity`: none was. */
+/**
+ * Seconds from the end of the overload to the first second without errors whose p99 is at most twice that of the phase
+ * "before". `Infinity` if there is no such second.
+ */
 function recoverySeconds(steady: DriverReport | undefined): number {
   const { phases = [], seconds = [] } = steady ?? {};
   const endedAt = phases.slice(0, -1).reduce((sum, phase) => sum + phase.seconds, 0);

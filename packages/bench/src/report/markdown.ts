@@ -1,4 +1,4 @@
-/** Tables of Markdown, padded as the formatter of the repository pads them. */
+/** Markdown tables, padded the same way as by the repository's formatter. */
 
 export type Align = "left" | "right";
 
@@ -23,7 +23,7 @@ export function markdownTable(
   return [line(head), line(rule), ...rows.map(line)].join("\n");
 }
 
-/** Groups of three digits. */
+/** Rounds a number and formats it with thousands separators. */
 export function grouped(number: number): string {
   return Math.round(number).toLocaleString("en-US");
 }
@@ -32,7 +32,7 @@ export function percent(part: number): string {
   return `${(100 * part).toFixed(0)} %`;
 }
 
-/** The lowest and the highest. */
+/** Formats the range of `values` as "min to max". */
 export function rangeText(values: readonly number[], digits = 1): string {
   return `${Math.min(...values).toFixed(digits)} to ${Math.max(...values).toFixed(digits)}`;
 }

@@ -1,9 +1,9 @@
-/** The table of the micro-benchmarks. */
+/** Formats the table of the micro-benchmarks. */
 import type { Micro } from "../runs/run-micro.ts";
 import { machineLine } from "../rounds/machine.ts";
 import { markdownTable } from "./markdown.ts";
 
-/** Three digits that matter. */
+/** Formats nanoseconds with at least three significant digits. */
 export function nanoseconds(ns: number): string {
   return ns >= 100 ? ns.toFixed(0) : ns.toPrecision(3);
 }

@@ -1,4 +1,4 @@
-/** The table of the open loop. */
+/** Formats the table of open-loop latencies. */
 import type { PhaseReport } from "../open-loop/recorder.ts";
 import type { OpenLoop, OpenLoopRow } from "../runs/run-open-loop.ts";
 import { median, spread } from "../rounds/statistics.ts";
@@ -9,7 +9,7 @@ type Numbers = {
   readonly [K in keyof PhaseReport]: PhaseReport[K] extends number ? K : never;
 }[keyof PhaseReport];
 
-/** Of the only phase, round by round. */
+/** Returns the figure `of` for each round. Open-loop runs have only one phase. */
 function numbers({ reports }: OpenLoopRow, of: Numbers): number[] {
   return reports.flatMap(({ phases }) => phases.slice(0, 1).map((phase) => phase[of]));
 }

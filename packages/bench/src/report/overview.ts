@@ -1,8 +1,8 @@
-/** The few figures of a comparison that the README shows. */
+/** Formats the short summary of a comparison for the README. */
 import type { Comparison } from "./comparison.ts";
 import { grouped, markdownTable } from "./markdown.ts";
 
-/** Rows for write, read and conditional write; null: there is none. */
+/** For each system, the row ids of its write, read and conditional write. Null where that operation is not measured. */
 const LINES = {
   kvorum: ["kvorum/set/256/1/spread", "kvorum/get/256/1/spread", "kvorum/set-if/256/1/spread"],
   Cassandra: ["cassandra/set/256/1/spread", "cassandra/get/256/1/spread", "cassandra/set-if/256/1/spread"],
@@ -10,7 +10,7 @@ const LINES = {
   "Redis Cluster": ["redis-cluster/set/256/1/slots", "redis-cluster/get/256/1/slots", null],
 };
 
-/** Always as many lines, since the length of the README is limited. */
+/** The text always has the same number of lines, because the README's length is limited. */
 export function overviewText({ at, machine, connections, rows, void: reason }: Comparison): string {
   const speeds = new Map<string | null, string>(rows.map(({ id, perSecond }) => [id, grouped(perSecond)]));
   const table = markdownTable(

@@ -1,4 +1,4 @@
-/** The figures that a release is held to: ratios of two rows of one run, never absolute numbers. */
+/** Performance goals for a release. Each is a ratio of two rows of the same run, never an absolute number. */
 import type { Measured } from "../rounds/interleave.ts";
 import { median } from "../rounds/statistics.ts";
 
@@ -6,9 +6,11 @@ export interface RatioGoal {
   readonly name: string;
   readonly over: string;
   readonly under: string;
-  /** What is compared, if not the throughput. */
+  /** The figure to compare. Default: throughput. */
   readonly of?: "cpuUsPerOperation";
-  /** Below this something is wrong; with CPU, above it. A ratio without goals is only shown. */
+  /**
+   * Hard limit for the ratio: a minimum for throughput, a maximum for CPU. A ratio without limits is only displayed.
+   */
   readonly must?: number;
   readonly aim?: number;
 }
@@ -121,11 +123,14 @@ export const RATIO_GOALS: readonly RatioGoal[] = [
 export interface Ratio extends RatioGoal {
   /** The median of `rounds`. */
   readonly value: number;
-  /** Each compares two windows of one round, so that drift of the machine between rounds cancels out. */
+  /**
+   * The ratio in each round. Both measurements come from the same round, so drift of the machine between rounds cancels
+   * out.
+   */
   readonly rounds: readonly number[];
 }
 
-/** Those whose two rows were measured. */
+/** Computes the ratio for each goal whose two rows were both measured. */
 export function ratiosOf(measured: readonly Measured[]): Ratio[] {
   const byId = new Map(measured.map(({ row, windows }) => [row.id, windows]));
   return RATIO_GOALS.flatMap((goal) => {

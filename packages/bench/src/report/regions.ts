@@ -1,4 +1,4 @@
-/** What another region costs the clients of this one. */
+/** Formats the report on how a remote region affects the latency of local clients. */
 import type { PhaseReport } from "../open-loop/recorder.ts";
 import { machineLine } from "../rounds/machine.ts";
 import { median, spread } from "../rounds/statistics.ts";

@@ -4,7 +4,10 @@ import type { SlowMemberRow } from "../runs/run-slow-member.ts";
 import { phase, report } from "./faults.fixture.ts";
 import { slowMemberText } from "./slow-member.ts";
 
-/** One round for each pair of p99s, of `GET` and of `SET`. In each, one request fails after the fault. */
+/**
+ * Builds a row with one round for each pair of p99s, `[GET, SET]`. Except in "steady", one request per round fails
+ * after the fault.
+ */
 function row(scenario: string, client: string, ...rounds: (readonly [number, number])[]): SlowMemberRow {
   const after = scenario === "steady" ? phase("after", 99) : phase("after", 99, 1, { TIMEOUT: 1 });
   const reports = rounds.map(([read, write]) =>

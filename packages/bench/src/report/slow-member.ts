@@ -1,4 +1,4 @@
-/** The table of what clients feel of one slow member. */
+/** Formats the table of how one slow member affects the clients of the other members. */
 import { RESTART, STEADY } from "../faults/slow-member-scenarios.ts";
 import type { RequestKind } from "../open-loop/mix.ts";
 import { machineLine } from "../rounds/machine.ts";
@@ -17,10 +17,12 @@ const COLUMNS: readonly (readonly [RequestKind, string])[] = [
   ["scan", "SCAN"],
 ];
 
-/** A p99 is too high if it is above both: so many times the steady one, and so many ms. */
+/** A p99 is marked as too high if it exceeds both `times` × the steady p99 and `ms` milliseconds. */
 const GOAL = { times: 2, ms: 15 };
 
-/** The median over the rounds in which such a request was answered during the fault; null if none was. */
+/**
+ * The p99 of requests of `kind` during the fault, as the median over the rounds. Null if no such request was answered.
+ */
 function p99MsOf({ reports }: SlowMemberRow, kind: RequestKind): number | null {
   const rounds = reports.flatMap(
     ({ phases }) => phases.find(({ name }) => name === "during")?.p99MsByKind[kind] ?? [],
@@ -36,7 +38,7 @@ function p99Cell(row: SlowMemberRow, steady: SlowMemberRow, kind: RequestKind): 
   return isTooHigh ? `**${ms.toFixed(1)}**` : ms.toFixed(1);
 }
 
-/** Of all rounds and phases, such as `3 TIMEOUT, 1 UNKNOWN`. */
+/** Failures summed over all rounds and phases, such as `3 TIMEOUT, 1 UNKNOWN`. */
 function failedCell({ reports }: SlowMemberRow): string {
   const counts = new Map<string, number>();
   for (const { codes } of reports.flatMap(({ phases }) => phases))

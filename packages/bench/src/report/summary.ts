@@ -1,14 +1,14 @@
-/** What the windows of a run come to, row by row. */
+/** Summarizes the measurement windows of each row over all rounds. */
 import type { Measured } from "../rounds/interleave.ts";
 import { median, spread } from "../rounds/statistics.ts";
 
 export interface RowSummary {
   readonly id: string;
-  /** What is sure when a request has been answered. */
+  /** The guarantee that a reply gives, such as "2 of 3, fsynced". */
   readonly promise: string;
-  /** Median over the rounds, as all that follow. */
+  /** Median over the rounds, as are the CPU and latency fields. */
   readonly perSecond: number;
-  /** (Fastest − slowest) ÷ median. */
+  /** Variation of the throughput between rounds: (fastest − slowest) ÷ median. */
   readonly spread: number;
   readonly cpuUsPerOperation: number;
   readonly clientCpuUsPerOperation: number;

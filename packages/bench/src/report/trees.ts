@@ -1,9 +1,9 @@
-/** The table of what exchanges cost. */
+/** Formats the table of the cost of anti-entropy exchanges. */
 import type { Trees } from "../runs/run-trees.ts";
 import { machineLine } from "../rounds/machine.ts";
 import { grouped, markdownTable } from "./markdown.ts";
 
-/** Three digits where there are so many. */
+/** Formats milliseconds: whole numbers from 100 up, and two significant digits below. */
 function milliseconds(ms: number): string {
   return ms >= 100 ? grouped(ms) : ms.toPrecision(2);
 }

@@ -1,8 +1,8 @@
-/** A system that uses much CPU when idle is paused while others are measured. */
+/** Pauses a system that uses much CPU when idle (SIGSTOP) while other systems are measured. */
 import { pause } from "../processes/pause.ts";
 import type { System } from "../systems/system.ts";
 
-/** Before a load, for overdue timers; after it, for the slowest replica. */
+/** Delay after resuming, to let overdue timers fire, and before pausing again, to let the slowest replica finish. */
 const SETTLE_MS = 1_000;
 
 export function putToSleep({ isRestless, processes }: System): void {

@@ -1,4 +1,4 @@
-/** `--only`: parts of the names of what is wanted; everything, when there are none. */
+/** Implements `--only`: true if `name` contains one of `words`, or if `words` is empty. */
 export function isChosen(name: string, words: readonly string[]): boolean {
   return words.length === 0 || words.some((word) => name.includes(word));
 }

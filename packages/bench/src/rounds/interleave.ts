@@ -1,6 +1,7 @@
 /**
- * The rounds of a run: every row once, and again, so that whatever the machine does in the meantime falls on all of
- * them alike. The first time is warm-up: it finds out how many operations make a window, and is forgotten.
+ * Measures in interleaved rounds: each round measures every row once, so that changes in the machine's speed affect all
+ * rows alike. A warm-up comes first. It finds how many operations fill a measurement window, and its results are
+ * discarded.
  */
 import type { RespOperation } from "../closed-loop/redis-benchmark.ts";
 import { wordsOf } from "../processes/failure.ts";
@@ -13,11 +14,11 @@ import { measure, secondsMin, type LoadTools, type Window } from "./window.ts";
 
 export interface Measured {
   readonly row: Row;
-  /** One for each round. */
+  /** The row's measurements, one per round. */
   readonly windows: readonly Window[];
 }
 
-/** A row or a system without figures, and why. */
+/** A row or system that was not measured, and the reason. */
 export interface LeftOut {
   readonly id: string;
   readonly reason: string;
@@ -27,24 +28,29 @@ export interface RoundsOptions {
   readonly rounds: number;
   readonly windowSeconds: number;
   readonly tools: LoadTools;
-  /** Hears what is measured next. */
+  /** Receives progress messages. */
   readonly onProgress: (text: string) => void;
 }
 
 export interface RoundsResult {
   readonly measured: readonly Measured[];
   readonly leftOut: readonly LeftOut[];
-  /** The part of the machine, 0 .. 1, that neither the servers nor the load used during the rounds. */
+  /** Fraction of the machine's CPU, 0 to 1, that unrelated processes used during the rounds. */
   readonly othersShare: number;
 }
 
-/** Where the search for the size of a window begins: a fraction of a second for the slowest. */
+/**
+ * Size of the first warm-up window, which estimates a row's speed. Small, so that it is short even for the slowest
+ * system.
+ */
 const FIRST_OPERATIONS = 3_000;
 const WARM_WINDOWS_MAX = 8;
-/** So many windows in a row that are not faster than the best before, by this factor, end the warm-up. */
+/** Warm-up ends after this many consecutive windows that do not beat the best so far by the factor `STILL_FASTER`. */
 const LEVEL_WINDOWS = 2;
 const STILL_FASTER = 1.03;
-/** A key is written so often before it is read: random keys leave 1 in 20 out. */
+/**
+ * Writes per key when filling a store for reads. Keys are chosen at random, so about 1 in 20 is still never written.
+ */
 const FILLS = 3;
 const FILL_DEPTH = 16;
 const READS_KEYS: ReadonlySet<RespOperation> = new Set(["get", "get-serial", "set-if"] as const);
@@ -91,7 +97,7 @@ export async function runRounds(
   };
 }
 
-/** For all rows of Cassandra together; when it fails, they say why. */
+/** Fills and warms up Cassandra once for all its rows. A failure is recorded in each of those rows. */
 async function prepareCql(running: readonly Running[], { onProgress }: RoundsOptions): Promise<void> {
   const system = running.find(({ row }) => row.load.kind === "cql")?.system;
   if (system === undefined) return;
@@ -104,8 +110,9 @@ async function prepareCql(running: readonly Running[], { onProgress }: RoundsOpt
 }
 
 /**
- * Writes the keys that others will read, once for each system and route. What is read serially is read so before:
- * plain reads find their keys in memory because they were just written, and these are to be compared with them.
+ * Writes the keys that rows will read, once per system and route. For serial reads, also reads the keys serially in
+ * advance. Plain reads find the just-written keys in memory, so serial reads need warm caches too for a fair
+ * comparison.
  */
 async function fillAll(running: readonly Running[], options: RoundsOptions): Promise<void> {
   const filled = new Set<string>();
@@ -118,7 +125,7 @@ async function fillAll(running: readonly Running[], options: RoundsOptions): Pro
     options.onProgress(`fill: ${place}`);
     const load = { ...row.load, operation, depth: FILL_DEPTH };
     const filler: Running = { ...one, row: { ...row, load } };
-    // What is written reaches every member, what is read two of them.
+    // A write reaches every member but a read only two, so warming the caches takes more reads.
     const times = operation === "set" ? FILLS : FILLS * one.system.ports.length;
     await attempt(filler, times * load.keys, options);
     one.failure = filler.failure;
@@ -132,14 +139,14 @@ async function fillAll(running: readonly Running[], options: RoundsOptions): Pro
 }
 
 /**
- * A short window to learn the speed, then whole ones for as long as the servers become faster: their compilers look at
- * what runs often, and more code takes more requests.
+ * Runs a short window to estimate the row's speed, then full windows until the throughput stops rising. The JIT
+ * optimizes only code that runs often, so a server with more code needs more requests.
  */
 async function warmUp(one: Running, options: RoundsOptions): Promise<void> {
   if (one.failure !== null) return;
   options.onProgress(`warm-up: ${one.row.id}`);
   const first = await attempt(one, FIRST_OPERATIONS, options);
-  // A tool that takes a minute needs no second one.
+  // Skip further warm-up if the load tool always runs for a minute (`etcdctl check perf`).
   if (first === null || secondsMin(one.row, options.tools) > 0) return;
   let best = first.perSecond;
   let level = 0;
@@ -151,7 +158,7 @@ async function warmUp(one: Running, options: RoundsOptions): Promise<void> {
   }
 }
 
-/** Null when it failed; the row says why. */
+/** Measures one window. On failure, stores the reason in `one.failure` and returns null. */
 async function attempt(one: Running, operations: number, { tools }: RoundsOptions): Promise<Window | null> {
   try {
     const window = await whileAwake(one.system, () =>

@@ -12,7 +12,7 @@ it("what neither we nor the servers used is of others", () => {
   const from = { busyUs: 1_000_000, ownUs: 100_000, atMs: 0 };
   const to = { busyUs: 2_600_000, ownUs: 400_000, atMs: 1000 };
   expect(othersShare(from, to, 1_000_000, 2)).toBeCloseTo(0.15);
-  // Ticks are coarse; less than nothing is nothing.
+  // CPU ticks are coarse, so the difference can be negative. It must be clamped to 0.
   expect(othersShare(from, to, 2_000_000, 2)).toBe(0);
 });
 

@@ -3,13 +3,13 @@ import { existsSync, readFileSync } from "node:fs";
 import { cpus } from "node:os";
 import { cpuUsOf, parseCpuUs, TICK_US } from "../processes/cpu-time.ts";
 
-/** Fields of the first line of /proc/stat that are time in which a CPU did nothing. */
+/** Indexes of the idle and iowait fields in the first line of /proc/stat. Neither counts as busy time. */
 const IDLE = 3;
 const WAITING = 4;
-/** Time of guests is counted under user time too. */
+/** Use only the first eight fields: the guest times that follow are already included in user time. */
 const COUNTED = 8;
 
-/** CPU time that has been used on this machine since it started, in µs of all CPUs, from the text of /proc/stat. */
+/** Parses /proc/stat into the busy time of all CPUs since boot, in µs. */
 export function parseBusyUs(text: string): number {
   const [, line = ""] = /^cpu +(.*)$/m.exec(text) ?? [];
   return line
@@ -19,9 +19,9 @@ export function parseBusyUs(text: string): number {
 }
 
 export interface MachineUse {
-  /** Of all CPUs together. */
+  /** Busy time of all CPUs together, in µs. */
   readonly busyUs: number;
-  /** Of this process and its children that have ended, which drive the load. */
+  /** CPU time of this process and its exited children, which include the load tools, in µs. */
   readonly ownUs: number;
   readonly atMs: number;
 }
@@ -35,8 +35,8 @@ function machineUse(): MachineUse {
 }
 
 /**
- * The part of the machine, 0 .. 1, that neither we nor the servers used between two looks. `serversUs`: the CPU time of
- * all servers meanwhile.
+ * Fraction of the machine's CPU, 0 to 1, that processes other than the benchmark and its servers used between two
+ * samples. `serversUs` is the CPU time of all servers in that interval.
  */
 export function othersShare(from: MachineUse, to: MachineUse, serversUs: number, cores: number): number {
   const capacityUs = (to.atMs - from.atMs) * 1000 * cores;
@@ -44,19 +44,22 @@ export function othersShare(from: MachineUse, to: MachineUse, serversUs: number,
   return Math.max(0, othersUs / capacityUs);
 }
 
-/** Watches the machine from when it is made. */
+/** Measures the CPU use of unrelated processes, starting when it is constructed. */
 export class MachineWatch {
   readonly #from = machineUse();
   readonly #pids: () => readonly number[];
   readonly #serversUs: number;
 
-  /** `pids`: children of this process. When one has ended, all its CPU time counts as that of this process. */
+  /**
+   * `pids` returns the servers, which must be children of this process: when one exits, its CPU time moves to this
+   * process's total.
+   */
   constructor(pids: () => readonly number[]) {
     this.#pids = pids;
     this.#serversUs = this.#livingUs();
   }
 
-  /** The part of the machine that others have used since. */
+  /** Fraction of the machine's CPU, 0 to 1, that unrelated processes have used since construction. */
   othersShare(): number {
     return othersShare(this.#from, machineUse(), this.#livingUs() - this.#serversUs, cpus().length);
   }

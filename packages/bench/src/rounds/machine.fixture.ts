@@ -1,4 +1,4 @@
-/** A machine for tables of tests. */
+/** A dummy machine description for tests of the report tables. */
 import type { Machine } from "./machine.ts";
 
 export const A_MACHINE: Machine = {

@@ -1,4 +1,4 @@
-/** On what a run was made: figures mean nothing without it. */
+/** Describes the machine of a run, without which its figures cannot be interpreted. */
 import { closeSync, fdatasyncSync, openSync, writeSync } from "node:fs";
 import { cpus, release, totalmem, type } from "node:os";
 import { join } from "node:path";
@@ -12,18 +12,21 @@ export interface Machine {
   readonly memoryBytes: number;
   readonly system: string;
   readonly node: string;
-  /** Of the directory where the data of a run is: append 4 KiB, `fdatasync`. */
+  /** Median time of an `fdatasync` after appending 4 KiB, in the run's data directory. */
   readonly fdatasyncUs: number;
   /** The commit that was measured; empty outside a repository. */
   readonly commit: string;
 }
 
-/** What every run says of itself. */
+/** Fields that the result of every benchmark run has. */
 export interface Run {
-  /** ISO 8601. */
+  /** Time of the run, in ISO 8601. */
   readonly at: string;
   readonly machine: Machine;
-  /** Why it does not count, or null; where there is no control, it always counts. */
+  /**
+   * The reason why the figures do not count, or null if they do. Always null for benchmarks that do not check the
+   * machine.
+   */
   readonly void: string | null;
 }
 
@@ -60,7 +63,7 @@ function measureSync(work: WorkDirectory): number {
   }
 }
 
-/** One line for people. */
+/** Formats the machine description as one line for a report. */
 export function machineLine(machine: Machine): string {
   const { cpu, cores, memoryBytes, system, node, fdatasyncUs, commit } = machine;
   const at = commit === "" ? "" : `, commit ${commit}`;

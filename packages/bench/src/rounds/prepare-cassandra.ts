@@ -1,17 +1,20 @@
-/** Cassandra needs minutes of load until its code is compiled, and becomes faster too slowly to tell by its speed. */
+/**
+ * Warms up Cassandra. Its JIT needs minutes of load, and throughput rises too slowly to show when it has finished, so
+ * the warm-up watches the CPU time of the compiler threads.
+ */
 import type { CqlLoad } from "../closed-loop/cql-client.ts";
 import { cpuUsOf, threadsCpuUsOf } from "../processes/cpu-time.ts";
 import { BenchFailure } from "../processes/failure.ts";
 import { cqlOf, pidsOf, type System } from "../systems/system.ts";
 
 const COMPILER_THREADS = /\(C[12] Compiler/;
-/** A full load leaves the compilers little of the CPU, so a light one comes first. */
+/** A light load comes first, because a full load leaves the JIT compilers little CPU. */
 const LIGHT = { inFlight: 2, keys: 1_000 };
 
 interface Stage {
-  /** Of each load, between two looks. */
+  /** Operations of each load between two samples of the compilers' CPU use. */
   readonly operations: number;
-  /** It ends when compilers use no more than this part of the nodes' CPU time. */
+  /** The stage ends when the JIT compilers use at most this fraction of the nodes' CPU time. */
   readonly shareMax: number;
   readonly msMax: number;
 }
@@ -19,7 +22,7 @@ interface Stage {
 const LIGHT_STAGE: Stage = { operations: 1_000, shareMax: 0.1, msMax: 300_000 };
 const FULL_STAGE: Stage = { operations: 10_000, shareMax: 0.05, msMax: 900_000 };
 
-/** Writes all keys, and runs the loads until the compilers have little left to do. */
+/** Writes all keys, and runs the loads until the JIT compilers are nearly idle. */
 export async function prepareCassandra(
   system: System,
   loads: readonly CqlLoad[],
@@ -38,7 +41,7 @@ export async function prepareCassandra(
     );
 }
 
-/** The part of the system's CPU time, 0 .. 1, that Java's compilers use while `work` runs. */
+/** Fraction of the system's CPU time, 0 to 1, that Java's JIT compilers use while `work` runs. */
 export async function compilersShare(system: System, work: () => Promise<void>): Promise<number> {
   const pids = pidsOf(system);
   const allUs = cpuUsOf(pids);
@@ -47,7 +50,7 @@ export async function compilersShare(system: System, work: () => Promise<void>):
   return (threadsCpuUsOf(pids, COMPILER_THREADS) - compilersUs) / (cpuUsOf(pids) - allUs);
 }
 
-/** False when the time ran out. */
+/** Runs one warm-up stage. Returns false if the compilers are still busy after `msMax`. */
 async function warms(
   system: System,
   loads: readonly CqlLoad[],

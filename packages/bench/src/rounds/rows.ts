@@ -1,4 +1,6 @@
-/** The measured combinations of system, operation, size, depth and route. */
+/**
+ * Defines the rows of the comparison: each is a combination of system, operation, value size, pipeline depth and route.
+ */
 import { CQL_OPERATIONS, type CqlLoad } from "../closed-loop/cql-client.ts";
 import type { RespLoad, RespOperation } from "../closed-loop/redis-benchmark.ts";
 import { isChosen } from "./chosen.ts";
@@ -16,13 +18,13 @@ export type RowLoad =
   | { readonly kind: "engine"; readonly depth: number; readonly valueBytes: number; readonly keys: number };
 
 export interface Row {
-  /** `kvorum/set/256/1/spread`: system, operation, bytes of the value, depth, route. */
+  /** System, operation, value bytes, pipeline depth and route, such as `kvorum/set/256/1/spread`. */
   readonly id: string;
   readonly system: SystemName;
   readonly load: RowLoad;
-  /** What is sure when a request has been answered; stands beside its figures. */
+  /** The guarantee that a reply gives, such as "2 of 3, fsynced". Printed next to the row's figures. */
   readonly promise: string;
-  /** Whether it is in a quick run. */
+  /** Whether `--quick` includes this row. */
   readonly isQuick: boolean;
 }
 
@@ -34,7 +36,7 @@ export interface RowSizes {
 export const DEFAULT_SIZES: RowSizes = { connections: 60, keys: 100_000 };
 export const QUICK_SIZES: RowSizes = { connections: 60, keys: 20_000 };
 
-/** The control: how fast the machine is today. */
+/** The control row: the echo server, whose throughput shows the current speed of the machine. */
 export const CONTROL_ROW = "echo/set/256/1/spread";
 
 const SHORT = 256;
@@ -67,7 +69,7 @@ const PROMISES: Readonly<Record<SystemName, Promises>> = {
 type Route = RespLoad["route"];
 type Shape = readonly [RespOperation, valueBytes: number, depth: number, Route];
 
-/** In the order in which they are measured and shown. */
+/** The rows of each system that speaks RESP, in the order in which they are measured and shown. */
 const RESP_ROWS: Readonly<Partial<Record<SystemName, readonly Shape[]>>> = {
   echo: [
     ["set", SHORT, 1, "spread"],
@@ -135,7 +137,7 @@ function make(
   return { id, system, load, promise: PROMISES[system][operation] ?? "", isQuick: QUICK.has(id) };
 }
 
-/** All rows, by system. */
+/** Returns every row, grouped by system. */
 export function allRows({ connections, keys }: RowSizes): Row[] {
   return SYSTEM_NAMES.flatMap((system) => {
     if (system === "etcd") {
@@ -167,8 +169,8 @@ export function allRows({ connections, keys }: RowSizes): Row[] {
 }
 
 /**
- * The control, and each row of the baseline right behind the same row of kvorum. So both clusters have the same history, and
- * the machine has little time to change between them.
+ * Returns the rows for `--baseline`: the control, then each kvorum row followed by its baseline counterpart. Both
+ * clusters thus get the same load history, and the machine's speed has little time to change within a pair.
  */
 export function pairedRows(rows: readonly Row[]): Row[] {
   const withId = (wanted: string): Row[] => rows.filter(({ id }) => id === wanted);
@@ -178,10 +180,13 @@ export function pairedRows(rows: readonly Row[]): Row[] {
   return [...withId(CONTROL_ROW), ...pairs];
 }
 
-/** Those whose ids contain one of the words, and the control; all of them when there are no words. */
+/**
+ * Returns the control and the rows whose id contains one of `words`. Without words, returns all rows, or all quick
+ * ones.
+ */
 export function chosenRows(rows: readonly Row[], words: readonly string[], quickOnly: boolean): Row[] {
   const offered = rows.filter(({ isQuick }) => isQuick || !quickOnly);
   if (words.length === 0) return offered;
-  // Who names a row wants it, quick or not.
+  // A row that is named explicitly is measured even if it is not a quick row.
   return rows.filter(({ id }) => id === CONTROL_ROW || isChosen(id, words));
 }

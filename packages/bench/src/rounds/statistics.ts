@@ -1,6 +1,6 @@
-/** What windows of the same row come to: a median and how far they spread. */
+/** Median and spread of repeated measurements. */
 
-/** Of at least one number. */
+/** Throws if `numbers` is empty. */
 export function median(numbers: readonly number[]): number {
   const sorted = numbers.toSorted((a, b) => a - b);
   const middle = sorted.length >> 1;
@@ -9,7 +9,7 @@ export function median(numbers: readonly number[]): number {
   return sorted.length % 2 === 1 ? upper : (upper + (sorted[middle - 1] ?? upper)) / 2;
 }
 
-/** (Largest − smallest) ÷ median; 0 of one number. */
+/** Relative spread: (largest − smallest) ÷ median. 0 for a single number. */
 export function spread(numbers: readonly number[]): number {
   const middle = median(numbers);
   return middle === 0 ? 0 : (Math.max(...numbers) - Math.min(...numbers)) / middle;

@@ -1,11 +1,14 @@
-/** Declares a run void when the machine was doing other work: the control drifted, or other processes used the CPU. */
+/**
+ * Declares a run void (its figures do not count) if the echo server's throughput drifted, or other processes used the
+ * CPU.
+ */
 import { spread } from "./statistics.ts";
 
 const DRIFT_MAX = 0.1;
-/** The control says nothing about others who are busy all the time. */
+/** Limit on the CPU share of other processes. Checked separately, because a constant foreign load causes no drift. */
 const OTHERS_MAX = 0.05;
 
-/** Why the run is void, or null. `controls`: operations per second of the control, in every round. */
+/** Returns why the run is void, or null if it is valid. `controls` is the echo server's throughput in each round. */
 export function voidReason(controls: readonly number[]): string | null {
   if (controls.length < 2) return "the control ran in fewer than two rounds";
   const drift = spread(controls);
@@ -13,7 +16,9 @@ export function voidReason(controls: readonly number[]): string | null {
   return `the raw echo drifted by ${(100 * drift).toFixed(1)} % from round to round, and ${100 * DRIFT_MAX} % is the limit; run again when the machine is quiet`;
 }
 
-/** Why the run is void, or null. `share`: the part of the machine, 0 .. 1, that others used. */
+/**
+ * Returns why the run is void, or null if it is valid. `share` is the fraction of the CPU that other processes used.
+ */
 export function othersFault(share: number): string | null {
   return share <= OTHERS_MAX
     ? null

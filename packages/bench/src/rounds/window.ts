@@ -1,4 +1,4 @@
-/** One measurement of one row: a load of about so many seconds, and the CPU time of the servers meanwhile. */
+/** A window is one measurement of one row: a few seconds of load, and the CPU time that the servers used for it. */
 import { CHECK_PERF_SECONDS, runCheckPerf, runEtcdBenchmark } from "../closed-loop/etcd-load.ts";
 import { runRespLoad, type Throughput } from "../closed-loop/redis-benchmark.ts";
 import { BenchFailure } from "../processes/failure.ts";
@@ -7,23 +7,23 @@ import { cpuUsOf } from "../processes/cpu-time.ts";
 import type { Row, RowLoad } from "./rows.ts";
 
 export interface Window extends Throughput {
-  /** Of all processes of the system, without the client's. */
+  /** CPU time of all server processes per operation, excluding the client. */
   readonly cpuUsPerOperation: number;
-  /** Of this process and the load tools that it ran. */
+  /** CPU time of this process and its load tools per operation. */
   readonly clientCpuUsPerOperation: number;
   readonly seconds: number;
 }
 
 export interface LoadTools {
-  /** Path of etcd's `benchmark`, or null: `etcdctl check perf` is used. */
+  /** Path of etcd's `benchmark` tool. If null, `etcdctl check perf` is used instead. */
   readonly etcdBenchmark: string | null;
   readonly etcdctl: string;
 }
 
-/** A write of kvorum that waits for no disk. */
+/** The kvorum command for a write that does not wait for fsync. `KEY` and `VALUE` are placeholders. */
 const OS_WORDS = ["KV.PUT", "KEY", "VALUE", "DURABILITY", "os"];
 
-/** Runs about so many operations of the row against its system. */
+/** Measures one window: runs about `operations` requests of the row's load against `system`. */
 export async function measure(
   { load }: Row,
   system: System,
@@ -46,7 +46,7 @@ export async function measure(
   };
 }
 
-/** A window of this row cannot be shorter, whatever is asked for; 0 where it can. */
+/** The minimum window length that the row's load tool imposes, or 0 if there is none. */
 export function secondsMin({ load }: Row, { etcdBenchmark }: LoadTools): number {
   return load.kind === "etcd" && etcdBenchmark === null ? CHECK_PERF_SECONDS : 0;
 }

@@ -1,4 +1,4 @@
-/** The clients that scenarios set on a cluster beside the measured load, and what became of their requests. */
+/** Implements the extra loads that fault scenarios add to the measured load, and collects their results. */
 import { fileURLToPath } from "node:url";
 import { CROWD_SHARE, REFUSING, type Stage } from "../faults/scenarios.ts";
 import { SilentConnections } from "../faults/silent-connections.ts";
@@ -12,18 +12,18 @@ import { yieldCpu } from "../processes/yield-cpu.ts";
 import type { KvorumCluster } from "../systems/kvorum.ts";
 import { nodeProcess } from "../systems/node-process.ts";
 
-/** Each list has one entry for each round with its scenario. */
+/** Results of the extra loads. Each list gets one entry per round of the scenario that fills it. */
 export interface Findings {
   readonly massLoads: ClosedReport[];
-  /** After how many seconds a member that came back was level. */
+  /** Seconds that a restarted member took to get back in sync. */
   readonly levelSeconds: number[];
-  /** Requests a second that were answered, before an overload, to a client that kept `SATURATING` under way. */
+  /** Throughput in requests per second, measured before each overload with `SATURATING` requests in flight. */
   readonly capacities: number[];
-  /** The requests of the other clients in an overload. */
+  /** Reports of the extra clients that cause the overload. */
   readonly floods: DriverReport[];
-  /** The requests for the hot key. */
+  /** Reports of the clients that use the hot key. */
   readonly hotLoads: DriverReport[];
-  /** Throughput of one key ÷ that of all keys. */
+  /** Throughput of a single hot key divided by that of uniformly chosen keys. */
   readonly hotKeyRatios: number[];
 }
 
@@ -36,7 +36,7 @@ export interface StageParts {
   readonly cluster: KvorumCluster;
   /** Sends the measured load. */
   readonly driver: DriverProcess;
-  /** Sends the other requests. */
+  /** Sends the extra loads of the scenarios. */
   readonly loader: DriverProcess;
   readonly target: DriverTarget;
   readonly load: DriverLoad;
@@ -45,10 +45,10 @@ export interface StageParts {
   readonly massKeys: number;
 }
 
-/** Requests under way at a time that show the most that the cluster can do. */
+/** Number of requests in flight that drives the cluster to its maximum throughput. */
 const SATURATING = 1_024;
 const CAPACITY_SECONDS = 3;
-/** Until all members refuse what is too much. */
+/** Time allowed after an overload begins for all members to start refusing the surplus. */
 const WAITING_SECONDS = 3;
 
 const abusersScript = fileURLToPath(new URL("../faults/abusers-main.js", import.meta.url));
@@ -89,7 +89,7 @@ export function stageOf(parts: StageParts, found: Findings): Stage {
   };
 }
 
-/** A script that ends by itself, also if the benchmark is killed. */
+/** Source of a busy loop that ends by itself after `seconds`, even if the benchmark is killed. */
 function spinning(seconds: number): string {
   return `while (performance.now() < ${seconds * 1000});`;
 }
@@ -103,7 +103,7 @@ async function flood(parts: StageParts, capacity: number): Promise<DriverReport>
   const perSecond = Math.max(1, Math.round(2 * capacity - parts.perSecond));
   const seconds = WAITING_SECONDS + parts.phaseSeconds;
   const report = loader.open(target, load, { kind: "open", perSecond, seconds, phase: "waiting" });
-  // It is waited for below.
+  // Avoid an unhandled rejection during the pause. The promise is returned below, so the caller still sees a failure.
   report.catch(() => undefined);
   await pause(WAITING_SECONDS * 1000);
   driver.mark(REFUSING);

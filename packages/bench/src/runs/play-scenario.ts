@@ -1,4 +1,4 @@
-/** Plays one scenario under an open loop, in the phases before, during and after. */
+/** Runs one fault scenario under open-loop load, in three phases: "before", "during" and "after". */
 import type { Scenario } from "../faults/scenarios.ts";
 import type { DriverProcess } from "../open-loop/driver-process.ts";
 import type { DriverLoad, DriverTarget } from "../open-loop/plan.ts";
@@ -10,15 +10,18 @@ export interface PlayParts {
   readonly target: DriverTarget;
   readonly load: DriverLoad;
   readonly perSecond: number;
-  /** The least that the phase "during" lasts. */
+  /** Minimum duration of the phase "during". */
   readonly phaseSeconds: number;
-  /** The least that the phases "before" and "after" last; `phaseSeconds` unless given. */
+  /** Minimum duration of the phases "before" and "after". Default: `phaseSeconds`. */
   readonly calmSeconds?: number;
 }
 
-/** Between the end of the phase before and the strike, so that few requests belong to the one and end in the other. */
+/**
+ * Delay between the end of the phase "before" and the fault, so that the fault hits few requests that count as
+ * "before".
+ */
 const GAP_MS = 250;
-/** Longer than any scenario; each is ended by hand. */
+/** Nominal length of the load, longer than any scenario. `driver.finish()` ends it earlier. */
 const RUN_SECONDS_MAX = 3600;
 
 export async function playScenario<Stage>(
@@ -34,7 +37,7 @@ export async function playScenario<Stage>(
     phase: "before",
   } as const;
   const report = driver.open(target, load, mode);
-  // It is waited for below.
+  // Avoid an unhandled rejection until the report is awaited below.
   report.catch(() => undefined);
   await driver.hasBegun();
   let mendedMs = 0;

@@ -1,4 +1,4 @@
-/** `npm run bench`: starts all systems, measures them in turns, stops them. */
+/** `npm run bench`: starts all systems, measures them in interleaved rounds, and stops them. */
 import { BenchFailure } from "../processes/failure.ts";
 import type { EtcdPrograms } from "../systems/etcd.ts";
 import type { Ground, SystemName } from "../systems/system.ts";
@@ -12,7 +12,7 @@ export interface ComparisonOptions {
   readonly rounds: number;
   readonly windowSeconds: number;
   readonly isQuick: boolean;
-  /** Parts of ids; none: all rows. */
+  /** Measure only the rows whose id contains one of these strings. If empty, all rows. */
   readonly only: readonly string[];
   readonly etcd: EtcdPrograms;
   /** Name or path of etcd's load tool. */
@@ -20,7 +20,7 @@ export interface ComparisonOptions {
   readonly onProgress: (text: string) => void;
 }
 
-/** What was measured, in which circumstances. */
+/** The raw measurements of a comparison, with the machine and settings that produced them. */
 export interface ComparisonRun {
   readonly at: Date;
   readonly machine: Machine;
@@ -34,7 +34,7 @@ export interface ComparisonRun {
   readonly leftOut: readonly LeftOut[];
 }
 
-/** Opponents that cannot be had are left out, with the reason. */
+/** Runs the comparison. Systems that are not installed are skipped, and listed with the reason in `leftOut`. */
 export async function runComparison(ground: Ground, options: ComparisonOptions): Promise<ComparisonRun> {
   const { rounds, windowSeconds, isQuick, only, etcd, etcdBenchmark, onProgress } = options;
   const sizes = isQuick ? QUICK_SIZES : DEFAULT_SIZES;
@@ -45,7 +45,7 @@ export async function runComparison(ground: Ground, options: ComparisonOptions):
       : chosenRows(pairedRows(all), only, false);
   if (firstLineOf("redis-benchmark", ["--version"]) === null)
     throw new BenchFailure("MISSING", "redis-benchmark not found; apt-get install redis-tools");
-  // Other programs have that name too.
+  // Check the help text, because unrelated programs are also called `benchmark`.
   const hasTool = firstLineOf(etcdBenchmark, ["--help"])?.includes("etcd") === true;
   const tools = { etcdBenchmark: hasTool ? etcdBenchmark : null, etcdctl: etcd.etcdctl };
   const names = rows.map(({ system }) => system);

@@ -16,15 +16,17 @@ export interface Copying extends Run {
   readonly kind: "copying";
   readonly keys: number;
   readonly valueBytes: number;
-  /** For each round, from the moment at which a fourth member was added until it had its partitions. */
+  /** For each round, the time from adding a fourth member until it had received its partitions. */
   readonly seconds: readonly number[];
-  /** CPU seconds in the same time: of the fourth member, its start included, and of the three others together. */
+  /**
+   * For each round, the CPU seconds used by the new member (including its startup) and by the three others together.
+   */
   readonly cpuSeconds: readonly { readonly newcomer: number; readonly others: number }[];
 }
 
 const VALUE_BYTES = 1_000;
 
-/** The data is in `ground`, which the caller removes. */
+/** Leaves its data in `ground.work`, which the caller must remove. */
 export async function runCopying(ground: Ground, options: CopyingOptions): Promise<Copying> {
   const { rounds, keys, onProgress } = options;
   const cluster = await KvorumCluster.start(ground);

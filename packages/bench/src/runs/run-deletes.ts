@@ -1,4 +1,4 @@
-/** `npm run bench -- deletes`: what deleted keys leave behind while more and more are deleted. */
+/** `npm run bench -- deletes`: samples disk and memory use under a continuous stream of deletes. */
 import { ADMIN_ANSWERS } from "@kvorum/server/admin-answers";
 import { DriverProcess, targetOf } from "../open-loop/driver-process.ts";
 import type { DriverReport } from "../open-loop/recorder.ts";
@@ -11,18 +11,18 @@ import type { Ground } from "../systems/system.ts";
 import { timeWalks, type WalkTimes } from "./time-walks.ts";
 
 export interface DeletesOptions {
-  /** Deletes; as many writes and reads are made beside them. */
+  /** Deletes per second. Writes and reads each run at the same rate. */
   readonly perSecond: number;
   readonly seconds: number;
   readonly onProgress: (text: string) => void;
 }
 
-/** Of all members together. */
+/** Resource use at one point in time, summed over all members. */
 export interface Sample {
   readonly second: number;
   readonly diskBytes: number;
   readonly residentBytes: number;
-  /** Records that are to be forgotten. */
+  /** Deleted records that have not been removed from disk yet. */
   readonly waiting: number;
 }
 
@@ -31,20 +31,25 @@ export interface Deletes extends Run {
   readonly perSecond: number;
   readonly samples: readonly Sample[];
   readonly report: DriverReport;
-  /** Over the empty database, before anything was written and when all was forgotten. */
+  /**
+   * Timings of whole-database commands on the empty database: before any write, and after the tombstones were removed.
+   */
   readonly walks: Readonly<Record<"before" | "after", WalkTimes>>;
 }
 
-/** Nearly every write is of a key that is not there. */
+/** The key space is so large that nearly every write creates a new key. */
 const KEYS = 100_000_000;
 const VALUE_BYTES = 256;
 const SAMPLE_MS = 60_000;
-/** The last deletes are forgotten so long after them, at most; but for a few that must be asked for again. */
+/**
+ * Time limit for removing the tombstones after the last delete. Up to `STRAGGLERS` may remain, since a few need a
+ * retry.
+ */
 const FORGETTING_MS_MAX = 900_000;
 const STRAGGLERS = 100;
 const LOOK_EVERY_MS = 5_000;
 
-/** The data is in `ground`, which the caller removes. */
+/** Leaves its data in `ground.work`, which the caller must remove. */
 export async function runDeletes(ground: Ground, options: DeletesOptions): Promise<Deletes> {
   const { perSecond, seconds, onProgress } = options;
   const cluster = await KvorumCluster.start(ground);
@@ -67,7 +72,7 @@ export async function runDeletes(ground: Ground, options: DeletesOptions): Promi
     const mode = { kind: "open", perSecond: 2 * perSecond, seconds, phase: "steady" } as const;
     const report = await driver.open(await targetOf(cluster), load, mode);
     await driver.stop();
-    // Some keys were written last, and not deleted.
+    // Empty the database: a few keys may have been written without being deleted.
     await ask(cluster.ports[0] ?? 0, "FLUSHALL");
     await untilForgotten(cluster.ports);
     await look();

@@ -1,4 +1,6 @@
-/** `npm run bench -- faults`: constant arrivals at half load while something happens to the cluster. */
+/**
+ * `npm run bench -- faults`: sends requests at a constant rate, half the cluster's capacity, while faults are injected.
+ */
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { startEcho } from "../systems/echo.ts";
 import { KvorumCluster, type KvorumOptions } from "../systems/kvorum.ts";
@@ -18,20 +20,20 @@ import { playScenario } from "./play-scenario.ts";
 
 export interface FaultsOptions {
   readonly rounds: number;
-  /** How long the phases before and after are, and the one during at least. */
+  /** Minimum duration of each phase: "before", "during" and "after". */
   readonly phaseSeconds: number;
-  /** How many keys the steady load is about. */
+  /** Size of the key space of the measured load. */
   readonly keys: number;
-  /** How many keys the mass load writes. */
+  /** Number of keys that the scenario "mass load" writes. */
   readonly massKeys: number;
-  /** Parts of names of scenarios; none: all of them. */
+  /** Run only the scenarios whose name contains one of these strings. If empty, all scenarios. */
   readonly only: readonly string[];
-  /** Requests a second, or null: this share of what the cluster takes. */
+  /** Request rate. If null, the rate is `share` times the cluster's measured capacity. */
   readonly perSecond: number | null;
   readonly share: number;
-  /** Members speak TLS with each other, and with clients that do. */
+  /** Whether members use TLS with each other. Clients may connect with or without it. */
   readonly isSecure?: boolean;
-  /** Other limits of the members than those of production. */
+  /** Overrides of the members' default limits. */
   readonly limits?: NonNullable<KvorumOptions["limits"]>;
   readonly onProgress: (text: string) => void;
 }
@@ -40,7 +42,7 @@ export interface ScenarioRow {
   readonly name: string;
   readonly what: string;
   readonly goal: FaultGoal | null;
-  /** One for each round; phases before, during, after. */
+  /** The driver's reports, one per round, each with the phases "before", "during" and "after". */
   readonly reports: readonly DriverReport[];
 }
 
@@ -50,19 +52,19 @@ export interface Faults extends Run, Findings {
   readonly keys: number;
   readonly massKeys: number;
   readonly rows: readonly ScenarioRow[];
-  /** Of each member at the end, in bytes. */
+  /** Resident memory of each member at the end of the run, in bytes. */
   readonly residentBytes: readonly number[];
 }
 
 const LOAD: Omit<DriverLoad, "keys"> = { valueBytes: 256, distribution: "zipfian", mix: "50/50" };
 const WARM_UP_SECONDS = 5;
 const CONTROL_SECONDS = 2;
-/** As is advised for websites. */
+/** The value of `clients.surplusMsMax` that is recommended for websites. */
 const SURPLUS_MS_MAX = 500;
 
 const hooks = pathToFileURL(fileURLToPath(new URL("../faults/member-hooks.js", import.meta.url))).href;
 
-/** The data is in `ground`, which the caller removes. */
+/** Leaves its data in `ground.work`, which the caller must remove. */
 export async function runFaults(ground: Ground, options: FaultsOptions): Promise<Faults> {
   const { onProgress, massKeys, only, rounds } = options;
   const stops: (() => Promise<void>)[] = [];
@@ -85,7 +87,7 @@ export async function runFaults(ground: Ground, options: FaultsOptions): Promise
     const load: DriverLoad = { ...LOAD, keys: options.keys };
     onProgress(`fill: ${load.keys} keys`);
     await driver.fill(target, load);
-    // The first time, members still compile their code.
+    // Discard the first capacity measurement, during which the members' JIT is still warming up.
     await driver.capacity(target, load, WARM_UP_SECONDS);
     const capacity = await driver.capacity(target, load, WARM_UP_SECONDS);
     const perSecond = options.perSecond ?? Math.max(1, Math.round(capacity * options.share));
@@ -133,7 +135,7 @@ async function play(scenario: Scenario, stage: Stage, parts: StageParts): Promis
   const members = [...cluster.processes];
   const report = await playScenario(scenario, stage, parts);
   await cluster.isWhole();
-  // A member that still compiles its code would raise the p99 with which the next scenario is compared.
+  // Warm up a restarted member. Cold code would inflate the p99 of the next scenario's phase "before".
   if (cluster.processes.some((member) => !members.includes(member)))
     await driver.capacity(target, load, 2 * WARM_UP_SECONDS);
   return report;

@@ -6,7 +6,7 @@ it("every function that is measured does what it is there for, again and again",
   const subjects = allSubjects();
   expect(new Set(subjects.map(({ name, on }) => `${name} ${on}`)).size).toBe(subjects.length);
   for (const { name, run } of subjects) {
-    // A subject that works on nothing is faster than any other, and shows it here.
+    // A null result reveals a benchmark whose input makes the function do nothing, which would look misleadingly fast.
     for (let time = 0; time < 3; time++) expect([name, run()]).not.toEqual([name, null]);
   }
 });

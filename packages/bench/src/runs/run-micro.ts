@@ -1,4 +1,4 @@
-/** `npm run bench -- micro`: hot functions one by one, by mitata. */
+/** `npm run bench -- micro`: runs the micro-benchmarks of hot functions with mitata. */
 import { do_not_optimize, measure } from "mitata";
 import { recordSubjects } from "../micro/record-subjects.ts";
 import { ringSubjects } from "../micro/ring-subjects.ts";
@@ -9,9 +9,9 @@ import { describeMachine, type Run } from "../rounds/machine.ts";
 import { isChosen } from "../rounds/chosen.ts";
 
 export interface MicroOptions {
-  /** How long each function is measured at least. */
+  /** Minimum measuring time for each function. */
   readonly seconds: number;
-  /** Parts of names; none: all of them. */
+  /** Measure only the functions whose name contains one of these strings. If empty, all functions. */
   readonly only: readonly string[];
   readonly onProgress: (text: string) => void;
 }
@@ -19,7 +19,7 @@ export interface MicroOptions {
 export interface MicroRow {
   readonly name: string;
   readonly on: string;
-  /** Of one call; medians and tails over batches of calls. */
+  /** Time per call. The percentiles are taken over batches of calls. */
   readonly p50Ns: number;
   readonly p99Ns: number;
   readonly minNs: number;
@@ -32,7 +32,6 @@ export interface Micro extends Run {
 
 const NS_OF_SECOND = 1e9;
 
-/** All functions that are measured. */
 export function allSubjects(): Subject[] {
   return [...wireSubjects(), ...recordSubjects(), ...ringSubjects()];
 }

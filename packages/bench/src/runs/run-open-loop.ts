@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- open-loop`: the same constant arrivals to each store in turns, and how long requests take. The
- * rate of a mix is half of what kvorum takes of it, so that all systems are measured under ordinary load.
+ * `npm run bench -- open-loop`: sends the same constant request rate to each store in turn, and measures latencies. The
+ * rate of a mix is half of kvorum's capacity for that mix, so that all systems are measured under ordinary load.
  */
 import { BenchFailure, EXIT } from "../processes/failure.ts";
 import { pidsOf, type Ground, type Missing, type System, type SystemName } from "../systems/system.ts";
@@ -19,9 +19,9 @@ export interface OpenLoopOptions {
   readonly rounds: number;
   readonly windowSeconds: number;
   readonly isQuick: boolean;
-  /** Parts of names of stores; none: all of them. */
+  /** Measure only the stores whose name contains one of these strings. If empty, all stores. */
   readonly only: readonly string[];
-  /** Requests a second, or null: half of what kvorum takes, or the first store where kvorum is left out. */
+  /** Request rate. If null, half of kvorum's capacity, or half of the first store's if kvorum is not measured. */
   readonly perSecond: number | null;
   readonly onProgress: (text: string) => void;
 }
@@ -31,7 +31,7 @@ export interface OpenLoopRow {
   readonly mix: MixName;
   readonly distribution: Distribution;
   readonly perSecond: number;
-  /** One for each round. */
+  /** The driver's reports, one per round. */
   readonly reports: readonly DriverReport[];
 }
 
@@ -39,7 +39,7 @@ export interface OpenLoop extends Run {
   readonly kind: "open-loop";
   readonly versions: Readonly<Record<string, string>>;
   readonly keys: number;
-  /** The part of the machine, 0 .. 1, that neither the stores nor the driver used during the rounds. */
+  /** Fraction of the machine's CPU, 0 to 1, that unrelated processes used during the rounds. */
   readonly othersShare: number;
   readonly rows: readonly OpenLoopRow[];
   readonly missing: readonly Missing[];
@@ -50,7 +50,7 @@ const NO_ETCD = { etcd: "etcd", etcdctl: "etcdctl" };
 const KEYS = { full: 100_000, quick: 20_000 };
 const VALUE_BYTES = 256;
 const HALF = 0.5;
-/** Beside each round, the raw echo is driven for so long, or for a window where that is shorter. */
+/** After each round, the echo server is measured for this long, or for one window if that is shorter. */
 const CONTROL_SECONDS_MAX = 2;
 
 interface Trial {
@@ -98,7 +98,7 @@ function keysOf({ isQuick }: OpenLoopOptions): number {
   return isQuick ? KEYS.quick : KEYS.full;
 }
 
-/** The loads of a run; a quick one has one of each kind. */
+/** Every combination of key distribution and mix. A quick run uses each mix only once. */
 function loadsOf(options: OpenLoopOptions): DriverLoad[] {
   const keys = keysOf(options);
   return DISTRIBUTIONS.flatMap((distribution) =>
@@ -106,7 +106,7 @@ function loadsOf(options: OpenLoopOptions): DriverLoad[] {
   ).filter(({ distribution, mix }) => !options.isQuick || (distribution === "zipfian") === (mix === "95/5"));
 }
 
-/** Fills every store, finds the rate of every load, and lets the compilers and caches of all warm up on the way. */
+/** Fills every store and determines the request rate of every load. This also warms up JIT compilers and caches. */
 async function prepare(
   driver: DriverProcess,
   systems: ReadonlyMap<SystemName, System>,
@@ -139,7 +139,7 @@ async function prepare(
   return trials;
 }
 
-/** The control's figures, one for each round. */
+/** Runs all trials in interleaved rounds. Returns the echo server's throughput in each round. */
 async function runTrials(
   driver: DriverProcess,
   trials: readonly Trial[],
@@ -150,7 +150,7 @@ async function runTrials(
   if (control === undefined) throw new BenchFailure("START", "the control does not run");
   const echo = await targetOf(control);
   const controls: number[] = [];
-  // Round 0 is warm-up, and forgotten.
+  // Round 0 is a warm-up, and its results are discarded.
   for (let round = 0; round <= rounds; round++) {
     for (const { system, target, load, perSecond, reports } of trials) {
       const mode = { kind: "open", perSecond, seconds: windowSeconds, phase: "steady" } as const;

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- regions`: how long requests of one region take when another one is near, far away, cut off, and coming
- * back.
+ * `npm run bench -- regions`: measures latencies in one region while a second region is near, far away, cut off, and
+ * catching up.
  */
 import { DriverProcess } from "../open-loop/driver-process.ts";
 import type { DriverTarget } from "../open-loop/plan.ts";
@@ -16,26 +16,26 @@ export interface RegionsOptions {
   readonly perSecond: number;
   /** How many keys are written while a region is cut off. */
   readonly keys: number;
-  /** For the data of the other region; null: with the rest. */
+  /** Directory for the data of the remote region. If null, the run's work directory is used. */
   readonly farDir: string | null;
   readonly onProgress: (text: string) => void;
 }
 
 export interface Distance {
-  /** Of a round trip. */
+  /** Round-trip time between the regions. */
   readonly latencyMs: number;
-  /** One for each round. */
+  /** The driver's reports, one per round. */
   readonly reports: readonly DriverReport[];
 }
 
 export interface Outage {
   readonly keys: number;
-  /** Before anything was owed, and when all of it was. */
+  /** The backlog for the remote region before the outage (`before`), and after all keys were written (`owed`). */
   readonly before: Backlog;
   readonly owed: Backlog;
-  /** From the moment at which the way was open until all had crossed. */
+  /** Time from restoring the link until the backlog had been delivered. */
   readonly drainSeconds: number;
-  /** Phases: cut, drain, level. */
+  /** The driver's report, with the phases "cut", "drain" and "level" (back in sync). */
   readonly report: DriverReport;
 }
 
@@ -53,12 +53,12 @@ const OUTAGE_LATENCY_MS = 80;
 const LOAD = { keys: 10_000, valueBytes: 256, distribution: "uniform", mix: "50/50" } as const;
 const CONNECTIONS_OF_EACH = 20;
 const WARM_UP_SECONDS = 3;
-/** Longer than an outage; the driver is ended by hand. */
+/** Nominal length of the load, longer than any outage. `driver.finish()` ends it earlier. */
 const RUN_SECONDS_MAX = 3600;
-/** Of the steady load so much may be on its way at any time. */
+/** The backlog counts as drained at this many keys, since the steady load always has some writes in transit. */
 const OWED_MAX = 1_000;
 
-/** The data is in `ground`, which the caller removes. */
+/** Leaves its data in `ground.work`, which the caller must remove. */
 export async function runRegions(ground: Ground, options: RegionsOptions): Promise<Regions> {
   const { rounds, windowSeconds, perSecond, keys, farDir, onProgress } = options;
   const withRegions = withRegionsOn(ground, farDir);
@@ -136,7 +136,7 @@ async function runOutage(
   onProgress(`${owed.keys} keys are owed`);
   const mode = { kind: "open", perSecond, seconds: RUN_SECONDS_MAX, phase: "cut" } as const;
   const report = driver.open(target, load, mode);
-  // If anything else fails, the driver's result is not needed.
+  // Avoid an unhandled rejection if a step below throws before the report is awaited.
   report.catch(() => undefined);
   await pause(windowSeconds * 1000);
   driver.mark("drain");

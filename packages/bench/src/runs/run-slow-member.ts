@@ -1,4 +1,7 @@
-/** `npm run bench -- faults --slow-member`: what clients of the other members feel of one slow member, beside Cassandra. */
+/**
+ * `npm run bench -- faults --slow-member`: how one slow member affects clients of the others, in kvorum and in
+ * Cassandra.
+ */
 import { DiskHang } from "../faults/disk-hang.ts";
 import { STRUCK, type Scenario } from "../faults/scenarios.ts";
 import { whyNoCuts } from "../faults/silent-cut.ts";
@@ -33,10 +36,10 @@ export interface SlowMemberOptions {
   readonly phaseSeconds: number;
   readonly perSecond: number;
   readonly keys: number;
-  /** Parts of names of scenarios; none: all of them. The steady one is always played. */
+  /** Run only the scenarios whose name contains one of these strings. If empty, all. "steady" always runs. */
   readonly only: readonly string[];
   readonly withCassandra: boolean;
-  /** The longest that a store is warmed up. */
+  /** Upper limit on the warm-up time of each store. */
   readonly warmUpSeconds: number;
   readonly onProgress: (text: string) => void;
 }
@@ -44,9 +47,9 @@ export interface SlowMemberOptions {
 export interface SlowMemberRow {
   readonly scenario: string;
   readonly what: string;
-  /** The store, and how the client connects. */
+  /** Label of the store and the client's connection style, such as "kvorum, pool". */
   readonly client: string;
-  /** One for each round; phases before, during, after. */
+  /** The driver's reports, one per round, each with the phases "before", "during" and "after". */
   readonly reports: DriverReport[];
 }
 
@@ -55,26 +58,26 @@ export interface SlowMember
   readonly kind: "slow-member";
   readonly rows: readonly SlowMemberRow[];
   readonly leftOut: readonly LeftOut[];
-  /** The part of Cassandra's CPU time, 0 .. 1, that its compilers used at the end of its warm-up; null without Cassandra. */
+  /** Fraction of Cassandra's CPU time that its JIT compilers used at the end of the warm-up. Null without Cassandra. */
   readonly compilersShare: number | null;
 }
 
 interface Store {
   readonly cluster: Cluster;
-  /** Reaches every member. */
+  /** A target that includes every member, for filling and warm-up. */
   readonly everywhere: DriverTarget;
-  /** By name; none of them uses the struck member. */
+  /** The measured clients, by label. They do not connect to the faulty member. */
   readonly clients: ReadonlyMap<string, DriverTarget>;
 }
 
 const LOAD: Omit<DriverLoad, "keys"> = { valueBytes: 256, distribution: "uniform", mix: "commands" };
-/** Of the phases before and after, whose failures count too. */
+/** Duration of the phases "before" and "after". Failures in them are reported too. */
 const CALM_SECONDS = 0.5;
 const POOL_CONNECTIONS = 60;
-/** A full load would leave the compilers little of the CPU. */
+/** Warm up with few requests in flight, because a full load would leave the JIT compilers little CPU. */
 const WARM_UP = { inFlight: 4, stepSeconds: 10, kvorumSeconds: 20, compilersShareMax: 0.1 };
 
-/** The data is in `ground`, which the caller removes. */
+/** Leaves its data in `ground.work`, which the caller must remove. */
 export async function runSlowMember(ground: Ground, options: SlowMemberOptions): Promise<SlowMember> {
   const { members, phaseSeconds, perSecond, keys, onProgress } = options;
   const { scenarios, disk, leftOut } = await possibleScenarios(ground, options.only);
@@ -170,8 +173,8 @@ function clientsOf(cluster: KvorumCluster): Map<string, DriverTarget> {
 }
 
 /**
- * Writes the keys, and runs the load for `secondsMax`; for Cassandra only until its compilers have little left to do. Returns
- * their part of the CPU time in the last step, 0 .. 1.
+ * Writes the keys and runs the load for `secondsMax`. For Cassandra, stops early once the JIT compilers are nearly
+ * idle. Returns the compilers' fraction of the CPU time in the last step, 0 to 1.
  */
 async function warmUp(
   { cluster, everywhere }: Store,
@@ -181,7 +184,7 @@ async function warmUp(
   onProgress: (text: string) => void,
 ): Promise<number> {
   onProgress(`fill: ${cluster.name}, ${load.keys} keys`);
-  // A cold Cassandra times out under the driver's fill.
+  // Fill Cassandra with few requests in flight: before it is warm, it times out under the 1,024 of `driver.fill`.
   await (cluster.cql?.fill({ ...load, operation: "set", inFlight: WARM_UP.inFlight }) ??
     driver.fill(everywhere, load));
   let share = 1;
@@ -200,7 +203,10 @@ async function warmUp(
   return share;
 }
 
-/** Restarts come after all other rounds, since a restarted member is slow until it has compiled its code again. */
+/**
+ * Runs all scenarios in rounds. Restarts come last, because a restarted member is slow until its JIT has warmed up
+ * again.
+ */
 async function playRounds(
   scenarios: readonly Scenario<SlowStage>[],
   stores: readonly Store[],
@@ -233,7 +239,8 @@ async function playRounds(
             reports.push(await play(scenario, cluster, target));
           }
         }).catch((error: unknown) => {
-          // A node that does not come back in time must not cost the figures of the whole run.
+          // If a Cassandra node does not come back in time, skip Cassandra from here on, so that the run's other
+          // results are kept.
           if (cluster.name === "kvorum" || !(error instanceof BenchFailure)) throw error;
           leftOut.push({
             id: cluster.name,

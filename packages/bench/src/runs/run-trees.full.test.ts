@@ -15,11 +15,11 @@ it("one exchange mends exactly what differs, and costs in proportion to it", () 
       [300, 300],
     ]);
     const [equal = 0, few = 0, many = 0] = run.rows.map(({ bytes }) => bytes);
-    // Sixteen bytes and a state for each partition, and its number in the question.
+    // Equal replicas exchange about 17 bytes per partition (a 16-byte sum and a state), plus its number in the request.
     expect(equal).toBeGreaterThan(256 * 17);
     expect(equal).toBeLessThan(256 * 25);
     expect(few).toBeGreaterThan(equal);
-    // Each of them travels whole.
+    // Each of the 297 additional keys is transferred with its whole 256-byte value.
     expect(many).toBeGreaterThan(few + 297 * 256);
     for (const { beganMs, askedMs } of run.rows) expect(Math.min(beganMs, askedMs)).toBeGreaterThan(0);
     const text = treesText(run);

@@ -1,4 +1,7 @@
-/** `npm run bench -- trees`: what it costs two replicas to find out that they hold the same, or what differs. */
+/**
+ * `npm run bench -- trees`: the cost of an anti-entropy exchange between two replicas, by the number of keys that
+ * differ.
+ */
 import { Prng } from "@kvorum/core";
 import type { Ground } from "../systems/system.ts";
 import { describeMachine, type Run } from "../rounds/machine.ts";
@@ -8,20 +11,20 @@ import { MemberPair } from "../trees/member-pair.ts";
 
 export interface TreesOptions {
   readonly keys: number;
-  /** How many keys one of the two has missed a write of; one row for each. */
+  /** Numbers of keys for which one replica has missed a write. Each number gives one row of the table. */
   readonly differences: readonly number[];
   /** How often each row is measured. */
   readonly rounds: number;
   readonly onProgress: (text: string) => void;
 }
 
-/** Medians of the rounds. */
+/** The cost of one exchange. Each figure is the median over the rounds. */
 export interface TreesRow {
   readonly differences: number;
   readonly mended: number;
-  /** On the wire, both ways. */
+  /** Bytes on the wire, in both directions together. */
   readonly bytes: number;
-  /** CPU of the member that began the exchange, and of the one that was asked. */
+  /** CPU time of the member that started the exchange. `askedMs` is that of its peer. */
   readonly beganMs: number;
   readonly askedMs: number;
 }
@@ -31,13 +34,16 @@ export interface Trees extends Run {
   readonly keys: number;
   readonly valueBytes: number;
   readonly partitions: number;
-  /** CPU of one member that reads all records to find out the sums: at its first start, or when its disk was corrupt. */
+  /**
+   * CPU time that a member needs to build its hash trees from all records, as at its first start or after disk
+   * corruption.
+   */
   readonly readAllMs: number;
   readonly rows: readonly TreesRow[];
 }
 
 const VALUE_BYTES = 256;
-/** An exchange comes every ten seconds, of 10 ms a tick. */
+/** Limit on simulated ticks of 10 ms while waiting. An exchange starts every ten seconds. */
 const TICKS_MAX = 20_000;
 
 export function runTrees({ work }: Ground, options: TreesOptions): Trees {
@@ -47,7 +53,7 @@ export function runTrees({ work }: Ground, options: TreesOptions): Trees {
   const readAllMs = untilKnown(pair);
   if (pair.keysKnown !== 2 * keys) throw new Error(`${pair.keysKnown} keys are in the sums of both`);
   const chosen = new Prng(1);
-  // The first exchanges run uncompiled code.
+  // Warm up the JIT with a few unmeasured exchanges.
   for (let i = 0; i < 3; i++) exchange(pair);
   const rows = options.differences.map((differences) => {
     onProgress(`${differences} differences`);
@@ -66,7 +72,7 @@ export function runTrees({ work }: Ground, options: TreesOptions): Trees {
   };
 }
 
-/** Both find out their sums; returns the CPU of one. */
+/** Ticks until both members have built their hash trees. Returns the CPU time per member, in ms. */
 function untilKnown(pair: MemberPair): number {
   for (let ticks = 0; pair.slotsUnknown > 0; ticks++) {
     if (ticks === TICKS_MAX) throw new Error("the sums are not known after all this time");
@@ -101,7 +107,7 @@ function measured(pair: MemberPair, differences: number, rounds: number, draw: (
   };
 }
 
-/** Lets time pass until an exchange has begun and ended. */
+/** Ticks until an exchange has started and finished, and returns its cost. */
 function exchange(pair: MemberPair): TreesRow {
   const [one, other] = pair.sides;
   for (let ticks = 0, from = null as Moment | null; ticks < TICKS_MAX; ticks++) {
@@ -126,9 +132,9 @@ function exchange(pair: MemberPair): TreesRow {
 }
 
 interface Moment {
-  /** Exchanges that each of the two has begun. */
+  /** Number of exchanges that each member has started. */
   readonly begun: readonly number[];
-  /** Grows when one has ended: bytes are counted then. */
+  /** Total bytes of finished exchanges. An increase shows that an exchange has ended. */
   readonly ended: number;
   readonly mended: number;
   readonly wireBytes: number;

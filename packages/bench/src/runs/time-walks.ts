@@ -1,9 +1,9 @@
-/** What commands cost that look at all keys of a database. */
+/** Times the commands that may have to look at all keys of a database. */
 import { Redis } from "ioredis";
 
 export const WALKS = ["KEYS", "SCAN", "RANDOMKEY", "DBSIZE", "FLUSHALL"] as const;
 
-/** Medians in ms; `SCAN` is a whole walk. */
+/** Median duration of each command, in ms. For `SCAN`, that of a complete iteration. */
 export type WalkTimes = Readonly<Record<(typeof WALKS)[number], number>>;
 
 const ROUNDS = 5;

@@ -1,9 +1,9 @@
-/** One question to a server that speaks RESP, on a connection of its own. */
+/** Sends a single command to a RESP server, on a new connection. */
 import { Redis } from "ioredis";
 
 const ASK_MS_MAX = 2_000;
 
-/** Null when it cannot be reached or answers with an error. */
+/** Returns the reply, or null if the server is unreachable or replies with an error. */
 export async function ask(port: number, command: string, ...words: readonly string[]): Promise<unknown> {
   const redis = new Redis(port, "127.0.0.1", {
     protocol: 2,
@@ -26,7 +26,7 @@ export async function ask(port: number, command: string, ...words: readonly stri
   }
 }
 
-/** The same for an answer that is JSON. */
+/** Like `ask`, but parses the reply as JSON. */
 export async function askJson(port: number, command: string, ...words: readonly string[]): Promise<unknown> {
   const answer = await ask(port, command, ...words);
   return typeof answer === "string" ? JSON.parse(answer) : null;

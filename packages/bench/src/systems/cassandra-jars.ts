@@ -1,11 +1,11 @@
-/** Cassandra's published jars. Maven fetches them once, into its local repository. */
+/** Locates Cassandra's published jars. Maven downloads them once, into its local repository. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import { firstLineOf, runProgram } from "../processes/run-program.ts";
 
 export const CASSANDRA_VERSION = "5.0.9";
-/** Those on which that version runs. */
+/** The Java versions that `CASSANDRA_VERSION` supports. */
 const JAVA_VERSIONS = ["11", "17"];
 
 const GOAL = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath";
@@ -24,12 +24,12 @@ const POM = `<project>
 </project>
 `;
 
-/** `line`: the first of `java --version`; null where there is no Java. */
+/** Whether the installed Java can run Cassandra. `line` is the first line of `java --version`, or null without Java. */
 export function runsCassandra(line: string | null): boolean {
   return JAVA_VERSIONS.includes(/^\S+ ([0-9]+)/.exec(line ?? "")?.[1] ?? "");
 }
 
-/** Their paths, or why they cannot be had. `dir`: for Maven's input and output. */
+/** Returns the paths of the jars, or the reason why they are unavailable. `dir` is a scratch directory for Maven. */
 export async function cassandraJars(dir: string): Promise<{ jars: string[] } | { missing: string }> {
   if (!runsCassandra(firstLineOf("java", ["--version"])) || firstLineOf("mvn", ["--version"]) === null) {
     const java = `java (${JAVA_VERSIONS.join(" or ")})`;

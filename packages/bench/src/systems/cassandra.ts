@@ -1,4 +1,4 @@
-/** Cassandra: nodes that fsync their commit logs before they answer. */
+/** Starts a Cassandra cluster whose nodes fsync their commit logs before they acknowledge a write. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { CqlClient } from "../closed-loop/cql-client.ts";
@@ -11,7 +11,7 @@ const NODES = 3;
 /** Nodes that share a few cores take minutes to start. */
 const READY_MS_MAX = 600_000;
 
-/** Packages of the JDK that Cassandra reaches into. */
+/** JDK packages whose internals Cassandra accesses, so they need `--add-opens`. */
 const OPENED = [
   ..."io nio lang lang.reflect math net util util.concurrent util.concurrent.atomic"
     .split(" ")
@@ -24,7 +24,7 @@ const OPENED = [
 const JAVA_FLAGS = [
   "-XX:+UseParallelGC",
   "-XX:+PerfDisableSharedMem",
-  // The warm-up reads the CPU time of these threads, so they must stay.
+  // Keep the JIT compiler threads alive, because the warm-up reads their CPU time.
   "-XX:-UseDynamicNumberOfCompilerThreads",
   "-Djava.net.preferIPv4Stack=true",
   "-Dio.netty.tryReflectionSetAccessible=true",
@@ -41,7 +41,7 @@ const SETTINGS = {
   num_tokens: 1,
   auto_bootstrap: false,
   commitlog_sync: "batch",
-  // Each write holds a thread until its fsync.
+  // Allow enough write threads: each write blocks one until its fsync completes.
   concurrent_writes: 64,
   paxos_variant: "v2",
   storage_compatibility_mode: "NONE",
@@ -79,7 +79,7 @@ class CassandraCluster implements Cluster {
   readonly name = "cassandra";
   readonly version = `Cassandra ${CASSANDRA_VERSION}`;
   readonly isRestless = true;
-  /** The driver expects one port for all nodes, so each has its own address. */
+  /** Each node has its own loopback address, because `cassandra-driver` expects all nodes to use the same port. */
   readonly hosts: readonly string[];
   readonly ports: readonly [number];
   readonly peerPorts: readonly [number];
@@ -112,7 +112,7 @@ class CassandraCluster implements Cluster {
     return server;
   }
 
-  /** Resolves when the node serves and has met the others. */
+  /** Resolves when the node has started and sees all other nodes as up. */
   hasStarted(index: number): Promise<void> {
     return this.member(index).answers(async () => hasMetAll(this.#logOf(index), this.hosts.length));
   }
@@ -144,7 +144,7 @@ class CassandraCluster implements Cluster {
       rpc_address: hosts[index],
       native_transport_port: this.ports[0],
       storage_port: this.peerPorts[0],
-      // Evenly spaced; the lowest token of all is reserved.
+      // Space the nodes' tokens evenly. Add 1 because the minimum token is reserved.
       initial_token: String((BigInt(index) * 2n ** 64n) / BigInt(hosts.length) - 2n ** 63n + 1n),
       seed_provider: [
         {
@@ -155,7 +155,7 @@ class CassandraCluster implements Cluster {
     });
     const heap = hosts.length > NODES ? "1g" : "2g";
     const logFile = this.#logOf(index);
-    // `hasMetAll` must not find the lines of an earlier process.
+    // Truncate the log, so that `hasMetAll` does not match lines from before a restart.
     writeFileSync(logFile, "");
     const command = { name, program: "java", words: [`-Xms${heap}`, `-Xmx${heap}`, ...words], logFile };
     return new ServerProcess({
@@ -167,9 +167,9 @@ class CassandraCluster implements Cluster {
   }
 }
 
-/** Writes the files of a node, and returns the words for `java`. */
+/** Writes a node's configuration files, and returns the arguments for `java`. */
 function configure(dir: string, jars: readonly string[], settings: object): string[] {
-  // JSON is YAML. Both files are found on the class path.
+  // JSON is valid YAML. Cassandra finds both files through the class path, which includes `dir`.
   writeFileSync(join(dir, "cassandra.yaml"), JSON.stringify(settings, null, 2));
   writeFileSync(join(dir, "logback.xml"), LOGBACK);
   return [

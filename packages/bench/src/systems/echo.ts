@@ -1,4 +1,4 @@
-/** The control: a raw echo in Node, one process. */
+/** Starts the echo server, a single Node process that is the benchmark's control. */
 import { fileURLToPath } from "node:url";
 import { nodeProcess } from "./node-process.ts";
 import { readyOrStopped, stopAll, type Ground, type System } from "./system.ts";

@@ -1,4 +1,4 @@
-/** The storage of a member, driven in its own process. */
+/** Starts the process that benchmarks one member's storage without a network. */
 import { fileURLToPath } from "node:url";
 import { nodeProcess } from "./node-process.ts";
 import { readyOrStopped, stopAll, type Ground, type System } from "./system.ts";

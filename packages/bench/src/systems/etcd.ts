@@ -1,14 +1,14 @@
-/** etcd, three members, and where its load tool is. */
+/** Starts an etcd cluster of three members. */
 import { join } from "node:path";
 import { firstLineOf, runProgram } from "../processes/run-program.ts";
 import { ServerProcess } from "../processes/server-process.ts";
 import { readyOrStopped, stopAll, type Ground, type Missing, type System } from "./system.ts";
 
 const MEMBERS = 3;
-/** Its default ends a run in the middle. */
+/** Raise etcd's storage quota: the default would be exhausted in the middle of a run. */
 const QUOTA_BYTES = 8 * 1024 ** 3;
 
-/** Names or paths of programs. */
+/** Names or paths of etcd's executables. */
 export interface EtcdPrograms {
   readonly etcd: string;
   readonly etcdctl: string;

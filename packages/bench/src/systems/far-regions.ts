@@ -1,7 +1,6 @@
 /**
- * Regions of three members that are far apart, by `kvorum dev`: it delays what they send each other. The members of the
- * second region get the CPU that the first one leaves, and another disk if one is named, since elsewhere they have machines of
- * their own.
+ * Starts two regions of three members with `kvorum dev`, which delays the traffic between them. In production the
+ * second region would have its own machines, so here it runs at low CPU priority, and optionally on another disk.
  */
 import { rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
@@ -22,27 +21,29 @@ const LOOK_EVERY_MS = 100;
 const LEVEL_MS_MAX = 1_800_000;
 const program = fileURLToPath(import.meta.resolve("kvorum/bin/kvorum.js"));
 
-/** What the members of the first region owe the second one, all together, and their memory. */
+/** Writes that the first region has not yet delivered to the second, and its memory use, summed over its members. */
 export interface Backlog {
   readonly keys: number;
-  /** Of references, on disk. */
+  /** Disk space taken by the references to undelivered keys. */
   readonly bytes: number;
-  /** References that found no room. */
+  /** References that were dropped because the backlog was full. */
   readonly dropped: number;
   readonly residentBytes: number;
 }
 
 export class FarRegions {
-  /** Of the members of the first region, for clients. */
+  /** Client ports of the members of the first region. */
   readonly ports: readonly number[];
   readonly #command: ServerCommand;
   readonly #dir: string;
   readonly #base: number;
-  /** Data of the second region; null: it is with the rest. */
+  /** Directory for the second region's data. If null, that data is in the run's work directory. */
   readonly #far: WorkDirectory | null;
   #dev: ServerProcess;
 
-  /** `latencyMs`: of a round trip between the two. `farDir`: for the data of the second region; null: with the rest. */
+  /**
+   * `latencyMs` is the round-trip time between the regions. `farDir`, unless null, holds the data of the second region.
+   */
   static async start(
     { work, ports }: Ground,
     latencyMs: number,
@@ -86,7 +87,8 @@ export class FarRegions {
   async #begin(): Promise<void> {
     await this.#dev.answers(() => this.#isWhole());
     if (this.#far === null) return;
-    // `kvorum dev` has made its directory. Now it begins anew in it, with links to where the data is to be.
+    // `kvorum dev` has now created its directory. Restart it without data, with the second region's data directories
+    // symlinked into `#far`.
     await this.#dev.stop();
     for (let member = 1; member <= REGIONS * MEMBERS; member++) {
       const name = `member-${member}`;
@@ -125,7 +127,7 @@ export class FarRegions {
     };
   }
 
-  /** Resolves when the second region lacks no more keys than that. */
+  /** Resolves when the backlog for the second region is at most `keysMax` keys. */
   async untilOwed(keysMax: number): Promise<void> {
     const untilMs = performance.now() + LEVEL_MS_MAX;
     while ((await this.backlog()).keys > keysMax) {

@@ -1,4 +1,4 @@
-/** Members of kvorum, by the script that runs members in production. */
+/** Starts a kvorum cluster, using the same entry script as in production. */
 import { writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { joiningMember, memberEntry } from "@kvorum/server";
@@ -16,24 +16,24 @@ import { askJson } from "./ask.ts";
 
 const CLUSTER = "bench";
 const MEMBERS = 3;
-/** Of a member. */
+/** Ports per member: RESP, peer and HTTP. */
 const PORTS = 3;
 const LOOK_EVERY_MS = 100;
 const MOVE_MS_MAX = 1_800_000;
 
 export interface KvorumOptions extends ClusterShape {
-  /** Flags of Node before the script, such as a module that is loaded first. */
+  /** Extra flags for `node` itself, such as `--import` of a hook module. */
   readonly flags?: readonly string[];
-  /** Other limits than those of production. */
+  /** Overrides of the members' default limits. */
   readonly limits?: NonNullable<ConfigInput["limits"]>;
   readonly clients?: NonNullable<ConfigInput["clients"]>;
-  /** Members and clients speak TLS; those without it are served too, so that `askJson` can look. */
+  /** Enables TLS for members and clients. Plaintext clients are still accepted, so that `askJson` works. */
   readonly isSecure?: boolean;
-  /** Members run the code of this built checkout. */
+  /** Path of another built checkout, whose code the members run instead. */
   readonly checkout?: string | undefined;
 }
 
-/** A cluster whose members can be ended and started again, one by one. */
+/** A kvorum cluster whose members can be stopped and restarted individually. */
 export class KvorumCluster implements Cluster {
   readonly name: "kvorum" | "baseline" | "kvorum-tls";
   readonly connectWords: readonly string[];
@@ -46,7 +46,7 @@ export class KvorumCluster implements Cluster {
   readonly #flags: readonly string[];
   readonly #environmentOf: ClusterShape["environmentOf"];
   readonly #processes: ServerProcess[];
-  /** Members that ever came to the first. */
+  /** Number of `join` calls so far, which gives each new member an unused index. */
   #joined = 0;
 
   static async start(ground: Ground, options: KvorumOptions = {}): Promise<KvorumCluster> {
@@ -92,7 +92,7 @@ export class KvorumCluster implements Cluster {
     return this.#processes;
   }
 
-  /** All ports of a member, those for peers and for monitoring too. */
+  /** Returns a member's three ports: RESP, peer and HTTP. */
   portsOf(index: number): readonly number[] {
     return this.#allPorts.slice(index * PORTS, (index + 1) * PORTS);
   }
@@ -103,7 +103,7 @@ export class KvorumCluster implements Cluster {
     return server;
   }
 
-  /** Where the engine of a member has its files. */
+  /** The directory of a member's RocksDB files. */
   engineDir(index: number): string {
     return join(dataDir(this.#ground, index), "engine");
   }
@@ -120,8 +120,8 @@ export class KvorumCluster implements Cluster {
   }
 
   /**
-   * One member more; resolves when partitions have moved to it. It gets the CPU that the others leave, since elsewhere
-   * it has a machine of its own.
+   * Adds a member, and resolves when partitions have moved to it. It runs at low CPU priority, because in production it
+   * would have its own machine.
    */
   async join(): Promise<void> {
     const index = this.peerPorts.length + this.#joined++;
@@ -138,7 +138,7 @@ export class KvorumCluster implements Cluster {
     await this.#hasMoved();
   }
 
-  /** The member that joined last hands its partitions over, and stops. */
+  /** Removes the member that joined last, waits until its partitions have moved, and stops it. */
   async shrink(): Promise<void> {
     const leaver = this.#processes.at(-1);
     if (leaver === undefined) return;
@@ -149,7 +149,7 @@ export class KvorumCluster implements Cluster {
     await leaver.stop();
   }
 
-  /** Every member has its share, and none is to move. */
+  /** Waits until partitions are evenly distributed and no move is pending. */
   async #hasMoved(): Promise<void> {
     const untilMs = performance.now() + MOVE_MS_MAX;
     while (performance.now() < untilMs) {
@@ -199,7 +199,9 @@ function configFile({ work }: Ground, index: number): string {
   return join(work.root, `${nameOf(index)}.yaml`);
 }
 
-/** With three ports for each: for clients, peers and monitors. */
+/**
+ * Builds member configurations from three ports each: RESP, peer and HTTP. `first` is the index of the first member.
+ */
 function membersOn(ports: readonly number[], first: number): ConfigInput["members"] {
   return Array.from({ length: ports.length / PORTS }, (_, i) => {
     const [resp, peer, http] = ports.slice(i * PORTS).map((port) => `127.0.0.1:${port}`);
@@ -231,7 +233,10 @@ function isSettled(answer: unknown, count: number): boolean {
   return Math.max(...shares) - Math.min(...shares) <= 1;
 }
 
-/** Tries to found the cluster; true when that is done. A baseline from before `kvorum init` serves without it. */
+/**
+ * Tries to initialize the cluster, and returns true on success. A baseline that predates `kvorum init` serves without
+ * it.
+ */
 async function found(port: number): Promise<boolean> {
   const { data } = ADMIN_ANSWERS.INIT.safeParse(await askJson(port, "KV.ADMIN", "INIT"));
   return data === undefined ? hasMetAll(port) : data.refusal === "";

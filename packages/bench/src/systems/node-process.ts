@@ -1,4 +1,4 @@
-/** Processes of Node that we measure all run with the flags that a member is started with in production. */
+/** Starts Node processes for measurement, always with the flags and environment of a production member. */
 import { join } from "node:path";
 import { ServerProcess } from "../processes/server-process.ts";
 import type { WorkDirectory } from "../processes/work-directory.ts";
@@ -6,7 +6,7 @@ import type { WorkDirectory } from "../processes/work-directory.ts";
 const NODE_FLAGS = ["--max-semi-space-size=32"];
 const NODE_ENVIRONMENT = { UV_THREADPOOL_SIZE: "8", MALLOC_ARENA_MAX: "2" };
 
-/** `script` with its words; `flags` come before it. */
+/** `script` is the script's path followed by its arguments. `flags` are passed to `node` itself. */
 export function nodeProcess(
   work: WorkDirectory,
   name: string,

@@ -25,7 +25,7 @@ export async function startRedisCluster(ground: Ground): Promise<System | Missin
   return {
     name: "redis-cluster",
     version: `Redis ${version}`,
-    // The first ones become the masters.
+    // `redis-cli --cluster create` makes the first nodes the masters.
     ports: ports.slice(0, MASTERS),
     processes,
     stop: () => stopAll(processes),
@@ -71,7 +71,7 @@ async function joined(processes: readonly ServerProcess[], ports: readonly numbe
   }
 }
 
-/** Every node knows that all slots are served, and every master has a replica that follows. */
+/** Whether every node reports all slots as served, and every master has an online replica. */
 async function isWhole(ports: readonly number[]): Promise<boolean> {
   const infos = await Promise.all(ports.map((port) => ask(port, "CLUSTER", "INFO")));
   if (!infos.every((info) => String(info).includes("cluster_state:ok"))) return false;

@@ -1,4 +1,4 @@
-/** Starts those that a run needs. */
+/** Starts the systems that a run needs. */
 import { WorkDirectory } from "../processes/work-directory.ts";
 import { startCassandra } from "./cassandra.ts";
 import { startEcho } from "./echo.ts";
@@ -43,8 +43,8 @@ function start(name: SystemName, ground: Ground, etcd: EtcdPrograms): Promise<Sy
 }
 
 /**
- * Starts each of them, lets `use` work with those that can be had, and stops them all, however that ended. The data is
- * in `ground`, which the caller removes.
+ * Starts the named systems, calls `use` with those that are available, and stops them all, even after an error. Their
+ * data stays in `ground.work`, which the caller must remove.
  */
 export async function withSystems<T>(
   names: Iterable<SystemName>,
@@ -68,7 +68,7 @@ export async function withSystems<T>(
   }
 }
 
-/** What each of them is, for the report. */
+/** The version of each system, for the report. */
 export function versionsOf(systems: ReadonlyMap<SystemName, System>): Record<string, string> {
   return Object.fromEntries([...systems].map(([name, { version }]) => [name, version]));
 }

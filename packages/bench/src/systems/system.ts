@@ -1,4 +1,4 @@
-/** A measured system: its processes and what its acknowledgements mean. */
+/** The interfaces that every benchmarked system implements, and helpers for them. */
 import type { CqlClient } from "../closed-loop/cql-client.ts";
 import { BenchFailure } from "../processes/failure.ts";
 import type { FreePorts } from "../processes/free-ports.ts";
@@ -18,50 +18,50 @@ export const SYSTEM_NAMES = [
 
 export type SystemName = (typeof SYSTEM_NAMES)[number];
 
-/** What a run provides to start a system. */
+/** The resources that a run provides for starting a system. */
 export interface Ground {
   readonly work: WorkDirectory;
   readonly ports: FreePorts;
-  /** A built checkout of another commit. */
+  /** Path of a built checkout of another commit, from `--baseline`. */
   readonly baseline?: string | undefined;
 }
 
 export interface System {
   readonly name: SystemName;
-  /** Such as `Redis 7.0.15`. */
+  /** Name and version for the report, such as `Redis 7.0.15`. */
   readonly version: string;
-  /** Where clients connect; the masters of a cluster that has others too. */
+  /** The ports for clients. For Redis Cluster, only those of the masters. */
   readonly ports: readonly number[];
-  /** Every process that works for it. */
+  /** Every server process of the system. */
   readonly processes: readonly ServerProcess[];
-  /** How `redis-benchmark` connects, beside its port. */
+  /** Extra connection flags for `redis-benchmark`, such as `--tls`. */
   readonly connectWords?: readonly string[];
-  /** Its client, where it speaks CQL. */
+  /** The CQL client, for Cassandra only. */
   readonly cql?: CqlClient;
-  /** It uses so much CPU when idle that it would disturb the others. */
+  /** True if the system uses so much CPU when idle that it must be paused while others are measured. */
   readonly isRestless?: boolean;
   stop(): Promise<void>;
 }
 
-/** A system whose members can be struck one by one. Members are counted from 0. */
+/** A system whose members can be given faults individually. Member indexes start at 0. */
 export interface Cluster extends System {
-  /** Where members listen for each other. */
+  /** The ports on which members listen for their peers. */
   readonly peerPorts: readonly number[];
   member(index: number): ServerProcess;
-  /** Starts a member that has ended; resolves when the cluster is whole. */
+  /** Restarts a stopped member, and resolves when all members serve and are connected. */
   startAgain(index: number): Promise<void>;
   /** Resolves when every member serves and reaches the others. */
   isWhole(): Promise<void>;
 }
 
 export interface ClusterShape {
-  /** Three unless given. Each key has three replicas. */
+  /** Number of members, 3 by default. Each key has three replicas in any case. */
   readonly members?: number;
   /** Further environment variables for a member, by its index. */
   readonly environmentOf?: (index: number) => Readonly<Record<string, string>>;
 }
 
-/** It cannot be measured here; the reason says what to do about that. */
+/** A system that is unavailable on this machine. `missing` says why, and how to install it. */
 export interface Missing {
   readonly name: SystemName;
   readonly missing: string;
@@ -71,7 +71,7 @@ export function isMissing(found: System | Missing): found is Missing {
   return "missing" in found;
 }
 
-/** What each of them is; stands below its figures. */
+/** A description of each system, printed below the results. */
 export const DESCRIPTIONS: Readonly<Record<SystemName, string>> = {
   echo: "one process that parses commands and answers +OK: the control of a run",
   kvorum: "three members; R = W = 2 of 3 replicas; concurrent writes are kept",
@@ -83,12 +83,12 @@ export const DESCRIPTIONS: Readonly<Record<SystemName, string>> = {
   engine: "the storage of one kvorum member, in its own process; no network, one copy",
 };
 
-/** Stops all, the last first, even when one of them fails. */
+/** Stops all processes concurrently, signalling them in reverse order. */
 export async function stopAll(processes: readonly ServerProcess[]): Promise<void> {
   await Promise.all(processes.toReversed().map((server) => server.stop()));
 }
 
-/** Waits for what makes an system ready; when that fails, nothing of it is left running. */
+/** Awaits `ready`. If that fails, stops all `processes` and rethrows. */
 export async function readyOrStopped(
   processes: readonly ServerProcess[],
   ready: () => Promise<void>,

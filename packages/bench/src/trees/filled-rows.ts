@@ -1,4 +1,4 @@
-/** The records of many keys as two replicas hold them alike, in the order of their storage keys. */
+/** Generates the initial records that both replicas hold, sorted by storage key. */
 import { compareBytes, recordKey, slotOf, type Bytes } from "@kvorum/core";
 import { contextWith, encodeSingle } from "@kvorum/core/parts";
 
@@ -9,7 +9,10 @@ export interface FilledRows {
 
 const NAMESPACE = 1;
 const NO_CONTEXT = new Uint8Array(0);
-/** The run of a member that is in no topology, so that no member mints in it. */
+/**
+ * The records are attributed to a member id outside the topology, so their dots cannot collide with those of new
+ * writes.
+ */
 const WRITER = 9;
 const RUN_START = 1_000;
 
@@ -37,7 +40,7 @@ export function filledRows(count: number, valueBytes: number): FilledRows {
   return { keys: rows.map(({ key }) => key), records: rows.map(({ record }) => record) };
 }
 
-/** The first index from which on keys are not below this one. */
+/** Binary search: the index of the first entry of `keys` that is ≥ `key`. */
 export function firstFrom(keys: readonly Bytes[], key: Bytes): number {
   let low = 0;
   let high = keys.length;

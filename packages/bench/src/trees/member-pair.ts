@@ -1,6 +1,6 @@
 /**
- * Two members of core in one process, replicas of the same keys: their clock is moved by hand, what they say to each other
- * is counted, and so is the time that each of them computes.
+ * Two core members in one process, both replicas of the same keys, on a simulated clock. Counts the bytes that they
+ * exchange and the CPU time that each uses.
  */
 import {
   bootMember,
@@ -46,14 +46,14 @@ class PipeEnd implements LinkWriter {
   }
 }
 
-/** One of the two. */
+/** A member of the pair, with its storage and its ends of the links. */
 export class Side {
   readonly id: number;
   readonly storage: RowStorage;
   readonly ends = new Map<LinkId, PipeEnd>();
   member: Member | null = null;
   alarmMs = Infinity;
-  /** Computed so far, in ms. */
+  /** CPU time that this member has used so far, in ms. */
   busyMs = 0;
 
   constructor(id: number, rows: FilledRows) {
@@ -66,7 +66,7 @@ export class Side {
     try {
       return work();
     } finally {
-      // Not by the clock on the wall: others may have the core meanwhile.
+      // Measure CPU time, not wall time: other processes may be scheduled in between.
       const { user, system } = process.cpuUsage(began);
       this.busyMs += (user + system) / 1_000;
     }
@@ -85,10 +85,10 @@ export class MemberPair {
   #nowMs = 1_000;
   #links = 0;
   #isConnected = true;
-  /** Both ways, since the beginning. */
+  /** Bytes sent so far, in both directions together. */
   wireBytes = 0;
 
-  /** Both hold these rows and know nothing of their sums yet. */
+  /** Both members start with `rows` in storage, and have yet to build their hash trees. */
   constructor(rows: FilledRows) {
     this.sides = [new Side(1, rows), new Side(2, rows)];
     for (const side of this.sides) this.#boot(side);
@@ -99,21 +99,21 @@ export class MemberPair {
     return this.#topology.preferenceLists.length;
   }
 
-  /** Of both, slots whose sums are being found out. */
+  /** Number of slots whose hash sums are still being computed, summed over both members. */
   get slotsUnknown(): number {
     return this.sides.reduce((sum, { member }) => sum + (member?.status().maintenance.slotsUnknown ?? 0), 0);
   }
 
-  /** Of both, keys that are in the sums. */
+  /** Number of keys that the hash trees cover, summed over both members. */
   get keysKnown(): number {
     const all = this.sides.flatMap(({ member }) => member?.partitions(0, this.partitions) ?? []);
     return all.reduce((sum, { keys }) => sum + keys, 0);
   }
 
-  /** Time passes, and all that follows from it happens. */
+  /** Advances the clock by one tick, fires due alarms, and processes all resulting work. */
   tick(): void {
     this.#nowMs += TICK_MS;
-    // Founds the cluster as soon as the two have met, and does nothing from then on.
+    // `found` initializes the cluster once the members have connected, and is a no-op after that.
     this.sides[0].member?.found();
     for (const side of this.sides) {
       if (side.alarmMs > this.#nowMs) continue;
@@ -123,7 +123,7 @@ export class MemberPair {
     this.settle();
   }
 
-  /** Everything is answered and delivered, and no time passes. */
+  /** Completes storage calls and delivers messages until both members are idle, without advancing the clock. */
   settle(): void {
     for (let isBusy = true; isBusy;) {
       isBusy = false;
@@ -135,7 +135,7 @@ export class MemberPair {
     }
   }
 
-  /** From now on the two do not reach each other. */
+  /** Closes the links between the members, and makes dials fail until `connect` is called. */
   cut(): void {
     this.#isConnected = false;
     for (const side of this.sides) for (const link of Array.from(side.ends.keys())) this.#close(side, link);
@@ -146,7 +146,9 @@ export class MemberPair {
     this.#isConnected = true;
   }
 
-  /** Writes at the first member alone, and waits. Throws unless all are acknowledged. */
+  /**
+   * Writes `keys` through the first member with W = 1, and ticks until all are acknowledged. Throws if they are not.
+   */
   write(keys: readonly Bytes[], value: Bytes): void {
     const [side] = this.sides;
     let done = 0;
@@ -168,7 +170,7 @@ export class MemberPair {
     const parts = {
       self: id,
       topology: this.#topology,
-      // Hints would mend what is to be found.
+      // Disable hints: they would repair the differences that anti-entropy is supposed to find.
       limits: { ...DEFAULT_LIMITS, hintsMax: 0, scrubPassMs: 0 },
       clock: { wallMs: () => START_MS + this.#nowMs, monoMs: () => this.#nowMs },
       alarm: { wakeAt: (monoMs: number) => (side.alarmMs = monoMs) },
@@ -231,7 +233,7 @@ export class MemberPair {
   }
 }
 
-/** At one replica, which is enough to be acknowledged here. */
+/** Template for writes. W = 1, so that they succeed while the members are disconnected. */
 const WRITE: PutRequest = {
   kind: "put",
   namespace: 1,

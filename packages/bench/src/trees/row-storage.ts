@@ -1,6 +1,6 @@
 /**
- * A storage in memory over rows that two members share until they change them: a million records twice would be much
- * memory. What is asked is answered when it is pumped.
+ * In-memory `Storage` whose initial records are shared by two members, because two copies of a million records would
+ * take much memory. Calls are queued, and complete when `pump` is called.
  */
 import {
   assert,
@@ -27,9 +27,12 @@ const NOTHING: StorageSizes = {
 export class RowStorage implements Storage {
   readonly syncedRound = 0;
   readonly #keys: readonly Bytes[];
-  /** This member's own, by the place of the key. */
+  /**
+   * This member's records, at the same indexes as `#keys`. The array is a copy, so writes do not affect the other
+   * member.
+   */
   readonly #records: Bytes[];
-  /** What are no records, by latin1 text. */
+  /** Entries that are not records, keyed by their storage key as a latin1 string. */
   readonly #others = new Map<string, Bytes>();
   #queue: (() => void)[] = [];
 
@@ -64,7 +67,8 @@ export class RowStorage implements Storage {
     tag: number,
   ): void {
     this.#queue.push(() => {
-      // A range may begin at the start of a slot, which is shorter than any key.
+      // Detect a range of records by its first byte: `from` may be just a slot prefix, which is shorter than any record
+      // key.
       const { keys, values, more } =
         from[0] === this.#keys[0]?.[0]
           ? this.#recordsOf(from, to, rowsMax, bytesMax)
@@ -85,7 +89,7 @@ export class RowStorage implements Storage {
   }
 
   onTurnEnd(): void {
-    // Everything waits for the pump.
+    // No-op: queued calls complete in `pump`.
   }
 
   pendingCalls(): ReturnType<Storage["pendingCalls"]> {
@@ -96,7 +100,7 @@ export class RowStorage implements Storage {
     return NOTHING;
   }
 
-  /** Whether there was anything to answer. */
+  /** Completes all queued calls. Returns whether there were any. */
   pump(): boolean {
     const queue = this.#queue;
     this.#queue = [];
