@@ -1,5 +1,5 @@
-// Builds every package and checks the types of all tests and scripts. A compiler that builds in steps leaves the
-// output of deleted files behind, and such a ghost still runs; so the ghosts go first.
+// Builds every package and type-checks all tests and scripts. First removes the output of deleted source files, which
+// an incremental build leaves behind and which could still be imported and run.
 import { fileURLToPath } from "node:url";
 import { spawn } from "node:child_process";
 import { existsSync, readdirSync, rmSync } from "node:fs";

@@ -1,6 +1,6 @@
-// Makes kvorum-VERSION.tgz. `npm install -g` installs the kvorum command from it without this repository, a registry or
-// a compiler: all dependencies are inside, in the versions that the tests ran with. The only argument is the folder to
-// write to; without it, the root of the repository.
+// Builds kvorum-VERSION.tgz, from which `npm install -g` installs the kvorum command without this repository, a
+// registry or a compiler. All dependencies are bundled, in the versions that the tests ran with. The only argument is
+// the output folder, by default the root of the repository.
 import { fileURLToPath } from "node:url";
 import { execFileSync } from "node:child_process";
 import {
@@ -19,7 +19,7 @@ import { basename, dirname, join, relative, resolve } from "node:path";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
-/** Files and folders that packages have for their developers, debuggers and readers. Licences stay. */
+/** Files and folders of dependencies that are not needed at run time, and are left out. Licences are kept. */
 const UNUSED = [
   /\.([cm]?ts|map|tsbuildinfo|cc|bare)$/,
   /^(?!licen[cs]e|notice|readme).*\.(md|markdown)$/i,
@@ -27,9 +27,9 @@ const UNUSED = [
   /^tsconfig.*\.json$/,
   /^(\.github|benchmarks?|docs|examples?|fixtures|integration|spec|tests?)$/,
 ];
-/** Pages for developers of kvorum. */
+/** Documents for developers of kvorum, which the package leaves out. */
 const INTERNAL_PAGES = new Set(["adr", "simulator.md"]);
-/** Platforms that kvorum runs on; the storage engine brings a library for each, and for others. */
+/** The supported platforms. The storage engine's prebuilt libraries for all other platforms are left out. */
 const PLATFORMS = new Set(["linux-x64", "linux-arm64"]);
 
 /** @param {string} path */

@@ -1,9 +1,10 @@
-// Runs tests. Each gate and each test counts as one, and the last line is always the sum.
-//   npm test                        the gates and the quick set
-//   npm run test:full               the full set: everything that npm test leaves out
-//   npm test -- --minutes 14        npm test, then as much of the full set as begins within so many minutes
-//   npm test -- --only core         tests of both sets whose path contains "core"
-//   npm test -- --only core -t put  further words go to vitest as they are
+// Runs the gates (build, formatter, linter, knip) and the tests. Each counts as one result, and the last line is the
+// total.
+//     npm test                        the gates and the quick set
+//     npm run test:full               the full set: everything that npm test leaves out
+//     npm test -- --minutes 14        npm test, then the tests of the full set that start within 14 minutes
+//     npm test -- --only core         tests of both sets whose path contains "core"
+//     npm test -- --only core -t put  further arguments are passed to vitest unchanged
 import { fileURLToPath } from "node:url";
 import { spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -91,7 +92,7 @@ async function runTests(words, counts, { set, untilMs }) {
   const tests = found ?? { passed: 0, failed: 0, skipped: 0 };
   const ranNothing = tests.passed + tests.failed === 0;
   if (ranNothing) console.log("FAILED vitest ran no test");
-  // A crash that no test answers for is a failure of its own.
+  // If vitest crashed or ran nothing without reporting a failed test, count that as one failure.
   if (tests.failed === 0 && (status !== 0 || found === null || ranNothing)) tests.failed = 1;
   counts.passed += tests.passed;
   counts.failed += tests.failed;

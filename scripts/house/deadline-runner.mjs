@@ -1,5 +1,5 @@
-// With KVORUM_TEST_UNTIL (ms since 1970) no test and no file begins after that instant. What runs then runs to its end: a
-// test that is aborted goes on beside the clean-up of its file, and fails for that.
+// A vitest runner that skips every test and file that would start after KVORUM_TEST_UNTIL (ms since 1970). Running
+// tests are allowed to finish: an aborted test would keep running during its file's clean-up, and fail because of that.
 import { TestRunner } from "vitest";
 
 const untilMs = Number(process.env["KVORUM_TEST_UNTIL"] ?? Infinity);

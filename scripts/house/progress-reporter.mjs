@@ -1,4 +1,4 @@
-// A reporter of vitest: failures in full, one line that says what is running and how far it is, and the counts that
+// A vitest reporter that prints failures in full and a one-line progress status, and writes the counts that
 // scripts/test.mjs adds up.
 import { writeFileSync } from "node:fs";
 import { basename } from "node:path";
@@ -13,10 +13,10 @@ import { MinimalReporter } from "vitest/node";
  */
 
 const isTerminal = process.stdout.isTTY;
-/** A log of a run stays readable; a terminal shows one line that changes. */
+/** Interval of the progress line. A terminal overwrites it in place; in a log it is rare, to keep the log readable. */
 const SHOWN_EVERY_MS = isTerminal ? 500 : 15_000;
 const SLOWEST = 8;
-/** Of an error that is shown before the run has ended. */
+/** Errors that are printed while the run is still going are truncated to this length. */
 const ERROR_CHARS_MAX = 2_000;
 
 /** @param {TestModule} module @param {Counts} counts */
@@ -55,7 +55,8 @@ export default class ProgressReporter extends MinimalReporter {
 
   /** @override @param {TestCase} test */
   onTestCaseReady(test) {
-    // Reports come in batches, so that a test may be reported after its file.
+    // Reports arrive in batches, so a test may be reported after its file has ended. Do not mark the file as running
+    // again.
     if (this.running.has(test.module.id))
       this.running.set(test.module.id, `${basename(test.module.moduleId)}: ${test.name}`);
   }
@@ -71,7 +72,7 @@ export default class ProgressReporter extends MinimalReporter {
     this.tell(basename(module.moduleId), module.errors());
   }
 
-  /** At once: nobody has to wait for the end of a long run to begin with a failure. */
+  /** Prints errors immediately, so that a developer can look into a failure before a long run ends. */
   tell(
     /** @type {string} */ name,
     /** @type {readonly { message: string, diff?: string }[] | undefined} */ errors,

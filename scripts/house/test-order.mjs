@@ -1,5 +1,5 @@
-// The order in which test files run: first those nearest to what the last commits changed, then the slowest known
-// kinds, so that no core is left with a long file at the end.
+// Orders the test files. In a run with a deadline, those closest to recently changed files come first. Otherwise the
+// slowest kinds of tests come first, so that no core is left with a long file at the end.
 import { fileURLToPath } from "node:url";
 import { spawnSync } from "node:child_process";
 import { relative } from "node:path";
@@ -21,7 +21,7 @@ function git(...words) {
   return spawnSync("git", words, { cwd: root, encoding: "utf8" }).stdout ?? "";
 }
 
-/** Files that the last commits and the work tree change; none outside of a repository. */
+/** Files changed by the last `COMMITS` commits or in the working tree. Empty outside a git repository. */
 function changedFiles() {
   const text = `${git("log", `-${COMMITS}`, "--name-only", "--format=")}\n${git("diff", "--name-only", "HEAD")}`;
   return [...new Set(text.split("\n"))].filter((path) => path !== "");

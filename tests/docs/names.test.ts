@@ -1,4 +1,6 @@
-/** Names that pages mention exist, and what the simulator does has its row. */
+/**
+ * Checks that configuration keys named in the docs exist, and that the simulator's page lists every fault and checker.
+ */
 import { expect, test } from "vitest";
 import { listFiles, read } from "../house/sources.ts";
 

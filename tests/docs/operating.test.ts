@@ -1,4 +1,4 @@
-// The page for operators lists every event and every code, and the unit file can be used.
+// Checks that docs/operating.md lists every event and error code, and that the example systemd unit is valid.
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -15,7 +15,7 @@ function codesIn(cell: string): string[] {
   return [...cell.matchAll(/`([A-Za-z_-]+)`/g)].map(([, name = ""]) => name);
 }
 
-/** Whoever tells an event, by the name of the function that is called. */
+/** Names of the functions that log an event or report a fatal error. */
 const tellers = /^#?(event|note|tell|lifecycle|fatal|fail)$/;
 const levels = new Set(["debug", "info", "warn", "error"]);
 
@@ -25,7 +25,10 @@ function calleeName(node: SyntaxNode): string {
   return isNode(named) && typeof named["name"] === "string" ? named["name"] : "";
 }
 
-/** The words in kebab-case that are given to tellers; text for people has spaces. */
+/**
+ * Finds event names in a source file: kebab-case string literals passed to `tellers`. Messages differ by containing
+ * spaces.
+ */
 function toldIn(path: string, text: string): string[] {
   const found: string[] = [];
   for (const { node } of walk(parse(path, text))) {
@@ -51,7 +54,7 @@ const sources = [...listFiles("packages/core/src"), ...listFiles("packages/serve
 it("knows every event and every code with which a member stops", () => {
   const told = new Set(sources.flatMap((path) => toldIn(path, read(path))));
   expect([...told].filter((name) => !documented.has(name))).toEqual([]);
-  // The net has meshes of the right size.
+  // Sanity check that the search finds known events, so that the assertion above cannot pass vacuously.
   for (const name of [
     "peer-refused",
     "clock-resumed",
@@ -101,7 +104,7 @@ test("the unit starts a member with options that the command has", () => {
   expect(unit).toMatch(/^Environment=UV_THREADPOOL_SIZE=8$/m);
   expect(unit).toMatch(/^Environment=MALLOC_ARENA_MAX=2$/m);
   expect(unit).toMatch(/^Restart=on-failure$/m);
-  // 2 and 4 are errors that an operator has to correct; the page has them.
+  // Exit codes 2 and 4 are errors that an operator must correct (docs/operating.md), so systemd must not restart.
   expect(unit).toMatch(/^RestartPreventExitStatus=2 4$/m);
   expect(unit).toMatch(/^SystemCallErrorNumber=EPERM$/m);
   expect(Number(/^LimitNOFILE=(\d+)$/m.exec(unit)?.[1])).toBeGreaterThan(20_000);
@@ -117,7 +120,7 @@ test.skipIf(!systemd)("systemd finds nothing wrong with the unit", () => {
     writeFileSync(path, text.replace("/usr/bin/node", process.execPath).replace("/opt/kvorum", root));
     const { stdout, stderr, status } = spawnSync(analyzer, ["verify", path], { encoding: "utf8" });
     rmSync(folder, { recursive: true });
-    // Units of the machine itself may have faults of their own.
+    // Keep only messages about kvorum: the machine's other units may have problems too.
     const ours = `${stdout}${stderr}`.split("\n").filter((line) => line.includes("kvorum"));
     return status === 0 ? ours.join("\n") : `status ${status}: ${ours.join("\n")}`;
   };

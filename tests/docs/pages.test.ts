@@ -1,4 +1,4 @@
-// Every page can be read on a screen, and its links lead somewhere.
+// Checks that the Markdown pages fit on a screen and have no broken links.
 import { existsSync } from "node:fs";
 import { dirname, join, normalize } from "node:path";
 import { expect, test } from "vitest";
@@ -13,7 +13,7 @@ const pages = [
   ...[...listFiles("docs"), ...listFiles("packages/core/transcripts")].filter((path) => path.endsWith(".md")),
 ];
 
-/** Headings as links name them. */
+/** The link anchors of a page's headings. */
 function anchorsOf(path: string): Set<string> {
   const titles = [...read(path).matchAll(/^#+ (.+)$/gm)].map(([, title = ""]) => title);
   return new Set(

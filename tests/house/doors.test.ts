@@ -1,5 +1,5 @@
-// Two nets over the same holes: the linter reads core's source, the guard watches it run. What one of them knows of the
-// host, the other must know as well.
+// Two checks keep core from using nondeterministic host APIs: the linter on the source, and the simulator's guard at
+// run time. These tests keep their two lists of forbidden APIs in sync.
 import { expect, it } from "vitest";
 import { read } from "./sources.ts";
 import { DOORS } from "../../packages/sim/src/world/doors.ts";
@@ -17,7 +17,7 @@ interface Restriction {
   readonly property?: string;
 }
 
-/** What core must not name, as the linter has it: `Date`, `Math.pow`, `*.localeCompare`. */
+/** The names that the linter forbids in core, such as `Date`, `Math.pow` and `*.localeCompare`. */
 function linted(): string[] {
   const { overrides } = JSON.parse(read(".oxlintrc.json").replace(/^\s*\/\/.*$/gm, "")) as LintConfig;
   const core = overrides.find(({ files }) => files.includes("packages/core/src/**/*.ts"));
@@ -43,7 +43,7 @@ it("what the guard keeps closed, the linter forbids core to name", () => {
 });
 
 it("what the linter forbids because runs would differ, the guard keeps closed", () => {
-  // These cannot tell two runs apart, or cannot be had at all without one of the others.
+  // The guard may ignore these names: they are deterministic, or reachable only through an API that it does block.
   const harmless = new Set(
     `SharedArrayBuffer console Buffer URL TextEncoder TextDecoder AbortController EventTarget structuredClone globalThis
      global window self navigator require eval Function escape unescape Worker`.split(/\s+/),

@@ -1,5 +1,5 @@
 export interface Finding {
-  /** Where: `path#name`. */
+  /** Location of the finding, as `path#name`. */
   readonly key: string;
   readonly what: string;
 }

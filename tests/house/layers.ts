@@ -1,7 +1,7 @@
 /**
- * The order of rooms. `layers.json` lists each package's rooms (folders of `src`) from the bottom up: a room imports
- * itself and rooms of lower lines. Files directly in `src` compose, and import any room. Tests import any room of their
- * own package.
+ * Checks the layering of imports. `layers.json` lists each package's "rooms" (folders of `src`) in layers, lowest
+ * first. A room may import only itself and rooms of lower layers. Files directly in `src`, and tests, may import any
+ * room of their own package.
  */
 import { posix } from "node:path";
 import layers from "./layers.json" with { type: "json" };
@@ -22,7 +22,10 @@ const names: Readonly<Record<Name, string>> = {
 
 interface Place {
   readonly name: string;
-  /** The longest that matches; empty directly in `src`; null: not in the list. */
+  /**
+   * The most specific listed folder that contains the file. "" for a file directly in `src`, null if no listed folder
+   * matches.
+   */
   readonly room: string | null;
 }
 
@@ -64,7 +67,7 @@ function wrongImport(path: string, specifier: string): string | null {
     : `${own.room} must not import ${target.room === "" ? "the files in src" : target.room}`;
 }
 
-/** What is wrong with the imports of one file, a line of text each. */
+/** Returns one message for each import of the file that violates the layering. */
 export function layerFaults(path: string, text: string): string[] {
   return importsOf(path, text).flatMap(({ specifier, line }) => {
     const wrong = wrongImport(path, specifier);

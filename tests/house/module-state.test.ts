@@ -3,15 +3,15 @@ import { allState, stateOf } from "./module-state.ts";
 
 const path = "packages/core/src/base/a.ts";
 
-/** The names of what is found. */
+/** The names that the check flags in `text`. */
 function found(text: string): string[] {
   return stateOf(path, text).map(({ key }) => key.replace(`${path}#`, ""));
 }
 
 it("no module of core keeps anything from one member to the next", () => {
-  // Memory that is given away in pieces: which member gets which piece cannot be seen by any of them.
+  // Allowed: a slab allocator. Members share the slab, but cannot observe which piece of it each one gets.
   const slab = "packages/core/src/base/transient-bytes.ts";
-  // Which code sums large texts; the sums are the same.
+  // Allowed: the choice of CRC implementation for large inputs, which does not affect the checksums.
   const sums = "packages/core/src/base/crc32c.ts#native";
   expect(new Set(allState().map(({ key }) => key))).toEqual(new Set([sums, `${slab}#slab`, `${slab}#used`]));
 });

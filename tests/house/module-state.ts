@@ -1,6 +1,6 @@
-// What a module of core keeps from one call to the next. Simulated members share their modules, and so do two runs of
-// a seed: a member would learn from another, or from a run before, what no real one can know. A module may work
-// something out while it is loaded; after that nothing at its top changes.
+// Finds mutable module-level state in core. Simulated members share their modules, and so do two runs of a seed, so
+// such state would leak information that no real member could have. A module may compute values while it loads, but
+// must not change them afterwards.
 import { isCore, listCode, read } from "./sources.ts";
 import { isNode, lineAt, parse, walk, type SyntaxNode } from "./syntax.ts";
 import type { Finding } from "./finding.ts";
@@ -8,7 +8,9 @@ import type { Finding } from "./finding.ts";
 const functions = /^(FunctionDeclaration|FunctionExpression|ArrowFunctionExpression)$/;
 const changing =
   /^(set|add|delete|clear|push|pop|shift|unshift|splice|sort|reverse|fill|copyWithin|set(Uint|Int|Float|BigU?[Ii]nt)\d+)$/;
-/** Immutable unless changed in place. Any other object may have state of its own. */
+/**
+ * Built-in containers, which change only through visible writes. An instance of any other class may have hidden state.
+ */
 const containers =
   /^(Map|Set|Array|ArrayBuffer|DataView|(Uint8|Uint16|Uint32|Int8|Int16|Int32|Float32|Float64)Array)$/;
 
@@ -16,7 +18,7 @@ interface Declared {
   readonly node: SyntaxNode;
   readonly init: SyntaxNode | null;
   readonly isExported: boolean;
-  /** Declared with a type that cannot be written to. */
+  /** Whether the variable is annotated with a `readonly` or `Readonly…` type. */
   readonly isReadonly: boolean;
 }
 
@@ -32,7 +34,7 @@ function constructorOf(node: SyntaxNode): string | null {
   return node.type === "NewExpression" ? nameOf(node["callee"]) : null;
 }
 
-/** Without brackets and without words about its type; but `as const` says something. */
+/** Strips parentheses and type assertions from an expression. Keeps `as const`, which marks the value as immutable. */
 function bare(node: unknown): SyntaxNode | null {
   if (!isNode(node)) return null;
   const { expression, typeAnnotation } = node;
@@ -40,7 +42,7 @@ function bare(node: unknown): SyntaxNode | null {
   return /^(TS|Parenthesized|Chain)\w*Expression$/.test(node.type) && !isConst ? bare(expression) : node;
 }
 
-/** The variables at the top of a module, by name. */
+/** The top-level variables of a module, by name. */
 function variables(tree: SyntaxNode, text: string): Map<string, Declared> {
   const found = new Map<string, Declared>();
   for (const statement of nodesOf(tree["body"])) {
@@ -60,7 +62,7 @@ function variables(tree: SyntaxNode, text: string): Map<string, Declared> {
   return found;
 }
 
-/** Everything that a module may change by name: what it declares and what it imports. */
+/** The names of a module's imports and of its top-level functions and classes, any of which it could mutate. */
 function namesOf(tree: SyntaxNode): Set<string> {
   const statements = nodesOf(tree["body"]);
   const inner = statements.map(({ declaration }) => declaration).filter(isNode);
@@ -70,7 +72,7 @@ function namesOf(tree: SyntaxNode): Set<string> {
   ]);
 }
 
-/** `a` in `a.b[c].d`. */
+/** The root identifier of a member expression: `a` in `a.b[c].d`. */
 function rootOf(node: unknown): string {
   const inner = bare(node);
   return inner !== null && inner.type === "MemberExpression" ? rootOf(inner["object"]) : nameOf(inner);
@@ -80,7 +82,7 @@ function isMember(node: unknown): node is SyntaxNode {
   return isNode(node) && node.type === "MemberExpression";
 }
 
-/** The name at the beginning of what this node changes. */
+/** The root identifier of the object that `node` mutates, or "" if it mutates none. */
 function changedBy(node: SyntaxNode, patterns: ReadonlySet<string>): string {
   const { type, left, argument, callee } = node;
   if (type === "AssignmentExpression") return isMember(left) ? rootOf(left) : "";
@@ -92,13 +94,13 @@ function changedBy(node: SyntaxNode, patterns: ReadonlySet<string>): string {
   return changing.test(called) || (/^(test|exec)$/.test(called) && patterns.has(root)) ? root : "";
 }
 
-/** A pattern that remembers where its last match ended. */
+/** Whether `init` is a regular expression with the flag `g` or `y`, which keeps state in `lastIndex`. */
 function remembers(init: SyntaxNode | null): boolean {
   const regex = init === null ? null : init["regex"];
   return typeof regex === "object" && regex !== null && "flags" in regex && /[gy]/.test(String(regex.flags));
 }
 
-/** An empty container is meant to be filled, unless it has no room. */
+/** Whether `init` creates a container without contents, presumably to be filled later. A length of 0 does not count. */
 function isBlank(init: SyntaxNode): boolean {
   const [first] = nodesOf(init["arguments"]);
   if (init.type === "ArrayExpression") return nodesOf(init["elements"]).length === 0;
@@ -119,7 +121,7 @@ function declarationFault({ init, isExported, isReadonly }: Declared): string | 
   return isExported && isOpen && !isReadonly ? "can be changed by its importers" : null;
 }
 
-/** Every node inside a function, once. */
+/** Yields each node that is inside a function exactly once, even in nested functions. */
 function* insideFunctions(tree: SyntaxNode): Generator<{ node: SyntaxNode; parent: SyntaxNode | null }> {
   const seen = new Set<SyntaxNode>();
   for (const { node: outer } of walk(tree)) {
@@ -131,7 +133,7 @@ function* insideFunctions(tree: SyntaxNode): Generator<{ node: SyntaxNode; paren
   }
 }
 
-/** The key is `path#NAME`. */
+/** Finds the mutable module-level state in one file of core. Each finding's key is `path#NAME`. */
 export function stateOf(path: string, text: string): Finding[] {
   if (!isCore(path)) return [];
   const tree = parse(path, text);

@@ -1,29 +1,30 @@
-// What depends on more than the data, in core. An object puts keys that look like numbers first, a sort without
-// an order compares texts, and a stack trace says where files lie: two members, or two runs, could disagree.
+// Finds constructs in core whose result depends on more than the data, so that two members or two runs could disagree.
+// Objects list integer-like keys first, `sort` without a comparator compares strings, and stack traces contain file
+// paths.
 import { isCore, listCode, read } from "./sources.ts";
 import { isNode, lineAt, parse, walk, type SyntaxNode } from "./syntax.ts";
 import type { Finding } from "./finding.ts";
 
-/** A name, as an identifier or as a text in brackets. */
+/** The name of an identifier or the value of a string literal. Null for any other node. */
 function nameOf(node: unknown): string | null {
   if (!isNode(node)) return null;
   if (node.type === "Identifier") return String(node["name"]);
   return node.type === "Literal" && typeof node["value"] === "string" ? node["value"] : null;
 }
 
-/** What `x.y` and `x["y"]` are called after. */
+/** The property name in `x.y` or `x["y"]`. Null for any other node. */
 function memberOf(node: unknown): string | null {
   if (!isNode(node) || node.type !== "MemberExpression") return null;
   const { computed, property } = node;
   return computed === true && isNode(property) && property.type !== "Literal" ? null : nameOf(property);
 }
 
-/** Names in capitals are constants of a module, and their keys are written in the source. */
+/** Upper-case names are taken to be module constants, whose keys are fixed in the source. */
 function isConstant(node: unknown): boolean {
   return /^[A-Z][A-Z0-9_]+$/.test(nameOf(node) ?? "");
 }
 
-/** Nothing, `undefined`, or one of two that may be `undefined`. */
+/** Whether an argument is absent, is `undefined`, or is a conditional expression with such a branch. */
 function mayBeMissing(node: unknown): boolean {
   if (!isNode(node)) return true;
   const branches = node.type === "ConditionalExpression" ? [node["consequent"], node["alternate"]] : [];
@@ -46,7 +47,7 @@ function callFault(node: SyntaxNode): { rule: string; what: string } | null {
     : null;
 }
 
-/** A number as written, perhaps with a minus: the compiler works its power out. */
+/** Whether an operand is a literal, possibly negated. A power of two literals is constant-folded, so it is allowed. */
 function isNumber(side: unknown): boolean {
   if (!isNode(side)) return false;
   return side.type === "Literal" || (side.type === "UnaryExpression" && isNumber(side["argument"]));
@@ -65,7 +66,7 @@ function orderFault(node: SyntaxNode): { rule: string; what: string } | null {
   return node.type === "CallExpression" ? callFault(node) : null;
 }
 
-/** The key is `path#rule`. */
+/** Finds these constructs in one file of core. Each finding's key is `path#rule`. */
 export function ordersOf(path: string, text: string): Finding[] {
   if (!isCore(path)) return [];
   const found: Finding[] = [];

@@ -1,4 +1,4 @@
 import fc from "fast-check";
 
-// Runs before every test file. A failing property prints its seed and path; both, given to fc.assert, replay it.
+// Runs before every test file. To replay a failing property, pass the seed and path that it prints to `fc.assert`.
 fc.configureGlobal({ numRuns: Number(process.env["KVORUM_PROPERTY_RUNS"]) });

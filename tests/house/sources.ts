@@ -1,4 +1,4 @@
-/** The project's own files; generated and installed ones are left out. */
+/** Lists and reads the project's source files, skipping generated and installed ones. */
 import { readFileSync, readdirSync } from "node:fs";
 import { join, relative, sep } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -30,7 +30,7 @@ export function isTestCode(path: string): boolean {
   return /^tests\/|\/src\/testing\.ts$|\.(test|conformance|fixture)\.ts$/.test(path);
 }
 
-/** Shipped code of core: the same in production and in the simulator. */
+/** Whether a file is non-test code of core, which runs both in production and in the simulator. */
 export function isCore(path: string): boolean {
   return path.startsWith("packages/core/src/") && isCode(path) && !isTestCode(path);
 }

@@ -1,7 +1,9 @@
-/** Syntax trees of source files. The compiler in use offers no interface for this, so oxc-parser does it. */
+/**
+ * Parses source files into syntax trees with oxc-parser, because the TypeScript compiler in use has no API for that.
+ */
 import { parseSync } from "oxc-parser";
 
-/** Its fields depend on its type; the house tests read only a few of them. */
+/** An AST node. Further fields depend on `type` and are left untyped, since the tests read only a few. */
 export interface SyntaxNode {
   readonly type: string;
   readonly start: number;
@@ -33,7 +35,7 @@ export function* walk(node: SyntaxNode, parent: SyntaxNode | null = null): Gener
   for (const child of Object.values(node).flat()) if (isNode(child)) yield* walk(child, node);
 }
 
-/** The number, from 1, of the line that holds an offset. */
+/** The 1-based number of the line that contains `offset`. */
 export function lineAt(text: string, offset: number): number {
   return text.slice(0, offset).split("\n").length;
 }

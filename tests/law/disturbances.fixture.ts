@@ -1,22 +1,24 @@
-/** Faults of a simulated cluster of five members, during which a majority of every key's replicas still answers. */
+/** Faults for a simulated cluster of five members that always leave a majority of each key's replicas available. */
 import { Prng } from "@kvorum/core";
 import type { VirtualSite } from "./virtual-site.fixture.ts";
 
-/** Member 5 stops for 200 ms of every 300. */
+/** Pauses member 5 for 200 ms of every 300 ms. */
 export function stutter(site: VirtualSite): void {
   site.world.member(5).pause();
   site.after(200_000, () => site.world.member(5).resume());
   site.after(300_000, () => stutter(site));
 }
 
-/** Member 5 is killed, and starts again 50 ms later, every 300 ms. */
+/** Kills member 5 every 300 ms, and restarts it 50 ms later. */
 export function crash(site: VirtualSite): void {
   site.world.member(5).kill();
   site.after(50_000, () => site.world.member(5).boot());
   site.after(300_000, () => crash(site));
 }
 
-/** Every 20 ms, other directions between members become up to 50 times slower, so messages overtake each other far. */
+/**
+ * Every 20 ms, makes a new random set of one-way links up to 50 times slower, so that messages arrive far out of order.
+ */
 export function lag(site: VirtualSite, random = new Prng(site.world.options.seed)): void {
   const { ids, network } = site.world;
   for (const from of ids)

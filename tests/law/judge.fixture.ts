@@ -1,4 +1,7 @@
-/** Judges whether a history of Redis commands on one key is linearizable, with the exceptions that its samples name. */
+/**
+ * Checks whether a history of Redis commands on one key is linearizable, allowing for each sample's documented
+ * `Exception`.
+ */
 import { judge } from "../../packages/sim/src/checkers/linearizability/search.ts";
 import type { SequentialModel } from "../../packages/sim/src/checkers/linearizability/sequential-model.ts";
 import type { History, Operation } from "./play.fixture.ts";
@@ -9,19 +12,19 @@ const STEPS_MAX = 5_000_000;
 
 interface Action {
   readonly operation: Operation;
-  /** The exception that applies to it, because another write overlaps it. */
+  /** The exception granted to this operation. "none" unless another client's write overlaps it. */
   readonly exception: Exception;
-  /** A script with the exception `stale-ttl` overlaps it, and may miss its effect on the time to live. */
+  /** True if a `stale-ttl` script overlaps this operation, and may therefore miss its change of the TTL. */
   readonly isMissable: boolean;
-  /** Its bit in `State.placed`; 0 unless a later command of its pipeline must come after it. */
+  /** This operation's bit in `State.placed`. 0 unless a later command of the same pipeline must be ordered after it. */
   readonly bit: bigint;
-  /** The bits of the commands of its pipeline that must come before it. */
+  /** The bits of the commands in the same pipeline that must be ordered before this operation. */
   readonly after: bigint;
 }
 
 interface State extends KeyState {
   readonly placed: bigint;
-  /** The times to live that missable operations have replaced. */
+  /** Earlier TTLs that `isMissable` operations have replaced, and that a `stale-ttl` script may still see. */
   readonly missed: readonly number[];
 }
 
@@ -36,7 +39,7 @@ export class Judge {
       return seen.flatMap((seenUnits) => {
         const { reply, state } = this.#reference.step({ value, units: seenUnits }, operation.call);
         if (reply !== operation.reply && !isExcused) return [];
-        // What has only been looked at stays as it really is.
+        // If the command changed nothing, keep the real TTL rather than the stale one that it may have seen.
         const next = state.value === value && state.units === seenUnits ? { value, units } : state;
         const isMissed = isMissable && next.value === value && next.units !== units;
         return [{ ...next, placed: placed | bit, missed: isMissed ? [...missed, units] : missed }];
@@ -49,7 +52,9 @@ export class Judge {
     describe: ({ operation }) => describe(operation),
   };
 
-  /** A description of each history that no order explains. `strict`: without any exception, as Redis behaves. */
+  /**
+   * Returns a description of each history that is not linearizable. `strict` allows no exceptions, as for Redis itself.
+   */
   violations(
     histories: readonly History[],
     manner: "strict" | "with exceptions" = "with exceptions",
@@ -91,7 +96,7 @@ function timed(operations: readonly Operation[], isStrict: boolean) {
     const isEarly = exception === "early";
     const hasFollower = operations.slice(index + 1).some((other) => other.batch === batch);
     const bit = hasFollower && !isEarly ? 1n << BigInt(index) : 0n;
-    // A pipeline keeps its order, except that reads without a write between them run side by side.
+    // Commands of a pipeline keep their order, except that reads with no write between them may run concurrently.
     const after = bits
       .filter(
         (_, at) =>
@@ -102,7 +107,7 @@ function timed(operations: readonly Operation[], isStrict: boolean) {
     return {
       client: index,
       invokedUs,
-      // A read that shows a write early counts as if it had lasted until that write ended.
+      // A plain read may see an overlapping write early. Model that by extending the read to the end of the write.
       endedUs: isEarly ? Math.max(endedUs, ...writes.map((write) => write.endedUs)) : endedUs,
       action: { operation, exception, isMissable, bit, after },
     };

@@ -1,11 +1,14 @@
-/** The law (see `law.test.ts`) for all pairs of samples, from several states, on clusters of several kinds. */
+/**
+ * The full linearizability check (see `law.test.ts`): all pairs of samples, from several initial states, on several
+ * kinds of cluster.
+ */
 import { describe, expect, test } from "vitest";
 import { loadPatchedCore } from "../../packages/sim/src/mutants/patched-core.ts";
 import { crash, lag, stutter } from "./disturbances.fixture.ts";
 import { SAMPLES, STARTS } from "./samples.fixture.ts";
 import { type Trial, expectNone, violationsOf } from "./virtual-law.fixture.ts";
 
-/** Adds to each seed, to search further: `KVORUM_LAW_SEED=1000 npm test -- --only law.full`. */
+/** Offset added to every seed, to explore other runs: `KVORUM_LAW_SEED=1000 npm test -- --only law.full`. */
 const SEED = Number(process.env["KVORUM_LAW_SEED"] ?? 0);
 
 const KINDS: readonly (Omit<Trial, "seed"> & { readonly kind: string })[] = [
@@ -21,7 +24,7 @@ const KINDS: readonly (Omit<Trial, "seed"> & { readonly kind: string })[] = [
 ];
 
 describe.each(KINDS.map((kind, index) => ({ ...kind, seed: SEED + index })))("$kind", (trial) => {
-  // Each pair runs on every second kind of cluster, each time from another state.
+  // Each pair runs on every second kind of cluster, each time from a different initial state.
   test("pairs, at two members at once", () => {
     const violations = violationsOf(trial, (planner) =>
       planner.pairs

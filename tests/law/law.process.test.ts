@@ -1,6 +1,7 @@
 /**
- * The law's histories on real processes. Redis must pass without any exception, which shows that the reference and the judge ask
- * for what Redis does. A cluster of kvorum must pass with the documented exceptions.
+ * Runs the linearizability check of `law.test.ts` on real processes. Redis must pass with no exceptions, which shows
+ * that the reference model and the checker describe Redis correctly. A kvorum cluster must pass with the documented
+ * exceptions.
  */
 import { connect } from "node:net";
 import { Prng } from "@kvorum/core";
@@ -14,7 +15,7 @@ import { SAMPLES, SIBLINGS } from "./samples.fixture.ts";
 import { Line, type Site } from "./site.fixture.ts";
 import { JUDGE, expectNone } from "./virtual-law.fixture.ts";
 
-/** `first`: commands that each connection begins with. */
+/** A `Site` of real servers on `ports`. Each new connection sends the commands in `first` before any other. */
 function realSite(ports: readonly number[], first: readonly (readonly string[])[]): Site {
   return {
     members: ports.length,
@@ -34,8 +35,9 @@ function realSite(ports: readonly number[], first: readonly (readonly string[])[
 }
 
 /**
- * The law holds while a majority answers, and on a starved machine members take each other for absent. So a check that fails is
- * repeated if members have logged a silence during it, and only then. `silences` counts such lines.
+ * Runs `check`, and retries a failure only if members logged a stall or a suspected peer meanwhile. Linearizability is
+ * promised only while a majority answers, and on an overloaded machine members consider each other down. `silences`
+ * counts such log lines.
  */
 async function expectWhileAnswering(silences: () => number, check: () => Promise<void>): Promise<void> {
   let failure: unknown;
@@ -66,7 +68,8 @@ async function expectLawful(site: Site, system: "redis" | "kvorum", silences = (
     last: isRedis ? [] : [SIBLINGS],
   });
   const plans = [
-    // Five processes take long, and `law.full.test.ts` has all pairs on the same code.
+    // For kvorum, run only every fourth pair: real processes are slow, and `law.full.test.ts` covers all pairs on the
+    // same code.
     ...planner.pairs.filter((_, at) => isRedis || at % 4 === 0).map((pair) => planner.race(pair)),
     ...Array.from({ length: 100 }, () => planner.crowd()),
   ];
@@ -105,6 +108,6 @@ test("five real members keep the law", async () => {
     cluster.members
       .flatMap((member) => cluster.logOf(member, Infinity).split("\n"))
       .filter((line) => /(peer|disk|loop)-(suspect|speaks|stalled|resumed)/.test(line)).length;
-  // A busy machine must not turn into timeouts.
+  // Use a long request timeout, so that a busy machine does not cause failures.
   await expectLawful(realSite(ports, [["KV.DEFAULTS", "TIMEOUT", "60000"]]), "kvorum", silences);
 });

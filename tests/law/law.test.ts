@@ -1,6 +1,7 @@
 /**
- * The law: while a majority answers, Redis commands on a key make no siblings, and their effects are linearizable
- * (docs/guarantees.md). This is the short check; `law.full.test.ts` has all pairs, and several kinds of clusters.
+ * Checks "the law" (docs/guarantees.md): while a majority answers, Redis commands on a key create no siblings, and
+ * their effects are linearizable. This is the quick check; `law.full.test.ts` covers all pairs of commands and several
+ * kinds of cluster.
  */
 import { describe, expect, test } from "vitest";
 import type { Operation } from "./play.fixture.ts";
@@ -44,7 +45,10 @@ function named(text: string): Sample {
 }
 
 describe("the judge", () => {
-  /** Each line is `from-to command -> reply`, after `SET k 1`. Lines with the same `from` and a `|` are one pipeline. */
+  /**
+   * Judges a history that follows `SET k 1`. Each line is `from-to command -> reply`. Lines that start with `|` form
+   * one pipeline.
+   */
   function isLawful(lines: readonly string[], manner?: "strict"): boolean {
     const operations = ['0-1 SET $key 1 -> "OK"', ...lines].map((line, index): Operation => {
       const [, pipe, from, to, text = "", reply = ""] = /^(\|?)(\d+)-(\d+) (.*) -> (.*)$/.exec(line) ?? [];

@@ -1,8 +1,8 @@
-/** Plans of histories: who sends which commands on one key, to which member, and when. */
+/** Generates test plans: which client sends which commands on one key, to which member, and when. */
 import type { Prng } from "@kvorum/core";
 import { type Call, GET, PTTL, STARTS, type Sample, sample } from "./samples.fixture.ts";
 
-/** Commands that a client sends in one piece, after a pause that follows its previous replies. */
+/** Commands that a client sends as one pipeline, `pauseUs` after the replies to its previous batch. */
 export interface Batch {
   readonly pauseUs: number;
   readonly calls: readonly Call[];
@@ -13,19 +13,22 @@ export interface Client {
   readonly batches: readonly Batch[];
 }
 
-/** Phases run one after the other; the clients of a phase run at the same time. */
+/** A list of phases that run in sequence. The clients within a phase run concurrently. */
 export type Plan = readonly (readonly Client[])[];
 
-/** Writes that show what a history has left behind: siblings make `INCR` fail, and a stale claim hides a write. */
+/**
+ * A final write that exposes hidden damage: siblings make `INCR` fail, and a stale causal context would hide its
+ * result.
+ */
 const AFTERWARDS = sample("INCR $key");
 
 export interface PlannerChoices {
   /** The members that clients connect to. */
   readonly members: readonly number[];
-  /** Clients pause for up to this long. A few round trips make every kind of overlap likely. */
+  /** Maximum pause before a batch. A value of a few round trips makes every kind of overlap likely. */
   readonly spreadUs: number;
   readonly samples: readonly Sample[];
-  /** The read that looks for siblings in the end; none for Redis. */
+  /** The final read, which checks for siblings. Empty for Redis. */
   readonly last: readonly Sample[];
 }
 
@@ -38,7 +41,7 @@ export class Planner {
     this.#choices = choices;
   }
 
-  /** Every pair of samples in which at least one writes, a sample with itself too. */
+  /** Every unordered pair of samples with at least one write, including a write paired with itself. */
   get pairs(): (readonly [Sample, Sample])[] {
     const { samples } = this.#choices;
     return samples
@@ -58,7 +61,7 @@ export class Planner {
     );
   }
 
-  /** One client sends the commands in a pipeline. */
+  /** A single client sends the commands in one pipeline. */
   pipeline(samples: readonly Sample[], start = this.pick(STARTS)): Plan {
     return this.#plan(start, [[samples]]);
   }
@@ -67,7 +70,7 @@ export class Planner {
   crowd(samples = this.#choices.samples): Plan {
     const some = <T>(least: number, most: number, make: () => T): T[] =>
       Array.from({ length: least + this.#random.below(most - least + 1) }, make);
-    // With few different commands, each meets the others often.
+    // Draw from a small subset of the commands, so that each of them often overlaps the others.
     const few = some(3, 6, () => this.pick(samples));
     const batch = (): Sample[] => some(1, this.pick([1, 1, 3]), () => this.pick(few));
     return this.#plan(
@@ -76,10 +79,11 @@ export class Planner {
     );
   }
 
-  /** Brings the key into a state, lets the clients run, and reads what is left, also after one more write. */
+  /** Builds a plan: set up the key with `start`, run the clients, then read the key before and after one more write. */
   #plan(start: readonly Sample[], clients: readonly (readonly (readonly Sample[])[])[]): Plan {
     const { members, spreadUs, last } = this.#choices;
-    // In a random order, so that `GT` and `LT` sometimes hold and sometimes do not.
+    // Number the calls in random order. The numbers determine TTLs, so `GT` and `LT` are sometimes true and sometimes
+    // false.
     const count = start.length + clients.flat(2).length;
     const numbers = this.#shuffled(Array.from({ length: count }, (_, index) => index + 1));
     const callOf = (each: Sample): Call => ({ sample: each, number: numbers.pop() ?? 0 });

@@ -1,4 +1,4 @@
-/** Plays plans against a site, and records what clients saw. */
+/** Executes plans against a `Site`, and records the history of requests and replies that the clients saw. */
 import type { Batch, Client, Plan } from "./plans.fixture.ts";
 import { type Call, EXPIRING, meaningOf, wordsOf } from "./samples.fixture.ts";
 import type { Line, Site } from "./site.fixture.ts";
@@ -6,11 +6,14 @@ import type { Line, Site } from "./site.fixture.ts";
 export interface Operation {
   readonly call: Call;
   readonly member: number;
-  /** The same for the operations of one pipeline, which are listed in the order in which they were sent. */
+  /**
+   * Id of the operation's pipeline. The operations of a pipeline appear in the history in the order in which they were
+   * sent.
+   */
   readonly batch: number;
   readonly invokedUs: number;
   readonly endedUs: number;
-  /** As `meaningOf` gives it. */
+  /** The reply, normalized by `meaningOf`. */
   readonly reply: string;
 }
 
@@ -33,7 +36,7 @@ function together(tasks: readonly Task[], done: () => void): void {
 
 export class Player {
   readonly #site: Site;
-  /** Connections that no client uses now, by member. */
+  /** Pool of unused connections, by member. */
   readonly #idle = new Map<number, Line[]>();
   #keys = 0;
   #batches = 0;
@@ -42,7 +45,7 @@ export class Player {
     this.#site = site;
   }
 
-  /** Plays each plan on a key of its own, `lanes` of them at a time. */
+  /** Executes each plan on a fresh key, with up to `lanes` plans running concurrently. */
   play(plans: readonly Plan[], lanes: number, done: (histories: History[]) => void): void {
     const histories: History[] = [];
     const lane: Task = (ended) => {
@@ -75,7 +78,7 @@ export class Player {
         const call = calls[index] as Call;
         const reply = meaningOf(call.sample, text, wallMs);
         operations.push({ call, member, batch, invokedUs, endedUs: site.nowUs(), reply });
-        // A microsecond later, so that the next operation clearly begins after this one has ended.
+        // Continue at least 1 µs later, so that the next operation starts strictly after this one has ended.
         if (index === calls.length - 1) site.after(call.sample === EXPIRING ? site.expiryUs : 1, next);
       });
     };

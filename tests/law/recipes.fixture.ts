@@ -1,14 +1,17 @@
-/** Common uses of Redis, against any site. */
+/** Common Redis usage patterns, which can run against any `Site`. */
 import type { Site } from "./site.fixture.ts";
 
 export interface Limited {
-  /** The replies to all increments, sorted by their numbers. */
+  /** The raw replies to all `INCR`s, sorted by count. */
   readonly counts: readonly string[];
-  /** The reply to `TTL` in the end. */
+  /** The raw reply to a final `TTL`. */
   readonly ttl: string;
 }
 
-/** The usual rate limiter: `INCR`, and `EXPIRE` if that gave 1. Six clients, spread over the members, ask `each` times. */
+/**
+ * The usual rate limiter: `INCR`, then `EXPIRE` if the result is 1. Six clients, spread over the members, each run it
+ * `each` times.
+ */
 export function limit(site: Site, key: string, each: number, done: (limited: Limited) => void): void {
   const counts: string[] = [];
   let running = 6;
@@ -30,15 +33,15 @@ export function limit(site: Site, key: string, each: number, done: (limited: Lim
   }
 }
 
-/** Orders the replies to increments. */
+/** Comparator that sorts raw `INCR` replies by count. */
 export function byCount(a: string, b: string): number {
   return Number(a.slice(1)) - Number(b.slice(1));
 }
 
-/** The replies to so many increments of a new counter. */
+/** The expected raw replies to `count` increments of a new counter. */
 export function counted(count: number): string[] {
   return Array.from({ length: count }, (_, index) => `:${index + 1}\r\n`);
 }
 
-/** The reply to `TTL` for the limiter's key, however slow the machine is. */
+/** Matches the limiter's final `TTL` reply: 5,000 to 6,999 s, which allows for a very slow machine. */
 export const LIMITER_TTL = /^:[56]\d\d\d\r\n$/;

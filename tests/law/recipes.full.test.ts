@@ -1,4 +1,4 @@
-/** Common uses of Redis in virtual time: their results, and what they cost in fsyncs. */
+/** Runs common Redis usage patterns in virtual time, and checks their results and how many fsyncs they cost. */
 import { describe, expect, test } from "vitest";
 import { crash, lag, stutter } from "./disturbances.fixture.ts";
 import { LIMITER_TTL, byCount, counted, limit, type Limited } from "./recipes.fixture.ts";
@@ -30,7 +30,8 @@ test.each([
     const pipeline = Array.from({ length: 5 }, () => ["INCR", `counter-${round}`]);
     const replies = lines.map((): string[] => []);
     site.run<void>((done) => {
-      // Later pipelines arrive while the earlier ones of their connection are being decided.
+      // Stagger the pipelines, so that later ones arrive while earlier ones on the same connection are still in
+      // progress.
       for (const delayUs of [0, 1_000, 3_000, 10_000, 30_000])
         for (const [at, line] of lines.entries())
           site.after(delayUs, () =>
@@ -85,7 +86,10 @@ describe("two regions", () => {
 });
 
 describe("one pipeline", () => {
-  /** The replies, and the most fsyncs that they took at any member. */
+  /**
+   * Runs a pipeline on a new cluster. Returns its replies, and the highest number of fsyncs that any member needed for
+   * it.
+   */
   function cost(
     member: number,
     commands: readonly (readonly string[])[],

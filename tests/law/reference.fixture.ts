@@ -1,10 +1,10 @@
 /**
- * What commands do when nothing else runs: the standard that concurrent histories are held to. There is no second implementation
- * of Redis here. A key is brought into a state on a cluster of one member, the command runs, and the state is read back.
+ * The sequential model against which concurrent histories are checked. Instead of reimplementing Redis, it sets up a
+ * key's state on a one-member cluster, runs the command alone, and reads the state back.
  *
- * That is sound because the state of a key, as Redis defines it, is only its value and its time to live. If a command depended
- * on more, such as the kind of write before it, histories from the different `STARTS` would disagree with the reference. That
- * the reference is what Redis does is shown by judging histories of a real Redis with it.
+ * This is sound because in Redis a key's state is only its value and its TTL. If a command depended on more, such as
+ * the kind of the preceding write, histories from the different `STARTS` would disagree with the model.
+ * `law.process.test.ts` confirms that the model matches Redis, by checking histories of a real Redis against it.
  */
 import { type Call, ERROR, GET, PTTL, UNIT_MS, meaningOf, wordsOf } from "./samples.fixture.ts";
 import type { Line } from "./site.fixture.ts";
@@ -12,14 +12,14 @@ import { VirtualSite } from "./virtual-site.fixture.ts";
 
 export interface KeyState {
   readonly value: string | null;
-  /** The time to live in `UNIT_MS`; negative: none. */
+  /** The TTL in multiples of `UNIT_MS`. Negative if the key has no TTL or does not exist. */
   readonly units: number;
 }
 
 export const ABSENT: KeyState = { value: null, units: -2 };
 
 export interface Step {
-  /** As `meaningOf` gives it. */
+  /** The reply, normalized by `meaningOf`. */
   readonly reply: string;
   readonly state: KeyState;
 }
@@ -38,7 +38,7 @@ export class Reference {
 
   #run({ value, units }: KeyState, call: Call): Step {
     const key = `key-${this.#steps.size}`;
-    // One command at a time, so that the reference does not depend on how pipelines are ordered.
+    // Send one command at a time, so that the model does not depend on how pipelines are ordered.
     const ask = (words: readonly string[]): string => this.#site.ask(this.#line, [words])[0] ?? "";
     const replyTo = (asked: Call): string => {
       const nowMs = this.#site.wallMs();
@@ -52,7 +52,7 @@ export class Reference {
       value: JSON.parse(replyTo({ sample: GET, number: 0 })) as string | null,
       units: Number(replyTo({ sample: PTTL, number: 0 })),
     };
-    // A time to live of less than a unit is that of `EXPIRING`, which histories wait out.
+    // Treat a TTL below one unit as expired. Only `EXPIRING` sets such a TTL, and histories wait until it has passed.
     return { reply, state: after.units === 0 || after.units === ABSENT.units ? ABSENT : after };
   }
 }

@@ -1,50 +1,57 @@
 /**
- * Sample calls of every command on keys. The law is checked for all pairs of them, and a command without a sample fails
- * `law.test.ts`. A sample says nothing about what its command does: `reference.fixture.ts` finds that out by running it.
+ * Sample calls of every command that takes keys. Linearizability is checked for all pairs of samples, and `law.test.ts`
+ * fails if a command has none. A sample does not specify its command's behaviour: `reference.fixture.ts` finds that by
+ * running it.
  */
 import { COMMANDS } from "../../packages/server/src/resp/commands/table.ts";
 import type { Command } from "../../packages/server/src/resp/session/command.ts";
 import { type Reply, readReply } from "../processes/raw-replies.fixture.ts";
 
 /**
- * Times to live are multiples of this, and times in replies are rounded to it. So neither skewed clocks nor the time that a test
- * takes changes a reply.
+ * TTLs are multiples of this large unit, and times in replies are rounded to it. Neither clock skew nor the duration of
+ * a test can then change a reply.
  */
 export const UNIT_MS = 100_000_000;
 
 /**
- * The exceptions to linearizability that docs/guarantees.md lists, which apply while a write of another client overlaps the call.
+ * The exceptions to linearizability that docs/guarantees.md lists. They apply only while another client's write
+ * overlaps the call.
  *
  * - `early`: a read without repair may show that write before other commands see it.
- * - `answer`: the effect is linearizable, but the answer may be that of another order.
- * - `stale-ttl`: a script may compute with the time to live from before that write, if the write only changes the time to live.
+ * - `answer`: the effect is linearizable, but the reply may correspond to a different order.
+ * - `stale-ttl`: a script may use the TTL from before that write, if the write changes only the TTL.
  */
 export type Exception = "none" | "early" | "answer" | "stale-ttl";
 
 export interface Sample {
-  /** The arguments. `$key`, `$value`, and a time to live as `$s`, `$ms`, `$at-s` or `$at-ms`, are filled in for each call. */
+  /**
+   * The command and its arguments. The placeholders `$key`, `$value` and, for a TTL, `$s`, `$ms`, `$at-s` or `$at-ms`
+   * are filled in for each call.
+   */
   readonly words: readonly string[];
   readonly command: Command;
   readonly isWrite: boolean;
   readonly exception: Exception;
-  /** Whether Redis 7.0 runs it too, with the same meaning. */
+  /** Whether Redis 7.0 supports this call with the same meaning. */
   readonly isInRedis: boolean;
-  /** Takes from a reply what depends on clocks and members. `nowMs`: ms since 1970. */
+  /** Normalizes a reply by removing the parts that depend on clocks or members. `nowMs` is in ms since 1970. */
   readonly meaning: (reply: Reply, nowMs: number) => unknown;
 }
 
-/** One use of a sample. Calls of a history have different numbers from 1 to 99, and so different values and times to live. */
+/**
+ * A use of a sample. Each call in a history has a distinct `number` from 1 to 99, which determines its value and TTL.
+ */
 export interface Call {
   readonly sample: Sample;
   readonly number: number;
 }
 
-/** Commands that name keys, subcommands among them. */
+/** Every command and subcommand that takes keys. */
 export const KEY_COMMANDS: readonly Command[] = COMMANDS.commands
   .flatMap((command) => command.subcommands?.commands ?? [command])
   .filter(({ firstKey }) => firstKey > 0);
 
-/** A sample from words that are separated by spaces. A word that is a name in `SCRIPTS` stands for that script. */
+/** Builds a sample from a space-separated command. A word that is a key of `SCRIPTS` stands for that script. */
 export function sample(text: string, traits: Partial<Sample> = {}): Sample {
   const words = text.split(" ");
   const names = [words[0], `${words[0]}|${words[1]}`].map((name) => name?.toLowerCase());
@@ -61,19 +68,19 @@ const SCRIPTS: Readonly<Record<string, string>> = {
     'if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) else return 0 end',
   $renew:
     'if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("pexpire", KEYS[1], ARGV[2]) else return 0 end',
-  // Scripts of lock libraries that take several conditional writes, by their digests.
+  // SHA-1 digests of lock libraries' scripts that need several conditional writes.
   $extend: "a4e8783852e6b949f9ef3a97212805108459a890",
   $obtain: "80a1b5f2cfccec3b7119ba7721d2127682b691a7",
   $left: "6484da7d58920897fdc22b7f9afd1a3d47524ea8",
   "$renew-or-acquire": "b6b55c439e02c6f52ffb8be7ec8c0d0ac816ea79",
 };
 
-/** The arguments of a call. `nowMs`: ms since 1970. */
+/** Returns a call's arguments with the placeholders filled in. `nowMs` is in ms since 1970. */
 export function wordsOf({ sample: { words }, number }: Call, key: string, nowMs: number): string[] {
   const ms = number * UNIT_MS;
   const filled: Readonly<Record<string, string | number>> = {
     $key: key,
-    // Commands on several keys are not atomic, so their other key is one that nothing reads, and that is never there before.
+    // Multi-key commands are not atomic, so their second key is a fresh one that the history never reads.
     $other: `${key}-${number}`,
     $value: 100 * number,
     $s: ms / 1000,
@@ -86,10 +93,10 @@ export function wordsOf({ sample: { words }, number }: Call, key: string, nowMs:
 
 export const ERROR = "error: ";
 
-/** A reply in RESP3 as a text that can be compared. An error begins with `ERROR`. */
+/** Normalizes a RESP3 reply into a comparable string. Errors start with the `ERROR` prefix. */
 export function meaningOf({ meaning }: Sample, reply: string, nowMs: number): string {
   if (!reply.startsWith("-")) return JSON.stringify(meaning(readReply(reply), nowMs));
-  // This error goes on with a context, which differs between clusters.
+  // Drop the text of a CONDITION error: it contains a causal context, which differs between clusters.
   return reply.startsWith("-CONDITION") ? `${ERROR}CONDITION` : ERROR + reply.slice(1).trim();
 }
 
@@ -106,7 +113,7 @@ function field(reply: Reply | undefined, name: string): Reply | undefined {
   return typeof reply === "object" && reply !== null && !Array.isArray(reply) ? reply[name] : undefined;
 }
 
-/** The values of `KV.GET`. A tombstone beside another version is a sibling too. */
+/** Extracts the values from a `KV.GET` reply. A tombstone next to another version also counts as a sibling. */
 function values(reply: Reply): unknown {
   const versions = field(reply, "versions");
   const live = Array.isArray(versions) ? versions.map((version) => field(version, "value")) : [];
@@ -125,7 +132,7 @@ export const PTTL = sample("PTTL $key", time(1, "now"));
 export const SIBLINGS = sample("KV.GET $key", { meaning: values });
 export const SIBLINGS_ANYWHERE = sample("KV.GET $key R all", { meaning: values });
 
-/** Conditions compare with 5, the value that most histories begin with. */
+/** The samples. Conditional commands compare with 5, the initial value in most histories. */
 export const SAMPLES: readonly Sample[] = [
   GET,
   PTTL,
@@ -141,7 +148,7 @@ export const SAMPLES: readonly Sample[] = [
   sample("EXPIRETIME $key", time(1000, "1970")),
   sample("PEXPIRETIME $key", time(1, "1970")),
   sample("GETEX $key", { isWrite: false }),
-  // Redis also reports keys that have expired and are still in its memory.
+  // Not checked against Redis, which also reports expired keys that are still in its memory.
   sample("MEMORY USAGE $key", { ...OURS, meaning: (reply) => reply !== null }),
   sample("KV.EXPLAIN $key", { meaning: () => "explanation" }),
   SIBLINGS,
@@ -199,15 +206,16 @@ export const SAMPLES: readonly Sample[] = [
   sample("EVAL $renew 1 $key 5 $ms"),
   sample("EVALSHA $renew-or-acquire 1 $key 5 $ms", OURS),
   sample("EVALSHA $obtain 1 $key 57 1 $ms", OURS),
-  // By more than any other time to live, so that `GT` and `LT` never compare times that only the clocks tell apart.
+  // Extend by more than any other TTL, so that `GT` and `LT` never compare expiry times that differ only by clock
+  // readings.
   sample(`EVALSHA $extend 1 $key 5 ${100 * UNIT_MS} 0`, { ...OURS, exception: "stale-ttl" }),
   sample("EVALSHA $left 1 $key 5", { ...OURS, ...EXACT_READ, ...time(1, "now") }),
 ];
 
-/** The key has expired by the time that the next command is sent. */
+/** Sets a key that has expired when the next command is sent, because the player waits `Site.expiryUs` after it. */
 export const EXPIRING = sample("SET $key 5 PX 1");
 
-/** How a key gets into each of the states from which histories begin. */
+/** Command sequences that put a key into each of the initial states of a history. */
 export const STARTS: readonly (readonly Sample[])[] = [
   [],
   [sample("SET $key 5")],

@@ -1,21 +1,21 @@
-/** What histories are played against: a cluster in virtual time, real members, or a Redis server. */
+/** A `Site` is the system that test histories run against: a simulated cluster, real members, or a Redis server. */
 import { replyEnd, request } from "../processes/raw-replies.fixture.ts";
 
 export interface Site {
   /** How many members clients can connect to. */
   readonly members: number;
-  /** After this long, every member agrees that a time to live of 1 ms has passed. */
+  /** The delay after which every member agrees that a TTL of 1 ms has expired. */
   readonly expiryUs: number;
-  /** A new connection to a member, from 1, that speaks RESP3. */
+  /** Opens a RESP3 connection to a member. Members are numbered from 1. */
   connect(member: number): Line;
-  /** A monotonic clock of all clients. */
+  /** A monotonic clock that all clients share. */
   nowUs(): number;
-  /** Ms since 1970, to within seconds of the members' clocks. */
+  /** Wall-clock time in ms since 1970. May differ from the members' clocks by a few seconds. */
   wallMs(): number;
   after(delayUs: number, then: () => void): void;
 }
 
-/** A client's end of a connection. Callbacks instead of promises, so that it also works in virtual time. */
+/** The client side of a connection. It uses callbacks instead of promises, so that it also works in virtual time. */
 export class Line {
   readonly #write: (bytes: Buffer) => void;
   readonly #waiting: ((reply: string) => void)[] = [];
@@ -25,13 +25,13 @@ export class Line {
     this.#write = write;
   }
 
-  /** Sends commands in one piece, as a pipeline. Each reply is given as it came, a character for each byte. */
+  /** Sends `commands` as one pipeline. `onReply` gets each raw reply as a latin1 string, one character per byte. */
   send(commands: readonly (readonly string[])[], onReply: (reply: string, index: number) => void): void {
     for (const index of commands.keys()) this.#waiting.push((reply) => onReply(reply, index));
     this.#write(Buffer.from(commands.map(request).join(""), "latin1"));
   }
 
-  /** Takes what the server has sent, a character for each byte. */
+  /** Feeds in bytes from the server, as a latin1 string. */
   receive(text: string): void {
     this.#received += text;
     for (let end = replyEnd(this.#received, 0); end >= 0; end = replyEnd(this.#received, 0)) {

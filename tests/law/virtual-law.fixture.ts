@@ -1,4 +1,4 @@
-/** Plays plans on a simulated cluster, and judges them. */
+/** Executes plans on a simulated cluster, and checks the histories for linearizability. */
 import { Prng } from "@kvorum/core";
 import { expect } from "vitest";
 import { Judge } from "./judge.fixture.ts";
@@ -7,24 +7,26 @@ import { Player } from "./play.fixture.ts";
 import { SAMPLES, SIBLINGS, SIBLINGS_ANYWHERE } from "./samples.fixture.ts";
 import { type VirtualChoices, VirtualSite } from "./virtual-site.fixture.ts";
 
-/** So many histories run at the same time, each on its key. They share the cluster's heartbeats and fsyncs, which saves time. */
+/**
+ * Number of histories that run concurrently, each on its own key. Sharing heartbeats and fsyncs makes the test faster.
+ */
 const LANES = 64;
 
-/** One for all tests of a process, because its reference remembers what it has run. */
+/** The checker is shared by all tests of a process, because its reference model caches its results. */
 export const JUDGE = new Judge();
 
 export interface Trial extends VirtualChoices {
-  /** The members that have clients; all, unless given. */
+  /** The members that clients connect to. Default: all. */
   readonly asked?: readonly number[];
-  /** Does something to the cluster, before the histories begin. */
+  /** Starts injecting faults. Called before the histories begin. */
   readonly disturb?: (site: VirtualSite) => void;
 }
 
-/** A description of each history that breaks the law. */
+/** Runs the plans on a new simulated cluster, and returns a description of each history that is not linearizable. */
 export function violationsOf(trial: Trial, plansOf: (planner: Planner) => readonly Plan[]): string[] {
   const site = new VirtualSite(trial);
   const { seed, asked = site.world.ids, delayUs = 300, syncUs = 500 } = trial;
-  // A member that is disturbed may be away.
+  // With faults a member may be down, so the final read cannot ask all replicas.
   const last = [trial.disturb === undefined ? SIBLINGS_ANYWHERE : SIBLINGS];
   const choices = { members: asked, spreadUs: 8 * delayUs + 4 * syncUs, samples: SAMPLES, last };
   const plans = plansOf(new Planner(new Prng(seed).fork("plans"), choices));
@@ -35,7 +37,7 @@ export function violationsOf(trial: Trial, plansOf: (planner: Planner) => readon
   );
 }
 
-/** Fails with the number of violations, and the shortest of them in full. */
+/** Asserts that there are no violations. The failure message shows the five shortest in full. */
 export function expectNone(violations: readonly string[]): void {
   const shortest = violations.toSorted((a, b) => a.length - b.length).slice(0, 5);
   expect(violations.length, `histories that break the law:\n${shortest.join("\n")}\n`).toBe(0);

@@ -1,4 +1,4 @@
-/** The real command layer (parser, connections, commands) on each member of a simulated cluster, in virtual time. */
+/** Runs the real RESP server (parser, connections, commands) on each member of a simulated cluster, in virtual time. */
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
 import * as core from "@kvorum/core";
@@ -13,26 +13,29 @@ import { World } from "../../packages/sim/src/world/world.ts";
 import { Line, type Site } from "./site.fixture.ts";
 
 export interface VirtualChoices {
-  /** Decides the delays of messages and disks, and the clocks. */
+  /** Seed for message delays, disk delays and clock offsets. */
   readonly seed: number;
-  /** Of all regions together; 5 unless given, so that some members are no replica of a key. */
+  /** Number of members in all regions together. Default 5, so that for each key some members are not replicas. */
   readonly members?: number;
-  /** They are 40 ms apart. */
+  /** Number of regions, with a delay of 40 ms between them. Default 1. */
   readonly regions?: number;
   readonly policy?: core.ConflictPolicy;
-  /** The mean delay of a message, and the mean time of an fsync. */
+  /** Mean network delay of a message. `syncUs` is the mean duration of an fsync. */
   readonly delayUs?: number;
   readonly syncUs?: number;
-  /** Each clock is off by up to this. */
+  /** Maximum offset of each member's clock, in either direction. */
   readonly skewMs?: number;
-  /** Core with a planted bug, instead of the real one. */
+  /** A build of core with a planted bug, to run instead of the real one. */
   readonly code?: CoreCode;
 }
 
-/** If no client gets a reply for this long, in virtual time, a command hangs. */
+/** A command is considered hung if no client gets a reply for this long in virtual time. */
 const HANG_US = 30_000_000;
 
-/** The server's end of a connection. It is never full, and hands over what was sent while it was paused when it resumes. */
+/**
+ * The server side of a simulated connection. Writes never block. Input that arrives while it is paused is delivered on
+ * `resume`.
+ */
 class VirtualSocket extends EventEmitter {
   readonly #site: VirtualSite;
   readonly #member: number;
@@ -60,15 +63,15 @@ class VirtualSocket extends EventEmitter {
   }
 
   cork(): void {
-    // Writes are not collected.
+    // No-op: this socket does not batch writes.
   }
 
   uncork(): void {
-    // See `cork`.
+    // No-op, like `cork`.
   }
 
   write(bytes: Uint8Array, written: () => void): boolean {
-    // Events of one instant happen in any order, so the bytes are kept in order here.
+    // The scheduler runs simultaneous events in any order, so append to one buffer to keep the bytes in order.
     this.#unsent += Buffer.from(bytes).toString("latin1");
     this.#site.inProcess(this.#member, written);
     this.#site.after(1, () => {
@@ -93,7 +96,7 @@ export class VirtualSite implements Site {
   readonly #servers = new Map<number, RespServer>();
   readonly #doors = new Map<number, (socket: Socket) => void>();
 
-  /** Returns when the cluster has formed. */
+  /** Boots the simulated cluster, and runs it until it has formed. */
   constructor(choices: VirtualChoices) {
     const random = new core.Prng(choices.seed);
     const options = optionsOf(choices, random);
@@ -108,7 +111,8 @@ export class VirtualSite implements Site {
         onTurnEnd: () => {
           process.onTurnEnd();
           this.#servers.get(id)?.flush();
-          // Commands that were resumed have opened frames, and the simulator sends all frames now.
+          // End the turn again: commands that `flush` resumed may have opened frames, and the simulator sends all
+          // frames now.
           process.onTurnEnd();
         },
       };
@@ -141,7 +145,10 @@ export class VirtualSite implements Site {
     this.world.scheduler.after(delayUs, { onDue: then }, 0);
   }
 
-  /** Runs something inside a member's process: soon, or when a paused process goes on. A turn of that process ends after it. */
+  /**
+   * Schedules `run` in a member's process, followed by the end of a turn. If the process is paused, `run` waits until
+   * it resumes.
+   */
   inProcess(member: number, run: () => void): void {
     const target = {
       onDue: (): void => {
@@ -151,7 +158,7 @@ export class VirtualSite implements Site {
     this.world.scheduler.after(0, target, 0);
   }
 
-  /** Lets virtual time pass until `start` has called `done`, and returns what it was given. */
+  /** Calls `start`, advances virtual time until it calls `done`, and returns the value passed to `done`. */
   run<Result>(start: (done: (result: Result) => void) => void): Result {
     const results: Result[] = [];
     start((result) => results.push(result));
@@ -197,7 +204,7 @@ export class VirtualSite implements Site {
       slowRequestMs: 0,
       allowFlush: false,
       nowMs,
-      // Commands take no virtual time, so the event loop is always idle.
+      // Commands take no virtual time, so the event loop's idle time equals the elapsed time.
       idleMs: nowMs,
       door: (onClient) => {
         this.#doors.set(id, onClient);
@@ -208,7 +215,7 @@ export class VirtualSite implements Site {
   }
 }
 
-/** A cluster with the limits of production, and without faults. */
+/** Simulator options for a cluster with production limits and no faults. */
 function optionsOf(choices: VirtualChoices, random: core.Prng): WorldOptions {
   const {
     seed,

@@ -1,6 +1,7 @@
 /**
- * The same rule lines given to a real redis-server and to kvorum: both take or refuse them, and then allow the same commands,
- * keys and passwords. And clients that ask for another database never reach database 0.
+ * Gives the same ACL rules to a real redis-server and to kvorum. Both must accept or reject them alike, and then allow
+ * the same commands, keys and passwords. Also checks that a client that selects another database never reaches database
+ * 0.
  */
 import { createHash } from "node:crypto";
 import { LocalCluster } from "@kvorum/testkit";
@@ -48,7 +49,7 @@ const PROBES = [
   "select 0",
 ];
 
-/** Each is a series of `ACL SETUSER` for one new user, separated by semicolons. */
+/** Each entry holds the rules for one new user. Semicolons separate successive `ACL SETUSER` calls. */
 const RULES = [
   "~* +@all -flushall -debug -shutdown -keys -replicaof -client|pause",
   "~* +@all -@dangerous -@pubsub -@blocking +info",
@@ -107,7 +108,7 @@ describe.skipIf(!redisServerVersion().startsWith("7."))("beside a real redis-ser
   });
   afterAll(() => redis.dispose());
 
-  /** Which of the commands answer OK, at Redis and then at kvorum. */
+  /** Applies `rules` and runs `probes` on both servers, and expects the same commands to reply OK on each. */
   async function expectSame(user: string, rules: string, probes: readonly string[]): Promise<void> {
     const commands = [...rules.split("; ").map((line) => `acl setuser ${user} on ${line}`), ...probes];
     const [theirs, ours] = await Promise.all(
@@ -141,7 +142,7 @@ describe.skipIf(!redisServerVersion().startsWith("7."))("beside a real redis-ser
     const here = connect(cluster.port(1));
     const refused: string[] = [];
     for (const name of [...commands, ...categories.map((category) => `@${category}`)])
-      // The wrong word at the end saves a write for each name.
+      // The invalid last word makes the command fail after the name is parsed, which avoids a write for each name.
       await here.call("ACL", "SETUSER", "nobody", `-${name}`, "wrong").catch((error: unknown) => {
         if (!String(error).includes("Syntax error")) refused.push(name);
       });

@@ -1,6 +1,6 @@
 /**
- * Reads and writes while members are gone. How soon they go on is a matter of virtual time
- * (packages/sim/src/schedules/links.test.ts); here they must go on at all, and show nothing old.
+ * Checks that reads and writes continue, and return no stale value, while members are down. How quickly they recover is
+ * tested in virtual time, in packages/sim/src/schedules/links.test.ts.
  */
 import { type LocalCluster, pause } from "@kvorum/testkit";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
@@ -26,7 +26,7 @@ async function expectNothingWrong(): Promise<void> {
 test.each([
   ["killed", "kill", "start", 2, 0],
   ["paused", "pause", "resume", 3, 0],
-  // Longer than any request may take: what waits in its sockets must not be carried out when it returns.
+  // Pause for longer than the request timeout: requests queued in the member's sockets must not run when it resumes.
   ["paused for long", "pause", "resume", 1, 5_500],
 ] as const)("one of three members %s: reads and writes go on", async (_how, fault, mend, victim, forMs) => {
   const survivors = cluster.others(victim);
@@ -35,7 +35,7 @@ test.each([
   await cluster.do(fault, victim);
   await prober.reaches("OK", survivors);
   await pause(forMs);
-  // It comes back under load, and reads through every member are fresh from its first answer on.
+  // Bring the member back under load. Reads must not return stale values, even in its first moments.
   await cluster.do(mend, victim);
   await prober.readAll(survivors);
   await cluster.serves();

@@ -1,19 +1,19 @@
-/** A client that asks without pause, while something is done to the members. */
+/** A client that sends requests continuously and checks the replies, while a test restarts or changes members. */
 import { until } from "@kvorum/testkit";
 import type { Cluster, Redis } from "ioredis";
 import { onTestFinished } from "vitest";
 
-/** Rounds of requests that each client makes between two changes, at least. */
+/** Minimum number of request rounds that `goesOn` waits for between two changes to the cluster. */
 const ENOUGH = 10;
-/** Requests that a client has under way at a time. */
+/** Number of concurrent request loops per client. */
 const SIDE_BY_SIDE = 4;
-/** Said of a write that a read has missed, and a later one has found. */
+/** Suffix of the error for a read that missed a write which a later read did find. */
 const LATE = " until hints are delivered";
 const DELIVERY_MS = 60_000;
-/** Of so many keys that it creates, one is deleted at once. */
+/** Every nth key that a loop creates is deleted right away. */
 const DELETE_EVERY = 4;
 
-/** Writes a key that is not there yet: each library has its own form of `SET NX`. */
+/** Writes a key only if it does not exist. Each client library has its own form of `SET NX`. */
 type Create = (key: string, value: string) => Promise<unknown>;
 
 interface Client {
@@ -23,13 +23,13 @@ interface Client {
   del(key: string): Promise<unknown>;
 }
 
-/** One client that asks and asks, and remembers what failed. */
+/** Runs request loops on one client, and records errors and acknowledged writes. */
 export class Load {
   readonly name: string;
-  /** Rounds of requests that have ended. */
+  /** Number of completed request rounds. */
   done = 0;
   readonly #errors: string[] = [];
-  /** What was acknowledged last, by key. Null: the key was deleted. */
+  /** The last acknowledged value of each key, or null if the key was deleted. */
   readonly #acked = new Map<string, string | null>();
   readonly #client: Client;
   #mayFail = false;
@@ -42,23 +42,25 @@ export class Load {
     this.name = name;
     this.#client = client;
     this.#disconnect = disconnect;
-    // When the test fails, too: the next one may have a cluster at the same ports.
+    // Stop even if the test fails: the next test's cluster may use the same ports.
     onTestFinished(() => this.#end());
     this.#loops = Array.from({ length: SIDE_BY_SIDE }, (_, i) => this.#ask(client, create, `${name}-${i}`));
   }
 
-  /** Resolves when it has made some more. */
+  /** Resolves when the client has completed `ENOUGH` more rounds. */
   goesOn(): Promise<void> {
     const wanted = this.done + ENOUGH;
     return until(`${this.name} goes on`, () => this.done >= wanted);
   }
 
-  /** From now on members are killed: requests may fail, but no answer may be wrong. */
+  /** Call this before killing members. From then on requests may fail, but reads must still not return wrong values. */
   expectFailures(): void {
     this.#mayFail = true;
   }
 
-  /** Ends its requests. Then it reads all that was acknowledged, and tells what is not there, or there again. */
+  /**
+   * Stops the loops and reads back every acknowledged write. Returns a message for each lost write or resurrected key.
+   */
   async lost(): Promise<readonly string[]> {
     this.#isOver = true;
     await Promise.all(this.#loops);
@@ -70,7 +72,7 @@ export class Load {
     return lost;
   }
 
-  /** Ends with its connections, and tells what failed. */
+  /** Stops the loops and disconnects. Returns the errors that the members' `logs` do not excuse (see `notExcused`). */
   async stop(logs: string): Promise<readonly string[]> {
     this.#isOver = true;
     await Promise.all(this.#loops);
@@ -88,7 +90,7 @@ export class Load {
     let counter = `${key}-count`;
     let count = 0;
     for (let i = 1; !this.#isOver; i++) {
-      // Nobody knows what a request that failed has done.
+      // Read the key back only if the write was acknowledged: a failed write may or may not have taken effect.
       if (await this.#write(key, String(i), client.set(key, String(i)), "OK"))
         await this.#read(key, client.get(key), String(i));
       const created = `${key}-${i}`;
@@ -103,8 +105,9 @@ export class Load {
   }
 
   /**
-   * False: it failed, and the key may have either value. When a member dies, a library may send a write again that was done
-   * already, and who stands in for that member knows no old value: then the answer is another one.
+   * Awaits a write and returns whether its reply was `wanted`. If not, the key may have either value. When a member
+   * dies the reply may differ without an error: a library may resend a completed write, and a fallback member does not
+   * know the old value.
    */
   async #write(
     key: string,
@@ -140,8 +143,9 @@ function textOf(error: unknown): string {
 }
 
 /**
- * On a busy machine a process may not run for longer than a dead one is waited for. The logs of the members say so, and requests
- * that end as with a dead one are excused. So are reads that miss a write while a fallback holds it for a late replica.
+ * Drops the errors that a busy machine can cause, if the members' logs confirm the cause. A process that is not
+ * scheduled for long is suspected to be dead, which fails requests. A read may miss a write that a fallback holds for a
+ * slow replica.
  */
 export function notExcused(errors: readonly string[], logs: string): readonly string[] {
   const isSuspected = logs.includes("peer-suspect");
@@ -165,7 +169,7 @@ interface NodeRedis extends Omit<Client, "set"> {
   destroy(): void;
 }
 
-/** Connects. */
+/** Connects `client` and starts a load on it. */
 export async function nodeRedisLoad(name: string, client: NodeRedis): Promise<Load> {
   client.on("error", () => undefined);
   await client.connect();

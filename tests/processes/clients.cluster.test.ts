@@ -1,4 +1,6 @@
-/** Clients that people use, unmodified, against three real members; whatever one writes another can read. */
+/**
+ * Tests popular Redis clients, unmodified, against three real members. Data written by one must be readable by another.
+ */
 import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { promisify } from "node:util";
@@ -293,7 +295,7 @@ describe("EXPIRE and GETEX beside other writes of the same key, at different mem
   interface Race {
     readonly name: string;
     readonly left: string | null;
-    /** Three members, in turn. */
+    /** Starts the racing commands. `a`, `b` and `c` are clients of the three members, rotated for each key. */
     readonly run: (key: string, a: Redis, b: Redis, c: Redis) => readonly Promise<unknown>[];
   }
 
@@ -344,7 +346,7 @@ describe("a cluster client goes on while a member dies and returns", () => {
 
   let turn = 0;
 
-  /** Every key once more: what fails is tried again, but what is read is what was written last. */
+  /** Writes and reads back 30 keys. Failed requests are retried, but each read must return the value just written. */
   async function goesOn(client: Client): Promise<void> {
     turn++;
     for (let index = 0; index < 30; index++) {
@@ -356,7 +358,10 @@ describe("a cluster client goes on while a member dies and returns", () => {
     }
   }
 
-  /** Kills and restarts one after the other; how many members could go while it went on. */
+  /**
+   * Kills and restarts each victim in turn, checking the client after each step. Returns the number of victims
+   * survived.
+   */
   async function through(victims: readonly number[], client: Client): Promise<number> {
     await goesOn(client);
     let gone = 0;
@@ -385,7 +390,7 @@ describe("a cluster client goes on while a member dies and returns", () => {
     client.on("error", () => undefined);
     await client.connect();
     onTestFinished(() => client.destroy());
-    // It takes seconds to believe that a member is gone.
+    // Kill only one member, because node-redis takes seconds to notice that a member is gone.
     expect(await through([2], client)).toBe(1);
   });
 });

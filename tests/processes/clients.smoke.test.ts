@@ -1,6 +1,6 @@
 /**
- * Three members take writes from the clients that people use, while one member is killed with -9 and comes back. Every
- * client goes on, and every write that was acknowledged can be read at every member.
+ * Popular Redis clients write to three members while one member is killed with -9 and restarted. Every client must keep
+ * working, and every acknowledged write must be readable at every member.
  */
 import { spawn, spawnSync, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
@@ -54,7 +54,10 @@ class Writer {
   }
 }
 
-/** A program that reads a command a line and answers each with a line; `OK` is an acknowledgement. */
+/**
+ * Wraps a child process that replies to each input line with one line. The returned function resolves to whether the
+ * reply is `OK`.
+ */
 function asking(child: ChildProcess): (line: string) => Promise<boolean> {
   const { stdin, stdout } = child;
   if (stdin === null || stdout === null) throw new Error("the program has no pipes");

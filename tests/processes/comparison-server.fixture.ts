@@ -1,4 +1,4 @@
-/** What is said to Redis and to kvorum about connections and servers. */
+/** Connection and server commands that `redis-comparison.process.test.ts` sends to both Redis and kvorum. */
 import { differs, equal, like, raw, type Step } from "./comparison-step.fixture.ts";
 
 const IF_HELD = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call";
@@ -264,7 +264,7 @@ const inline: readonly Step[] = [
   raw("del k\r\n", 1),
 ];
 
-/** Each on a connection of its own, which it ends. */
+/** Inputs that make the server close the connection: `QUIT` and protocol errors. Each is sent on a new connection. */
 export const LAST_WORDS: readonly string[] = [
   "QUIT\r\nPING\r\n",
   "*1\r\n$4\r\nQUIT\r\n*1\r\n$4\r\nPING\r\n",

@@ -1,19 +1,24 @@
-/** One step of a comparison: what is sent to both servers, and how their replies compare. */
+/** A step of the comparison with Redis: the bytes sent to both servers, and how their replies must compare. */
 import { request } from "./raw-replies.fixture.ts";
 
 export interface Step {
-  /** For messages. */
+  /** Label of the step in failure messages. */
   readonly name: string;
   readonly sent: string;
   readonly replies: number;
-  /** `equal`: byte for byte; `like`: once the digits of integers and texts are masked; `differs`: not equal. */
+  /**
+   * `equal`: the replies match byte for byte. `like`: they match once numbers are masked. `differs`: they must not
+   * match.
+   */
   readonly kind: "equal" | "like" | "differs";
-  /** Why they are not equal; empty when they are. */
+  /** Why the replies are expected to differ. Empty for `equal`. */
   readonly reason: string;
   readonly words: readonly string[];
 }
 
-/** Words between spaces; `""` is an empty word. A character is a byte. */
+/**
+ * A command, as an array or a space-separated string in which `""` is an empty argument. Each character is one byte.
+ */
 type Said = string | readonly string[];
 
 export function equal(...said: readonly Said[]): Step[] {
@@ -28,12 +33,12 @@ export function differs(reason: string, ...said: readonly Said[]): Step[] {
   return said.map((each) => step(each, "differs", reason));
 }
 
-/** Bytes as they are: inline commands, pipelines. */
+/** A step that sends `sent` verbatim, for inline commands and pipelines, and expects `replies` replies. */
 export function raw(sent: string, replies: number): Step {
   return { name: JSON.stringify(sent), sent, replies, kind: "equal", reason: "", words: [] };
 }
 
-/** Several commands in one write. */
+/** A step that sends several commands in one socket write. */
 export function pipeline(...said: readonly Said[]): Step {
   const all = said.map(wordsOf);
   const sent = all.map(request).join("");

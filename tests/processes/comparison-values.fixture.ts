@@ -1,4 +1,6 @@
-/** What is said to Redis and to kvorum about keys and values. Both must answer the same, but for what is listed. */
+/**
+ * Key and value commands that are sent to both Redis and kvorum. Replies must be equal unless a step says otherwise.
+ */
 import { differs, equal, like, pipeline, type Step } from "./comparison-step.fixture.ts";
 
 const CLOCK = "the clock goes on between the two servers";
@@ -9,7 +11,7 @@ const LONGER = "a value has a limit of its own";
 
 const EVERY_BYTE = String.fromCharCode(...Array.from({ length: 256 }, (_, byte) => byte));
 
-/** Texts that are no integers, and the largest and smallest that are. */
+/** Strings that Redis rejects as integers. The last is one above the largest 64-bit integer. */
 const NO_INTEGERS = ["+1", "01", "-0", "1.0", "1e3", "0x10", '""', "x", "--1", "9223372036854775808"];
 
 function withEach(before: string, words: readonly string[], after = ""): string[] {

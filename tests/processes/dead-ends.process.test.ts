@@ -1,4 +1,7 @@
-/** Disasters in a cluster of three, and the commands that docs/operating.md and `kvorum status` give for each. */
+/**
+ * Causes disasters in a cluster of three, and recovers with the commands that docs/operating.md and `kvorum status`
+ * advise.
+ */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { rmSync, writeFileSync } from "node:fs";
@@ -12,7 +15,7 @@ const HOST = "127.0.0.1";
 const FOUNDERS = [1, 2, 3];
 const KEYS = Array.from({ length: 100 }, (_, i) => `key-${i}`);
 const SETTLED = "Every member has its share of the data.\n";
-/** More than any disk has free. */
+/** A configuration line with a disk reserve larger than any disk, so that the member considers its disk full. */
 const AT_RESERVE = `limits: { diskReserveBytes: ${2 ** 50} }\n`;
 
 const { launcher } = await installedPackage();
@@ -20,14 +23,14 @@ const ports = await claimPorts();
 afterAll(() => ports.release());
 
 interface Machine {
-  /** Which block of ports it has; by default that of its number. */
+  /** Number of the machine, which selects its ports and data directory. Default: the member's id. */
   readonly at?: number;
-  /** More lines of its configuration, and more options of `kvorum start`. */
+  /** Extra configuration lines. `options` are extra options for `kvorum start`. */
   readonly lines?: string;
   readonly options?: readonly string[];
 }
 
-/** Members `m1`, `m2` and so on. The first three found the cluster, and all others join it. */
+/** A test cluster of members `m1`, `m2` and so on. The first three initialize the cluster, and later ones join it. */
 class Site {
   readonly shop = new Workshop(launcher);
   readonly #running = new Map<number, Running>();
@@ -39,7 +42,7 @@ class Site {
     await this.becomesHealthy();
     const client = this.client(1);
     await client.call("KV.DEFAULTS", "W", "all");
-    // On a busy machine a member may be silent for a moment, and a write to all replicas is refused then.
+    // Retry: on a busy machine a member may be briefly unresponsive, and a write with `W all` is then refused.
     await Promise.all(KEYS.map((key) => eventually(() => client.set(key, key))));
   }
 
@@ -71,7 +74,7 @@ class Site {
     return this.shop.run(...words, "--server", `${HOST}:${ports.base + 1}`);
   }
 
-  /** Waits until `kvorum status` says this, and returns what matches. */
+  /** Waits until the output of `kvorum status` matches `advice`, and returns the matched text. */
   async advises(advice: RegExp): Promise<string> {
     let said = "";
     await eventually(async () => {
@@ -102,7 +105,7 @@ class Site {
     return client;
   }
 
-  /** Each key has its value, and takes plain and conditional writes. */
+  /** Checks through machine `at` that every key has its value, and that plain and conditional writes succeed. */
   async servesAll(at: number): Promise<void> {
     const client = this.client(at);
     await client.call("KV.DEFAULTS", "TIMEOUT", "60000");
@@ -160,7 +163,8 @@ test("a backup is put over the old files, and the members that could tell are lo
   await site.start(1);
   await eventually(() => site.client(1).set("lock", "first", "NX"));
   await Promise.all([site.stop(1), site.lose(2), site.lose(3)]);
-  // As `rsync --inplace --delete` does: files that exist keep their inodes, and newer ones go.
+  // Restore in place, like `rsync --inplace --delete`: existing files keep their inodes, and files not in the backup
+  // are deleted.
   execFileSync("sh", ["-c", 'cp -a "$0/." . && find . -type f ! -exec test -e "$0/{}" ";" -delete', backup], {
     cwd: dir,
   });
@@ -181,7 +185,8 @@ test("a lost machine: its successor dies during the move, and the next one has i
   await site.advises(/--replace m3/);
   const client = site.client(1);
   const starting = site.begin(4, { options: ["--replace", "m3"] });
-  // Epoch 2 adds the member, in 3 it fills, and in 4 it joins. No pause between the looks: that stage is short.
+  // Wait for epoch 4, in which the new member starts to count in quorums (2 adds it, in 3 it copies). Poll without a
+  // delay, because that stage is short.
   for (let epoch = 0; epoch < 4 && starting.child.exitCode === null;)
     ({ epoch } = JSON.parse(String(await client.call("KV.ADMIN", "STATUS"))) as { epoch: number });
   expect((await starting.stop("SIGKILL")).code).toBeNull();

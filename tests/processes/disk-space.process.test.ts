@@ -1,4 +1,4 @@
-/** What a member does with its disk: `kvorum compact` frees what was deleted, and an orderly stop saves the hash trees. */
+/** Checks that `kvorum compact` frees the space of deleted values, and that a graceful stop saves the hash trees. */
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { LocalCluster } from "@kvorum/testkit";
@@ -32,7 +32,7 @@ test("kvorum compact frees the space of deleted values, and keeps the others", a
   await client.set("kept", "v");
   expect(await compact()).toBeGreaterThan(19e6);
   await client.del(...KEYS);
-  // A scan waits until the engine has all writes.
+  // Use a scan as a barrier: it waits until all writes have reached the storage engine.
   await client.scan(0, "COUNT", 1_000);
   expect(await compact()).toBeLessThan(2e6);
   expect(await client.get("kept")).toBe("v");
@@ -63,6 +63,6 @@ test("after an orderly stop, the stored sums of all slots are exact, so the next
   });
   await engine.close();
   expect(rows.length).toBeGreaterThanOrEqual(50);
-  // A row that only marks its slot as changed has no totals.
+  // Every row must hold totals. A row without them only marks its slot as changed, to be recomputed at the next start.
   expect(rows.filter((row) => row === null || totalsOfRow(row, 64) === null)).toEqual([]);
 });

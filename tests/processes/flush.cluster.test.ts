@@ -1,4 +1,6 @@
-/** FLUSHALL and FLUSHDB where they are allowed, by redis-cli, against three real members of whom some may be gone. */
+/**
+ * Tests FLUSHALL and FLUSHDB with redis-cli against three real members that allow them, also while members are down.
+ */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { type LocalCluster, until } from "@kvorum/testkit";
@@ -20,7 +22,7 @@ async function cli(member: number, input: string): Promise<string> {
   return (await child).stdout.trimEnd();
 }
 
-/** On a busy machine some writes take longer than they may: they are sent again. */
+/** Writes `KEYS` keys, retrying the writes that time out on a busy machine. */
 async function fill(): Promise<void> {
   const client = await cluster.connected(3);
   let left = Array.from({ length: KEYS }, (_, index) => `key:${index}`);
@@ -53,7 +55,7 @@ test("it goes on without one member, and what that one has missed does not come 
   await cluster.do("start", 2);
   await cluster.serves();
   expect(await cli(2, "GET key:7\nEXISTS key:1 key:2 key:3\nPING\n")).toBe("\n0\nPONG");
-  // Deleted keys are gone through too, which may take longer than a busy machine has.
+  // Retry on timeout: `KEYS` also has to scan the tombstones, which can be too slow on a busy machine.
   let keys = "";
   await until("all are gone through", async () => {
     keys = await cli(2, "KEYS *\n");

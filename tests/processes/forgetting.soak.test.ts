@@ -1,4 +1,4 @@
-/** Deleted and expired keys are gone from the disks of real members some minutes later, and what is alive is not. */
+/** Checks that real members remove deleted and expired keys from disk within minutes, and keep the live keys. */
 import { LocalCluster, until } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
 
@@ -20,7 +20,7 @@ test("what is deleted or has expired leaves the disks", async () => {
   for (const i of all) expect(await client.get(`k${i}`)).toBe(i % 3 === 2 ? "v" : null);
 });
 
-/** Deleted ones too. */
+/** Counts the records that a member stores, including tombstones. */
 async function recordsAt(cluster: LocalCluster, member: number): Promise<number> {
   const client = await cluster.connected(member);
   let records = 0;

@@ -1,6 +1,6 @@
 /**
- * A cluster that began with one member, whose configuration therefore lists no other. When that member loses its disk, it must
- * not serve as a new cluster: a counter would begin again, and a lock would be given twice.
+ * Tests a cluster that began with one member, whose configuration therefore lists no other. After losing its disk, that
+ * member must not serve as a new cluster: counters would restart, and a lock could be granted twice.
  */
 import { rmSync, writeFileSync } from "node:fs";
 import { claimPorts, installedPackage, until } from "@kvorum/testkit";
@@ -27,7 +27,7 @@ function start(id: number): Running {
   return shop.begin(["start", "--config", `m${id}.yaml`, "--dir", shop.path(`m${id}`)]);
 }
 
-/** It sends commands as soon as it is connected, whatever `INFO` says about loading. */
+/** A client that sends commands as soon as it is connected, even if `INFO` says that the member is loading. */
 function clientOf(id: number): Redis {
   const options = { enableReadyCheck: false, maxRetriesPerRequest: null, retryStrategy: () => 10 };
   const client = new Redis(ports.base + id, HOST, options);
@@ -40,7 +40,10 @@ function codeOf(error: Error): string | undefined {
   return error.message.split(" ")[0];
 }
 
-/** One request counts, the other tries to take the lock. Each resolves to its answer, or to the code of its error. */
+/**
+ * Two requests: one increments the counter, the other tries to take the lock. Each resolves to its reply or its error
+ * code.
+ */
 function requestsOf(client: Redis): (() => Promise<unknown>)[] {
   return [() => client.incr("c").catch(codeOf), () => client.set("lock", "second", "NX").catch(codeOf)];
 }
@@ -61,7 +64,7 @@ test("the first member loses its disk: LOADING, then the counter goes on and the
 
   await founder.stop("SIGTERM");
   rmSync(shop.path("m1"), { recursive: true });
-  // The others are paused, so that the client certainly asks before one of them has called the empty member.
+  // Pause the other members, so that the client is sure to reach the empty member before they contact it.
   for (const { child } of joined) child.kill("SIGSTOP");
   start(1);
   const client = clientOf(1);
@@ -69,7 +72,8 @@ test("the first member loses its disk: LOADING, then the counter goes on and the
   expect(await Promise.all(requestsOf(client).map((ask) => ask()))).toEqual(["LOADING", "LOADING"]);
   for (const { child } of joined) child.kill("SIGCONT");
 
-  // A member that has recovered connects to the others anew, and answers QUORUM for that moment. Both errors are definite.
+  // After recovery the member reconnects to its peers, and briefly replies QUORUM. Both errors mean that nothing was
+  // written, so retrying is safe.
   const refusals = new Set<unknown>(["LOADING", "QUORUM"]);
   const firstAnswer = async (ask: () => Promise<unknown>): Promise<unknown> => {
     let answer: unknown;

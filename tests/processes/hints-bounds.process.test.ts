@@ -1,6 +1,6 @@
 /**
- * A member is away for so long that there is no room for more hints, and then the disks of those who keep them are full.
- * What was acknowledged is there when it returns; what was refused was refused for certain.
+ * A member stays down until the hint limit is reached, and then the disks of the members holding its hints fill up. It
+ * must still get all acknowledged writes when it returns, and refused writes must have had no effect.
  */
 import { LocalCluster, until } from "@kvorum/testkit";
 import type { Redis } from "ioredis";
@@ -9,7 +9,7 @@ import { ask, field, hintsFor } from "./requests.fixture.ts";
 
 const AWAY = 3;
 const OTHERS = [1, 2, 4];
-/** The smallest that a configuration takes, of each kind and for one member. */
+/** The smallest allowed `limits.hintsMax`. The limit applies per target member, to copies and references separately. */
 const HINTS_MAX = 1000;
 const WRITES = 6 * HINTS_MAX;
 const AT_ONCE = 100;
@@ -26,7 +26,10 @@ async function limit(member: number, limits: string): Promise<void> {
   await cluster.do("start", member);
 }
 
-/** Asks for all replicas, so that a fallback is to take each write in place of the one that is away. Those acknowledged. */
+/**
+ * Writes with `W all`, so that a fallback must take each write for the member that is down. Returns the acknowledged
+ * keys.
+ */
 async function writeAll(clients: readonly Redis[]): Promise<string[]> {
   const acknowledged: string[] = [];
   for (let from = 0; from < WRITES; from += AT_ONCE) {
@@ -37,7 +40,7 @@ async function writeAll(clients: readonly Redis[]): Promise<string[]> {
         if (client === undefined) return;
         const { outcome, code } = await ask(client, "KV.PUT", key, "v", "W", "all", "FALLBACKS", "allow");
         if (outcome === "acked") acknowledged.push(key);
-        // A member may be slow on a busy machine, and then its answer says so.
+        // Accept these errors: the hint limit is reached, or a member is slow on a busy machine.
         else expect(["QUORUM", "OVERLOADED", "TIMEOUT", "UNKNOWN"]).toContain(code);
       }),
     );
@@ -59,7 +62,7 @@ test(
     const acknowledged = await writeAll(clients);
     const before = await hintsFor(AWAY, clients);
     for (const { copies, references } of before) {
-      // Writes that were under way when the last place was taken are kept.
+      // The limit may be exceeded by the writes that were in flight when it was reached.
       expect(copies).toBeLessThanOrEqual(HINTS_MAX + AT_ONCE);
       expect(references).toBeLessThanOrEqual(HINTS_MAX + AT_ONCE);
     }
@@ -71,7 +74,7 @@ test(
       OTHERS.some((member) => cluster.logOf(member, 1000).includes("hints-full")),
     );
 
-    // With less than this free a member takes no new writes, so none of these has a disk that is not full.
+    // Simulate full disks with a reserve larger than any disk: a member with less free space refuses new writes.
     for (const member of OTHERS) await limit(member, `hintsMax: ${HINTS_MAX}, diskReserveBytes: ${2 ** 50}`);
     await cluster.serves(OTHERS);
     const [first] = clients;

@@ -1,6 +1,6 @@
 /**
- * A member is away while others write; then whoever kept something for it is killed; then it returns. Writes ask for all
- * replicas, so a fallback takes each of them in place of the one that is away.
+ * Tests hinted handoff: a member is down during writes, every member holding its hints is killed and restarted, and
+ * then it returns. Writes use `W all`, so a fallback takes each one for the member that is down.
  */
 import { LocalCluster, pause, until } from "@kvorum/testkit";
 import type { Redis } from "ioredis";
@@ -13,7 +13,7 @@ const OTHERS = [1, 2, 4, 5];
 const WRITES = 20_000;
 const AT_ONCE = 100;
 const VALUE = "v".repeat(256);
-/** Of the keys so many are looked at, at all of their replicas. */
+/** Number of keys whose replicas are compared at the end. */
 const LOOKED_AT = 500;
 
 let cluster: LocalCluster;
@@ -34,7 +34,7 @@ async function write(client: Redis, from: number): Promise<void> {
   }
 }
 
-/** Until it is acknowledged: on a busy machine members fall silent for a while. */
+/** Retries a write until it is acknowledged, because on a busy machine members are sometimes unresponsive. */
 async function writeOne(client: Redis, key: string): Promise<void> {
   while ((await ask(client, "SET", key, VALUE)).outcome !== "acked") await pause(100);
 }

@@ -1,4 +1,7 @@
-/** Health, readiness and metrics of real members while others are lost, and beside connections that misbehave. */
+/**
+ * Tests the health, readiness and metrics endpoints of real members, also with members down and with misbehaving
+ * connections.
+ */
 import { connect, type Socket } from "node:net";
 import { type LocalCluster, pause, until } from "@kvorum/testkit";
 import { beforeAll, expect, test } from "vitest";
@@ -18,7 +21,7 @@ function get(member: number, path: string): Promise<Response> {
 }
 
 async function metrics(member: number): Promise<Exposition> {
-  // Pages are kept for a moment.
+  // Wait out the server's 200 ms cache of the metrics page.
   await pause(250);
   return readExposition(await (await get(member, "/metrics")).text());
 }

@@ -1,5 +1,5 @@
-// Preloaded into the members of a test. While the file `hang` is in the directory that KVORUM_HANG_DIR names and has this
-// process's id in it, no fdatasync returns, as with a disk that hangs. The event loop runs on.
+// Preloaded into test members to simulate a hung disk. No `fdatasync` completes while the file `hang` in
+// KVORUM_HANG_DIR contains this process's pid. The event loop keeps running.
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";

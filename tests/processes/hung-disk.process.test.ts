@@ -1,4 +1,7 @@
-/** The fsyncs of one member stop returning while clients write at the others: what clients and operators see, and afterwards. */
+/**
+ * Hangs one member's fsyncs while clients write through another. Checks what clients and operators see, and the
+ * recovery.
+ */
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,7 +1,7 @@
 /**
- * Rounds of kill -9 under load: one member, two, or all of them at once, and then every key is read. Partitions move meanwhile
- * if there are more members than replicas. Then the one is in turn a member that copies a partition, one that hands it over, and
- * the one that plans.
+ * Rounds of kill -9 under load. Each round kills one, two or all members, restarts them and reads every key. With more
+ * members than replicas, partitions move meanwhile, and a single victim is in turn a partition's receiver, its sender,
+ * or the planner of moves.
  */
 import { type LocalCluster, pause } from "@kvorum/testkit";
 import type { Redis } from "ioredis";
@@ -28,7 +28,7 @@ export async function killRounds(cluster: LocalCluster, rounds: number): Promise
     const victims = await victimsOf(cluster, round);
     await pause(Math.random() * PAUSE_MS_MAX);
     await cluster.do("kill", ...victims);
-    // The survivors go on, if they are a quorum.
+    // With only one member down, the survivors are a quorum and must keep acknowledging writes.
     if (victims.length === 1) await load.progresses(ACKS_WITHOUT);
     else await pause(Math.random() * PAUSE_MS_MAX);
     await cluster.do("start", ...victims);
@@ -40,14 +40,14 @@ export async function killRounds(cluster: LocalCluster, rounds: number): Promise
   return { lost, acked: load.acked, died: cluster.died(), summary: `${rounds} rounds: ${load.summary()}` };
 }
 
-/** Gives a member another share of the data. */
+/** Changes a member's weight, and with it its share of the data, so that partitions start to move. */
 async function weigh(cluster: LocalCluster, member: number, weight: number): Promise<void> {
   const client = await cluster.connected(1);
   await client.call("KV.ADMIN", "WEIGH-MEMBER", `member-${member}`, String(weight));
   client.disconnect();
 }
 
-/** Every fifth round all of them, every fourth two, else one. */
+/** Chooses the members to kill: all in every fifth round, two in every fourth, and otherwise one. */
 async function victimsOf(cluster: LocalCluster, round: number): Promise<readonly number[]> {
   const order = cluster.members.toSorted(() => Math.random() - 0.5);
   if (round % 5 === 0) return order;
@@ -59,10 +59,10 @@ async function victimsOf(cluster: LocalCluster, round: number): Promise<readonly
   return [mover ?? order[0] ?? PLANNER];
 }
 
-/** The first that can be reached. */
+/** The member that plans partition moves, which is the first reachable one. */
 const PLANNER = 1;
 
-/** A member that has partitions in this state; null: all have arrived. */
+/** Waits for a member that has partitions in `state`, and returns its id. Null if no moves are pending. */
 async function moverOf(client: Redis, state: "arriving" | "leaving"): Promise<number | null> {
   for (;;) {
     const members = JSON.parse(String(await client.call("KV.ADMIN", "MEMBERS"))) as readonly Mover[];

@@ -1,4 +1,4 @@
-/** What was acknowledged outlives the processes that acknowledged it, also while partitions move between members. */
+/** Checks that acknowledged writes survive kill -9 of any members, also while partitions move between them. */
 import { ADMIN_ANSWERS } from "@kvorum/server/admin-answers";
 import { LocalCluster, until } from "@kvorum/testkit";
 import type { Redis } from "ioredis";
@@ -22,7 +22,7 @@ test(`${ROUNDS} rounds of kill -9 under load lose nothing that was acknowledged`
   await until("all replicas of all keys are the same", async () => (await differences(client)) === 0);
 });
 
-/** As `kvorum verify` finds them. */
+/** Counts the keys whose replicas differ, as `kvorum verify` does. */
 async function differences(client: Redis): Promise<number> {
   let found = 0;
   for (let from: readonly string[] = []; ;) {

@@ -1,4 +1,4 @@
-/** The same as in kill-rounds.process.test.ts, for as many rounds as asked for. */
+/** The long version of kill-rounds.process.test.ts. KVORUM_SOAK_ROUNDS sets the number of rounds. */
 import { LocalCluster } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
 import { killRounds } from "./kill-rounds.fixture.ts";

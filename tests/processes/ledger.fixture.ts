@@ -1,23 +1,26 @@
 /**
- * What clients were told, kept outside the system. Each key has one writer at a time, so its writes have an order;
- * a value names its key and its place in that order, and the ledger remembers of each write whether it was
- * acknowledged, refused, or left unknown.
+ * A test's own record of the outcome of every write, against which the cluster's data is checked. Each key has one
+ * writer at a time, so its writes are numbered in order. A value encodes its key and write number, and each write is
+ * recorded as acknowledged, refused or unknown.
  *
- * A write whose outcome is unknown may still be on its way, and take effect after a later one. So its key rests
- * until every deadline has passed; from then on a later write must win over it.
+ * A write with an unknown outcome may still be in flight, and take effect after a later one. Its key therefore "rests",
+ * and is not written, until every deadline has passed. From then on a later write must win over it.
  */
 
-/** `null`: the key is removed. */
+/** A written value, or null for a delete. */
 export type Value = string | null;
 
-/** The longest that a request lives in the system (its timeout), and some for clocks and slow machines. */
+/**
+ * How long a key is left alone after an unknown outcome: the request timeout plus a margin for clocks and slow
+ * machines.
+ */
 const REST_MS = 6_000;
 
 interface Entry {
   lastNumber: number;
   ackedNumber: number;
   acked: Value;
-  /** By number. */
+  /** Writes with an unknown outcome, by write number. */
   readonly unknown: Map<number, Value>;
   restsUntilMs: number;
 }
@@ -43,12 +46,12 @@ export class Ledger {
     return performance.now() < this.#entry(key).restsUntilMs;
   }
 
-  /** The number of the next write of the key. */
+  /** Allocates the number of the key's next write. */
   begin(key: string): number {
     return ++this.#entry(key).lastNumber;
   }
 
-  /** The number of the last acknowledged write: a read that begins now must not show an older one. */
+  /** The number of the last acknowledged write. A read that starts now must not return an older one. */
   ackedNumber(key: string): number {
     return this.#entry(key).ackedNumber;
   }
@@ -67,12 +70,15 @@ export class Ledger {
     this.unknown++;
   }
 
-  /** Nothing was written, so the value must never be seen: whatever is neither acknowledged nor unknown is wrong. */
+  /** Only counts the refusal. If the value ever appears, `complaint` reports it as neither acknowledged nor unknown. */
   onRefused(): void {
     this.refused++;
   }
 
-  /** What is wrong with the live versions that all replicas together hold; null when nothing is. */
+  /**
+   * Checks `found`, the live values of `key` on all replicas together. Returns an error message, or null if they are
+   * valid.
+   */
   complaint(key: string, found: readonly string[]): string | null {
     const { acked, unknown, ackedNumber } = this.#entry(key);
     const values = new Set(unknown.values());
@@ -85,7 +91,10 @@ export class Ledger {
     return this.#says(key, found, "has LOST what");
   }
 
-  /** What is wrong with a read that began when `since` was the last acknowledged write; null when nothing is. */
+  /**
+   * Checks a read that started when write number `since` was the last acknowledged. Returns an error message, or null
+   * if valid.
+   */
   readComplaint(key: string, since: number, found: Value): string | null {
     const { lastNumber } = this.#entry(key);
     if (found === null) {
@@ -94,7 +103,7 @@ export class Ledger {
     }
     const number = numberOf(key, found);
     if (number >= since && number <= lastNumber) return null;
-    // A removal knows nothing of what was still unknown and in nobody's reach when it was made.
+    // A write with an unknown outcome may survive a later delete, if no replica that the delete reached had it yet.
     if (this.#entry(key).unknown.has(number) && this.#wasNothing(key, since)) return null;
     return this.#says(key, [found], `was read as write ${number} after write ${since} and`);
   }
@@ -118,13 +127,13 @@ export class Ledger {
   }
 }
 
-/** A value that no other write has: of so many characters, every one of which follows from its head. */
+/** Builds a unique value of `length` characters. Its prefix determines all its content, so corruption is detectable. */
 export function valueOf(key: string, number: number, length: number): string {
   const head = `${key}#${number}#${length}|`;
   return head.padEnd(length, String.fromCharCode(97 + (number % 26)));
 }
 
-/** The place of a value in its key's order; throws when a single character of it is wrong. */
+/** Extracts the write number from a value built by `valueOf`. Throws if any character is wrong. */
 export function numberOf(key: string, value: string): number {
   const [, name, number, length] = /^([^#]*)#(\d+)#(\d+)\|/.exec(value) ?? [];
   const whole = name === key && value === valueOf(key, Number(number), Number(length));
@@ -137,7 +146,7 @@ function shown(value: Value): string {
   return value.length > 40 ? `${value.slice(0, 30)}… (${value.length})` : value;
 }
 
-/** The same for keys that are sets of elements, read, added to and written back by many at once. */
+/** Like `Ledger`, for keys that hold sets of elements, which many clients concurrently read, add to and write back. */
 export class SetLedger {
   readonly #sets = new Map<string, { acked: Set<string>; unknown: Set<string> }>();
   acked = 0;

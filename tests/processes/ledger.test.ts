@@ -1,4 +1,6 @@
-/** The ledger must be able to complain, or no test that uses it shows anything. */
+/**
+ * Checks that the test ledger detects lost and stale writes. Otherwise the tests that rely on it would prove nothing.
+ */
 import { describe, expect, test } from "vitest";
 import { Ledger, SetLedger, numberOf, valueOf } from "./ledger.fixture.ts";
 

@@ -1,6 +1,6 @@
 /**
- * Clients that write all the time, spread over all members, with everything they were told in ledgers. Writers take
- * turns over keys of their own; sets are shared by all.
+ * Clients that write continuously through all members, and record every outcome in ledgers. Each writer cycles through
+ * its own keys, and all writers also add to shared sets.
  */
 import { type LocalCluster, pause, until } from "@kvorum/testkit";
 import type { Redis } from "ioredis";
@@ -15,19 +15,19 @@ export interface LoadSizes {
 
 const REPLICAS = 3;
 const CLIENTS_OF_EACH_MEMBER = 2;
-/** One write in so many goes to a set. */
+/** Every nth write adds an element to a set. */
 const SET_EVERY = 6;
 const ELEMENTS_MAX = 400;
-/** After an answer that says no: what is gone needs a moment to come back. */
+/** Back-off after a failed request, since a member that is down needs time to come back. */
 const BREATH_MS = 20;
 
-/** How often each size comes: most are small, and the last travels on the bulk link. */
+/** Value sizes to pick from at random. Most are small; the largest is sent over the bulk link between members. */
 const lengths = [...new Array<number>(18).fill(200), 4_000, 100_000];
 
 export class Load {
   readonly ledger: Ledger;
   readonly sets: SetLedger;
-  /** How many answers had each code. */
+  /** Number of replies for each result code. */
   readonly codes = new Map<string, number>();
   readonly #writers: Promise<void>[] = [];
   readonly #clients: readonly Redis[];
@@ -68,7 +68,7 @@ export class Load {
     }
   }
 
-  /** Resolves when so many more writes have been acknowledged. */
+  /** Resolves when `writes` more writes have been acknowledged. */
   async progresses(writes: number): Promise<void> {
     const wanted = this.acked + writes;
     await until(`${writes} more writes are acknowledged`, () => {
@@ -77,14 +77,17 @@ export class Load {
     });
   }
 
-  /** Resolves when nothing is under way. */
+  /** Stops the writers, and resolves when no request is in flight. */
   async rest(): Promise<void> {
     this.#running = false;
     await Promise.all(this.#writers.splice(0));
     if (this.#failure !== null) throw this.#failure;
   }
 
-  /** Reads every key at all of its replicas, and as a plain read; what is wrong, as sentences. Only while resting. */
+  /**
+   * Reads every key, with a plain read and from all replicas, and returns a message for each error. Call only after
+   * `rest`.
+   */
   async complaints(): Promise<string[]> {
     const keys = await Promise.all(this.ledger.keys.map((key) => this.#keyComplaint(key)));
     const sets = await Promise.all(
@@ -125,7 +128,7 @@ export class Load {
     if (outcome !== "acked") await pause(BREATH_MS);
   }
 
-  /** Reads a set, adds an element to the union of what it saw, and writes that with the read's context. */
+  /** Reads a set, adds an element to the union of its siblings, and writes the result with the read's context. */
   async #addElement(): Promise<void> {
     const key = pick(this.sets.keys);
     const size = this.#setSizes.get(key) ?? 0;
@@ -160,7 +163,7 @@ export class Load {
     return versionsOf(await this.#answered("KV.GET", key, "R", "all")).values;
   }
 
-  /** The answer of whichever member has one; they all should have soon. */
+  /** Sends a request to random members until one answers it successfully, and returns the reply. */
   async #answered(...words: [string, ...string[]]): Promise<unknown> {
     let reply: unknown = null;
     let code = "";
@@ -181,8 +184,8 @@ function keyOf(writer: number, index: number): string {
 }
 
 /**
- * Mostly SET; some ask for every replica or only for the operating systems' word, which outlives any kill. `isStrict`: not by
- * fallbacks, whose writes the next one may not see.
+ * Picks the command for a write: mostly SET, sometimes with `W all` or `DURABILITY os` (no fsync, but safe against kill
+ * -9). `isStrict` forbids fallbacks, because the next write might not see a write that a fallback holds.
  */
 function wordsFor(key: string, value: Value, isStrict: boolean): [string, ...string[]] {
   if (isStrict) {

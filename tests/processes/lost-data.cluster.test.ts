@@ -1,4 +1,6 @@
-/** A member whose directory lacks what it has acknowledged counts again when it has got that from the others. */
+/**
+ * Checks that a member that has lost acknowledged data counts in quorums again only after copying it from the others.
+ */
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { type LocalCluster, corruptBlock, pause, until } from "@kvorum/testkit";
@@ -14,7 +16,7 @@ beforeAll(async () => {
 
 const names = Array.from({ length: 60 }, (_, index) => `kept-${index}`);
 
-/** What this member has for these keys on its own. */
+/** Reads the keys through `member` with R = 1, to see its local values. */
 async function own(member: number, keys: readonly string[]): Promise<unknown[]> {
   const client = await cluster.connected(member);
   const replies = await Promise.all(keys.map((key) => client.call("KV.GET", key, "R", "1")));
@@ -38,7 +40,7 @@ test("over an old copy it does not count, though nobody is left who knows better
   const copy = join(cluster.root, "copy");
   const client = await cluster.connected(1);
   for (const name of names) expect(await client.set(name, "old")).toBe("OK");
-  // The member runs, and the draft of its next mark may be gone before it is copied.
+  // Skip `place.next`: the running member may rename this temporary file in the middle of the copy.
   cpSync(cluster.dataOf(3), copy, { recursive: true, filter: (path) => !path.endsWith("place.next") });
   await cluster.do("kill", 2);
   for (const name of names) await until(`${name} is written`, () => succeeds(client.set(name, "new")));
@@ -62,7 +64,10 @@ test("over an old copy it does not count, though nobody is left who knows better
   expect(await other.set("lock", "yours", "NX")).toBeNull();
 });
 
-/** A compaction may meet the block at any moment. Then the member stops, and its next start rebuilds the engine. */
+/**
+ * Starts member 3, and restarts it if it dies: a compaction may hit the corrupt block at any time, which stops the
+ * member. The next start rebuilds the engine.
+ */
 async function startThird(): Promise<void> {
   await cluster.do("start", 3);
   let isWhole = false;
@@ -73,7 +78,10 @@ async function startThird(): Promise<void> {
   });
 }
 
-/** A coordinator that stops while it writes leaves the outcome unknown, and the same value can be written again. */
+/**
+ * Writes a key, and retries on UNKNOWN, which happens when its coordinator stops. Writing the same value twice is
+ * harmless.
+ */
 async function write(client: Redis, name: string, value: string): Promise<void> {
   try {
     await client.set(name, value);
@@ -93,7 +101,7 @@ test("with a corrupt block in its engine it starts again and again, and misses n
   for (const round of [1, 2, 3, 4, 5]) {
     await startThird();
     expect(await own(3, many)).toEqual(many.map(() => value));
-    // Files of each life, so that the engine compacts them.
+    // Write after every restart, so that the engine gets new files and eventually compacts the corrupt one.
     await Promise.all(names.map((name) => write(client, name, `${round}`)));
     await cluster.do("stop", 3);
   }

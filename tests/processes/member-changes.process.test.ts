@@ -1,6 +1,6 @@
 /**
- * A cluster grows from three members to six and shrinks to four while clients write and read. No request fails. Then a member
- * loses its directory, and everything that was ever acknowledged is still there.
+ * A cluster grows from three members to six and shrinks to four while clients write and read, and no request may fail.
+ * Then a member loses its data directory, and every acknowledged write must still be there.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -25,7 +25,10 @@ afterAll(() => {
   ports.release();
 });
 
-/** The configuration of a machine that is to join, beside those of the others: they share a secret. */
+/**
+ * Writes the configuration of the joining member `quince` and returns its path. It goes next to the others, to share
+ * their secret file.
+ */
 function quince(): string {
   const path = shop.path(".kvorum", "config", "quince.yaml");
   const [resp, http, peer] = [50, 150, 250].map((offset) => `"${HOST}:${ports.base + offset}"`);
@@ -37,7 +40,7 @@ function quince(): string {
   return path;
 }
 
-/** Ends with all that it printed. */
+/** Starts a redis-py load. The returned function stops it and resolves to its output. */
 function beginRedisPy(port: number): () => Promise<string> {
   const script = fileURLToPath(new URL("redis-py-load.fixture.py", import.meta.url));
   const child = spawn(PYTHON, [script, String(port)], { stdio: ["pipe", "pipe", "inherit"] });
@@ -80,7 +83,7 @@ test("members are added and removed, and no request fails", async () => {
   const trial = await shop.run("member", "remove", "member-2", "--dry-run");
   expect(trial.out).toMatch(/member-2 +\d+ +0\n[^]*Nothing was changed\.\n$/);
   expect((await shop.run("moves")).out).toBe(SETTLED);
-  // Paused, it has not begun to leave, and can be kept.
+  // While moves are paused, a removed member has not started to leave, so `member keep` can cancel the removal.
   expect((await shop.run("moves", "pause")).code).toBe(0);
   expect((await shop.run("member", "remove", "member-2")).out).toContain("They are paused");
   expect((await shop.run("member", "keep", "member-2")).out).toContain(SETTLED);

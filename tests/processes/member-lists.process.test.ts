@@ -1,4 +1,7 @@
-/** Mistakes in the member list of a new cluster: what `kvorum init` and `kvorum status` say, and that their advice works. */
+/**
+ * Makes mistakes in a new cluster's member list. Checks what `kvorum init` and `kvorum status` report, and that their
+ * advice works.
+ */
 import { rmSync, writeFileSync } from "node:fs";
 import { claimPorts, eventually, installedPackage } from "@kvorum/testkit";
 import { afterAll, expect, test } from "vitest";
@@ -14,7 +17,7 @@ afterAll(() => {
 
 const address = (offset: number): string => `127.0.0.1:${ports.base + offset}`;
 
-/** Starts the member `id` anew, with a file that lists members by id and host. */
+/** Restarts member `id` with a configuration that lists the members in `hosts`, a map from id to host name. */
 async function restart(id: number, hosts: Readonly<Record<number, string>>, more = ""): Promise<void> {
   await running.get(id)?.stop("SIGTERM");
   const lines = Object.entries(hosts).map(([each, host]) => {
@@ -28,7 +31,7 @@ async function restart(id: number, hosts: Readonly<Record<number, string>>, more
   running.set(id, shop.begin(["start", "--config", `m${id}.yaml`, "--dir", shop.path(`m${id}`)]));
 }
 
-/** The exit code and all output of a command at this member, on one line. */
+/** Runs a `kvorum` command against member `id`, and returns its exit code and output as one line. */
 async function said(id: number, ...words: string[]): Promise<string> {
   const { code, out, err } = await shop.run(...words, "--server", address(id));
   return `${code} ${out}${err}`.replaceAll(/\s+/g, " ");

@@ -1,4 +1,7 @@
-/** The alerts, the dashboard and the page for operators name metrics that members have, in queries that Prometheus reads. */
+/**
+ * Checks that the example alerts, the dashboard and docs/operating.md use only existing metrics, in valid Prometheus
+ * queries.
+ */
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,10 +14,10 @@ import { sharedCluster } from "./shared-cluster.fixture.ts";
 
 const files = ["alerts.yaml", "alerts.test.yaml", "dashboard.json"].map((name) => `docs/examples/${name}`);
 
-/** Prometheus adds these to what it scrapes. */
+/** Labels that Prometheus adds when it scrapes, so members do not export them. */
 const ADDED_LABELS = ["instance", "job"];
 
-/** Metrics with the labels by which a text selects them, each as `name label`. */
+/** Lists the metrics that `text` mentions as `name`, and each label that it selects on as `name label`. */
 function selected(text: string): string[] {
   return [...text.matchAll(/\b(kvorum_[a-z_]+)(?:\{([^}]*)\})?/g)].flatMap(([, name = "", inside = ""]) => [
     name,
@@ -28,9 +31,9 @@ function selected(text: string): string[] {
 test("a member has every metric and every label that they name", async () => {
   const cluster = await sharedCluster();
   const client = await cluster.connected(1);
-  // A machine that was busy a moment ago refuses, and says so.
+  // Retry, because a member may refuse writes just after the machine was busy.
   await eventually(() => client.set("watched", "v"));
-  // Failures are a metric from the first one on.
+  // Provoke a failed request: `kvorum_failures_total` appears only after the first failure.
   await cluster.do("kill", 2, 3);
   await expect(client.set("watched", "w")).rejects.toThrow(/QUORUM|UNKNOWN|TIMEOUT/);
   const response = await fetch(`http://127.0.0.1:${cluster.port(1) + 100}/metrics`);
@@ -43,7 +46,8 @@ test("a member has every metric and every label that they name", async () => {
   for (const path of [...files, "docs/operating.md"]) {
     const wanted = selected(read(path));
     expect(wanted.length).toBeGreaterThan(15);
-    // Where there is one region, none is behind. Metrics of certificates are read in secure-advice.process.test.ts.
+    // Skip region metrics, which a single-region cluster lacks, and certificate metrics, which
+    // secure-advice.process.test.ts covers.
     const missing = wanted.filter(
       (name) => !offered.has(name) && !/^kvorum_(region|certificate)_/.test(name),
     );
@@ -82,7 +86,7 @@ test.skipIf(!hasPromtool)("Prometheus takes every query of the dashboard", () =>
   }));
   const folder = mkdtempSync(join(tmpdir(), "kvorum-dashboard-"));
   const path = join(folder, "queries.yaml");
-  // All JSON is YAML.
+  // JSON is valid YAML.
   writeFileSync(path, JSON.stringify({ groups: [{ name: "dashboard", rules }] }));
   const found = promtool("check", "rules", path);
   rmSync(folder, { recursive: true });

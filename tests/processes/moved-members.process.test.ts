@@ -1,6 +1,6 @@
 /**
- * Members come back at other addresses while a client writes and reads. Only the configuration of the member that moves
- * changes. No request fails, and everybody finds everybody, also after all have been stopped.
+ * Members restart at new addresses while a client writes and reads. Only the moved member's configuration changes. No
+ * request may fail, and all members must find each other, even after a full restart.
  */
 import { rmSync, writeFileSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
@@ -20,20 +20,25 @@ afterAll(() => {
   ports.release();
 });
 
-/** Ports of a member that has moved so often. */
+/** The ports of member `id` after it has moved `moves` times. */
 function portsOf(id: number, moves: number): { peer: number; resp: number; http: number } {
   const first = ports.base + id + 10 * moves;
   return { peer: first, resp: first + 100, http: first + 200 };
 }
 
-/** Members that are configured before any other one has moved. */
+/**
+ * Runs the members. Each one's configuration lists its own current address, but the original addresses of the others.
+ */
 class Members {
   readonly #moves = new Map(IDS.map((id) => [id, 0]));
   readonly #running = new Map<number, Running>();
-  /** Of those that have ended. */
+  /** Log output of the member processes that have exited. */
   #logs = "";
 
-  /** `isNew`: on a new machine, whose configuration says where the others are now. */
+  /**
+   * Starts a member. With `isNew` it is on a new machine, whose configuration lists the current addresses of all
+   * members.
+   */
   start(id: number, isNew = false): void {
     const lines = IDS.map((each) => {
       const { peer, resp, http } = portsOf(each, isNew || each === id ? (this.#moves.get(each) ?? 0) : 0);
@@ -59,7 +64,7 @@ class Members {
     this.#moves.set(id, (this.#moves.get(id) ?? 0) + 1);
   }
 
-  /** Resolves when each member reaches all others, and says where they are now. */
+  /** Resolves when each member reaches all others and reports their current addresses. */
   async areTogether(): Promise<void> {
     const wanted = IDS.map((id) => ({ resp: `${HOST}:${this.respOf(id)}`, reachable: true }));
     for (const id of IDS) {
@@ -92,19 +97,20 @@ test("members move one by one, and no request fails", async () => {
     members.move(id);
     members.start(id);
     await members.areTogether();
-    // The other members send it there, before they move too.
+    // Wait until the client has learned the new address from the other members, before those move too.
     const isKnown = () => client.nodes().some(({ options }) => options.port === members.respOf(id));
     await until(`ioredis knows where member ${id} is`, isKnown);
     await load.goesOn();
   }
   expect(await load.stop(members.logs)).toEqual([]);
 
-  // Nobody's configuration says where the others are by now, but their directories do.
+  // Restart all members. Their configurations have only outdated peer addresses, so they must use those in their data
+  // directories.
   await Promise.all(IDS.map((id) => members.end(id, "SIGTERM")));
   for (const id of IDS) members.start(id);
   await members.areTogether();
 
-  // A machine is gone for good. The member is started on another one, with nothing but its configuration and the secret.
+  // Lose a machine for good. Its member restarts on a new one, with only its configuration and the cluster's secret.
   const server = () => ["--server", `${HOST}:${members.respOf(1)}`];
   expect((await shop.run("put", "kept", "here", ...server())).code).toBe(0);
   await members.end(3, "SIGKILL");

@@ -1,6 +1,7 @@
 /**
- * The procedures of the operators' page do what it says, for members that founded the cluster and for members that joined it, with
- * TLS and a password. Machines are directories; `ssh`, `scp` and `systemctl` are functions of the shell that runs the page's own text.
+ * Runs the procedures of docs/operating.md as they are written, with TLS and a password, both for members that
+ * initialized the cluster and for members that joined it. Each machine is a directory, and `ssh`, `scp` and `systemctl`
+ * are shell functions.
  */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -16,9 +17,11 @@ import { ioredisLoad } from "./client-load.fixture.ts";
 
 const HOST = "127.0.0.1";
 const PASSWORD = "the first password";
-/** The three members that the page speaks of. */
+/** The three members that docs/operating.md uses in its examples. */
 const THREE = ["apple", "pear", "quince"];
-/** `seed` founds the cluster that the three join, and is removed then. */
+/**
+ * Names of all machines. When the three members are to join, `seed` initializes the cluster and is removed afterwards.
+ */
 const MACHINES = [...THREE, "kiwi", "mango", "plum", "seed", "fig"];
 
 const { launcher, folder } = await installedPackage();
@@ -34,22 +37,23 @@ function respOf(machine: string): string {
   return `${HOST}:${portOf(machine)}`;
 }
 
-/** The member `name` at the addresses of `machine`. */
+/** The configuration line for member `name`, listening on the addresses of `machine`. */
 function memberLine(machine: string, name = machine): string {
   const [resp, http, peer] = [0, 100, 200].map((offset) => `"${HOST}:${portOf(machine) + offset}"`);
   const id = MACHINES.indexOf(name) + 1;
   return `  - { id: ${id}, name: ${name}, host: ${name}, resp: ${resp}, http: ${http}, peer: ${peer} }\n`;
 }
 
-/** Options of Node that give a member a disk that can hang, or a clock that is an hour ahead. */
+/** Node options that give a member a disk that can hang, or a clock that is an hour ahead. */
 const DISK_CAN_HANG = `--import=${new URL("hung-disk.fixture.mjs", import.meta.url).href}`;
 const CLOCK_AHEAD = "--import=data:text/javascript,const{now}=Date;Date.now=()=>now()+3600000";
-/** More than any disk has free. */
+/** A configuration line with a disk reserve larger than any disk, so that the member considers its disk full. */
 const AT_RESERVE = `limits: { diskReserveBytes: ${2 ** 50} }\n`;
 
 /**
- * Commands get authority and password from variables. Members get them only from their own configuration. The files `MACHINE.node`
- * and `MACHINE.options` have further options for Node and for `kvorum start`.
+ * Shell functions that simulate the machines. CLI commands get the CA and password from environment variables, members
+ * only from their configuration. The files `MACHINE.node` and `MACHINE.options` hold extra options for Node and for
+ * `kvorum start`.
  */
 const SHELL = `
 set -e
@@ -75,11 +79,11 @@ lose() { for each in "$@"; do kill -9 $(cat $each.pid); rm -r $each; done; }
 interface Kind {
   /** Whether the three members founded the cluster, or joined it. */
   readonly members: "founders" | "joined";
-  /** With TLS and a password, or with the cluster's secret. */
+  /** If true, members use TLS and a password. Otherwise they use the cluster's shared secret. */
   readonly isSecure: boolean;
 }
 
-/** The machines of one test. */
+/** The simulated machines of one test. */
 class Orchard {
   readonly shop = new Workshop(launcher);
   readonly #kind: Kind;
@@ -89,7 +93,7 @@ class Orchard {
     onTestFinished(() => this.shop.dispose());
   }
 
-  /** Configures all machines, and makes a cluster of the three that has the key `kept`. */
+  /** Configures all machines, starts a cluster of `THREE`, and writes the key `kept`. */
   async plant(): Promise<void> {
     const { members, isSecure } = this.#kind;
     for (const machine of MACHINES) this.configure(machine, machine, machine === "mango" ? "apple" : machine);
@@ -111,7 +115,7 @@ class Orchard {
     await eventually(() => this.shell("kvorum put kept here --w all"));
   }
 
-  /** Writes the file of `machine`, for the member `name` at the addresses of the machine `at`. */
+  /** Writes the configuration file of `machine`, for member `name` listening on the addresses of machine `at`. */
   configure(machine: string, at: string, name: string): void {
     const { members, isSecure } = this.#kind;
     const isFounder = members === "founders" && THREE.includes(name);
@@ -123,7 +127,7 @@ class Orchard {
     writeFileSync(this.shop.path(`${machine}.yaml`), text);
   }
 
-  /** Runs each block of commands under a heading, as it stands there. A command whose comment says so has to exit with 1. */
+  /** Runs the shell blocks under a heading of docs/operating.md. A command marked "# exits with 1" must exit with 1. */
   async follow(heading: string): Promise<void> {
     const section = page.split(/^#{2,3} /m).find((text) => text.startsWith(`${heading}\n`)) ?? "";
     const blocks = [...section.matchAll(/^```sh\n([^]*?)^```$/gm)].map(([, block = ""]) => block);
@@ -134,20 +138,20 @@ class Orchard {
     }
   }
 
-  /** Stops a member, runs `between`, starts the member, and waits until it has everything again. */
+  /** Stops a member, runs the shell command `between`, starts the member, and waits until it has caught up. */
   restart(machine: string, between = ":"): Promise<string> {
     return this.shell(`ssh ${machine} systemctl stop kvorum; ${between}
       ssh ${machine} systemctl start kvorum; kvorum restart-safe --wait`);
   }
 
-  /** Waits until `kvorum status` says this. */
+  /** Waits until the output of `kvorum status` matches `text`. */
   statusSays(text: RegExp): Promise<void> {
     return eventually(async () => {
       assert.match((await this.shell("kvorum status || :")).replaceAll(/\s+/g, " "), text);
     });
   }
 
-  /** Resolves to all that the commands have said; rejects if one fails. */
+  /** Runs shell commands and resolves to their stdout and stderr. Rejects if a command fails. */
   async shell(text: string): Promise<string> {
     const { root } = this.shop;
     const env = {
@@ -211,7 +215,8 @@ test.each<Kind>([{ members: "founders", isSecure: false }, ...SECURE])(
     expect(await load.stop(orchard.logs)).toEqual([]);
     await orchard.shell("lose quince; echo --replace quince >plum.options");
     await orchard.follow("A lost machine");
-    // "The cluster's secret", with a founder and two members that joined. Members with certificates have none.
+    // Section "The cluster's secret": change it on one founder and two joined members. Members with certificates use no
+    // secret.
     if (!kind.isSecure) {
       await orchard.shell(`for each in mango kiwi plum; do ssh $each systemctl stop kvorum; done
         tr 0-9a-f 1-9a-f0 <orchard.secret >next; cmp -s next orchard.secret && exit 9; cat next >orchard.secret
@@ -221,7 +226,7 @@ test.each<Kind>([{ members: "founders", isSecure: false }, ...SECURE])(
   },
 );
 
-/** "A disk that hangs": the others go on, and the member serves again by itself. */
+/** Section "A disk that hangs": the other members keep serving, and the affected member recovers by itself. */
 async function hangDisk(orchard: Orchard): Promise<void> {
   writeFileSync(orchard.shop.path("pear.node"), DISK_CAN_HANG);
   await orchard.restart("pear");
@@ -234,7 +239,9 @@ async function hangDisk(orchard: Orchard): Promise<void> {
   );
 }
 
-/** "Clocks": a member that is too far ahead is refused, and comes back at once with an empty directory. */
+/**
+ * Section "Clocks": a member whose clock is too far ahead is refused, and can rejoin at once with an empty directory.
+ */
 async function setClockAhead(orchard: Orchard): Promise<void> {
   writeFileSync(orchard.shop.path("quince.node"), CLOCK_AHEAD);
   await orchard.shell("ssh quince systemctl stop kvorum; ssh quince systemctl start kvorum");
@@ -243,7 +250,7 @@ async function setClockAhead(orchard: Orchard): Promise<void> {
   await orchard.restart("quince", "rm -r quince.node quince");
 }
 
-/** "Disk space" and "Corrupt data": a bad sector under a file of the engine. */
+/** Sections "Disk space" and "Corrupt data": compacts, then simulates a bad sector in a RocksDB file. */
 async function corruptEngine(orchard: Orchard): Promise<void> {
   const client = orchard.client();
   onTestFinished(() => client.disconnect());
@@ -255,7 +262,7 @@ async function corruptEngine(orchard: Orchard): Promise<void> {
   corruptBlock(orchard.shop.path("pear", "engine"));
   await orchard.shell("ssh pear systemctl start kvorum");
   await eventually(async () => {
-    // Comparing the replicas reads the block.
+    // `kvorum verify` reads every record, which makes the member hit the corrupt block.
     const said = await orchard.shell("kvorum verify || :; kvorum status || :");
     expect(said).toContain("the storage engine of pear has a corrupt block");
   });
@@ -264,7 +271,7 @@ async function corruptEngine(orchard: Orchard): Promise<void> {
   await eventually(() => orchard.shell("kvorum status; kvorum verify"));
 }
 
-/** "A full disk", at all members: keys can be deleted, and fig can be added. */
+/** Section "A full disk", on all members at once: keys can still be deleted, and the member `fig` can be added. */
 async function fillDisks(orchard: Orchard): Promise<void> {
   for (const machine of THREE) {
     appendFileSync(orchard.shop.path(`${machine}.yaml`), AT_RESERVE);
@@ -280,7 +287,10 @@ async function fillDisks(orchard: Orchard): Promise<void> {
   }
 }
 
-/** The commands in the text of "More or fewer members", with fig as the fourth member. Without it in the end. */
+/**
+ * Runs the inline commands of section "More or fewer members", with `fig` as the fourth member. Removes `fig` at the
+ * end.
+ */
 async function changeShares(orchard: Orchard): Promise<void> {
   const shares = async (): Promise<number[]> => {
     const members = JSON.parse(await orchard.shell("kvorum members --json")) as { partitions: number }[];
@@ -297,7 +307,7 @@ async function changeShares(orchard: Orchard): Promise<void> {
   await orchard.shell("kvorum member remove fig --lost; kvorum moves --wait");
 }
 
-// The procedures share a cluster, because making one of members that joined takes longer than most of them.
+// The procedures share one cluster, because building a cluster of joined members takes longer than most of them.
 test.each(SECURE)(
   "a namespace, disks, clocks, shares and a lost majority: $members, secure",
   async (kind) => {
@@ -311,13 +321,14 @@ test.each(SECURE)(
       await orchard.shell("kvorum restart-safe --wait");
     }
 
-    // "A new address" and "Copies of a data directory" have no block of commands.
+    // Sections "A new address" and "Copies of a data directory" have no shell block, so their steps are written out
+    // here.
     orchard.configure("pear", "seed", "pear");
     await orchard.restart("pear");
     expect(await orchard.shell(`kvorum get kept --server ${respOf("seed")}`)).toBe("here\n");
     await orchard.restart("quince", "cp -r quince copy; rm -r quince; mv copy quince");
 
-    // "Another machine" when the old machine is lost.
+    // Section "Another machine", for the case in which the old machine is lost.
     await orchard.shell("lose apple; ssh mango systemctl start kvorum; kvorum restart-safe --wait");
     expect(await orchard.outcome()).toEqual({ names: THREE, kept: "here\n" });
 

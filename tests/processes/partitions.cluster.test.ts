@@ -1,4 +1,4 @@
-/** Reads and writes while links between members are cut: silence, not the end of a connection. */
+/** Tests reads and writes during network partitions, in which links go silent instead of being closed. */
 import type { LocalCluster } from "@kvorum/testkit";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { Prober } from "./prober.fixture.ts";
@@ -14,7 +14,9 @@ beforeEach(async () => {
 });
 afterEach(() => prober.rest());
 
-/** Heals under load; then everything succeeds everywhere, and nothing that was acknowledged is missing or stale. */
+/**
+ * Heals the links under load. Then requests must succeed through every member, with no lost write and no stale read.
+ */
 async function expectWhole(): Promise<void> {
   await cluster.heal();
   await cluster.serves();
@@ -41,7 +43,7 @@ test("a member that is alone refuses, and the others go on, also when one is kil
   await prober.reaches("OK", [1, 2]);
   await prober.rest();
 
-  // A member that starts on either side of a cut finds it there: the one that dials, and the one that is dialled.
+  // The cut must persist when a member restarts. Test both sides: the member that dials, and the member that accepts.
   for (const victim of [3, 1]) {
     await cluster.do("kill", victim);
     await cluster.do("start", victim);

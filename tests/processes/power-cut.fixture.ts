@@ -1,6 +1,6 @@
 /**
- * Members that lose power: real links, the real engine, and a journal on files that forget what was not synced.
- * Everything runs in one process, because no kill of a process takes the page cache with it.
+ * Members with simulated power loss: real sockets and RocksDB, but journal files that lose unsynced data. They all run
+ * in this process, because killing a real process would not drop the page cache.
  */
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -30,7 +30,10 @@ export interface Put {
 
 export class PoweredMember {
   readonly id: MemberId;
-  /** What recoveries brought back from the journal, and what they found torn at its end. */
+  /**
+   * Journal entries replayed by all restarts so far. `cutBytes` counts the torn bytes that they cut off the journal's
+   * end.
+   */
   recoveredEntries = 0;
   cutBytes = 0;
   readonly #site: PowerSite;
@@ -48,7 +51,7 @@ export class PoweredMember {
     return this.#life?.member ?? null;
   }
 
-  /** Starts on what the last power cut has left. False: it refuses. */
+  /** Starts the member from the data that survived the last power cut. Returns false if it refuses to start. */
   async start(): Promise<boolean> {
     this.#life = await beginLife(this.id, { dir: this.#dir, disk: this.#disk }, this.#site);
     if (this.#life === null) return false;
@@ -57,7 +60,9 @@ export class PoweredMember {
     return true;
   }
 
-  /** The power goes: unsynced bytes and directory changes stay or go as chance has it, and the engine's log is gone. */
+  /**
+   * Cuts the power: unsynced bytes and directory changes survive at random, and RocksDB's write-ahead log is deleted.
+   */
   async cut(): Promise<void> {
     const life = this.#life;
     if (life === null) return;
@@ -70,7 +75,7 @@ export class PoweredMember {
     for (const name of readdirSync(engine)) if (name.endsWith(".log")) rmSync(join(engine, name));
   }
 
-  /** An fsynced write through this member; an empty value removes the key. */
+  /** Makes an fsynced write through this member. An empty `value` deletes the key. */
   put(key: string, value: string): Promise<Put> {
     const life = this.#life;
     if (life === null) return Promise.resolve({ outcome: "refused", text: "no power" });
@@ -98,7 +103,7 @@ export class PoweredMember {
     });
   }
 
-  /** The live values that all replicas hold together, or null when they do not answer. */
+  /** Reads the live values of `key` from all replicas together. Null if the read fails. */
   getAll(key: string): Promise<string[] | null> {
     const life = this.#life;
     if (life === null) return Promise.resolve(null);
@@ -127,7 +132,9 @@ function valuesOf(result: GetResult): string[] | null {
   return live.map(({ value }) => decoder.decode(value));
 }
 
-/** Nothing unsynced survives, everything does, or each sector and each directory change by a toss of its own. */
+/**
+ * Picks at random which unsynced data survives: none, all, or each sector and directory change with probability 1/2.
+ */
 function survival(chance: Prng): Survival {
   const kind = chance.u32() % 4;
   const keeps = (): boolean => kind === 0 || (kind > 1 && chance.u32() % 2 === 0);

@@ -1,6 +1,6 @@
 /**
- * What was acknowledged as fsynced outlives the power. At each cut the journal forgets what was not synced, torn at
- * any sector, and RocksDB loses its own log; one time in three the power goes for all members at once.
+ * Checks that writes acknowledged as fsynced survive power loss. At each cut the journal loses unsynced data, torn at
+ * any sector, and RocksDB loses its write-ahead log. A third of the cuts hit all members at once.
  */
 import { DEFAULT_LIMITS, type Member, Prng, formTopology } from "@kvorum/core";
 import { pause, until } from "@kvorum/testkit";
@@ -24,7 +24,7 @@ function makeSite(datasyncLies: boolean): PowerSite {
     zone: `zone-${id}`,
     region: "region-1",
     weight: 100,
-    // Where it really listens is found out at each start.
+    // Placeholder addresses: each start listens on a free port, and registers it in `addresses`.
     peer: at(7600 + id),
     resp: at(7400 + id),
     http: at(7500 + id),
@@ -50,7 +50,7 @@ class PowerTrial {
     this.members = this.site.topology.members.map(({ id }) => new PoweredMember(id, this.site));
   }
 
-  /** What is wrong after so many rounds; stops at the first. */
+  /** Runs `count` rounds of load and power cuts. Returns the errors of the first round that has any. */
   async rounds(count: number): Promise<string[]> {
     await Promise.all(this.members.map((member) => member.start()));
     await this.#met();
@@ -68,7 +68,10 @@ class PowerTrial {
     return found;
   }
 
-  /** One member loses power again and again; what is wrong with anybody's idea of time, as sentences. */
+  /**
+   * Cuts and restarts member `id` `times` times in a row. Returns a message for each clock that ran ahead and each
+   * refused peer.
+   */
   async cutInARow(id: number, times: number): Promise<string[]> {
     await Promise.all(this.members.map((member) => member.start()));
     await this.#met();
@@ -102,7 +105,8 @@ class PowerTrial {
     const all = chance.u32() % 3 === 0;
     const victims = all ? this.members : [this.#member()];
     await Promise.all(victims.map((victim) => victim.cut()));
-    // Sometimes the others go on for a while, and sometimes it returns into the middle of what they do.
+    // Vary the downtime: sometimes the others run alone for a while, and sometimes the victim returns amid requests in
+    // flight.
     if (!all) await pause(chance.u32() % 60);
     await Promise.all(victims.map((victim) => victim.start()));
     this.#writing = false;
@@ -138,7 +142,7 @@ class PowerTrial {
     return found ?? [];
   }
 
-  /** Resolves when everybody can reach everybody. */
+  /** Resolves when every member can reach every other member. */
   #met(): Promise<void> {
     const ids = this.members.map(({ id }) => id);
     return until("all members have met", () =>
@@ -180,7 +184,7 @@ test(`${ROUNDS} power cuts lose nothing that was acknowledged`, async () => {
       `recoveries replayed ${recovered} entries and cut off ${torn} torn bytes`,
   );
   expect(acked).toBeGreaterThanOrEqual(ROUNDS * ACKS_A_ROUND);
-  // The journal was needed, and its end was torn: otherwise nothing was shown.
+  // The test proves something only if recovery actually replayed entries and cut off a torn end.
   expect(recovered).toBeGreaterThan(0);
   expect(torn).toBeGreaterThan(0);
 });

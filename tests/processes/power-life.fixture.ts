@@ -1,4 +1,7 @@
-/** One life of a member that may lose power: put together as the server does it, but on files that forget. */
+/**
+ * A "life" of a member, from its start to a power cut. The member is wired as in the server, but its files lose
+ * unsynced data.
+ */
 import { join } from "node:path";
 import {
   type Address,
@@ -30,28 +33,28 @@ import { TcpTransport } from "../../packages/server/src/transport/tcp-transport.
 import { Turn } from "../../packages/server/src/transport/turn.ts";
 
 const SECRET = Buffer.from("known to the three members of this test");
-/** Small, so that segments end and the engine flushes many times in a life. */
+/** Small limits, so that journal segments roll over and the engine flushes many times between two power cuts. */
 const JOURNAL_LIMITS = {
   segmentBytesMax: 32 * 1024,
   roundBytesMax: 64 * 1024,
   engineBatchBytes: 4 * 1024,
   engineLagBytesMax: 64 * 1024,
 };
-/** A disk that answers at once would hardly ever be caught between a write and its sync. */
+/** Maximum random delay of a file operation. Without it, a power cut would rarely fall between a write and its sync. */
 const DISK_MS_MAX = 3;
 
 export interface PowerSite {
   readonly topology: Topology;
-  /** Filled in by whoever listens. */
+  /** The actual peer address of each member, which it registers when it starts listening. */
   readonly addresses: Map<MemberId, Address>;
   readonly chance: Prng;
-  /** Whether a datasync of the journal says that it is done, and does nothing. */
+  /** If true, a datasync of the journal reports success without syncing anything. */
   readonly datasyncLies: boolean;
-  /** What should not be: refusals to start, fatal events, failures in core. */
+  /** Collects unexpected events: refusals to start, fatal events and exceptions in core. */
   readonly mishaps: string[];
 }
 
-/** What lasts over the lives of a member. */
+/** The state of a member that survives a power cut. */
 export interface Remains {
   readonly dir: string;
   readonly disk: ReturnType<ForgetfulFiles["remains"]>;
@@ -62,11 +65,11 @@ export interface Life {
   readonly turn: Turn;
   readonly files: ForgetfulFiles;
   readonly report: RecoveryReport;
-  /** From the call on nothing of it is heard any more; resolves when its engine is closed. */
+  /** Cuts the power: the member's callbacks and output stop at once. Resolves when its engine is closed. */
   readonly end: () => Promise<void>;
 }
 
-/** Null: it refuses to start, which stands among the mishaps. */
+/** Starts a member. Returns null if it refuses to start, and adds the reason to `site.mishaps`. */
 export async function beginLife(id: MemberId, { dir, disk }: Remains, site: PowerSite): Promise<Life | null> {
   const power = new Power();
   const turn = new Turn((error) => site.mishaps.push(`member ${id} failed: ${String(error)}`));
@@ -201,7 +204,7 @@ async function assemble(
   booted.start();
   turn.arm();
   await until(`member ${id} serves`, () => {
-    // As `kvorum init` does: this takes effect once, when all members have met for the first time.
+    // Initialize the cluster as `kvorum init` does. This takes effect only once, when all members first connect.
     if (id === topology.members[0]?.id) booted.found();
     turn.arm();
     return booted.status().state === "serving";
@@ -220,7 +223,7 @@ function boot(turn: Turn, parts: BootParts): Promise<Member> {
   });
 }
 
-/** The engine, which nobody hears any more when the power is off. */
+/** Wraps the engine, and drops all calls and callbacks once the power is off. */
 class FusedEngine implements Engine {
   readonly #engine: RocksEngine;
   readonly #power: Power;
@@ -263,7 +266,7 @@ class FusedEngine implements Engine {
     if (this.#power.isOn) this.#engine.flush(this.#fused(handler), tag);
   }
 
-  /** The engine has threads of its own, and lets go of its files only when these have ended. */
+  /** Waits for calls in flight before closing: they run on the engine's own threads, which keep its files open. */
   async close(): Promise<void> {
     await until("the engine rests", () => this.#underWay === 0);
     await this.#engine.close();
@@ -284,7 +287,7 @@ class FusedEngine implements Engine {
   }
 }
 
-/** A disk with a write cache that nobody told of the power: datasync of the journal answers and does nothing. */
+/** Simulates a disk with a volatile write cache: a datasync of the journal reports success but syncs nothing. */
 class LyingFiles extends FilesRelay {
   readonly #journal = new Set<FileHandle>();
 
@@ -300,7 +303,7 @@ class LyingFiles extends FilesRelay {
   }
 
   override datasync(file: FileHandle, handler: FileHandler, tag: number): void {
-    // `size` answers after as long as the truth would take.
+    // Use a `size` call as the fake sync, so that it completes after the same delay as a real one.
     if (!this.#journal.has(file)) this.files.datasync(file, handler, tag);
     else this.files.size(file, { onNames: () => undefined, onFile: () => handler.onFile(tag, null, 0) }, tag);
   }

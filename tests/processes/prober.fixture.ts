@@ -1,6 +1,6 @@
 /**
- * Requests all the time through chosen members, one after the other on each, so that a test can wait until every kind of
- * request has the outcome that it should have by then.
+ * Sends reads and writes continuously through chosen members, so that a test can wait until every kind of request has
+ * the expected outcome. Each connection has one request in flight at a time.
  */
 import { type LocalCluster, pause, until } from "@kvorum/testkit";
 import type { Redis } from "ioredis";
@@ -15,14 +15,14 @@ let probers = 0;
 
 export class Prober {
   readonly ledger: Ledger;
-  /** Reads that showed something older than what had been acknowledged before they began. */
+  /** A message for each stale read: one that returned a value older than a write acknowledged before it started. */
   readonly stale: string[] = [];
   readonly #cluster: LocalCluster;
-  /** The member that coordinates a key's writes while all is well. */
+  /** The first replica of each key, as `KV.EXPLAIN` reports it. */
   readonly #firstReplicas = new Map<string, number>();
-  /** Kinds of requests that have begun since the last `reaches` and ended, with their codes. */
+  /** The outcomes, as named by `nameOf`, of the requests that started after the last call of `reaches`. */
   #seen = new Set<string>();
-  /** Counts calls of `reaches`: a request that began before the last one does not count. */
+  /** Number of `reaches` calls so far. Used to ignore requests that started before the latest call. */
   #turn = 0;
   #running = false;
   #loops: Promise<void>[] = [];
@@ -33,7 +33,9 @@ export class Prober {
     this.ledger = new Ledger(Array.from({ length: KEYS }, (_, index) => `${prefix}-${index}`));
   }
 
-  /** Writes every key once, and asks where it lives: each member is the first replica of many. */
+  /**
+   * Writes every key once and looks up its first replica. Checks that each member is the first replica of enough keys.
+   */
   static async make(cluster: LocalCluster): Promise<Prober> {
     const prober = new Prober(cluster);
     for (const member of cluster.members) await prober.#prepare(member);
@@ -44,7 +46,7 @@ export class Prober {
     return prober;
   }
 
-  /** Begins one loop of writes and one of reads through each of these members. */
+  /** Starts a write loop and a read loop through each of the members in `through`. */
   async run(through: readonly number[]): Promise<void> {
     const clients = await Promise.all(
       through.map((member) => Promise.all([this.#client(member), this.#client(member)])),
@@ -64,8 +66,8 @@ export class Prober {
   }
 
   /**
-   * Resolves when, of the requests that begin from now on, reads and writes of the keys of each first replica have ended
-   * in `code` through each of these members.
+   * Waits until new requests have ended with `code` for every combination of: member in `through`, read or write, and
+   * first replica of the key.
    */
   async reaches(code: "OK" | "QUORUM", through: readonly number[]): Promise<void> {
     this.#turn++;
@@ -82,7 +84,7 @@ export class Prober {
     );
   }
 
-  /** One read of every key through each member, at R = 2. */
+  /** Reads every key once through each member in `through`, with R = 2. */
   async readAll(through: readonly number[]): Promise<void> {
     const clients = await Promise.all(through.map((member) => this.#client(member)));
     for (const key of this.ledger.keys) {
@@ -90,7 +92,7 @@ export class Prober {
     }
   }
 
-  /** What all replicas together hold, against the ledger. */
+  /** Reads every key from all replicas, and returns a message for each that disagrees with the ledger. */
   async complaints(): Promise<string[]> {
     const client = await this.#client(1);
     const complaints: string[] = [];
@@ -119,7 +121,7 @@ export class Prober {
     }
   }
 
-  /** A client that is connected. */
+  /** Creates a client, and waits until the member answers its PING. */
   async #client(member: number): Promise<Redis> {
     const client = this.#cluster.client(member);
     await until(`member ${member} answers`, async () => (await ask(client, "PING")).outcome === "acked");
@@ -170,7 +172,7 @@ export class Prober {
     const answer = await ask(client, ...words);
     if (turn === this.#turn)
       this.#seen.add(nameOf(through, kind, this.#firstReplicas.get(key) ?? 0, answer.code));
-    // Answers without a connection come at once, and would keep the event loop from everything else.
+    // Back off after an error: a disconnected client fails at once, and a tight loop would starve the event loop.
     if (answer.outcome !== "acked") await pause(BREATH_MS);
     return answer;
   }

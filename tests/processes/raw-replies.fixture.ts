@@ -1,11 +1,14 @@
-/** Conversations in bytes, over a socket of their own: requests as they are given, replies as they come. */
+/** A byte-level RESP client for tests, which sends requests verbatim and returns replies unparsed. */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { orHang } from "@kvorum/testkit";
 
 const CRLF = "\r\n";
 
-/** Where the reply that begins at `from` ends; -1 while it is not all there. Text is latin1, a byte a character. */
+/**
+ * The offset after the reply that starts at `from`, or -1 if it is incomplete. `text` is latin1, one character per
+ * byte.
+ */
 export function replyEnd(text: string, from: number): number {
   const lineEnd = text.indexOf(CRLF, from);
   if (lineEnd < 0) return -1;
@@ -22,7 +25,7 @@ export function replyEnd(text: string, from: number): number {
   return end;
 }
 
-/** A request as clients send it; each character is a byte. */
+/** Encodes a command as a RESP array of bulk strings. Each character is one byte. */
 export function request(words: readonly string[]): string {
   const bulks = words.map((word) => `$${word.length}${CRLF}${word}${CRLF}`);
   return `*${words.length}${CRLF}${bulks.join("")}`;
@@ -55,7 +58,10 @@ export class RawConnection {
     return new RawConnection(socket);
   }
 
-  /** Sends, and resolves to so many replies; to what came, when the other side closes first. */
+  /**
+   * Sends `data` and resolves to the next `replies` replies. If the server closes first, resolves to the bytes
+   * received.
+   */
   async ask(data: string, replies = 1): Promise<string> {
     this.#socket.write(Buffer.from(data, "latin1"));
     let end = this.#endOf(replies);
@@ -89,7 +95,10 @@ function texted(reply: Reply): string {
   return reply;
 }
 
-/** One whole reply as what JSON has; maps with texts as names. Errors and types that are not here throw. */
+/**
+ * Parses one complete RESP3 reply into JSON-like values. Throws on an error reply, a non-string map key or an
+ * unsupported type.
+ */
 export function readReply(text: string): Reply {
   let at = 0;
   const read = (): Reply => {

@@ -1,6 +1,6 @@
 /**
- * The same words said to a real redis-server and to a cluster of three members: every reply is the same byte for byte,
- * or it is listed as a difference, with its reason. A difference that is listed and does not occur fails as well.
+ * Sends the same commands to a real redis-server and to a cluster of three members. Every reply must match byte for
+ * byte, unless it is listed as a difference with a reason. A listed difference that does not occur also fails the test.
  */
 import { LocalCluster } from "@kvorum/testkit";
 import { Redis } from "ioredis";
@@ -20,7 +20,7 @@ interface Difference {
   readonly kvorum: string;
 }
 
-/** Digits of integers and of texts that are numbers: what the clock, or a counter, says. */
+/** Masks integer replies and numeric strings, whose values depend on a clock or a counter. */
 function masked(reply: string): string {
   return reply.replaceAll(/^:\d+\r\n/gm, ":n\r\n").replaceAll(/^\$\d+\r\n\d+\r\n/gm, "$n\r\n");
 }
@@ -34,10 +34,10 @@ function judge(step: Step, redis: string, kvorum: string): Difference[] {
   return same ? [] : [{ ...found, what: "not the same" }];
 }
 
-/** Seconds may pass between the two servers, when the machine is busy. */
+/** Tolerance for `TTL` replies: on a busy machine the two servers may run a command seconds apart. */
 const TTL_SLACK_S = 60;
 
-/** NaN for an error, and for what does not expire. */
+/** Parses a `TTL` reply. NaN for an error, and for the negative replies that mean no TTL or no key. */
 function secondsLeft(reply: string): number {
   return Number(/^:(\d+)\r\n$/.exec(reply)?.[1]);
 }
@@ -55,7 +55,7 @@ type CommandInfo = [
   CommandInfo[],
 ];
 
-/** Arity and places of keys of each command and subcommand. */
+/** Summarizes each command and subcommand in a `COMMAND` reply: arity, key positions and relevant flags. */
 function shapes(table: readonly CommandInfo[]): Map<string, string> {
   const all = table.flatMap((each) => [each, ...each[9]]);
   return new Map(
@@ -66,10 +66,10 @@ function shapes(table: readonly CommandInfo[]): Map<string, string> {
   );
 }
 
-/** What clients decide by. */
+/** The command flags that affect the behaviour of clients. */
 const FLAGS = new Set(["readonly", "write", "denyoom", "admin", "fast", "noscript", "loading", "stale"]);
 
-/** Why these are not described as Redis describes them. */
+/** Commands whose `COMMAND` entry deliberately differs from that of Redis, with the reason. */
 const UNLIKE: ReadonlyMap<string, string> = new Map([
   ...["asking", "info", "keyslot", "myid", "nodes", "shards", "slots"].map(
     (name) =>
@@ -101,7 +101,7 @@ describe.skipIf(!hasRedis)("beside a real redis-server", () => {
       RawConnection.open(cluster.port(2)),
     ]);
     const found: Difference[] = [];
-    // Every word may have been a key before.
+    // Start clean: delete every argument of the script, since an earlier script may have used it as a key.
     const begin = request(["del", ...new Set(steps.flatMap(({ words }) => words.slice(1)))]);
     for (const sent of [begin, request(["hello", String(protocol)])])
       await Promise.all([there.ask(sent), here.ask(sent)]);
@@ -170,7 +170,7 @@ describe.skipIf(!hasRedis)("beside a real redis-server", () => {
         return [...text.matchAll(/([a-z-]+)=/g)].map(([, name]) => name);
       }),
     );
-    // A number of the process, and buffers that are not kept here; Redis 7.2 has the last two.
+    // Ignore `fd` and the read buffer fields, which kvorum does not have, and `lib-*`, which Redis added in 7.2.
     const unlike = new Set(["fd", "rbs", "rbp", "lib-name", "lib-ver"]);
     const common = (names: readonly unknown[] = []): unknown[] =>
       names.filter((name) => !unlike.has(String(name)));

@@ -1,4 +1,4 @@
-/** Whether redis-py can be tried. Debian's package of it, which CI installs, is for Debian's Python. */
+/** Detects whether redis-py is installed. Uses the system's Python, because CI installs Debian's redis-py package. */
 import { spawnSync } from "node:child_process";
 
 export const PYTHON = "/usr/bin/python3";

@@ -1,4 +1,4 @@
-/** redis-py, unmodified, against three real members. */
+/** Tests redis-py, unmodified, against three real members. */
 import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";

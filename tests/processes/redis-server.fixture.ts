@@ -1,4 +1,4 @@
-/** A real redis-server of its own: on a free port, in a directory that goes with it. */
+/** Runs a real redis-server for a test, on a free port and in a temporary directory. */
 import { spawn, spawnSync, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -8,16 +8,16 @@ import { join } from "node:path";
 import { until } from "@kvorum/testkit";
 import { RawConnection, request } from "./raw-replies.fixture.ts";
 
-/** Debian's package of that name, which CI installs. */
+/** CI installs this program from the Debian package of the same name. */
 const PROGRAM = "redis-server";
 
-/** Its major and minor number, `7.0`; empty where it is not installed. */
+/** The installed major and minor version, such as `7.0`, or "" if redis-server is not installed. */
 export function redisServerVersion(): string {
   const { stdout } = spawnSync(PROGRAM, ["--version"], { encoding: "utf8" });
   return /\bv=(\d+\.\d+)/.exec(stdout ?? "")?.[1] ?? "";
 }
 
-/** Its input ends with the test's process, however that ends; then the server goes too. */
+/** Shell wrapper that stops the server when stdin closes, which also happens if the test process crashes. */
 const keeper = 'redis-server "$@" & server=$!; cat >/dev/null; kill "$server"; wait "$server"';
 
 export class RedisServer {

@@ -1,4 +1,4 @@
-/** The commands of the page about regions: one comes and one goes, while a client writes and reads. */
+/** Runs the commands of docs/regions.md that add one region and remove another, while a client writes and reads. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { claimPorts, installedPackage } from "@kvorum/testkit";
 import { Redis } from "ioredis";
@@ -17,7 +17,7 @@ afterAll(() => {
   ports.release();
 });
 
-/** The configuration of a machine that is to join, beside those of the others: they share a secret. */
+/** Writes the configuration of a joining member. It goes next to the others, to share their secret file. */
 function configure(name: string, at: number): void {
   const [resp, http, peer] = [50, 150, 250].map((offset) => `"${HOST}:${ports.base + offset + at}"`);
   const member = `{ id: 1, name: ${name}, host: ${name}, region: asia, resp: ${resp}, http: ${http}, peer: ${peer} }`;
@@ -27,7 +27,7 @@ function configure(name: string, at: number): void {
   );
 }
 
-/** As the page has them, with the names of this cluster. */
+/** The commands of section "A region comes or goes", with this cluster's addresses and names substituted. */
 function commands(): readonly string[][] {
   const section = page.split(/^### /m).find((text) => text.startsWith("A region comes or goes\n")) ?? "";
   const [, block = ""] = /^```sh\n([^]*?)^```$/m.exec(section) ?? [];
@@ -41,7 +41,7 @@ function commands(): readonly string[][] {
     .map((line) => line.split(" ").slice(1));
 }
 
-/** Again if a busy machine takes too long. */
+/** Writes a key, and retries if the write times out on a busy machine. */
 async function write(client: Redis, key: string): Promise<void> {
   const text = await client.set(key, "yes").catch((error: unknown) => String(error));
   if (text.includes("TIMEOUT")) await write(client, key);
@@ -69,7 +69,7 @@ test("a region comes and another one goes, with everything that was written", as
     const running = shop.begin([...words, "--server", isLast ? there : `${HOST}:${ports.base + 1}`]);
     let isOver = false;
     void running.ended.then(() => (isOver = true));
-    // Its own clients are refused when a region leaves.
+    // Do not write during the removal: a leaving region refuses its own clients.
     while (!isOver && !isLast) await write(first, `written-${writes++}`);
     const { code, out, err } = await running.ended;
     expect(code, `${words.join(" ")}: ${out}${err}`).toBe(0);

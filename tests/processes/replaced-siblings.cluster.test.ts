@@ -1,4 +1,4 @@
-/** Whatever command replaces siblings that its client has not read, the conflict ledger has them. */
+/** Checks that siblings which a command replaces unread are logged in the conflict ledger, for each such command. */
 import { expect, test } from "vitest";
 import { RawConnection, readReply, request, type Reply } from "./raw-replies.fixture.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
@@ -32,7 +32,7 @@ test.each([
   const reply = await connection.ask(request(words.split(" ").map((word) => (word === "k" ? key : word))));
   expect(reply).not.toMatch(/^-/);
   const { conflicts } = await ask("KV.CONFLICTS", "KEY", key);
-  // Each replica may have an entry of its own.
+  // Deduplicate, because each replica may log its own entry for a sibling.
   const values = new Set((conflicts as readonly Fields[]).map(({ value }) => value));
   expect(values).toEqual(new Set(["one", "two"]));
   connection.close();

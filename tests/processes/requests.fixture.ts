@@ -1,24 +1,24 @@
-/** Requests as clients send them, and what their answers mean. */
+/** Helpers that send a request as a client does, and classify and parse its reply. */
 import type { Redis } from "ioredis";
 
-/** `refused`: nothing was written, for certain. */
+/** `refused` guarantees that nothing was written. After `unknown`, the write may or may not have taken effect. */
 export type Outcome = "acked" | "refused" | "unknown";
 
-/** The codes that promise that nothing was written (README, "What each request promises"). */
+/** The error codes that guarantee that nothing was written (docs/guarantees.md, "Error codes"). */
 const DEFINITE = /^(QUORUM|OVERLOADED|TOOLARGE|LIMIT|BADCONTEXT|CLOCK|DISKFULL|CORRUPT|LOADING|EPOCH)\b/;
 const UNKNOWN = /^(TIMEOUT|UNKNOWN)\b/;
-/** What the client library says when it had no connection, and when it lost the one that the request went out on. */
+/** Errors of ioredis: `UNSENT` if it had no connection, `LOST` if the connection broke after the request was sent. */
 const UNSENT = /^Stream isn't writeable/;
 const LOST = /Connection is closed|max retries per request|ECONNRESET|EPIPE|Command aborted/i;
 
 export interface Answer {
   readonly outcome: Outcome;
-  /** `OK`, the code of an error, `unsent` or `lost`. */
+  /** `OK`, the server's error code, or `unsent` or `lost` for a connection failure. */
   readonly code: string;
   readonly reply: unknown;
 }
 
-/** Sends one request. Rejects on an answer that no promise covers. */
+/** Sends one request and classifies its outcome. Rejects on an error that is none of the expected kinds. */
 export async function ask(client: Redis, ...words: readonly [string, ...string[]]): Promise<Answer> {
   const [command, ...rest] = words;
   try {
@@ -34,7 +34,7 @@ export async function ask(client: Redis, ...words: readonly [string, ...string[]
   }
 }
 
-/** Whether it does, with whichever client. */
+/** Resolves to whether `request` succeeds. Works with any client library. */
 export function succeeds(request: Promise<unknown>): Promise<boolean> {
   return request.then(
     () => true,
@@ -42,19 +42,19 @@ export function succeeds(request: Promise<unknown>): Promise<boolean> {
   );
 }
 
-/** The answer of GET. */
+/** Narrows a GET reply to a string or null. Throws for any other type. */
 export function bulkOf(reply: unknown): string | null {
   if (reply === null || typeof reply === "string") return reply;
   throw new Error(`GET answered ${JSON.stringify(reply)}`);
 }
 
 export interface Versions {
-  /** Live ones, the newest first. */
+  /** The values of the live versions, newest first. */
   readonly values: readonly string[];
   readonly context: string;
 }
 
-/** Reads the answer of KV.GET in its RESP 2 form: maps are flat lists of names and values. */
+/** Parses a KV.GET reply in its RESP2 form, in which maps are flat lists of names and values. */
 export function versionsOf(reply: unknown): Versions {
   const versions = field(reply, "versions");
   const values = Array.isArray(versions) ? versions.map((version) => String(field(version, "value"))) : [];
@@ -77,7 +77,7 @@ export interface Hints {
   readonly refused: number;
 }
 
-/** What these members keep for another one that is away. */
+/** Returns, for each client's member, the counts of the hints that it holds for member `target`. */
 export function hintsFor(target: number, clients: readonly Redis[]): Promise<readonly Hints[]> {
   const none = { target, references: 0, copies: 0, delivered: 0, refused: 0 };
   return Promise.all(

@@ -1,4 +1,7 @@
-/** docs/resp.md is true: every offered command is in it. Every example of it and of other pages is run as it stands there. */
+/**
+ * Checks that docs/resp.md lists every command, and runs the examples in it and in docs/conditional-writes.md as
+ * written.
+ */
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import type { LocalCluster } from "@kvorum/testkit";
@@ -17,7 +20,10 @@ interface Example {
   readonly reply: Reply;
 }
 
-/** `> command`, then JSON, in fences marked `resp`. The first reply is a receipt, and stands for all others. */
+/**
+ * Parses the `resp` code blocks: `> command`, then the reply as JSON. "(a receipt)" stands for the first example's
+ * reply.
+ */
 function examples(): Example[] {
   let receipt: Reply = null;
   const whole = (_name: string, value: Reply): Reply => (value === "(a receipt)" ? receipt : value);
@@ -37,10 +43,13 @@ function examples(): Example[] {
   );
 }
 
-/** What acceptors promise for all keys after they have recovered, as other tests make members of this cluster do. */
+/**
+ * Matches the ballot that acceptors promise for all keys after a recovery, which other tests on the shared cluster can
+ * cause.
+ */
 const RECOVERED = /^1\.\d+\.4294967295$/;
 
-/** The reply with numbers, and texts written as `…`, made equal to the example's where only they may differ. */
+/** Copies into `reply` the parts of `example` that may vary: numbers, and strings that the example writes as `…`. */
 function shaped(reply: Reply, example: Reply): Reply {
   if (typeof reply === "string") return example === "…" || RECOVERED.test(reply) ? example : reply;
   if (typeof reply === "number" && typeof example === "number") return example;
@@ -105,10 +114,10 @@ test("every example answers as it says", async () => {
   for (const { words, reply: example } of all) {
     const said = words.map((word) => (word === "$context" ? context : word));
     const raw = await connection.ask(request(said));
-    // Of an error its first word.
+    // For an error, compare only its code.
     const [, error = ""] = /^-([A-Z]+) /.exec(raw) ?? [];
     const reply = error === "" ? readReply(raw) : { error };
-    // As text, for the order of names counts too.
+    // Compare as JSON text, because the order of fields matters too.
     expect({ words, reply: JSON.stringify(shaped(reply, example), null, 1) }).toEqual({
       words,
       reply: JSON.stringify(example, null, 1),

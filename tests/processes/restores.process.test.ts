@@ -1,6 +1,7 @@
 /**
- * "Copies of a data directory" of docs/operating.md, with copies that are older than what the cluster has forgotten. Real members
- * wait three minutes before they forget, so both clusters run side by side and are idle most of the time.
+ * Tests section "Copies of a data directory" of docs/operating.md, with copies that predate tombstones the cluster has
+ * since removed. Real members wait three minutes before removing tombstones, so the two tests run concurrently and are
+ * mostly idle.
  */
 import { spawnSync } from "node:child_process";
 import { cpSync, rmSync } from "node:fs";
@@ -44,7 +45,7 @@ async function putBack(cluster: LocalCluster, members: readonly number[]): Promi
   await cluster.do("start", ...members);
 }
 
-/** Deletes the keys, and waits until the members have forgotten all their tombstones. */
+/** Deletes the keys in `DELETED`, and waits until the members have removed their tombstones. */
 async function forget(cluster: LocalCluster): Promise<void> {
   const clients = await Promise.all(cluster.members.map((member) => cluster.connected(member)));
   await clients[0]?.call("KV.DEFAULTS", "TIMEOUT", "60000");
@@ -78,7 +79,7 @@ test.concurrent("members that are all restored from copies of different ages los
   expect(kvorum(cluster, "recovery", "keep")).toMatch(
     /may have the last copy of \d+ partitions\n[^]*may return\. Nothing was changed/,
   );
-  // A member that has not decided yet when the command is given advises it again.
+  // Repeat the command as long as it is advised: a member that was still undecided the first time asks for it later.
   await until("all members serve", () => {
     const status = kvorum(cluster, "status");
     if (status.includes("recovery keep --yes"))

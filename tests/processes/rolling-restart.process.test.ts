@@ -1,6 +1,6 @@
 /**
- * Members are stopped on purpose and started again, one after the other, while the clients that people use write and read
- * with their defaults. Nobody notices: no request fails, and no acknowledged one is lost.
+ * Stops and restarts the members one by one, while popular clients with default settings write and read. No request may
+ * fail, and no acknowledged write may be lost.
  */
 import { installedPackage, LocalCluster } from "@kvorum/testkit";
 import { Cluster, Redis } from "ioredis";

@@ -1,4 +1,4 @@
-/** All keys of a real cluster, with the clients people scan with, while the member that is asked dies and returns. */
+/** Scans all keys of a real cluster with popular clients, also while the member being asked dies and returns. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import type { LocalCluster } from "@kvorum/testkit";
@@ -12,7 +12,7 @@ const run = promisify(execFile);
 const KEYS = 20_000;
 const OTHERS = 500;
 const USERS = Array.from({ length: KEYS }, (_, index) => `user:${index}`);
-/** Of a client that is written to all at once. */
+/** Number of keys written in one pipeline. */
 const BATCH = 1_000;
 
 let cluster: LocalCluster;
@@ -27,7 +27,7 @@ beforeAll(async () => {
     const pipeline = client.pipeline();
     for (const name of batch) pipeline.set(name, "v");
     const replies = (await pipeline.exec()) ?? [];
-    // On a busy machine some end in UNKNOWN.
+    // Retry the writes that failed: on a busy machine some end in UNKNOWN.
     names.push(...batch.filter((_, i) => replies[i]?.[1] !== "OK"));
   }
 });

@@ -1,6 +1,6 @@
 /**
- * A newcomer secures a cluster with the installed package, makes the usual mistakes, and does what each error advises. The
- * commands and files are those of the pages; machines are directories, and `docker` is a function of the shell.
+ * Secures a cluster with the installed package as a new user would: makes the usual mistakes, and follows each error's
+ * advice. Commands and files come from the docs. Each machine is a directory, and `docker` is a shell function.
  */
 import { execFile } from "node:child_process";
 import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -24,7 +24,10 @@ afterAll(() => {
   ports.release();
 });
 
-/** `docker run` starts the command with each mounted path in place of its target; `docker exec` does so for the first container. */
+/**
+ * A fake `docker`. `run` starts the command locally, replacing each mount target with its source. `exec` uses the first
+ * container's mounts.
+ */
 const DOCKER = `
 docker() {
   if [ $1 = exec ]; then
@@ -46,14 +49,16 @@ docker() {
   env $variables $(printf '%s\\n' "$@" | sed "$paths") --dir "$PWD/$name.data" </dev/null >$name.log 2>&1 &
 }`;
 
-/** Runs commands in the shop, where `kvorum` is the installed one; rejects if one fails. */
+/** Runs shell commands in the test's directory, with the installed `kvorum` on the PATH. Rejects if a command fails. */
 async function shell(commands: string): Promise<void> {
   const bin = dirname(launcher);
   const env = { ...process.env, PATH: `${bin}:${process.env["PATH"]}`, npm_config_prefix: dirname(bin) };
   await promisify(execFile)("/bin/sh", ["-ec", `${DOCKER}\n${commands}`], { cwd: shop.root, env });
 }
 
-/** The first block of this language after a heading of an installed page, with the machines' addresses on this one. */
+/**
+ * The first code block in `language` after `heading` in an installed page, with its addresses mapped to local ports.
+ */
 function block(page: string, heading: string, language: string): string {
   const text = readFileSync(join(folder, "docs", page), "utf8");
   const [, found] = new RegExp(`# ${heading}\n[^]*?\`\`\`${language}\n([^]*?)\`\`\``).exec(text) ?? [];
@@ -81,7 +86,7 @@ function startKiwi(options: Parameters<Workshop["begin"]>[1] = {}, ...more: stri
   );
 }
 
-/** What a start of kiwi says when it fails. */
+/** Starts the member kiwi, expects it to fail, and returns its stderr. */
 async function refusal(options: Parameters<Workshop["begin"]>[1] = {}): Promise<string> {
   const { code, err } = await startKiwi(options).ended;
   expect(code).not.toBe(0);
@@ -103,7 +108,7 @@ async function httpOfApple(path: string): Promise<string> {
   });
 }
 
-/** Root may read everything, so where rights matter, the member runs as the user nobody then. */
+/** Root can read any file, so when tests run as root, those about permissions run the member as the user `nobody`. */
 const NOBODY = 65_534;
 const isRoot = process.getuid?.() === 0;
 const through = isRoot ? ["setpriv", `--reuid=${NOBODY}`, `--regid=${NOBODY}`, "--clear-groups"] : [];
@@ -148,7 +153,7 @@ test("a member joins with the files that its configuration names, and each error
   writeFileSync(shop.path("kiwi", "password"), "a password of its own\n");
   expect(await refusal()).toMatch(/WRONGPASS[^]*copy the password file of another member/);
   cpSync(shop.path("password"), shop.path("kiwi", "password"));
-  // None of the attempts has left a member behind that the cluster would wait for.
+  // The failed attempts must not have registered a member that the cluster would wait for.
   expect((await ask("members")).out).not.toContain("kiwi");
 
   expect((await startKiwi({}, "--dry-run").ended).out).toContain("Nothing was changed");
@@ -178,7 +183,7 @@ test("a renewal that cannot work shows in status, restart-safe and metrics, unti
   const leftS = (await metrics()).value("kvorum_certificate_ends_seconds") - Date.now() / 1_000;
   expect(Math.round(leftS / 86_400)).toBe(365);
   const renew = (usages: string, days: number): void => {
-    // One certificate for all members, as one Kubernetes secret would have it.
+    // Use a single certificate for all members, as with a shared Kubernetes secret.
     const extensions = forMembers("orchard", [...FOUNDERS, "kiwi"], usages);
     issue(shop.path("certs"), { stem: "all", by: "ca", extensions, days });
     for (const name of [...FOUNDERS, "kiwi"])

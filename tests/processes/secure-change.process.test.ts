@@ -1,6 +1,6 @@
 /**
- * A cluster that serves is closed member by member: it gets TLS, users and then other certificates, while clients write and
- * read, first as they are, then with TLS and a password. No request fails.
+ * Secures a running cluster member by member: adds TLS, then users, then replaces the certificates. Clients write and
+ * read throughout, first in plaintext, then with TLS and a password. No request may fail.
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { claimPorts, eventually, installedPackage, until } from "@kvorum/testkit";
@@ -22,7 +22,7 @@ afterAll(() => {
 
 const config = shop.path("kvorum.yaml");
 const running = new Map<number, Running>();
-/** Those that were ever started. */
+/** Every member process started so far, including those that have exited. */
 const started: Running[] = [];
 const logs = (): string => started.map(({ err }) => err).join("");
 const respOf = (id: number): number => ports.base + 100 + id;

@@ -1,4 +1,4 @@
-/** Clients as they are, over TLS with a password, alone and in cluster mode. */
+/** Tests unmodified clients over TLS with a password, in standalone and in cluster mode. */
 import { execFile, spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -22,7 +22,10 @@ const authority = shop.path(".kvorum", "certs", "ca.pem");
 const passwordFile = shop.path(".kvorum", "password");
 let secret = { tls: { ca: "" }, password: "" };
 
-/** Built where Go is, and go-redis: `go mod download` in that folder gets it. */
+/**
+ * The go-redis test program, built only if Go and go-redis are present. Run `go mod download` in this folder to get
+ * go-redis.
+ */
 const goFolder = fileURLToPath(new URL("go-redis", import.meta.url));
 const goProgram = shop.path("go-redis");
 const hasGoRedis =

@@ -1,5 +1,6 @@
-// A client on a machine of its own: writes keys by TLS, each once, until it is told to stop, and then reads all of them.
-// Lines in: `mark` forgets errors, `stop` ends. Lines out: JSON, one for each line in, and `{"acked":n}` now and then.
+// A test client on its own simulated machine. It writes new keys over TLS until told to stop, and then reads them all
+// back. On stdin, `mark` reports and clears the errors so far, and `stop` ends the run. It prints one JSON line for
+// each input line, and `{"acked":n}` periodically.
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { Cluster, Redis } from "ioredis";
@@ -11,7 +12,7 @@ const USER = "shop";
 const PASSWORD = "a shop's password";
 
 const tls = {
-  /** Read again for each connection: the authority may have changed. */
+  /** Reread the CA file for each connection, because the test replaces the CA. */
   get ca() {
     return readFileSync(ca);
   },
@@ -23,9 +24,10 @@ first.disconnect();
 const client = new Cluster(
   hosts.map((host) => ({ host, port: 7401 })),
   {
-    // Certificates name members, not the addresses that they have now.
+    // Connect by host name, without resolving it here: certificates name the members, not their current IP addresses.
     dnsLookup: (address, callback) => callback(null, address),
-    // A machine that is cut off says nothing: only the others can say that it has no slots now.
+    // Poll the slot map: a member that is cut off stays silent, so only the others can report that it has lost its
+    // slots.
     slotsRefreshInterval: 1_000,
     enableReadyCheck: false,
     redisOptions: {
@@ -90,5 +92,5 @@ for (const [writer, count] of counts.entries()) {
 }
 say({ errors, acked, lost });
 client.disconnect();
-// Its input is still open.
+// Close stdin, which would otherwise keep the process alive.
 process.stdin.destroy();

@@ -1,7 +1,7 @@
 /**
- * Three machines with certificates and users, and a client on a fourth that writes all the time: a link fails, a machine gets
- * another address, the authority and all certificates are exchanged. No acknowledged write is lost. A stranger on a fifth
- * machine gets nothing, and takes little.
+ * Three members with TLS and users run on simulated machines, while a client on a fourth writes continuously. A link
+ * fails, a machine changes its address, and the CA and all certificates are replaced. No acknowledged write may be
+ * lost. An intruder on a fifth machine must get no data and use little memory.
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -16,7 +16,7 @@ import { notExcused } from "./client-load.fixture.ts";
 
 const MEMBERS = ["apple", "pear", "plum"] as const;
 const PASSWORD = "the first password";
-/** What a stranger may make a member hold. */
+/** Limit on how much the intruder's connections may increase a member's memory use. */
 const MEMORY_BYTES_MAX = 64 * 1024 * 1024;
 
 const shop = new Workshop((await installedPackage()).launcher);
@@ -39,7 +39,7 @@ function writeConfig(): string {
   return path;
 }
 
-/** A program on one of the machines that is spoken to by lines. */
+/** A script that runs on one of the simulated machines, and is controlled by lines on its stdin and stdout. */
 class Talk {
   readonly child: ChildProcess;
   readonly lines: string[] = [];

@@ -1,13 +1,15 @@
 /**
- * One cluster of three members for all `*.cluster.test.ts` files that run, one after the other, in one process. They may
- * break it; each file finds it whole. It ends with the process. It runs the installed package, because the examples of the
- * README and of the other pages are tried on it.
+ * A cluster of three members, shared by all `*.cluster.test.ts` files that run in sequence in one process. Tests may
+ * break it: `sharedCluster` repairs it for the next. It stops with the process. It runs the installed package, because
+ * the examples of the README and the docs are tested on it.
  */
 import { installedPackage, LocalCluster } from "@kvorum/testkit";
 
 let shared: Promise<LocalCluster> | null = null;
 
-/** Resolves when every member serves. Flushes are allowed, and there are the namespaces `carts` and `logins`. */
+/**
+ * Returns the cluster once every member serves. It allows flushes, and has the extra namespaces `carts` and `logins`.
+ */
 export async function sharedCluster(): Promise<LocalCluster> {
   const namespaces = ["--namespace", "carts:siblings", "--namespace", "logins:lww"];
   shared ??= installedPackage().then(({ launcher }) =>

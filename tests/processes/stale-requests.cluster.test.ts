@@ -1,11 +1,13 @@
-/** What a paused member finds in its clients' sockets must not undo what their authors have written elsewhere since. */
+/**
+ * Checks that requests queued in a paused member's sockets do not overwrite newer writes made through other members.
+ */
 import { connect, type Socket } from "node:net";
 import { type LocalCluster, pause, until } from "@kvorum/testkit";
 import { beforeAll, expect, test } from "vitest";
 import { succeeds } from "./requests.fixture.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
 
-/** Longer than a request lives by default. */
+/** The pause is longer than the default request timeout. */
 const PAUSE_MS = 5_500;
 const KEYS = 50;
 
@@ -36,7 +38,7 @@ test("writes that waited during a pause are refused, and the error says that not
     ].join("\r\n");
   await written(left, names.map(commands).join(""));
   await written(patient, names.map(commands).join(""));
-  // The first client gives up, and its author goes on at another member.
+  // The first client gives up, and the application continues through another member.
   left.end();
   await pause(PAUSE_MS);
   const other = await cluster.connected(2);

@@ -1,6 +1,6 @@
-// Somebody on a machine of its own who knows no password and has no good certificate tries every port of a member. The first
-// argument is its host, the others are stems of certificate files. It says `busy` when all that it can hold open is open, and
-// ends with its input.
+// An intruder without a password or a valid certificate, which probes every port of a member. The first argument is the
+// member's host, the others are paths of certificates without their extension. Prints `busy` and all bytes received
+// once its idle connections are open, and exits when stdin closes.
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { connect } from "node:net";
@@ -9,7 +9,7 @@ import { connect as connectTls } from "node:tls";
 const PORTS = [7401, 7501, 7601];
 const SILENT = 2_000;
 const HALF = 500;
-/** The head of a TLS record that promises a handshake of 512 bytes. */
+/** The header of a TLS record that announces a handshake of 512 bytes. */
 const HALF_HANDSHAKE = Buffer.from([0x16, 0x03, 0x01, 0x02, 0x00, 0x01]);
 
 const [host = "", ...stems] = process.argv.slice(2);

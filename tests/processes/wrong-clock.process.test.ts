@@ -1,4 +1,4 @@
-/** A lock, held while a member comes back whose clock is 8 s ahead. */
+/** Checks that a lock does not expire early when a member restarts with its clock 8 s ahead. */
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -6,10 +6,10 @@ import { LocalCluster, eventually, pause } from "@kvorum/testkit";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 const TTL_MS = 12_000;
-/** A value may expire so much before its time. */
+/** Tolerance: a value may expire this much before its TTL. */
 const EARLY_MS = 500;
 
-/** While the file is there, member 3 starts with a clock that is ahead. */
+/** Path of a flag file. While it exists, member 3 starts with a clock that is ahead. */
 const wrong = join(tmpdir(), `kvorum-wrong-clock-${process.pid}`);
 const preload = `${wrong}.cjs`;
 const PRELOAD = `
@@ -40,7 +40,7 @@ test("nobody else gets the lock before its time, and the wrong clock is reported
   await cluster.serves([1, 2]);
   const holder = await cluster.connected(1);
   const askedMs = performance.now();
-  // Of ten keys some have each member as their first replica, which decides.
+  // Use ten locks, so that each member is likely to be the first replica, and so the proposer, for some of them.
   const locks = Array.from({ length: 10 }, (_, index) => `lock-${index}`);
   for (const lock of locks) expect(await holder.set(lock, "a", "PX", TTL_MS, "NX")).toBe("OK");
   writeFileSync(wrong, "");

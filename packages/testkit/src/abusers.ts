@@ -1,4 +1,4 @@
-/** Connections that do nothing, and others that do all the harm they can, as fast as one process can. */
+/** Idle connections, and abusive clients that flood a member with harmful input as fast as one process can. */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { setTimeout as later } from "node:timers/promises";
@@ -10,7 +10,10 @@ function request(...words: readonly string[]): string {
   return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join("")}`;
 }
 
-/** What is sent again and again, and whether the answers are read. A connection that was closed is made anew. */
+/**
+ * The kinds of abuse: the bytes that a client sends repeatedly, and whether it reads the replies. It reconnects if
+ * closed.
+ */
 const HARM: readonly (readonly [bytes: string, reads: boolean])[] = [
   ["PING\r\n".repeat(2_000), false],
   ["HELLO 3\r\nAUTH x y\r\nCLUSTER SLOTS\r\nHELLO 2\r\n".repeat(100), true],

@@ -1,8 +1,11 @@
-/** One bad sector: a byte of the engine's largest file changes. */
+/** Simulates a bad sector by flipping a bit in RocksDB's largest SST file. */
 import { closeSync, openSync, readSync, readdirSync, statSync, writeSync } from "node:fs";
 import { join } from "node:path";
 
-/** `path`: the engine's directory, which must not be in use. `place`: 0 is the beginning of the file, which has its first keys. */
+/**
+ * `path` is the RocksDB directory, which must not be open. `place` is the position as a fraction of the file's size: 0
+ * hits its first keys.
+ */
 export function corruptBlock(path: string, place = 0.5): void {
   const files = readdirSync(path)
     .filter((name) => name.endsWith(".sst"))

@@ -1,8 +1,8 @@
 /**
- * The two `kvorum` commands that a test can run: that of the checkout, and that of the installed package.
+ * The two `kvorum` commands that a test can run: the checkout's and the installed package's.
  *
- * A test that follows a procedure of the documents runs the installed package. In the checkout, Node finds every module of
- * the workspace, so a module or a page that the package lacks goes unnoticed there.
+ * Tests that follow a documented procedure use the installed package. In the checkout, Node resolves every module of
+ * the workspace, so a module or page that is missing from the package would go unnoticed.
  */
 import { execFile } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -29,7 +29,7 @@ const checkout = fileURLToPath(new URL("../../..", import.meta.url));
 /** The path of the script that runs the checkout's build. */
 export const CHECKOUT_LAUNCHER = join(checkout, "packages", "cli", "bin", "kvorum.js");
 
-/** The files and folders that decide what the package contains. The lock file stands for `node_modules`. */
+/** The files and folders that determine the package's contents. The lock file represents `node_modules`. */
 const INPUTS = [
   ...["core", "server", "cli"].flatMap((name) => [`packages/${name}/dist`, `packages/${name}/package.json`]),
   "packages/cli/bin",
@@ -40,7 +40,10 @@ const INPUTS = [
   "LICENSE",
 ];
 
-/** An installation of an older build is removed when no test has asked for it for this long, which outlasts the full set. */
+/**
+ * Cached installations of older builds are removed after being unused for this long, which is longer than a full test
+ * run.
+ */
 const UNUSED_MS_MAX = 2 * 3600 * 1_000;
 
 export interface InstalledPackage {
@@ -48,7 +51,7 @@ export interface InstalledPackage {
   readonly launcher: string;
   /** The folder of the package, with its `docs` and `node_modules`. Tests share it, and must not change it. */
   readonly folder: string;
-  /** The path of the file that `npm run package` made. */
+  /** The path of the tarball that `npm run package` built. */
   readonly tarball: string;
 }
 
@@ -89,7 +92,7 @@ function buildDigest(): string {
   return hash.digest("hex").slice(0, 16);
 }
 
-/** The folder gets its name last, so an installation that was interrupted is never used. */
+/** Installs into a temporary folder and renames it at the end, so that an interrupted installation is never used. */
 async function install(prefix: string): Promise<void> {
   const draft = `${prefix}.${process.pid}`;
   mkdirSync(draft);
@@ -112,7 +115,10 @@ function tarballIn(folder: string): string {
   return join(folder, name);
 }
 
-/** The lock is a socket in Linux's abstract namespace, which the kernel releases however its holder ends. */
+/**
+ * Runs `work` under a cross-process lock. The lock is a Linux abstract socket, which the kernel releases even if its
+ * holder crashes.
+ */
 async function exclusively(name: string, work: () => Promise<void>): Promise<void> {
   const lock = createServer();
   const address = `\0kvorum-${createHash("sha256").update(name).digest("hex")}`;

@@ -1,7 +1,7 @@
 /**
- * A local cluster as `npm start` makes one: the built `kvorum dev` in a directory and on ports of its own. Faults go
- * through the supervisor's control socket, as `kvorum dev kill 2` does, without a process for each. Nothing of the
- * cluster outlives this process, however that ends.
+ * A local cluster for tests, like that of `npm start`: the built `kvorum dev`, with a private directory and ports.
+ * Faults are sent straight to the supervisor's control socket, without spawning a command such as `kvorum dev kill 2`
+ * for each. The cluster never outlives this process, even after a crash.
  */
 import { spawn, type ChildProcess } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -17,8 +17,8 @@ import { orHang, until } from "./waiting.ts";
 const ADDED = "# added\n";
 
 /**
- * Reads until this process says that all is over, or is gone. Then it ends the supervisor that is left, waits for that,
- * and removes the directory.
+ * Shell script that cleans up if the test process dies. It exits when it reads "over" from stdin. If stdin closes
+ * first, it stops the supervisor (pid `$1`), waits for it to exit, and removes the directory `$2`.
  */
 const WATCHDOG = `
   read -r word; [ "$word" = over ] && exit
@@ -30,12 +30,12 @@ const WATCHDOG = `
 export type Verb = "kill" | "start" | "pause" | "resume" | "stop";
 
 export interface LocalClusterOptions {
-  /** In each region. */
+  /** Number of members in each region. */
   readonly members?: number;
   readonly regions?: number;
-  /** Further options of `kvorum dev`. */
+  /** Extra command-line options for `kvorum dev`. */
   readonly options?: readonly string[];
-  /** The `kvorum` to run, such as that of `installedPackage`; else that of the checkout. */
+  /** The `kvorum` script to run, such as that of `installedPackage`. Default: the checkout's. */
   readonly launcher?: string;
 }
 
@@ -53,7 +53,7 @@ interface DevMember {
 
 export class LocalCluster {
   readonly members: readonly number[];
-  /** Where its data and logs are. */
+  /** The directory that holds the cluster's data and logs. */
   readonly root = mkdtempSync(join(tmpdir(), "kvorum-cluster-"));
   readonly #ports: PortBlock;
   readonly #supervisor: ChildProcess;
@@ -62,7 +62,7 @@ export class LocalCluster {
   readonly #clients = new Set<Redis>();
   #said = "";
 
-  /** Resolves when all members serve and have met. */
+  /** Starts a cluster, and resolves when all members serve and are connected to each other. */
   static async start(options: LocalClusterOptions = {}): Promise<LocalCluster> {
     const cluster = new LocalCluster(await claimPorts(), options);
     try {
@@ -80,7 +80,7 @@ export class LocalCluster {
     this.members = Array.from({ length: size * regions }, (_, index) => index + 1);
     const place = ["--dir", this.root, "--port-base", String(ports.base)];
     const words = ["dev", ...place, "--members", String(size), "--regions", String(regions), ...options];
-    // In a group of its own: a Ctrl-C is for this process, which ends the cluster in order.
+    // Use a separate process group, so that Ctrl-C reaches only this process and the cluster is then shut down cleanly.
     this.#supervisor = spawn(process.execPath, [launcher, ...words], {
       cwd: this.root,
       stdio: ["ignore", "pipe", "pipe"],
@@ -97,12 +97,12 @@ export class LocalCluster {
       stream?.on("data", (chunk: Buffer) => (this.#said += chunk.toString()));
   }
 
-  /** All that the supervisor has printed. */
+  /** The supervisor's stdout and stderr so far. */
   get said(): string {
     return this.#said;
   }
 
-  /** Where a member takes clients; its HTTP port is 100 above. */
+  /** A member's RESP port. Its HTTP port is 100 higher. */
   port(member: number): number {
     return this.#ports.base + member;
   }
@@ -111,22 +111,22 @@ export class LocalCluster {
     return this.members.filter((member) => !gone.includes(member));
   }
 
-  /** Does the same to several members at once. Rejects when the supervisor refuses. */
+  /** Applies `verb` to the members concurrently. Rejects if the supervisor refuses. */
   async do(verb: Verb, ...members: readonly number[]): Promise<void> {
     await Promise.all(members.map((member) => this.#must({ verb, member: String(member) })));
   }
 
-  /** Cuts the link between two members, or only what the first sends to the second. */
+  /** Cuts the link between two members. With `oneWay`, only traffic from `from` to `to` is dropped. */
   async cut(from: number, to: number, oneWay = false): Promise<void> {
     await this.#must({ verb: "partition", link: `${from}:${to}`, oneWay });
   }
 
-  /** Mends every link. */
+  /** Restores all links that were cut. */
   async heal(): Promise<void> {
     await this.#must({ verb: "heal", link: "", oneWay: false });
   }
 
-  /** Undoes every fault and resolves when all members serve and have met. */
+  /** Undoes every fault, and resolves when all members serve and are connected to each other. */
   async mend(): Promise<void> {
     await this.heal();
     for (const verb of ["resume", "start"])
@@ -134,7 +134,7 @@ export class LocalCluster {
     await this.serves();
   }
 
-  /** A client of one member: it reconnects by itself, and never sends a request a second time. */
+  /** Creates a client of one member. It reconnects automatically, but never resends a request. */
   client(member: number): Redis {
     const client = new Redis(this.port(member), "127.0.0.1", {
       retryStrategy: () => 50,
@@ -144,25 +144,25 @@ export class LocalCluster {
       autoResubscribe: false,
       connectTimeout: 60_000,
     });
-    // Requests report what goes wrong.
+    // Ignore connection errors here: they also reject the affected requests.
     client.on("error", () => undefined);
     this.#clients.add(client);
     return client;
   }
 
-  /** A client that is connected. */
+  /** Like `client`, but waits until the connection is ready. */
   async connected(member: number): Promise<Redis> {
     const client = this.client(member);
     await until(`a client is connected to member ${member}`, () => client.status === "ready");
     return client;
   }
 
-  /** Resolves when each of these members serves and is linked to all the others of them. */
+  /** Resolves when each of `members` serves and is connected to the rest of them. */
   async serves(members: readonly number[] = this.members): Promise<void> {
     await Promise.all(members.map((member) => this.#serves(member, members)));
   }
 
-  /** Where a member's data is. */
+  /** A member's data directory. */
   dataOf(member: number): string {
     return this.#devMember(member).data;
   }
@@ -173,21 +173,23 @@ export class LocalCluster {
     return readFileSync(file, "utf8").trimEnd().split("\n").slice(-lines).join("\n");
   }
 
-  /** Adds lines to the configuration that a member has from its next start on, in place of those added before. */
+  /**
+   * Appends `lines` to a member's configuration file, replacing lines added earlier. Takes effect at its next start.
+   */
   configure(member: number, lines: string): void {
     const file = join(this.root, "config", `member-${member}.yaml`);
     const [own] = readFileSync(file, "utf8").split(ADDED);
     writeFileSync(file, `${own}${ADDED}${lines}\n`);
   }
 
-  /** Members that have ended although nothing had asked them to. */
+  /** The ids of members that have exited unexpectedly. */
   died(): number[] {
     return this.#devMembers()
       .filter(({ state }) => state === "died")
       .map(({ id }) => id);
   }
 
-  /** Ends all processes, in order if possible, else by force. Data and logs stay. */
+  /** Stops all processes, with SIGKILL if a graceful stop hangs. Keeps data and logs. */
   async stop(): Promise<void> {
     for (const client of this.#clients) client.disconnect();
     if (this.#supervisor.exitCode === null && this.#supervisor.signalCode === null) {
@@ -210,7 +212,7 @@ export class LocalCluster {
     rmSync(this.root, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 });
   }
 
-  /** Asks the supervisor as `kvorum dev VERB` does. */
+  /** Sends a request to the supervisor's control socket, as `kvorum dev VERB` does. */
   ask(request: Readonly<Record<string, unknown>>): Promise<ControlReply> {
     return new Promise((resolve, reject) => {
       const socket = createConnection(join(this.root, "control.sock"));
@@ -264,7 +266,7 @@ export class LocalCluster {
     return (JSON.parse(text) as { members: readonly DevMember[] }).members;
   }
 
-  /** Every process whose command line names the directory, but for the watchdog. */
+  /** The pids of all processes whose command line mentions the cluster's directory, except the watchdog. */
   #processes(): number[] {
     return processesOf(this.root).filter((pid) => pid !== this.#watchdog.pid);
   }

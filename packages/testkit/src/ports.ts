@@ -1,11 +1,11 @@
 /**
- * Blocks of ports for tests that run side by side. The holder of a block listens on its first port, so no two processes take
- * the same one.
+ * Allocates blocks of ports to tests that run in parallel. A process claims a block by listening on its first port, so
+ * no two processes get the same block.
  */
 import { once } from "node:events";
 import { createServer, type Server } from "node:net";
 
-/** Below the ports that systems give to outgoing connections, and beside those of the benchmarks. */
+/** The port range lies below the ephemeral ports of the operating system, and just above the benchmarks' ports. */
 const FIRST = 22_800;
 const APART = 300;
 const BLOCKS = 23;

@@ -1,7 +1,7 @@
-/** Processes of this machine, as /proc shows them. */
+/** Finds and kills processes of this machine, using /proc. */
 import { readdirSync, readFileSync } from "node:fs";
 
-/** Empty when it has ended. */
+/** Returns "" if the process has exited. */
 export function commandLineOf(pid: number): string {
   try {
     return readFileSync(`/proc/${pid}/cmdline`, "utf8").replaceAll("\0", " ");
@@ -10,7 +10,7 @@ export function commandLineOf(pid: number): string {
   }
 }
 
-/** All whose command line names this directory. */
+/** The pids of all processes whose command line contains `directory`. */
 export function processesOf(directory: string): number[] {
   const pids = readdirSync("/proc").map(Number);
   return pids.filter((pid) => pid > 0 && commandLineOf(pid).includes(directory));
@@ -20,6 +20,6 @@ export function killNow(pid: number): void {
   try {
     process.kill(pid, "SIGKILL");
   } catch {
-    // It has just ended.
+    // The process has already exited.
   }
 }

@@ -1,10 +1,10 @@
 /**
- * Waiting for conditions. A time limit here only ends a hang: it is far beyond what a busy machine needs, and its error
- * names the condition.
+ * Helpers that wait for a condition. Their timeouts exist only to end a hang: they are far longer than a busy machine
+ * needs, and the error names the condition.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 
-/** The limit for a condition that usually holds within a few seconds. */
+/** Default timeout, meant for conditions that usually hold within a few seconds. */
 export const HANG_MS = 600_000;
 
 const LOOK_EVERY_MS = 10;
@@ -18,7 +18,10 @@ function hang(what: string | (() => string), hangMs: number, cause?: unknown): E
   return new Error(`hangs: waited ${hangMs / 1000} s until ${condition}`, { cause });
 }
 
-/** Resolves when `isSo` holds. An error of `isSo` ends the waiting. `what` names the condition, at the end if need be. */
+/**
+ * Polls `isSo` until it is true, and rejects if it throws. `what` describes the condition; a function is called only on
+ * timeout.
+ */
 export async function until(
   what: string | (() => string),
   isSo: () => boolean | Promise<boolean>,
@@ -31,7 +34,7 @@ export async function until(
   }
 }
 
-/** Resolves when `isSo` holds, which is looked at after every turn of the event loop. */
+/** Resolves when `isSo` is true, checking after every turn of the event loop. */
 export async function untilTrue(isSo: () => boolean, hangMs = HANG_MS): Promise<void> {
   const untilMs = performance.now() + hangMs;
   while (!isSo()) {
@@ -40,7 +43,10 @@ export async function untilTrue(isSo: () => boolean, hangMs = HANG_MS): Promise<
   }
 }
 
-/** Repeats `attempt` until it succeeds and resolves to its result. Rejects with its last error as the cause. */
+/**
+ * Retries `attempt` until it succeeds, and resolves to its result. On timeout, rejects with the last error as the
+ * cause.
+ */
 export async function eventually<T>(attempt: () => T | Promise<T>, hangMs = HANG_MS): Promise<T> {
   const untilMs = performance.now() + hangMs;
   for (;;) {
@@ -53,7 +59,7 @@ export async function eventually<T>(attempt: () => T | Promise<T>, hangMs = HANG
   }
 }
 
-/** Settles as `promise` does, or rejects when that hangs. */
+/** Settles like `promise`, but rejects if that takes longer than `hangMs`. */
 export async function orHang<T>(what: string, promise: Promise<T>, hangMs = HANG_MS): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {
