@@ -47,7 +47,7 @@ export type {
   MemberStatus,
   PeerStatus,
 } from "./member/api.ts";
-export type { ChangeEnded, NamespaceHandler, NamespaceRequest } from "./member/topology-changes.ts";
+export type { ChangeEnded, NamespaceHandler, NamespaceRequest } from "./moves/topology-changes.ts";
 export type { ExchangeStatus } from "./antientropy/exchanges.ts";
 export type { PartitionStatus } from "./member/maintenance.ts";
 export type { Address, MemberAddresses, MemberId, MemberInfo } from "./model/member.ts";
@@ -91,7 +91,7 @@ export { contextOf, hasLive, isRecord, versionsOf } from "./version/record.ts";
 export { msOfHlc } from "./version/hlc.ts";
 export { dotText, minterOf, type Dot, type Version, type VersionKind } from "./version/dot.ts";
 export type { MovePlan } from "./topology/balance.ts";
-export type { MemberChange } from "./topology/member-change.ts";
+export type { MemberChange } from "./topology/topology-request.ts";
 export { bootMember, type BootParts, type BootHandler } from "./member/boot.ts";
 export { Member } from "./member/member.ts";
 export type { Doubt, MemberParts } from "./member/parts.ts";
@@ -114,7 +114,7 @@ export type { Lane, LinkId, LinkInputs, LinkWriter, Transport } from "./ports/tr
 export { formTopology, type FormedTopology } from "./ring/form-topology.ts";
 export { readTopology } from "./ring/read-topology.ts";
 export { topologyFault } from "./ring/topology-fault.ts";
-export type { Advice } from "./member/advice.ts";
+export type { Advice } from "./moves/advice.ts";
 export { topologyText } from "./ring/topology-text.ts";
 export { checkPlacement } from "./ring/placement-check.ts";
 export { decodeClockMemory, isClockMemoryKey } from "./storage/metadata-store.ts";

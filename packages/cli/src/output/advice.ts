@@ -1,5 +1,5 @@
 /**
- * Renders the members' advice as text and commands for the operator. `core/src/member/advice.ts` decides what to
+ * Renders the members' advice as text and commands for the operator. `core/src/moves/advice.ts` decides what to
  * advise.
  */
 import type { Advice } from "../client/advice.ts";

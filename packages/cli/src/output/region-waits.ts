@@ -2,7 +2,7 @@
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import type { Health } from "./health.ts";
 
-type PlaceChange = NonNullable<AdminAnswers["NAMESPACES"][number]["change"]>;
+type NamespaceRegionChange = NonNullable<AdminAnswers["NAMESPACES"][number]["change"]>;
 
 export function regionWaits(
   namespaces: AdminAnswers["NAMESPACES"],
@@ -28,7 +28,7 @@ export function regionWaits(
 }
 
 /** Describes a region that is receiving, handing over or deleting a namespace's data. */
-export function placeText(namespace: string, { region, state, other }: PlaceChange): string {
+export function placeText(namespace: string, { region, state, other }: NamespaceRegionChange): string {
   if (state === "fills")
     return `${region} gets the data of ${namespace} from ${other}, and does not serve it yet`;
   if (state === "leaves")

@@ -20,7 +20,7 @@ import { slotsOfPartition } from "../ring/placement.ts";
 import { regionOf } from "../ring/regions.ts";
 import { namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import { encodeTree } from "../wire/encode-trees.ts";
-import type { HashTrees } from "./hash-trees.ts";
+import type { HashTrees } from "../hashtree/hash-trees.ts";
 import { KeyRepair, type KeyRepairHandler, type RepairParts } from "./key-repair.ts";
 import { LeafComparison, type LeafHandler } from "./leaf-comparison.ts";
 import type { Difference } from "./leaf-difference.ts";

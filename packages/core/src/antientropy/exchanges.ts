@@ -11,8 +11,8 @@ import type { OutcomeCode } from "../base/outcome.ts";
 import { Timer } from "../base/timer-wheel.ts";
 import { AcceptorFetch, type AcceptorFetchParts } from "./acceptor-fetch.ts";
 import { Exchange, type ExchangeParts, type ExchangeResult, type ExchangeHandler } from "./exchange.ts";
-import type { ForgetServer } from "./forget-server.ts";
-import { learnOrders } from "./order-fetch.ts";
+import type { ForgetServer } from "../forgetting/forget-server.ts";
+import { learnOrders } from "../forgetting/forget-history.ts";
 import { comparedPartitions, sharedPartitions } from "./tree-parts.ts";
 
 /** What has come of the exchanges that this member began with one peer. */

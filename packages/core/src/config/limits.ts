@@ -60,7 +60,7 @@ export interface Limits {
   readonly timeoutMsMax: number;
   /**
    * A replica refuses a record that was read from a store longer ago than this, so that a delayed message cannot bring
-   * back a key whose tombstone was removed. See `antientropy/forgetting.ts`.
+   * back a key whose tombstone was removed. See `forgetting/forgetting.ts`.
    */
   readonly recordAgeMsMax: number;
   /**

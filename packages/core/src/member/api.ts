@@ -5,7 +5,7 @@ import type { BudgetStatus } from "../control/budget.ts";
 import type { DiskStatus } from "../control/disk-watch.ts";
 import type { HintTotals } from "../hints/hint-tally.ts";
 import type { PartitionStatus, MaintenanceStatus } from "./maintenance.ts";
-import type { ChangeEnded, NamespaceHandler, NamespaceRequest } from "./topology-changes.ts";
+import type { ChangeEnded, NamespaceHandler, NamespaceRequest } from "../moves/topology-changes.ts";
 import type { HotKeyRates, HotRequests } from "../coordinator/operation/hot-requests.ts";
 import type { ConditionalRequest, ConditionalHandler } from "../coordinator/request/conditional.ts";
 import type { ConflictsRequest, ConflictsHandler } from "../coordinator/request/conflicts.ts";
@@ -25,11 +25,11 @@ import type { NamespaceId } from "../model/namespace.ts";
 import type { Topology } from "../model/topology.ts";
 import type { StorageSizes } from "../ports/storage.ts";
 import type { ConflictStatus } from "../ledger/conflict-ledger.ts";
-import type { ForgettingStatus } from "../antientropy/forgetting.ts";
+import type { ForgettingStatus } from "../forgetting/forgetting.ts";
 import type { ScrubStatus } from "../replica/scrub.ts";
 import type { MovePlan } from "../topology/balance.ts";
-import type { MemberChange } from "../topology/member-change.ts";
-import type { Advice } from "./advice.ts";
+import type { MemberChange } from "../topology/topology-request.ts";
+import type { Advice } from "../moves/advice.ts";
 
 export interface MemberApi {
   readonly id: MemberId;

@@ -25,7 +25,7 @@ import { drawNumber } from "../peers/draw-number.ts";
 import { withDirectoryId } from "../peers/memory.ts";
 import { Member } from "./member.ts";
 import type { MemberParts } from "./parts.ts";
-import { REMOVED } from "./topology-changes.ts";
+import { REMOVED } from "../moves/topology-changes.ts";
 
 export interface BootParts extends Omit<MemberParts, "memory" | "startRound" | "topology" | "addresses"> {
   /** The topology described by the configuration. */

@@ -1,5 +1,5 @@
 /** Builds the dependencies that coordinators and the replica of one member share. */
-import { HashTrees } from "../antientropy/hash-trees.ts";
+import { HashTrees } from "../hashtree/hash-trees.ts";
 import { hash32 } from "../base/hash.ts";
 import type { Bytes } from "../base/bytes.ts";
 import type { SlotTable } from "../base/slot-table.ts";
@@ -28,7 +28,7 @@ import type { Storable } from "../replica/record-merge.ts";
 import { namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import type { RecordStore } from "../storage/records/record-store.ts";
 import type { HybridClock } from "../version/hlc.ts";
-import type { Admission } from "./admission.ts";
+import type { Admission } from "../replica/admission.ts";
 import type { Maintenance } from "./maintenance.ts";
 import type { MemberParts } from "./parts.ts";
 

@@ -1,13 +1,13 @@
 /** Background work that keeps replicas equal: hints, exchanges, scrub, read repair. */
-import { ExpiredServer } from "../antientropy/expired-server.ts";
-import { ExpiredValues } from "../antientropy/expired-values.ts";
-import { ForgetServer } from "../antientropy/forget-server.ts";
-import { Forgetting } from "../antientropy/forgetting.ts";
+import { ExpiredServer } from "../forgetting/expired-server.ts";
+import { ExpiredValues } from "../forgetting/expired-values.ts";
+import { ForgetServer } from "../forgetting/forget-server.ts";
+import { Forgetting } from "../forgetting/forgetting.ts";
 import { Exchanges, type ExchangeStatus, type Verified } from "../antientropy/exchanges.ts";
 import { type RegionExchangeStatus, RegionExchanges } from "../antientropy/region-exchanges.ts";
-import { RegionRecovery } from "../antientropy/region-recovery.ts";
-import { RestoreCheck } from "../antientropy/restore-check.ts";
-import type { HashTrees, PartitionSize } from "../antientropy/hash-trees.ts";
+import { RegionRecovery } from "../recovery/recovery-goal.ts";
+import { RestoreCheck } from "../recovery/restore-check.ts";
+import type { HashTrees, PartitionSize } from "../hashtree/hash-trees.ts";
 import { TreeServer } from "../antientropy/tree-server.ts";
 import type { CoordinatorParts } from "../coordinator/operation/coordination.ts";
 import type { Hints } from "../hints/hints.ts";

@@ -1,5 +1,5 @@
 /** Composition root of a member. Routes input to its parts and makes no decisions. */
-import type { HashTrees } from "../antientropy/hash-trees.ts";
+import type { HashTrees } from "../hashtree/hash-trees.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { SlotTable } from "../base/slot-table.ts";
 import type { Limits } from "../config/limits.ts";
@@ -37,21 +37,21 @@ import { KeyPlacement } from "../topology/key-placement.ts";
 import { AddressBook } from "../topology/address-book.ts";
 import type { MovePlan } from "../topology/balance.ts";
 import type { LiveTopology } from "../topology/live-topology.ts";
-import type { MemberChange } from "../topology/member-change.ts";
+import type { MemberChange } from "../topology/topology-request.ts";
 import type { Relation } from "../topology/succession.ts";
 import type { AcceptorStore } from "../storage/acceptor-store.ts";
 import { type ClockMemory, saveAddresses } from "../storage/metadata-store.ts";
 import { RecordStore } from "../storage/records/record-store.ts";
 import { HybridClock } from "../version/hlc.ts";
 import type { MessageHandler } from "../wire/messages.ts";
-import { Admission } from "./admission.ts";
-import { type Advice, adviceOf } from "./advice.ts";
+import { Admission } from "../replica/admission.ts";
+import { type Advice, adviceOf } from "../moves/advice.ts";
 import type { MemberApi, MemberState, MemberStatus } from "./api.ts";
 import { coordinationOf, hashTreesOf } from "./coordination-parts.ts";
 import { routeMessages } from "./message-router.ts";
-import { Moves } from "./moves.ts";
+import { Moves } from "../moves/moves.ts";
 import type { MemberParts } from "./parts.ts";
-import { Recovery } from "./recovery.ts";
+import { Recovery } from "../recovery/recovery.ts";
 import { type PartitionStatus, Maintenance } from "./maintenance.ts";
 import { memberStatus } from "./status.ts";
 import {
@@ -59,7 +59,7 @@ import {
   type NamespaceHandler,
   type NamespaceRequest,
   TopologyChanges,
-} from "./topology-changes.ts";
+} from "../moves/topology-changes.ts";
 
 export class Member implements MemberApi, LinkInputs, PeerEvents {
   readonly id: MemberId;

@@ -8,7 +8,7 @@ export interface Memory {
   readonly ceiling: number;
   /**
    * Distinguishes this cluster from others of the same name; 0 if this member has not joined one yet. See
-   * `member/founding.ts`.
+   * `recovery/founding.ts`.
    */
   readonly clusterId: number;
   /** Random id of our data directory, drawn on first use and again at each recovery. */

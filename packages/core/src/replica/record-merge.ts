@@ -35,7 +35,7 @@ export interface Resumable {
 
 /**
  * Returns `OK`, or the reason why this member cannot store a write now, such as a disk that is down to its reserve.
- * Some writes may use the reserve (`member/admission.ts`), so callers pass the storage key, the record (omitted for a
+ * Some writes may use the reserve (`replica/admission.ts`), so callers pass the storage key, the record (omitted for a
  * Paxos promise) and the sending member (omitted for this member).
  */
 export type Storable = (key?: Bytes, record?: Bytes, sender?: MemberId) => OutcomeCode;

@@ -1,6 +1,6 @@
 /** Tests a member restored from a copy that may be older than tombstones which the others have since removed. */
 import { expect, test } from "vitest";
-import { ForgetClocks } from "../antientropy/forget-clocks.ts";
+import { ForgetClocks } from "../forgetting/forget-clocks.ts";
 import { latin1Decode } from "../base/utf8.ts";
 import { metadataKey } from "../storage/keyspace.ts";
 import { TestCluster, keyAt } from "./cluster.fixture.ts";

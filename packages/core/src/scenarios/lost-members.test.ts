@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { MemberId } from "../model/member.ts";
 import { topologyText } from "../ring/topology-text.ts";
-import type { MemberChange } from "../topology/member-change.ts";
+import type { MemberChange } from "../topology/topology-request.ts";
 import { followedBy } from "../topology/succession.ts";
 import { type Answer, TestCluster } from "./cluster.fixture.ts";
 

@@ -9,7 +9,7 @@ import type { GetResult } from "../coordinator/request/request.ts";
 import type { MemberId } from "../model/member.ts";
 import { QUORUM } from "../quorum/needed.ts";
 import { HeldStorage } from "../storage/held-storage.fixture.ts";
-import type { MemberChange } from "../topology/member-change.ts";
+import type { MemberChange } from "../topology/topology-request.ts";
 import { type Answer, TestCluster } from "./cluster.fixture.ts";
 
 const OWN = { namespace: 2 } as const;

@@ -1,6 +1,6 @@
 /** Tests adding and removing regions while the cluster serves requests. */
 import { expect, test } from "vitest";
-import type { MemberChange } from "../topology/member-change.ts";
+import type { MemberChange } from "../topology/topology-request.ts";
 import { type Answer, TestCluster } from "./cluster.fixture.ts";
 import { increment } from "./conditional.fixture.ts";
 

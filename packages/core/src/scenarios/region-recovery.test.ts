@@ -3,9 +3,9 @@
  * renumbers partitions, does not confuse it.
  */
 import { expect, test } from "vitest";
-import { RegionRecovery, type RegionRecoveryParts } from "../antientropy/region-recovery.ts";
+import { RegionRecovery, type RegionRecoveryParts } from "../recovery/recovery-goal.ts";
 import { LiveTopology } from "../topology/live-topology.ts";
-import { afterChange } from "../topology/member-change.ts";
+import { afterChange } from "../topology/topology-request.ts";
 import { TestCluster } from "./cluster.fixture.ts";
 
 const FAR = [4, 5, 6];

@@ -4,7 +4,7 @@ import { slotCursor } from "../coordinator/scan/scan-cursor.ts";
 import { ALL } from "../quorum/needed.ts";
 import { slotOf } from "../ring/slot.ts";
 import { latin1Encode } from "../base/utf8.ts";
-import { SlotCounts } from "../antientropy/slot-counts.ts";
+import { SlotCounts } from "../hashtree/slot-counts.ts";
 import { TestCluster, keyAt } from "./cluster.fixture.ts";
 import { askPage, page, setAll, walk } from "./scan.fixture.ts";
 

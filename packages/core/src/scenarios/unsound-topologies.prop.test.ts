@@ -6,7 +6,7 @@ import type { Topology } from "../model/topology.ts";
 import { topologyText } from "../ring/topology-text.ts";
 import { saveLatestTopologyText } from "../storage/metadata-store.ts";
 import { Goals, balanced } from "../topology/balance.ts";
-import { afterChange } from "../topology/member-change.ts";
+import { afterChange } from "../topology/topology-request.ts";
 import { followedBy, relationOf } from "../topology/succession.ts";
 import { TestCluster } from "./cluster.fixture.ts";
 

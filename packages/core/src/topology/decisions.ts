@@ -6,7 +6,7 @@
  *    acknowledge nothing more once its members know the epoch. If it is cut off, it does not know, and goes on
  *    deciding.
  * 2. Each member of the new region syncs its partitions with a majority of the old region's replicas, and is then
- *    `ready` (`member/takeovers.ts`).
+ *    `ready` (`moves/handover-sync.ts`).
  * 3. When a majority of each partition's replicas is ready, the new region decides.
  *
  * The acceptors of one region know nothing of another region's accepted values. So the new region may override a value

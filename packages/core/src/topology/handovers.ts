@@ -1,13 +1,13 @@
 /**
  * In a handover, the members of one region fetch all writes that another region has acknowledged: before they decide
  * conditional writes in its place, before they first serve clients, or before the other region leaves. The topology
- * records both regions and the members that are ready, so any member may crash at any moment. `member/takeovers.ts`
+ * records both regions and the members that are ready, so any member may crash at any moment. `moves/handover-sync.ts`
  * compares the data.
  */
 import type { MemberId } from "../model/member.ts";
 import type { NamespaceInfo } from "../model/namespace.ts";
 import type { Epoch, Region, RegionId, Topology } from "../model/topology.ts";
-import { clearedIn } from "./place-change.ts";
+import { clearedIn } from "./namespace-region-change.ts";
 import { regionGone } from "./region-change.ts";
 import { followedBy } from "./succession.ts";
 

@@ -5,8 +5,8 @@ import { memberAt } from "../ring/cluster.fixture.ts";
 import { formTopology } from "../ring/form-topology.ts";
 import { regionsWith, seenBy } from "../ring/regions.ts";
 import { describeDifference, topologyText } from "../ring/topology-text.ts";
-import { type MemberChange, afterChange } from "./member-change.ts";
-import { withCleared } from "./place-change.ts";
+import { type MemberChange, afterChange } from "./topology-request.ts";
+import { withCleared } from "./namespace-region-change.ts";
 import { relationOf, withMember, withNamespace } from "./succession.ts";
 
 const REGIONS = ["asia", "eu", "us"];

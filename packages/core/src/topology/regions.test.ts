@@ -7,7 +7,7 @@ import { checkPlacement } from "../ring/placement-check.ts";
 import { fromAll, localMembers, regionNames, regionOf, seenBy } from "../ring/regions.ts";
 import { topologyText } from "../ring/topology-text.ts";
 import { Goals, balanced } from "./balance.ts";
-import { type MemberChange, afterChange } from "./member-change.ts";
+import { type MemberChange, afterChange } from "./topology-request.ts";
 import { regionGone } from "./region-change.ts";
 import { relationOf, withMember } from "./succession.ts";
 

@@ -4,7 +4,7 @@ import type { PreferenceList, Topology } from "../model/topology.ts";
 import { memberAt, topologyOf } from "../ring/cluster.fixture.ts";
 import { topologyText } from "../ring/topology-text.ts";
 import { Goals, balanced } from "./balance.ts";
-import { type MemberChange, afterChange } from "./member-change.ts";
+import { type MemberChange, afterChange } from "./topology-request.ts";
 import { afterLeaving, relationOf, withMember } from "./succession.ts";
 
 const place = (id: number) => memberAt(id, { host: `host-${id}`, zone: "a", weight: 1 });

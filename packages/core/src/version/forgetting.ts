@@ -1,7 +1,7 @@
 /**
  * Finds and removes the parts of a record that are needless once all replicas have it: tombstones, expired values, and
  * claims on runs without a live version. Removing (*forgetting*) them is safe only if all replicas agree; see
- * `antientropy/forgetting.ts`.
+ * `forgetting/forgetting.ts`.
  */
 import type { Bytes } from "../base/bytes.ts";
 import { claimedOf, contextDominates } from "./causal-context.ts";

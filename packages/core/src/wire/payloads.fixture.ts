@@ -4,8 +4,8 @@
  * new optional part of one, needs a sample here. Neighbouring fields have different values, so that swapping them
  * changes the sample.
  */
-import { ForgetClocks } from "../antientropy/forget-clocks.ts";
-import { writeForgettable } from "../antientropy/forget-server.ts";
+import { ForgetClocks } from "../forgetting/forget-clocks.ts";
+import { writeForgettable } from "../forgetting/forget-server.ts";
 import * as tree from "../antientropy/tree-parts.ts";
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { hex, latin1Decode, latin1Encode } from "../base/utf8.ts";

@@ -265,12 +265,12 @@ testPlanted([
   },
   {
     bug: "the advice is to remove members one by one, though too few are left to decide that",
-    patches: [patch("member/advice.js", "isRegionGone || !canDecide(sources)", "isRegionGone")],
+    patches: [patch("moves/advice.js", "isRegionGone || !canDecide(sources)", "isRegionGone")],
     run: (code) => majorityLost(code, 3, [2, 3]),
   },
   {
     bug: "a full disk refuses the repairs without which a partition cannot move",
-    patches: [patch("member/admission.js", "guest?.member === sender", "false")],
+    patches: [patch("replica/admission.js", "guest?.member === sender", "false")],
     run: disksAtReserve,
   },
 ]);

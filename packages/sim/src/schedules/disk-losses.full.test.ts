@@ -127,7 +127,7 @@ test("no value is given twice", () => {
 
 test("it catches a member that counts before everything was compared", async () => {
   const patched = await loadPatchedCore([
-    patch("member/recovery.js", "this.#waitsFor().length > 0", "false"),
+    patch("recovery/recovery.js", "this.#waitsFor().length > 0", "false"),
   ]);
   expect(search(patched)).not.toBe("");
 });

@@ -122,24 +122,24 @@ testPlanted([
   {
     bug: "the wall clock of one member decides",
     patches: [
-      patch("antientropy/expired-values.js", "? clock.nowMs() : 0", "? clock.expiry.wallMs() : 0"),
+      patch("forgetting/expired-values.js", "? clock.nowMs() : 0", "? clock.expiry.wallMs() : 0"),
       patch(
-        "antientropy/expired-values.js",
+        "forgetting/expired-values.js",
         "const atMs = clock.nowMs()",
         "const atMs = clock.expiry.wallMs()",
       ),
-      patch("antientropy/expired-server.js", "Math.min(untilMs, clock.nowMs())", "untilMs"),
+      patch("forgetting/expired-server.js", "Math.min(untilMs, clock.nowMs())", "untilMs"),
     ],
     run: ahead,
   },
   {
     bug: "a clock that leapt ahead is believed at once",
-    patches: [patch("antientropy/expired-values.js", "= this.#longAgo.instantMs;", "= clock.nowMs();")],
+    patches: [patch("forgetting/expired-values.js", "= this.#longAgo.instantMs;", "= clock.nowMs();")],
     run: leapt,
   },
   {
     bug: "a member believes its own clock alone",
-    patches: [patch("antientropy/expired-values.js", "clock.expiry.clocks * 2 > near.length", "true")],
+    patches: [patch("forgetting/expired-values.js", "clock.expiry.clocks * 2 > near.length", "true")],
     run: alone,
   },
 ]);

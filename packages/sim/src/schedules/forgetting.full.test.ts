@@ -48,7 +48,7 @@ test.each([
   {
     bug: "members are asked once",
     patches: [
-      patch("antientropy/forget-round.js", '"ask", "wait", "ask again", "forget"', '"ask", "forget"'),
+      patch("forgetting/forget-round.js", '"ask", "wait", "ask again", "forget"', '"ask", "forget"'),
     ],
   },
   {
@@ -56,7 +56,7 @@ test.each([
     shapes: [TWO_REGIONS],
     patches: [
       patch(
-        "antientropy/forget-round.js",
+        "forgetting/forget-round.js",
         "othersWith(topology, self, this.#namespace)",
         "othersWith(topology, self, this.#namespace).filter(({ region }) => region === topology.members.find(({ id }) => id === self).region)",
       ),
@@ -64,13 +64,13 @@ test.each([
   },
   {
     bug: "a restored member shares what others have forgotten",
-    patches: [patch("antientropy/restore-check.js", "if (!isOutdated)", "if (true)")],
+    patches: [patch("recovery/restore-check.js", "if (!isOutdated)", "if (true)")],
   },
   {
     bug: "a restored member keeps partitions that others took over",
     shapes: [{ replicas: 3 }],
     from: 10,
-    patches: [patch("member/moves.js", "this.#held.delete(partition)", "known !== undefined")],
+    patches: [patch("moves/moves.js", "this.#held.delete(partition)", "known !== undefined")],
   },
 ])("planted: $bug", async ({ patches, shapes = SHAPES, from }) => {
   expect(search(await loadPatchedCore(patches), shapes, from)).not.toEqual([]);
@@ -189,10 +189,10 @@ testPlanted([
   {
     bug: "copies that are kept for others do not count",
     patches: [
-      patch("antientropy/forget-server.js", "if (hints.keepsCopy(storageKey))", "if (false)"),
+      patch("forgetting/forget-server.js", "if (hints.keepsCopy(storageKey))", "if (false)"),
       // Also disable the check for recent repair: members 3 and 4 cannot repair each other, which blocks forgetting too
       // and would hide this bug.
-      patch("antientropy/forget-server.js", "!this.#parts.isRepairedWithin(waitedMs)", "false"),
+      patch("forgetting/forget-server.js", "!this.#parts.isRepairedWithin(waitedMs)", "false"),
     ],
     run: lateCopy,
   },
@@ -211,14 +211,14 @@ testPlanted([
   {
     bug: "acceptors keep what they have accepted",
     patches: [
-      patch("antientropy/forget-server.js", "state.record.length > 0)", "false)"),
-      patch("antientropy/forget-server.js", "if (hasRow &&", "if (false &&"),
+      patch("forgetting/forget-server.js", "state.record.length > 0)", "false)"),
+      patch("forgetting/forget-server.js", "if (hasRow &&", "if (false &&"),
     ],
     run: firstAgain,
   },
   {
     bug: "acceptors keep what they have accepted until the order comes",
-    patches: [patch("antientropy/forget-server.js", "state.record.length > 0)", "false)")],
+    patches: [patch("forgetting/forget-server.js", "state.record.length > 0)", "false)")],
     run: missedOrder,
   },
 ]);

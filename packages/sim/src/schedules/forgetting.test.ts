@@ -208,7 +208,7 @@ function moveAll(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "members that an order to forget has not reached remove all that they have",
-    patches: [patch("antientropy/forget-server.js", "this.clocks.noteAnswered(asker, clock);", "")],
+    patches: [patch("forgetting/forget-server.js", "this.clocks.noteAnswered(asker, clock);", "")],
     run: moveAll,
   },
 ]);

@@ -175,7 +175,7 @@ testPlanted([
     bug: "an empty directory whose configuration lists no other member founds a cluster",
     patches: [
       patch(
-        "member/recovery.js",
+        "recovery/recovery.js",
         'this.#phase = "empty";',
         'this.#phase = "empty"; if (this.#parts.topology.members.length === 1) this.found();',
       ),
@@ -185,8 +185,8 @@ testPlanted([
   {
     bug: "a majority of the members can found a cluster",
     patches: [
-      patch("member/recovery.js", "if (missing.length > 0)", "if (missing.length > 1)"),
-      patch("member/founding.js", "if (ids.includes(undefined))", "if (false)"),
+      patch("recovery/recovery.js", "if (missing.length > 0)", "if (missing.length > 1)"),
+      patch("recovery/founding.js", "if (ids.includes(undefined))", "if (false)"),
     ],
     run: loseTwoOfThree,
   },
@@ -197,7 +197,7 @@ testPlanted([
   },
   {
     bug: "a copy that lists no other member does not wait for calls",
-    patches: [patch("member/recovery.js", "const CALLS_AWAITED = 5;", "const CALLS_AWAITED = 0;")],
+    patches: [patch("recovery/recovery.js", "const CALLS_AWAITED = 5;", "const CALLS_AWAITED = 0;")],
     run: restoreAndCallSoon,
   },
   {

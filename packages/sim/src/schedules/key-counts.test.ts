@@ -42,7 +42,7 @@ function deleteEarly(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "slots count before they are read",
-    patches: [patch("antientropy/slot-counts.js", "if (this.#trees.isSlotCounted(slot))", "if (true)")],
+    patches: [patch("hashtree/slot-counts.js", "if (this.#trees.isSlotCounted(slot))", "if (true)")],
     run: deleteEarly,
   },
 ]);

@@ -155,14 +155,14 @@ function askNew(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "a region that has lost all its disks counts before it has its data",
-    patches: [patch("antientropy/region-recovery.js", "if (needs.length === 0)", "if (true)")],
+    patches: [patch("recovery/recovery-goal.js", "if (needs.length === 0)", "if (true)")],
     run: startEmpty,
   },
   {
     bug: "a member with a new directory believes that it never had another one",
     patches: [
-      patch("member/founding.js", 'return "unfounded";', 'return "new";'),
-      patch("member/recovery.js", "assert(links.remembered().clusterId !== 0,", "assert(true,"),
+      patch("recovery/founding.js", 'return "unfounded";', 'return "new";'),
+      patch("recovery/recovery.js", "assert(links.remembered().clusterId !== 0,", "assert(true,"),
     ],
     run: lockAgain,
   },
@@ -170,7 +170,7 @@ testPlanted([
     bug: "a region that has lost its data, too, is enough",
     patches: [
       patch(
-        "antientropy/region-recovery.js",
+        "recovery/recovery-goal.js",
         "return lefts.find((left)",
         "if (lefts.some(({ length }) => length === 0)) return [];\nreturn lefts.find((left)",
       ),
@@ -180,18 +180,18 @@ testPlanted([
   {
     bug: "what was compared with a recovering member is never compared again",
     patches: [
-      patch("antientropy/region-recovery.js", "(!proof.isSound && peers.reachable(replica))", "false"),
+      patch("recovery/recovery-goal.js", "(!proof.isSound && peers.reachable(replica))", "false"),
     ],
     run: restoreTwo,
   },
   {
     bug: "members that have no replica of a namespace vouch for its data",
-    patches: [patch("antientropy/region-recovery.js", "replicas.slice(0, need.n)", "replicas")],
+    patches: [patch("recovery/recovery-goal.js", "replicas.slice(0, need.n)", "replicas")],
     run: loseOnly,
   },
   {
     bug: "a region that has no data yet is enough",
-    patches: [patch("antientropy/region-recovery.js", 'change?.kind !== "fills" &&', "")],
+    patches: [patch("recovery/recovery-goal.js", 'change?.kind !== "fills" &&', "")],
     run: askNew,
   },
 ]);

@@ -116,7 +116,7 @@ const schedules: readonly Schedule[] = [
     // Recovering member 3 compares itself with member 2 before that has the write. Member 1, unaware of the loss, then
     // counts the old acknowledgement of 3 and the new one of 2 as a quorum.
     bug: "an exchange counts that began before all had heard of the loss",
-    patches: [patch("member/recovery.js", "const unmet = links.unmet();", "const unmet = [];")],
+    patches: [patch("recovery/recovery.js", "const unmet = links.unmet();", "const unmet = [];")],
     run: (code) => {
       const { script, world, key } = formed(code);
       const [first, second, third] = [world.member(1), world.member(2), world.member(3)];
@@ -238,7 +238,7 @@ const schedules: readonly Schedule[] = [
     // Simulates an engine that was copied without a corrupt block. The saved hash trees still describe the missing
     // records.
     bug: "sums on disk are believed of a directory that lacks records",
-    patches: [patch("antientropy/hash-trees.js", "if (this.#parts.isDoubted)", "if (false)")],
+    patches: [patch("hashtree/hash-trees.js", "if (this.#parts.isDoubted)", "if (false)")],
     run: (code) => {
       const { script, world, key } = formed(code);
       const write = script.ok(script.put(1, key, { replicas: 3 }));

@@ -100,7 +100,7 @@ function gather(code: CoreCode): readonly string[] {
   return keys.judge(world.memberIds);
 }
 
-const isReadyAtOnce = patch("member/takeovers.js", "if (lacking.size === 0)", "if (true)");
+const isReadyAtOnce = patch("moves/handover-sync.js", "if (lacking.size === 0)", "if (true)");
 
 testPlanted([
   { bug: "a region serves before it has its data", patches: [isReadyAtOnce], run: grow },
@@ -112,7 +112,7 @@ testPlanted([
   },
   {
     bug: "a region that is to have nothing of a namespace any more says so at once",
-    patches: [patch("member/clearing-pass.js", "this.#isGone(namespaceOfRow(key, value))", "false")],
+    patches: [patch("moves/clearing-pass.js", "this.#isGone(namespaceOfRow(key, value))", "false")],
     run: gather,
   },
   {

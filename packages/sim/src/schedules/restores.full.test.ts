@@ -103,27 +103,27 @@ function replicaBehind(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "an outdated copy is removed although no newer replica has its partitions",
-    patches: [patch("antientropy/last-copy.js", "const here =", "return true;\nconst here =")],
+    patches: [patch("recovery/last-copy.js", "const here =", "return true;\nconst here =")],
     run: (code) => copiesOfAllAges(code).judge(),
   },
   {
     bug: "members that join do not learn what was forgotten before",
-    patches: [patch("antientropy/order-fetch.js", "server.clocks.learn(clocks);", "")],
+    patches: [patch("forgetting/forget-history.js", "server.clocks.learn(clocks);", "")],
     run: othersExchanged,
   },
   {
     bug: "a restored member removes partitions that have moved away since, without handing them over",
-    patches: [patch("member/moves.js", "if (strays.size > 0)", "if (false)")],
+    patches: [patch("moves/moves.js", "if (strays.size > 0)", "if (false)")],
     run: restoredAcrossMoves,
   },
   {
     bug: "replicas that recovered from nothing are believed to have what a copy has",
-    patches: [patch("antientropy/restore-check.js", "lastLoss > own.lastUse", "false")],
+    patches: [patch("recovery/restore-check.js", "lastLoss > own.lastUse", "false")],
     run: copyFoundLater,
   },
   {
     bug: "keys are forgotten while a replica is behind",
-    patches: [patch("antientropy/forget-server.js", "!this.#parts.isRepairedWithin(waitedMs)", "false")],
+    patches: [patch("forgetting/forget-server.js", "!this.#parts.isRepairedWithin(waitedMs)", "false")],
     run: replicaBehind,
   },
 ]);

@@ -108,7 +108,7 @@ testPlanted([
         "this.#lookedAt === 0 ||",
       ),
       // Forgetting repairs the old write first, which would hide this bug. Without the bug the write is safe either way.
-      patch("antientropy/forget-server.js", "!this.#parts.isRepairedWithin(waitedMs)", "false"),
+      patch("forgetting/forget-server.js", "!this.#parts.isRepairedWithin(waitedMs)", "false"),
     ],
     run: replaceUnknown,
   },

@@ -136,12 +136,12 @@ function bytes(text: string): Uint8Array {
 testPlanted([
   {
     bug: "a member that was ready gets its data from its neighbours alone",
-    patches: [patch("antientropy/region-recovery.js", "isElsewhere: true", "isElsewhere: false")],
+    patches: [patch("recovery/recovery-goal.js", "isElsewhere: true", "isElsewhere: false")],
     run: loseReady,
   },
   {
     bug: "a region decides before it has what the one before has acknowledged",
-    patches: [patch("member/takeovers.js", "if (lacking.size === 0)", "if (true)")],
+    patches: [patch("moves/handover-sync.js", "if (lacking.size === 0)", "if (true)")],
     run: lockTwice,
   },
   {

@@ -107,7 +107,7 @@ function search(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "an epoch that is decided twice",
-    patches: [patch("member/topology-changes.js", '"absent", text', '"none", text')],
+    patches: [patch("moves/topology-changes.js", '"absent", text', '"none", text')],
     run: search,
   },
   {

@@ -35,7 +35,7 @@ const QUEUE_FULL: Refusal = {
 
 /**
  * Whether a request may use the disk's reserved space, because it stores no new client value (see
- * `member/admission.ts`).
+ * `replica/admission.ts`).
  */
 function isRelief({ namespace, change }: ConditionalRequest): boolean {
   return namespace === SYSTEM_NAMESPACE || change === "delete" || change === "none";

@@ -20,10 +20,10 @@ import type { Events } from "../ports/events.ts";
 import { RangeRemoval, type RangeRemovalParts } from "../replica/range-removal.ts";
 import { type SlotRange, partitionOfSlot, slotsOfPartition } from "../ring/placement.ts";
 import { slotOfRecordKey } from "../storage/keyspace.ts";
-import type { ForgetServer } from "./forget-server.ts";
-import type { HashTrees } from "./hash-trees.ts";
+import type { ForgetServer } from "../forgetting/forget-server.ts";
+import type { HashTrees } from "../hashtree/hash-trees.ts";
 import { type Testimony, isKeptElsewhere } from "./last-copy.ts";
-import { OrderFetch, type OrderFetchParts } from "./order-fetch.ts";
+import { OrderFetch, type OrderFetchParts } from "../forgetting/forget-history.ts";
 
 export interface RestoreCheckParts extends OrderFetchParts, RangeRemovalParts {
   readonly self: MemberId;

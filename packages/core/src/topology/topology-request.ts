@@ -9,7 +9,7 @@ import { topologyProblems } from "../ring/topology-problems.ts";
 import { decidedWithout, withDecision } from "./decisions.ts";
 import { listsAfterLoss, withoutGuest } from "./lost-replicas.ts";
 import { lackingIn } from "./namespace-regions.ts";
-import { withPlaces } from "./place-change.ts";
+import { withPlaces } from "./namespace-region-change.ts";
 import { decidedAlone, withRegion, withoutRegion } from "./region-change.ts";
 import { type MemberWish, type NextTopology, followedBy, withMember } from "./succession.ts";
 

@@ -8,7 +8,7 @@ import {
   type ExchangeParts,
   type ExchangeResult,
 } from "../antientropy/exchange.ts";
-import { learnOrders } from "../antientropy/order-fetch.ts";
+import { learnOrders } from "../forgetting/forget-history.ts";
 import { mostShared } from "../antientropy/tree-parts.ts";
 import { Timer } from "../base/timer-wheel.ts";
 import type { MemberId } from "../model/member.ts";
@@ -16,7 +16,7 @@ import type { Hints } from "../hints/hints.ts";
 import type { PeerLinks } from "../peers/links.ts";
 import { type Handover, awaitedHere, withReady } from "../topology/handovers.ts";
 import { isGone } from "../topology/succession.ts";
-import type { Maintenance } from "./maintenance.ts";
+import type { Maintenance } from "../member/maintenance.ts";
 import type { TopologyChanges } from "./topology-changes.ts";
 
 export interface TakeoversParts extends ExchangeParts {

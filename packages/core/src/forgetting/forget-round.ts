@@ -20,7 +20,7 @@ import {
   readForgettable,
   writeForgettable,
 } from "./forget-server.ts";
-import { FORGET, FORGETTABLE } from "./tree-parts.ts";
+import { FORGET, FORGETTABLE } from "../antientropy/tree-parts.ts";
 
 export interface ForgetRoundParts extends OperationParts {
   readonly self: MemberId;

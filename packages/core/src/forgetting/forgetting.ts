@@ -30,7 +30,7 @@ import { contextCount } from "../version/record-layout.ts";
 import type { ExpiredServer } from "./expired-server.ts";
 import { CLAIMS_ENOUGH, ForgetQueue, type ForgetQueueParts } from "./forget-queue.ts";
 import { isForgottenHere, othersAsked } from "./forget-scope.ts";
-import type { HashTrees } from "./hash-trees.ts";
+import type { HashTrees } from "../hashtree/hash-trees.ts";
 import { SLOT_PAGE_ROWS, SlotRead, type SlotReadParts } from "./slot-read.ts";
 
 export interface ForgettingParts extends ForgetQueueParts, SlotReadParts {

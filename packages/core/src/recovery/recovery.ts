@@ -16,7 +16,7 @@
  * acknowledgement may still complete a write. An old directory shares no data until all other members have said what
  * they have forgotten (`RestoreCheck`).
  */
-import { type RestoreCheck, heldText } from "../antientropy/restore-check.ts";
+import { type RestoreCheck, heldText } from "./restore-check.ts";
 import { assert } from "../base/assert.ts";
 import { Timer } from "../base/timer-wheel.ts";
 import type { Limits } from "../config/limits.ts";

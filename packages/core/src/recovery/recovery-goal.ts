@@ -10,9 +10,9 @@ import { QUORUM, replicasNeeded } from "../quorum/needed.ts";
 import { isServedIn, otherRegions } from "../ring/regions.ts";
 import { awaitedHere } from "../topology/handovers.ts";
 import { isGone } from "../topology/succession.ts";
-import { Exchange, type ExchangeHandler, type ExchangeParts, type ExchangeResult } from "./exchange.ts";
-import type { Exchanges } from "./exchanges.ts";
-import { mostShared } from "./tree-parts.ts";
+import { Exchange, type ExchangeHandler, type ExchangeParts, type ExchangeResult } from "../antientropy/exchange.ts";
+import type { Exchanges } from "../antientropy/exchanges.ts";
+import { mostShared } from "../antientropy/tree-parts.ts";
 
 export interface RegionRecoveryParts extends ExchangeParts {
   readonly isRecovering: () => boolean;

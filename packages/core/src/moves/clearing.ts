@@ -1,7 +1,7 @@
 /**
  * Removes this member's data of namespaces that its region no longer stores (ADR 38). Such data exists when a namespace
  * has left the region, or when the directory is a copy from before it left. Other regions follow the progress in the
- * topology (`topology/place-change.ts`).
+ * topology (`topology/namespace-region-change.ts`).
  *
  * The set of cleared namespaces is stored on disk, so a member resumes after a crash, and clears again after a restore.
  */
@@ -18,7 +18,7 @@ import type { Topology } from "../model/topology.ts";
 import type { Durability, StorageError, StorageHandler } from "../ports/storage.ts";
 import { isIn, regionOf } from "../ring/regions.ts";
 import { metadataKey } from "../storage/keyspace.ts";
-import { withCleared } from "../topology/place-change.ts";
+import { withCleared } from "../topology/namespace-region-change.ts";
 import { ClearingPass, type ClearingPassParts } from "./clearing-pass.ts";
 import type { TopologyChanges } from "./topology-changes.ts";
 

@@ -20,10 +20,10 @@ import { localMembers } from "../ring/regions.ts";
 import { type SlotRange, partitionOfSlot, slotsOfPartition, withArrived } from "../ring/placement.ts";
 import { RangeRemoval, type RangeRemovalParts } from "../replica/range-removal.ts";
 import { Goals, type MovePlan, balanced, movePlan } from "../topology/balance.ts";
-import { type MemberChange, afterChange } from "../topology/member-change.ts";
+import { type MemberChange, afterChange } from "../topology/topology-request.ts";
 import { afterLeaving, followedBy, isGone } from "../topology/succession.ts";
 import { Clearing, type ClearingParts } from "./clearing.ts";
-import { Takeovers, type TakeoversParts } from "./takeovers.ts";
+import { Takeovers, type TakeoversParts } from "./handover-sync.ts";
 import { REMOVED } from "./topology-changes.ts";
 
 export interface MovesParts extends RangeRemovalParts, TakeoversParts, ClearingParts {

@@ -26,7 +26,7 @@ import { topologyText } from "../ring/topology-text.ts";
 import { saveLatestTopologyText } from "../storage/metadata-store.ts";
 import type { LiveTopology } from "../topology/live-topology.ts";
 import type { PlacedWish } from "../topology/namespace-regions.ts";
-import { type MemberChange, afterChange, withoutMajority } from "../topology/member-change.ts";
+import { type MemberChange, afterChange, withoutMajority } from "../topology/topology-request.ts";
 import {
   type MemberWish,
   type NextTopology,

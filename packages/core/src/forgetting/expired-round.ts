@@ -8,7 +8,7 @@ import type { Peers } from "../replica/peers.ts";
 import { encodeTree } from "../wire/encode-trees.ts";
 import type { ExpiredServer } from "./expired-server.ts";
 import { type Forgettable, forgettableBytes, writeForgettable } from "./forget-server.ts";
-import { EXPIRED } from "./tree-parts.ts";
+import { EXPIRED } from "../antientropy/tree-parts.ts";
 
 export interface ExpiredRoundParts extends OperationParts {
   readonly self: MemberId;

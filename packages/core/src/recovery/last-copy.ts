@@ -2,8 +2,8 @@
 import type { MemberId } from "../model/member.ts";
 import type { PreferenceList, RegionId, Topology } from "../model/topology.ts";
 import { isServedIn, otherRegions } from "../ring/regions.ts";
-import type { ForgetClocks } from "./forget-clocks.ts";
-import { isAskedIn } from "./forget-scope.ts";
+import type { ForgetClocks } from "../forgetting/forget-clocks.ts";
+import { isAskedIn } from "../forgetting/forget-scope.ts";
 
 /** A peer's answer about the age and state of its directory. */
 export interface Testimony {

@@ -24,7 +24,7 @@ import { LongAgo } from "../version/long-ago.ts";
 import { hasLive } from "../version/record.ts";
 import { recordLength } from "../version/record-layout.ts";
 import { ExpiredRound, type ExpiredRoundParts } from "./expired-round.ts";
-import type { HashTrees } from "./hash-trees.ts";
+import type { HashTrees } from "../hashtree/hash-trees.ts";
 import { SlotRead, type SlotReadParts } from "./slot-read.ts";
 
 export interface ExpiredValuesParts extends ExpiredRoundParts, SlotReadParts {

@@ -7,7 +7,7 @@ import type { Peers } from "../replica/peers.ts";
 import { encodeTree } from "../wire/encode-trees.ts";
 import { ForgetClocks } from "./forget-clocks.ts";
 import type { ForgetServer } from "./forget-server.ts";
-import { FORGOTTEN } from "./tree-parts.ts";
+import { FORGOTTEN } from "../antientropy/tree-parts.ts";
 
 export interface OrderFetchParts extends OperationParts {
   readonly peers: Peers;
