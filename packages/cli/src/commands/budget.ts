@@ -66,16 +66,16 @@ const HEAD = ["member", "operations/s", "at most", "bytes/s", "at most", "p99 ms
 
 function budgetText(answers: readonly Answered[]): string {
   const work = answers.flatMap(({ member: { name }, budget }) =>
-    budget === null ? [] : [[name, claims(budget.operations), claims(budget.waiting)]],
+    budget === null ? [] : [[name, byClass(budget.operations), byClass(budget.waiting)]],
   );
   const done = work.length === 0 ? "" : `\n${table(["member", "done since its start", "waiting"], work)}`;
   return `${table(HEAD, answers.map(rowOf))}${done}`;
 }
 
-/** Formats the non-zero counts, such as `hints 12, scrub 3`. */
-function claims(counts: Readonly<Record<string, number>>): string {
+/** Formats the non-zero counts, such as `hints 12, housekeeping 3`. */
+function byClass(counts: Readonly<Record<string, number>>): string {
   const some = Object.entries(counts).filter(([, count]) => count > 0);
-  return some.map(([claim, count]) => `${claim} ${count}`).join(", ");
+  return some.map(([name, count]) => `${name} ${count}`).join(", ");
 }
 
 function rowOf({ member: { name }, budget, error }: Answered): string[] {

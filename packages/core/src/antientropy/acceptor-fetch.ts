@@ -52,7 +52,7 @@ export class AcceptorFetch extends RowFetch<AcceptorFetchParts> {
     // Outside recovery, fetch only partitions that are moving to or from this member. In its other partitions it may
     // already have forgotten a deleted value that the peer's acceptor still holds.
     const partitions = sharedPartitions(topology, self, peer).filter(
-      (partition) => isRecovering() || topology.preferenceLists[partition]?.guest?.member === self,
+      (partition) => isRecovering() || topology.preferenceLists[partition]?.move?.member === self,
     );
     const ranges: RowRange[] = [];
     for (let i = 0; i < partitions.length; i += IDS_MAX)

@@ -254,8 +254,8 @@ export class Exchanges extends Timer implements ExchangeHandler {
   unequalSince(sinceMs: number): MemberId[] {
     const { isEmptied, topology } = this.#parts;
     const isLeftBy = (partition: number, peer: MemberId): boolean => {
-      const { member, stage } = topology.preferenceLists[partition]?.guest ?? {};
-      return isEmptied(partition) || (member === peer && stage === "leaves");
+      const { member, stage } = topology.preferenceLists[partition]?.move ?? {};
+      return isEmptied(partition) || (member === peer && stage === "draining");
     };
     const isUnequal = ({ peer, verified, partitions }: Partner): boolean =>
       [...partitions].some((each) => (verified.get(each) ?? -Infinity) < sinceMs && !isLeftBy(each, peer));

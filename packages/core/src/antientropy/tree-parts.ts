@@ -51,7 +51,7 @@ const UNKNOWN = 1;
 
 /**
  * The higher of the two members' positions in a partition's replica list, or -1 if either is not a replica. Both hold
- * the namespaces that have more replicas than this. A guest (a member moving in or out) has the position it takes or
+ * the namespaces that have more replicas than this. A moving member (a member moving in or out) has the position it takes or
  * had.
  */
 export function sharedPosition(
@@ -65,10 +65,10 @@ export function sharedPosition(
   return ones < 0 || others < 0 ? -1 : Math.max(ones, others);
 }
 
-/** A member's position among the partition's replicas in its own region, or -1. Guests of other regions are ignored. */
+/** A member's position among the partition's replicas in its own region, or -1. Moving members of other regions are ignored. */
 function placeOf(topology: Topology, partition: number, member: MemberId): number {
-  const { replicas = [], guest } = topology.preferenceLists[partition] ?? {};
-  const place = guest?.member === member ? guest.position : replicas.indexOf(member);
+  const { replicas = [], move } = topology.preferenceLists[partition] ?? {};
+  const place = move?.member === member ? move.position : replicas.indexOf(member);
   if (place >= 0) return place;
   for (const { id, preferenceLists } of topology.regions ?? []) {
     const elsewhere = id === topology.region ? -1 : preferenceLists[partition]?.replicas.indexOf(member);
@@ -98,8 +98,8 @@ export function comparedPartitions(
   among?: readonly number[],
 ): number[] {
   return sharedPartitions(topology, self, peer, among).filter((partition) => {
-    const guest = topology.preferenceLists[partition]?.guest;
-    return guest?.member !== peer || guest.stage !== "fills";
+    const move = topology.preferenceLists[partition]?.move;
+    return move?.member !== peer || move.stage !== "copying";
   });
 }
 

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import { DEFAULT_LIMITS } from "../config/limits.ts";
-import { Budget, type BudgetWaiter, type Claim } from "./budget.ts";
+import { Budget, type BudgetWaiter, type WorkClass } from "./budget.ts";
 import { Timers } from "./timers.ts";
 
 const limits = {
@@ -46,20 +46,20 @@ function run(forMs: number, tooLateMs = 0): void {
   nowMs = endMs;
 }
 
-function want(claim: Claim, count: number): void {
-  const waiter: BudgetWaiter = { onGranted: () => void granted.push(claim) };
-  for (let i = 0; i < count; i++) budget.request(claim, waiter);
+function want(workClass: WorkClass, count: number): void {
+  const waiter: BudgetWaiter = { onGranted: () => void granted.push(workClass) };
+  for (let i = 0; i < count; i++) budget.request(workClass, waiter);
 }
 
-/** Keeps one waiter queued for `claim` at all times, by requesting again after each grant. */
-function insatiable(claim: Claim): void {
+/** Keeps one waiter queued for `workClass` at all times, by requesting again after each grant. */
+function insatiable(workClass: WorkClass): void {
   const waiter: BudgetWaiter = {
     onGranted: () => {
-      granted.push(claim);
-      budget.request(claim, waiter);
+      granted.push(workClass);
+      budget.request(workClass, waiter);
     },
   };
-  budget.request(claim, waiter);
+  budget.request(workClass, waiter);
 }
 
 function rate(): number {
@@ -162,9 +162,9 @@ describe("a budget", () => {
     ["regions", 12.288, 100],
     ["exchange", 20, 4_000],
     ["hints", 20, 4_000],
-  ] as const)("has a lower limit for what other regions have missed; %s", (claim, tailMs, after) => {
+  ] as const)("has a lower limit for what other regions have missed; %s", (workClass, tailMs, after) => {
     serve(6, 100);
-    insatiable(claim);
+    insatiable(workClass);
     serve(8, 200);
     expect(rate()).toBe(4_000);
     serve(15, 8);
@@ -189,7 +189,7 @@ describe("a budget", () => {
   });
 
   test("is higher for hints alone", () => {
-    for (const claim of ["hints", "exchange"] as const) insatiable(claim);
+    for (const workClass of ["hints", "exchange"] as const) insatiable(workClass);
     run(10);
     granted.length = 0;
     run(1_000);
@@ -231,25 +231,26 @@ describe("a budget", () => {
   });
 
   test("gives the most urgent its turn first, and the least urgent one of sixteen", () => {
-    for (const claim of ["scrub", "exchange", "readRepair", "hints"] as const) insatiable(claim);
+    for (const workClass of ["housekeeping", "exchange", "readRepair", "hints"] as const)
+      insatiable(workClass);
     run(3_200);
-    const count = (claim: Claim): number => granted.filter((each) => each === claim).length;
-    expect(count("hints")).toBeGreaterThan(14 * count("scrub"));
-    expect(count("scrub")).toBeGreaterThan(granted.length / 20);
-    // The middle priorities get at most one grant each, made before other claims were queued.
+    const count = (workClass: WorkClass): number => granted.filter((each) => each === workClass).length;
+    expect(count("hints")).toBeGreaterThan(14 * count("housekeeping"));
+    expect(count("housekeeping")).toBeGreaterThan(granted.length / 20);
+    // The middle priorities get at most one grant each, made before other work classes were queued.
     expect(count("exchange") + count("readRepair")).toBeLessThanOrEqual(2);
   });
 
   test("lets nothing begin until the bytes of what began before are paid for", () => {
-    insatiable("scrub");
+    insatiable("housekeeping");
     run(40_000);
-    budget.charge("scrub", 2_000_000);
+    budget.charge("housekeeping", 2_000_000);
     const before = granted.length;
     run(400);
     expect(granted.length).toBe(before);
     run(200);
     expect(granted.length).toBeGreaterThan(before);
-    expect(budget.status().bytes.scrub).toBe(2_000_000);
+    expect(budget.status().bytes.housekeeping).toBe(2_000_000);
   });
 
   test("is taken from at once or not at all by who cannot wait, and not before those who do", () => {

@@ -9,7 +9,7 @@
  * LEDBAT (RFC 6817), the added delay counts: requests are late when they take longer than they did while the budget was
  * at its floor.
  *
- * Waiters are queued, never refused, and served in the order of `CLAIMS`. The least urgent waiting claim gets one of 16
+ * Waiters are queued, never refused, and served in the order of `WORK_CLASSES`. The least urgent waiting work class gets one of 16
  * turns, so that it never starves. Hints have a higher floor, since a replica that is behind is a missing copy; that
  * floor does not apply while timers are late. Fresh client writes are sent to other regions at the priority of hints,
  * so that those regions do not fall behind. A region's older backlog has no such floor, because the other regions hold
@@ -26,14 +26,17 @@ import type { Limits } from "../config/limits.ts";
 import { LatencyTracker } from "./latency-tracker.ts";
 import type { Timers } from "./timers.ts";
 
-/** Kinds of background work, in order of priority, highest first. */
-export const CLAIMS = ["hints", "readRepair", "exchange", "regions", "scrub"] as const;
+/**
+ * Kinds of background work, highest priority first. `exchange` includes the copying for moves and recovery. `housekeeping` is the
+ * scrub, forgetting, and the removal of namespaces that have left the region.
+ */
+export const WORK_CLASSES = ["hints", "readRepair", "exchange", "regions", "housekeeping"] as const;
 
-export type Claim = (typeof CLAIMS)[number];
+export type WorkClass = (typeof WORK_CLASSES)[number];
 
 export interface BudgetWaiter {
   /** The waiter may start one operation, already charged. Called once for each `request`, possibly inside that call. */
-  onGranted(claim: Claim): void;
+  onGranted(workClass: WorkClass): void;
 }
 
 export interface BudgetParts {
@@ -58,9 +61,9 @@ export interface BudgetStatus {
   /** Number of times that the rates were halved. */
   readonly halvings: number;
   /** For each kind of work: queued waiters, operations started, and bytes charged. */
-  readonly waiting: Readonly<Record<Claim, number>>;
-  readonly operations: Readonly<Record<Claim, number>>;
-  readonly bytes: Readonly<Record<Claim, number>>;
+  readonly waiting: Readonly<Record<WorkClass, number>>;
+  readonly operations: Readonly<Record<WorkClass, number>>;
+  readonly bytes: Readonly<Record<WorkClass, number>>;
 }
 
 /** Control interval: the rate is raised or halved at most this often. */
@@ -87,17 +90,17 @@ const STEPS = 160;
 const STEP_OPERATIONS = 20;
 const PACE_MS_MIN = 10;
 const PACE_MS_MAX = 50;
-/** The lowest-priority waiting claim gets one grant out of this many, so that it never starves. */
+/** The lowest-priority waiting work class gets one grant out of this many, so that it never starves. */
 const TURNS = 16;
 
 class Account {
-  readonly claim: Claim;
+  readonly workClass: WorkClass;
   readonly waiting: BudgetWaiter[] = [];
   operations = 0;
   bytes = 0;
 
-  constructor(claim: Claim) {
-    this.claim = claim;
+  constructor(workClass: WorkClass) {
+    this.workClass = workClass;
   }
 }
 
@@ -107,12 +110,12 @@ export class Budget extends Timer {
   /** Baseline latencies: requests served while background work was at or below the floor. */
   readonly #undisturbed: LatencyTracker;
   #tailMsMax: number;
-  readonly #accounts: Readonly<Record<Claim, Account>> = {
+  readonly #accounts: Readonly<Record<WorkClass, Account>> = {
     hints: new Account("hints"),
     readRepair: new Account("readRepair"),
     exchange: new Account("exchange"),
     regions: new Account("regions"),
-    scrub: new Account("scrub"),
+    housekeeping: new Account("housekeeping"),
   };
   /** Current and maximum rate in operations per second. The byte rate scales in proportion. */
   #rate: number;
@@ -178,36 +181,36 @@ export class Budget extends Timer {
   }
 
   /** Queues `waiter` for one operation. `onGranted` is called when the budget has room, possibly inside this call. */
-  request(claim: Claim, waiter: BudgetWaiter): void {
+  request(workClass: WorkClass, waiter: BudgetWaiter): void {
     const isFirst = this.#awaited().length === 0;
-    this.#accounts[claim].waiting.push(waiter);
+    this.#accounts[workClass].waiting.push(waiter);
     this.#wake();
     if (isFirst) this.#grant();
   }
 
-  /** Number of waiters queued for `claim`. */
-  waiting(claim: Claim): number {
-    return this.#accounts[claim].waiting.length;
+  /** Number of waiters queued for `workClass`. */
+  waiting(workClass: WorkClass): number {
+    return this.#accounts[workClass].waiting.length;
   }
 
   /**
    * Charges one operation of `bytes` bytes without waiting. Returns false if the budget has no room or waiters are
    * queued.
    */
-  tryTake(claim: Claim, bytes: number): boolean {
+  tryTake(workClass: WorkClass, bytes: number): boolean {
     this.#wake();
     if (this.#awaited().length > 0 || !this.#hasRoom()) {
       this.#isShort = true;
       return false;
     }
-    this.#take(this.#accounts[claim]);
-    this.charge(claim, bytes);
+    this.#take(this.#accounts[workClass]);
+    this.charge(workClass, bytes);
     return true;
   }
 
   /** Charges the bytes of an operation once their number is known. */
-  charge(claim: Claim, bytes: number): void {
-    this.#accounts[claim].bytes += bytes;
+  charge(workClass: WorkClass, bytes: number): void {
+    this.#accounts[workClass].bytes += bytes;
     this.#byteTokens -= bytes;
   }
 
@@ -219,14 +222,14 @@ export class Budget extends Timer {
   }
 
   status(): BudgetStatus {
-    const of = (value: (account: Account) => number): Readonly<Record<Claim, number>> => {
-      const { hints, readRepair, exchange, regions, scrub } = this.#accounts;
+    const of = (value: (account: Account) => number): Readonly<Record<WorkClass, number>> => {
+      const { hints, readRepair, exchange, regions, housekeeping } = this.#accounts;
       return {
         hints: value(hints),
         readRepair: value(readRepair),
         exchange: value(exchange),
         regions: value(regions),
-        scrub: value(scrub),
+        housekeeping: value(housekeeping),
       };
     };
     return {
@@ -278,7 +281,9 @@ export class Budget extends Timer {
 
   /** Returns the accounts that have waiters, highest priority first. */
   #awaited(): Account[] {
-    return CLAIMS.map((claim) => this.#accounts[claim]).filter(({ waiting }) => waiting.length > 0);
+    return WORK_CLASSES.map((workClass) => this.#accounts[workClass]).filter(
+      ({ waiting }) => waiting.length > 0,
+    );
   }
 
   #wake(): void {
@@ -339,7 +344,7 @@ export class Budget extends Timer {
       const waiter = account?.waiting.shift();
       if (account === null || waiter === undefined) break;
       this.#take(account);
-      waiter.onGranted(account.claim);
+      waiter.onGranted(account.workClass);
     }
     if (this.#awaited().length > 0) this.#isShort = true;
     this.#isGranting = false;

@@ -5,7 +5,7 @@
 import { type Bytes, EMPTY_BYTES, copyBytes } from "../base/bytes.ts";
 import { OUTCOMES, type OutcomeCode } from "../base/outcome.ts";
 import { transientCopy } from "../base/transient-bytes.ts";
-import type { Claim } from "../control/budget.ts";
+import type { WorkClass } from "../control/budget.ts";
 import type { MemberId } from "../model/member.ts";
 import { type NamespaceId, SYSTEM_NAMESPACE } from "../model/namespace.ts";
 import { EACH_QUORUM, QUORUM, replicasNeeded } from "../quorum/needed.ts";
@@ -153,12 +153,19 @@ export class Coordinator {
   }
 
   /**
-   * Handles a record that another region wrote, and passes it on to this region's replicas. `claim` is the class of
+   * Handles a record that another region wrote, and passes it on to this region's replicas. `workClass` is the class of
    * background work that it is charged to, or null if a client is waiting for it. `key` and `record` are valid only
    * during the call.
    */
-  onOwed(peer: MemberId, id: number, deadline: number, claim: Claim | null, key: Bytes, record: Bytes): void {
-    new PassOnOperation(this.#parts, peer, id, deadline, claim, key, record).start();
+  onOwed(
+    peer: MemberId,
+    id: number,
+    deadline: number,
+    workClass: WorkClass | null,
+    key: Bytes,
+    record: Bytes,
+  ): void {
+    new PassOnOperation(this.#parts, peer, id, deadline, workClass, key, record).start();
   }
 
   conditional(request: ConditionalRequest, handler: ConditionalHandler, tag: number): void {

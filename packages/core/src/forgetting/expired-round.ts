@@ -58,7 +58,7 @@ export class ExpiredRound extends Operation<ExpiredRoundParts> {
       keys.pop();
     }
     if (items.length === 0) this.#ended();
-    else budget.request("scrub", { onGranted: () => this.#ask(items) });
+    else budget.request("housekeeping", { onGranted: () => this.#ask(items) });
   }
 
   /** A replica that refuses gets the tombstones from an exchange. */
@@ -77,7 +77,7 @@ export class ExpiredRound extends Operation<ExpiredRoundParts> {
   #ask(items: readonly Forgettable[]): void {
     const { self, peers, timers, budget, expiredServer } = this.parts;
     const bytes = writeForgettable(items);
-    budget.charge("scrub", bytes.length);
+    budget.charge("housekeeping", bytes.length);
     this.#awaited = new Set([self, ...this.#others]);
     this.register();
     timers.after(this, ANSWER_MS);

@@ -77,7 +77,7 @@ export class ExpiredValues extends Timer {
     const isNeeded = this.#isForgettingHeldUp(nowMs);
     if (this.#isReading || this.#longAgo.instantMs === 0 || isRecovering() || !isNeeded) return;
     this.#isReading = true;
-    this.#read(this.#look(nowMs));
+    this.#read(this.#findDueSlots(nowMs));
   }
 
   #knowsMostClocks(): boolean {
@@ -103,11 +103,11 @@ export class ExpiredValues extends Timer {
   #present(slot: number): readonly MemberId[] {
     const { self, topology, peers } = this.#parts;
     const lists = topology.preferenceLists;
-    const { replicas = [], guest } = lists[partitionOfSlot(slot, lists.length)] ?? {};
-    return guest === undefined ? replicas.filter((id) => id === self || peers.reachable(id)) : [];
+    const { replicas = [], move } = lists[partitionOfSlot(slot, lists.length)] ?? {};
+    return move === undefined ? replicas.filter((id) => id === self || peers.reachable(id)) : [];
   }
 
-  #look(nowMs: number): number[] {
+  #findDueSlots(nowMs: number): number[] {
     const { trees } = this.#trees;
     const { self, clock } = this.#parts;
     const atMs = clock.nowMs();

@@ -109,10 +109,10 @@ export class ForgetQueue {
   take(bytes: number, ask: () => void): void {
     const { budget } = this.#parts;
     const onGranted = (): void => {
-      budget.charge("scrub", bytes);
+      budget.charge("housekeeping", bytes);
       ask();
     };
-    this.#turns.push(() => budget.request("scrub", { onGranted }));
+    this.#turns.push(() => budget.request("housekeeping", { onGranted }));
     if (!this.#isAsking) this.ended();
   }
 

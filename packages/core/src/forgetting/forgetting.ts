@@ -109,7 +109,7 @@ export class Forgetting extends Timer {
     else if (nowMs - this.#missing.atMs > ROUND_AGES * this.#parts.limits.recordAgeMsMax)
       this.#heldUpSinceMs = 0;
     this.#queue.onTick(nowMs);
-    const due = this.#look(nowMs);
+    const due = this.#findDueSlots(nowMs);
     if (isBlocked || this.#isReading) return;
     this.#isReading = true;
     this.#read(due);
@@ -152,12 +152,12 @@ export class Forgetting extends Timer {
     const { self, topology } = this.#parts;
     if (!topology.namespaces.some((info) => isForgottenHere(topology, info))) return false;
     const lists = topology.preferenceLists;
-    const { replicas, guest } = lists[partitionOfSlot(slot, lists.length)] ?? {};
-    return replicas?.[0] === self && guest === undefined;
+    const { replicas, move } = lists[partitionOfSlot(slot, lists.length)] ?? {};
+    return replicas?.[0] === self && move === undefined;
   }
 
   /** Counts the dead records in the next `SLOTS_AT_ONCE` slots, and returns the slots that are worth reading. */
-  #look(nowMs: number): number[] {
+  #findDueSlots(nowMs: number): number[] {
     const { trees } = this.#trees;
     const atMs = this.#parts.clock.nowMs();
     const due: number[] = [];

@@ -41,11 +41,11 @@ export class SlotRead implements ScanPageHandler {
     const onGranted = (): void => {
       if (scans.read(page, this, 0) !== "OK") this.#ended(false);
     };
-    budget.request("scrub", { onGranted });
+    budget.request("housekeeping", { onGranted });
   }
 
   onScanPage(_tag: number, code: OutcomeCode, next: Bytes, rows: Bytes): void {
-    this.#parts.budget.charge("scrub", rows.length);
+    this.#parts.budget.charge("housekeeping", rows.length);
     const read = code === "OK" ? readScanRows(rows, SLOT_PAGE_ROWS) : null;
     for (const { storageKey, head } of read ?? []) if (head !== null) this.#found(storageKey, head);
     if (read === null || next.length === 0) this.#ended(read !== null);

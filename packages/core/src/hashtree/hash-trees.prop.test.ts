@@ -43,22 +43,22 @@ const SLOTS_USED = [...new Set(KEYS.map(slotOfRecordKey))];
 class Life {
   readonly storage: HeldStorage;
   readonly clock: ManualClock;
-  readonly #lives: number;
+  readonly #startCount: number;
   readonly store: RecordStore;
   readonly hashTrees: HashTrees;
   readonly #timers: Timers;
   #values = 0;
 
-  constructor(storage: HeldStorage, clock: ManualClock, lives: number, isDoubted = false) {
+  constructor(storage: HeldStorage, clock: ManualClock, startCount: number, isDoubted = false) {
     this.storage = storage;
     this.clock = clock;
-    this.#lives = lives;
+    this.#startCount = startCount;
     this.#timers = new Timers(clock, { wakeAt: () => undefined });
     const limits = { ...DEFAULT_LIMITS, valueCacheBytesMax: 200, contextCacheEntriesMax: 2 };
     this.hashTrees = new HashTrees({
       storage,
       timers: this.#timers,
-      lives,
+      startCount,
       isDoubted,
       limits,
       topology: TOPOLOGY,
@@ -99,7 +99,7 @@ class Life {
 
   /** Restarts the member on the same storage. */
   next(isDoubted = false): Life {
-    return new Life(this.storage, this.clock, this.#lives + 1, isDoubted);
+    return new Life(this.storage, this.clock, this.#startCount + 1, isDoubted);
   }
 
   /** Completes pending reads, and holds appends back. */

@@ -43,7 +43,7 @@ export interface HashTreesParts {
   readonly storage: Storage;
   readonly timers: Timers;
   /** How many times this member has started, including the current start. */
-  readonly lives: number;
+  readonly startCount: number;
   /** True if the directory may have lost records that the stored sums still include. */
   readonly isDoubted: boolean;
   readonly limits: Limits;
@@ -385,7 +385,7 @@ export class HashTrees extends Timer implements RecordWatcher, StorageHandler {
 
   /** Returns a row sequence above those of all earlier starts, even if the clock has gone back. */
   #nextSequence(): number {
-    return this.#parts.lives * SEQUENCES_OF_LIFE + ++this.#sequence;
+    return this.#parts.startCount * SEQUENCES_OF_LIFE + ++this.#sequence;
   }
 
   /** Writes the marker once every non-empty slot has a valid row. From then on, a missing row means an empty slot. */

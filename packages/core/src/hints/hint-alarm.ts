@@ -39,9 +39,9 @@ export class HintAlarm {
 
   look(): void {
     for (const hints of this.#index.targets) {
-      this.#lookAtRoom(hints);
-      this.#lookAtAge(hints);
-      this.#lookAtEnd(hints);
+      this.#reportFull(hints);
+      this.#reportOld(hints);
+      this.#reportDelivered(hints);
     }
   }
 
@@ -54,7 +54,7 @@ export class HintAlarm {
     this.#parts.events.event("warn", "fallback-write", text, {});
   }
 
-  #lookAtRoom({ target }: TargetHints): void {
+  #reportFull({ target }: TargetHints): void {
     const { dropped, refused } = this.#tally.of(target);
     if (dropped + refused === (this.#lacked.get(target) ?? 0) || !this.#mayTell(this.#fullMs, target)) return;
     this.#lacked.set(target, dropped + refused);
@@ -64,14 +64,14 @@ export class HintAlarm {
     this.#parts.events.event("error", "hints-full", text, { target, dropped, refused });
   }
 
-  #lookAtAge({ target, size, oldestMs }: TargetHints): void {
+  #reportOld({ target, size, oldestMs }: TargetHints): void {
     const ageMs = Math.round(this.#parts.clock.readingMs() - oldestMs);
     if (size === 0 || ageMs < this.#parts.limits.hintAgeMsMax || !this.#mayTell(this.#oldMs, target)) return;
     const text = `the oldest of ${size} hints for member ${target} has waited for ${ageMs} ms (hintAgeMsMax ${this.#parts.limits.hintAgeMsMax}); bring the member back, or replace it`;
     this.#parts.events.event("warn", "hints-old", text, { target, hints: size, ageMs });
   }
 
-  #lookAtEnd({ target, size }: TargetHints): void {
+  #reportDelivered({ target, size }: TargetHints): void {
     if (size > 0) this.#had.add(target);
     else if (this.#had.delete(target)) {
       const { delivered } = this.#tally.of(target);

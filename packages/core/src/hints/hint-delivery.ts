@@ -5,7 +5,7 @@
  */
 import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
-import type { Budget, Claim } from "../control/budget.ts";
+import type { Budget, WorkClass } from "../control/budget.ts";
 import type { MemberId } from "../model/member.ts";
 import { Operation, type OperationParts } from "../replica/operation.ts";
 import type { Peers } from "../replica/peers.ts";
@@ -25,10 +25,10 @@ export interface DeliveryParts extends OperationParts {
 export interface DeliveryHandler {
   /**
    * Called when a delivery has ended. `OK` means that the target durably holds the hint's record as of `revision`, or
-   * that there was nothing to send. For a region, `isFirm` means that a majority of its replicas holds the record;
+   * that there was nothing to send. For a region, `atMajority` means that a majority of its replicas holds the record;
    * otherwise their number is unknown.
    */
-  onDelivered(hint: Hint, revision: number, receiver: MemberId, code: OutcomeCode, isFirm: boolean): void;
+  onDelivered(hint: Hint, revision: number, receiver: MemberId, code: OutcomeCode, atMajority: boolean): void;
 }
 
 /** Timeout of a delivery, longer than any disk should take. A hint that times out is sent again later. */
@@ -38,34 +38,34 @@ export class HintDelivery extends Operation<DeliveryParts> implements RecordHand
   readonly #hint: Hint;
   readonly #revision: number;
   readonly #handler: DeliveryHandler;
-  readonly #claim: Claim | null;
+  readonly #workClass: WorkClass | null;
   /** The receivers that have not replied yet. */
   #receivers: readonly MemberId[];
   /** A receiver that has confirmed the record, possibly without a majority of its region; 0 if none has. */
   #holder: MemberId = 0;
 
   /**
-   * `receivers` is the target member, or at least one replica in the target region. `claim` is the class of background
+   * `receivers` is the target member, or at least one replica in the target region. `workClass` is the class of background
    * budget that admitted the delivery; null if a client waits for it.
    */
   constructor(
     parts: DeliveryParts,
     hint: Hint,
     receivers: readonly MemberId[],
-    claim: Claim | null,
+    workClass: WorkClass | null,
     handler: DeliveryHandler,
   ) {
     super(parts);
     this.#hint = hint;
     this.#revision = hint.revision;
     this.#receivers = receivers;
-    this.#claim = claim;
+    this.#workClass = workClass;
     this.#handler = handler;
   }
 
   /** True if the delivery began as background work, with no client waiting for it. */
   get isBackground(): boolean {
-    return this.#claim !== null;
+    return this.#workClass !== null;
   }
 
   start(): void {
@@ -125,20 +125,29 @@ export class HintDelivery extends Operation<DeliveryParts> implements RecordHand
     const deadline = this.deadlineClock(DELIVERY_MS);
     const { kind, storageKey } = this.#hint;
     const target = kind === "region" ? ANY_REPLICA : receiver;
-    const claim = this.#claim;
-    encodeHint(writer, this.id, deadline, claim !== "regions", claim === null, target, storageKey, record);
-    if (claim !== null) this.parts.budget.charge(claim, storageKey.length + record.length);
+    const workClass = this.#workClass;
+    encodeHint(
+      writer,
+      this.id,
+      deadline,
+      workClass !== "regions",
+      workClass === null,
+      target,
+      storageKey,
+      record,
+    );
+    if (workClass !== null) this.parts.budget.charge(workClass, storageKey.length + record.length);
   }
 
   #endAll(code: OutcomeCode): void {
     for (const receiver of this.#receivers) this.#onAnswer(receiver, code, false);
   }
 
-  #onAnswer(receiver: MemberId, code: OutcomeCode, isFirm: boolean): void {
+  #onAnswer(receiver: MemberId, code: OutcomeCode, atMajority: boolean): void {
     if (this.id === 0 || !this.#receivers.includes(receiver)) return;
     this.#receivers = this.#receivers.filter((other) => other !== receiver);
     if (code === "OK") this.#holder = receiver;
-    const isDone = code === "OK" && isFirm;
+    const isDone = code === "OK" && atMajority;
     if (!isDone && this.#receivers.length > 0) return;
     this.retire();
     if (this.#holder === 0) this.#handler.onDelivered(this.#hint, this.#revision, receiver, code, false);

@@ -62,7 +62,7 @@ class Bench {
       sources: { record: records, reference: records, region: records },
     };
     const route = {
-      backlogClaim: "hints" as const,
+      backlogClass: "hints" as const,
       inFlightMax: 8,
       pauseMs: 1,
       isOpen: () => true,

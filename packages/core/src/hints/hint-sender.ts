@@ -9,7 +9,7 @@
 import { Timer } from "../base/timer-wheel.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { Limits } from "../config/limits.ts";
-import type { BudgetWaiter, Claim } from "../control/budget.ts";
+import type { BudgetWaiter, WorkClass } from "../control/budget.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Random } from "../ports/random.ts";
 import { type DeliveryParts, type DeliveryHandler, HintDelivery } from "./hint-delivery.ts";
@@ -23,7 +23,7 @@ export interface HintSenderParts extends DeliveryParts {
 /** The parts of delivery that differ between a target member and a target region. */
 export interface HintRoute {
   /** The budget class for hints written before the target came back. Later writes use the class `hints`. */
-  readonly backlogClaim: Claim;
+  readonly backlogClass: WorkClass;
   /** Maximum number of deliveries in flight. */
   readonly inFlightMax: number;
   /**
@@ -36,8 +36,8 @@ export interface HintRoute {
   isNeeded(hint: Hint): boolean;
   /** The reachable replicas that can take this hint, best first. */
   receiversOf(hint: Hint): readonly MemberId[];
-  /** Called when the target has the hint's record as of `revision`. For `isFirm` see `DeliveryHandler`. */
-  onArrived(hint: Hint, revision: number, isFirm: boolean): void;
+  /** Called when the target has the hint's record as of `revision`. For `atMajority` see `DeliveryHandler`. */
+  onArrived(hint: Hint, revision: number, atMajority: boolean): void;
   /** Called when a delivery to `receiver` failed for a reason other than the record's content. */
   onRefused(receiver: MemberId): void;
 }
@@ -154,12 +154,18 @@ export class HintSender extends Timer implements DeliveryHandler, BudgetWaiter {
     this.#send();
   }
 
-  onDelivered(hint: Hint, revision: number, receiver: MemberId, code: OutcomeCode, isFirm: boolean): void {
+  onDelivered(
+    hint: Hint,
+    revision: number,
+    receiver: MemberId,
+    code: OutcomeCode,
+    atMajority: boolean,
+  ): void {
     const { limits } = this.#parts;
     this.#underWay.delete(hint);
     this.#lastCode = code;
     const isRefused = REFUSALS.has(code);
-    if (code === "OK") this.#route.onArrived(hint, revision, isFirm);
+    if (code === "OK") this.#route.onArrived(hint, revision, atMajority);
     else if (!isRefused) this.#route.onRefused(receiver);
     if (!hint.isForgotten) {
       const isLatest = revision === hint.revision;
@@ -187,15 +193,15 @@ export class HintSender extends Timer implements DeliveryHandler, BudgetWaiter {
     while (!this.#isResting && this.#mayAsk()) {
       if (this.#route.isOpen()) {
         this.#asked++;
-        const claim = this.#recent > 0 ? "hints" : this.#route.backlogClaim;
+        const workClass = this.#recent > 0 ? "hints" : this.#route.backlogClass;
         this.#recent = Math.max(0, this.#recent - 1);
-        this.#parts.budget.request(claim, this);
+        this.#parts.budget.request(workClass, this);
       } else this.#rest();
     }
     this.#isSending = false;
   }
 
-  onGranted(claim: Claim): void {
+  onGranted(workClass: WorkClass): void {
     this.#asked--;
     // A delivery failed while this grant was pending. Skip it: budget is requested again after the backoff.
     if (this.#isResting) return;
@@ -204,22 +210,22 @@ export class HintSender extends Timer implements DeliveryHandler, BudgetWaiter {
       const hint = queue.oldest;
       if (hint === null) return;
       queue.remove(hint);
-      if (this.#deliver(hint, claim)) return;
+      if (this.#deliver(hint, workClass)) return;
       stranded.add(hint);
     }
     if (!this.scheduled) this.#parts.timers.after(this, 1);
   }
 
   /** Starts the delivery of a hint. Returns false if no reachable replica can take it. */
-  #deliver(hint: Hint, claim: Claim | null): boolean {
+  #deliver(hint: Hint, workClass: WorkClass | null): boolean {
     if (!this.#route.isNeeded(hint)) {
       // The target no longer needs this record, so treat the hint as delivered.
       this.onDelivered(hint, hint.revision, 0, "OK", true);
       return true;
     }
-    const receivers = this.#route.receiversOf(hint).slice(0, claim === null ? URGENT_RECEIVERS : 1);
+    const receivers = this.#route.receiversOf(hint).slice(0, workClass === null ? URGENT_RECEIVERS : 1);
     if (receivers.length === 0) return false;
-    const delivery = new HintDelivery(this.#parts, hint, receivers, claim, this);
+    const delivery = new HintDelivery(this.#parts, hint, receivers, workClass, this);
     this.#underWay.set(hint, delivery);
     delivery.start();
     return true;

@@ -307,7 +307,7 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
       const hints: TargetHints = this.#index.targetOf(target);
       const { peers, limits, isRecovering } = this.#parts;
       const route: HintRoute = {
-        backlogClaim: "hints",
+        backlogClass: "hints",
         inFlightMax: limits.hintsInFlightMax,
         pauseMs: 0,
         isOpen: () => !isRecovering() && peers.reachable(target),

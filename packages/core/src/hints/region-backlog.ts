@@ -263,7 +263,7 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
     this.#urgent.add(hint);
   }
 
-  #onArrived({ name }: Region, hint: Hint, revision: number, isFirm: boolean): void {
+  #onArrived({ name }: Region, hint: Hint, revision: number, atMajority: boolean): void {
     const awaited = this.#awaited.get(hint);
     if (awaited === undefined) return;
     const left = awaited.filter((each) => each.revision > revision);
@@ -271,7 +271,7 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
       this.#awaited.set(hint, left);
       this.#urgent.add(hint);
     } else this.#awaited.delete(hint);
-    for (const each of awaited) if (each.revision <= revision) each.crossing.onCrossed(name, isFirm);
+    for (const each of awaited) if (each.revision <= revision) each.crossing.onCrossed(name, atMajority);
   }
 
   /** The backlog state of each other region, updated first if the topology has changed. */
@@ -303,7 +303,7 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
     const isThere = ({ id, region: name }: { readonly id: MemberId; readonly region: string }): boolean =>
       name === region.name && peers.reachable(id);
     const route = {
-      backlogClaim: "regions" as const,
+      backlogClass: "regions" as const,
       inFlightMax: limits.regionHintsInFlightMax,
       pauseMs: PAUSE_MS,
       isOpen: () => !isRecovering() && topology.members.some(isThere),
@@ -312,8 +312,8 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
         return [region.id, topology.region ?? 0].every((each) => this.#parts.placement.isIn(each, namespace));
       },
       receiversOf: ({ storageKey }: Hint) => this.#receiversOf(region.id, storageKey),
-      onArrived: (hint: Hint, revision: number, isFirm: boolean) =>
-        this.#onArrived(region, hint, revision, isFirm),
+      onArrived: (hint: Hint, revision: number, atMajority: boolean) =>
+        this.#onArrived(region, hint, revision, atMajority),
       onRefused: (receiver: MemberId) => this.#refusedMs.set(receiver, this.#parts.timers.nowMs()),
     };
     const hints = this.#index.targetOf(region.id);

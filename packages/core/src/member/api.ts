@@ -28,7 +28,7 @@ import type { ConflictStatus } from "../ledger/conflict-ledger.ts";
 import type { ForgettingStatus } from "../forgetting/forgetting.ts";
 import type { ScrubStatus } from "../replica/scrub.ts";
 import type { MovePlan } from "../topology/balance.ts";
-import type { MemberChange } from "../topology/topology-request.ts";
+import type { TopologyRequest } from "../topology/topology-request.ts";
 import type { Advice } from "../moves/advice.ts";
 
 export interface MemberApi {
@@ -98,12 +98,12 @@ export interface MemberApi {
    * Changes the cluster's membership. Calls `ended` once, within `timeoutMs`. On success the change is decided, and
    * partitions then move in the background while requests are served.
    */
-  changeMembers(change: MemberChange, timeoutMs: number, ended: ChangeEnded): void;
+  changeMembers(change: TopologyRequest, timeoutMs: number, ended: ChangeEnded): void;
   /**
    * Returns the outstanding partition moves, or those that `change` would cause. Returns an error text if `change` is
    * not possible.
    */
-  planMoves(change: MemberChange | null): MovePlan | string;
+  planMoves(change: TopologyRequest | null): MovePlan | string;
   /** The actions that an operator has to take, as far as this member can tell. Empty if there are none. */
   advice(): readonly Advice[];
   /**

@@ -9,14 +9,14 @@ import type { Topology } from "../model/topology.ts";
 import type { StorageError, StorageHandler } from "../ports/storage.ts";
 import { describeDifference, topologyText } from "../ring/topology-text.ts";
 import {
-  type ClockMemory,
-  NO_CLOCK_MEMORY,
-  decodeClockMemory,
+  type DirectoryState,
+  NEW_DIRECTORY_STATE,
+  decodeDirectoryState,
   loadAddresses,
-  loadClockMemory,
+  loadDirectoryState,
   loadLatestTopologyText,
   loadTopologyText,
-  saveClockMemory,
+  saveDirectoryState,
   saveTopologyText,
 } from "../storage/metadata-store.ts";
 import { LiveTopology } from "../topology/live-topology.ts";
@@ -46,7 +46,7 @@ export interface BootHandler {
  */
 export function bootMember(parts: BootParts, handler: BootHandler): void {
   const boot = new Boot(parts, handler);
-  loadClockMemory(parts.storage, boot, CLOCKS);
+  loadDirectoryState(parts.storage, boot, CLOCKS);
   loadTopologyText(parts.storage, boot, TOPOLOGY);
   loadLatestTopologyText(parts.storage, boot, LATEST);
   loadAddresses(parts.storage, boot, ADDRESSES);
@@ -63,7 +63,7 @@ class Boot implements StorageHandler {
   readonly #handler: BootHandler;
   /** The last synced journal round when the storage was opened. This boot's own appends are in later rounds. */
   readonly #startRound: number;
-  #memory: ClockMemory | null = null;
+  #memory: DirectoryState | null = null;
   /**
    * Text of the topology that the directory was first configured with. Null if none is stored, undefined until it is
    * read.
@@ -133,7 +133,7 @@ class Boot implements StorageHandler {
   }
 
   #onClocks(error: StorageError | null, stored: Bytes | null): void {
-    const memory = stored === null ? NO_CLOCK_MEMORY : decodeClockMemory(stored);
+    const memory = stored === null ? NEW_DIRECTORY_STATE : decodeDirectoryState(stored);
     if (error === null && memory !== null) {
       this.#remember(memory);
       return;
@@ -145,7 +145,7 @@ class Boot implements StorageHandler {
     );
   }
 
-  #remember(memory: ClockMemory): void {
+  #remember(memory: DirectoryState): void {
     const { random, storage, doubt } = this.#parts;
     const { directoryId, formerDirectoryIds } = memory;
     // A directory that belongs to no cluster holds no data, so it has nothing to recover even if it is a copy.
@@ -160,11 +160,11 @@ class Boot implements StorageHandler {
       formerDirectoryIds: isRecovering
         ? withDirectoryId(formerDirectoryIds, directoryId)
         : formerDirectoryIds,
-      lives: memory.lives + 1,
+      startCount: memory.startCount + 1,
       isRecovering,
       isEmpty: isUnfounded || (memory.isEmpty && !isRecovering),
     };
-    saveClockMemory(storage, this.#memory, this, CLOCKS);
+    saveDirectoryState(storage, this.#memory, this, CLOCKS);
   }
 
   /** Sets the topology to start with, or reports as fatal why there is none. */

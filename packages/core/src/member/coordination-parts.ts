@@ -72,7 +72,7 @@ export function hashTreesOf(
   return new HashTrees({
     storage,
     timers,
-    lives: memory.lives,
+    startCount: memory.startCount,
     isDoubted: memory.isRecovering,
     limits,
     topology,

@@ -37,10 +37,10 @@ import { KeyPlacement } from "../topology/key-placement.ts";
 import { AddressBook } from "../topology/address-book.ts";
 import type { MovePlan } from "../topology/balance.ts";
 import type { LiveTopology } from "../topology/live-topology.ts";
-import type { MemberChange } from "../topology/topology-request.ts";
+import type { TopologyRequest } from "../topology/topology-request.ts";
 import type { Relation } from "../topology/succession.ts";
 import type { AcceptorStore } from "../storage/acceptor-store.ts";
-import { type ClockMemory, saveAddresses } from "../storage/metadata-store.ts";
+import { type DirectoryState, saveAddresses } from "../storage/metadata-store.ts";
 import { RecordStore } from "../storage/records/record-store.ts";
 import { HybridClock } from "../version/hlc.ts";
 import type { MessageHandler } from "../wire/messages.ts";
@@ -299,12 +299,12 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     return this.#recovery.found();
   }
 
-  changeMembers(change: MemberChange, timeoutMs: number, ended: ChangeEnded): void {
+  changeMembers(change: TopologyRequest, timeoutMs: number, ended: ChangeEnded): void {
     if (this.#recovery.isEmpty) ended("LOADING", `this member does not serve yet: ${this.#recovery.text}`);
     else this.#changes.changeMembers(change, timeoutMs, ended);
   }
 
-  planMoves(change: MemberChange | null): MovePlan | string {
+  planMoves(change: TopologyRequest | null): MovePlan | string {
     return this.#moves.planned(change);
   }
 
@@ -423,8 +423,8 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   }
 
   /** The state that is persisted together with the clock ceiling. */
-  #remembered(): Omit<ClockMemory, "ceiling"> {
-    return { ...this.#links.remembered(), lives: this.#parts.memory.lives };
+  #remembered(): Omit<DirectoryState, "ceiling"> {
+    return { ...this.#links.remembered(), startCount: this.#parts.memory.startCount };
   }
 
   /** How long (ms) input that arrives now may have been delayed by a stall of this process. */

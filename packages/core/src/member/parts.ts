@@ -8,7 +8,7 @@ import type { Random } from "../ports/random.ts";
 import type { Storage } from "../ports/storage.ts";
 import type { Transport } from "../ports/transport.ts";
 import type { LiveTopology } from "../topology/live-topology.ts";
-import type { ClockMemory } from "../storage/metadata-store.ts";
+import type { DirectoryState } from "../storage/metadata-store.ts";
 
 export interface MemberParts {
   readonly self: MemberId;
@@ -20,8 +20,8 @@ export interface MemberParts {
   readonly storage: Storage;
   readonly transport: Transport;
   readonly events: Events;
-  /** The clocks and directory ids that were loaded from storage (`loadClockMemory`). */
-  readonly memory: ClockMemory;
+  /** The clocks and directory ids that were loaded from storage (`loadDirectoryState`). */
+  readonly memory: DirectoryState;
   /** The last known addresses of the members, as loaded from storage (`loadAddresses`). Null if none are stored. */
   readonly addresses: Bytes | null;
   /** The last journal round that the storage held when it was opened. */

@@ -42,7 +42,7 @@ export interface Decision {
  * - `leaves`: the members of region `other` copy the region's data.
  * - `clears`: the region is no longer one of the namespace's regions, and its members delete their data.
  */
-export interface PlaceChange {
+export interface NamespaceRegionChange {
   readonly kind: "fills" | "leaves" | "clears";
   readonly region: number;
   /** The region that supplies the data (`fills`) or receives it (`leaves`); 0 for `clears`. */
@@ -71,5 +71,5 @@ export interface NamespaceInfo {
    */
   readonly regions?: readonly number[];
   /** The addition or removal of a region that is in progress. If absent, all the namespace's regions serve it. */
-  readonly change?: PlaceChange;
+  readonly change?: NamespaceRegionChange;
 }

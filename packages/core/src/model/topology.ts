@@ -9,17 +9,17 @@ import type { NamespaceInfo } from "./namespace.ts";
 export type Epoch = number;
 
 /**
- * The stage of a partition's move. `fills`: the guest copies the data, and counts in no quorum. `joins`: the guest
- * counts beside the replica that it replaces, so each quorum needs one member more. `leaves`: the guest is now the
+ * The stage of a partition's move. `copying`: the moving member copies the data, and counts in no quorum. `joint`: the moving member
+ * counts beside the replica that it replaces, so each quorum needs one member more. `draining`: the moving member is now the
  * replaced replica, which hands over any writes that only it has.
  */
-export type MoveStage = "fills" | "joins" | "leaves";
+export type MoveStage = "copying" | "joint" | "draining";
 
 /** A member that is about to become a replica of a partition, or has just been replaced as one. */
-export interface Guest {
+export interface Move {
   readonly member: MemberId;
   /**
-   * The index in `replicas` that the guest will take, or had. `replicas.length` means that the partition gains a
+   * The index in `replicas` that the moving member will take, or had. `replicas.length` means that the partition gains a
    * replica.
    */
   readonly position: number;
@@ -36,7 +36,7 @@ export interface PreferenceList {
    */
   readonly since?: Epoch;
   /** The member that is moving in or out. Absent if the partition is not moving. */
-  readonly guest?: Guest;
+  readonly move?: Move;
 }
 
 /** Regions are numbered in order of name when the cluster forms. */

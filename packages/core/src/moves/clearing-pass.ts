@@ -90,7 +90,7 @@ export class ClearingPass implements StorageHandler, RecordHandler {
       return;
     }
     this.#parts.budget.charge(
-      "scrub",
+      "housekeeping",
       values.reduce((sum, value) => sum + (value?.length ?? 0), 0),
     );
     const last = keys.at(-1);
@@ -130,7 +130,7 @@ export class ClearingPass implements StorageHandler, RecordHandler {
     const from = this.#next ?? space.from;
     const onGranted = (): void =>
       this.#parts.storage.range(from, space.to, PAGE_ROWS, PAGE_BYTES, this, REMOVE);
-    this.#parts.budget.request("scrub", { onGranted });
+    this.#parts.budget.request("housekeeping", { onGranted });
   }
 
   #remove(key: Bytes): void {

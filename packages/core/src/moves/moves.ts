@@ -1,26 +1,26 @@
 /**
  * Moves partitions to other members while the cluster serves (ADR 26). One replica of a partition changes at a time.
- * The member that moves in or out is the partition's *guest*. Its stage is recorded in the topology, so any member can
+ * The member that moves in or out is the partition's *moving member*. Its stage is recorded in the topology, so any member can
  * stop at any moment and resume later:
  *
- * 1. `fills`: the newcomer copies the partition by exchanges with its replicas. It counts in no quorum.
- * 2. `joins`: the newcomer counts beside the replica that it replaces. Quorums need one more member, so they overlap
+ * 1. `copying`: the newcomer copies the partition by exchanges with its replicas. It counts in no quorum.
+ * 2. `joint`: the newcomer counts beside the replica that it replaces. Quorums need one more member, so they overlap
  *    both the old and the new quorums. Requests routed by an earlier topology are no longer acknowledged
  *    (`PreferenceList.since`). If the replaced replica is lost, quorums stay as they are (`electorateOf`).
- * 3. `leaves`: the newcomer has verified that it is in sync with each replica, after all of them began to refuse such
+ * 3. `draining`: the newcomer has verified that it is in sync with each replica, after all of them began to refuse such
  *    requests, and has taken the old replica's place. The old replica hands over any data that only it may hold, takes
  *    no more hints, and deletes the partition.
  */
 import { Timer } from "../base/timer-wheel.ts";
 import type { Limits } from "../config/limits.ts";
 import type { MemberId, MemberInfo } from "../model/member.ts";
-import type { Epoch, Guest, PreferenceList, RegionId, Topology } from "../model/topology.ts";
+import type { Epoch, Move, PreferenceList, RegionId, Topology } from "../model/topology.ts";
 import type { Events } from "../ports/events.ts";
 import { localMembers } from "../ring/regions.ts";
 import { type SlotRange, partitionOfSlot, slotsOfPartition, withArrived } from "../ring/placement.ts";
 import { RangeRemoval, type RangeRemovalParts } from "../replica/range-removal.ts";
 import { Goals, type MovePlan, balanced, movePlan } from "../topology/balance.ts";
-import { type MemberChange, afterChange } from "../topology/topology-request.ts";
+import { type TopologyRequest, afterChange } from "../topology/topology-request.ts";
 import { afterLeaving, followedBy, isGone } from "../topology/succession.ts";
 import { Clearing, type ClearingParts } from "./clearing.ts";
 import { Takeovers, type TakeoversParts } from "./handover-sync.ts";
@@ -57,7 +57,7 @@ const REMOVALS_MAX = 8;
 
 /** This member's progress through the current stage of one partition's move. */
 interface Step {
-  readonly guest: Guest;
+  readonly move: Move;
   /**
    * When the members involved were first all seen to use this stage's topology, or null until then. Only exchanges that
    * began later count.
@@ -73,12 +73,12 @@ export class Moves extends Timer {
   readonly #parts: MovesParts;
   readonly #takeovers: Takeovers;
   readonly #clearing: Clearing;
-  /** The moves in which this member is the guest, by partition. */
+  /** The moves in which this member is the moving member, by partition. */
   readonly #steps = new Map<number, Step>();
   #isProposing = false;
   #hasLeft = false;
   #planMs = 0;
-  /** The partitions of which this member was a replica or a guest in the last topology that it saw. */
+  /** The partitions of which this member was a replica or a moving member in the last topology that it saw. */
   readonly #held = new Set<number>();
   /**
    * The partitions that this member no longer holds, each with the time (monotonic ms) at which to delete leftover
@@ -110,17 +110,17 @@ export class Moves extends Timer {
   onTopology(): void {
     const { self, topology, timers } = this.#parts;
     if (this.#count !== topology.preferenceLists.length) this.#begin();
-    for (const [partition, { replicas, guest }] of topology.preferenceLists.entries()) {
-      const known = this.#steps.get(partition)?.guest;
-      if (replicas.includes(self) || guest?.member === self) {
+    for (const [partition, { replicas, move }] of topology.preferenceLists.entries()) {
+      const known = this.#steps.get(partition)?.move;
+      if (replicas.includes(self) || move?.member === self) {
         this.#held.add(partition);
         this.#left.delete(partition);
-        // Sweep every partition that this member no longer holds: after a restore it may never have seen the `leaves`
+        // Sweep every partition that this member no longer holds: after a restore it may never have seen the `draining`
         // stage.
       } else if (this.#held.delete(partition)) this.#left.set(partition, timers.nowMs() + SWEEP_MS);
-      if (guest === undefined || guest.member !== self) this.#steps.delete(partition);
-      else if (known?.stage !== guest.stage || known.position !== guest.position)
-        this.#steps.set(partition, { guest, sinceMs: null, isRemoving: false, isRemoved: false });
+      if (move === undefined || move.member !== self) this.#steps.delete(partition);
+      else if (known?.stage !== move.stage || known.position !== move.position)
+        this.#steps.set(partition, { move, sinceMs: null, isRemoving: false, isRemoved: false });
     }
     timers.after(this, LOOK_EVERY_MS);
     this.#takeovers.onTopology();
@@ -140,8 +140,8 @@ export class Moves extends Timer {
     this.#left.clear();
     // In the first epoch no partition has ever moved, so there are no leftovers.
     if (topology.epoch === 1) return;
-    for (const [partition, { replicas, guest }] of lists.entries())
-      if (!replicas.includes(self) && guest?.member !== self)
+    for (const [partition, { replicas, move }] of lists.entries())
+      if (!replicas.includes(self) && move?.member !== self)
         this.#left.set(partition, timers.nowMs() + SWEEP_MS);
   }
 
@@ -155,7 +155,7 @@ export class Moves extends Timer {
     if (!this.isActive) return;
     const ready = [...this.#steps].filter(([partition, step]) => this.#isReady(partition, step, nowMs));
     if (this.#isProposing || ready.length === 0) return;
-    const partitions = new Map(ready.map(([partition, { guest }]) => [partition, guest]));
+    const partitions = new Map(ready.map(([partition, { move }]) => [partition, move]));
     this.#propose((topology) => {
       const lists = advanced(topology, partitions);
       return lists === null ? null : followedBy(topology, { preferenceLists: lists });
@@ -205,7 +205,7 @@ export class Moves extends Timer {
    * Returns the outstanding moves, or those that `change` would cause. Returns an error text if `change` is not
    * possible.
    */
-  planned(change: MemberChange | null): MovePlan | string {
+  planned(change: TopologyRequest | null): MovePlan | string {
     const { self, topology, links, limits, maintenance, changes } = this.#parts;
     const bytes = maintenance().partitionBytes();
     const isReachable = (member: MemberId): boolean => member === self || links.reachable(member);
@@ -279,17 +279,17 @@ export class Moves extends Timer {
       // A leaving replica waits for all members of the region, because a coordinator with an older topology may still
       // send it writes.
       const isInUse =
-        step.guest.stage === "leaves"
+        step.move.stage === "draining"
           ? this.#areAllAt(topology.epoch)
           : others.every((replica) => links.epochOf(replica) >= since);
       if (!isInUse) return false;
       step.sinceMs = nowMs;
-      if (step.guest.stage !== "leaves") for (const replica of others) exchanges.fetchFrom(replica);
+      if (step.move.stage !== "draining") for (const replica of others) exchanges.fetchFrom(replica);
       return false;
     }
     const { sinceMs } = step;
     const isEqual = others.every((replica) => exchanges.isVerifiedSince(partition, replica, sinceMs));
-    if (step.guest.stage !== "leaves") return isEqual;
+    if (step.move.stage !== "draining") return isEqual;
     if (isEqual && !step.isRemoving) {
       step.isRemoving = true;
       this.#remove(partition, () => (step.isRemoved = true));
@@ -324,8 +324,8 @@ export class Moves extends Timer {
       return lists
         .slice(first, (last ?? 0) + 1)
         .some(
-          ({ replicas, guest }) =>
-            replicas.includes(self) || (guest?.member === self && guest.stage !== "leaves"),
+          ({ replicas, move }) =>
+            replicas.includes(self) || (move?.member === self && move.stage !== "draining"),
         );
     };
     const ended = (): void => {
@@ -342,7 +342,7 @@ function isAway({ state }: MemberInfo): boolean {
 }
 
 /**
- * Returns the next topology, with `member` as a leaving guest of those `partitions` that are not already moving. Null
+ * Returns the next topology, with `member` as a draining replica of those `partitions` that are not already moving. Null
  * if there are none, or if a split has changed the number of partitions from `count`.
  */
 function withLeaving(
@@ -352,49 +352,44 @@ function withLeaving(
   count: number,
 ): Topology | null {
   const lists = topology.preferenceLists.map((list, partition): PreferenceList => {
-    if (!partitions.has(partition) || list.guest !== undefined || list.replicas.includes(member)) return list;
+    if (!partitions.has(partition) || list.move !== undefined || list.replicas.includes(member)) return list;
     const fallbacks = list.fallbacks.filter((id) => id !== member);
     // Use position 0, which holds every namespace, so that all stray records are handed over.
-    return { ...list, fallbacks, guest: { member, position: 0, stage: "leaves" } };
+    return { ...list, fallbacks, move: { member, position: 0, stage: "draining" } };
   });
   const isChanged = lists.length === count && lists.some((list, at) => list !== topology.preferenceLists[at]);
   return isChanged ? followedBy(topology, { preferenceLists: lists }) : null;
 }
 
 /**
- * Returns the preference lists with the moves in `guests` advanced by one stage. Skips moves that have changed
+ * Returns the preference lists with the moves in `moves` advanced by one stage. Skips moves that have changed
  * meanwhile, and returns null if all have.
  */
-function advanced(topology: Topology, guests: ReadonlyMap<number, Guest>): readonly PreferenceList[] | null {
+function advanced(topology: Topology, moves: ReadonlyMap<number, Move>): readonly PreferenceList[] | null {
   let isChanged = false;
   const lists = topology.preferenceLists.map((list, partition) => {
-    const guest = guests.get(partition);
-    const { stage, member, position } = list.guest ?? {};
-    if (
-      guest === undefined ||
-      guest.stage !== stage ||
-      guest.member !== member ||
-      guest.position !== position
-    )
+    const move = moves.get(partition);
+    const { stage, member, position } = list.move ?? {};
+    if (move === undefined || move.stage !== stage || move.member !== member || move.position !== position)
       return list;
     isChanged = true;
-    const next = afterStep(list, guest, topology.epoch + 1);
-    const leaver = topology.members.find(({ id }) => id === next.guest?.member);
-    // A lost member has nothing to hand over, so skip its `leaves` stage.
-    if (next.guest?.stage !== "leaves" || leaver?.state !== "lost") return next;
-    return afterStep(next, next.guest, topology.epoch + 1);
+    const next = afterStep(list, move, topology.epoch + 1);
+    const leaver = topology.members.find(({ id }) => id === next.move?.member);
+    // A lost member has nothing to hand over, so skip its `draining` stage.
+    if (next.move?.stage !== "draining" || leaver?.state !== "lost") return next;
+    return afterStep(next, next.move, topology.epoch + 1);
   });
   return isChanged ? lists : null;
 }
 
-function afterStep(list: PreferenceList, guest: Guest, epoch: number): PreferenceList {
+function afterStep(list: PreferenceList, move: Move, epoch: number): PreferenceList {
   const { replicas, fallbacks, since = 1 } = list;
-  if (guest.stage === "fills")
-    return { replicas, fallbacks, since: epoch, guest: { ...guest, stage: "joins" } };
-  if (guest.stage === "leaves") return { replicas, fallbacks, since };
-  const arrived = { replicas: withArrived(replicas, guest), fallbacks, since };
-  const replaced = replicas[guest.position];
+  if (move.stage === "copying")
+    return { replicas, fallbacks, since: epoch, move: { ...move, stage: "joint" } };
+  if (move.stage === "draining") return { replicas, fallbacks, since };
+  const arrived = { replicas: withArrived(replicas, move), fallbacks, since };
+  const replaced = replicas[move.position];
   return replaced === undefined
     ? arrived
-    : { ...arrived, guest: { ...guest, member: replaced, stage: "leaves" } };
+    : { ...arrived, move: { ...move, member: replaced, stage: "draining" } };
 }

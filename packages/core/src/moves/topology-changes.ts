@@ -26,7 +26,7 @@ import { topologyText } from "../ring/topology-text.ts";
 import { saveLatestTopologyText } from "../storage/metadata-store.ts";
 import type { LiveTopology } from "../topology/live-topology.ts";
 import type { PlacedWish } from "../topology/namespace-regions.ts";
-import { type MemberChange, afterChange, withoutMajority } from "../topology/topology-request.ts";
+import { type TopologyRequest, afterChange, withoutMajority } from "../topology/topology-request.ts";
 import {
   type MemberWish,
   type NextTopology,
@@ -114,7 +114,7 @@ export class TopologyChanges {
     });
   }
 
-  changeMembers(change: MemberChange, timeoutMs: number, ended: ChangeEnded): void {
+  changeMembers(change: TopologyRequest, timeoutMs: number, ended: ChangeEnded): void {
     const alive = this.parts.topology.members.filter(
       ({ id, state }) => state !== "lost" && this.#isHere(id) && givenUpBy(change).includes(id),
     );
@@ -402,7 +402,7 @@ function writeOf(
 }
 
 /** The members that `change` declares lost. */
-function givenUpBy(change: MemberChange): readonly MemberId[] {
+function givenUpBy(change: TopologyRequest): readonly MemberId[] {
   if (change.kind === "abandon") return change.members;
   if (change.kind === "remove" && change.state === "lost") return [change.member];
   return change.kind === "add" && change.replaces !== null ? [change.replaces] : [];

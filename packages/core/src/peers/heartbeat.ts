@@ -50,7 +50,7 @@ export class Heartbeat extends Timer {
     const bulkToo = this.#beats++ % BULK_EVERY_BEATS === 0;
     for (const peer of this.#peers) {
       const { foreground, bulk } = peer.links;
-      if (foreground !== null) this.#look(peer, foreground, nowMs);
+      if (foreground !== null) this.#checkPeer(peer, foreground, nowMs);
       if (bulk !== null && !this.#dead(bulk, nowMs) && bulkToo) this.#handler.ping(bulk);
     }
     this.#handler.onBeat(nowMs);
@@ -70,7 +70,7 @@ export class Heartbeat extends Timer {
     }
   }
 
-  #look(peer: Peer, link: PeerLink, nowMs: number): void {
+  #checkPeer(peer: Peer, link: PeerLink, nowMs: number): void {
     if (this.#dead(link, nowMs)) return;
     const silentMs = nowMs - Math.min(link.heardMs, link.answeredMs);
     if (!peer.suspect && silentMs > this.#limits.suspectAfterMs) this.#handler.onSilent(peer);

@@ -48,6 +48,6 @@ function isCountedOn({ preferenceLists, regions = [], region }: Topology, self: 
   const change = regions.find(({ id }) => id === region)?.change;
   if (change?.kind === "fills" && !change.ready.includes(self)) return false;
   return preferenceLists.some(
-    ({ replicas, guest }) => replicas.includes(self) || (guest?.member === self && guest.stage === "joins"),
+    ({ replicas, move }) => replicas.includes(self) || (move?.member === self && move.stage === "joint"),
   );
 }

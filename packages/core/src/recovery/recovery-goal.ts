@@ -10,7 +10,12 @@ import { QUORUM, replicasNeeded } from "../quorum/needed.ts";
 import { isServedIn, otherRegions } from "../ring/regions.ts";
 import { awaitedHere } from "../topology/handovers.ts";
 import { isGone } from "../topology/succession.ts";
-import { Exchange, type ExchangeHandler, type ExchangeParts, type ExchangeResult } from "../antientropy/exchange.ts";
+import {
+  Exchange,
+  type ExchangeHandler,
+  type ExchangeParts,
+  type ExchangeResult,
+} from "../antientropy/exchange.ts";
 import type { Exchanges } from "../antientropy/exchanges.ts";
 import { mostShared } from "../antientropy/tree-parts.ts";
 

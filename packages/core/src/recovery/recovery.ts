@@ -174,7 +174,7 @@ export class Recovery extends Timer implements MintWaiter {
 
   override onTimer(nowMs: number): void {
     if (this.#phase === "empty") this.#judgeEmpty();
-    else if (this.#phase === "meeting" || this.#phase === "comparing") this.#look(nowMs);
+    else if (this.#phase === "meeting" || this.#phase === "comparing") this.#advance(nowMs);
     if (this.isActive && this.#phase !== "ending") this.#parts.timers.after(this, LOOK_EVERY_MS);
   }
 
@@ -256,7 +256,7 @@ export class Recovery extends Timer implements MintWaiter {
     return ids.map((id) => members.find((member) => member.id === id)?.name ?? id).join(", ");
   }
 
-  #look(nowMs: number): void {
+  #advance(nowMs: number): void {
     const { topology, limits, links, minter, acceptors, clock, exchange } = this.#parts;
     if (this.#waitsFor().length > 0) return;
     if (this.#phase === "meeting") {
@@ -265,7 +265,7 @@ export class Recovery extends Timer implements MintWaiter {
       this.#phase = "comparing";
       this.#comparingMs = nowMs;
       exchange(true);
-      this.#look(nowMs);
+      this.#advance(nowMs);
       return;
     }
     if (this.#parts.restore().isPending) return;

@@ -138,8 +138,8 @@ export class RestoreCheck extends Timer {
     if (isLossy) clocks.lastLoss = Math.max(clocks.lastLoss, this.#beganClock);
     clocks.noteCurrent(clock.reading());
     clocks.hasStrays = topology.preferenceLists.some(
-      ({ replicas, guest }, partition) =>
-        !replicas.includes(self) && guest?.member !== self && hashTrees.mayHold(partition),
+      ({ replicas, move }, partition) =>
+        !replicas.includes(self) && move?.member !== self && hashTrees.mayHold(partition),
     );
     forgetServer.save(() => undefined, true);
     this.#phase = "idle";

@@ -69,12 +69,12 @@ export class Admission {
     if (record === undefined || !hasLive(record, 0)) return true;
     if (!isRecordKey(key)) return false;
     if (namespaceOfRecordKey(key) === SYSTEM_NAMESPACE) return true;
-    // Repairs sent by a move's guest may use the reserve: the move advances only when every replica equals the guest,
+    // Repairs sent by a move's moving member may use the reserve: the move advances only when every replica equals the moving member,
     // and replicas whose disks filled up at different writes differ. A newcomer must not copy whole partitions into its
     // own reserve, though.
     const { self, topology } = this.#parts;
-    const { guest } = preferenceListOf(topology, slotOfRecordKey(key));
-    return guest?.member === sender && (sender !== self || guest.stage === "leaves");
+    const { move } = preferenceListOf(topology, slotOfRecordKey(key));
+    return move?.member === sender && (sender !== self || move.stage === "draining");
   }
 
   #load(): OutcomeCode {

@@ -5,7 +5,7 @@ import { DEFAULT_LIMITS } from "../config/limits.ts";
 import { Timers } from "../control/timers.ts";
 import { metadataKey } from "../storage/keyspace.ts";
 import { ManualStorage } from "../storage/manual-storage.fixture.ts";
-import { decodeClockMemory, NO_CLOCK_MEMORY } from "../storage/metadata-store.ts";
+import { decodeDirectoryState, NEW_DIRECTORY_STATE } from "../storage/metadata-store.ts";
 import { hlcOfMs, HybridClock } from "../version/hlc.ts";
 import { ManualClock } from "../version/manual-clock.fixture.ts";
 import { Minter } from "./minter.ts";
@@ -38,7 +38,7 @@ class Machine {
   /** The ceiling on disk now. */
   get stored(): number {
     const bytes = this.storage.stored(CLOCK);
-    return bytes === null ? 0 : (decodeClockMemory(bytes)?.ceiling ?? NaN);
+    return bytes === null ? 0 : (decodeDirectoryState(bytes)?.ceiling ?? NaN);
   }
 
   /** Advances time by `ms`, firing the timers that fall due. */
@@ -78,9 +78,9 @@ class Machine {
 
   #minter(): Minter {
     return new Minter(7, this.clock, this.storage, this.timers, DEFAULT_LIMITS, () => ({
-      ...NO_CLOCK_MEMORY,
+      ...NEW_DIRECTORY_STATE,
       directoryId: 77,
-      lives: 3,
+      startCount: 3,
       heard: this.heard,
       directoryIds: this.directoryIds,
     }));
@@ -154,11 +154,11 @@ describe("the ceiling", () => {
     machine.directoryIds.set(3, 55);
     machine.ready();
     const bytes = machine.storage.stored(CLOCK);
-    expect(bytes === null ? null : decodeClockMemory(bytes)).toEqual({
-      ...NO_CLOCK_MEMORY,
+    expect(bytes === null ? null : decodeDirectoryState(bytes)).toEqual({
+      ...NEW_DIRECTORY_STATE,
       ceiling: hlcOfMs(NOON + RESERVE_MS),
       directoryId: 77,
-      lives: 3,
+      startCount: 3,
       heard: new Map([
         [2, 99],
         [3, 98],
@@ -205,7 +205,7 @@ describe("the ceiling", () => {
     expect(machine.storage.appends).toHaveLength(1);
     machine.storage.complete();
     const bytes = machine.storage.stored(CLOCK);
-    expect(bytes === null ? null : decodeClockMemory(bytes)?.directoryIds).toEqual(machine.directoryIds);
+    expect(bytes === null ? null : decodeDirectoryState(bytes)?.directoryIds).toEqual(machine.directoryIds);
     machine.pass(HOUR_MS);
     expect(machine.storage.appends).toHaveLength(0);
   });

@@ -10,7 +10,7 @@ import type { Limits } from "../config/limits.ts";
 import type { Timers } from "../control/timers.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Storage, StorageError, StorageHandler } from "../ports/storage.ts";
-import { type ClockMemory, saveClockMemory } from "../storage/metadata-store.ts";
+import { type DirectoryState, saveDirectoryState } from "../storage/metadata-store.ts";
 import { HLC_TICKS, type HybridClock } from "../version/hlc.ts";
 import { latestClock } from "../version/record.ts";
 
@@ -25,7 +25,7 @@ const KEEP_AHEAD_MS = 60_000;
 const SAVE_HEARD_MS = 5_000;
 
 /** The state that is persisted in the same row as the ceiling. */
-type Remembered = Omit<ClockMemory, "ceiling">;
+type Remembered = Omit<DirectoryState, "ceiling">;
 
 export class Minter extends Timer implements StorageHandler {
   readonly member: MemberId;
@@ -175,7 +175,7 @@ export class Minter extends Timer implements StorageHandler {
     this.#saved = newestOf(remembered.heard);
     this.#savedDirectoryIds = [...remembered.directoryIds.values()].join();
     this.#saveAtMs = this.#timers.nowMs() + SAVE_HEARD_MS;
-    saveClockMemory(this.#storage, { ...remembered, ceiling }, this, 0);
+    saveDirectoryState(this.#storage, { ...remembered, ceiling }, this, 0);
   }
 
   #raiseIfLow(): void {

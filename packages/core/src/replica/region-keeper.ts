@@ -8,10 +8,10 @@ export interface Crossing {
   /** Called when the write is queued for `region`, which lacks it until `onCrossed`. */
   onOwed(region: string): void;
   /**
-   * Called when the write has reached `region`. `isFirm` means that a majority there has it on disk; otherwise only one
+   * Called when the write has reached `region`. `atMajority` means that a majority there has it on disk; otherwise only one
    * replica is known to have it, or its delivery cannot be tracked.
    */
-  onCrossed(region: string, isFirm: boolean): void;
+  onCrossed(region: string, atMajority: boolean): void;
 }
 
 export interface RegionKeeper {

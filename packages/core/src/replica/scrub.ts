@@ -111,7 +111,7 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
 
   override onTimer(): void {
     this.#waits = this.#open >= OPEN_MAX;
-    if (!this.#waits) this.#parts.budget.request("scrub", this);
+    if (!this.#waits) this.#parts.budget.request("housekeeping", this);
   }
 
   onGranted(): void {
@@ -178,7 +178,7 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
       if (!isRecord(stored)) this.#found(copyBytes(key));
     }
     this.#bytes += bytes;
-    this.#parts.budget.charge("scrub", bytes);
+    this.#parts.budget.charge("housekeeping", bytes);
     const last = keys.at(-1);
     this.#reach(more && last !== undefined ? successorOf(last) : slotStart(SLOTS));
   }

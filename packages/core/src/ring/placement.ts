@@ -1,7 +1,7 @@
 /** Maps a slot to its partition, and a partition to its replicas. */
 import { assert } from "../base/assert.ts";
 import type { MemberId } from "../model/member.ts";
-import type { Guest, PreferenceList, Topology } from "../model/topology.ts";
+import type { Move, PreferenceList, Topology } from "../model/topology.ts";
 import { SLOTS } from "./slot.ts";
 
 /**
@@ -45,21 +45,21 @@ export interface Electorate {
 }
 
 /**
- * Returns the members that count in a partition's quorums, for a namespace with `n` copies. While a guest joins, any q
- * + 1 of the replicas and the guest include a quorum of the old replicas and a quorum of the new ones, since the two
+ * Returns the members that count in a partition's quorums, for a namespace with `n` copies. While a moving member joins, any q
+ * + 1 of the replicas and the moving member include a quorum of the old replicas and a quorum of the new ones, since the two
  * sets differ in one member.
  *
- * A guest that replaces a lost member does not count until the move is complete. No requests are sent to a lost member
+ * A moving member that replaces a lost member does not count until the move is complete. No requests are sent to a lost member
  * (`PeerTable`), so each quorum of the old replicas consists of members that stay, and is a quorum of the new replicas
- * too. A repair therefore needs no more answers than the loss did, and it does no harm if the guest dies (ADR 53).
+ * too. A repair therefore needs no more answers than the loss did, and it does no harm if the moving member dies (ADR 53).
  */
 export function electorateOf(topology: Topology, n: number, partition: number): Electorate {
   const members = replicasOf(topology, n, partition);
-  const { guest } = listOf(topology, partition);
-  if (guest === undefined || guest.stage !== "joins" || guest.position >= n) return { members, extra: 0 };
-  const replaced = topology.members.find(({ id }) => id === members[guest.position]);
+  const { move } = listOf(topology, partition);
+  if (move === undefined || move.stage !== "joint" || move.position >= n) return { members, extra: 0 };
+  const replaced = topology.members.find(({ id }) => id === members[move.position]);
   if (replaced?.state === "lost") return { members, extra: 0 };
-  return { members: [...members, guest.member], extra: 1 };
+  return { members: [...members, move.member], extra: 1 };
 }
 
 /**
@@ -71,8 +71,8 @@ export function votersOf(topology: Topology, partition: number, lost: ReadonlySe
   return { members: members.filter((member) => !lost.has(member)), extra };
 }
 
-/** Returns the replicas after a move is complete: the guest replaces the replica at its position, or is appended. */
-export function withArrived(replicas: readonly MemberId[], { member, position }: Guest): readonly MemberId[] {
+/** Returns the replicas after a move is complete: the moving member replaces the replica at its position, or is appended. */
+export function withArrived(replicas: readonly MemberId[], { member, position }: Move): readonly MemberId[] {
   return position < replicas.length ? replicas.with(position, member) : [...replicas, member];
 }
 

@@ -3,7 +3,7 @@
  */
 import type { MemberAddresses, MemberFuture, MemberId, MemberInfo } from "../model/member.ts";
 import type { NamespaceInfo } from "../model/namespace.ts";
-import type { Guest, MoveStage, PreferenceList, Region, Topology } from "../model/topology.ts";
+import type { Move, MoveStage, PreferenceList, Region, Topology } from "../model/topology.ts";
 import { policyNamed } from "./topology-problems.ts";
 import {
   LINES_MAX,
@@ -17,7 +17,7 @@ import {
 const FUTURES: readonly MemberFuture[] = ["leaves", "left", "lost"];
 const REGION_CHANGES = ["fills", "leaves"] as const;
 const PLACE_CHANGES = ["fills", "leaves", "clears"] as const;
-const STAGES: readonly MoveStage[] = ["fills", "joins", "leaves"];
+const STAGES: readonly MoveStage[] = ["copying", "joint", "draining"];
 
 /**
  * Returns the topology, seen from its first region, or null if this release would not have written `text`.
@@ -132,7 +132,7 @@ function readNamespace([
     policy: policyNamed(policy) ?? "siblings",
     n: Number(n),
     ...regions,
-    ...readPlaceChange(change),
+    ...readNamespaceRegionChange(change),
   };
   if (decision === "-") return known;
   const [region, since, run, from, ready = ""] = decision.split(":", 6);
@@ -142,7 +142,7 @@ function readNamespace([
   return { ...known, decision: { ...decides, from: Number(from), ready: members } };
 }
 
-function readPlaceChange(text: string): Pick<NamespaceInfo, "change"> {
+function readNamespaceRegionChange(text: string): Pick<NamespaceInfo, "change"> {
   const [name, region, other, since, ready = ""] = text.split(":", 6);
   const kind = PLACE_CHANGES.find((each) => each === name);
   if (kind === undefined) return {};
@@ -158,17 +158,17 @@ function readPlaceChange(text: string): Pick<NamespaceInfo, "change"> {
   };
 }
 
-function readList([, replicas = "", fallbacks = "", since, move = ""]: readonly string[]): PreferenceList {
-  const guest = readGuest(move);
+function readList([, replicas = "", fallbacks = "", since, text = ""]: readonly string[]): PreferenceList {
+  const move = readMove(text);
   return {
     replicas: replicas.split(",").map(Number),
     fallbacks: fallbacks === "-" ? [] : fallbacks.split(",").map(Number),
     ...(since === undefined || since === "1" ? {} : { since: Number(since) }),
-    ...(guest === null ? {} : { guest }),
+    ...(move === null ? {} : { move }),
   };
 }
 
-function readGuest(text: string): Guest | null {
+function readMove(text: string): Move | null {
   const [member, position, name] = text.split(":", 3);
   const stage = STAGES.find((each) => each === name);
   return stage === undefined ? null : { member: Number(member), position: Number(position), stage };

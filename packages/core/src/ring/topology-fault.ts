@@ -73,21 +73,19 @@ function listsFault(topology: Topology): string | null {
 }
 
 function listFault(topology: Topology, known: ReadonlySet<MemberId>, list: PreferenceList): string | null {
-  const { replicas, fallbacks, guest, since = 1 } = list;
+  const { replicas, fallbacks, move, since = 1 } = list;
   if (!isWhole(replicas.length, 1, topology.replicas))
     return `has ${replicas.length} replicas; it must have 1 to ${topology.replicas}`;
-  const all = guest === undefined ? [...replicas, ...fallbacks] : [...replicas, ...fallbacks, guest.member];
+  const all = move === undefined ? [...replicas, ...fallbacks] : [...replicas, ...fallbacks, move.member];
   const stranger = all.find((id) => !known.has(id));
   if (stranger !== undefined) return `names ${stranger}, which is no member of its region`;
   if (all.length > known.size || all.some((id, at) => all.indexOf(id) !== at)) return "names a member twice";
   if (!isWhole(since, 1, topology.epoch))
     return `has had its replicas since ${since}, which is no epoch so far`;
-  if (guest === undefined) return null;
-  const mayGrow = guest.stage !== "leaves" && replicas.length < topology.replicas;
+  if (move === undefined) return null;
+  const mayGrow = move.stage !== "draining" && replicas.length < topology.replicas;
   const last = mayGrow ? replicas.length : replicas.length - 1;
-  return isWhole(guest.position, 0, last)
-    ? null
-    : `moves the replica at ${guest.position}, where it has none`;
+  return isWhole(move.position, 0, last) ? null : `moves the replica at ${move.position}, where it has none`;
 }
 
 /** Whether the ids ascend, from 1 to `most`. */

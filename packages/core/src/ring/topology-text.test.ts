@@ -203,11 +203,11 @@ test("what is printable is short, one line, and plain", () => {
 
 test("a partition that moves, and a member that leaves, say so", () => {
   const lists = [
-    { replicas: [1, 2], fallbacks: [], since: 3, guest: { member: 3, position: 0, stage: "joins" } },
+    { replicas: [1, 2], fallbacks: [], since: 3, move: { member: 3, position: 0, stage: "joint" } },
   ] as const;
   const changed = text({ members: [member(1, { state: "leaves" }), member(2)], preferenceLists: lists });
   expect(changed).toContain("member 1 member-1 host-1 a local 1 leaves\n");
-  expect(changed).toContain("list 1,2 - 3 3:0:joins");
+  expect(changed).toContain("list 1,2 - 3 3:0:joint");
   expect(describeDifference(text({ preferenceLists: lists }), changed)).toEqual([
     "member 1: state is nothing here, leaves there",
   ]);

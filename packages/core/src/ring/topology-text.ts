@@ -12,7 +12,7 @@ import { digest16 } from "../base/hash.ts";
 import { compareTexts } from "../base/text-order.ts";
 import { utf8Encode } from "../base/utf8.ts";
 import type { MemberId, MemberInfo } from "../model/member.ts";
-import type { NamespaceInfo, PlaceChange } from "../model/namespace.ts";
+import type { NamespaceInfo, NamespaceRegionChange } from "../model/namespace.ts";
 import type { PreferenceList, Region, Topology } from "../model/topology.ts";
 
 /** First line of the text, with the format version. Format 1 included addresses. */
@@ -68,18 +68,18 @@ function namespaceLine({ id, name, policy, n, decision, regions, change }: Names
   return `${line} ${region}:${since}:${run}${from === undefined ? "" : `:${from}:${ready.join()}`}${places}`;
 }
 
-function placeChangeText(change: PlaceChange | undefined): string {
+function placeChangeText(change: NamespaceRegionChange | undefined): string {
   if (change === undefined) return "";
   const { kind, region, other, since, ready } = change;
   return ` ${kind}:${region}:${other}:${since}:${ready.join()}`;
 }
 
-export function listLine({ replicas, fallbacks, since = 1, guest }: PreferenceList): string {
+export function listLine({ replicas, fallbacks, since = 1, move }: PreferenceList): string {
   const list = `list ${replicas.join()} ${fallbacks.join() || "-"}`;
   // A partition that is unchanged since the cluster formed omits the `since` and move fields.
-  if (since === 1 && guest === undefined) return list;
-  const move = guest === undefined ? "-" : `${guest.member}:${guest.position}:${guest.stage}`;
-  return `${list} ${since} ${move}`;
+  if (since === 1 && move === undefined) return list;
+  const moving = move === undefined ? "-" : `${move.member}:${move.position}:${move.stage}`;
+  return `${list} ${since} ${moving}`;
 }
 
 /** Returns the 16-byte digest of a topology's text. */

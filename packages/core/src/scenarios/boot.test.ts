@@ -2,13 +2,13 @@
 import { describe, expect, it } from "vitest";
 import { latin1Decode } from "../base/utf8.ts";
 import { metadataKey } from "../storage/keyspace.ts";
-import { decodeClockMemory } from "../storage/metadata-store.ts";
+import { decodeDirectoryState } from "../storage/metadata-store.ts";
 import { TestCluster, type TestMember } from "./cluster.fixture.ts";
 
 const CLOCK = latin1Decode(metadataKey("clock"));
 
 function memoryOf({ storage }: TestMember) {
-  return decodeClockMemory(storage.rows.get(CLOCK) ?? new Uint8Array(0));
+  return decodeDirectoryState(storage.rows.get(CLOCK) ?? new Uint8Array(0));
 }
 
 function directoryIdOf(member: TestMember): number {

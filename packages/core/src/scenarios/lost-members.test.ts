@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { MemberId } from "../model/member.ts";
 import { topologyText } from "../ring/topology-text.ts";
-import type { MemberChange } from "../topology/topology-request.ts";
+import type { TopologyRequest } from "../topology/topology-request.ts";
 import { followedBy } from "../topology/succession.ts";
 import { type Answer, TestCluster } from "./cluster.fixture.ts";
 
@@ -18,7 +18,7 @@ test("a member that answers is not given up, whatever name was typed", () => {
   expect(cluster.set(holder, "key", "one", { w: 1 }).code).toBe("OK");
   cluster.run(5_000);
   cluster.heal(2_000);
-  const changes: readonly MemberChange[] = [
+  const changes: readonly TopologyRequest[] = [
     { kind: "remove", member: holder, state: "lost" },
     { kind: "add", wish, replaces: holder },
   ];

@@ -45,8 +45,8 @@ test("is not given to a replica that has handed its data over", () => {
   for (const member of cluster.members) member.freeBytes = 0;
   cluster.heal(3_000);
   const at = partitionOfSlot(slotOf(latin1Encode("k")), topology.preferenceLists.length);
-  const guest = { member: leaver, position: 0, stage: "leaves" } as const;
-  const moved = { replicas: replicas.with(0, newcomer), fallbacks: [holder], since: 2, guest };
+  const move = { member: leaver, position: 0, stage: "draining" } as const;
+  const moved = { replicas: replicas.with(0, newcomer), fallbacks: [holder], since: 2, move };
   const preferenceLists = topology.preferenceLists.with(at, moved);
   const next = followedBy(followedBy(topology, {}), { preferenceLists, isPaused: true });
   for (const { member } of cluster.members) member?.onTopology(topologyText(next));

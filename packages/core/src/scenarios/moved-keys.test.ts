@@ -62,9 +62,9 @@ function replace(cluster: TestCluster, key: string, position: number): void {
   const { topology } = cluster;
   const at = partitionOf(cluster, key);
   const { replicas, fallbacks } = topology.preferenceLists[at] ?? { replicas: [], fallbacks: [] };
-  const guest = { member: replicas[position] ?? 0, position, stage: "leaves" } as const;
-  copyFrom(cluster, guest.member);
-  adopt(cluster, at, { replicas: replicas.with(position, 4), fallbacks, guest });
+  const move = { member: replicas[position] ?? 0, position, stage: "draining" } as const;
+  copyFrom(cluster, move.member);
+  adopt(cluster, at, { replicas: replicas.with(position, 4), fallbacks, move });
 }
 
 test("a delete that was refused elsewhere goes to the replicas of now", () => {
@@ -121,8 +121,8 @@ test("conditional writes that follow each other need no majority of the replicas
   const wish = { change: "increment", value: "1", expiry: "keep", want: "after", timeoutMs: 3_000 } as const;
   expect(increment(cluster, 1, key)).toBe("OK 1");
   copyFrom(cluster, 1);
-  const guest = { member: 4, position: 0, stage: "joins" } as const;
-  adopt(cluster, partition, { replicas: [1, 2, 3], fallbacks: [], guest });
+  const move = { member: 4, position: 0, stage: "joint" } as const;
+  adopt(cluster, partition, { replicas: [1, 2, 3], fallbacks: [], move });
   cluster.cut(2, 1);
   const first = propose(cluster, 2, key, wish);
   const next = propose(cluster, 2, key, wish);
@@ -141,8 +141,8 @@ test("a conditional write under way is committed by a member that has left the p
   const partition = partitionOf(cluster, key);
   expect(increment(cluster, 1, key)).toBe("OK 1");
   copyFrom(cluster, 1);
-  const guest = { member: 4, position: 0, stage: "joins" } as const;
-  adopt(cluster, partition, { replicas: [1, 2, 3], fallbacks: [], guest });
+  const move = { member: 4, position: 0, stage: "joint" } as const;
+  adopt(cluster, partition, { replicas: [1, 2, 3], fallbacks: [], move });
   const next = propose(cluster, 1, key, {
     change: "increment",
     value: "1",
@@ -170,8 +170,8 @@ test("a member that joins keeps its promises, and hears what others have accepte
   cluster.heal(3_000);
   const partition = partitionOf(cluster, joined);
   const { replicas } = cluster.explain(1, joined);
-  const guest = { member: 1, position: 0, stage: "joins" } as const;
-  adopt(cluster, partition, { replicas, fallbacks: [], guest });
+  const move = { member: 1, position: 0, stage: "joint" } as const;
+  adopt(cluster, partition, { replicas, fallbacks: [], move });
   cluster.pump();
   const first = cluster.at(1).member;
   const epoch = first?.topology.epoch ?? 0;
@@ -189,8 +189,8 @@ test("a member that starts removes what it was to copy once, and is not to have 
   cluster.set(1, key, "old", { w: ALL });
   const partition = partitionOf(cluster, key);
   const list = { replicas: [1, 2, 3], fallbacks: [] };
-  const guest = { member: 4, position: 0, stage: "fills" } as const;
-  adopt(cluster, partition, { ...list, guest }, false);
+  const move = { member: 4, position: 0, stage: "copying" } as const;
+  adopt(cluster, partition, { ...list, move }, false);
   copyFrom(cluster, 1);
   adopt(cluster, partition, list, false);
   cluster.restart(4);
@@ -227,7 +227,7 @@ test("a member that finds its data lost when it has handed a partition over reco
   cluster.run(20_000);
   const { state } = leaver.member?.status() ?? {};
   const list = leaver.member?.topology.preferenceLists[partitionOf(cluster, key)];
-  expect([state, list?.guest]).toEqual(["serving", undefined]);
+  expect([state, list?.move]).toEqual(["serving", undefined]);
   expect(cluster.values(1, key)).toEqual(["value"]);
 });
 
@@ -235,10 +235,10 @@ test("with two replicas, one recovers beside a member that has handed a partitio
   const cluster = new TestCluster(3);
   const before = cluster.at(3).member?.topology.current ?? cluster.topology;
   const partition = partitionOf(cluster, "key");
-  const guest = { member: 1, position: 0, stage: "leaves" } as const;
+  const move = { member: 1, position: 0, stage: "draining" } as const;
   const preferenceLists = before.preferenceLists.map((_, each): PreferenceList => {
     const list = { replicas: [3, 2], fallbacks: [], since: before.epoch + 1 };
-    return each === partition ? { ...list, guest } : list;
+    return each === partition ? { ...list, move } : list;
   });
   cluster.set(1, "key", "value", { w: ALL });
   const next = followedBy(before, { preferenceLists, replicas: 2, isPaused: true });
@@ -251,7 +251,7 @@ test("with two replicas, one recovers beside a member that has handed a partitio
     "serving",
     "serving",
   ]);
-  expect(cluster.at(1).member?.topology.preferenceLists[partition]?.guest).toBeUndefined();
+  expect(cluster.at(1).member?.topology.preferenceLists[partition]?.move).toBeUndefined();
 });
 
 test("what a member has handed over counts in no other region as there", () => {
@@ -263,8 +263,8 @@ test("what a member has handed over counts in no other region as there", () => {
   const write = cluster.put(first, "key", "value", { w: EACH_QUORUM, timeoutMs: 30_000 });
   cluster.run(1_000);
   const before = cluster.at(first).member?.topology.current ?? cluster.topology;
-  const guest = { member: first, position: 0, stage: "leaves" } as const;
-  const list = { replicas: [newcomer, ...others], fallbacks: [], since: before.epoch + 1, guest };
+  const move = { member: first, position: 0, stage: "draining" } as const;
+  const list = { replicas: [newcomer, ...others], fallbacks: [], since: before.epoch + 1, move };
   const preferenceLists = before.preferenceLists.with(partitionOf(cluster, "key"), list);
   const next = followedBy(before, { preferenceLists, isPaused: true });
   for (const id of [1, 2, 3, 4]) cluster.at(id).member?.onTopology(topologyText(next));

@@ -9,12 +9,12 @@ import type { GetResult } from "../coordinator/request/request.ts";
 import type { MemberId } from "../model/member.ts";
 import { QUORUM } from "../quorum/needed.ts";
 import { HeldStorage } from "../storage/held-storage.fixture.ts";
-import type { MemberChange } from "../topology/topology-request.ts";
+import type { TopologyRequest } from "../topology/topology-request.ts";
 import { type Answer, TestCluster } from "./cluster.fixture.ts";
 
 const OWN = { namespace: 2 } as const;
 
-function ask(cluster: TestCluster, at: MemberId, change: MemberChange): string {
+function ask(cluster: TestCluster, at: MemberId, change: TopologyRequest): string {
   const answer: Answer<string> = { result: null };
   cluster.at(at).member?.changeMembers(change, 2_000, (code, text) => (answer.result = `${code} ${text}`));
   return cluster.wait(answer);

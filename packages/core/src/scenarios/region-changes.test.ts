@@ -1,10 +1,10 @@
 /** Tests adding and removing regions while the cluster serves requests. */
 import { expect, test } from "vitest";
-import type { MemberChange } from "../topology/topology-request.ts";
+import type { TopologyRequest } from "../topology/topology-request.ts";
 import { type Answer, TestCluster } from "./cluster.fixture.ts";
 import { increment } from "./conditional.fixture.ts";
 
-function ask(cluster: TestCluster, at: number, change: MemberChange): string {
+function ask(cluster: TestCluster, at: number, change: TopologyRequest): string {
   const answer: Answer<string> = { result: null };
   cluster.at(at).member?.changeMembers(change, 2_000, (code, text) => (answer.result = `${code} ${text}`));
   return cluster.wait(answer);

@@ -19,9 +19,9 @@ const firstList = (line: string) => (text: string) => text.replace(/^list .*$/m,
 const DAMAGES: readonly (readonly [fault: string, damage: (text: string) => string])[] = [
   ["names 9, which is no member", firstList("list 1,2,9 -")],
   ["names a member twice", firstList("list 1,1,1 -")],
-  ["names a member twice", firstList("list 1,2,3 - 1 3:0:joins")],
+  ["names a member twice", firstList("list 1,2,3 - 1 3:0:joint")],
   ["names NaN", firstList("list 1,2,NaN -")],
-  ["moves the replica at 3", firstList("list 1,2 - 1 3:3:joins")],
+  ["moves the replica at 3", firstList("list 1,2 - 1 3:3:joint")],
   ["since 3, which is no epoch so far", firstList("list 1,2,3 - 3 -")],
   ["has 3 replicas; it must have 1 to 2", (text) => text.replace("replicas 3", "replicas 2")],
   ["replicas is 0", (text) => text.replace("replicas 3", "replicas 0")],
@@ -85,7 +85,8 @@ const WORDS = [
   "NaN",
   "65535",
   "4294967295",
-  "joins",
+  "joint",
+  "draining",
   "leaves",
 ];
 const mutation = fc.record({
@@ -114,8 +115,8 @@ function hasSoundQuorums({ members, preferenceLists, namespaces }: Topology): bo
   return (
     namespaces.length > 0 &&
     Number.isInteger(Math.log2(preferenceLists.length)) &&
-    preferenceLists.every(({ replicas, guest }) => {
-      const counted = [...replicas, ...(guest === undefined ? [] : [guest.member])];
+    preferenceLists.every(({ replicas, move }) => {
+      const counted = [...replicas, ...(move === undefined ? [] : [move.member])];
       return (
         replicas.length > 0 && new Set(counted).size === counted.length && counted.every((id) => ids.has(id))
       );

@@ -5,11 +5,11 @@ import { hex } from "../base/utf8.ts";
 import { metadataKey } from "./keyspace.ts";
 import { ManualStorage } from "./manual-storage.fixture.ts";
 import {
-  type ClockMemory,
-  decodeClockMemory,
-  loadClockMemory,
-  NO_CLOCK_MEMORY,
-  saveClockMemory,
+  type DirectoryState,
+  decodeDirectoryState,
+  loadDirectoryState,
+  NEW_DIRECTORY_STATE,
+  saveDirectoryState,
 } from "./metadata-store.ts";
 
 const CLOCK = metadataKey("clock");
@@ -43,14 +43,14 @@ const rounds = fc
   .map((entries) => new Map(entries));
 const sound = { isRecovering: false, isEmpty: false };
 const states = [sound, { ...sound, isRecovering: true }, { ...sound, isEmpty: true }];
-const memories: fc.Arbitrary<ClockMemory> = fc
+const memories: fc.Arbitrary<DirectoryState> = fc
   .record({
     ceiling: clocks,
     clusterId: clocks,
     recoveredLastId: fc.nat(),
     directoryId: clocks,
     formerDirectoryIds: fc.array(clocks, { maxLength: 32 }),
-    lives: fc.nat(),
+    startCount: fc.nat(),
     heard: numbers,
     directoryIds: numbers,
     rounds,
@@ -59,9 +59,9 @@ const memories: fc.Arbitrary<ClockMemory> = fc
   })
   .map(({ state, ...rest }) => ({ ...rest, ...state }));
 
-function bytesOf(memory: ClockMemory): Bytes {
+function bytesOf(memory: DirectoryState): Bytes {
   const storage = new ManualStorage();
-  saveClockMemory(storage, memory, new Keeper(), 0);
+  saveDirectoryState(storage, memory, new Keeper(), 0);
   storage.complete();
   return storage.stored(CLOCK) ?? expect.unreachable("it was stored");
 }
@@ -70,7 +70,7 @@ describe("the memory of clocks", () => {
   it("comes back as it was saved", () => {
     fc.assert(
       fc.property(memories, (memory) => {
-        expect(decodeClockMemory(bytesOf(memory))).toEqual(memory);
+        expect(decodeDirectoryState(bytesOf(memory))).toEqual(memory);
       }),
     );
   });
@@ -78,19 +78,19 @@ describe("the memory of clocks", () => {
   it("is fsynced under its own name, and asked for there", () => {
     const storage = new ManualStorage();
     const keeper = new Keeper();
-    saveClockMemory(storage, NO_CLOCK_MEMORY, keeper, 4);
+    saveDirectoryState(storage, NEW_DIRECTORY_STATE, keeper, 4);
     expect(storage.appends.map(({ key, durability }) => [key, durability])).toEqual([[CLOCK, "fsync"]]);
     storage.complete();
     expect(keeper.stored).toEqual([4]);
-    loadClockMemory(storage, keeper, 5);
+    loadDirectoryState(storage, keeper, 5);
     storage.answer();
-    expect(keeper.rows).toEqual([[5, bytesOf(NO_CLOCK_MEMORY)]]);
+    expect(keeper.rows).toEqual([[5, bytesOf(NEW_DIRECTORY_STATE)]]);
   });
 
   it("of a member that has none is absent", () => {
     const storage = new ManualStorage();
     const keeper = new Keeper();
-    loadClockMemory(storage, keeper, 5);
+    loadDirectoryState(storage, keeper, 5);
     storage.answer();
     expect(keeper.rows).toEqual([[5, null]]);
   });
@@ -103,7 +103,7 @@ describe("the memory of clocks", () => {
       recoveredLastId: 9,
       directoryId: 0xa1b2_c3d4_e5f6,
       formerDirectoryIds: [0x11, 0x12],
-      lives: 258,
+      startCount: 258,
       heard: HEARD,
       directoryIds,
       rounds: new Map([[2, { session: 0x0a0b, round: 0x0c0d }]]),
@@ -124,11 +124,11 @@ describe("bytes that are none", () => {
       fc.property(memories, fc.integer({ min: 0, max: 255 }), (memory, format) => {
         const bytes = bytesOf(memory);
         for (let end = 0; end < bytes.length; end++) {
-          expect(decodeClockMemory(bytes.subarray(0, end))).toBeNull();
+          expect(decodeDirectoryState(bytes.subarray(0, end))).toBeNull();
         }
-        expect(decodeClockMemory(new Uint8Array([...bytes, 0]))).toBeNull();
+        expect(decodeDirectoryState(new Uint8Array([...bytes, 0]))).toBeNull();
         bytes[0] = format;
-        expect(decodeClockMemory(bytes) === null).toBe(format !== 6);
+        expect(decodeDirectoryState(bytes) === null).toBe(format !== 6);
       }),
       { numRuns: 300 },
     );
@@ -136,18 +136,18 @@ describe("bytes that are none", () => {
 
   it("with a clock that is no safe integer are refused", () => {
     const bytes = bytesOf({
-      ...NO_CLOCK_MEMORY,
+      ...NEW_DIRECTORY_STATE,
       ceiling: Number.MAX_SAFE_INTEGER,
       directoryId: Number.MAX_SAFE_INTEGER,
-      lives: 1,
+      startCount: 1,
       heard: new Map([[1, Number.MAX_SAFE_INTEGER]]),
       directoryIds: new Map([[1, Number.MAX_SAFE_INTEGER]]),
     });
-    expect(decodeClockMemory(bytes)).not.toBeNull();
+    expect(decodeDirectoryState(bytes)).not.toBeNull();
     for (const at of [2, 18, 32, 46]) {
       const beyond = bytes.slice();
       beyond[at] = 0x20;
-      expect(decodeClockMemory(beyond)).toBeNull();
+      expect(decodeDirectoryState(beyond)).toBeNull();
     }
   });
 
@@ -157,7 +157,7 @@ describe("bytes that are none", () => {
       .map(([start, rest]) => new Uint8Array([...start, ...rest]));
     fc.assert(
       fc.property(hostile, (bytes) => {
-        const memory = decodeClockMemory(bytes);
+        const memory = decodeDirectoryState(bytes);
         if (memory === null) return;
         const { ceiling, directoryId, heard, directoryIds } = memory;
         expect(

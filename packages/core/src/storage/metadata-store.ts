@@ -20,7 +20,7 @@ const TOPOLOGY_KEY = metadataKey("topology");
 const LATEST_TOPOLOGY_KEY = metadataKey("latest-topology");
 const ADDRESSES_KEY = metadataKey("addresses");
 
-export interface ClockMemory {
+export interface DirectoryState {
   /** Upper bound of every clock that this member has minted for a dot; 0 if it has never minted. */
   readonly ceiling: number;
   /** Distinguishes this cluster from others of the same name; 0 if the directory has not joined a cluster yet. */
@@ -30,7 +30,7 @@ export interface ClockMemory {
   /** Ids of the directories whose data this directory has recovered, including its own earlier ids. Newest last. */
   readonly formerDirectoryIds: readonly number[];
   /** Number of starts in this directory, including the current one. Unlike a clock, this count never goes back. */
-  readonly lives: number;
+  readonly startCount: number;
   /** The highest clock heard from each peer. */
   readonly heard: ReadonlyMap<MemberId, number>;
   /** The id of each peer's data directory. */
@@ -47,12 +47,12 @@ export interface ClockMemory {
   readonly acceptorFloor: number;
 }
 
-export const NO_CLOCK_MEMORY: ClockMemory = {
+export const NEW_DIRECTORY_STATE: DirectoryState = {
   ceiling: 0,
   clusterId: 0,
   directoryId: 0,
   formerDirectoryIds: [],
-  lives: 0,
+  startCount: 0,
   heard: new Map(),
   directoryIds: new Map(),
   rounds: new Map(),
@@ -62,18 +62,18 @@ export const NO_CLOCK_MEMORY: ClockMemory = {
   acceptorFloor: 0,
 };
 
-/** Reads the stored `ClockMemory`. `handler.onRows` gets one value, to be passed to `decodeClockMemory`. */
-export function loadClockMemory(storage: Storage, handler: StorageHandler, tag: number): void {
+/** Reads the stored `DirectoryState`. `handler.onRows` gets one value, to be passed to `decodeDirectoryState`. */
+export function loadDirectoryState(storage: Storage, handler: StorageHandler, tag: number): void {
   storage.get(CLOCK_KEY, handler, tag);
 }
 
-/** Whether `storageKey` is the key of the `ClockMemory` row. */
-export function isClockMemoryKey(storageKey: Bytes): boolean {
+/** Whether `storageKey` is the key of the `DirectoryState` row. */
+export function isDirectoryStateKey(storageKey: Bytes): boolean {
   return bytesEqual(storageKey, CLOCK_KEY);
 }
 
-/** Decodes a stored `ClockMemory`; null if the bytes are malformed or in a format that this release cannot read. */
-export function decodeClockMemory(bytes: Bytes): ClockMemory | null {
+/** Decodes a stored `DirectoryState`; null if the bytes are malformed or in a format that this release cannot read. */
+export function decodeDirectoryState(bytes: Bytes): DirectoryState | null {
   const reader = new ByteReader(bytes, 0, bytes.length);
   if (reader.u8() !== FORMAT) return null;
   const ceiling = reader.u64();
@@ -81,7 +81,7 @@ export function decodeClockMemory(bytes: Bytes): ClockMemory | null {
   const directoryId = reader.u64();
   const heard = readNumbers(reader);
   const directoryIds = readNumbers(reader);
-  const lives = reader.u32();
+  const startCount = reader.u32();
   const sessions = readNumbers(reader);
   const numbers = readNumbers(reader);
   const state = reader.u8();
@@ -96,7 +96,7 @@ export function decodeClockMemory(bytes: Bytes): ClockMemory | null {
     clusterId,
     directoryId,
     formerDirectoryIds,
-    lives,
+    startCount,
     heard,
     directoryIds,
     rounds,
@@ -115,9 +115,9 @@ export function decodeClockMemory(bytes: Bytes): ClockMemory | null {
  * u64, former directory ids (count u8, then u64 each). A map is a count u16, then member u32 and number u64 for each
  * entry.
  */
-export function saveClockMemory(
+export function saveDirectoryState(
   storage: Storage,
-  memory: ClockMemory,
+  memory: DirectoryState,
   handler: StorageHandler,
   tag: number,
 ): void {
@@ -131,7 +131,7 @@ export function saveClockMemory(
   writer.u64(memory.directoryId);
   writeNumbers(writer, heard);
   writeNumbers(writer, directoryIds);
-  writer.u32(memory.lives);
+  writer.u32(memory.startCount);
   writeNumbers(writer, new Map([...rounds].map(([member, { session }]) => [member, session])));
   writeNumbers(writer, new Map([...rounds].map(([member, { round }]) => [member, round])));
   const notRecovering = memory.isEmpty ? EMPTY : SOUND;

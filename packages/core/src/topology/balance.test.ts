@@ -11,8 +11,8 @@ const options = { goals: new Goals(3), atOnce: 8, isReachable };
 
 /** Returns the next topology, with all moves in progress completed. */
 function arrived(topology: Topology): Topology {
-  const preferenceLists = topology.preferenceLists.map(({ guest, ...list }) =>
-    guest === undefined ? list : { ...list, replicas: withArrived(list.replicas, guest) },
+  const preferenceLists = topology.preferenceLists.map(({ move, ...list }) =>
+    move === undefined ? list : { ...list, replicas: withArrived(list.replicas, move) },
   );
   return followedBy(topology, { preferenceLists });
 }
@@ -21,10 +21,10 @@ function settled(topology: Topology): { readonly topology: Topology; readonly co
   let now = topology;
   let copied = 0;
   for (let next = balanced(now, options); next !== null; next = balanced(now, options)) {
-    const guests = next.preferenceLists.flatMap(({ guest }) => (guest === undefined ? [] : [guest.member]));
-    for (const member of new Set(guests))
-      expect(guests.filter((guest) => guest === member).length).toBeLessThanOrEqual(options.atOnce);
-    copied += guests.length;
+    const moves = next.preferenceLists.flatMap(({ move }) => (move === undefined ? [] : [move.member]));
+    for (const member of new Set(moves))
+      expect(moves.filter((move) => move === member).length).toBeLessThanOrEqual(options.atOnce);
+    copied += moves.length;
     now = arrived(next);
   }
   return { topology: now, copied };

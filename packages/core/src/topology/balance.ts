@@ -76,7 +76,7 @@ export interface BalanceOptions {
  */
 export function balanced(topology: Topology, options: BalanceOptions): Topology | null {
   const { members, preferenceLists: lists } = topology;
-  if (lists.some(({ guest }) => guest !== undefined)) return null;
+  if (lists.some(({ move }) => move !== undefined)) return null;
   // Start no moves while paused or during a handover between regions, whose `ready` list refers to the current
   // replicas.
   const isStill = topology.isPaused === true || awaitedHere(topology).length > 0;
@@ -118,10 +118,10 @@ function nextMoves(topology: Topology, { goals: known, atOnce }: BalanceOptions)
   const arriving = new Map<MemberId, number>();
   return lists.map((list, partition) => {
     const next = towards(list, goals[partition] ?? list, mayReorder, lost);
-    if (next.guest === undefined) return next;
-    const before = arriving.get(next.guest.member) ?? 0;
+    if (next.move === undefined) return next;
+    const before = arriving.get(next.move.member) ?? 0;
     if (before >= atOnce) return list;
-    arriving.set(next.guest.member, before + 1);
+    arriving.set(next.move.member, before + 1);
     return next;
   });
 }
@@ -146,7 +146,7 @@ function towards(
   const position = vacant >= 0 ? vacant : isShort ? replicas.length : place;
   const busy = member === undefined ? replicas : [...replicas, member];
   const fallbacks = goal.fallbacks.filter((fallback) => !busy.includes(fallback));
-  if (member !== undefined) return { ...list, fallbacks, guest: { member, position, stage: "fills" } };
+  if (member !== undefined) return { ...list, fallbacks, move: { member, position, stage: "copying" } };
   const ordered = mayReorder ? goal.replicas : replicas;
   if (fallbacks.join() === list.fallbacks.join() && ordered.join() === replicas.join()) return list;
   return { ...list, replicas: ordered, fallbacks };
@@ -200,14 +200,14 @@ function planOf(
   let replicas = 0;
   let moving = 0;
   const settled = topology.preferenceLists.map((list) => {
-    const { guest } = list;
-    if (guest === undefined) return list;
+    const { move } = list;
+    if (move === undefined) return list;
     moving++;
-    for (const id of [...list.replicas, guest.member])
+    for (const id of [...list.replicas, move.member])
       if (!isReachable(id) && !isGone(topology, id)) awaited.add(id);
-    if (guest.stage === "leaves") return list;
+    if (move.stage === "draining") return list;
     replicas++;
-    return { ...list, replicas: withArrived(list.replicas, guest) };
+    return { ...list, replicas: withArrived(list.replicas, move) };
   });
   // No move starts during a handover from another region, so that region's unreachable members hold up the moves too.
   for (const { from } of takenOver(topology)) {

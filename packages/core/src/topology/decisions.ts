@@ -48,9 +48,7 @@ export function withDecision(
   if (!isServedIn(info, target.id))
     return { ok: false, text: `${region} gets its data of ${info.name} still; see: kvorum namespace list` };
   if (target.change !== undefined) return { ok: false, text: `${region} does not serve clients now` };
-  if (
-    fromAll(topology).some(({ preferenceLists }) => preferenceLists.some(({ guest }) => guest !== undefined))
-  )
+  if (fromAll(topology).some(({ preferenceLists }) => preferenceLists.some(({ move }) => move !== undefined)))
     return { ok: false, text: "partitions are moving; wait for the end with: kvorum moves --wait" };
   const from = decision.from ?? decision.region;
   const next: Decision = { region: target.id, since: epoch + 1, run: decision.run };

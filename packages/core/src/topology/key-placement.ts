@@ -55,7 +55,7 @@ export class KeyPlacement {
     return electorateOf(this.#topology, info.n, partition);
   }
 
-  /** Returns the members of `electorateOf`: the replicas, and a guest that is joining. */
+  /** Returns the members of `electorateOf`: the replicas, and a moving member that is joining. */
   replicasOf(namespace: NamespaceId, slot: number): readonly MemberId[] {
     return this.electorateOf(namespace, slot).members;
   }
@@ -64,7 +64,7 @@ export class KeyPlacement {
     return this.electorateOf(namespaceOfRecordKey(storageKey), slotOfRecordKey(storageKey));
   }
 
-  /** Returns a slot's replicas in `region`, which receive writes from other regions. Excludes the guest of a move. */
+  /** Returns a slot's replicas in `region`, which receive writes from other regions. Excludes the moving member of a move. */
   replicasIn(region: RegionId, namespace: NamespaceId, slot: number): readonly MemberId[] {
     if (!this.isIn(region, namespace)) return [];
     const { regions = [], preferenceLists } = this.#topology;
@@ -161,9 +161,9 @@ export class KeyPlacement {
     const info = this.#current().get(namespaceOfRecordKey(storageKey));
     if (info === undefined) return [];
     if (!this.#isHere(info)) return this.#replicasElsewhere(storageKey);
-    const { replicas, guest } = preferenceListOf(this.#topology, slotOfRecordKey(storageKey));
+    const { replicas, move } = preferenceListOf(this.#topology, slotOfRecordKey(storageKey));
     const first = [...replicas.slice(0, info.n), ...this.#replicasElsewhere(storageKey)];
-    return guest?.stage === "leaves" && guest.position < info.n ? [...first, guest.member] : first;
+    return move?.stage === "draining" && move.position < info.n ? [...first, move.member] : first;
   }
 
   /**
@@ -196,13 +196,13 @@ export class KeyPlacement {
   }
 
   /**
-   * Whether `member` stores the key's record: as a replica, or as the guest of a move, which may not count in quorums.
+   * Whether `member` stores the key's record: as a replica, or as the moving member of a move, which may not count in quorums.
    */
   holds(member: MemberId, storageKey: Bytes): boolean {
     const info = this.#current().get(namespaceOfRecordKey(storageKey));
     if (info === undefined || !this.#isHere(info)) return false;
-    const { replicas, guest } = preferenceListOf(this.#topology, slotOfRecordKey(storageKey));
-    const position = guest?.member === member ? guest.position : replicas.indexOf(member);
+    const { replicas, move } = preferenceListOf(this.#topology, slotOfRecordKey(storageKey));
+    const position = move?.member === member ? move.position : replicas.indexOf(member);
     return position >= 0 && position < info.n;
   }
 

@@ -22,20 +22,18 @@ export function listsAfterLoss(
   const isGone = ({ replicas }: PreferenceList): boolean => replicas.every((id) => lost.has(id));
   const anew = lists.some(isGone) ? placedAnew(lists, members, copies, fallbacksMax) : [];
   return lists.map((list, partition) => {
-    const { replicas, fallbacks, guest } = list;
-    const hasGuest = guest !== undefined && !lost.has(guest.member);
+    const { replicas, fallbacks, move } = list;
+    const hasMove = move !== undefined && !lost.has(move.member);
     if (isGone(list)) {
-      const next = hasGuest
-        ? { replicas: withArrived(replicas, guest), fallbacks }
-        : (anew[partition] ?? list);
-      return { ...withoutGuest(next), since: epoch };
+      const next = hasMove ? { replicas: withArrived(replicas, move), fallbacks } : (anew[partition] ?? list);
+      return { ...withoutMove(next), since: epoch };
     }
-    if (guest === undefined) return list;
+    if (move === undefined) return list;
     // Cancel a move that is still copying unless it replaces a lost replica: it would enlarge quorums that have no
     // replica to spare.
-    const isRepair = lost.has(replicas[guest.position] ?? 0);
-    const isInTheWay = guest.stage === "fills" && !isRepair && replicas.some((id) => lost.has(id));
-    return hasGuest && !isInTheWay ? list : withoutGuest(list);
+    const isRepair = lost.has(replicas[move.position] ?? 0);
+    const isInTheWay = move.stage === "copying" && !isRepair && replicas.some((id) => lost.has(id));
+    return hasMove && !isInTheWay ? list : withoutMove(list);
   });
 }
 
@@ -91,6 +89,6 @@ export function lostAmong(members: readonly MemberInfo[]): ReadonlySet<MemberId>
  * Cancels the move of a partition. This is safe at any stage, because each quorum during a move includes a quorum of
  * `replicas`.
  */
-export function withoutGuest({ replicas, fallbacks, since = 1 }: PreferenceList): PreferenceList {
+export function withoutMove({ replicas, fallbacks, since = 1 }: PreferenceList): PreferenceList {
   return { replicas, fallbacks, since };
 }

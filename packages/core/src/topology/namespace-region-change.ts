@@ -9,7 +9,7 @@
  * so: deleted keys would come back, since the other regions remove their tombstones.
  */
 import type { MemberId } from "../model/member.ts";
-import type { NamespaceId, NamespaceInfo, PlaceChange } from "../model/namespace.ts";
+import type { NamespaceId, NamespaceInfo, NamespaceRegionChange } from "../model/namespace.ts";
 import type { Epoch, RegionId, Topology } from "../model/topology.ts";
 import {
   type Lists,
@@ -100,7 +100,7 @@ function withChange(
 function withOtherWish(
   topology: Topology,
   info: NamespaceInfo,
-  { kind, region }: PlaceChange,
+  { kind, region }: NamespaceRegionChange,
   wanted: readonly RegionId[],
 ): NextTopology | null {
   const { regions: all = [], ...rest } = info;

@@ -5,7 +5,7 @@ import { memberAt } from "../ring/cluster.fixture.ts";
 import { formTopology } from "../ring/form-topology.ts";
 import { regionsWith, seenBy } from "../ring/regions.ts";
 import { describeDifference, topologyText } from "../ring/topology-text.ts";
-import { type MemberChange, afterChange } from "./topology-request.ts";
+import { type TopologyRequest, afterChange } from "./topology-request.ts";
 import { withCleared } from "./namespace-region-change.ts";
 import { relationOf, withMember, withNamespace } from "./succession.ts";
 
@@ -36,12 +36,12 @@ function having(topology: Topology, name: string, regions: readonly string[]): T
   return next;
 }
 
-function changed(topology: Topology, change: MemberChange): Topology | string {
+function changed(topology: Topology, change: TopologyRequest): Topology | string {
   const next = afterChange(topology, change, DEFAULT_LIMITS);
   return next?.ok === true ? next.topology : (next?.text ?? "no change");
 }
 
-function after(topology: Topology, change: MemberChange): Topology {
+function after(topology: Topology, change: TopologyRequest): Topology {
   const next = changed(topology, change);
   if (typeof next === "string") throw new Error(next);
   return next;

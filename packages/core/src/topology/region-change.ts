@@ -169,7 +169,7 @@ function listsOf(
 }
 
 export function isMoving({ preferenceLists }: Topology): boolean {
-  return preferenceLists.some(({ guest }) => guest !== undefined);
+  return preferenceLists.some(({ move }) => move !== undefined);
 }
 
 function namesOf(members: readonly MemberInfo[]): string {

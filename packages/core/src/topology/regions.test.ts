@@ -7,7 +7,7 @@ import { checkPlacement } from "../ring/placement-check.ts";
 import { fromAll, localMembers, regionNames, regionOf, seenBy } from "../ring/regions.ts";
 import { topologyText } from "../ring/topology-text.ts";
 import { Goals, balanced } from "./balance.ts";
-import { type MemberChange, afterChange } from "./topology-request.ts";
+import { type TopologyRequest, afterChange } from "./topology-request.ts";
 import { regionGone } from "./region-change.ts";
 import { relationOf, withMember } from "./succession.ts";
 
@@ -32,7 +32,7 @@ function topologyOfTwo(): Topology {
   return result.topology;
 }
 
-function changed(topology: Topology, change: MemberChange): Topology {
+function changed(topology: Topology, change: TopologyRequest): Topology {
   const next = afterChange(topology, change, DEFAULT_LIMITS);
   if (next?.ok !== true) throw new Error(next?.text);
   return next.topology;
@@ -67,7 +67,7 @@ test("a region moves its own partitions, and leaves the others alone", () => {
   const heavier = changed(seenBy(topologyOfTwo(), 7), { kind: "weigh", member: 7, weight: 3 });
   const options = { goals: new Goals(1), atOnce: 100, isReachable: () => true };
   const moving = balanced(heavier, options);
-  expect(moving?.preferenceLists.some(({ guest }) => guest?.member === 7)).toBe(true);
+  expect(moving?.preferenceLists.some(({ move }) => move?.member === 7)).toBe(true);
   const eu = seenBy(moving ?? heavier, 1);
   expect(eu.preferenceLists).toEqual(topologyOfTwo().preferenceLists);
   expect(balanced(seenBy(heavier, 1), options)).toBeNull();

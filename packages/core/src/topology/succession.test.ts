@@ -4,7 +4,7 @@ import type { PreferenceList, Topology } from "../model/topology.ts";
 import { memberAt, topologyOf } from "../ring/cluster.fixture.ts";
 import { topologyText } from "../ring/topology-text.ts";
 import { Goals, balanced } from "./balance.ts";
-import { type MemberChange, afterChange } from "./topology-request.ts";
+import { type TopologyRequest, afterChange } from "./topology-request.ts";
 import { afterLeaving, relationOf, withMember } from "./succession.ts";
 
 const place = (id: number) => memberAt(id, { host: `host-${id}`, zone: "a", weight: 1 });
@@ -68,15 +68,15 @@ test("in a partition with a lost replica, that one is replaced first", () => {
   const anew = balanced(changed(weighed, { kind: "remove", member: 5, state: "lost" }), options);
   for (const { preferenceLists } of [lost, anew ?? five]) {
     const repairs = preferenceLists.filter(
-      ({ replicas, guest }) => replicas.includes(5) && guest !== undefined,
+      ({ replicas, move }) => replicas.includes(5) && move !== undefined,
     );
-    expect(new Set(repairs.map(({ replicas, guest }) => replicas[guest?.position ?? -1]))).toEqual(
+    expect(new Set(repairs.map(({ replicas, move }) => replicas[move?.position ?? -1]))).toEqual(
       new Set([5]),
     );
   }
 });
 
-function changed(topology: Topology, change: MemberChange): Topology {
+function changed(topology: Topology, change: TopologyRequest): Topology {
   const next = afterChange(topology, change, DEFAULT_LIMITS);
   if (next?.ok !== true) throw new Error(next?.text);
   return next.topology;
@@ -109,23 +109,23 @@ test("a member that is being removed can be kept, and one that has left or was l
 test("what was not copied yet when a change is taken back stays where it is", () => {
   const planned = (topology: Topology): Topology =>
     balanced(topology, { goals: new Goals(3), atOnce: 99, isReachable: () => true }) ?? topology;
-  const guests = (topology: Topology): number =>
-    topology.preferenceLists.filter(({ guest }) => guest !== undefined).length;
+  const moves = (topology: Topology): number =>
+    topology.preferenceLists.filter(({ move }) => move !== undefined).length;
   const filling = planned(withFour());
-  expect(guests(filling)).toBeGreaterThan(0);
-  expect(guests(changed(filling, { kind: "remove", member: 4, state: "leaves" }))).toBe(0);
+  expect(moves(filling)).toBeGreaterThan(0);
+  expect(moves(changed(filling, { kind: "remove", member: 4, state: "leaves" }))).toBe(0);
   const settled = { ...filling, preferenceLists: planned(withFour()).preferenceLists.map(arrived) };
   const leaving = planned(changed(settled, { kind: "remove", member: 1, state: "leaves" }));
-  expect(guests(leaving)).toBeGreaterThan(0);
+  expect(moves(leaving)).toBeGreaterThan(0);
   const kept = changed(leaving, { kind: "keep", member: 1 });
-  expect(guests(kept)).toBe(0);
+  expect(moves(kept)).toBe(0);
   expect(kept.preferenceLists.map(({ replicas }) => replicas)).toEqual(
     settled.preferenceLists.map(({ replicas }) => replicas),
   );
 });
 
-function arrived({ replicas, fallbacks, guest }: PreferenceList): PreferenceList {
-  return { replicas: guest ? replicas.with(guest.position, guest.member) : replicas, fallbacks };
+function arrived({ replicas, fallbacks, move }: PreferenceList): PreferenceList {
+  return { replicas: move ? replicas.with(move.position, move.member) : replicas, fallbacks };
 }
 
 test("a member takes the place of a lost one in one epoch", () => {

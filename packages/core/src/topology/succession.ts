@@ -110,8 +110,8 @@ export function withMember(topology: Topology, wish: MemberWish, limits: Limits)
  */
 export function afterLeaving(topology: Topology, id: MemberId): Topology | null {
   const { members, preferenceLists } = topology;
-  const has = ({ replicas, fallbacks, guest }: PreferenceList) =>
-    replicas.includes(id) || fallbacks.includes(id) || guest?.member === id;
+  const has = ({ replicas, fallbacks, move }: PreferenceList) =>
+    replicas.includes(id) || fallbacks.includes(id) || move?.member === id;
   const state = members.find((member) => member.id === id)?.state;
   if (state !== "leaves" || preferenceLists.some(has)) return null;
   const next = members.map((member) => (member.id === id ? { ...member, state: "left" as const } : member));

@@ -7,13 +7,13 @@ import { hostCount } from "../ring/domains.ts";
 import { type Lists, fencedIn, fromAll, listsOfAll, localMembers, seenFrom } from "../ring/regions.ts";
 import { topologyProblems } from "../ring/topology-problems.ts";
 import { decidedWithout, withDecision } from "./decisions.ts";
-import { listsAfterLoss, withoutGuest } from "./lost-replicas.ts";
+import { listsAfterLoss, withoutMove } from "./lost-replicas.ts";
 import { lackingIn } from "./namespace-regions.ts";
 import { withPlaces } from "./namespace-region-change.ts";
 import { decidedAlone, withRegion, withoutRegion } from "./region-change.ts";
 import { type MemberWish, type NextTopology, followedBy, withMember } from "./succession.ts";
 
-export type MemberChange =
+export type TopologyRequest =
   /** Adds a member. `replaces` names a member that is lost for good and whose place the new one takes, or is null. */
   | { readonly kind: "add"; readonly wish: MemberWish; readonly replaces: MemberId | null }
   /** Changes a member's weight, and so its share of the data. */
@@ -43,7 +43,11 @@ export type MemberChange =
  * Returns the next topology with `change` applied, or why it is refused; null if the change is in effect already.
  * `topology` must be a plain value, not a `LiveTopology`.
  */
-export function afterChange(topology: Topology, change: MemberChange, limits: Limits): NextTopology | null {
+export function afterChange(
+  topology: Topology,
+  change: TopologyRequest,
+  limits: Limits,
+): NextTopology | null {
   if (change.kind === "pause") {
     const { isPaused } = change;
     const isSo = (topology.isPaused ?? false) === isPaused;
@@ -109,7 +113,7 @@ function withoutMember(
   }
   // Cancel the moves to the leaving member that are still copying: it would only have to hand that data over again.
   const preferenceLists = topology.preferenceLists.map((list) =>
-    list.guest?.member === member.id && list.guest.stage === "fills" ? withoutGuest(list) : list,
+    list.move?.member === member.id && list.move.stage === "copying" ? withoutMove(list) : list,
   );
   return { ok: true, topology: followedBy(topology, { members, preferenceLists }) };
 }
@@ -209,8 +213,8 @@ function withKept(topology: Topology, { state, ...member }: MemberInfo): NextTop
     const seen = seenFrom(topology, member.region);
     // Cancel the moves away from this member that are still copying, so that it keeps those partitions.
     const preferenceLists = seen.preferenceLists.map((list) =>
-      list.guest?.stage === "fills" && list.replicas[list.guest.position] === member.id
-        ? withoutGuest(list)
+      list.move?.stage === "copying" && list.replicas[list.move.position] === member.id
+        ? withoutMove(list)
         : list,
     );
     const members = replaced(topology.members, member);
@@ -245,8 +249,8 @@ function withWeight(
   return { ok: true, topology: followedBy(topology, { members }) };
 }
 
-function isMoving({ guest }: PreferenceList): boolean {
-  return guest !== undefined;
+function isMoving({ move }: PreferenceList): boolean {
+  return move !== undefined;
 }
 
 function withPartitions(topology: Topology, partitions: number, limits: Limits): NextTopology | null {

@@ -115,7 +115,7 @@ function fullTopology(plain: Topology): Required<Topology> {
     replicas: [3, 1],
     fallbacks: [4, 5],
     since: 6,
-    guest: { member: 2, position: 1, stage: "joins" },
+    move: { member: 2, position: 1, stage: "joint" },
   };
   const region: Required<Region> = {
     id: 2,

@@ -47,9 +47,9 @@ export class UserStore {
    */
   async news(): Promise<Bytes | null> {
     if ((this.#member.topology.regions ?? []).length > 0) return this.#newsFromAfar();
-    const head = await this.#look(true);
+    const head = await this.#readUsers(true);
     if (head === null || head.clock === this.#clock) return null;
-    const found = await this.#look(false);
+    const found = await this.#readUsers(false);
     if (found === null) return null;
     this.#clock = found.clock;
     return found.value;
@@ -90,7 +90,7 @@ export class UserStore {
   }
 
   /** Quorum read of the users' key. Null if the key has no value or no quorum answers. */
-  #look(headOnly: boolean): Promise<Found | null> {
+  #readUsers(headOnly: boolean): Promise<Found | null> {
     const request = {
       namespace: SYSTEM_NAMESPACE,
       key: KEY,

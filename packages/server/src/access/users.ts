@@ -93,8 +93,8 @@ export class Users {
       };
       this.#use(this.#accounts);
     }
-    this.#timer = setInterval(() => void this.#look(), LOOK_EVERY_MS).unref();
-    await this.#look();
+    this.#timer = setInterval(() => void this.#poll(), LOOK_EVERY_MS).unref();
+    await this.#poll();
   }
 
   stop(): void {
@@ -140,7 +140,7 @@ export class Users {
     throw new StoreError("OVERLOADED others change users at the same time; nothing was written; try again");
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     if (this.#isLooking) return;
     this.#isLooking = true;
     const news = await this.#store.news();

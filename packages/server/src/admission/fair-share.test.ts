@@ -47,7 +47,7 @@ describe("while modest clients are about", () => {
     const { fairShare, places } = fairShareOf(60, 1);
     for (const place of places.slice(0, greedy)) place.isGreedy = true;
     expect(fairShare.share(1024, true)).toBe(1024);
-    fairShare.isPressed = true;
+    fairShare.hasLightClients = true;
     expect([fairShare.share(1024, true), fairShare.share(1024, false)]).toEqual([share, 1024]);
   });
 
@@ -110,7 +110,7 @@ describe("while the process is busy", () => {
 
 test("greedy connections may have more while the process waits for something else, and modest ones are about", () => {
   const { fairShare, places } = fairShareOf(1, 1);
-  fairShare.isPressed = true;
+  fairShare.hasLightClients = true;
   const [only] = places;
   if (only === undefined) throw new Error("one");
   only.isGreedy = true;

@@ -39,7 +39,7 @@ export class FairShare {
    */
   readonly openLoops = { underWay: 0, busy: 0 };
   /** Whether light clients were active recently, so that greedy connections must be throttled. */
-  isPressed = false;
+  hasLightClients = false;
   /**
    * Whether the last load sample saw no request answered. Requests then wait because of a fault, not because of load.
    */
@@ -61,8 +61,8 @@ export class FairShare {
     this.#greedyMost = limits.fairShareGreedyMax;
   }
 
-  onTurnEnd(nowMs: number, isPressed: boolean): void {
-    this.isPressed = isPressed;
+  onTurnEnd(nowMs: number, hasLightClients: boolean): void {
+    this.hasLightClients = hasLightClients;
     const load = this.load.look(nowMs, this.openLoops.busy > 0);
     if (load !== null) this.adapt(load);
   }
@@ -88,7 +88,7 @@ export class FairShare {
 
   /** How many requests one connection, or one multi-key command, may have in flight now. Never more than `most`. */
   share(most: number, isGreedy: boolean): number {
-    if (isGreedy && this.isPressed) return Math.min(most, partOf(this.#greedyMost, this.greedy, 1));
+    if (isGreedy && this.hasLightClients) return Math.min(most, partOf(this.#greedyMost, this.greedy, 1));
     const { fairShareMax, fairShareMin } = this.#limits;
     if (this.underWay < this.#soon) return most;
     return Math.min(most, partOf(this.#soon, this.busy, this.underWay < fairShareMax ? fairShareMin : 1));

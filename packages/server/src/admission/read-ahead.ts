@@ -44,7 +44,7 @@ export class ReadAhead {
   /** Starts checking a connection whose socket has been paused, to resume reading if its client stalls. */
   watch(reader: PausedReader): void {
     this.#paused.add(reader);
-    this.#lookSoon();
+    this.#checkSoon();
   }
 
   /** Stops checking a connection, because its socket was resumed or closed. */
@@ -52,17 +52,17 @@ export class ReadAhead {
     this.#paused.delete(reader);
   }
 
-  #look(): void {
+  #check(): void {
     this.#timer = null;
     for (const reader of this.#paused) {
       if (!this.admits(reader)) continue;
       this.#paused.delete(reader);
       reader.readOn();
     }
-    if (this.#paused.size > 0) this.#lookSoon();
+    if (this.#paused.size > 0) this.#checkSoon();
   }
 
-  #lookSoon(): void {
-    if (this.#timer === null) this.#timer = setTimeout(() => this.#look(), STALL_MS).unref();
+  #checkSoon(): void {
+    if (this.#timer === null) this.#timer = setTimeout(() => this.#check(), STALL_MS).unref();
   }
 }

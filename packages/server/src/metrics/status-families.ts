@@ -210,7 +210,7 @@ function treeFamilies(path: readonly string[], content: unknown): Family[] {
   if (!isObject(content)) return [];
   // In a nested object the keys are data, such as failure codes, so they become label values of a single metric.
   if (path.length > 1) {
-    const label = path[0] === "budget" ? "claim" : "code";
+    const label = path[0] === "budget" ? "class" : "code";
     const samples = samplesOf(label, entriesOf(content));
     return [family(shortened(path), kindOf(path), helpOf(path), samples)];
   }

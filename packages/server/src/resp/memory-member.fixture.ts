@@ -27,7 +27,7 @@ import {
   type GetHandler,
   type Limits,
   type MemberApi,
-  type MemberChange,
+  type TopologyRequest,
   type MemberId,
   type MemberInfo,
   type MemberStatus,
@@ -109,7 +109,7 @@ interface Failure {
   readonly text: string;
 }
 
-const NO_CLAIMS = { hints: 0, readRepair: 0, exchange: 0, regions: 0, scrub: 0 };
+const NO_WORK = { hints: 0, readRepair: 0, exchange: 0, regions: 0, housekeeping: 0 };
 
 export class MemoryMember implements MemberApi {
   readonly id: MemberId;
@@ -287,7 +287,11 @@ export class MemoryMember implements MemberApi {
     return "";
   }
 
-  changeMembers(change: MemberChange, _timeoutMs: number, ended: (code: "OK", text: string) => void): void {
+  changeMembers(
+    change: TopologyRequest,
+    _timeoutMs: number,
+    ended: (code: "OK", text: string) => void,
+  ): void {
     this.asked.push(JSON.stringify(change));
     ended("OK", "");
   }
@@ -296,7 +300,7 @@ export class MemoryMember implements MemberApi {
     return [];
   }
 
-  planMoves(change: MemberChange | null): MovePlan | string {
+  planMoves(change: TopologyRequest | null): MovePlan | string {
     const goals = new Map(this.topology.members.map(({ id }) => [id, change === null ? 16 : 8]));
     return { replicas: 0, moving: 0, awaited: [], goals, partitionBytes: 1_000 };
   }
@@ -398,9 +402,9 @@ export class MemoryMember implements MemberApi {
         foregroundTailMs: 0,
         foregroundTailMsMax: 25,
         halvings: 0,
-        waiting: NO_CLAIMS,
-        operations: NO_CLAIMS,
-        bytes: NO_CLAIMS,
+        waiting: NO_WORK,
+        operations: NO_WORK,
+        bytes: NO_WORK,
       },
       hints: {
         references: 0,

@@ -73,15 +73,15 @@ export class Certificates {
 
   /** Starts polling the files for changes. */
   watch(events: Events, everyMs = LOOK_EVERY_MS): void {
-    this.#timer = setInterval(() => void this.#look(events), everyMs).unref();
-    void this.#look(events);
+    this.#timer = setInterval(() => void this.#reloadIfChanged(events), everyMs).unref();
+    void this.#reloadIfChanged(events);
   }
 
   stop(): void {
     if (this.#timer !== null) clearInterval(this.#timer);
   }
 
-  async #look(events: Events): Promise<void> {
+  async #reloadIfChanged(events: Events): Promise<void> {
     this.#warn(events);
     const stamp = stampOf(this.#files);
     // Certificate and key are replaced one after the other, so reload only when the files are unchanged between two

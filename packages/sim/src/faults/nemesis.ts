@@ -3,7 +3,7 @@
  * timing, so that removing one class does not change the others. Each fault ends after a while, and `World.healAll`
  * ends all of them.
  */
-import type { MemberChange, MemberId, Prng } from "@kvorum/core";
+import type { TopologyRequest, MemberId, Prng } from "@kvorum/core";
 import { between, exponential, oneIn, pick } from "../world/draws.ts";
 import type { Hang } from "../world/disk.ts";
 import type { FileCall } from "../world/disk-ports.ts";
@@ -346,7 +346,7 @@ class Striker implements Target {
     const api = this.#world.member(this.#anyone()).process?.api ?? null;
     if (api === null) return false;
     const { length } = api.topology.preferenceLists;
-    const change: MemberChange =
+    const change: TopologyRequest =
       oneIn(this.#random, 6) && length < PARTITIONS_MAX
         ? { kind: "split", partitions: 2 * length }
         : { kind: "weigh", member: this.#anyone(), weight: pick(this.#random, [1, 2, 5]) };

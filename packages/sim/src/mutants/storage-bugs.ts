@@ -127,7 +127,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
   {
     name: "ceiling forgotten",
     trap: "a restart knows nothing of the clocks that were minted before it",
-    patches: [patch("member/boot.js", "decodeClockMemory(stored)", "NO_CLOCK_MEMORY")],
+    patches: [patch("member/boot.js", "decodeDirectoryState(stored)", "NEW_DIRECTORY_STATE")],
     checkers: ["stops", ...SAFETY],
     seed: 3,
   },

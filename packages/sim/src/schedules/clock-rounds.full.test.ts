@@ -279,15 +279,15 @@ function regionLeavesInClockRound(k: OneKey): readonly string[] {
  */
 function coordinatorBecomesReplica(k: OneKey): readonly string[] {
   const { world } = k;
-  const guest = (): PreferenceList["guest"] =>
-    preferenceListOf(seenBy(world.latestTopology, A), slotOf(keyBytes(k.key))).guest;
+  const move = (): PreferenceList["move"] =>
+    preferenceListOf(seenBy(world.latestTopology, A), slotOf(keyBytes(k.key))).move;
   for (const replica of REPLICAS) for (const other of [X, Y]) world.network.slow(other, replica, 500);
   change(k.script, A, { kind: "remove", member: C, state: "leaves" });
-  k.until("the move", () => guest() !== undefined);
+  k.until("the move", () => move() !== undefined);
   k.hold([...REPLICAS, X, Y], FAR, /HINT/);
-  const at = guest()?.member ?? X;
+  const at = move()?.member ?? X;
   const sets: Reply[] = [];
-  for (; guest()?.stage === "fills"; k.pass(25)) sets.push(k.set(at, "value", { w: EACH_QUORUM }));
+  for (; move()?.stage === "copying"; k.pass(25)) sets.push(k.set(at, "value", { w: EACH_QUORUM }));
   k.pass(100);
   k.expect("acknowledged writes", sets.filter(({ code }) => code === "OK").length, 0);
   return k.wrong;

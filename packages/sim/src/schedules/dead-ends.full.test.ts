@@ -86,8 +86,8 @@ class Site {
 /** For each stage of a move, a predicate for whether a partition's move to the new member has reached that stage. */
 const STAGES = {
   added: () => true,
-  fills: ({ guest }, id) => guest?.member === id && guest.stage === "fills",
-  joins: ({ guest }, id) => guest?.member === id && guest.stage === "joins",
+  copying: ({ move }, id) => move?.member === id && move.stage === "copying",
+  joint: ({ move }, id) => move?.member === id && move.stage === "joint",
   arrived: ({ replicas }, id) => replicas.includes(id),
 } satisfies Record<string, (list: PreferenceList, newcomer: MemberId) => boolean>;
 
@@ -119,12 +119,12 @@ function newcomerDies(
   problems.push(...site.probe(1));
   if (problems.length > 0) return problems;
   expect(site.adviceAt(2)[0]).toEqual({ kind: "remove-lost", members: [`member-${newcomer}`] });
-  return [...followAdvice(world, stage === "joins"), ...site.probe(2, 3)];
+  return [...followAdvice(world, stage === "joint"), ...site.probe(2, 3)];
 }
 
 describe.each([3, 5])("of %i members", (members) => {
   describe.each([false, true])("with one that is replaced: %s", (isReplacing) => {
-    test.each(["added", "fills", "joins", "arrived"] as const)("the newcomer dies in stage %s", (stage) => {
+    test.each(["added", "copying", "joint", "arrived"] as const)("the newcomer dies in stage %s", (stage) => {
       expect(newcomerDies(core, members, isReplacing, stage)).toEqual([]);
     });
   });
@@ -135,7 +135,7 @@ test("what is written while a lost replica is replaced outlives the loss of anot
   const { world } = site;
   site.lose(3);
   join(world, world.member(1), 3);
-  site.until(() => world.latestTopology.preferenceLists.some((list) => STAGES.joins(list, 4)));
+  site.until(() => world.latestTopology.preferenceLists.some((list) => STAGES.joint(list, 4)));
   expect(site.probe(1)).toEqual([]);
   expect(followAdvice(world, true)).toEqual([]);
   site.lose(1);
@@ -188,7 +188,7 @@ test.each([1, 2])("a cluster of %i loses a newcomer while that counts in its quo
   const { world } = site;
   expect(site.probe(1)).toEqual([]);
   join(world, world.member(1));
-  site.until(() => world.latestTopology.preferenceLists.some((list) => STAGES.joins(list, members + 1)));
+  site.until(() => world.latestTopology.preferenceLists.some((list) => STAGES.joint(list, members + 1)));
   site.lose(members + 1);
   expect([...followAdvice(world, false), ...site.probe(1)]).toEqual([]);
 });
@@ -239,7 +239,7 @@ test("a step that is refused for long is reported, until it is not refused any m
   const site = new Site(core, 3);
   const { world, script } = site;
   join(world, world.member(1));
-  site.until(() => world.latestTopology.preferenceLists.some((list) => STAGES.fills(list, 4)));
+  site.until(() => world.latestTopology.preferenceLists.some((list) => STAGES.copying(list, 4)));
   for (const id of [1, 2, 3]) world.member(id).disk.isFull = true;
   world.pass(10_000);
   expect(site.adviceAt(4)).toMatchObject([{ kind: "step-refused", member: "member-4", code: "DISKFULL" }]);
@@ -261,7 +261,7 @@ testPlanted([
   {
     bug: "a member that replaces a lost one is needed for quorums before it has arrived",
     patches: [patch("ring/placement.js", 'replaced?.state === "lost"', "false")],
-    run: (code) => newcomerDies(code, 3, true, "joins"),
+    run: (code) => newcomerDies(code, 3, true, "joint"),
   },
   {
     bug: "the advice is to remove members one by one, though too few are left to decide that",
@@ -270,7 +270,7 @@ testPlanted([
   },
   {
     bug: "a full disk refuses the repairs without which a partition cannot move",
-    patches: [patch("replica/admission.js", "guest?.member === sender", "false")],
+    patches: [patch("replica/admission.js", "move?.member === sender", "false")],
     run: disksAtReserve,
   },
 ]);

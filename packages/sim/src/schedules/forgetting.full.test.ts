@@ -47,9 +47,7 @@ test.each(SHAPES)("nothing comes back, and nothing goes too early, while a membe
 test.each([
   {
     bug: "members are asked once",
-    patches: [
-      patch("forgetting/forget-round.js", '"ask", "wait", "ask again", "forget"', '"ask", "forget"'),
-    ],
+    patches: [patch("forgetting/forget-round.js", '"ask", "wait", "ask again", "forget"', '"ask", "forget"')],
   },
   {
     bug: "members of one region are asked",

@@ -179,9 +179,7 @@ testPlanted([
   },
   {
     bug: "what was compared with a recovering member is never compared again",
-    patches: [
-      patch("recovery/recovery-goal.js", "(!proof.isSound && peers.reachable(replica))", "false"),
-    ],
+    patches: [patch("recovery/recovery-goal.js", "(!proof.isSound && peers.reachable(replica))", "false")],
     run: restoreTwo,
   },
   {

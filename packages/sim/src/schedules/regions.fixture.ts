@@ -1,7 +1,7 @@
 /** Helpers for scripted clusters of several regions: conditional writes and topology changes. */
 import {
   type ConditionalRequest,
-  type MemberChange,
+  type TopologyRequest,
   preferenceListOf,
   readTopology,
   seenBy,
@@ -52,7 +52,7 @@ export function decide(script: Script, member: number, key: string, text: string
 }
 
 /** Requests a topology change at `member`, retrying until it succeeds. Throws if the change is invalid or times out. */
-export function change({ world }: Script, member: number, wish: MemberChange): void {
+export function change({ world }: Script, member: number, wish: TopologyRequest): void {
   let isDone = false;
   const ask = (code: string): void => {
     if (code === "INVALID") throw new Error(`${wish.kind} is refused`);

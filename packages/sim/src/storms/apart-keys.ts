@@ -6,7 +6,7 @@
 import {
   type GetResult,
   type MemberApi,
-  type MemberChange,
+  type TopologyRequest,
   type MemberId,
   type NamespaceId,
   type NamespaceInfo,
@@ -129,7 +129,7 @@ export class ApartKeys {
     return this.#world.latestTopology.namespaces.find(({ name }) => name === NAME);
   }
 
-  #change(member: MemberId, change: MemberChange): void {
+  #change(member: MemberId, change: TopologyRequest): void {
     this.#apiOf(member)?.changeMembers(change, TIMEOUT_MS, () => undefined);
   }
 

@@ -4,7 +4,7 @@
  * Afterwards, an operator who only follows the cluster's advice must end up with a serving cluster. Acknowledged writes
  * must survive, unless all members that held them may be among the lost.
  */
-import { Prng, type MemberChange } from "@kvorum/core";
+import { Prng, type TopologyRequest } from "@kvorum/core";
 import { checkReads } from "../checkers/quorum-reads.ts";
 import type { Operation } from "../history/history.ts";
 import { followAdvice, join, start } from "./operator.ts";
@@ -100,7 +100,7 @@ class Storm {
     const member = world.member(this.#anyone());
     const api = member.process?.api ?? null;
     const what = this.#random.below(14);
-    const change = (one: MemberChange): void => api?.changeMembers(one, 3_000, () => undefined);
+    const change = (one: TopologyRequest): void => api?.changeMembers(one, 3_000, () => undefined);
     if (what < 4) change({ kind: "weigh", member: this.#anyone(), weight: 1 + this.#random.below(4) });
     else if (what === 4) this.#join(member);
     else if (what === 5) change({ kind: "remove", member: this.#anyone(), state: "leaves" });
@@ -124,15 +124,15 @@ class Storm {
   }
 
   /**
-   * Sometimes destroys a member permanently. Prefers the target of a partition move (its `guest`), because each stage
+   * Sometimes destroys a member permanently. Prefers the target of a partition move (its `move`), because each stage
    * of a move is too short to be hit by chance.
    */
   #loseForEver(): void {
     const { world } = this.#script;
     const { members, preferenceLists: lists } = world.latestTopology;
-    const guest = lists[this.#random.below(lists.length)]?.guest;
-    if (this.#deathsLeft === 0 || this.#random.below(guest === undefined ? 40 : 6) > 0) return;
-    const victim = guest !== undefined && this.#random.below(3) > 0 ? guest.member : this.#anyone();
+    const move = lists[this.#random.below(lists.length)]?.move;
+    if (this.#deathsLeft === 0 || this.#random.below(move === undefined ? 40 : 6) > 0) return;
+    const victim = move !== undefined && this.#random.below(3) > 0 ? move.member : this.#anyone();
     const hasSurvivor = members.some(
       ({ id, state }) => id !== victim && state === undefined && world.member(id).hasRecovered,
     );

@@ -5,7 +5,7 @@
 import {
   type Advice,
   type MemberApi,
-  type MemberChange,
+  type TopologyRequest,
   type MemberId,
   type Topology,
   readTopology,
@@ -51,7 +51,7 @@ function isFinished(world: World): boolean {
 }
 
 function follow(world: World, api: MemberApi, advice: Advice, replaces: boolean): void {
-  const command = (change: MemberChange): void => api.changeMembers(change, COMMAND_MS, () => undefined);
+  const command = (change: TopologyRequest): void => api.changeMembers(change, COMMAND_MS, () => undefined);
   switch (advice.kind) {
     case "remove-lost": {
       const [member] = lostAfterStarting(world, advice.members);

@@ -6,7 +6,7 @@
  */
 import {
   DEFAULT_LIMITS,
-  type MemberChange,
+  type TopologyRequest,
   type MemberId,
   Prng,
   readTopology,
@@ -118,7 +118,7 @@ class Storm {
     const one = 1 + this.#random.below(9);
     const api = world.member(one).process?.api ?? null;
     const region = REGIONS[this.#random.below(3)] ?? "";
-    const change = (wish: MemberChange): void => api?.changeMembers(wish, 3_000, () => undefined);
+    const change = (wish: TopologyRequest): void => api?.changeMembers(wish, 3_000, () => undefined);
     const what = this.#random.below(16);
     if (what < 4) change({ kind: "add-region", region: "region-3" });
     else if (what < 7) this.#join(7 + this.#random.below(3), one);

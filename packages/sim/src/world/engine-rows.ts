@@ -3,8 +3,8 @@ import {
   type Bytes,
   type JournaledStorage,
   type MemberId,
-  decodeClockMemory,
-  isClockMemoryKey,
+  decodeDirectoryState,
+  isDirectoryStateKey,
 } from "@kvorum/core";
 import { type MemoryEngine, MemoryTable } from "@kvorum/core/memory";
 
@@ -12,8 +12,8 @@ export type EngineRows = readonly (readonly [Bytes, Bytes])[];
 
 /** Whether the member that owns `rows` has recorded the directory id of member `id`. */
 export function hasMet(rows: EngineRows, id: MemberId): boolean {
-  const row = rows.find(([key]) => isClockMemoryKey(key));
-  return row !== undefined && decodeClockMemory(row[1])?.directoryIds.has(id) === true;
+  const row = rows.find(([key]) => isDirectoryStateKey(key));
+  return row !== undefined && decodeDirectoryState(row[1])?.directoryIds.has(id) === true;
 }
 
 /** Returns `rows` with the writes and range deletes of the journal `rounds` applied. */

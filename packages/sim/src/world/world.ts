@@ -166,7 +166,7 @@ export class World {
     const { epoch } = this.latestTopology;
     const lists = fromAll(this.latestTopology).flatMap(({ preferenceLists }) => preferenceLists);
     return (
-      lists.every(({ guest }) => guest === undefined) &&
+      lists.every(({ move }) => move === undefined) &&
       this.latestTopology.namespaces.every(({ decision }) => decision?.from === undefined) &&
       ids.every((id) => this.member(id).process?.api?.topology.epoch === epoch)
     );

@@ -68,7 +68,7 @@ export class Conditionals implements AskHost {
     else hotRequests.onWrite(storageKey);
     const deadlineMs = timers.nowMs() + request.timeoutMs;
     const asked = { request, storageKey, asker: self, asking: READ, deadlineMs, handler };
-    this.#lookOr(asked, () => this.#send(asked));
+    this.#readOr(asked, () => this.#send(asked));
   }
 
   /**
@@ -100,7 +100,7 @@ export class Conditionals implements AskHost {
     }
     const deadlineMs = timers.nowMs() + timeoutMs;
     const asked = { request, storageKey, asker: peer, asking: { ...given, carried }, deadlineMs, handler };
-    this.#lookOr(asked, () => this.#propose(asked));
+    this.#readOr(asked, () => this.#propose(asked));
   }
 
   proposeHere(ask: Ask, asking: Asking): void {
@@ -132,7 +132,7 @@ export class Conditionals implements AskHost {
    * Tries to answer a serial read without a proposer, which works for most keys because no write is in flight. Calls
    * `otherwise` for writes, and when that fast path does not apply or fails.
    */
-  #lookOr(asked: Proposable, otherwise: () => void): void {
+  #readOr(asked: Proposable, otherwise: () => void): void {
     const parts = this.#parts;
     const { request, storageKey, handler } = asked;
     const isRead =

@@ -179,7 +179,7 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
       if (this.poll.isAwaited(replica)) this.parts.probes.onOvertaken(replica, this.#askedMs);
     const plan = this.decided(this.#own);
     if (plan.needsRound) this.#giveUp();
-    else if (!this.isFirm(this.#own, plan.nowMs)) this.#askMajority();
+    else if (!this.atMajority(this.#own, plan.nowMs)) this.#askMajority();
     else {
       this.#end();
       answerAll(this.parts, plan, null);

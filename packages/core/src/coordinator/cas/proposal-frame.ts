@@ -144,7 +144,7 @@ export abstract class ProposalFrame extends CoordinatorOperation {
    * the version live again; or a new expiry may have been acknowledged meanwhile. The caller must ask again, which
    * passes on this member's clock.
    */
-  protected isFirm(record: Bytes | null, nowMs: number): boolean {
+  protected atMajority(record: Bytes | null, nowMs: number): boolean {
     return !expiresWithin(record, this.#askedClockMs, nowMs);
   }
 

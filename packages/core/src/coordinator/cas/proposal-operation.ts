@@ -123,7 +123,8 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     if (this.#hasProposed || (entry.corrupt && !isRead)) this.#prepare();
     // If nothing will be written, look instead of preparing. A promise is stored on disk, and for a key without a
     // record it would never be removed.
-    else if (isRead || isBallot(this.#proposer.ballot) || !this.decided(this.#own).needsRound) this.#look();
+    else if (isRead || isBallot(this.#proposer.ballot) || !this.decided(this.#own).needsRound)
+      this.#readAcceptors();
     else this.#prepare();
   }
 
@@ -271,7 +272,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     this.parts.store.withEntry(this.where.storageKey, true, this, this.id);
   }
 
-  #look(): void {
+  #readAcceptors(): void {
     this.#enter("looking");
     this.#askAll(NO_BALLOT);
   }
@@ -353,7 +354,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     const base = this.#promises.base();
     const plan = this.decided(base, outcomes);
     if (plan.verdicts.length < this.jobs.length) this.#postpone(plan);
-    else if (!this.isFirm(base, plan.nowMs)) this.#open();
+    else if (!this.atMajority(base, plan.nowMs)) this.#open();
     else if (!plan.needsRound && this.#promises.isClean) this.#answer(plan);
     else if (isBallot(ballot)) this.#propose(plan, ballot);
     else this.#prepare();

@@ -36,15 +36,15 @@ export class EachRegion extends Timer implements WriteHandler, Crossing {
     this.#missing.set(region, false);
   }
 
-  onCrossed(region: string, isFirm: boolean): void {
-    if (isFirm) this.#missing.delete(region);
+  onCrossed(region: string, atMajority: boolean): void {
+    if (atMajority) this.#missing.delete(region);
     else this.#missing.set(region, true);
-    this.#look();
+    this.#endIfDone();
   }
 
   onWriteEnd(end: WriteEnd): void {
     this.#end = end;
-    if (end.code === "OK") this.#look();
+    if (end.code === "OK") this.#endIfDone();
     else this.#tell(end);
   }
 
@@ -54,7 +54,7 @@ export class EachRegion extends Timer implements WriteHandler, Crossing {
     else this.#fail("TIMEOUT", `did not acknowledge within ${this.#timeoutMs} ms`);
   }
 
-  #look(): void {
+  #endIfDone(): void {
     if (this.#end?.code !== "OK") return;
     if (this.#missing.size === 0) this.#tell(this.#end);
     else if ([...this.#missing.values()].every((isThere) => isThere))

@@ -5,7 +5,7 @@
  */
 import { type Bytes, EMPTY_BYTES, copyBytes } from "../../base/bytes.ts";
 import { OUTCOMES, type OutcomeCode } from "../../base/outcome.ts";
-import type { BudgetWaiter, Claim } from "../../control/budget.ts";
+import type { BudgetWaiter, WorkClass } from "../../control/budget.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Epoch } from "../../model/topology.ts";
 import { QUORUM, replicasNeeded } from "../../quorum/needed.ts";
@@ -28,7 +28,7 @@ export class PassOnOperation extends CoordinatorOperation implements BudgetWaite
    * stored.
    */
   readonly #deadline: number;
-  readonly #claim: Claim | null;
+  readonly #workClass: WorkClass | null;
   /** The sender's topology epoch when it sent the record. */
   readonly #sentEpoch: Epoch;
   /** Topology epoch in which the key's replicas were looked up. */
@@ -37,7 +37,7 @@ export class PassOnOperation extends CoordinatorOperation implements BudgetWaite
   #isDone = false;
 
   /**
-   * `claim` is the class of background work that the record is charged to, or null if a client is waiting for it.
+   * `workClass` is the class of background work that the record is charged to, or null if a client is waiting for it.
    * Copies `key` and `record`.
    */
   constructor(
@@ -45,7 +45,7 @@ export class PassOnOperation extends CoordinatorOperation implements BudgetWaite
     peer: MemberId,
     id: number,
     deadline: number,
-    claim: Claim | null,
+    workClass: WorkClass | null,
     key: Bytes,
     record: Bytes,
   ) {
@@ -53,7 +53,7 @@ export class PassOnOperation extends CoordinatorOperation implements BudgetWaite
     this.#path = new ReplyPath(parts.peers, peer, id);
     this.#sentEpoch = parts.peers.frameEpoch;
     this.#deadline = deadline;
-    this.#claim = claim;
+    this.#workClass = workClass;
     this.#key = copyBytes(key);
     this.#record = copyBytes(record);
   }
@@ -64,19 +64,19 @@ export class PassOnOperation extends CoordinatorOperation implements BudgetWaite
    */
   start(): void {
     const { budget, limits } = this.parts;
-    const claim = this.#claim;
-    const isFull = claim !== null && budget.waiting(claim) >= limits.regionHintsInFlightMax;
+    const workClass = this.#workClass;
+    const isFull = workClass !== null && budget.waiting(workClass) >= limits.regionHintsInFlightMax;
     const code = isFull ? "OVERLOADED" : this.#refusal();
     if (code !== "OK") {
       this.#end(code, false);
       return;
     }
-    if (claim === null) {
+    if (workClass === null) {
       this.onGranted();
       return;
     }
-    budget.request(claim, this);
-    budget.charge(claim, this.#key.length + this.#record.length);
+    budget.request(workClass, this);
+    budget.charge(workClass, this.#key.length + this.#record.length);
   }
 
   onGranted(): void {
@@ -158,13 +158,13 @@ export class PassOnOperation extends CoordinatorOperation implements BudgetWaite
     else if (state === "impossible" && this.#commit?.isStored === true) this.#end("OK", false);
   }
 
-  #end(code: OutcomeCode, isFirm: boolean): void {
+  #end(code: OutcomeCode, atMajority: boolean): void {
     if (this.#isDone) return;
     this.#isDone = true;
     if (this.#commit?.stop(this.id) === true) this.id = 0;
     this.retire();
     const writer = this.#path.writer("foreground");
     if (writer !== null)
-      encodeReplicated(writer, this.#path.id, OUTCOMES[code].wire, isFirm, false, EMPTY_BYTES);
+      encodeReplicated(writer, this.#path.id, OUTCOMES[code].wire, atMajority, false, EMPTY_BYTES);
   }
 }

@@ -153,7 +153,7 @@ export class PutOperation
     const { request, seen, found } = this.#write;
     const held = this.#found === null ? entry.latest : mergeRecords(entry.latest, this.#found);
     if (found === null) this.#existed = hasLive(held, this.parts.clock.nowMs());
-    if (seen !== null && !knowsSeen(held, seen, this.#forgotten())) this.#look();
+    if (seen !== null && !knowsSeen(held, seen, this.#forgotten())) this.#readForContext();
     else if (request.kind === "delete" && seen === null && found === null && !this.#existed)
       this.refuse(
         "QUORUM",
@@ -179,7 +179,7 @@ export class PutOperation
    * dots can supersede exactly them. The first read asks a majority, so as not to wait for a slow replica. A dot may be
    * at fewer replicas than that, so the next read asks all reachable ones.
    */
-  #look(): void {
+  #readForContext(): void {
     const { storageKey, replicas, extra } = this.where;
     const { reachableReplicas } = this.replication;
     if (this.#lookedAt > 0 && this.#lookedAt >= reachableReplicas) {

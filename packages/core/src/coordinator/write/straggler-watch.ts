@@ -40,17 +40,17 @@ class StragglerWatch extends CoordinatorOperation {
 
   override onReplicated(peer: MemberId, code: OutcomeCode, fsynced: boolean): void {
     this.#replication.onAnswer(peer, code, fsynced);
-    this.#look();
+    this.#endIfDone();
   }
 
   override onPeerDown(peer: MemberId): void {
     this.#replication.onFailure(peer);
-    this.#look();
+    this.#endIfDone();
   }
 
   override onBulkDown(peer: MemberId): void {
     this.#replication.onBulkDown(peer);
-    this.#look();
+    this.#endIfDone();
   }
 
   override onPeerForgot(peer: MemberId): void {
@@ -65,7 +65,7 @@ class StragglerWatch extends CoordinatorOperation {
     this.#end();
   }
 
-  #look(): void {
+  #endIfDone(): void {
     if (!this.#replication.isAwaited) this.#end();
   }
 

@@ -57,7 +57,7 @@ export class SlotMasters {
   }
 
   isOwn(slot: number, nowMs: number): boolean {
-    if (nowMs >= this.#lookMs) this.#look(nowMs);
+    if (nowMs >= this.#lookMs) this.#refresh(nowMs);
     return this.#bySlot[slot]?.id === this.#self;
   }
 
@@ -67,7 +67,7 @@ export class SlotMasters {
     return isSettled ? (this.#bySlot[slot] ?? null) : null;
   }
 
-  #look(nowMs: number): void {
+  #refresh(nowMs: number): void {
     this.#lookMs = nowMs + LOOK_EVERY_MS;
     const runs = this.#view.runs();
     if (runs === this.#runs) return;

@@ -5,7 +5,7 @@
 import {
   type Bytes,
   type MemberApi,
-  type MemberChange,
+  type TopologyRequest,
   type MemberId,
   type MemberInfo,
   topologyText,
@@ -39,7 +39,7 @@ export function addMember(member: MemberApi, slot: ReplySlot, words: readonly By
 
 const ADD = "ADD-MEMBER";
 
-function addition(member: MemberApi, words: readonly Bytes[]): MemberChange | string {
+function addition(member: MemberApi, words: readonly Bytes[]): TopologyRequest | string {
   const [, name = "", host = "", zone = "", region = ""] = words.map(utf8);
   const [peer, resp, http] = words.slice(6, 9).map((word) => parseAddress(utf8(word)));
   const weight = wholeNumber(words[5] ?? EMPTY_BYTES, 1, WEIGHT_MAX);
@@ -55,7 +55,7 @@ function addition(member: MemberApi, words: readonly Bytes[]): MemberChange | st
 
 /** Argument parser of each verb. Returns the change, or a usage text if the arguments are wrong. */
 const CHANGES: Readonly<
-  Record<string, (member: MemberApi, words: readonly Bytes[]) => MemberChange | string>
+  Record<string, (member: MemberApi, words: readonly Bytes[]) => TopologyRequest | string>
 > = {
   [ADD]: addition,
   "WEIGH-MEMBER": (member, words) => {
@@ -91,7 +91,7 @@ function idOf(member: MemberApi, words: readonly Bytes[]): MemberId {
 }
 
 /** Returns the ids of the existing members that `change` refers to. */
-function membersIn(change: MemberChange): readonly MemberId[] {
+function membersIn(change: TopologyRequest): readonly MemberId[] {
   if (change.kind === "add") return change.replaces === null ? [] : [change.replaces];
   if ("members" in change) return change.members;
   return "member" in change ? [change.member] : [];
@@ -103,7 +103,7 @@ function changeOf(
   slot: ReplySlot,
   verb: string,
   words: readonly Bytes[],
-): MemberChange | null {
+): TopologyRequest | null {
   const change = CHANGES[verb]?.(member, words) ?? `one of ${Object.keys(CHANGES).join(", ")}`;
   const { cluster } = member.topology;
   if (typeof change === "string") slot.error(`ERR KV.ADMIN ${verb} takes ${change}`);
@@ -140,7 +140,7 @@ export function moves(member: MemberApi, slot: ReplySlot, words: readonly Bytes[
   if (change !== null) replyMoves(member, slot, change);
 }
 
-function replyMoves(member: MemberApi, slot: ReplySlot, change: MemberChange | null): void {
+function replyMoves(member: MemberApi, slot: ReplySlot, change: TopologyRequest | null): void {
   const plan = member.planMoves(change);
   if (typeof plan === "string") return slot.error(`ERR ${plan}; nothing was changed`);
   const { topology } = member;

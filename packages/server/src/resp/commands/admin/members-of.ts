@@ -5,7 +5,7 @@ import type { AdminAnswers } from "./answers.ts";
 export function membersOf(member: MemberApi): AdminAnswers["MEMBERS"] {
   const { members } = member.topology;
   const preferenceLists = fromAll(member.topology).flatMap((seen) => seen.preferenceLists);
-  const moving = preferenceLists.flatMap(({ guest }) => (guest === undefined ? [] : [guest]));
+  const moving = preferenceLists.flatMap(({ move }) => (move === undefined ? [] : [move]));
   return members.map((info) => ({
     id: info.id,
     name: info.name,
@@ -20,7 +20,7 @@ export function membersOf(member: MemberApi): AdminAnswers["MEMBERS"] {
     self: info.id === member.id,
     state: info.state ?? "stays",
     partitions: preferenceLists.filter(({ replicas }) => replicas.includes(info.id)).length,
-    arriving: moving.filter((guest) => guest.member === info.id && guest.stage !== "leaves").length,
-    leaving: moving.filter((guest) => guest.member === info.id && guest.stage === "leaves").length,
+    arriving: moving.filter((move) => move.member === info.id && move.stage !== "draining").length,
+    leaving: moving.filter((move) => move.member === info.id && move.stage === "draining").length,
   }));
 }

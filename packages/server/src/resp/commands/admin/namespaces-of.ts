@@ -5,7 +5,7 @@
 import {
   type Bytes,
   type MemberApi,
-  type MemberChange,
+  type TopologyRequest,
   type NamespaceInfo,
   decisionOf,
   regionsWith,
@@ -69,7 +69,7 @@ export function changeNamespace(
   if (namespace === undefined)
     return slot.error("ERR there is no namespace of this name; KV.ADMIN NAMESPACES lists them");
   const region = utf8(argument(words, 1));
-  const change: MemberChange =
+  const change: TopologyRequest =
     verb === "DECIDE-NAMESPACE"
       ? { kind: "decide", namespace, region }
       : { kind: "place", namespace, regions: region.split(",") };
