@@ -55,8 +55,7 @@ export default class ProgressReporter extends MinimalReporter {
 
   /** @override @param {TestCase} test */
   onTestCaseReady(test) {
-    // Reports arrive in batches, so a test may be reported after its file has ended. Do not mark the file as running
-    // again.
+    // Reports arrive in batches, so a test may be reported after its file has ended. Do not mark the file as running again.
     if (this.running.has(test.module.id))
       this.running.set(test.module.id, `${basename(test.module.moduleId)}: ${test.name}`);
   }

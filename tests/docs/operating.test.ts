@@ -25,10 +25,7 @@ function calleeName(node: SyntaxNode): string {
   return isNode(named) && typeof named["name"] === "string" ? named["name"] : "";
 }
 
-/**
- * Finds event names in a source file: kebab-case string literals passed to `tellers`. Messages differ by containing
- * spaces.
- */
+/** Finds event names in a source file: kebab-case string literals passed to `tellers`. Messages differ by containing spaces. */
 function toldIn(path: string, text: string): string[] {
   const found: string[] = [];
   for (const { node } of walk(parse(path, text))) {

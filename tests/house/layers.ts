@@ -1,7 +1,6 @@
 /**
- * Checks the layering of imports. `layers.json` lists each package's "rooms" (folders of `src`) in layers, lowest
- * first. A room may import only itself and rooms of lower layers. Files directly in `src`, and tests, may import any
- * room of their own package.
+ * Checks the layering of imports. `layers.json` lists each package's "rooms" (folders of `src`) in layers, lowest first. A room may
+ * import only itself and rooms of lower layers. Files directly in `src`, and tests, may import any room of their own package.
  */
 import { posix } from "node:path";
 import layers from "./layers.json" with { type: "json" };
@@ -22,10 +21,7 @@ const names: Readonly<Record<Name, string>> = {
 
 interface Place {
   readonly name: string;
-  /**
-   * The most specific listed folder that contains the file. "" for a file directly in `src`, null if no listed folder
-   * matches.
-   */
+  /** The most specific listed folder that contains the file. "" for a file directly in `src`, null if no listed folder matches. */
   readonly room: string | null;
 }
 

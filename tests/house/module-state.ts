@@ -8,9 +8,7 @@ import type { Finding } from "./finding.ts";
 const functions = /^(FunctionDeclaration|FunctionExpression|ArrowFunctionExpression)$/;
 const changing =
   /^(set|add|delete|clear|push|pop|shift|unshift|splice|sort|reverse|fill|copyWithin|set(Uint|Int|Float|BigU?[Ii]nt)\d+)$/;
-/**
- * Built-in containers, which change only through visible writes. An instance of any other class may have hidden state.
- */
+/** Built-in containers, which change only through visible writes. An instance of any other class may have hidden state. */
 const containers =
   /^(Map|Set|Array|ArrayBuffer|DataView|(Uint8|Uint16|Uint32|Int8|Int16|Int32|Float32|Float64)Array)$/;
 

@@ -1,6 +1,5 @@
-// Finds constructs in core whose result depends on more than the data, so that two members or two runs could disagree.
-// Objects list integer-like keys first, `sort` without a comparator compares strings, and stack traces contain file
-// paths.
+// Finds constructs in core whose result depends on more than the data, so that two members or two runs could disagree. Objects list
+// integer-like keys first, `sort` without a comparator compares strings, and stack traces contain file paths.
 import { isCore, listCode, read } from "./sources.ts";
 import { isNode, lineAt, parse, walk, type SyntaxNode } from "./syntax.ts";
 import type { Finding } from "./finding.ts";

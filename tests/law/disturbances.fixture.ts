@@ -16,9 +16,7 @@ export function crash(site: VirtualSite): void {
   site.after(300_000, () => crash(site));
 }
 
-/**
- * Every 20 ms, makes a new random set of one-way links up to 50 times slower, so that messages arrive far out of order.
- */
+/** Every 20 ms, makes a new random set of one-way links up to 50 times slower, so that messages arrive far out of order. */
 export function lag(site: VirtualSite, random = new Prng(site.world.options.seed)): void {
   const { ids, network } = site.world;
   for (const from of ids)

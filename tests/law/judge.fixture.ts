@@ -1,7 +1,4 @@
-/**
- * Checks whether a history of Redis commands on one key is linearizable, allowing for each sample's documented
- * `Exception`.
- */
+/** Checks whether a history of Redis commands on one key is linearizable, allowing for each sample's documented `Exception`. */
 import { judge } from "../../packages/sim/src/checkers/linearizability/search.ts";
 import type { SequentialModel } from "../../packages/sim/src/checkers/linearizability/sequential-model.ts";
 import type { History, Operation } from "./play.fixture.ts";
@@ -52,9 +49,7 @@ export class Judge {
     describe: ({ operation }) => describe(operation),
   };
 
-  /**
-   * Returns a description of each history that is not linearizable. `strict` allows no exceptions, as for Redis itself.
-   */
+  /** Returns a description of each history that is not linearizable. `strict` allows no exceptions, as for Redis itself. */
   violations(
     histories: readonly History[],
     manner: "strict" | "with exceptions" = "with exceptions",

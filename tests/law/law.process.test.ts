@@ -1,7 +1,6 @@
 /**
- * Runs the linearizability check of `law.test.ts` on real processes. Redis must pass with no exceptions, which shows
- * that the reference model and the checker describe Redis correctly. A kvorum cluster must pass with the documented
- * exceptions.
+ * Runs the linearizability check of `law.test.ts` on real processes. Redis must pass with no exceptions, which shows that the
+ * reference model and the checker describe Redis correctly. A kvorum cluster must pass with the documented exceptions.
  */
 import { connect } from "node:net";
 import { Prng } from "@kvorum/core";
@@ -35,9 +34,8 @@ function realSite(ports: readonly number[], first: readonly (readonly string[])[
 }
 
 /**
- * Runs `check`, and retries a failure only if members logged a stall or a suspected peer meanwhile. Linearizability is
- * promised only while a majority answers, and on an overloaded machine members consider each other down. `silences`
- * counts such log lines.
+ * Runs `check`, and retries a failure only if members logged a stall or a suspected peer meanwhile. Linearizability is promised
+ * only while a majority answers, and on an overloaded machine members consider each other down. `silences` counts such log lines.
  */
 async function expectWhileAnswering(silences: () => number, check: () => Promise<void>): Promise<void> {
   let failure: unknown;
@@ -68,8 +66,7 @@ async function expectLawful(site: Site, system: "redis" | "kvorum", silences = (
     last: isRedis ? [] : [SIBLINGS],
   });
   const plans = [
-    // For kvorum, run only every fourth pair: real processes are slow, and `law.full.test.ts` covers all pairs on the
-    // same code.
+    // For kvorum, run only every fourth pair: real processes are slow, and `law.full.test.ts` covers all pairs on the same code.
     ...planner.pairs.filter((_, at) => isRedis || at % 4 === 0).map((pair) => planner.race(pair)),
     ...Array.from({ length: 100 }, () => planner.crowd()),
   ];

@@ -1,7 +1,6 @@
 /**
- * Checks "the law" (docs/guarantees.md): while a majority answers, Redis commands on a key create no siblings, and
- * their effects are linearizable. This is the quick check; `law.full.test.ts` covers all pairs of commands and several
- * kinds of cluster.
+ * Checks "the law" (docs/guarantees.md): while a majority answers, Redis commands on a key create no siblings, and their effects
+ * are linearizable. This is the quick check; `law.full.test.ts` covers all pairs of commands and several kinds of cluster.
  */
 import { describe, expect, test } from "vitest";
 import type { Operation } from "./play.fixture.ts";
@@ -46,8 +45,7 @@ function named(text: string): Sample {
 
 describe("the judge", () => {
   /**
-   * Judges a history that follows `SET k 1`. Each line is `from-to command -> reply`. Lines that start with `|` form
-   * one pipeline.
+   * Judges a history that follows `SET k 1`. Each line is `from-to command -> reply`. Lines that start with `|` form one pipeline.
    */
   function isLawful(lines: readonly string[], manner?: "strict"): boolean {
     const operations = ['0-1 SET $key 1 -> "OK"', ...lines].map((line, index): Operation => {

@@ -16,10 +16,7 @@ export interface Client {
 /** A list of phases that run in sequence. The clients within a phase run concurrently. */
 export type Plan = readonly (readonly Client[])[];
 
-/**
- * A final write that exposes hidden damage: siblings make `INCR` fail, and a stale causal context would hide its
- * result.
- */
+/** A final write that exposes hidden damage: siblings make `INCR` fail, and a stale causal context would hide its result. */
 const AFTERWARDS = sample("INCR $key");
 
 export interface PlannerChoices {
@@ -82,8 +79,7 @@ export class Planner {
   /** Builds a plan: set up the key with `start`, run the clients, then read the key before and after one more write. */
   #plan(start: readonly Sample[], clients: readonly (readonly (readonly Sample[])[])[]): Plan {
     const { members, spreadUs, last } = this.#choices;
-    // Number the calls in random order. The numbers determine TTLs, so `GT` and `LT` are sometimes true and sometimes
-    // false.
+    // Number the calls in random order. The numbers determine TTLs, so `GT` and `LT` are sometimes true and sometimes false.
     const count = start.length + clients.flat(2).length;
     const numbers = this.#shuffled(Array.from({ length: count }, (_, index) => index + 1));
     const callOf = (each: Sample): Call => ({ sample: each, number: numbers.pop() ?? 0 });

@@ -6,10 +6,7 @@ import type { Line, Site } from "./site.fixture.ts";
 export interface Operation {
   readonly call: Call;
   readonly member: number;
-  /**
-   * Id of the operation's pipeline. The operations of a pipeline appear in the history in the order in which they were
-   * sent.
-   */
+  /** Id of the operation's pipeline. The operations of a pipeline appear in the history in the order in which they were sent. */
   readonly batch: number;
   readonly invokedUs: number;
   readonly endedUs: number;

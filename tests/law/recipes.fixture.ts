@@ -9,8 +9,7 @@ export interface Limited {
 }
 
 /**
- * The usual rate limiter: `INCR`, then `EXPIRE` if the result is 1. Six clients, spread over the members, each run it
- * `each` times.
+ * The usual rate limiter: `INCR`, then `EXPIRE` if the result is 1. Six clients, spread over the members, each run it `each` times.
  */
 export function limit(site: Site, key: string, each: number, done: (limited: Limited) => void): void {
   const counts: string[] = [];

@@ -30,8 +30,7 @@ test.each([
     const pipeline = Array.from({ length: 5 }, () => ["INCR", `counter-${round}`]);
     const replies = lines.map((): string[] => []);
     site.run<void>((done) => {
-      // Stagger the pipelines, so that later ones arrive while earlier ones on the same connection are still in
-      // progress.
+      // Stagger the pipelines, so that later ones arrive while earlier ones on the same connection are still in progress.
       for (const delayUs of [0, 1_000, 3_000, 10_000, 30_000])
         for (const [at, line] of lines.entries())
           site.after(delayUs, () =>
@@ -86,10 +85,7 @@ describe("two regions", () => {
 });
 
 describe("one pipeline", () => {
-  /**
-   * Runs a pipeline on a new cluster. Returns its replies, and the highest number of fsyncs that any member needed for
-   * it.
-   */
+  /** Runs a pipeline on a new cluster. Returns its replies, and the highest number of fsyncs that any member needed for it. */
   function cost(
     member: number,
     commands: readonly (readonly string[])[],

@@ -1,7 +1,6 @@
 /**
- * Sample calls of every command that takes keys. Linearizability is checked for all pairs of samples, and `law.test.ts`
- * fails if a command has none. A sample does not specify its command's behaviour: `reference.fixture.ts` finds that by
- * running it.
+ * Sample calls of every command that takes keys. Linearizability is checked for all pairs of samples, and `law.test.ts` fails if a
+ * command has none. A sample does not specify its command's behaviour: `reference.fixture.ts` finds that by running it.
  */
 import { COMMANDS } from "../../packages/server/src/resp/commands/table.ts";
 import type { Command } from "../../packages/server/src/resp/session/command.ts";
@@ -38,9 +37,7 @@ export interface Sample {
   readonly meaning: (reply: Reply, nowMs: number) => unknown;
 }
 
-/**
- * A use of a sample. Each call in a history has a distinct `number` from 1 to 99, which determines its value and TTL.
- */
+/** A use of a sample. Each call in a history has a distinct `number` from 1 to 99, which determines its value and TTL. */
 export interface Call {
   readonly sample: Sample;
   readonly number: number;
@@ -206,8 +203,7 @@ export const SAMPLES: readonly Sample[] = [
   sample("EVAL $renew 1 $key 5 $ms"),
   sample("EVALSHA $renew-or-acquire 1 $key 5 $ms", OURS),
   sample("EVALSHA $obtain 1 $key 57 1 $ms", OURS),
-  // Extend by more than any other TTL, so that `GT` and `LT` never compare expiry times that differ only by clock
-  // readings.
+  // Extend by more than any other TTL, so that `GT` and `LT` never compare expiry times that differ only by clock readings.
   sample(`EVALSHA $extend 1 $key 5 ${100 * UNIT_MS} 0`, { ...OURS, exception: "stale-ttl" }),
   sample("EVALSHA $left 1 $key 5", { ...OURS, ...EXACT_READ, ...time(1, "now") }),
 ];

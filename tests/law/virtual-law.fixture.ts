@@ -7,9 +7,7 @@ import { Player } from "./play.fixture.ts";
 import { SAMPLES, SIBLINGS, SIBLINGS_ANYWHERE } from "./samples.fixture.ts";
 import { type VirtualChoices, VirtualSite } from "./virtual-site.fixture.ts";
 
-/**
- * Number of histories that run concurrently, each on its own key. Sharing heartbeats and fsyncs makes the test faster.
- */
+/** Number of histories that run concurrently, each on its own key. Sharing heartbeats and fsyncs makes the test faster. */
 const LANES = 64;
 
 /** The checker is shared by all tests of a process, because its reference model caches its results. */

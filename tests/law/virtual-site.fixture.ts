@@ -33,8 +33,7 @@ export interface VirtualChoices {
 const HANG_US = 30_000_000;
 
 /**
- * The server side of a simulated connection. Writes never block. Input that arrives while it is paused is delivered on
- * `resume`.
+ * The server side of a simulated connection. Writes never block. Input that arrives while it is paused is delivered on `resume`.
  */
 class VirtualSocket extends EventEmitter {
   readonly #site: VirtualSite;
@@ -111,8 +110,7 @@ export class VirtualSite implements Site {
         onTurnEnd: () => {
           process.onTurnEnd();
           this.#servers.get(id)?.flush();
-          // End the turn again: commands that `flush` resumed may have opened frames, and the simulator sends all
-          // frames now.
+          // End the turn again: commands that `flush` resumed may have opened frames, and the simulator sends all frames now.
           process.onTurnEnd();
         },
       };
@@ -146,8 +144,7 @@ export class VirtualSite implements Site {
   }
 
   /**
-   * Schedules `run` in a member's process, followed by the end of a turn. If the process is paused, `run` waits until
-   * it resumes.
+   * Schedules `run` in a member's process, followed by the end of a turn. If the process is paused, `run` waits until it resumes.
    */
   inProcess(member: number, run: () => void): void {
     const target = {

@@ -1,7 +1,6 @@
 /**
- * Gives the same ACL rules to a real redis-server and to kvorum. Both must accept or reject them alike, and then allow
- * the same commands, keys and passwords. Also checks that a client that selects another database never reaches database
- * 0.
+ * Gives the same ACL rules to a real redis-server and to kvorum. Both must accept or reject them alike, and then allow the same
+ * commands, keys and passwords. Also checks that a client that selects another database never reaches database 0.
  */
 import { createHash } from "node:crypto";
 import { LocalCluster } from "@kvorum/testkit";

@@ -58,9 +58,7 @@ export class Load {
     this.#mayFail = true;
   }
 
-  /**
-   * Stops the loops and reads back every acknowledged write. Returns a message for each lost write or resurrected key.
-   */
+  /** Stops the loops and reads back every acknowledged write. Returns a message for each lost write or resurrected key. */
   async lost(): Promise<readonly string[]> {
     this.#isOver = true;
     await Promise.all(this.#loops);
@@ -105,9 +103,8 @@ export class Load {
   }
 
   /**
-   * Awaits a write and returns whether its reply was `wanted`. If not, the key may have either value. When a member
-   * dies the reply may differ without an error: a library may resend a completed write, and a fallback member does not
-   * know the old value.
+   * Awaits a write and returns whether its reply was `wanted`. If not, the key may have either value. When a member dies the reply
+   * may differ without an error: a library may resend a completed write, and a fallback member does not know the old value.
    */
   async #write(
     key: string,
@@ -143,9 +140,8 @@ function textOf(error: unknown): string {
 }
 
 /**
- * Drops the errors that a busy machine can cause, if the members' logs confirm the cause. A process that is not
- * scheduled for long is suspected to be dead, which fails requests. A read may miss a write that a fallback holds for a
- * slow replica.
+ * Drops the errors that a busy machine can cause, if the members' logs confirm the cause. A process that is not scheduled for long
+ * is suspected to be dead, which fails requests. A read may miss a write that a fallback holds for a slow replica.
  */
 export function notExcused(errors: readonly string[], logs: string): readonly string[] {
   const isSuspected = logs.includes("peer-suspect");

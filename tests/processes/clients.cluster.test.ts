@@ -1,6 +1,4 @@
-/**
- * Tests popular Redis clients, unmodified, against three real members. Data written by one must be readable by another.
- */
+/** Tests popular Redis clients, unmodified, against three real members. Data written by one must be readable by another. */
 import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { promisify } from "node:util";
@@ -358,10 +356,7 @@ describe("a cluster client goes on while a member dies and returns", () => {
     }
   }
 
-  /**
-   * Kills and restarts each victim in turn, checking the client after each step. Returns the number of victims
-   * survived.
-   */
+  /** Kills and restarts each victim in turn, checking the client after each step. Returns the number of victims survived. */
   async function through(victims: readonly number[], client: Client): Promise<number> {
     await goesOn(client);
     let gone = 0;

@@ -55,8 +55,7 @@ class Writer {
 }
 
 /**
- * Wraps a child process that replies to each input line with one line. The returned function resolves to whether the
- * reply is `OK`.
+ * Wraps a child process that replies to each input line with one line. The returned function resolves to whether the reply is `OK`.
  */
 function asking(child: ChildProcess): (line: string) => Promise<boolean> {
   const { stdin, stdout } = child;

@@ -1,6 +1,4 @@
-/**
- * Key and value commands that are sent to both Redis and kvorum. Replies must be equal unless a step says otherwise.
- */
+/** Key and value commands that are sent to both Redis and kvorum. Replies must be equal unless a step says otherwise. */
 import { differs, equal, like, pipeline, type Step } from "./comparison-step.fixture.ts";
 
 const CLOCK = "the clock goes on between the two servers";

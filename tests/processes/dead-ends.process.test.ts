@@ -1,7 +1,4 @@
-/**
- * Causes disasters in a cluster of three, and recovers with the commands that docs/operating.md and `kvorum status`
- * advise.
- */
+/** Causes disasters in a cluster of three, and recovers with the commands that docs/operating.md and `kvorum status` advise. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { rmSync, writeFileSync } from "node:fs";
@@ -163,8 +160,7 @@ test("a backup is put over the old files, and the members that could tell are lo
   await site.start(1);
   await eventually(() => site.client(1).set("lock", "first", "NX"));
   await Promise.all([site.stop(1), site.lose(2), site.lose(3)]);
-  // Restore in place, like `rsync --inplace --delete`: existing files keep their inodes, and files not in the backup
-  // are deleted.
+  // Restore in place, like `rsync --inplace --delete`: existing files keep their inodes, and files not in the backup are deleted.
   execFileSync("sh", ["-c", 'cp -a "$0/." . && find . -type f ! -exec test -e "$0/{}" ";" -delete', backup], {
     cwd: dir,
   });

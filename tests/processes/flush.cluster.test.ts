@@ -1,6 +1,4 @@
-/**
- * Tests FLUSHALL and FLUSHDB with redis-cli against three real members that allow them, also while members are down.
- */
+/** Tests FLUSHALL and FLUSHDB with redis-cli against three real members that allow them, also while members are down. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { type LocalCluster, until } from "@kvorum/testkit";

@@ -40,10 +40,7 @@ function codeOf(error: Error): string | undefined {
   return error.message.split(" ")[0];
 }
 
-/**
- * Two requests: one increments the counter, the other tries to take the lock. Each resolves to its reply or its error
- * code.
- */
+/** Two requests: one increments the counter, the other tries to take the lock. Each resolves to its reply or its error code. */
 function requestsOf(client: Redis): (() => Promise<unknown>)[] {
   return [() => client.incr("c").catch(codeOf), () => client.set("lock", "second", "NX").catch(codeOf)];
 }

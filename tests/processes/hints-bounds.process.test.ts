@@ -26,10 +26,7 @@ async function limit(member: number, limits: string): Promise<void> {
   await cluster.do("start", member);
 }
 
-/**
- * Writes with `W all`, so that a fallback must take each write for the member that is down. Returns the acknowledged
- * keys.
- */
+/** Writes with `W all`, so that a fallback must take each write for the member that is down. Returns the acknowledged keys. */
 async function writeAll(clients: readonly Redis[]): Promise<string[]> {
   const acknowledged: string[] = [];
   for (let from = 0; from < WRITES; from += AT_ONCE) {

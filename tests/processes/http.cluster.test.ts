@@ -1,7 +1,4 @@
-/**
- * Tests the health, readiness and metrics endpoints of real members, also with members down and with misbehaving
- * connections.
- */
+/** Tests the health, readiness and metrics endpoints of real members, also with members down and with misbehaving connections. */
 import { connect, type Socket } from "node:net";
 import { type LocalCluster, pause, until } from "@kvorum/testkit";
 import { beforeAll, expect, test } from "vitest";

@@ -10,10 +10,7 @@
 /** A written value, or null for a delete. */
 export type Value = string | null;
 
-/**
- * How long a key is left alone after an unknown outcome: the request timeout plus a margin for clocks and slow
- * machines.
- */
+/** How long a key is left alone after an unknown outcome: the request timeout plus a margin for clocks and slow machines. */
 const REST_MS = 6_000;
 
 interface Entry {
@@ -75,10 +72,7 @@ export class Ledger {
     this.refused++;
   }
 
-  /**
-   * Checks `found`, the live values of `key` on all replicas together. Returns an error message, or null if they are
-   * valid.
-   */
+  /** Checks `found`, the live values of `key` on all replicas together. Returns an error message, or null if they are valid. */
   complaint(key: string, found: readonly string[]): string | null {
     const { acked, unknown, ackedNumber } = this.#entry(key);
     const values = new Set(unknown.values());
@@ -91,10 +85,7 @@ export class Ledger {
     return this.#says(key, found, "has LOST what");
   }
 
-  /**
-   * Checks a read that started when write number `since` was the last acknowledged. Returns an error message, or null
-   * if valid.
-   */
+  /** Checks a read that started when write number `since` was the last acknowledged. Returns an error message, or null if valid. */
   readComplaint(key: string, since: number, found: Value): string | null {
     const { lastNumber } = this.#entry(key);
     if (found === null) {

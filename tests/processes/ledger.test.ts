@@ -1,6 +1,4 @@
-/**
- * Checks that the test ledger detects lost and stale writes. Otherwise the tests that rely on it would prove nothing.
- */
+/** Checks that the test ledger detects lost and stale writes. Otherwise the tests that rely on it would prove nothing. */
 import { describe, expect, test } from "vitest";
 import { Ledger, SetLedger, numberOf, valueOf } from "./ledger.fixture.ts";
 

@@ -84,10 +84,7 @@ export class Load {
     if (this.#failure !== null) throw this.#failure;
   }
 
-  /**
-   * Reads every key, with a plain read and from all replicas, and returns a message for each error. Call only after
-   * `rest`.
-   */
+  /** Reads every key, with a plain read and from all replicas, and returns a message for each error. Call only after `rest`. */
   async complaints(): Promise<string[]> {
     const keys = await Promise.all(this.ledger.keys.map((key) => this.#keyComplaint(key)));
     const sets = await Promise.all(

@@ -1,6 +1,4 @@
-/**
- * Checks that a member that has lost acknowledged data counts in quorums again only after copying it from the others.
- */
+/** Checks that a member that has lost acknowledged data counts in quorums again only after copying it from the others. */
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { type LocalCluster, corruptBlock, pause, until } from "@kvorum/testkit";
@@ -78,10 +76,7 @@ async function startThird(): Promise<void> {
   });
 }
 
-/**
- * Writes a key, and retries on UNKNOWN, which happens when its coordinator stops. Writing the same value twice is
- * harmless.
- */
+/** Writes a key, and retries on UNKNOWN, which happens when its coordinator stops. Writing the same value twice is harmless. */
 async function write(client: Redis, name: string, value: string): Promise<void> {
   try {
     await client.set(name, value);

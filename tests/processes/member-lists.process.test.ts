@@ -1,6 +1,5 @@
 /**
- * Makes mistakes in a new cluster's member list. Checks what `kvorum init` and `kvorum status` report, and that their
- * advice works.
+ * Makes mistakes in a new cluster's member list. Checks what `kvorum init` and `kvorum status` report, and that their advice works.
  */
 import { rmSync, writeFileSync } from "node:fs";
 import { claimPorts, eventually, installedPackage } from "@kvorum/testkit";

@@ -1,7 +1,4 @@
-/**
- * Checks that the example alerts, the dashboard and docs/operating.md use only existing metrics, in valid Prometheus
- * queries.
- */
+/** Checks that the example alerts, the dashboard and docs/operating.md use only existing metrics, in valid Prometheus queries. */
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -26,19 +26,14 @@ function portsOf(id: number, moves: number): { peer: number; resp: number; http:
   return { peer: first, resp: first + 100, http: first + 200 };
 }
 
-/**
- * Runs the members. Each one's configuration lists its own current address, but the original addresses of the others.
- */
+/** Runs the members. Each one's configuration lists its own current address, but the original addresses of the others. */
 class Members {
   readonly #moves = new Map(IDS.map((id) => [id, 0]));
   readonly #running = new Map<number, Running>();
   /** Log output of the member processes that have exited. */
   #logs = "";
 
-  /**
-   * Starts a member. With `isNew` it is on a new machine, whose configuration lists the current addresses of all
-   * members.
-   */
+  /** Starts a member. With `isNew` it is on a new machine, whose configuration lists the current addresses of all members. */
   start(id: number, isNew = false): void {
     const lines = IDS.map((each) => {
       const { peer, resp, http } = portsOf(each, isNew || each === id ? (this.#moves.get(each) ?? 0) : 0);
@@ -104,8 +99,7 @@ test("members move one by one, and no request fails", async () => {
   }
   expect(await load.stop(members.logs)).toEqual([]);
 
-  // Restart all members. Their configurations have only outdated peer addresses, so they must use those in their data
-  // directories.
+  // Restart all members. Their configurations have only outdated peer addresses, so they must use those in their data directories.
   await Promise.all(IDS.map((id) => members.end(id, "SIGTERM")));
   for (const id of IDS) members.start(id);
   await members.areTogether();

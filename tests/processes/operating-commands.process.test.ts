@@ -1,7 +1,6 @@
 /**
- * Runs the procedures of docs/operating.md as they are written, with TLS and a password, both for members that
- * initialized the cluster and for members that joined it. Each machine is a directory, and `ssh`, `scp` and `systemctl`
- * are shell functions.
+ * Runs the procedures of docs/operating.md as they are written, with TLS and a password, both for members that initialized the
+ * cluster and for members that joined it. Each machine is a directory, and `ssh`, `scp` and `systemctl` are shell functions.
  */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -19,9 +18,7 @@ const HOST = "127.0.0.1";
 const PASSWORD = "the first password";
 /** The three members that docs/operating.md uses in its examples. */
 const THREE = ["apple", "pear", "quince"];
-/**
- * Names of all machines. When the three members are to join, `seed` initializes the cluster and is removed afterwards.
- */
+/** Names of all machines. When the three members are to join, `seed` initializes the cluster and is removed afterwards. */
 const MACHINES = [...THREE, "kiwi", "mango", "plum", "seed", "fig"];
 
 const { launcher, folder } = await installedPackage();
@@ -51,9 +48,8 @@ const CLOCK_AHEAD = "--import=data:text/javascript,const{now}=Date;Date.now=()=>
 const AT_RESERVE = `limits: { diskReserveBytes: ${2 ** 50} }\n`;
 
 /**
- * Shell functions that simulate the machines. CLI commands get the CA and password from environment variables, members
- * only from their configuration. The files `MACHINE.node` and `MACHINE.options` hold extra options for Node and for
- * `kvorum start`.
+ * Shell functions that simulate the machines. CLI commands get the CA and password from environment variables, members only from
+ * their configuration. The files `MACHINE.node` and `MACHINE.options` hold extra options for Node and for `kvorum start`.
  */
 const SHELL = `
 set -e
@@ -215,8 +211,7 @@ test.each<Kind>([{ members: "founders", isSecure: false }, ...SECURE])(
     expect(await load.stop(orchard.logs)).toEqual([]);
     await orchard.shell("lose quince; echo --replace quince >plum.options");
     await orchard.follow("A lost machine");
-    // Section "The cluster's secret": change it on one founder and two joined members. Members with certificates use no
-    // secret.
+    // Section "The cluster's secret": change it on one founder and two joined members. Members with certificates use no secret.
     if (!kind.isSecure) {
       await orchard.shell(`for each in mango kiwi plum; do ssh $each systemctl stop kvorum; done
         tr 0-9a-f 1-9a-f0 <orchard.secret >next; cmp -s next orchard.secret && exit 9; cat next >orchard.secret
@@ -239,9 +234,7 @@ async function hangDisk(orchard: Orchard): Promise<void> {
   );
 }
 
-/**
- * Section "Clocks": a member whose clock is too far ahead is refused, and can rejoin at once with an empty directory.
- */
+/** Section "Clocks": a member whose clock is too far ahead is refused, and can rejoin at once with an empty directory. */
 async function setClockAhead(orchard: Orchard): Promise<void> {
   writeFileSync(orchard.shop.path("quince.node"), CLOCK_AHEAD);
   await orchard.shell("ssh quince systemctl stop kvorum; ssh quince systemctl start kvorum");
@@ -287,10 +280,7 @@ async function fillDisks(orchard: Orchard): Promise<void> {
   }
 }
 
-/**
- * Runs the inline commands of section "More or fewer members", with `fig` as the fourth member. Removes `fig` at the
- * end.
- */
+/** Runs the inline commands of section "More or fewer members", with `fig` as the fourth member. Removes `fig` at the end. */
 async function changeShares(orchard: Orchard): Promise<void> {
   const shares = async (): Promise<number[]> => {
     const members = JSON.parse(await orchard.shell("kvorum members --json")) as { partitions: number }[];
@@ -321,8 +311,7 @@ test.each(SECURE)(
       await orchard.shell("kvorum restart-safe --wait");
     }
 
-    // Sections "A new address" and "Copies of a data directory" have no shell block, so their steps are written out
-    // here.
+    // Sections "A new address" and "Copies of a data directory" have no shell block, so their steps are written out here.
     orchard.configure("pear", "seed", "pear");
     await orchard.restart("pear");
     expect(await orchard.shell(`kvorum get kept --server ${respOf("seed")}`)).toBe("here\n");

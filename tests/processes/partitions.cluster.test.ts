@@ -14,9 +14,7 @@ beforeEach(async () => {
 });
 afterEach(() => prober.rest());
 
-/**
- * Heals the links under load. Then requests must succeed through every member, with no lost write and no stale read.
- */
+/** Heals the links under load. Then requests must succeed through every member, with no lost write and no stale read. */
 async function expectWhole(): Promise<void> {
   await cluster.heal();
   await cluster.serves();

@@ -30,10 +30,7 @@ export interface Put {
 
 export class PoweredMember {
   readonly id: MemberId;
-  /**
-   * Journal entries replayed by all restarts so far. `cutBytes` counts the torn bytes that they cut off the journal's
-   * end.
-   */
+  /** Journal entries replayed by all restarts so far. `cutBytes` counts the torn bytes that they cut off the journal's end. */
   recoveredEntries = 0;
   cutBytes = 0;
   readonly #site: PowerSite;
@@ -60,9 +57,7 @@ export class PoweredMember {
     return true;
   }
 
-  /**
-   * Cuts the power: unsynced bytes and directory changes survive at random, and RocksDB's write-ahead log is deleted.
-   */
+  /** Cuts the power: unsynced bytes and directory changes survive at random, and RocksDB's write-ahead log is deleted. */
   async cut(): Promise<void> {
     const life = this.#life;
     if (life === null) return;
@@ -132,9 +127,7 @@ function valuesOf(result: GetResult): string[] | null {
   return live.map(({ value }) => decoder.decode(value));
 }
 
-/**
- * Picks at random which unsynced data survives: none, all, or each sector and directory change with probability 1/2.
- */
+/** Picks at random which unsynced data survives: none, all, or each sector and directory change with probability 1/2. */
 function survival(chance: Prng): Survival {
   const kind = chance.u32() % 4;
   const keeps = (): boolean => kind === 0 || (kind > 1 && chance.u32() % 2 === 0);

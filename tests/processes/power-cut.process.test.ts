@@ -69,8 +69,7 @@ class PowerTrial {
   }
 
   /**
-   * Cuts and restarts member `id` `times` times in a row. Returns a message for each clock that ran ahead and each
-   * refused peer.
+   * Cuts and restarts member `id` `times` times in a row. Returns a message for each clock that ran ahead and each refused peer.
    */
   async cutInARow(id: number, times: number): Promise<string[]> {
     await Promise.all(this.members.map((member) => member.start()));
@@ -105,8 +104,7 @@ class PowerTrial {
     const all = chance.u32() % 3 === 0;
     const victims = all ? this.members : [this.#member()];
     await Promise.all(victims.map((victim) => victim.cut()));
-    // Vary the downtime: sometimes the others run alone for a while, and sometimes the victim returns amid requests in
-    // flight.
+    // Vary the downtime: sometimes the others run alone for a while, and sometimes the victim returns amid requests in flight.
     if (!all) await pause(chance.u32() % 60);
     await Promise.all(victims.map((victim) => victim.start()));
     this.#writing = false;

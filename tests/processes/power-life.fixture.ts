@@ -1,7 +1,4 @@
-/**
- * A "life" of a member, from its start to a power cut. The member is wired as in the server, but its files lose
- * unsynced data.
- */
+/** A "life" of a member, from its start to a power cut. The member is wired as in the server, but its files lose unsynced data. */
 import { join } from "node:path";
 import {
   type Address,

@@ -33,9 +33,7 @@ export class Prober {
     this.ledger = new Ledger(Array.from({ length: KEYS }, (_, index) => `${prefix}-${index}`));
   }
 
-  /**
-   * Writes every key once and looks up its first replica. Checks that each member is the first replica of enough keys.
-   */
+  /** Writes every key once and looks up its first replica. Checks that each member is the first replica of enough keys. */
   static async make(cluster: LocalCluster): Promise<Prober> {
     const prober = new Prober(cluster);
     for (const member of cluster.members) await prober.#prepare(member);

@@ -5,10 +5,7 @@ import { orHang } from "@kvorum/testkit";
 
 const CRLF = "\r\n";
 
-/**
- * The offset after the reply that starts at `from`, or -1 if it is incomplete. `text` is latin1, one character per
- * byte.
- */
+/** The offset after the reply that starts at `from`, or -1 if it is incomplete. `text` is latin1, one character per byte. */
 export function replyEnd(text: string, from: number): number {
   const lineEnd = text.indexOf(CRLF, from);
   if (lineEnd < 0) return -1;
@@ -58,10 +55,7 @@ export class RawConnection {
     return new RawConnection(socket);
   }
 
-  /**
-   * Sends `data` and resolves to the next `replies` replies. If the server closes first, resolves to the bytes
-   * received.
-   */
+  /** Sends `data` and resolves to the next `replies` replies. If the server closes first, resolves to the bytes received. */
   async ask(data: string, replies = 1): Promise<string> {
     this.#socket.write(Buffer.from(data, "latin1"));
     let end = this.#endOf(replies);
@@ -95,10 +89,7 @@ function texted(reply: Reply): string {
   return reply;
 }
 
-/**
- * Parses one complete RESP3 reply into JSON-like values. Throws on an error reply, a non-string map key or an
- * unsupported type.
- */
+/** Parses one complete RESP3 reply into JSON-like values. Throws on an error reply, a non-string map key or an unsupported type. */
 export function readReply(text: string): Reply {
   let at = 0;
   const read = (): Reply => {

@@ -1,7 +1,4 @@
-/**
- * Checks that docs/resp.md lists every command, and runs the examples in it and in docs/conditional-writes.md as
- * written.
- */
+/** Checks that docs/resp.md lists every command, and runs the examples in it and in docs/conditional-writes.md as written. */
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import type { LocalCluster } from "@kvorum/testkit";
@@ -20,10 +17,7 @@ interface Example {
   readonly reply: Reply;
 }
 
-/**
- * Parses the `resp` code blocks: `> command`, then the reply as JSON. "(a receipt)" stands for the first example's
- * reply.
- */
+/** Parses the `resp` code blocks: `> command`, then the reply as JSON. "(a receipt)" stands for the first example's reply. */
 function examples(): Example[] {
   let receipt: Reply = null;
   const whole = (_name: string, value: Reply): Reply => (value === "(a receipt)" ? receipt : value);
@@ -43,10 +37,7 @@ function examples(): Example[] {
   );
 }
 
-/**
- * Matches the ballot that acceptors promise for all keys after a recovery, which other tests on the shared cluster can
- * cause.
- */
+/** Matches the ballot that acceptors promise for all keys after a recovery, which other tests on the shared cluster can cause. */
 const RECOVERED = /^1\.\d+\.4294967295$/;
 
 /** Copies into `reply` the parts of `example` that may vary: numbers, and strings that the example writes as `…`. */

@@ -1,7 +1,6 @@
 /**
- * Tests section "Copies of a data directory" of docs/operating.md, with copies that predate tombstones the cluster has
- * since removed. Real members wait three minutes before removing tombstones, so the two tests run concurrently and are
- * mostly idle.
+ * Tests section "Copies of a data directory" of docs/operating.md, with copies that predate tombstones the cluster has since
+ * removed. Real members wait three minutes before removing tombstones, so the two tests run concurrently and are mostly idle.
  */
 import { spawnSync } from "node:child_process";
 import { cpSync, rmSync } from "node:fs";

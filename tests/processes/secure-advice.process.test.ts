@@ -56,9 +56,7 @@ async function shell(commands: string): Promise<void> {
   await promisify(execFile)("/bin/sh", ["-ec", `${DOCKER}\n${commands}`], { cwd: shop.root, env });
 }
 
-/**
- * The first code block in `language` after `heading` in an installed page, with its addresses mapped to local ports.
- */
+/** The first code block in `language` after `heading` in an installed page, with its addresses mapped to local ports. */
 function block(page: string, heading: string, language: string): string {
   const text = readFileSync(join(folder, "docs", page), "utf8");
   const [, found] = new RegExp(`# ${heading}\n[^]*?\`\`\`${language}\n([^]*?)\`\`\``).exec(text) ?? [];

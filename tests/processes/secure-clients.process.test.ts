@@ -22,10 +22,7 @@ const authority = shop.path(".kvorum", "certs", "ca.pem");
 const passwordFile = shop.path(".kvorum", "password");
 let secret = { tls: { ca: "" }, password: "" };
 
-/**
- * The go-redis test program, built only if Go and go-redis are present. Run `go mod download` in this folder to get
- * go-redis.
- */
+/** The go-redis test program, built only if Go and go-redis are present. Run `go mod download` in this folder to get go-redis. */
 const goFolder = fileURLToPath(new URL("go-redis", import.meta.url));
 const goProgram = shop.path("go-redis");
 const hasGoRedis =

@@ -26,8 +26,7 @@ const client = new Cluster(
   {
     // Connect by host name, without resolving it here: certificates name the members, not their current IP addresses.
     dnsLookup: (address, callback) => callback(null, address),
-    // Poll the slot map: a member that is cut off stays silent, so only the others can report that it has lost its
-    // slots.
+    // Poll the slot map: a member that is cut off stays silent, so only the others can report that it has lost its slots.
     slotsRefreshInterval: 1_000,
     enableReadyCheck: false,
     redisOptions: {

@@ -7,9 +7,7 @@ import { installedPackage, LocalCluster } from "@kvorum/testkit";
 
 let shared: Promise<LocalCluster> | null = null;
 
-/**
- * Returns the cluster once every member serves. It allows flushes, and has the extra namespaces `carts` and `logins`.
- */
+/** Returns the cluster once every member serves. It allows flushes, and has the extra namespaces `carts` and `logins`. */
 export async function sharedCluster(): Promise<LocalCluster> {
   const namespaces = ["--namespace", "carts:siblings", "--namespace", "logins:lww"];
   shared ??= installedPackage().then(({ launcher }) =>

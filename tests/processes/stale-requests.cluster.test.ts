@@ -1,6 +1,4 @@
-/**
- * Checks that requests queued in a paused member's sockets do not overwrite newer writes made through other members.
- */
+/** Checks that requests queued in a paused member's sockets do not overwrite newer writes made through other members. */
 import { connect, type Socket } from "node:net";
 import { type LocalCluster, pause, until } from "@kvorum/testkit";
 import { beforeAll, expect, test } from "vitest";

@@ -1,7 +1,4 @@
-/**
- * End-to-end tests of `kvorum dev` with real processes and signals. After each test, /proc is checked for leftover
- * processes.
- */
+/** End-to-end tests of `kvorum dev` with real processes and signals. After each test, /proc is checked for leftover processes. */
 import { existsSync, mkdirSync, readFileSync, renameSync, statSync } from "node:fs";
 import { createServer } from "node:net";
 import { claimPorts, eventually } from "@kvorum/testkit";
@@ -42,8 +39,7 @@ describe("a local cluster", () => {
     ]);
     expect(dev.out).toContain(cluster);
     expect(statSync(shop.path("first")).mode & 0o077).toBe(0);
-    // The supervisor must pass these settings, because thread pool and heap cannot be sized after a process has
-    // started.
+    // The supervisor must pass these settings, because thread pool and heap cannot be sized after a process has started.
     const [member] = members;
     const environment = readFileSync(`/proc/${member?.pid ?? 0}/environ`, "utf8");
     expect(environment).toContain("UV_THREADPOOL_SIZE=8");

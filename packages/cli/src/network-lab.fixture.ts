@@ -1,7 +1,4 @@
-/**
- * Simulates machines with their own addresses and links: one network namespace each, joined by a bridge in a further
- * namespace.
- */
+/** Simulates machines with their own addresses and links: one network namespace each, joined by a bridge in a further namespace. */
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 

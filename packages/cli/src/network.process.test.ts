@@ -1,7 +1,4 @@
-/**
- * Tests a cluster on three simulated machines with a client on a fourth: a shared configuration, host names and failing
- * links.
- */
+/** Tests a cluster on three simulated machines with a client on a fourth: a shared configuration, host names and failing links. */
 import { writeFileSync } from "node:fs";
 import { eventually } from "@kvorum/testkit";
 import { afterAll, expect, test } from "vitest";

@@ -1,6 +1,4 @@
-/**
- * Checks that the tarball from `npm run package` installs and works without the repository, a registry or a compiler.
- */
+/** Checks that the tarball from `npm run package` installs and works without the repository, a registry or a compiler. */
 import { execFile } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { basename, join } from "node:path";

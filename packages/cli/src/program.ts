@@ -49,8 +49,7 @@ configuration; 3 no member could be reached; 4 refused, or a limit; 5 the
 outcome is unknown.`;
 
 /**
- * Runs one command line (`argv` excludes `node` and the script) and returns the exit code. User errors are reported,
- * not thrown.
+ * Runs one command line (`argv` excludes `node` and the script) and returns the exit code. User errors are reported, not thrown.
  */
 export async function run(argv: readonly string[], terminal: Terminal): Promise<ExitCode> {
   let code: ExitCode = EXIT.yes;

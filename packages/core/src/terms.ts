@@ -1,7 +1,4 @@
-/**
- * Constants that clients share with members. A command line that imports only these starts faster than with all of
- * core.
- */
+/** Constants that clients share with members. A command line that imports only these starts faster than with all of core. */
 export { OUTCOMES } from "./base/outcome.ts";
 export { DEFAULT_LIMITS, VALUE_BYTES_CEILING } from "./config/limits.ts";
 export { CONFLICT_POLICIES, type ConflictPolicy } from "./model/namespace.ts";

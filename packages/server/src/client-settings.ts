@@ -7,17 +7,14 @@ import { unreadableFile } from "./config/unreadable-file.ts";
 import { passwordOf } from "./credentials.ts";
 
 /**
- * The functions read their files lazily, because CLI options and environment variables take precedence. They throw
- * `ConfigError`.
+ * The functions read their files lazily, because CLI options and environment variables take precedence. They throw `ConfigError`.
  */
 export interface ClientSettings {
   /** `HOST:PORT` of each entry under `members` in the file, followed by the addresses under `join`. */
   readonly servers: readonly string[];
   /** Reads the CA certificates (PEM). Undefined if the configuration has no `tls` section. */
   readonly ca: () => Buffer | undefined;
-  /**
-   * Reads a local member's certificate and key (PEM) for use as a client certificate. Undefined if none is required.
-   */
+  /** Reads a local member's certificate and key (PEM) for use as a client certificate. Undefined if none is required. */
   readonly identity: () => { readonly cert: Buffer; readonly key: Buffer } | undefined;
   /** Reads the password of the user `default`. Undefined if none is configured. */
   readonly password: () => string | undefined;

@@ -33,10 +33,7 @@ const PASSWORD_CHARS_MIN = 8;
 const SAME_PASSWORD =
   "all members need the same password, so copy it from another member; only for the first member of a new cluster make one with: openssl rand -hex 16";
 
-/**
- * Returns the initial password, from a file or the environment. Throws an `Error` with advice if it is unreadable or
- * too short.
- */
+/** Returns the initial password, from a file or the environment. Throws an `Error` with advice if it is unreadable or too short. */
 export function passwordOf(given: NonNullable<MemberConfig["firstPassword"]>): string {
   const where = "file" in given ? given.file : "KVORUM_FIRST_PASSWORD";
   let text: string;

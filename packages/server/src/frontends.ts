@@ -76,10 +76,7 @@ export class Frontends {
     this.#http = new HttpServer({ member, events: log, metrics, access, certificates, door: doorOf("http") });
   }
 
-  /**
-   * Opens the HTTP port. Called early in startup, so that health probes and metrics work before the member takes
-   * clients.
-   */
+  /** Opens the HTTP port. Called early in startup, so that health probes and metrics work before the member takes clients. */
   async listenHttp(begin: Listen): Promise<void> {
     const { http } = this.#config.listen;
     await begin("http", http, ({ host, port }) => this.#http.listen(host, port));
@@ -87,8 +84,7 @@ export class Frontends {
 
   async listenResp(begin: Listen): Promise<void> {
     const { resp } = this.#config.listen;
-    // Refresh the users before accepting clients: the copy on disk may list users that were deleted while this member
-    // was down.
+    // Refresh the users before accepting clients: the copy on disk may list users that were deleted while this member was down.
     await this.#resp.users.start();
     await begin("redis", resp, ({ host, port }) => this.#resp.listen(host, port));
   }

@@ -21,10 +21,7 @@ export async function runMember(choice: ConfigChoice): Promise<number> {
   return run(choice);
 }
 
-/**
- * Prepares a member to join a running cluster. Null if neither `servers` nor the configuration's `join` names a
- * cluster.
- */
+/** Prepares a member to join a running cluster. Null if neither `servers` nor the configuration's `join` names a cluster. */
 export async function joiningMember(
   choice: ConfigChoice,
   servers: readonly string[],

@@ -96,9 +96,7 @@ export function withJoined(source: string, config: MemberConfig): MemberConfig {
   return { ...config, self: joined.id, topology };
 }
 
-/**
- * Decodes the topology in a join reply, or returns why it is unusable. `own` has this member's configured addresses.
- */
+/** Decodes the topology in a join reply, or returns why it is unusable. `own` has this member's configured addresses. */
 function topologyOf(joined: Joined, own: MemberAddresses | undefined): Topology | string {
   const known = new Map(joined.members.map((member) => [member.id, addressesOf(member)]));
   const addressesAt = (id: MemberId) => (id === joined.id ? own : known.get(id)) ?? null;
@@ -116,8 +114,7 @@ function read(source: string, dir: string): Joined | null {
   try {
     text = readFileSync(path, "utf8");
   } catch (error) {
-    // No file means that the member has not joined. If `dir` is not a directory, opening the storage reports that
-    // later.
+    // No file means that the member has not joined. If `dir` is not a directory, opening the storage reports that later.
     if (error instanceof Error && "code" in error && ["ENOENT", "ENOTDIR"].includes(String(error.code)))
       return null;
     throw problem(source, `${path} cannot be read (${String(error)})`);

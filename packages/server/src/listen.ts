@@ -1,6 +1,4 @@
-/**
- * Binds listeners to configured addresses, resolving host names first, and turns failures into advice for the operator.
- */
+/** Binds listeners to configured addresses, resolving host names first, and turns failures into advice for the operator. */
 import { networkInterfaces } from "node:os";
 import { addressText, type Address, type Events } from "@kvorum/core";
 import type { Listeners } from "./config/member-config.ts";
@@ -10,10 +8,7 @@ import type { NameLookup } from "./transport/name-lookup.ts";
 
 const ON_ALL = 'to listen on all addresses, set "listen: { host: 0.0.0.0 }"';
 
-/**
- * Transient errors that are retried: while a machine boots, DNS may not answer and its IP address may not be assigned
- * yet.
- */
+/** Transient errors that are retried: while a machine boots, DNS may not answer and its IP address may not be assigned yet. */
 const PASSING = new Set(["EAI_AGAIN", "EADDRNOTAVAIL"]);
 /** Attempts to bind a listener, one second apart. */
 const TRIES_MAX = 30;

@@ -32,10 +32,7 @@ import { TcpTransport } from "./transport/tcp-transport.ts";
 import { Turn } from "./transport/turn.ts";
 
 export interface RunningMember {
-  /**
-   * Reasons why some keys cannot be read or written through this member, one sentence each. Empty if all keys are
-   * available.
-   */
+  /** Reasons why some keys cannot be read or written through this member, one sentence each. Empty if all keys are available. */
   missing(): readonly string[];
   /** Stops gracefully: refuses new work, finishes requests in flight, and closes the storage. */
   stop(): Promise<void>;
@@ -43,10 +40,7 @@ export interface RunningMember {
   callAt(peer: MemberId, address: Address): void;
 }
 
-/**
- * Time that clients get to move to another member during a stop. A whole stop takes under two seconds on an idle
- * machine.
- */
+/** Time that clients get to move to another member during a stop. A whole stop takes under two seconds on an idle machine. */
 const CLIENTS_LEAVE_MS = 800;
 /** Longest wait for connections to close during a stop, because a hung peer keeps its end open. */
 const LEAVE_MS = 500;
@@ -108,8 +102,7 @@ interface StartParts {
 }
 
 /**
- * Whether the member is waiting for `kvorum init`. To receive that command, it opens its client port without waiting
- * for a quorum.
+ * Whether the member is waiting for `kvorum init`. To receive that command, it opens its client port without waiting for a quorum.
  */
 function awaitsInit(member: Member): boolean {
   return !member.status().isFounded && member.topology.epoch === 1;
@@ -199,10 +192,7 @@ function reclaimerOf(member: Member, { engine }: OpenedStorage, events: Log): Sp
   });
 }
 
-/**
- * Returns a predicate for the peers whose bulk links are compressed: those in other regions, if `compressRegions` is
- * set.
- */
+/** Returns a predicate for the peers whose bulk links are compressed: those in other regions, if `compressRegions` is set. */
 function farTest({ compressRegions, self }: MemberConfig, topology: () => Topology) {
   const regionOf = (id: MemberId): string | undefined =>
     topology().members.find((each) => each.id === id)?.region;
@@ -220,8 +210,7 @@ interface Parts {
 }
 
 async function leaveCluster({ opened, turn, transport, booted, frontends, end }: Parts): Promise<void> {
-  // Announce the stop. Peers send no new requests, but keep answering this member's requests until its clients have
-  // gone.
+  // Announce the stop. Peers send no new requests, but keep answering this member's requests until its clients have gone.
   booted.leave();
   turn.arm();
   await frontends.leave(CLIENTS_LEAVE_MS);

@@ -135,8 +135,7 @@ async function start(
   isStopAsked: () => boolean,
 ): Promise<RunningMember | null> {
   try {
-    // Import lazily, so that a missing engine binary is reported as a refusal and does not break the rest of the
-    // program.
+    // Import lazily, so that a missing engine binary is reported as a refusal and does not break the rest of the program.
     const { startMember } = await import("./member-process.ts");
     return await startMember(config, log, isStopAsked);
   } catch (error) {

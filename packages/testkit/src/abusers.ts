@@ -10,10 +10,7 @@ function request(...words: readonly string[]): string {
   return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join("")}`;
 }
 
-/**
- * The kinds of abuse: the bytes that a client sends repeatedly, and whether it reads the replies. It reconnects if
- * closed.
- */
+/** The kinds of abuse: the bytes that a client sends repeatedly, and whether it reads the replies. It reconnects if closed. */
 const HARM: readonly (readonly [bytes: string, reads: boolean])[] = [
   ["PING\r\n".repeat(2_000), false],
   ["HELLO 3\r\nAUTH x y\r\nCLUSTER SLOTS\r\nHELLO 2\r\n".repeat(100), true],

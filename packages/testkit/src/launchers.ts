@@ -40,10 +40,7 @@ const INPUTS = [
   "LICENSE",
 ];
 
-/**
- * Cached installations of older builds are removed after being unused for this long, which is longer than a full test
- * run.
- */
+/** Cached installations of older builds are removed after being unused for this long, which is longer than a full test run. */
 const UNUSED_MS_MAX = 2 * 3600 * 1_000;
 
 export interface InstalledPackage {

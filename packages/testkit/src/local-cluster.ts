@@ -173,9 +173,7 @@ export class LocalCluster {
     return readFileSync(file, "utf8").trimEnd().split("\n").slice(-lines).join("\n");
   }
 
-  /**
-   * Appends `lines` to a member's configuration file, replacing lines added earlier. Takes effect at its next start.
-   */
+  /** Appends `lines` to a member's configuration file, replacing lines added earlier. Takes effect at its next start. */
   configure(member: number, lines: string): void {
     const file = join(this.root, "config", `member-${member}.yaml`);
     const [own] = readFileSync(file, "utf8").split(ADDED);

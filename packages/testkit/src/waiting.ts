@@ -19,8 +19,7 @@ function hang(what: string | (() => string), hangMs: number, cause?: unknown): E
 }
 
 /**
- * Polls `isSo` until it is true, and rejects if it throws. `what` describes the condition; a function is called only on
- * timeout.
+ * Polls `isSo` until it is true, and rejects if it throws. `what` describes the condition; a function is called only on timeout.
  */
 export async function until(
   what: string | (() => string),
@@ -43,10 +42,7 @@ export async function untilTrue(isSo: () => boolean, hangMs = HANG_MS): Promise<
   }
 }
 
-/**
- * Retries `attempt` until it succeeds, and resolves to its result. On timeout, rejects with the last error as the
- * cause.
- */
+/** Retries `attempt` until it succeeds, and resolves to its result. On timeout, rejects with the last error as the cause. */
 export async function eventually<T>(attempt: () => T | Promise<T>, hangMs = HANG_MS): Promise<T> {
   const untilMs = performance.now() + hangMs;
   for (;;) {

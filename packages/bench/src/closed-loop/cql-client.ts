@@ -1,6 +1,4 @@
-/**
- * Load generator for Cassandra: prepared statements at QUORUM, which `cassandra-driver` sends to the nodes round-robin.
- */
+/** Load generator for Cassandra: prepared statements at QUORUM, which `cassandra-driver` sends to the nodes round-robin. */
 import { Prng } from "@kvorum/core";
 import { Client, policies, types } from "cassandra-driver";
 import { BenchFailure } from "../processes/failure.ts";
@@ -34,10 +32,7 @@ const AT_QUORUM = { prepare: true, isIdempotent: true, consistency: types.consis
 const ANSWER_MS_MAX = 60_000;
 const RETRIES_MAX = 5;
 
-/**
- * Retries writes that time out, which happens before the JIT has warmed up, or when two conditional writes contend for
- * a key.
- */
+/** Retries writes that time out, which happens before the JIT has warmed up, or when two conditional writes contend for a key. */
 class RepeatWrites extends policies.retry.RetryPolicy {
   override onWriteTimeout({ nbRetry }: policies.retry.OperationInfo): policies.retry.DecisionInfo {
     return nbRetry < RETRIES_MAX ? this.retryResult(AT_QUORUM.consistency) : this.rethrowResult();

@@ -6,9 +6,7 @@ import { BenchFailure } from "../processes/failure.ts";
 import { runProgram } from "../processes/run-program.ts";
 import type { Throughput } from "./redis-benchmark.ts";
 
-/**
- * Duration of `check perf --load=xl`, which writes values of 1 KiB from 1,000 clients, at most 15,000 puts a second.
- */
+/** Duration of `check perf --load=xl`, which writes values of 1 KiB from 1,000 clients, at most 15,000 puts a second. */
 export const CHECK_PERF_SECONDS = 60;
 const MS = 1000;
 

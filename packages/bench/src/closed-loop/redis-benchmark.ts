@@ -31,10 +31,7 @@ export interface RespLoad {
 export interface Throughput {
   readonly operations: number;
   readonly perSecond: number;
-  /**
-   * Median latency in the closed loop, which is no guide to latency at a fixed arrival rate. 0 if the tool reports
-   * none.
-   */
+  /** Median latency in the closed loop, which is no guide to latency at a fixed arrival rate. 0 if the tool reports none. */
   readonly p50Ms: number;
   readonly p99Ms: number;
 }
@@ -45,10 +42,7 @@ export interface SystemWords {
   readonly osWords: readonly string[];
 }
 
-/**
- * In cluster mode, `redis-benchmark` uses only one slot per master, despite its hash tags. The key count is divided by
- * this.
- */
+/** In cluster mode, `redis-benchmark` uses only one slot per master, despite its hash tags. The key count is divided by this. */
 const MASTERS = 3;
 
 /** Command-line arguments for one `redis-benchmark` process. */

@@ -9,9 +9,7 @@ import { another, deliver, onGround, progress, type CommonFlags } from "./common
 
 const QUICK = { rounds: 3, seconds: 1.5 };
 const FULL = { rounds: 5, seconds: 3 };
-/**
- * Sizes for `--baseline`. The speed of a shared machine changes within seconds, so use many short measurement windows.
- */
+/** Sizes for `--baseline`. The speed of a shared machine changes within seconds, so use many short measurement windows. */
 const PAIRED = { rounds: 15, seconds: 1 };
 
 interface CompareFlags extends CommonFlags {

@@ -1,7 +1,6 @@
 /**
- * Benchmarks one member's storage alone: `node main.js DIR`. The parent process sends `{ operations, depth, valueBytes,
- * keys }`. This process keeps `depth` fsynced appends in flight until `operations` have completed, and reports the time
- * taken.
+ * Benchmarks one member's storage alone: `node main.js DIR`. The parent process sends `{ operations, depth, valueBytes, keys }`.
+ * This process keeps `depth` fsynced appends in flight until `operations` have completed, and reports the time taken.
  */
 import { randomBytes } from "node:crypto";
 import { Prng, type Bytes } from "@kvorum/core";

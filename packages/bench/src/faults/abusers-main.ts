@@ -1,7 +1,4 @@
-/**
- * Runs idle and abusive clients in a separate process: `node abusers-main.js PORT`. They continue until the process
- * ends.
- */
+/** Runs idle and abusive clients in a separate process: `node abusers-main.js PORT`. They continue until the process ends. */
 import { Abusers } from "@kvorum/testkit";
 
 process.on("disconnect", () => process.exit());

@@ -16,9 +16,8 @@ export function untilDelivered({ ports }: KvorumCluster, sinceMs: number): Promi
 }
 
 /**
- * Waits until the replicas of all keys are equal. Returns the seconds from `sinceMs` to the start of the comparison
- * that found them equal. A full comparison is slow, so it starts only after anti-entropy has verified every member
- * since `sinceMs`.
+ * Waits until the replicas of all keys are equal. Returns the seconds from `sinceMs` to the start of the comparison that found them
+ * equal. A full comparison is slow, so it starts only after anti-entropy has verified every member since `sinceMs`.
  */
 export async function untilEqual({ ports }: KvorumCluster, sinceMs: number): Promise<number> {
   await until(sinceMs, async () => {

@@ -55,10 +55,7 @@ export interface Scenario<On = Stage> {
   readonly mend: (stage: On) => Promise<void>;
   /** Runs after the load has ended. `mendedMs` is the `performance.now()` at which `mend` was called. */
   readonly check?: (stage: On, mendedMs: number) => Promise<void>;
-  /**
-   * Limits for the p99 of a phase, as multiples of the p99 before the fault: a hard limit (`must`) and a target
-   * (`aim`).
-   */
+  /** Limits for the p99 of a phase, as multiples of the p99 before the fault: a hard limit (`must`) and a target (`aim`). */
   readonly goal?: FaultGoal;
 }
 

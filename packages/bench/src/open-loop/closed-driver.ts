@@ -79,10 +79,7 @@ export class ClosedDriver implements CallHandler {
     return { answered: this.#answered, errors: this.#errors, firstError: this.#firstError, seconds };
   }
 
-  /**
-   * Does not skip channels that are down, since this loop is not meant for faults. Such a channel fails the call
-   * itself.
-   */
+  /** Does not skip channels that are down, since this loop is not meant for faults. Such a channel fails the call itself. */
   #send(call: Call, nowMs: number): void {
     const channels = this.#parts.channelsFor(call.key);
     channels[this.#turn++ % channels.length]?.send(call, nowMs);

@@ -110,19 +110,14 @@ export class DriverProcess {
   }
 }
 
-/**
- * Decides how the driver routes requests: evenly to all members, or for Redis Cluster to the master of each key's slot.
- */
+/** Decides how the driver routes requests: evenly to all members, or for Redis Cluster to the master of each key's slot. */
 export async function targetOf({ name, ports }: System): Promise<DriverTarget> {
   const connectionsOfEach = Math.ceil(CONNECTIONS / ports.length);
   if (name !== "redis-cluster") return { ports, slots: [], connectionsOfEach };
   return { ports, slots: readSlots(await ask(ports[0] ?? 0, "CLUSTER", "SLOTS")), connectionsOfEach };
 }
 
-/**
- * Parses the reply of CLUSTER SLOTS. Each entry is: first slot, last slot, the master's host and port, then its
- * replicas.
- */
+/** Parses the reply of CLUSTER SLOTS. Each entry is: first slot, last slot, the master's host and port, then its replicas. */
 export function readSlots(reply: unknown): SlotRange[] {
   if (!Array.isArray(reply)) throw new BenchFailure("LOAD", "CLUSTER SLOTS was not answered");
   return reply.map((range: unknown) => {

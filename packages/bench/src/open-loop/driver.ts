@@ -16,9 +16,7 @@ export interface CallHandler {
 export class Call {
   readonly dueMs: number;
   readonly key: number;
-  /**
-   * The current step. A `modify` becomes a `write` after its read, and a `discard` becomes a `delete` after its write.
-   */
+  /** The current step. A `modify` becomes a `write` after its read, and a `discard` becomes a `delete` after its write. */
   kind: RequestKind;
   readonly handler: CallHandler;
 

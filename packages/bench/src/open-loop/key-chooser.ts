@@ -66,10 +66,7 @@ class Zipfian implements KeyChooser {
   }
 }
 
-/**
- * Maps a rank to a key so that hot keys are scattered, as in real data. A bijection, since `step` and `count` are
- * coprime.
- */
+/** Maps a rank to a key so that hot keys are scattered, as in real data. A bijection, since `step` and `count` are coprime. */
 function keyOfRank(rank: number, step: number, count: number): number {
   return (rank * step) % count;
 }

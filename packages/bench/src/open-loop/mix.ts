@@ -1,10 +1,7 @@
 /** Request mixes: those of YCSB, one with deletes, and one with every kind of command. */
 import type { Random } from "@kvorum/core";
 
-/**
- * `modify` reads a key and then writes it. `discard` writes a key and then deletes it. Their latency covers both
- * requests.
- */
+/** `modify` reads a key and then writes it. `discard` writes a key and then deletes it. Their latency covers both requests. */
 export type RequestKind =
   | "read"
   | "write"

@@ -1,6 +1,4 @@
-/**
- * Records latencies and errors by phase and by second. A request counts at the time at which it was scheduled to start.
- */
+/** Records latencies and errors by phase and by second. A request counts at the time at which it was scheduled to start. */
 import { Latencies, type LatencySummary } from "./latencies.ts";
 import type { RequestKind } from "./mix.ts";
 

@@ -18,8 +18,7 @@ export class ReplyReader {
   }
 
   /**
-   * Parses simple strings, errors, integers, bulk strings and arrays, split at any byte. The caller may reuse `chunk`
-   * afterwards.
+   * Parses simple strings, errors, integers, bulk strings and arrays, split at any byte. The caller may reuse `chunk` afterwards.
    */
   push(chunk: Buffer): void {
     const bytes = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk]);

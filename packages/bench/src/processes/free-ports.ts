@@ -29,9 +29,7 @@ export class FreePorts {
     return found;
   }
 
-  /**
-   * Finds a free `--port-base` for `kvorum dev`, whose member n listens on base + n, base + 100 + n and base + 200 + n.
-   */
+  /** Finds a free `--port-base` for `kvorum dev`, whose member n listens on base + n, base + 100 + n and base + 200 + n. */
   async base(members: number): Promise<number> {
     const used = [0, 100, 200].flatMap((kind) => Array.from({ length: members }, (_, i) => kind + i + 1));
     for (let base = PORT_FIRST; base + 300 <= PORT_LAST; base += 300) {

@@ -11,9 +11,7 @@ export interface RestOptions {
 /** Servers count as idle below this fraction of one core. Heartbeats and timers use less. */
 const REST_SHARE = 0.1;
 
-/**
- * Waits until the servers are idle for a whole sampling interval. `cpuUs` returns their total CPU time so far, in µs.
- */
+/** Waits until the servers are idle for a whole sampling interval. `cpuUs` returns their total CPU time so far, in µs. */
 export async function untilAtRest(
   cpuUs: () => number,
   { lookMs = 1_000, mostMs = 60_000 }: RestOptions = {},

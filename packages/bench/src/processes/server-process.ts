@@ -49,9 +49,8 @@ export class ServerProcess {
       this.#child = spawn(command.program, command.words, {
         stdio: command.speaks ? ["ignore", log, log, "ipc"] : ["ignore", log, log],
         env: { ...process.env, ...command.env },
-        // Not detached, so all servers stay in this process's Linux session. The scheduler divides the cores among
-        // sessions first (sched_autogroup_enabled): with one per server, a low-priority thread would yield only to its
-        // own server.
+        // Not detached, so all servers stay in this process's Linux session. The scheduler divides the cores among sessions first
+        // (sched_autogroup_enabled): with one per server, a low-priority thread would yield only to its own server.
       });
     } finally {
       closeSync(log);

@@ -1,6 +1,4 @@
-/**
- * Lowers a process's CPU priority so that it uses only spare CPU, as an approximation of running it on another machine.
- */
+/** Lowers a process's CPU priority so that it uses only spare CPU, as an approximation of running it on another machine. */
 import { readdirSync } from "node:fs";
 import { constants, setPriority } from "node:os";
 

@@ -8,9 +8,7 @@ export interface RatioGoal {
   readonly under: string;
   /** The figure to compare. Default: throughput. */
   readonly of?: "cpuUsPerOperation";
-  /**
-   * Hard limit for the ratio: a minimum for throughput, a maximum for CPU. A ratio without limits is only displayed.
-   */
+  /** Hard limit for the ratio: a minimum for throughput, a maximum for CPU. A ratio without limits is only displayed. */
   readonly must?: number;
   readonly aim?: number;
 }
@@ -123,10 +121,7 @@ export const RATIO_GOALS: readonly RatioGoal[] = [
 export interface Ratio extends RatioGoal {
   /** The median of `rounds`. */
   readonly value: number;
-  /**
-   * The ratio in each round. Both measurements come from the same round, so drift of the machine between rounds cancels
-   * out.
-   */
+  /** The ratio in each round. Both measurements come from the same round, so drift of the machine between rounds cancels out. */
   readonly rounds: readonly number[];
 }
 

@@ -5,8 +5,7 @@ import { phase, report } from "./faults.fixture.ts";
 import { slowMemberText } from "./slow-member.ts";
 
 /**
- * Builds a row with one round for each pair of p99s, `[GET, SET]`. Except in "steady", one request per round fails
- * after the fault.
+ * Builds a row with one round for each pair of p99s, `[GET, SET]`. Except in "steady", one request per round fails after the fault.
  */
 function row(scenario: string, client: string, ...rounds: (readonly [number, number])[]): SlowMemberRow {
   const after = scenario === "steady" ? phase("after", 99) : phase("after", 99, 1, { TIMEOUT: 1 });

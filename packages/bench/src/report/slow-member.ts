@@ -20,9 +20,7 @@ const COLUMNS: readonly (readonly [RequestKind, string])[] = [
 /** A p99 is marked as too high if it exceeds both `times` × the steady p99 and `ms` milliseconds. */
 const GOAL = { times: 2, ms: 15 };
 
-/**
- * The p99 of requests of `kind` during the fault, as the median over the rounds. Null if no such request was answered.
- */
+/** The p99 of requests of `kind` during the fault, as the median over the rounds. Null if no such request was answered. */
 function p99MsOf({ reports }: SlowMemberRow, kind: RequestKind): number | null {
   const rounds = reports.flatMap(
     ({ phases }) => phases.find(({ name }) => name === "during")?.p99MsByKind[kind] ?? [],

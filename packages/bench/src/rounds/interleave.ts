@@ -1,7 +1,6 @@
 /**
- * Measures in interleaved rounds: each round measures every row once, so that changes in the machine's speed affect all
- * rows alike. A warm-up comes first. It finds how many operations fill a measurement window, and its results are
- * discarded.
+ * Measures in interleaved rounds: each round measures every row once, so that changes in the machine's speed affect all rows alike.
+ * A warm-up comes first. It finds how many operations fill a measurement window, and its results are discarded.
  */
 import type { RespOperation } from "../closed-loop/redis-benchmark.ts";
 import { wordsOf } from "../processes/failure.ts";
@@ -39,18 +38,13 @@ export interface RoundsResult {
   readonly othersShare: number;
 }
 
-/**
- * Size of the first warm-up window, which estimates a row's speed. Small, so that it is short even for the slowest
- * system.
- */
+/** Size of the first warm-up window, which estimates a row's speed. Small, so that it is short even for the slowest system. */
 const FIRST_OPERATIONS = 3_000;
 const WARM_WINDOWS_MAX = 8;
 /** Warm-up ends after this many consecutive windows that do not beat the best so far by the factor `STILL_FASTER`. */
 const LEVEL_WINDOWS = 2;
 const STILL_FASTER = 1.03;
-/**
- * Writes per key when filling a store for reads. Keys are chosen at random, so about 1 in 20 is still never written.
- */
+/** Writes per key when filling a store for reads. Keys are chosen at random, so about 1 in 20 is still never written. */
 const FILLS = 3;
 const FILL_DEPTH = 16;
 const READS_KEYS: ReadonlySet<RespOperation> = new Set(["get", "get-serial", "set-if"] as const);
@@ -110,9 +104,8 @@ async function prepareCql(running: readonly Running[], { onProgress }: RoundsOpt
 }
 
 /**
- * Writes the keys that rows will read, once per system and route. For serial reads, also reads the keys serially in
- * advance. Plain reads find the just-written keys in memory, so serial reads need warm caches too for a fair
- * comparison.
+ * Writes the keys that rows will read, once per system and route. For serial reads, also reads the keys serially in advance. Plain
+ * reads find the just-written keys in memory, so serial reads need warm caches too for a fair comparison.
  */
 async function fillAll(running: readonly Running[], options: RoundsOptions): Promise<void> {
   const filled = new Set<string>();

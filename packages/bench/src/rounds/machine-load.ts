@@ -51,8 +51,7 @@ export class MachineWatch {
   readonly #serversUs: number;
 
   /**
-   * `pids` returns the servers, which must be children of this process: when one exits, its CPU time moves to this
-   * process's total.
+   * `pids` returns the servers, which must be children of this process: when one exits, its CPU time moves to this process's total.
    */
   constructor(pids: () => readonly number[]) {
     this.#pids = pids;

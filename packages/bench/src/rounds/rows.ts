@@ -1,6 +1,4 @@
-/**
- * Defines the rows of the comparison: each is a combination of system, operation, value size, pipeline depth and route.
- */
+/** Defines the rows of the comparison: each is a combination of system, operation, value size, pipeline depth and route. */
 import { CQL_OPERATIONS, type CqlLoad } from "../closed-loop/cql-client.ts";
 import type { RespLoad, RespOperation } from "../closed-loop/redis-benchmark.ts";
 import { isChosen } from "./chosen.ts";
@@ -180,10 +178,7 @@ export function pairedRows(rows: readonly Row[]): Row[] {
   return [...withId(CONTROL_ROW), ...pairs];
 }
 
-/**
- * Returns the control and the rows whose id contains one of `words`. Without words, returns all rows, or all quick
- * ones.
- */
+/** Returns the control and the rows whose id contains one of `words`. Without words, returns all rows, or all quick ones. */
 export function chosenRows(rows: readonly Row[], words: readonly string[], quickOnly: boolean): Row[] {
   const offered = rows.filter(({ isQuick }) => isQuick || !quickOnly);
   if (words.length === 0) return offered;

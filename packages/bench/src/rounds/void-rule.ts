@@ -1,7 +1,4 @@
-/**
- * Declares a run void (its figures do not count) if the echo server's throughput drifted, or other processes used the
- * CPU.
- */
+/** Declares a run void (its figures do not count) if the echo server's throughput drifted, or other processes used the CPU. */
 import { spread } from "./statistics.ts";
 
 const DRIFT_MAX = 0.1;
@@ -16,9 +13,7 @@ export function voidReason(controls: readonly number[]): string | null {
   return `the raw echo drifted by ${(100 * drift).toFixed(1)} % from round to round, and ${100 * DRIFT_MAX} % is the limit; run again when the machine is quiet`;
 }
 
-/**
- * Returns why the run is void, or null if it is valid. `share` is the fraction of the CPU that other processes used.
- */
+/** Returns why the run is void, or null if it is valid. `share` is the fraction of the CPU that other processes used. */
 export function othersFault(share: number): string | null {
   return share <= OTHERS_MAX
     ? null

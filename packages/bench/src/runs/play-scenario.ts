@@ -16,10 +16,7 @@ export interface PlayParts {
   readonly calmSeconds?: number;
 }
 
-/**
- * Delay between the end of the phase "before" and the fault, so that the fault hits few requests that count as
- * "before".
- */
+/** Delay between the end of the phase "before" and the fault, so that the fault hits few requests that count as "before". */
 const GAP_MS = 250;
 /** Nominal length of the load, longer than any scenario. `driver.finish()` ends it earlier. */
 const RUN_SECONDS_MAX = 3600;

@@ -18,9 +18,7 @@ export interface Copying extends Run {
   readonly valueBytes: number;
   /** For each round, the time from adding a fourth member until it had received its partitions. */
   readonly seconds: readonly number[];
-  /**
-   * For each round, the CPU seconds used by the new member (including its startup) and by the three others together.
-   */
+  /** For each round, the CPU seconds used by the new member (including its startup) and by the three others together. */
   readonly cpuSeconds: readonly { readonly newcomer: number; readonly others: number }[];
 }
 

@@ -31,9 +31,7 @@ export interface Deletes extends Run {
   readonly perSecond: number;
   readonly samples: readonly Sample[];
   readonly report: DriverReport;
-  /**
-   * Timings of whole-database commands on the empty database: before any write, and after the tombstones were removed.
-   */
+  /** Timings of whole-database commands on the empty database: before any write, and after the tombstones were removed. */
   readonly walks: Readonly<Record<"before" | "after", WalkTimes>>;
 }
 
@@ -41,10 +39,7 @@ export interface Deletes extends Run {
 const KEYS = 100_000_000;
 const VALUE_BYTES = 256;
 const SAMPLE_MS = 60_000;
-/**
- * Time limit for removing the tombstones after the last delete. Up to `STRAGGLERS` may remain, since a few need a
- * retry.
- */
+/** Time limit for removing the tombstones after the last delete. Up to `STRAGGLERS` may remain, since a few need a retry. */
 const FORGETTING_MS_MAX = 900_000;
 const STRAGGLERS = 100;
 const LOOK_EVERY_MS = 5_000;

@@ -1,6 +1,4 @@
-/**
- * `npm run bench -- faults`: sends requests at a constant rate, half the cluster's capacity, while faults are injected.
- */
+/** `npm run bench -- faults`: sends requests at a constant rate, half the cluster's capacity, while faults are injected. */
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { startEcho } from "../systems/echo.ts";
 import { KvorumCluster, type KvorumOptions } from "../systems/kvorum.ts";

@@ -1,6 +1,5 @@
 /**
- * `npm run bench -- regions`: measures latencies in one region while a second region is near, far away, cut off, and
- * catching up.
+ * `npm run bench -- regions`: measures latencies in one region while a second region is near, far away, cut off, and catching up.
  */
 import { DriverProcess } from "../open-loop/driver-process.ts";
 import type { DriverTarget } from "../open-loop/plan.ts";

@@ -1,7 +1,4 @@
-/**
- * `npm run bench -- faults --slow-member`: how one slow member affects clients of the others, in kvorum and in
- * Cassandra.
- */
+/** `npm run bench -- faults --slow-member`: how one slow member affects clients of the others, in kvorum and in Cassandra. */
 import { DiskHang } from "../faults/disk-hang.ts";
 import { STRUCK, type Scenario } from "../faults/scenarios.ts";
 import { whyNoCuts } from "../faults/silent-cut.ts";
@@ -203,10 +200,7 @@ async function warmUp(
   return share;
 }
 
-/**
- * Runs all scenarios in rounds. Restarts come last, because a restarted member is slow until its JIT has warmed up
- * again.
- */
+/** Runs all scenarios in rounds. Restarts come last, because a restarted member is slow until its JIT has warmed up again. */
 async function playRounds(
   scenarios: readonly Scenario<SlowStage>[],
   stores: readonly Store[],
@@ -239,8 +233,7 @@ async function playRounds(
             reports.push(await play(scenario, cluster, target));
           }
         }).catch((error: unknown) => {
-          // If a Cassandra node does not come back in time, skip Cassandra from here on, so that the run's other
-          // results are kept.
+          // If a Cassandra node does not come back in time, skip Cassandra from here on, so that the run's other results are kept.
           if (cluster.name === "kvorum" || !(error instanceof BenchFailure)) throw error;
           leftOut.push({
             id: cluster.name,

@@ -1,7 +1,4 @@
-/**
- * `npm run bench -- trees`: the cost of an anti-entropy exchange between two replicas, by the number of keys that
- * differ.
- */
+/** `npm run bench -- trees`: the cost of an anti-entropy exchange between two replicas, by the number of keys that differ. */
 import { Prng } from "@kvorum/core";
 import type { Ground } from "../systems/system.ts";
 import { describeMachine, type Run } from "../rounds/machine.ts";
@@ -34,10 +31,7 @@ export interface Trees extends Run {
   readonly keys: number;
   readonly valueBytes: number;
   readonly partitions: number;
-  /**
-   * CPU time that a member needs to build its hash trees from all records, as at its first start or after disk
-   * corruption.
-   */
+  /** CPU time that a member needs to build its hash trees from all records, as at its first start or after disk corruption. */
   readonly readAllMs: number;
   readonly rows: readonly TreesRow[];
 }

@@ -41,9 +41,7 @@ export class FarRegions {
   readonly #far: WorkDirectory | null;
   #dev: ServerProcess;
 
-  /**
-   * `latencyMs` is the round-trip time between the regions. `farDir`, unless null, holds the data of the second region.
-   */
+  /** `latencyMs` is the round-trip time between the regions. `farDir`, unless null, holds the data of the second region. */
   static async start(
     { work, ports }: Ground,
     latencyMs: number,

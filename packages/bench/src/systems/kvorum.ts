@@ -199,9 +199,7 @@ function configFile({ work }: Ground, index: number): string {
   return join(work.root, `${nameOf(index)}.yaml`);
 }
 
-/**
- * Builds member configurations from three ports each: RESP, peer and HTTP. `first` is the index of the first member.
- */
+/** Builds member configurations from three ports each: RESP, peer and HTTP. `first` is the index of the first member. */
 function membersOn(ports: readonly number[], first: number): ConfigInput["members"] {
   return Array.from({ length: ports.length / PORTS }, (_, i) => {
     const [resp, peer, http] = ports.slice(i * PORTS).map((port) => `127.0.0.1:${port}`);
@@ -233,10 +231,7 @@ function isSettled(answer: unknown, count: number): boolean {
   return Math.max(...shares) - Math.min(...shares) <= 1;
 }
 
-/**
- * Tries to initialize the cluster, and returns true on success. A baseline that predates `kvorum init` serves without
- * it.
- */
+/** Tries to initialize the cluster, and returns true on success. A baseline that predates `kvorum init` serves without it. */
 async function found(port: number): Promise<boolean> {
   const { data } = ADMIN_ANSWERS.INIT.safeParse(await askJson(port, "KV.ADMIN", "INIT"));
   return data === undefined ? hasMetAll(port) : data.refusal === "";

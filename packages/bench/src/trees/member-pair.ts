@@ -146,9 +146,7 @@ export class MemberPair {
     this.#isConnected = true;
   }
 
-  /**
-   * Writes `keys` through the first member with W = 1, and ticks until all are acknowledged. Throws if they are not.
-   */
+  /** Writes `keys` through the first member with W = 1, and ticks until all are acknowledged. Throws if they are not. */
   write(keys: readonly Bytes[], value: Bytes): void {
     const [side] = this.sides;
     let done = 0;

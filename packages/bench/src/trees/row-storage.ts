@@ -27,10 +27,7 @@ const NOTHING: StorageSizes = {
 export class RowStorage implements Storage {
   readonly syncedRound = 0;
   readonly #keys: readonly Bytes[];
-  /**
-   * This member's records, at the same indexes as `#keys`. The array is a copy, so writes do not affect the other
-   * member.
-   */
+  /** This member's records, at the same indexes as `#keys`. The array is a copy, so writes do not affect the other member. */
   readonly #records: Bytes[];
   /** Entries that are not records, keyed by their storage key as a latin1 string. */
   readonly #others = new Map<string, Bytes>();
@@ -67,8 +64,7 @@ export class RowStorage implements Storage {
     tag: number,
   ): void {
     this.#queue.push(() => {
-      // Detect a range of records by its first byte: `from` may be just a slot prefix, which is shorter than any record
-      // key.
+      // Detect a range of records by its first byte: `from` may be just a slot prefix, which is shorter than any record key.
       const { keys, values, more } =
         from[0] === this.#keys[0]?.[0]
           ? this.#recordsOf(from, to, rowsMax, bytesMax)

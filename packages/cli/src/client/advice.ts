@@ -1,6 +1,5 @@
 /**
- * Collects operator advice from every member, because only the member that proposes a topology change knows that it was
- * refused.
+ * Collects operator advice from every member, because only the member that proposes a topology change knows that it was refused.
  */
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { askAdmin } from "./ask.ts";
@@ -9,9 +8,8 @@ import { ADMIN_MS } from "./each-member.ts";
 export type Advice = AdminAnswers["ADVICE"][number];
 
 /**
- * Merges the members' advice into one list. Advice about a member's own disk and proposals is taken from that member.
- * The rest comes from the member that sees the fewest peers as down, because a member that is cut off would advise
- * giving up all the others.
+ * Merges the members' advice into one list. Advice about a member's own disk and proposals is taken from that member. The rest
+ * comes from the member that sees the fewest peers as down, because a member that is cut off would advise giving up all the others.
  */
 function mergedAdvice(lists: readonly (readonly Advice[])[]): Advice[] {
   const [best = []] = lists.toSorted((a, b) => missedIn(a).length - missedIn(b).length);

@@ -18,10 +18,7 @@ export interface Question {
   readonly namespace?: string | undefined;
   /** Timeout for the reply. */
   readonly timeoutMs: number;
-  /**
-   * Whether the command is safe to repeat. Only then is it sent to the next member after one has received it and not
-   * replied.
-   */
+  /** Whether the command is safe to repeat. Only then is it sent to the next member after one has received it and not replied. */
   readonly repeatable: boolean;
 }
 
@@ -49,10 +46,7 @@ export async function ask(servers: readonly string[], question: Question): Promi
   throw new Unreachable(tried);
 }
 
-/**
- * Thrown when no member answers. `cause` is the likely reason, so that a command can give advice that fits its own
- * options.
- */
+/** Thrown when no member answers. `cause` is the likely reason, so that a command can give advice that fits its own options. */
 export class Unreachable extends Failure {
   override readonly cause: keyof typeof NEXT;
 

@@ -118,9 +118,7 @@ export class Connection {
   }
 }
 
-/**
- * Converts a RESP error into a `Failure`. The error's first word is looked up in `OUTCOMES` to choose the exit code.
- */
+/** Converts a RESP error into a `Failure`. The error's first word is looked up in `OUTCOMES` to choose the exit code. */
 export function failureOf(message: string): Failure {
   const [word = "", ...rest] = message.split(" ");
   const outcome = Object.values(OUTCOMES).find((info) => info.resp === word);

@@ -18,10 +18,7 @@ export interface JoinOptions {
   readonly env: Terminal["env"];
 }
 
-/**
- * Adds the configured member to a running cluster. Does nothing if it has joined already, or if no cluster to join is
- * named.
- */
+/** Adds the configured member to a running cluster. Does nothing if it has joined already, or if no cluster to join is named. */
 export async function joinCluster(choice: ConfigChoice, options: JoinOptions): Promise<void> {
   await withConfigErrors(async () => {
     const joining = await joiningMember(choice, options.servers);
@@ -66,10 +63,7 @@ async function asMember<T>(choice: ConfigChoice, { env }: JoinOptions, ask: () =
   }
 }
 
-/**
- * Advice for a failed join. The usual advice does not fit, because it names options such as `--ca` that `kvorum start`
- * lacks.
- */
+/** Advice for a failed join. The usual advice does not fit, because it names options such as `--ca` that `kvorum start` lacks. */
 function nextStep(failure: Failure, config: string): string {
   const asAdmin = "start once with KVORUM_USER and KVORUM_PASSWORD of a user that may run KV.ADMIN";
   if (failure.code === "NOAUTH")

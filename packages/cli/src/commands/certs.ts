@@ -1,6 +1,4 @@
-/**
- * `kvorum certs create`: creates a certificate authority and certificates, for clusters that have no CA of their own.
- */
+/** `kvorum certs create`: creates a certificate authority and certificates, for clusters that have no CA of their own. */
 import type { Command } from "commander";
 import { ConfigError, certificateNeeds } from "@kvorum/server";
 import { existsSync } from "node:fs";

@@ -19,8 +19,7 @@ interface ControlOptions {
 }
 
 /**
- * Timeout for a control request. Long, because a stop waits for the member's engine to close, and a start for its
- * journal replay.
+ * Timeout for a control request. Long, because a stop waits for the member's engine to close, and a start for its journal replay.
  */
 const CONTROL_MS = 120_000;
 

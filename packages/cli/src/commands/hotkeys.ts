@@ -18,8 +18,7 @@ interface HotKey {
 
 const KINDS = ["reads", "writes"] as const;
 /**
- * The most hot keys that a member reports. Always requested in full, because a key may rank high only in the sum over
- * all members.
+ * The most hot keys that a member reports. Always requested in full, because a key may rank high only in the sum over all members.
  */
 const COUNT_MAX = 100;
 const SHOWN_CHARS_MAX = 60;

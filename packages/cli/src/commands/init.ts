@@ -47,10 +47,7 @@ export function addInit(program: Command, terminal: Terminal): void {
     });
 }
 
-/**
- * Refuses to found a cluster in which shared hosts cost replicas, because a member's `host` cannot be changed
- * afterwards.
- */
+/** Refuses to found a cluster in which shared hosts cost replicas, because a member's `host` cannot be changed afterwards. */
 async function refuseSharedHosts(server: string): Promise<void> {
   const members = await askAdmin([server], ADMIN_MS, "MEMBERS");
   const namespaces = await askAdmin([server], ADMIN_MS, "NAMESPACES");

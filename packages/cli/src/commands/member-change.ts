@@ -1,6 +1,4 @@
-/**
- * Shared code of the commands that change members or partitions: `--dry-run`, printing the result, and the next step.
- */
+/** Shared code of the commands that change members or partitions: `--dry-run`, printing the result, and the next step. */
 import type { Command } from "commander";
 import { adviceOnMoves } from "../client/advice.ts";
 import { askAdmin } from "../client/ask.ts";

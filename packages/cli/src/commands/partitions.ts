@@ -29,8 +29,7 @@ export interface SeenPartition {
     readonly bytes: number;
   }[];
   /**
-   * For each pair of replicas, the age of the latest in-sync verification that either reports. `ageMs` is null if
-   * neither has one.
+   * For each pair of replicas, the age of the latest in-sync verification that either reports. `ageMs` is null if neither has one.
    */
   readonly verified: readonly {
     readonly between: readonly [number, number];

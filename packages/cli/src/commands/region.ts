@@ -1,7 +1,4 @@
-/**
- * `kvorum region`: lists, adds and removes regions while the cluster serves, and gives up a region that is permanently
- * lost.
- */
+/** `kvorum region`: lists, adds and removes regions while the cluster serves, and gives up a region that is permanently lost. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";

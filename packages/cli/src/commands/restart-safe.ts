@@ -53,10 +53,7 @@ export function addRestartSafe(program: Command, terminal: Terminal, done: (code
     });
 }
 
-/**
- * Fetches the member list. With `isPatient`, retries while no server answers: the only one given may just be
- * restarting.
- */
+/** Fetches the member list. With `isPatient`, retries while no server answers: the only one given may just be restarting. */
 async function membersOf(servers: readonly string[], isPatient: boolean): Promise<readonly MemberRow[]> {
   for (;;) {
     try {

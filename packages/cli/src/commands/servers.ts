@@ -16,9 +16,8 @@ export interface ServerChoice {
 const usual = ["127.0.0.1:7401", "127.0.0.1:7400"];
 
 /**
- * Returns the `HOST:PORT` addresses to try. If `--server` or `KVORUM_SERVER` is set, only its comma-separated
- * addresses. Otherwise the members of the local cluster, then the default addresses. For a secure local cluster, also
- * adopts its CA and password.
+ * Returns the `HOST:PORT` addresses to try. If `--server` or `KVORUM_SERVER` is set, only its comma-separated addresses. Otherwise
+ * the members of the local cluster, then the default addresses. For a secure local cluster, also adopts its CA and password.
  */
 export function serversToAsk(choice: ServerChoice): string[] {
   const named = choice.server ?? choice.env["KVORUM_SERVER"] ?? "";

@@ -69,8 +69,7 @@ async function look(options: StatusOptions, terminal: Terminal): Promise<Look> {
     ),
     adviceOfEach(answering),
   ]);
-  // Advice on unreachable members goes into `next`. Drop it if such a member answers us: it is not lost, whatever its
-  // peers see.
+  // Advice on unreachable members goes into `next`. Drop it if such a member answers us: it is not lost, whatever its peers see.
   const isAnswering = (name: string): boolean =>
     seen.some(({ member, status }) => member.name === name && status !== null);
   const problems = advice.filter((each) => missedIn([each]).length === 0).map(adviceText);
@@ -144,10 +143,7 @@ function jsonOf(seen: readonly Answered[], { wrong, look: toLookAt, next = [] }:
 
 interface TextOptions {
   readonly wide?: boolean;
-  /**
-   * The previous poll of `--watch`, from which rates are computed. Without it, rates are averages since each member's
-   * start.
-   */
+  /** The previous poll of `--watch`, from which rates are computed. Without it, rates are averages since each member's start. */
   readonly before?: readonly Seen[];
 }
 

@@ -36,8 +36,7 @@ interface PutOptions extends WriteOptions {
 /** Extra time to wait for a reply beyond the request's own timeout. */
 const PATIENCE_MS = 2000;
 /**
- * Assumed timeout of a read without `--timeout-ms`, for which the member uses its own default. After it, the next
- * member is tried.
+ * Assumed timeout of a read without `--timeout-ms`, for which the member uses its own default. After it, the next member is tried.
  */
 const READ_MS = 8000;
 

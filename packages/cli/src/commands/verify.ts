@@ -73,9 +73,7 @@ async function verify(walks: readonly Walk[], terminal: Terminal): Promise<Verdi
   return verdict;
 }
 
-/**
- * Verifies one namespace page by page, adding the results to `verdict`. Any member can continue from another's cursor.
- */
+/** Verifies one namespace page by page, adding the results to `verdict`. Any member can continue from another's cursor. */
 async function walk({ servers, namespace }: Walk, verdict: Verdict, progress: Progress): Promise<void> {
   for (let words: string[] | null = []; words !== null;) {
     const page: AdminReply<"VERIFY"> = await askAdmin(servers, STRETCH_MS, "VERIFY", words, namespace);

@@ -99,10 +99,7 @@ async function stillOurs(path: string): Promise<boolean> {
   return (await whoHolds(path)) === process.pid;
 }
 
-/**
- * Returns the pid of the supervisor that listens at `path`, 0 if the listener does not answer, or null if nothing
- * listens.
- */
+/** Returns the pid of the supervisor that listens at `path`, 0 if the listener does not answer, or null if nothing listens. */
 async function whoHolds(path: string): Promise<number | null> {
   try {
     return (await exchange(path, { verb: "who" }, 2000)).pid;

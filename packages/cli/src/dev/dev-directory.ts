@@ -5,9 +5,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { EXIT, Failure, systemCodeOf, usage, wordsOf } from "../shell/failure.ts";
 
-/**
- * The settings file marks a directory as a cluster's, so it is the first file to be written and the last to be removed.
- */
+/** The settings file marks a directory as a cluster's, so it is the first file to be written and the last to be removed. */
 const SETTINGS = "cluster.json";
 
 /** Names that `kvorum dev` creates in the directory. Any other entry is foreign and must not be touched. */
@@ -57,10 +55,7 @@ export class DevDirectory {
     return join(this.root, "password");
   }
 
-  /**
-   * Path of the control socket. Falls back to the system's temporary directory if the usual path is too long for a
-   * socket.
-   */
+  /** Path of the control socket. Falls back to the system's temporary directory if the usual path is too long for a socket. */
   get controlSocket(): string {
     const path = join(this.root, "control.sock");
     if (Buffer.byteLength(path) <= SOCKET_PATH_BYTES_MAX) return path;

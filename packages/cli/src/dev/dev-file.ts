@@ -16,10 +16,7 @@ export interface Cut {
 export interface DevFile {
   readonly format: 1;
   readonly cluster: string;
-  /**
-   * Whether members require TLS and a password. The certificates and the password are in the same directory as this
-   * file.
-   */
+  /** Whether members require TLS and a password. The certificates and the password are in the same directory as this file. */
   readonly secure: boolean;
   /** Process id of the supervisor. */
   readonly pid: number;

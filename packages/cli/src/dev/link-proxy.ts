@@ -13,9 +13,7 @@ export interface ProxyAddress {
 /** A direction of a link: `out` is from the dialing member to the other, and `back` the reverse. */
 export type WayName = "out" | "back";
 
-/**
- * Limit on connections held during a cut. A member dials one per lane, so any beyond this number have been abandoned.
- */
+/** Limit on connections held during a cut. A member dials one per lane, so any beyond this number have been abandoned. */
 const HELD_MAX = 4;
 const LOOK_EVERY_MS = 10;
 
@@ -66,9 +64,7 @@ export class LinkProxy {
     for (const near of this.#held.splice(0)) this.#takeUp(near);
   }
 
-  /**
-   * Resolves to true once this many connections have carried bytes in both directions, or to false after `timeoutMs`.
-   */
+  /** Resolves to true once this many connections have carried bytes in both directions, or to false after `timeoutMs`. */
   async carries(connections: number, timeoutMs: number): Promise<boolean> {
     const untilMs = performance.now() + timeoutMs;
     while ([...this.#connections].filter(({ isUsed }) => isUsed).length < connections) {

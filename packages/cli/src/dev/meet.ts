@@ -1,7 +1,4 @@
-/**
- * Founds a new local cluster and waits until its members are connected, so that the user's first command finds it
- * healthy.
- */
+/** Founds a new local cluster and waits until its members are connected, so that the user's first command finds it healthy. */
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
 import { foundCluster } from "../client/found.ts";

@@ -148,8 +148,7 @@ export class MemberChild {
   #spawn(): ChildProcess {
     const log = openSync(this.#directory.logFile(this.plan.name), "a", 0o600);
     try {
-      // The sizes of V8's young generation, the thread pool and the malloc arenas can only be set before a process
-      // starts.
+      // The sizes of V8's young generation, the thread pool and the malloc arenas can only be set before a process starts.
       return spawn(
         process.execPath,
         ["--max-semi-space-size=32", memberEntry, "--config", this.#directory.configFile(this.plan.name)],

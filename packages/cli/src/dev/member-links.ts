@@ -1,7 +1,6 @@
 /**
- * Cuts and heals links between the members of a local cluster. Two members connect directly until their link is first
- * cut; from then on a proxy stays between them. With simulated WAN latency, links between regions have proxies from the
- * start.
+ * Cuts and heals links between the members of a local cluster. Two members connect directly until their link is first cut; from
+ * then on a proxy stays between them. With simulated WAN latency, links between regions have proxies from the start.
  */
 import type { Cut } from "./dev-file.ts";
 import type { Verdict } from "./member-child.ts";
@@ -9,10 +8,7 @@ import { LinkProxy, type ProxyAddress, type WayName } from "./link-proxy.ts";
 import type { MemberPlan } from "./member-plan.ts";
 
 export interface LinksHandler {
-  /**
-   * Makes `caller` dial `called` at the proxy's `address` from now on. Returns true if both are running, and so will
-   * reconnect.
-   */
+  /** Makes `caller` dial `called` at the proxy's `address` from now on. Returns true if both are running, and so will reconnect. */
   callThrough(caller: MemberPlan, called: MemberPlan, address: ProxyAddress): boolean;
   onCutsChange(): void;
 }

@@ -21,8 +21,7 @@ export function planMembers(settings: DevSettings): MemberPlan[] {
     return {
       id,
       name: `member-${id}`,
-      // Give each member its own host name although they share a machine, because a key's replicas must be on different
-      // hosts.
+      // Give each member its own host name although they share a machine, because a key's replicas must be on different hosts.
       host: `host-${id}`,
       zone: `zone-${(index % settings.zones) + 1}`,
       region: regionOf(settings, index),
@@ -34,8 +33,7 @@ export function planMembers(settings: DevSettings): MemberPlan[] {
 }
 
 /**
- * The initial members are split evenly among the regions. A member added later goes to its requested region, or else
- * round-robin.
+ * The initial members are split evenly among the regions. A member added later goes to its requested region, or else round-robin.
  */
 function regionOf({ members, regions, addedTo }: DevSettings, index: number): string {
   if (index < members) return `region-${1 + Math.floor((index * regions) / members)}`;

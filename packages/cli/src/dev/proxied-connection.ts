@@ -43,10 +43,7 @@ class Way {
     else this.#from.resume();
   }
 
-  /**
-   * Runs `act` after the link's delay. Order is preserved, because timers with equal delays fire in the order they were
-   * set.
-   */
+  /** Runs `act` after the link's delay. Order is preserved, because timers with equal delays fire in the order they were set. */
   #later(act: () => void): void {
     if (this.#delayMs === 0) act();
     else setTimeout(act, this.#delayMs);

@@ -72,8 +72,7 @@ async function prepare(
 }
 
 /**
- * Waits up to `PREVIOUS_RUN_MS` for the previous run's ports to become free. A port still taken then belongs to another
- * program.
+ * Waits up to `PREVIOUS_RUN_MS` for the previous run's ports to become free. A port still taken then belongs to another program.
  */
 async function untilEnded(previous: DevFileView, wish: StopWish): Promise<void> {
   const untilMs = performance.now() + PREVIOUS_RUN_MS;

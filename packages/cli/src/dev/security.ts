@@ -8,10 +8,7 @@ import type { DevSettings } from "./settings.ts";
 
 const DAYS = 365;
 
-/**
- * For a secure cluster, creates any missing certificates and password, and uses them for this process's own
- * connections.
- */
+/** For a secure cluster, creates any missing certificates and password, and uses them for this process's own connections. */
 export async function secure(
   directory: DevDirectory,
   { cluster, secure: isSecure }: DevSettings,

@@ -51,8 +51,7 @@ export const PORT_BASE_MAX = 65_535 - 200 - MEMBERS_MAX;
 const FORMAT = 1;
 
 /**
- * Returns the directory's saved settings, or new ones for `keepSettings` to save. Throws if `wishes` contradict the
- * saved settings.
+ * Returns the directory's saved settings, or new ones for `keepSettings` to save. Throws if `wishes` contradict the saved settings.
  */
 export function settle(directory: DevDirectory, wishes: DevWishes): DevSettings {
   const { allowFlush, wanLatencyMs, secure } = wishes;

@@ -17,10 +17,7 @@ export class StopWish {
     return this.#count > 0;
   }
 
-  /**
-   * Calls `listener` at each signal, with the number of signals so far. Calls it immediately if one has already
-   * arrived.
-   */
+  /** Calls `listener` at each signal, with the number of signals so far. Calls it immediately if one has already arrived. */
   tell(listener: (count: number) => void): void {
     this.#listener = listener;
     if (this.#count > 0) listener(this.#count);

@@ -18,9 +18,7 @@ import { takenPorts } from "./ports.ts";
 import { secure } from "./security.ts";
 import { keepSettings, MEMBERS_MAX, type DevSettings } from "./settings.ts";
 
-/**
- * Delay before reporting a member's death. A signal to the whole process group may reach members before the supervisor.
- */
+/** Delay before reporting a member's death. A signal to the whole process group may reach members before the supervisor. */
 const DEATH_WAIT_MS = 200;
 
 export class Supervisor implements ChildHandler, LinksHandler {
@@ -158,10 +156,7 @@ export class Supervisor implements ChildHandler, LinksHandler {
     return answerOf({ ok, text: ok ? `${text}; ${next}` : text });
   }
 
-  /**
-   * Joins an added member to the cluster, which assigns its id. Also needed at a restart, in case it has lost its
-   * directory.
-   */
+  /** Joins an added member to the cluster, which assigns its id. Also needed at a restart, in case it has lost its directory. */
   async #join({ name }: MemberPlan): Promise<void> {
     const others = this.#children.filter(({ plan }) => plan.name !== name);
     const up = others.filter(({ state }) => state === "up");

@@ -1,7 +1,4 @@
-/**
- * Renders the members' advice as text and commands for the operator. `core/src/moves/advice.ts` decides what to
- * advise.
- */
+/** Renders the members' advice as text and commands for the operator. `core/src/moves/advice.ts` decides what to advise. */
 import type { Advice } from "../client/advice.ts";
 
 /** Returns a paragraph that names the problem and the next step. */

@@ -90,9 +90,7 @@ function wrongWith({ member, status, error }: Seen, seen: readonly Seen[]): stri
   return found;
 }
 
-/**
- * Describes a member that does not answer. Its peers' view tells a dead member from one that only the CLI cannot reach.
- */
+/** Describes a member that does not answer. Its peers' view tells a dead member from one that only the CLI cannot reach. */
 function silence({ name, resp }: MemberRow, seen: readonly Seen[]): string {
   const text = `${name} does not answer at ${resp}`;
   const views = seen.flatMap(({ member, status }) =>
@@ -153,9 +151,7 @@ function silentLinks(seen: readonly Seen[]): string[] {
   return found;
 }
 
-/**
- * Reports pairs of regions with no working link between them, once per pair, and removes those links from `missing`.
- */
+/** Reports pairs of regions with no working link between them, once per pair, and removes those links from `missing`. */
 function cutRegions(seen: readonly Seen[], missing: ReadonlyMap<string, Set<string>>): string[] {
   const members = new Map<string, string[]>();
   for (const { member } of seen) {
@@ -178,10 +174,7 @@ function cutRegions(seen: readonly Seen[], missing: ReadonlyMap<string, Set<stri
   return found;
 }
 
-/**
- * Reports members that disagree on the topology. Members configured with different lists are two clusters with the same
- * name.
- */
+/** Reports members that disagree on the topology. Members configured with different lists are two clusters with the same name. */
 function disagreement(seen: readonly Seen[]): string[] {
   const groups = grouped(seen, ({ topologyDigest }) => topologyDigest);
   if (groups.length < 2) return [];
@@ -243,10 +236,7 @@ function certificateEnd(name: string, { process: { certificate } }: StatusRow): 
   ];
 }
 
-/**
- * Warns of connected peers whose last in-sync verification is overdue. A peer that is down is already reported
- * elsewhere.
- */
+/** Warns of connected peers whose last in-sync verification is overdue. A peer that is down is already reported elsewhere. */
 function notVerified(name: string, { maintenance, peers }: StatusRow): string[] {
   const late = maintenance.exchanges.filter(
     ({ name: peer, verifiedAgeMs }) =>
@@ -260,9 +250,7 @@ function notVerified(name: string, { maintenance, peers }: StatusRow): string[] 
   );
 }
 
-/**
- * Reports writes that have not yet reached another region, and would be lost if their own region were destroyed now.
- */
+/** Reports writes that have not yet reached another region, and would be lost if their own region were destroyed now. */
 function backlogs(seen: readonly Seen[]): string[] {
   const owed = new Map<string, { keys: number; oldestMs: number }>();
   for (const { member, status } of seen) {

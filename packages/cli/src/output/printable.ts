@@ -17,9 +17,7 @@ export function shownBytes(bytes: Uint8Array, charsMax: number): string {
   return shown.length <= charsMax ? shown : `${shown.slice(0, charsMax)}... (${bytes.length} bytes)`;
 }
 
-/**
- * Escapes a character as JSON does, or as `\u{…}` if JSON leaves it alone, like the marks that reverse text direction.
- */
+/** Escapes a character as JSON does, or as `\u{…}` if JSON leaves it alone, like the marks that reverse text direction. */
 function escaped(char: string): string {
   const short = JSON.stringify(char).slice(1, -1);
   return short === char ? `\\u{${(char.codePointAt(0) ?? 0).toString(16)}}` : short;

@@ -71,9 +71,7 @@ export interface ExchangeHandler {
 const ANSWER_MS = 10_000;
 /** Maximum number of key repairs in flight. */
 const REPAIRS_MAX = 32;
-/**
- * Maximum number of leaf comparisons in flight. Several overlap because each page waits for the network and two disks.
- */
+/** Maximum number of leaf comparisons in flight. Several overlap because each page waits for the network and two disks. */
 const COMPARISONS_MAX = 16;
 /** Maximum number of bulk copies (`RecordCopy`) in flight. */
 const COPIES_MAX = 4;
@@ -166,10 +164,7 @@ export class Exchange extends PeerOperation<ExchangeParts> implements LeafHandle
     this.#next();
   }
 
-  /**
-   * Advances the exchange: sends the next request, descends a level, or ends. Waits while a request or copy is in
-   * flight.
-   */
+  /** Advances the exchange: sends the next request, descends a level, or ends. Waits while a request or copy is in flight. */
   #next(): void {
     if (this.#done || this.#asked.length > 0 || this.#copies.size > 0) return;
     if (this.#queue.length === 0 && this.#level === SLOT_SUMS && this.#copyMissing()) return;

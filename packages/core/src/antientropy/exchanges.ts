@@ -52,10 +52,7 @@ export interface ExchangesParts extends ExchangeParts, AcceptorFetchParts {
   readonly isBehind: () => boolean;
 }
 
-/**
- * So many turns a peer waits for hints at most, by default an hour: some may have been dropped, or new ones come for
- * ever.
- */
+/** So many turns a peer waits for hints at most, by default an hour: some may have been dropped, or new ones come for ever. */
 const PATIENCE_TURNS = 360;
 
 /** Between two exchanges of a member that recovers its data. */

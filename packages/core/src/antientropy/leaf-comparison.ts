@@ -18,9 +18,7 @@ export interface LeafParts extends OperationParts {
 }
 
 export interface LeafHandler {
-  /**
-   * Reports the differences in one page. The keys are borrowed for the call. `bytes` is the size of the peer's reply.
-   */
+  /** Reports the differences in one page. The keys are borrowed for the call. `bytes` is the size of the peer's reply. */
   onDifferences(found: readonly Difference[], bytes: number): void;
   /**
    * Reports the end of a comparison. `INVALID` means that only this leaf cannot be compared now. Any other failure

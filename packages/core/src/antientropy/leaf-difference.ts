@@ -11,9 +11,7 @@ export interface Difference {
   readonly isCorrupt: boolean;
 }
 
-/**
- * Compares two lists of heads, both sorted by storage key. Only keys below `end` are compared, or all if `end` is null.
- */
+/** Compares two lists of heads, both sorted by storage key. Only keys below `end` are compared, or all if `end` is null. */
 export function differingKeys(
   own: readonly ScanRow[],
   theirs: readonly ScanRow[],

@@ -59,10 +59,7 @@ export class RecordCopy extends RowFetch<RecordCopyParts> {
   }
 }
 
-/**
- * A merge that keeps copied values out of the value cache, so that a bulk copy does not evict the keys that clients
- * read.
- */
+/** A merge that keeps copied values out of the value cache, so that a bulk copy does not evict the keys that clients read. */
 class CopyMerge extends LocalMerge {
   override onEntry(tag: number, entry: KeyEntry): void {
     entry.isUnasked = entry.latest === null;

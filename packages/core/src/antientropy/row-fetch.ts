@@ -1,6 +1,5 @@
 /**
- * Base class that fetches ranges of stored rows from one peer. It requests the next page while the previous one is
- * being stored.
+ * Base class that fetches ranges of stored rows from one peer. It requests the next page while the previous one is being stored.
  */
 import { type Bytes, EMPTY_BYTES, compareBytes, copyBytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
@@ -16,10 +15,7 @@ export interface RowFetchParts extends OperationParts {
   readonly budget: Budget;
 }
 
-/**
- * A range to fetch: the `ids` sent in the request, and the keys allowed in the reply (`from` inclusive, `to`
- * exclusive).
- */
+/** A range to fetch: the `ids` sent in the request, and the keys allowed in the reply (`from` inclusive, `to` exclusive). */
 export interface RowRange {
   readonly ids: readonly number[];
   readonly from: Bytes;
@@ -30,10 +26,7 @@ const ANSWER_MS = 10_000;
 /** Maximum number of pages being stored at a time. Kept low because a page may be one large record. */
 const PAGES_MAX = 2;
 
-/**
- * Callback to call exactly once per row: with `OK` when the row is on disk or not wanted. Any other code ends the
- * fetch.
- */
+/** Callback to call exactly once per row: with `OK` when the row is on disk or not wanted. Any other code ends the fetch. */
 export type RowTaken = (code: OutcomeCode) => void;
 
 export abstract class RowFetch<Parts extends RowFetchParts> extends PeerOperation<Parts> {

@@ -50,9 +50,8 @@ const KNOWN = 0;
 const UNKNOWN = 1;
 
 /**
- * The higher of the two members' positions in a partition's replica list, or -1 if either is not a replica. Both hold
- * the namespaces that have more replicas than this. A moving member (a member moving in or out) has the position it takes or
- * had.
+ * The higher of the two members' positions in a partition's replica list, or -1 if either is not a replica. Both hold the
+ * namespaces that have more replicas than this. A moving member (a member moving in or out) has the position it takes or had.
  */
 export function sharedPosition(
   topology: Topology,
@@ -104,9 +103,8 @@ export function comparedPartitions(
 }
 
 /**
- * Picks the next peer for an exchange. `lacking` maps each partition to the members it must still be compared with.
- * Returns the member that passes `isAble` and has the most such partitions, with those partitions, or null if none
- * passes.
+ * Picks the next peer for an exchange. `lacking` maps each partition to the members it must still be compared with. Returns the
+ * member that passes `isAble` and has the most such partitions, with those partitions, or null if none passes.
  */
 export function mostShared(
   lacking: ReadonlyMap<number, readonly MemberId[]>,
@@ -163,9 +161,7 @@ export function putSums(out: ByteWriter, sums: readonly Sum[] | null, count: num
   }
 }
 
-/**
- * Size of the per-slot count that follows the sums in a `SLOT_SUMS` reply: the live keys in namespaces that both share.
- */
+/** Size of the per-slot count that follows the sums in a `SLOT_SUMS` reply: the live keys in namespaces that both share. */
 export const SLOT_KEYS_BYTES = 4;
 
 /** The decoded sums of several ids, packed into flat arrays to avoid allocating up to a thousand objects. */

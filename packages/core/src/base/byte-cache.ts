@@ -1,9 +1,8 @@
 /**
- * Cache from byte keys to byte values that the garbage collector does not have to trace: items are stored in a ring
- * buffer of large segments, and found through a hash index in typed arrays. The oldest item is overwritten first;
- * callers keep an old item that they read by putting it again (see `isOld`). An item costs 32 bytes beyond key and
- * value, where objects would cost 700. After Rumble, Kejriwal, Ousterhout, "Log-structured Memory for DRAM-based
- * Storage" (FAST 2014), without the cleaner.
+ * Cache from byte keys to byte values that the garbage collector does not have to trace: items are stored in a ring buffer of large
+ * segments, and found through a hash index in typed arrays. The oldest item is overwritten first; callers keep an old item that
+ * they read by putting it again (see `isOld`). An item costs 32 bytes beyond key and value, where objects would cost 700. After
+ * Rumble, Kejriwal, Ousterhout, "Log-structured Memory for DRAM-based Storage" (FAST 2014), without the cleaner.
  */
 import { assert } from "./assert.ts";
 import type { Bytes } from "./bytes.ts";
@@ -15,9 +14,7 @@ export interface EvictionHandler {
 
 /** Size of a segment of the ring. Items never span segments, so this is also the largest item. */
 const SEGMENT_BYTES = 4 * 1024 * 1024;
-/**
- * Initial allocation of a segment. The allocation doubles as the segment fills, so a nearly empty cache stays small.
- */
+/** Initial allocation of a segment. The allocation doubles as the segment fills, so a nearly empty cache stays small. */
 const SEGMENT_BYTES_MIN = 16 * 1024;
 /** Size of an item's header, three 32-bit words: hash, key length, value length. */
 const HEADER_BYTES = 12;
@@ -42,10 +39,7 @@ export class ByteCache {
   readonly #capacity: number;
   readonly #evicted: EvictionHandler | null;
   readonly #segments: Segment[] = [];
-  /**
-   * Ring offsets: the next item is written at `#head`, and the oldest starts at `#tail`. `#taken` bytes lie between
-   * them.
-   */
+  /** Ring offsets: the next item is written at `#head`, and the oldest starts at `#tail`. `#taken` bytes lie between them. */
   #head = 0;
   #tail = 0;
   #taken = 0;
@@ -55,10 +49,7 @@ export class ByteCache {
   #marks = new Int32Array(1 << INDEX_BITS_MIN);
   #places = new Float64Array(1 << INDEX_BITS_MIN);
 
-  /**
-   * `bytesMax` bounds the total size of the items, as `cachedBytes` counts them. Gaps at the ends of segments count
-   * too.
-   */
+  /** `bytesMax` bounds the total size of the items, as `cachedBytes` counts them. Gaps at the ends of segments count too. */
   constructor(bytesMax: number, evicted: EvictionHandler | null) {
     this.#segmentBytes = Math.min(SEGMENT_BYTES, Math.floor(bytesMax / 4) * 4);
     const segments = this.#segmentBytes === 0 ? 0 : Math.floor(bytesMax / this.#segmentBytes);
@@ -75,9 +66,7 @@ export class ByteCache {
     return this.#valueBytes;
   }
 
-  /**
-   * Returns the ring offset of the key's item, valid until the next `put`, or -1 if absent. `hash` is `keyHash(key)`.
-   */
+  /** Returns the ring offset of the key's item, valid until the next `put`, or -1 if absent. `hash` is `keyHash(key)`. */
   find(key: Bytes, hash: number): number {
     const at = this.#slotOf(key, hash);
     return at === NOWHERE ? NOWHERE : (this.#places[at] ?? NOWHERE);

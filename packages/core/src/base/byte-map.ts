@@ -88,10 +88,7 @@ export class ByteMap<V extends ByteKeyed> {
     for (const value of this.#values) if (value !== null) yield value;
   }
 
-  /**
-   * Returns the key's slot or, if the key is absent, the slot to insert it at: the first that is empty or sorts after
-   * it.
-   */
+  /** Returns the key's slot or, if the key is absent, the slot to insert it at: the first that is empty or sorts after it. */
   #find(key: Bytes, hash: number): number {
     const marks = this.#marks;
     const mark = hash + 1;

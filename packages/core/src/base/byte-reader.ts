@@ -23,9 +23,7 @@ export class ByteReader {
     this.#failed = false;
   }
 
-  /**
-   * Whether a read ran past the end or found an invalid value. Stays set until `reset`; all later reads return zero.
-   */
+  /** Whether a read ran past the end or found an invalid value. Stays set until `reset`; all later reads return zero. */
   get failed(): boolean {
     return this.#failed;
   }

@@ -13,9 +13,7 @@ export type NativeSum = (bytes: Bytes, seed: number) => number;
 const NATIVE_BYTES_MIN = 1_024;
 let native: NativeSum | null = null;
 
-/**
- * Registers a native CRC-32C for large inputs. `sum` is ignored if it fails a self-test. Null turns native CRCs off.
- */
+/** Registers a native CRC-32C for large inputs. `sum` is ignored if it fails a self-test. Null turns native CRCs off. */
 export function sumNatively(sum: NativeSum | null): void {
   const sample = new Uint8Array(64).map((_, i) => 7 * i);
   const half = sum?.(sample.subarray(0, 32), 0) ?? 0;

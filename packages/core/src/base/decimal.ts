@@ -1,7 +1,6 @@
 /**
- * Numbers stored as text, for INCR and INCRBYFLOAT: 64-bit integers, and decimal fractions that are added exactly.
- * Redis adds 80-bit floats and prints 17 decimal places, so 0.1 + 0.2 gives 0.3 there; exact addition gives the same
- * result.
+ * Numbers stored as text, for INCR and INCRBYFLOAT: 64-bit integers, and decimal fractions that are added exactly. Redis adds
+ * 80-bit floats and prints 17 decimal places, so 0.1 + 0.2 gives 0.3 there; exact addition gives the same result.
  */
 import { type Bytes } from "./bytes.ts";
 import { latin1Decode, latin1Encode } from "./utf8.ts";

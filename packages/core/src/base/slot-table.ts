@@ -1,8 +1,7 @@
 /**
- * Table of pending requests by id. An id combines a slot and its generation, so a late reply to an old id finds
- * nothing. Freed slots are reused first-in first-out, and only once `REST` slots are free: an id repeats after 134
- * million insertions, most of an hour at 50,000 per second. Generations have 15 bits, so that V8 stores ids without
- * allocating.
+ * Table of pending requests by id. An id combines a slot and its generation, so a late reply to an old id finds nothing. Freed
+ * slots are reused first-in first-out, and only once `REST` slots are free: an id repeats after 134 million insertions, most of an
+ * hour at 50,000 per second. Generations have 15 bits, so that V8 stores ids without allocating.
  */
 import { assert } from "./assert.ts";
 

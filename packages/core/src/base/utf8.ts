@@ -1,7 +1,6 @@
 /**
- * Conversions between strings and bytes. Core cannot use `TextEncoder`, which is a host API and not part of the
- * language. The results are the same, byte for byte (WHATWG Encoding Standard, without its handling of the byte order
- * mark).
+ * Conversions between strings and bytes. Core cannot use `TextEncoder`, which is a host API and not part of the language. The
+ * results are the same, byte for byte (WHATWG Encoding Standard, without its handling of the byte order mark).
  */
 import type { Bytes } from "./bytes.ts";
 
@@ -80,9 +79,7 @@ function sequenceLength(first: number): number {
   return first < 0xe0 ? 2 : first < 0xf0 ? 3 : 4;
 }
 
-/**
- * Whether `byte` is valid at `index` of a sequence. Rejects overlong forms, surrogates and code points above U+10FFFF.
- */
+/** Whether `byte` is valid at `index` of a sequence. Rejects overlong forms, surrogates and code points above U+10FFFF. */
 function continues(first: number, index: number, byte: number): boolean {
   let low = 0x80;
   let high = 0xbf;

@@ -10,8 +10,7 @@ export interface Limits {
   /** Most versions in one record, tombstones included. A write beyond the limit is refused; a merge never is. */
   readonly siblingsMax: number;
   /**
-   * Most entries (one for each run of dots) in a record's causal context. A write beyond the limit is refused; a merge
-   * never is.
+   * Most entries (one for each run of dots) in a record's causal context. A write beyond the limit is refused; a merge never is.
    */
   readonly contextEntriesMax: number;
   /** Largest record, with all siblings and its context. A write that would exceed it is refused. */
@@ -31,9 +30,7 @@ export interface Limits {
   readonly bulkBytesMin: number;
   /** Most unsent bytes buffered for one peer. Beyond this the peer counts as unreachable. */
   readonly peerUnsentBytesMax: number;
-  /**
-   * Most operations that a member coordinates at a time. Also bounds the appends and the reads that wait for its disk.
-   */
+  /** Most operations that a member coordinates at a time. Also bounds the appends and the reads that wait for its disk. */
   readonly operationsMax: number;
   /** Most conditional writes that may queue for one key at its proposer. */
   readonly conditionalQueueMax: number;
@@ -63,9 +60,7 @@ export interface Limits {
    * back a key whose tombstone was removed. See `forgetting/forgetting.ts`.
    */
   readonly recordAgeMsMax: number;
-  /**
-   * While a member is away, values that expired longer ago than this are replaced by tombstones to free their bytes.
-   */
+  /** While a member is away, values that expired longer ago than this are replaced by tombstones to free their bytes. */
   readonly expiredAgeMsMax: number;
   /** The longest delay before a slow read may ask the other replicas too (`ReadHedges`). */
   readonly readHedgeMs: number;
@@ -77,9 +72,7 @@ export interface Limits {
   readonly redialMsMax: number;
 
   readonly maxClockDriftMs: number;
-  /**
-   * How far ahead of the hybrid clock its persisted ceiling is set. A restart may move the clock ahead by this much.
-   */
+  /** How far ahead of the hybrid clock its persisted ceiling is set. A restart may move the clock ahead by this much. */
   readonly clockReserveMs: number;
 
   readonly valueCacheBytesMax: number;
@@ -96,9 +89,7 @@ export interface Limits {
 
   /** Most read repairs that a member runs at a time; 0 turns read repair off. */
   readonly readRepairsMax: number;
-  /**
-   * Duration of one scrub pass, which reads all records to find corruption before a client does; 0 turns the scrub off.
-   */
+  /** Duration of one scrub pass, which reads all records to find corruption before a client does; 0 turns the scrub off. */
   readonly scrubPassMs: number;
   /** Floor and ceiling of the budget for background work, in operations and bytes per second. */
   readonly backgroundOpsMin: number;
@@ -119,9 +110,7 @@ export interface Limits {
    */
   readonly hintsMax: number;
   readonly hintBytesMax: number;
-  /**
-   * Most hints, and bytes of hints, over all targets and both kinds. Bounds their use of this member's memory and disk.
-   */
+  /** Most hints, and bytes of hints, over all targets and both kinds. Bounds their use of this member's memory and disk. */
   readonly hintsTotalMax: number;
   readonly hintBytesTotalMax: number;
   /** Most keys queued for replication to one other region. Further keys are dropped and left to anti-entropy. */
@@ -143,9 +132,7 @@ export interface Limits {
   /** Capacity of one member's conflict ledger, in bytes and in entries. */
   readonly conflictBytesMax: number;
   readonly conflictEntriesMax: number;
-  /**
-   * Largest value that the conflict ledger stores in full. For a larger value it stores only the length and a digest.
-   */
+  /** Largest value that the conflict ledger stores in full. For a larger value it stores only the length and a digest. */
   readonly conflictValueBytesMax: number;
   /** Most conflict ledger entries in one reply. */
   readonly conflictPageMax: number;

@@ -72,10 +72,7 @@ const CONTROL_MS = 250;
 const ALONE_MS = 5_000;
 /** Timer lateness that an idle member tolerates. It is bounded because peers suspect a member that stays silent. */
 const ALONE_LATE_MS = 200;
-/**
- * Window size of the baseline p99, which covers the latest 1,000 to 2,000 requests made while the budget was at its
- * floor.
- */
+/** Window size of the baseline p99, which covers the latest 1,000 to 2,000 requests made while the budget was at its floor. */
 const UNDISTURBED_COUNT = 1_000;
 /** While another region catches up, the p99 may reach `SLOWDOWN_MAX` times the baseline, and always `TAIL_MS_MIN`. */
 const SLOWDOWN_MAX = 1.5;
@@ -171,9 +168,7 @@ export class Budget extends Timer {
     if (!isDisturbed) this.#undisturbed.add(durationMs, this.#requestMs);
   }
 
-  /**
-   * Notes that this member serves a part of a client request, so it is not idle. The coordinator measures the latency.
-   */
+  /** Notes that this member serves a part of a client request, so it is not idle. The coordinator measures the latency. */
   onPart(): void {
     const nowMs = this.#parts.timers.nowMs();
     if (this.#isAlone(nowMs)) this.#rate = Math.min(this.#rate, this.#sharedRate);
@@ -193,10 +188,7 @@ export class Budget extends Timer {
     return this.#accounts[workClass].waiting.length;
   }
 
-  /**
-   * Charges one operation of `bytes` bytes without waiting. Returns false if the budget has no room or waiters are
-   * queued.
-   */
+  /** Charges one operation of `bytes` bytes without waiting. Returns false if the budget has no room or waiters are queued. */
   tryTake(workClass: WorkClass, bytes: number): boolean {
     this.#wake();
     if (this.#awaited().length > 0 || !this.#hasRoom()) {
@@ -259,10 +251,7 @@ export class Budget extends Timer {
     return Math.min(this.#parts.limits.backgroundOpsMin, this.#rateMax);
   }
 
-  /**
-   * Tokens charged for one hint. Below 1 while the rate is under `backgroundHintsMin`, which gives hints their higher
-   * floor.
-   */
+  /** Tokens charged for one hint. Below 1 while the rate is under `backgroundHintsMin`, which gives hints their higher floor. */
   get #hintCost(): number {
     if (this.#wasLate) return 1;
     return Math.min(1, this.#rate / Math.min(this.#parts.limits.backgroundHintsMin, this.#rateMax));

@@ -77,9 +77,7 @@ export class HotKeys {
     this.#beganMs = nowMs;
   }
 
-  /**
-   * Counts one request and keeps `key` without copying it. `hash` is a non-negative integer, always the same for a key.
-   */
+  /** Counts one request and keeps `key` without copying it. `hash` is a non-negative integer, always the same for a key. */
   add(key: Bytes, hash: number, nowMs: number): void {
     if (nowMs - this.#beganMs >= WINDOW_MS) this.#turn(nowMs);
     this.#current.add(key, hash);

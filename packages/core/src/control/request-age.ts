@@ -5,9 +5,8 @@
 const EXCUSED_MS = 900;
 
 /**
- * Upper bound on how long the requests of one connection may have waited unread. After a pause (SIGSTOP, a starved
- * machine), sockets hold old requests; applied with a fresh deadline, such a write could overwrite what its author
- * wrote since.
+ * Upper bound on how long the requests of one connection may have waited unread. After a pause (SIGSTOP, a starved machine),
+ * sockets hold old requests; applied with a fresh deadline, such a write could overwrite what its author wrote since.
  */
 export class RequestAge {
   #lateMs = 0;

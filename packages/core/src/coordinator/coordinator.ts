@@ -153,9 +153,8 @@ export class Coordinator {
   }
 
   /**
-   * Handles a record that another region wrote, and passes it on to this region's replicas. `workClass` is the class of
-   * background work that it is charged to, or null if a client is waiting for it. `key` and `record` are valid only
-   * during the call.
+   * Handles a record that another region wrote, and passes it on to this region's replicas. `workClass` is the class of background
+   * work that it is charged to, or null if a client is waiting for it. `key` and `record` are valid only during the call.
    */
   onOwed(
     peer: MemberId,
@@ -274,8 +273,7 @@ export class Coordinator {
       return;
     }
     const region = regionOf(topology, peer);
-    // Hide ledger entries of namespaces that the peer's region does not store: such data must not reach that region
-    // (ADR 37).
+    // Hide ledger entries of namespaces that the peer's region does not store: such data must not reach that region (ADR 37).
     const isShown = ({ row }: ConflictRow): boolean =>
       placement.isIn(region, decodeConflict(row)?.namespace ?? 0);
     const handler: ConflictPageHandler = {

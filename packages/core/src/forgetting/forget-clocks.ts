@@ -30,9 +30,7 @@ export class ForgetClocks {
    * never happened. Since then the cluster may lack keys that older copies of directories still have.
    */
   lastLoss = 0;
-  /**
-   * True if the directory has records of partitions that it no longer owns, and their current replicas may lack them.
-   */
+  /** True if the directory has records of partitions that it no longer owns, and their current replicas may lack them. */
   hasStrays = false;
 
   /** The latest clock at which the directory is known to have been in use: that of the last question it answered. */
@@ -53,9 +51,7 @@ export class ForgetClocks {
     raise(this.#answered, member, clock);
   }
 
-  /**
-   * Records that the directory holds no key forgotten before `clock`, as if it had answered every question until then.
-   */
+  /** Records that the directory holds no key forgotten before `clock`, as if it had answered every question until then. */
   noteCurrent(clock: number): void {
     this.noteAnswered(ANYONE, clock);
   }
@@ -73,10 +69,7 @@ export class ForgetClocks {
       for (const [member, clock] of orders) this.noteOrder(region, member, clock);
   }
 
-  /**
-   * Whether `other` knows an order whose first question this directory has not answered. `region` is this directory's
-   * region.
-   */
+  /** Whether `other` knows an order whose first question this directory has not answered. `region` is this directory's region. */
   isOutdatedBy(other: ForgetClocks, region: RegionId): boolean {
     const always = this.answeredTo(ANYONE);
     return [...(other.#orders.get(region) ?? [])].some(

@@ -21,9 +21,7 @@ export interface ForgetQueueParts extends Omit<ForgetRoundParts, "turns"> {
   readonly placement: KeyPlacement;
 }
 
-/**
- * The batch being collected for the next round. Its records belong to namespaces that are stored in the same regions.
- */
+/** The batch being collected for the next round. Its records belong to namespaces that are stored in the same regions. */
 interface Gathering {
   readonly namespace: NamespaceInfo;
   readonly items: Forgettable[];
@@ -38,10 +36,7 @@ interface Gathering {
 const ROUND_ITEMS = 200;
 const ROUND_BYTES = 60_000;
 const GATHER_MS = 10_000;
-/**
- * A live record may keep this many claims (entries of its causal context). Dropping so few costs more than storing
- * them.
- */
+/** A live record may keep this many claims (entries of its causal context). Dropping so few costs more than storing them. */
 export const CLAIMS_ENOUGH = 8;
 /** Maximum number of claims that one round drops from a record. */
 const CLAIMS_MAX = 1_000;
@@ -52,9 +47,7 @@ export class ForgetQueue {
   readonly #parts: ForgetQueueParts;
   /** Open batches, keyed by the comma-separated region list of their namespaces. */
   readonly #gathered = new Map<string, Gathering>();
-  /**
-   * Key hashes of the records in a batch or a running round. On a collision, the second key is left for a later round.
-   */
+  /** Key hashes of the records in a batch or a running round. On a collision, the second key is left for a later round. */
   readonly #hashes = new Set<number>();
   /** Per slot: the number of records in a batch or a running round. */
   readonly #counts = new Uint32Array(SLOTS);
@@ -122,9 +115,7 @@ export class ForgetQueue {
     next?.();
   }
 
-  /**
-   * Returns the namespace's open batch, with room for `bytes` more. A full batch is started as a round and replaced.
-   */
+  /** Returns the namespace's open batch, with room for `bytes` more. A full batch is started as a round and replaced. */
   #gatheringFor(namespace: NamespaceInfo, bytes: number): Gathering {
     const regions = namespace.regions?.join() ?? "";
     const known = this.#gathered.get(regions);

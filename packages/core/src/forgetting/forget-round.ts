@@ -133,8 +133,7 @@ export class ForgetRound extends Operation<ForgetRoundParts> {
     const { self, topology, peers, timers, server } = this.parts;
     const items = this.#items;
     this.#isAsking = true;
-    // Abort if the topology has changed since the round began: a member that was asked as a fallback may be a replica
-    // now.
+    // Abort if the topology has changed since the round began: a member that was asked as a fallback may be a replica now.
     if (topology.epoch !== this.#epoch) {
       this.#end(0);
       return;

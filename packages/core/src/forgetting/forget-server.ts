@@ -69,10 +69,7 @@ export interface Question {
   readonly waitedMs: number;
 }
 
-/**
- * Reply to the second question from a member whose data has not reached all replicas since the first. The asker
- * retries.
- */
+/** Reply to the second question from a member whose data has not reached all replicas since the first. The asker retries. */
 export const NOT_REPAIRED: OutcomeCode = "QUORUM";
 
 /** Callback for a question or an order. `answers` has one byte per item: 1 for yes (or forgotten), 0 for no. */
@@ -182,10 +179,9 @@ export class ForgetServer {
   }
 
   /**
-   * Answers a round's first or second question. The answer for an item is yes if the local record has all the item's
-   * claims, they cover no live value, and this member keeps no copy of the key as a fallback. For the second question
-   * it must also have kept no such copy since the first. The reply is sent after an fsync, so a crash cannot invalidate
-   * it.
+   * Answers a round's first or second question. The answer for an item is yes if the local record has all the item's claims, they
+   * cover no live value, and this member keeps no copy of the key as a fallback. For the second question it must also have kept no
+   * such copy since the first. The reply is sent after an fsync, so a crash cannot invalidate it.
    */
   ask(items: readonly Forgettable[], { asker, clock, since, waitedMs }: Question, ended: ForgetAnswer): void {
     const code = this.#parts.hints.isKnown ? this.#able(items) : "LOADING";
@@ -220,9 +216,7 @@ export class ForgetServer {
     this.#each(items, "forget", 0, (answers) => ended("OK", answers));
   }
 
-  /**
-   * The regions whose members were asked about an order. The first item decides, as all items are in the same regions.
-   */
+  /** The regions whose members were asked about an order. The first item decides, as all items are in the same regions. */
   #regionsAsked([item]: readonly Forgettable[]): number[] {
     const { topology, placement } = this.#parts;
     const info = item === undefined ? null : placement.namespace(namespaceOfRecordKey(item.storageKey));
@@ -292,9 +286,7 @@ class RecordCheck implements RecordHandler, AcceptorHandler {
     else store.withEntry(storageKey, false, this, HEADS_SUFFICE);
   }
 
-  /**
-   * Pins the record's entry in memory until the key's acceptor row is loaded too, so that both are checked together.
-   */
+  /** Pins the record's entry in memory until the key's acceptor row is loaded too, so that both are checked together. */
   onEntry(_tag: number, entry: KeyEntry): void {
     this.#entry = entry;
     this.#parts.store.hold(entry);
@@ -326,9 +318,8 @@ class RecordCheck implements RecordHandler, AcceptorHandler {
   #isDispensable(entry: KeyEntry, { promised, record }: AcceptorState): boolean {
     const { clock, limits } = this.#parts;
     const { latest } = entry;
-    // A ballot is valid for `recordAgeMsMax`. A value accepted in that time is committed within another
-    // `recordAgeMsMax` or never. After that an uncommitted value can go, because no client was told that it was
-    // written.
+    // A ballot is valid for `recordAgeMsMax`. A value accepted in that time is committed within another `recordAgeMsMax` or never.
+    // After that an uncommitted value can go, because no client was told that it was written.
     const isCommitted = record.length === 0 || contextDominates(contextOf(latest), contextOf(record));
     const neededMs = (isCommitted ? 1 : 2) * limits.recordAgeMsMax;
     return (
@@ -339,9 +330,8 @@ class RecordCheck implements RecordHandler, AcceptorHandler {
   }
 
   /**
-   * Clears the accepted Paxos value at the second question, before any replica drops the claims that show it is
-   * obsolete. Otherwise a replica that misses the order and then loses its record would take the value for an
-   * unfinished proposal and bring it back.
+   * Clears the accepted Paxos value at the second question, before any replica drops the claims that show it is obsolete. Otherwise
+   * a replica that misses the order and then loses its record would take the value for an unfinished proposal and bring it back.
    */
   #empty(state: AcceptorState): void {
     this.#parts.acceptors.put(acceptorKey(this.#item.storageKey), { ...state, record: EMPTY_BYTES }, this);

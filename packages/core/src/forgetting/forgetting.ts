@@ -73,16 +73,11 @@ export class Forgetting extends Timer {
   /** Per slot: the earliest time (monotonic ms) at which the slot may be read again. */
   readonly #restsUntil = new Float64Array(SLOTS);
   #slot = 0;
-  /**
-   * Dead records and their bytes: `#waiting` from the last complete pass over the slots, `#counted` from the current
-   * pass.
-   */
+  /** Dead records and their bytes: `#waiting` from the last complete pass over the slots, `#counted` from the current pass. */
   #waiting = { records: 0, bytes: 0 };
   #counted = { records: 0, bytes: 0 };
   #isBlocked = false;
-  /**
-   * Since when (monotonic ms) members have been unreachable too often for a round to finish. 0 if rounds can finish.
-   */
+  /** Since when (monotonic ms) members have been unreachable too often for a round to finish. 0 if rounds can finish. */
   #heldUpSinceMs = 0;
   /** When forgetting was last blocked, and the names of the members that were unreachable then. */
   #missing: { atMs: number; names: readonly string[] } = { atMs: 0, names: [] };
@@ -178,9 +173,7 @@ export class Forgetting extends Timer {
     return due;
   }
 
-  /**
-   * Weighs the cost of reading a slot (its rows) against the gain (`missed`, its dead records that are not queued yet).
-   */
+  /** Weighs the cost of reading a slot (its rows) against the gain (`missed`, its dead records that are not queued yet). */
   #isWorthReading(slot: number, missed: number, nowMs: number): boolean {
     const restsUntil = this.#restsUntil[slot] ?? 0;
     const rows = this.#trees.trees.records[slot] ?? 0;

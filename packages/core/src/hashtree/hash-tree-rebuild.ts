@@ -30,9 +30,7 @@ const PAGE_ROWS = 512;
 const PAGE_BYTES = 1024 * 1024;
 /** Pause between two pages, so that client requests come first. */
 const PAUSE_MS = 1;
-/**
- * Delay before rereading a slot with a corrupt record. More may turn up, or the same one may be found again and again.
- */
+/** Delay before rereading a slot with a corrupt record. More may turn up, or the same one may be found again and again. */
 const CORRUPT_MS = 100;
 /** Delay before retrying a page that could not be read. */
 const AGAIN_MS = 1_000;

@@ -88,15 +88,10 @@ const SEQUENCES_OF_LIFE = 2 ** 36;
 export class HashTrees extends Timer implements RecordWatcher, StorageHandler {
   readonly trees: SlotTrees;
   readonly counts: SlotCounts;
-  /**
-   * `trees.changed` viewed as 32-bit words, to skip four slots at a time. Nearly all slots are `WRITTEN`, which is 0.
-   */
+  /** `trees.changed` viewed as 32-bit words, to skip four slots at a time. Nearly all slots are `WRITTEN`, which is 0. */
   readonly #changedWords: Int32Array;
   readonly #parts: HashTreesParts;
-  /**
-   * Identifies how digests are computed and which namespaces share a sum. Stored sums with another signature are
-   * invalid.
-   */
+  /** Identifies how digests are computed and which namespaces share a sum. Stored sums with another signature are invalid. */
   #signature: Bytes;
   readonly #scan: HashTreeRebuild;
   /** True once the marker row (`MARKER_KEY`) is written: slots without a stored row are then known to be empty. */
@@ -317,9 +312,8 @@ export class HashTrees extends Timer implements RecordWatcher, StorageHandler {
   }
 
   /**
-   * Invalidates all stored sums and rebuilds them. The old rows can stay, because the next marker has a higher
-   * sequence. The current marker must be deleted: after a crash before the new one is written, the next start would
-   * trust them.
+   * Invalidates all stored sums and rebuilds them. The old rows can stay, because the next marker has a higher sequence. The
+   * current marker must be deleted: after a crash before the new one is written, the next start would trust them.
    */
   #distrust(): void {
     this.#isMarked = false;

@@ -41,18 +41,13 @@ export class SlotCounts {
     return keys;
   }
 
-  /**
-   * Whether the slot's counts are complete: its sums are exact, no record was unreadable, and no append is in flight.
-   */
+  /** Whether the slot's counts are complete: its sums are exact, no record was unreadable, and no append is in flight. */
   #isKnown(slot: number): boolean {
     const { exact, flawed, pending } = this.#trees;
     return exact[slot] === 1 && flawed[slot] === 0 && pending[slot] === 0;
   }
 
-  /**
-   * Number of live keys in a slot, over the namespaces that `SlotTrees.sumOfSlot` includes for this position and
-   * region.
-   */
+  /** Number of live keys in a slot, over the namespaces that `SlotTrees.sumOfSlot` includes for this position and region. */
   sharedKeys(slot: number, position: number, region: RegionId): number {
     let count = 0;
     for (const [namespace, keys] of this.#trees.keys.of(slot))
@@ -71,10 +66,7 @@ export class SlotCounts {
     );
   }
 
-  /**
-   * Total bytes of the records in the slot range, including their storage keys. Null while any of the slots is being
-   * rebuilt.
-   */
+  /** Total bytes of the records in the slot range, including their storage keys. Null while any of the slots is being rebuilt. */
   bytesOf({ first, last }: SlotRange): number | null {
     const { exact, bytes } = this.#trees;
     let sum = 0;

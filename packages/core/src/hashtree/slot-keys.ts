@@ -1,7 +1,4 @@
-/**
- * Counts live keys by slot and namespace. While all slots are being rebuilt, the previous counts stand in for the new
- * ones.
- */
+/** Counts live keys by slot and namespace. While all slots are being rebuilt, the previous counts stand in for the new ones. */
 import { LiveKeys } from "../merkle/live-keys.ts";
 import type { NamespaceId } from "../model/namespace.ts";
 import { SLOTS } from "../ring/slot.ts";
@@ -47,9 +44,7 @@ export class SlotKeys {
     return keys;
   }
 
-  /**
-   * Begins a full recount, keeping the current counts as stand-ins. Call only while the counts of all slots are exact.
-   */
+  /** Begins a full recount, keeping the current counts as stand-ins. Call only while the counts of all slots are exact. */
   beginAnew(): void {
     this.#before = this.#slots;
     this.#slots = new Array<KeysOfSlot | null>(SLOTS).fill(null);

@@ -56,15 +56,10 @@ export class SlotTrees {
   readonly changed = new Uint8Array(SLOTS);
   /** Per slot: 1 if its sums omit a record that could not be read. A later read of that record may succeed. */
   readonly flawed = new Uint8Array(SLOTS);
-  /**
-   * Per slot: the number of committed records, including tombstones. `bytes` has their size, including storage keys.
-   */
+  /** Per slot: the number of committed records, including tombstones. `bytes` has their size, including storage keys. */
   readonly records = new Float64Array(SLOTS);
   readonly bytes = new Float64Array(SLOTS);
-  /**
-   * True once the stored sums have been loaded. Until then, the sums and counts here are only deltas to the stored
-   * ones.
-   */
+  /** True once the stored sums have been loaded. Until then, the sums and counts here are only deltas to the stored ones. */
   isLoaded = false;
   readonly keys = new SlotKeys();
   /** Per slot: the number of appends in flight. */
@@ -80,18 +75,13 @@ export class SlotTrees {
   readonly #digest = newSum();
   /** The replica count of each ordinary rank, ascending. A cluster with too few hosts has fewer actual replicas. */
   readonly replicasOfRank: readonly number[];
-  /**
-   * A representative namespace for each extra rank. The namespaces of a rank have the same replica count and regions.
-   */
+  /** A representative namespace for each extra rank. The namespaces of a rank have the same replica count and regions. */
   readonly #apart: NamespaceId[] = [];
   readonly #placement: KeyPlacement;
   /** The namespaces as of the last call to `onTopology`. */
   #namespaces: readonly NamespaceInfo[] = [];
 
-  /**
-   * The ordinary ranks are fixed here: a namespace created later must have the replica count of an existing one (ADR
-   * 24).
-   */
+  /** The ordinary ranks are fixed here: a namespace created later must have the replica count of an existing one (ADR 24). */
   constructor(topology: Topology, seed: number) {
     const { namespaces } = topology;
     this.#seed = seed;
@@ -125,9 +115,7 @@ export class SlotTrees {
     ].join(" ");
   }
 
-  /**
-   * Discards all sums and the assignment of namespaces to ranks. The old key counts stand in until the recount is done.
-   */
+  /** Discards all sums and the assignment of namespaces to ranks. The old key counts stand in until the recount is done. */
   regroup(): void {
     if (this.#unknown === 0) this.keys.beginAnew();
     for (let slot = 0; slot < SLOTS; slot++) this.clear(slot);
@@ -262,10 +250,7 @@ export class SlotTrees {
     for (const keys of this.keys.of(slot).values()) keys.compact(nowMs);
   }
 
-  /**
-   * Updates sums and counts when record `before` is replaced by `after`. Each is a whole record, a head, or null for
-   * none.
-   */
+  /** Updates sums and counts when record `before` is replaced by `after`. Each is a whole record, a head, or null for none. */
   change(storageKey: Bytes, before: Bytes | null, after: Bytes | null): void {
     const rank = this.#rank(namespaceOfRecordKey(storageKey));
     if (rank < 0 || before === after) return;
@@ -291,10 +276,7 @@ export class SlotTrees {
     }
   }
 
-  /**
-   * The partition's hash sum over the namespaces that have more than `position` replicas and are also stored in
-   * `region`.
-   */
+  /** The partition's hash sum over the namespaces that have more than `position` replicas and are also stored in `region`. */
   sumOfPartition(partition: number, position: number, region: RegionId): Sum {
     const sum = newSum();
     for (const [rank, totals] of this.#sumsOf.entries())
@@ -419,9 +401,8 @@ export class SlotTrees {
   }
 
   /**
-   * Digests a record's head, seeded with the hash of its storage key. The head names every dot and has a CRC of the
-   * whole record, so equal heads mean equal records. A record can thus be subtracted from a sum without reading its
-   * value from disk.
+   * Digests a record's head, seeded with the hash of its storage key. The head names every dot and has a CRC of the whole record,
+   * so equal heads mean equal records. A record can thus be subtracted from a sum without reading its value from disk.
    */
   #digestOf(seed: number, record: Bytes): Sum {
     digestLanes(record, headLength(record), seed, this.#digest);

@@ -73,8 +73,7 @@ export class HintDelivery extends Operation<DeliveryParts> implements RecordHand
     this.parts.timers.after(this, DELIVERY_MS);
     const { kind, key, storageKey } = this.#hint;
     const from = kind === "record" ? key : storageKey;
-    // Wait until versions dropped from the record are durable in the conflict ledger. The record must not be sent
-    // before that.
+    // Wait until versions dropped from the record are durable in the conflict ledger. The record must not be sent before that.
     this.parts.sources[kind].store.withEntry(from, true, this, 0, true);
   }
 

@@ -24,8 +24,7 @@ export class Hint implements ByteKeyed, LruNode<Hint> {
   /** See `HintKeeper.actorOf`. */
   actorStart = 0;
   /**
-   * True once the hint is removed from the index. A delivery may still be in flight, and a new `Hint` may exist for the
-   * same key.
+   * True once the hint is removed from the index. A delivery may still be in flight, and a new `Hint` may exist for the same key.
    */
   isForgotten = false;
 

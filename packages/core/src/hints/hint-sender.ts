@@ -26,9 +26,7 @@ export interface HintRoute {
   readonly backlogClass: WorkClass;
   /** Maximum number of deliveries in flight. */
   readonly inFlightMax: number;
-  /**
-   * Delay in ms before a new hint is sent, if the credit window has room. With 0, the retry backoff is used instead.
-   */
+  /** Delay in ms before a new hint is sent, if the credit window has room. With 0, the retry backoff is used instead. */
   readonly pauseMs: number;
   /** Whether the target, or any member of a target region, can be sent hints now. */
   isOpen(): boolean;
@@ -97,9 +95,7 @@ export class HintSender extends Timer implements DeliveryHandler, BudgetWaiter {
     return this.#hints.deliverable > this.#route.inFlightMax && this.#failures < FAILURES_MAX;
   }
 
-  /**
-   * Schedules delivery after a delay, by which new hints are stored. `isMore` is true if a new write adds a delivery.
-   */
+  /** Schedules delivery after a delay, by which new hints are stored. `isMore` is true if a new write adds a delivery. */
   wake(isMore: boolean): void {
     const { pauseMs } = this.#route;
     if (isMore) this.#recent++;
@@ -107,10 +103,7 @@ export class HintSender extends Timer implements DeliveryHandler, BudgetWaiter {
     else if (this.#underWay.size + this.#asked === 0 && this.#hints.deliverable > 0) this.#rest();
   }
 
-  /**
-   * Called when the target, or a member of a target region, is back. Resets the backoff and resumes after a short
-   * random delay.
-   */
+  /** Called when the target, or a member of a target region, is back. Resets the backoff and resumes after a short random delay. */
   hurry(): void {
     this.#hints.refloat();
     this.#recent = 0;
@@ -236,10 +229,7 @@ export class HintSender extends Timer implements DeliveryHandler, BudgetWaiter {
     return busy < this.#credits && busy < this.#hints.deliverable;
   }
 
-  /**
-   * Starts the backoff timer. Failures during a backoff do not extend it, because those deliveries were sent before it
-   * began.
-   */
+  /** Starts the backoff timer. Failures during a backoff do not extend it, because those deliveries were sent before it began. */
   #rest(): void {
     if (this.#isResting) return;
     this.#isResting = true;

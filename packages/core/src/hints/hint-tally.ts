@@ -6,10 +6,7 @@ import type { HintIndex } from "./hint-index.ts";
 /** Status of the hints for one member. The counters run since this process started. */
 export interface TargetStatus {
   readonly target: MemberId;
-  /**
-   * Number of reference hints: keys replicated here that the target may lack. `copies` counts whole records kept on its
-   * behalf.
-   */
+  /** Number of reference hints: keys replicated here that the target may lack. `copies` counts whole records kept on its behalf. */
   readonly references: number;
   readonly copies: number;
   readonly bytes: number;

@@ -62,10 +62,7 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
   #isRead = false;
   /** True if moving a hint to a key's new replicas failed, for example on a full disk, and must be retried. */
   #mustMove = false;
-  /**
-   * For each slot, the hybrid clock when a hinted copy was last written or removed; 0 if not since this process
-   * started.
-   */
+  /** For each slot, the hybrid clock when a hinted copy was last written or removed; 0 if not since this process started. */
   readonly #copiesChanged = new Float64Array(SLOTS);
 
   constructor(parts: HintsParts) {
@@ -280,8 +277,7 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
   }
 
   /**
-   * Whether `count` more hints of `bytes` in total fit within the limits for this target and kind, and within the
-   * overall limits.
+   * Whether `count` more hints of `bytes` in total fit within the limits for this target and kind, and within the overall limits.
    */
   #hasRoom(kind: HintKind, target: MemberId, count: number, bytes: number): boolean {
     const { limits } = this.#parts;

@@ -5,8 +5,7 @@
 import type { MemberId } from "../model/member.ts";
 
 /**
- * `before` lists the replicas when the hint was made, in order, or is empty if they are unknown. `now` lists the
- * current replicas.
+ * `before` lists the replicas when the hint was made, in order, or is empty if they are unknown. `now` lists the current replicas.
  */
 export function readdress(
   target: MemberId,

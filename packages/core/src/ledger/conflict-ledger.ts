@@ -78,8 +78,7 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
   constructor(parts: LedgerParts) {
     super();
     this.#parts = parts;
-    // Start numbering from the clock, so that entries from before and after a restart hardly ever share instant and
-    // number.
+    // Start numbering from the clock, so that entries from before and after a restart hardly ever share instant and number.
     this.#number = parts.clock.reading() % 0x1_0000_0000;
   }
 
@@ -117,10 +116,7 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
     return this.#unstored.get(number) ?? null;
   }
 
-  /**
-   * Under `lww`, logs the record's losing versions and returns the record with only its winner. Otherwise returns it
-   * unchanged.
-   */
+  /** Under `lww`, logs the record's losing versions and returns the record with only its winner. Otherwise returns it unchanged. */
   reduce(storageKey: Bytes, record: Bytes): Bytes {
     if (versionCount(record) < 2) return record;
     if (this.#parts.placement.policyOf(namespaceOfRecordKey(storageKey)) !== "lww") return record;
@@ -130,10 +126,7 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
     return keepWinner(record);
   }
 
-  /**
-   * Logs siblings that an overwrite replaces although its client has not read them. Call it before the overwrite is
-   * stored.
-   */
+  /** Logs siblings that an overwrite replaces although its client has not read them. Call it before the overwrite is stored. */
   noteOverwritten(
     storageKey: Bytes,
     siblings: readonly Version[],
@@ -211,10 +204,7 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
     if (this.#counted) this.#trim();
   }
 
-  /**
-   * Removes the oldest entries while they are past retention or the ledger is over its limits, up to `TRIM_MAX` in one
-   * call.
-   */
+  /** Removes the oldest entries while they are past retention or the ledger is over its limits, up to `TRIM_MAX` in one call. */
   #trim(): void {
     const { storage, clock, limits } = this.#parts;
     const keptFrom = clock.reading() - limits.conflictRetentionMs * HLC_TICKS;

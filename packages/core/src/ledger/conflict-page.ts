@@ -96,9 +96,7 @@ export class ConflictPage implements StorageHandler {
   }
 }
 
-/**
- * Converts a cluster-wide cursor (instant, member, number) to the position in this member's ledger below which to read.
- */
+/** Converts a cluster-wide cursor (instant, member, number) to the position in this member's ledger below which to read. */
 function ownPlace(below: ConflictCursor | null, self: MemberId): ConflictPlace | null {
   if (below === null) return null;
   const { instant, member, number } = below;

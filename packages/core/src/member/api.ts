@@ -38,16 +38,10 @@ export interface MemberApi {
   readonly limits: Limits;
   /** The keys that clients request most often from this member. */
   readonly hotRequests: Pick<HotRequests, "hottest">;
-  /**
-   * Reads a key. Like `put`, it calls the handler exactly once, by the request's deadline and possibly before
-   * returning.
-   */
+  /** Reads a key. Like `put`, it calls the handler exactly once, by the request's deadline and possibly before returning. */
   get(request: GetRequest, handler: GetHandler, tag: number): void;
   put(request: PutRequest, handler: PutHandler, tag: number): void;
-  /**
-   * Runs a conditional write or a serial read. Calls the handler exactly once, by the deadline and possibly before
-   * returning.
-   */
+  /** Runs a conditional write or a serial read. Calls the handler exactly once, by the deadline and possibly before returning. */
   conditional(request: ConditionalRequest, handler: ConditionalHandler, tag: number): void;
   explain(namespace: NamespaceId, key: Bytes, timeoutMs: number, handler: ExplainHandler, tag: number): void;
   count(namespace: NamespaceId, timeoutMs: number, handler: CountHandler, tag: number): void;
@@ -62,9 +56,7 @@ export interface MemberApi {
   verify(request: VerifyRequest, handler: VerifyHandler, tag: number): void;
   /** Creates a namespace for the whole cluster. Calls the handler by the deadline. */
   createNamespace(request: NamespaceRequest, handler: NamespaceHandler, tag: number): void;
-  /**
-   * The local status of the partitions that this member replicates, among the `count` partitions starting at `first`.
-   */
+  /** The local status of the partitions that this member replicates, among the `count` partitions starting at `first`. */
   partitions(first: number, count: number): readonly PartitionStatus[];
   /** The time by which values expire, in ms since 1970. Use it to turn a TTL into an instant. */
   nowMs(): number;
@@ -78,9 +70,7 @@ export interface MemberApi {
   status(): MemberStatus;
   /** Prepares a planned stop: tells other members to send no new requests, and lets running ones finish. */
   leave(): void;
-  /**
-   * True once it is safe to stop after `leave`: this member coordinates no request, and no peer will send a new one.
-   */
+  /** True once it is safe to stop after `leave`: this member coordinates no request, and no peer will send a new one. */
   readonly hasLeft: boolean;
   /**
    * Founds the cluster. Call it once, on one member, when all configured members run with empty directories. Returns
@@ -89,9 +79,8 @@ export interface MemberApi {
    */
   found(): string;
   /**
-   * Keeps the partitions that this member holds back after a restore because no newer replica has them. Keys that were
-   * deleted since its copy was made may return. Returns the number of these partitions; if that is 0, nothing was
-   * changed.
+   * Keeps the partitions that this member holds back after a restore because no newer replica has them. Keys that were deleted
+   * since its copy was made may return. Returns the number of these partitions; if that is 0, nothing was changed.
    */
   keepCopy(): number;
   /**
@@ -100,16 +89,12 @@ export interface MemberApi {
    */
   changeMembers(change: TopologyRequest, timeoutMs: number, ended: ChangeEnded): void;
   /**
-   * Returns the outstanding partition moves, or those that `change` would cause. Returns an error text if `change` is
-   * not possible.
+   * Returns the outstanding partition moves, or those that `change` would cause. Returns an error text if `change` is not possible.
    */
   planMoves(change: TopologyRequest | null): MovePlan | string;
   /** The actions that an operator has to take, as far as this member can tell. Empty if there are none. */
   advice(): readonly Advice[];
-  /**
-   * Sets the maximum operations and bytes per second for background work, until the next restart. Both are integers
-   * from 1.
-   */
+  /** Sets the maximum operations and bytes per second for background work, until the next restart. Both are integers from 1. */
   adjustBudget(operations: number, bytes: number): void;
 }
 
@@ -129,10 +114,7 @@ export interface MemberStatus {
   /** Why the member is recovering and what it waits for. Empty if it is not recovering. */
   readonly recovery: string;
   readonly cluster: string;
-  /**
-   * False while the member has an empty directory and waits for `found`, or for a member of a founded cluster to
-   * connect.
-   */
+  /** False while the member has an empty directory and waits for `found`, or for a member of a founded cluster to connect. */
   readonly isFounded: boolean;
   readonly epoch: number;
   /** The topology's digest in hex. It is equal on members that have the same topology. */
@@ -178,10 +160,7 @@ export interface PeerStatus {
 export interface ClockStatus {
   /** The time by which values expire, in ms since 1970. */
   readonly nowMs: number;
-  /**
-   * How far the hybrid clock, which orders writes, is ahead of `nowMs`. It follows the member whose clock is furthest
-   * ahead.
-   */
+  /** How far the hybrid clock, which orders writes, is ahead of `nowMs`. It follows the member whose clock is furthest ahead. */
   readonly aheadMs: number;
   readonly driftRefusals: number;
   /** True while this member coordinates no writes because its clock is too far ahead of its peers' clocks. */
@@ -204,10 +183,7 @@ export interface MemberCounters {
   readonly sharedWrites: number;
   /** Reads that asked further replicas because one was slow. */
   readonly hedgedReads: number;
-  /**
-   * Acknowledged writes that reached fewer than W replicas. Fallbacks made up the rest, so reads may miss them for a
-   * while.
-   */
+  /** Acknowledged writes that reached fewer than W replicas. Fallbacks made up the rest, so reads may miss them for a while. */
   readonly fallbackWrites: number;
   readonly divergentReads: number;
   /** Read repairs that succeeded, that did not succeed at every replica, and that were skipped for lack of capacity. */

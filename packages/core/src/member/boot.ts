@@ -64,25 +64,16 @@ class Boot implements StorageHandler {
   /** The last synced journal round when the storage was opened. This boot's own appends are in later rounds. */
   readonly #startRound: number;
   #memory: DirectoryState | null = null;
-  /**
-   * Text of the topology that the directory was first configured with. Null if none is stored, undefined until it is
-   * read.
-   */
+  /** Text of the topology that the directory was first configured with. Null if none is stored, undefined until it is read. */
   #placedBy: string | null | undefined;
   /** Text of the latest topology that the member has adopted. Null if none is stored, undefined until it is read. */
   #latest: string | null | undefined;
   #isPlaced = false;
-  /**
-   * The topology to start with: the configured one, or a later one that the cluster has decided. Null until it is
-   * known.
-   */
+  /** The topology to start with: the configured one, or a later one that the cluster has decided. Null until it is known. */
   #topology: Topology | null = null;
   /** The stored address book. Null if it is missing or unreadable, undefined until it is read. */
   #addresses: Bytes | null | undefined;
-  /**
-   * True once the directory id and the start counter are on disk. Peers must not learn them earlier: a crash could undo
-   * them.
-   */
+  /** True once the directory id and the start counter are on disk. Peers must not learn them earlier: a crash could undo them. */
   #isBorn = false;
 
   constructor(parts: BootParts, handler: BootHandler) {

@@ -212,8 +212,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#moves.onTopology();
     this.#maintenance.start();
     this.#minter.start();
-    // The first clock ceiling is normally reserved when a peer has accepted our clock. A lone member has no peer to
-    // wait for.
+    // The first clock ceiling is normally reserved when a peer has accepted our clock. A lone member has no peer to wait for.
     if (this.topology.members.length === 1) this.#minter.reserve();
     if (this.#recovery.isActive) this.#state = "recovering";
     else this.#serve();
@@ -309,8 +308,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   }
 
   advice(): Advice[] {
-    // An empty directory knows nothing of its cluster yet, so it gives no advice. The status says what the member waits
-    // for.
+    // An empty directory knows nothing of its cluster yet, so it gives no advice. The status says what the member waits for.
     if (this.#recovery.isEmpty) return [];
     return adviceOf({
       self: this.id,

@@ -1,11 +1,10 @@
 /**
- * The sums that make up the hash trees. A *leaf* is one sixteenth of a slot, chosen by the hash of the key; its records
- * are one contiguous key range of the engine, whatever the number of partitions. A leaf's sum is the sum of its
- * records' digests, in four 32-bit lanes that are added independently. So it does not depend on the order in which
- * records arrive, and a change costs one subtraction and one addition. A slot's sum is the sum of its leaves, and a
- * partition's is the sum of its slots, so inner nodes need not be stored. After Merkle, "A Digital Signature Based on a
- * Conventional Encryption Function", 1987, with sums of hashes instead of hashes of hashes (Bellare and Micciancio, "A
- * New Paradigm for Collision-free Hashing", 1997).
+ * The sums that make up the hash trees. A *leaf* is one sixteenth of a slot, chosen by the hash of the key; its records are one
+ * contiguous key range of the engine, whatever the number of partitions. A leaf's sum is the sum of its records' digests, in four
+ * 32-bit lanes that are added independently. So it does not depend on the order in which records arrive, and a change costs one
+ * subtraction and one addition. A slot's sum is the sum of its leaves, and a partition's is the sum of its slots, so inner nodes
+ * need not be stored. After Merkle, "A Digital Signature Based on a Conventional Encryption Function", 1987, with sums of hashes
+ * instead of hashes of hashes (Bellare and Micciancio, "A New Paradigm for Collision-free Hashing", 1997).
  */
 export const LEAVES_PER_SLOT = 16;
 export const LANES = 4;

@@ -26,10 +26,7 @@ export class LiveKeys {
   /** Keys that expired at or before this time have been dropped from the buckets. */
   #pastMs = 0;
 
-  /**
-   * Adds `keys` and `bytes` (negative to remove) for keys whose last value expires at `untilMs`; `Infinity` means
-   * never.
-   */
+  /** Adds `keys` and `bytes` (negative to remove) for keys whose last value expires at `untilMs`; `Infinity` means never. */
   add(untilMs: number, keys: number, bytes: number): void {
     if (untilMs === Infinity) {
       this.#lasting.keys += keys;
@@ -77,10 +74,7 @@ export class LiveKeys {
     return bytes;
   }
 
-  /**
-   * Adds the changes that were counted before this object was loaded from disk. `changes` must have the narrowest
-   * buckets.
-   */
+  /** Adds the changes that were counted before this object was loaded from disk. `changes` must have the narrowest buckets. */
   merge(changes: LiveKeys): void {
     this.add(Infinity, changes.#lasting.keys, changes.#lasting.bytes);
     for (const [end, { keys, bytes }] of changes.#expiring) this.add(end, keys, bytes);

@@ -3,9 +3,8 @@ import type { MemberId } from "./member.ts";
 export type NamespaceId = number;
 
 /**
- * Internal namespace for values that members agree on, such as the topology of each epoch after the first. It is in no
- * list of namespaces, so clients cannot find it. Its keys use all replicas of their partition, and a majority of these
- * decides each write.
+ * Internal namespace for values that members agree on, such as the topology of each epoch after the first. It is in no list of
+ * namespaces, so clients cannot find it. Its keys use all replicas of their partition, and a majority of these decides each write.
  */
 export const SYSTEM_NAMESPACE: NamespaceId = 0xffff;
 
@@ -27,10 +26,7 @@ export interface Decision {
   readonly run: number;
   /** Set during a takeover: the region that decided before. No region decides until the takeover ends. */
   readonly from?: number;
-  /**
-   * During a takeover: the members of `region` that have caught up with all writes acknowledged in `from`, sorted by
-   * id.
-   */
+  /** During a takeover: the members of `region` that have caught up with all writes acknowledged in `from`, sorted by id. */
   readonly ready?: readonly MemberId[];
 }
 
@@ -47,9 +43,7 @@ export interface NamespaceRegionChange {
   readonly region: number;
   /** The region that supplies the data (`fills`) or receives it (`leaves`); 0 for `clears`. */
   readonly other: number;
-  /**
-   * The epoch in which the change began. The source region no longer acknowledges requests routed in an earlier epoch.
-   */
+  /** The epoch in which the change began. The source region no longer acknowledges requests routed in an earlier epoch. */
   readonly since: number;
   /** Members that have finished copying the data (for `clears`: deleting it), sorted by id. */
   readonly ready: readonly MemberId[];

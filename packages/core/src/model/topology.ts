@@ -19,8 +19,7 @@ export type MoveStage = "copying" | "joint" | "draining";
 export interface Move {
   readonly member: MemberId;
   /**
-   * The index in `replicas` that the moving member will take, or had. `replicas.length` means that the partition gains a
-   * replica.
+   * The index in `replicas` that the moving member will take, or had. `replicas.length` means that the partition gains a replica.
    */
   readonly position: number;
   readonly stage: MoveStage;
@@ -30,10 +29,7 @@ export interface Move {
 export interface PreferenceList {
   readonly replicas: readonly MemberId[];
   readonly fallbacks: readonly MemberId[];
-  /**
-   * Fencing epoch: replicas refuse requests routed in an earlier epoch, whose quorums had other members. Absent means
-   * 1.
-   */
+  /** Fencing epoch: replicas refuse requests routed in an earlier epoch, whose quorums had other members. Absent means 1. */
   readonly since?: Epoch;
   /** The member that is moving in or out. Absent if the partition is not moving. */
   readonly move?: Move;
@@ -49,9 +45,7 @@ export type RegionId = number;
 export interface RegionChange {
   readonly kind: "fills" | "leaves";
   readonly other: RegionId;
-  /**
-   * The epoch in which the change began. The source region no longer acknowledges requests routed in an earlier epoch.
-   */
+  /** The epoch in which the change began. The source region no longer acknowledges requests routed in an earlier epoch. */
   readonly since: Epoch;
   /** Members that have finished their part of the handover, sorted by id. */
   readonly ready: readonly MemberId[];
@@ -79,19 +73,11 @@ export interface Topology {
   readonly members: readonly MemberInfo[];
   /** The namespaces, sorted by id. */
   readonly namespaces: readonly NamespaceInfo[];
-  /**
-   * Replicas per partition and region: the largest n of any namespace, or fewer if there have never been enough hosts.
-   */
+  /** Replicas per partition and region: the largest n of any namespace, or fewer if there have never been enough hosts. */
   readonly replicas: number;
-  /**
-   * The preference list of each partition: 16 to 16,384 lists, a power of two. With several regions, the lists of
-   * `region`.
-   */
+  /** The preference list of each partition: 16 to 16,384 lists, a power of two. With several regions, the lists of `region`. */
   readonly preferenceLists: readonly PreferenceList[];
-  /**
-   * The regions, sorted by id, if the cluster has, had or is about to have several. Absent or empty for a single
-   * region.
-   */
+  /** The regions, sorted by id, if the cluster has, had or is about to have several. Absent or empty for a single region. */
   readonly regions?: readonly Region[];
   /** Name of a new region that members may join. The region gets partitions only once it has enough hosts. */
   readonly announced?: string;

@@ -16,14 +16,10 @@ import { lostAmong } from "../topology/lost-replicas.ts";
 export type Advice =
   /** The `members` do not answer. Start them, or if they are lost for good, replace or remove them one by one. */
   | { readonly kind: "remove-lost"; readonly members: readonly string[] }
-  /**
-   * The `members` do not answer, and too few are left to decide a removal. If they are lost for good, abandon them all
-   * at once.
-   */
+  /** The `members` do not answer, and too few are left to decide a removal. If they are lost for good, abandon them all at once. */
   | { readonly kind: "abandon"; readonly members: readonly string[] }
   /**
-   * The region needs members on `count` more hosts before every key has `replicas` replicas again. Some keys have only
-   * `left` now.
+   * The region needs members on `count` more hosts before every key has `replicas` replicas again. Some keys have only `left` now.
    */
   | {
       readonly kind: "add-members";
@@ -52,16 +48,10 @@ export interface StepRefusal {
 export interface AdviceSources {
   readonly self: MemberId;
   readonly topology: Topology;
-  /**
-   * `linked` says whether a peer is connected, `reachable` whether it also counts in quorums. A recovering peer does
-   * not.
-   */
+  /** `linked` says whether a peer is connected, `reachable` whether it also counts in quorums. A recovering peer does not. */
   readonly links: { linked(peer: MemberId): boolean; reachable(peer: MemberId): boolean };
   readonly isRecovering: boolean;
-  /**
-   * Number of partitions that this member holds back after a restore because they may be the last copy
-   * (`RestoreCheck`).
-   */
+  /** Number of partitions that this member holds back after a restore because they may be the last copy (`RestoreCheck`). */
   readonly held: number;
   readonly isDiskFull: boolean;
   readonly refusal: StepRefusal | null;

@@ -1,6 +1,4 @@
-/**
- * Scans this member's records, acceptor rows, conflicts and hints once, and removes the rows of the given namespaces.
- */
+/** Scans this member's records, acceptor rows, conflicts and hints once, and removes the rows of the given namespaces. */
 import { type Bytes, copyBytes } from "../base/bytes.ts";
 import type { Budget } from "../control/budget.ts";
 import type { Hints } from "../hints/hints.ts";

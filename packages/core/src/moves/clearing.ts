@@ -66,8 +66,7 @@ export class Clearing extends Timer implements StorageHandler {
     for (const namespace of cleared) if (!absent.has(namespace)) cleared.delete(namespace);
     // A namespace that was just created for other regions has never had data here, so it needs no pass.
     for (const namespace of absent) if (this.#known?.has(namespace) === false) cleared.add(namespace);
-    // Save first: if a namespace returns to this region, its 'cleared' mark must be gone before its first record is
-    // stored.
+    // Save first: if a namespace returns to this region, its 'cleared' mark must be gone before its first record is stored.
     if ([...cleared].join() !== before) this.#save("os");
     this.#known = new Set(topology.namespaces.map(({ id }) => id));
     for (const namespace of this.#sinceMs.keys()) if (!absent.has(namespace)) this.#sinceMs.delete(namespace);

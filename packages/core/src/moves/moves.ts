@@ -32,10 +32,7 @@ export interface MovesParts extends RangeRemovalParts, TakeoversParts, ClearingP
 }
 
 const LOOK_EVERY_MS = 100;
-/**
- * Interval between planning attempts. One member plans for its whole region, and another takes over while it is
- * unreachable.
- */
+/** Interval between planning attempts. One member plans for its whole region, and another takes over while it is unreachable. */
 const PLAN_EVERY_MS = 1_000;
 
 /**
@@ -44,15 +41,10 @@ const PLAN_EVERY_MS = 1_000;
  */
 const ROUND_BYTES = 1024 ** 3;
 
-/**
- * Delay before sweeping a partition that this member has left. By then no write that was in flight can still arrive.
- */
+/** Delay before sweeping a partition that this member has left. By then no write that was in flight can still arrive. */
 const SWEEP_MS = 5_000;
 
-/**
- * Maximum number of partitions deleted at a time. Each deletion marks the sums of all its slots, and requests come
- * first.
- */
+/** Maximum number of partitions deleted at a time. Each deletion marks the sums of all its slots, and requests come first. */
 const REMOVALS_MAX = 8;
 
 /** This member's progress through the current stage of one partition's move. */
@@ -80,10 +72,7 @@ export class Moves extends Timer {
   #planMs = 0;
   /** The partitions of which this member was a replica or a moving member in the last topology that it saw. */
   readonly #held = new Set<number>();
-  /**
-   * The partitions that this member no longer holds, each with the time (monotonic ms) at which to delete leftover
-   * records.
-   */
+  /** The partitions that this member no longer holds, each with the time (monotonic ms) at which to delete leftover records. */
   readonly #left = new Map<number, number>();
   /** Queue of slot ranges waiting to be deleted on this member. */
   readonly #removals: { readonly slots: SlotRange; readonly ended: () => void }[] = [];
@@ -115,8 +104,7 @@ export class Moves extends Timer {
       if (replicas.includes(self) || move?.member === self) {
         this.#held.add(partition);
         this.#left.delete(partition);
-        // Sweep every partition that this member no longer holds: after a restore it may never have seen the `draining`
-        // stage.
+        // Sweep every partition that this member no longer holds: after a restore it may never have seen the `draining` stage.
       } else if (this.#held.delete(partition)) this.#left.set(partition, timers.nowMs() + SWEEP_MS);
       if (move === undefined || move.member !== self) this.#steps.delete(partition);
       else if (known?.stage !== move.stage || known.position !== move.position)
@@ -189,10 +177,7 @@ export class Moves extends Timer {
     }
   }
 
-  /**
-   * The placement goals of a region. Each region plans its own moves; the goals of other regions are only used for
-   * reporting.
-   */
+  /** The placement goals of a region. Each region plans its own moves; the goals of other regions are only used for reporting. */
   #goalsOf(region: RegionId): Goals {
     const { topology, limits } = this.#parts;
     if (region === (topology.region ?? 0)) return this.#goals;
@@ -201,10 +186,7 @@ export class Moves extends Timer {
     return known;
   }
 
-  /**
-   * Returns the outstanding moves, or those that `change` would cause. Returns an error text if `change` is not
-   * possible.
-   */
+  /** Returns the outstanding moves, or those that `change` would cause. Returns an error text if `change` is not possible. */
   planned(change: TopologyRequest | null): MovePlan | string {
     const { self, topology, links, limits, maintenance, changes } = this.#parts;
     const bytes = maintenance().partitionBytes();
@@ -298,9 +280,7 @@ export class Moves extends Timer {
     return step.isRemoved && this.#removing === 0;
   }
 
-  /**
-   * Whether this member has handed the partition over and begun to delete it. Exchanges must then skip the partition.
-   */
+  /** Whether this member has handed the partition over and begun to delete it. Exchanges must then skip the partition. */
   isEmptied(partition: number): boolean {
     return this.#steps.get(partition)?.isRemoving ?? false;
   }

@@ -159,9 +159,8 @@ export class TopologyChanges {
   }
 
   /**
-   * Gives up the `lost` members without a quorum. This member decides alone, so all remaining members must be connected
-   * to hear of it. The new epoch skips far ahead, because abandoned members that still run may have decided epochs of
-   * their own.
+   * Gives up the `lost` members without a quorum. This member decides alone, so all remaining members must be connected to hear of
+   * it. The new epoch skips far ahead, because abandoned members that still run may have decided epochs of their own.
    */
   #abandon(lost: readonly MemberId[], timeoutMs: number, ended: ChangeEnded): void {
     const { self, topology, limits, links } = this.parts;
@@ -177,8 +176,7 @@ export class TopologyChanges {
       ended("EPOCH", "this member has not heard of the latest change yet; nothing was changed; try again");
       return;
     }
-    // Add this member's index to the epoch. Two members that abandon at once then pick different epochs, and the higher
-    // one wins.
+    // Add this member's index to the epoch. Two members that abandon at once then pick different epochs, and the higher one wins.
     const rank = topology.members.findIndex(({ id }) => id === self);
     const epoch = topology.epoch + EPOCHS_PASSED_OVER + rank;
     const next = checked(topology, withoutMajority(topology.current, lost, limits, epoch));
@@ -195,9 +193,8 @@ export class TopologyChanges {
   }
 
   /**
-   * Proposes the next step of a change that members carry out by themselves, such as a move. `step` returns null if the
-   * step is no longer due. No operator waits for the result, so a failure is recorded for `refusal`. The caller may
-   * retry after `ended`.
+   * Proposes the next step of a change that members carry out by themselves, such as a move. `step` returns null if the step is no
+   * longer due. No operator waits for the result, so a failure is recorded for `refusal`. The caller may retry after `ended`.
    */
   proposeStep(step: (topology: Topology) => Topology | null, ended: () => void): void {
     const change = (current: Topology): NextTopology | null => {
@@ -287,10 +284,7 @@ export class TopologyChanges {
   }
 }
 
-/**
- * Drives one topology change: proposes it for each next epoch until it is decided, then waits until all connected peers
- * use it.
- */
+/** Drives one topology change: proposes it for each next epoch until it is decided, then waits until all connected peers use it. */
 class Proposal extends Timer implements ConditionalHandler {
   readonly #changes: TopologyChanges;
   readonly #change: TopologyChange;
@@ -341,8 +335,7 @@ class Proposal extends Timer implements ConditionalHandler {
     if (this.#isDecided) this.#changes.hear(topologyText(this.#proposed));
     else if (code === "CONDITION" && bytes !== null) this.#changes.hear(utf8Decode(bytes));
     else if (code === "UNKNOWN" && timers.nowMs() + LOOK_EVERY_MS < this.#deadlineMs) {
-      // The proposer failed, so the outcome is unknown. Retrying is safe: the next attempt finds the epoch either
-      // decided or open.
+      // The proposer failed, so the outcome is unknown. Retrying is safe: the next attempt finds the epoch either decided or open.
       this.#proposed = topology.current;
       timers.after(this, LOOK_EVERY_MS);
       return;

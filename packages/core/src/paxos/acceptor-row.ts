@@ -46,9 +46,7 @@ export function encodeAcceptorRow({ promised, accepted, outcomes, record }: Acce
   return writer.copy();
 }
 
-/**
- * Decodes a row. Returns null if it is corrupt or has an unknown format. `outcomes` and `record` are views into `row`.
- */
+/** Decodes a row. Returns null if it is corrupt or has an unknown format. `outcomes` and `record` are views into `row`. */
 export function decodeAcceptorRow(row: Bytes): AcceptorState | null {
   const reader = new ByteReader(row);
   const format = reader.u8();

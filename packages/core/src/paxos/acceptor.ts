@@ -16,9 +16,7 @@ export interface Proposal {
   readonly next: Ballot;
 }
 
-/**
- * Paxos phase 1: returns the state with `ballot` promised, or null if this ballot or a higher one was promised already.
- */
+/** Paxos phase 1: returns the state with `ballot` promised, or null if this ballot or a higher one was promised already. */
 export function promiseTo(state: AcceptorState, ballot: Ballot): AcceptorState | null {
   return compareBallots(ballot, state.promised) > 0 ? { ...state, promised: ballot } : null;
 }

@@ -5,10 +5,7 @@ import { ANSWERS_BYTES_MAX, ANSWER_BYTES_MAX, type Outcome, Outcomes } from "./o
 
 const OK: Outcome = { code: "OK", text: "", existed: false, bytes: null, isLeftOut: false, clock: 7 };
 
-/**
- * Encodes and decodes `outcomes`, as the next proposer would read them. `oldest` is the lowest id that it still
- * decides.
- */
+/** Encodes and decodes `outcomes`, as the next proposer would read them. `oldest` is the lowest id that it still decides. */
 function agreed(outcomes: Outcomes, oldest = 0): Outcomes {
   return new Outcomes(outcomes.encode(), oldest);
 }

@@ -17,14 +17,9 @@ import { OUTCOMES, type OutcomeCode, outcomeOfWire } from "../base/outcome.ts";
 import { utf8Decode, utf8Encode } from "../base/utf8.ts";
 import type { MemberId } from "../model/member.ts";
 
-/**
- * Largest reply value that an outcome records. A larger one is left out, since it would be rewritten in every Paxos
- * round.
- */
+/** Largest reply value that an outcome records. A larger one is left out, since it would be rewritten in every Paxos round. */
 export const ANSWER_BYTES_MAX = 4 * 1024;
-/**
- * Limit on all recorded reply values of one key together, since a pipeline may have thousands of requests in flight.
- */
+/** Limit on all recorded reply values of one key together, since a pipeline may have thousands of requests in flight. */
 export const ANSWERS_BYTES_MAX = 256 * 1024;
 /** Answers up to this size, such as those of counters, are always kept. */
 const SHORT_ANSWER_BYTES = 32;
@@ -54,10 +49,7 @@ export class Outcomes {
   readonly #members = new Map<MemberId, OfMember>();
   readonly #oldest: number;
 
-  /**
-   * Decodes `bytes` from `encode`, and keeps views into them. Any member's requests with an id below `oldest` count as
-   * over.
-   */
+  /** Decodes `bytes` from `encode`, and keeps views into them. Any member's requests with an id below `oldest` count as over. */
   constructor(bytes: Bytes, oldest: number) {
     this.#oldest = oldest;
     const reader = new ByteReader(bytes);
@@ -74,10 +66,7 @@ export class Outcomes {
     member.floor = Math.max(member.floor, floor);
   }
 
-  /**
-   * Whether the asking member no longer waits for this request. The request may have taken effect, and must not be
-   * applied now.
-   */
+  /** Whether the asking member no longer waits for this request. The request may have taken effect, and must not be applied now. */
   isOver(asker: MemberId, id: number): boolean {
     return id < Math.max(this.#oldest, this.#members.get(asker)?.floor ?? 0);
   }

@@ -4,10 +4,7 @@
  */
 import type { MemberId } from "../model/member.ts";
 
-/**
- * How long a sample of a peer's clock stays valid: longer than any redial backoff, shorter than it takes to fix a
- * clock.
- */
+/** How long a sample of a peer's clock stays valid: longer than any redial backoff, shorter than it takes to fix a clock. */
 const KNOWN_MS = 60_000;
 
 interface Sighting {

@@ -27,10 +27,7 @@ import type { Peer } from "./peer.ts";
 const STRANGER_BYTES_MAX = 4 * 1024;
 const TOPOLOGY_FRAME_BYTES_MAX = TOPOLOGY_TEXT_BYTES_MAX + 2 * STRANGER_BYTES_MAX;
 
-/**
- * Limit on accepted links that await the other side's topology at once: each may buffer megabytes from an unidentified
- * sender.
- */
+/** Limit on accepted links that await the other side's topology at once: each may buffer megabytes from an unidentified sender. */
 const NAMING_MAX = 2;
 
 /** Control and format characters. They are masked in a peer's text, because a terminal would interpret them. */
@@ -65,9 +62,7 @@ export class Handshake implements LinkGreeter {
   readonly #parts: HandshakeParts;
   /** Accepted links that may still be in phase `naming`, waiting for the other side's topology. */
   readonly #naming = new Set<PeerLink>();
-  /**
-   * Text and time of the latest refusal of a caller that is missing from our topology, although its topology lists us.
-   */
+  /** Text and time of the latest refusal of a caller that is missing from our topology, although its topology lists us. */
   unlistedCaller = { text: "", atMs: -Infinity };
 
   constructor(parts: HandshakeParts) {

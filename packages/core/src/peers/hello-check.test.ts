@@ -1,7 +1,4 @@
-/**
- * Tests the HELLO checks of directory ids, clocks and journal rounds. The other reasons for refusal are tested over
- * links.
- */
+/** Tests the HELLO checks of directory ids, clocks and journal rounds. The other reasons for refusal are tested over links. */
 import { describe, expect, it } from "vitest";
 import { EMPTY_BYTES } from "../base/bytes.ts";
 import { DEFAULT_LIMITS } from "../config/limits.ts";
@@ -24,10 +21,7 @@ const START_ROUND = 40;
 /** HELLO fields with a clock and a journal round that are newer than member 2's directory. */
 const LATER = { heard: CEILING + 1, heardSession: 8, heardRound: START_ROUND + 1 };
 
-/**
- * The persisted state of member 2 of two. `directoryIdOf1` is the directory id that it remembers for member 1, or 0 for
- * none.
- */
+/** The persisted state of member 2 of two. `directoryIdOf1` is the directory id that it remembers for member 1, or 0 for none. */
 function memoryOf2(directoryIdOf1: number, isRecovering = false): PeerMemory {
   return new PeerMemory({
     ceiling: CEILING,

@@ -1,7 +1,6 @@
 /**
- * Checks a peer's HELLO: cluster, protocol, topology, identity, then what each side remembers of the other. The first
- * mismatch is reported. Topology comes before identity, because a difference between the member lists explains most
- * unknown callers.
+ * Checks a peer's HELLO: cluster, protocol, topology, identity, then what each side remembers of the other. The first mismatch is
+ * reported. Topology comes before identity, because a difference between the member lists explains most unknown callers.
  */
 import { type Bytes, bytesEqual } from "../base/bytes.ts";
 import type { MemberId } from "../model/member.ts";
@@ -28,10 +27,7 @@ export type Verdict =
   | { readonly outcome: "refused"; readonly code: RefuseCode; readonly text: string }
   | { readonly outcome: "behind"; readonly text: string };
 
-/**
- * The refusal text for a peer whose newest protocol version, `protocol`, is incompatible. Both sides produce the same
- * text.
- */
+/** The refusal text for a peer whose newest protocol version, `protocol`, is incompatible. Both sides produce the same text. */
 export function otherProtocolText(protocol: number): string {
   const [older, newer] = [Math.min(protocol, PROTOCOL_MAX), Math.max(protocol, PROTOCOL_MAX)];
   return `their releases cannot work together (peer protocols ${older} and ${newer}): run the same release on all members, and keep every data directory as it is`;
@@ -131,8 +127,7 @@ export class HelloCheck {
     if (!bytesEqual(hello.digest, told)) return { outcome: "differs" };
     const wrong = this.#judgeIdentity(hello, dialled, lane);
     if (wrong !== null) return wrong;
-    // Skip the directory checks: a member without a cluster has met only empty directories, so its memory of them
-    // proves nothing.
+    // Skip the directory checks: a member without a cluster has met only empty directories, so its memory of them proves nothing.
     if (hello.clusterId === 0) return { outcome: "agreed" };
     // Adopt the cluster id only now that the topologies are equal, because the topology decides whether an empty
     // directory must recover.
@@ -165,8 +160,7 @@ export class HelloCheck {
     const { self, memory, hlc } = this.#parts;
     if (known === 0 || known === memory.directoryId) return null;
     if (memory.formerDirectoryIds.includes(known)) {
-      // Move our clock past the highest one that the peer heard from our former directory, so that no clock is minted
-      // twice.
+      // Move our clock past the highest one that the peer heard from our former directory, so that no clock is minted twice.
       hlc.observe(heard);
       if (memory.isRecovering || member <= memory.recoveredLastId) return { outcome: "agreed" };
       const text = `member ${self} recovered from a copy that is older than member ${member}, and so without that member's data`;
@@ -191,9 +185,8 @@ export class HelloCheck {
   }
 
   /**
-   * Checks that our directory is not older than the peer remembers it. The directory has lost data if the peer heard a
-   * later journal round from an earlier process, or a clock that is above our stored ceiling and was not minted by this
-   * process.
+   * Checks that our directory is not older than the peer remembers it. The directory has lost data if the peer heard a later
+   * journal round from an earlier process, or a clock that is above our stored ceiling and was not minted by this process.
    */
   #judgeMemory({ heard, member, heardRound, heardSession }: Hello): Verdict {
     const { self, hlc, memory, session, startRound } = this.#parts;

@@ -90,8 +90,7 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
   /** When bytes last arrived, in monotonic ms. */
   heardMs: number;
   /**
-   * When the peer last answered a ping, or the link came up. Separate from `heardMs`, because a peer that we hear may
-   * not hear us.
+   * When the peer last answered a ping, or the link came up. Separate from `heardMs`, because a peer that we hear may not hear us.
    */
   answeredMs: number;
   /** The sender's hybrid clock in the frame being processed. */
@@ -147,8 +146,7 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
   }
 
   /**
-   * Returns the writer for an outgoing message, opening a frame if needed; null if the link is closed or its send
-   * buffer is full.
+   * Returns the writer for an outgoing message, opening a frame if needed; null if the link is closed or its send buffer is full.
    */
   writer(): LinkWriter | null {
     if (this.phase === "closed") return null;

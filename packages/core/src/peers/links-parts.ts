@@ -25,14 +25,9 @@ export interface PeerEvents {
   onBulkDown(peer: MemberId): void;
   /** `suspect` is true when the peer has gone silent or reports a stalled disk, and false when that has ended. */
   onSuspect(peer: MemberId, suspect: boolean): void;
-  /**
-   * A peer has sent its topology as text. Returns how that relates to ours; a topology that follows ours is adopted
-   * soon.
-   */
+  /** A peer has sent its topology as text. Returns how that relates to ours; a topology that follows ours is adopted soon. */
   onTopology(text: string): Relation["kind"];
-  /**
-   * A peer remembers a later state of this member than its data directory holds. `why` explains this to the operator.
-   */
+  /** A peer remembers a later state of this member than its data directory holds. `why` explains this to the operator. */
   onBehind(why: string): void;
 }
 

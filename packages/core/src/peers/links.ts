@@ -159,16 +159,12 @@ export class PeerLinks
     this.reconnect("this member recovers its data");
   }
 
-  /**
-   * Marks recovery as finished. Peers learn this on the next `reconnect`, which must wait until the change is on disk.
-   */
+  /** Marks recovery as finished. Peers learn this on the next `reconnect`, which must wait until the change is on disk. */
   endRecovery(acceptorFloor: number): void {
     this.#memory.endRecovery(acceptorFloor, lastIdOf(this.#parts.topology));
   }
 
-  /**
-   * The reason for the latest refusal of a caller missing from our topology; empty if there was none since `sinceMs`.
-   */
+  /** The reason for the latest refusal of a caller missing from our topology; empty if there was none since `sinceMs`. */
   unlistedCallerSince(sinceMs: number): string {
     const { text, atMs } = this.#handshake.unlistedCaller;
     return atMs >= sinceMs ? text : "";
@@ -179,10 +175,7 @@ export class PeerLinks
     this.#memory.clusterId = clusterId;
   }
 
-  /**
-   * Records that this member's empty directory does not replace one that held data. Peers learn this on the next
-   * `reconnect`.
-   */
+  /** Records that this member's empty directory does not replace one that held data. Peers learn this on the next `reconnect`. */
   acceptEmpty(): void {
     this.#memory.isEmpty = false;
   }
@@ -192,10 +185,7 @@ export class PeerLinks
     for (const link of this.#links.values()) this.drop(link, reason);
   }
 
-  /**
-   * Members that have not yet learnt our current directory id. Members in state `lost` are left out, because they never
-   * will.
-   */
+  /** Members that have not yet learnt our current directory id. Members in state `lost` are left out, because they never will. */
   unmet(): MemberId[] {
     const { directoryId } = this.#memory;
     return this.#parts.topology.members
@@ -211,9 +201,7 @@ export class PeerLinks
     return this.#clocks.offsetMs(peer);
   }
 
-  /**
-   * Whether our clock is far ahead of most other members' clocks. While it is, this member must not coordinate writes.
-   */
+  /** Whether our clock is far ahead of most other members' clocks. While it is, this member must not coordinate writes. */
   clockSuspended(): boolean {
     return this.#clocks.isSuspended;
   }
@@ -351,8 +339,7 @@ export class PeerLinks
     const writer = link.writer();
     if (writer !== null) encodePong(writer, echo, this.#parts.hlc.minted);
     const peer = this.peers.get(link.peer);
-    // Take `isStalled` only from the foreground link: a ping on the bulk link may be older than the last foreground
-    // ping.
+    // Take `isStalled` only from the foreground link: a ping on the bulk link may be older than the last foreground ping.
     if (peer?.links.foreground !== link || peer.isStalled === isStalled) return;
     peer.isStalled = isStalled;
     if (isStalled)
@@ -508,10 +495,7 @@ export class PeerLinks
     this.announceTopology();
   }
 
-  /**
-   * Records the peer's directory id. Returns false, after closing the link, if the id in this link's HELLO is out of
-   * date.
-   */
+  /** Records the peer's directory id. Returns false, after closing the link, if the id in this link's HELLO is out of date. */
   #learnDirectory(peer: Peer, link: PeerLink): boolean {
     const learnt = this.#memory.learnDirectory(peer.id, link.directoryId, link.toldKnown);
     if (learnt === "outdated") this.drop(link, `${peer.title} speaks from another data directory by now`);

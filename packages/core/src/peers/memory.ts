@@ -7,8 +7,7 @@ export interface Memory {
   /** Upper bound of the clocks that this member has minted, as stored when this process started. */
   readonly ceiling: number;
   /**
-   * Distinguishes this cluster from others of the same name; 0 if this member has not joined one yet. See
-   * `recovery/founding.ts`.
+   * Distinguishes this cluster from others of the same name; 0 if this member has not joined one yet. See `recovery/founding.ts`.
    */
   readonly clusterId: number;
   /** Random id of our data directory, drawn on first use and again at each recovery. */
@@ -62,9 +61,7 @@ export class PeerMemory implements Memory {
     this.directoryIds = new Map(stored.directoryIds);
   }
 
-  /**
-   * Gives the directory a new id and marks it as recovering, because it may lack writes that this member acknowledged.
-   */
+  /** Gives the directory a new id and marks it as recovering, because it may lack writes that this member acknowledged. */
   beginRecovery(directoryId: number): void {
     this.noteFormer(this.directoryId);
     this.directoryId = directoryId;

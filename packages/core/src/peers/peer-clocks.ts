@@ -46,8 +46,7 @@ export class PeerClocks {
   /** Samples the peer's clocks from the first frame of a link. */
   onFirstFrame(link: PeerLink): void {
     this.onAhead(link.peer, link.frameAheadMs);
-    // On an accepted link the age of this sample is unbounded: the caller's first frame may have waited long before we
-    // read it.
+    // On an accepted link the age of this sample is unbounded: the caller's first frame may have waited long before we read it.
     this.#wallClocks.note(link.peer, link.frameWallMs, link.dialled ? link.bornMs : -Infinity);
   }
 

@@ -19,9 +19,7 @@ export class PeerTable {
     return this.linked(peer) && !known.isRecovering && known.leavingMs === Infinity;
   }
 
-  /**
-   * Whether a peer has a foreground link, was heard recently and has a working disk. The peer may still be recovering.
-   */
+  /** Whether a peer has a foreground link, was heard recently and has a working disk. The peer may still be recovering. */
   linked(peer: MemberId): boolean {
     const known = this.peers.get(peer);
     return known !== undefined && known.links.foreground !== null && !known.suspect && !known.isStalled;

@@ -17,9 +17,7 @@ class Clocks {
     fatal: () => undefined,
   });
 
-  /**
-   * Simulates a reply from a peer whose clock is `aheadMs` ahead, read halfway through a round trip of `roundTripMs`.
-   */
+  /** Simulates a reply from a peer whose clock is `aheadMs` ahead, read halfway through a round trip of `roundTripMs`. */
   answers(peer: number, aheadMs: number, roundTripMs = 0): void {
     const { wall, mono } = this.clock;
     this.walls.note(peer, Math.floor(wall + aheadMs - roundTripMs / 2), mono - roundTripMs);

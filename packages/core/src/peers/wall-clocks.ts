@@ -20,10 +20,7 @@ const DRIFT_MS = 100;
 /** Bounds on the peer's wall clock minus our monotonic clock, in ms. */
 interface Sighting {
   lowMs: number;
-  /**
-   * `Infinity` while the only reading is from a caller's first frame, which may have waited long if this process was
-   * paused.
-   */
+  /** `Infinity` while the only reading is from a caller's first frame, which may have waited long if this process was paused. */
   highMs: number;
   /** True while the peer's clock is reported as `APART_MS` or more from ours. */
   isApart: boolean;

@@ -33,9 +33,7 @@ export class World {
   processes = 0;
   readonly members = new Map<MemberId, TestMember>();
   readonly #cut = new Set<string>();
-  /**
-   * Pending events, with the next one last. Events due at the same time run in the order in which they were scheduled.
-   */
+  /** Pending events, with the next one last. Events due at the same time run in the order in which they were scheduled. */
   readonly #events: Event[] = [];
   #links = 0;
 
@@ -186,8 +184,7 @@ export class WorldTransport implements Transport {
   }
 
   /**
-   * Opens an incoming connection from a non-member. Returns a function to send on it, the chunks that it receives, and
-   * its link id.
+   * Opens an incoming connection from a non-member. Returns a function to send on it, the chunks that it receives, and its link id.
    */
   accept(): { send: (bytes: Uint8Array) => void; received: Uint8Array[]; id: LinkId } {
     const here = new End(this.#world.newLinkId(), this);
@@ -393,10 +390,7 @@ export class TestMember implements Events, PeerEvents, Clock {
     return this.world.nowMs;
   }
 
-  /**
-   * Runs one input and ends the turn. During a stall the input is queued, and runs afterwards, following any due
-   * timers.
-   */
+  /** Runs one input and ends the turn. During a stall the input is queued, and runs afterwards, following any due timers. */
   input(run: (links: LinkInputs) => void): void {
     if (!this.#alive) return;
     if (this.world.nowMs < this.#stalledUntilMs) {

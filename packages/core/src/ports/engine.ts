@@ -33,10 +33,7 @@ export interface Engine {
   /** Applies a batch atomically. `values[i] === null` deletes `keys[i]`. */
   write(keys: readonly Bytes[], values: readonly (Bytes | null)[], handler: EngineHandler, tag: number): void;
   getMany(keys: readonly Bytes[], handler: EngineHandler, tag: number): void;
-  /**
-   * Reads one page of `from <= key < to`, ascending: at most `rowsMax` rows and about `bytesMax` bytes, but at least
-   * one row.
-   */
+  /** Reads one page of `from <= key < to`, ascending: at most `rowsMax` rows and about `bytesMax` bytes, but at least one row. */
   range(from: Bytes, to: Bytes, rowsMax: number, bytesMax: number, handler: EngineHandler, tag: number): void;
   /** Removes `from <= key < to`, ordered with writes. */
   deleteRange(from: Bytes, to: Bytes, handler: EngineHandler, tag: number): void;

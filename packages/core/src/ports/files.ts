@@ -32,17 +32,13 @@ export interface FileHandler {
 }
 
 /**
- * How a file is opened. `overwrite` writes from the start of an existing file, because a datasync is cheaper on blocks
- * that were written before. In that mode, less than 4 KiB after the last write may be zeroed, also beyond the end of
- * the file.
+ * How a file is opened. `overwrite` writes from the start of an existing file, because a datasync is cheaper on blocks that were
+ * written before. In that mode, less than 4 KiB after the last write may be zeroed, also beyond the end of the file.
  */
 export type OpenMode = "create" | "append" | "overwrite" | "read";
 
 export interface Files {
-  /**
-   * Opens a file. Mode `create` makes an empty file and fails if it exists; the other modes fail with `ENOENT` if it
-   * does not.
-   */
+  /** Opens a file. Mode `create` makes an empty file and fails if it exists; the other modes fail with `ENOENT` if it does not. */
   open(name: string, mode: OpenMode, handler: FileHandler, tag: number): void;
   /** Writes all of `bytes[0 .. length)`. */
   write(file: FileHandle, bytes: Bytes, length: number, handler: FileHandler, tag: number): void;

@@ -39,9 +39,8 @@ export interface Transport {
 /** Callbacks through which the host reports link events to core. */
 export interface LinkInputs {
   /**
-   * A link is connected. For a dialled link, `peer` and `lane` are as dialled; for an accepted link, `peer` is 0 until
-   * the other end identifies itself. `certified` lists the members named in the other end's certificate, and is absent
-   * if none was required.
+   * A link is connected. For a dialled link, `peer` and `lane` are as dialled; for an accepted link, `peer` is 0 until the other
+   * end identifies itself. `certified` lists the members named in the other end's certificate, and is absent if none was required.
    */
   onLinkUp(link: LinkId, peer: MemberId, lane: Lane | null, certified?: readonly string[]): void;
   onDialFailed(peer: MemberId, lane: Lane, reason: string): void;

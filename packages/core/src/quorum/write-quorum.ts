@@ -32,10 +32,7 @@ export class WriteQuorum {
     return true;
   }
 
-  /**
-   * Records that a replica refused the write, lost its link or was never sent it. Returns false if it had answered
-   * before.
-   */
+  /** Records that a replica refused the write, lost its link or was never sent it. Returns false if it had answered before. */
   addFailure(replica: number): boolean {
     if (!this.#firstAnswer(replica)) return false;
     this.#failed++;

@@ -25,10 +25,7 @@ export type EmptyVerdict = "unfounded" | "undecided" | "new" | "lost";
 
 const CLUSTER_ID_BYTES = 6;
 
-/**
- * The id (1 to 2^48) of a cluster founded by the directories that this member knows, or 0 if it has not met every
- * member.
- */
+/** The id (1 to 2^48) of a cluster founded by the directories that this member knows, or 0 if it has not met every member. */
 export function clusterIdOf({ members }: Topology, self: MemberId, known: Known): number {
   const ids = members.map(({ id }) => (id === self ? known.directoryId : known.directoryIds.get(id)));
   if (ids.includes(undefined)) return 0;

@@ -85,13 +85,10 @@ export class RegionRecovery extends Timer implements ExchangeHandler {
     for (const partition of inSync) proofs.set(partition, proof);
   }
 
-  /**
-   * Maps each partition whose data may survive only in other regions to the remote replicas still to be compared with.
-   */
+  /** Maps each partition whose data may survive only in other regions to the remote replicas still to be compared with. */
   #lacking(): ReadonlyMap<number, readonly MemberId[]> {
     const { topology, self } = this.#parts;
-    // A split renumbers the partitions, which invalidates earlier proofs. `Exchange` discards the results of running
-    // exchanges.
+    // A split renumbers the partitions, which invalidates earlier proofs. `Exchange` discards the results of running exchanges.
     if (this.#count !== topology.preferenceLists.length) this.#proofs.clear();
     this.#count = topology.preferenceLists.length;
     const lacking = new Map<number, readonly MemberId[]>();
@@ -110,9 +107,7 @@ export class RegionRecovery extends Timer implements ExchangeHandler {
     return lacking;
   }
 
-  /**
-   * Whether every write quorum of `replicas` includes one that has lost nothing and that this member is in sync with.
-   */
+  /** Whether every write quorum of `replicas` includes one that has lost nothing and that this member is in sync with. */
   #isWhole(partition: number, replicas: readonly MemberId[]): boolean {
     const { exchanges } = this.#parts;
     const sound = replicas.filter((replica) =>
@@ -137,8 +132,7 @@ export class RegionRecovery extends Timer implements ExchangeHandler {
     const lefts = lists.map((replicas) =>
       replicas.filter((replica) => {
         const proof = proofOf(replica);
-        // Compare again with a replica that was recovering at the time and has finished since: it may have more data
-        // now.
+        // Compare again with a replica that was recovering at the time and has finished since: it may have more data now.
         const isOpen = proof === null || (!proof.isSound && peers.reachable(replica));
         return isOpen && !isGone(topology, replica);
       }),
@@ -153,14 +147,9 @@ interface Need {
   readonly n: number;
   /** The other regions that each hold all of the data. */
   readonly regions: readonly Region[];
-  /**
-   * True if the replicas in this region may not have the data even when intact, so a remote comparison is always
-   * needed.
-   */
+  /** True if the replicas in this region may not have the data even when intact, so a remote comparison is always needed. */
   readonly isElsewhere: boolean;
-  /**
-   * True if the source region is giving the data up, so that every replica there must be compared, not just a majority.
-   */
+  /** True if the source region is giving the data up, so that every replica there must be compared, not just a majority. */
   readonly isLast: boolean;
 }
 

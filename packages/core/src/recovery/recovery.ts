@@ -65,9 +65,8 @@ type Phase = "none" | "empty" | "accepting" | "meeting" | "comparing" | "ending"
 const LOOK_EVERY_MS = 50;
 
 /**
- * Number of `redialMsMax` periods to wait for calls from unlisted members, which redial once per period. If no listed
- * member has kept its data, the member list may be outdated too: an early copy of a cluster's first member lists only
- * that member.
+ * Number of `redialMsMax` periods to wait for calls from unlisted members, which redial once per period. If no listed member has
+ * kept its data, the member list may be outdated too: an early copy of a cluster's first member lists only that member.
  */
 const CALLS_AWAITED = 5;
 
@@ -87,9 +86,7 @@ export class Recovery extends Timer implements MintWaiter {
     return this.#phase !== "none";
   }
 
-  /**
-   * True while the directory is empty and must stay so, because its cluster or its need to recover is not known yet.
-   */
+  /** True while the directory is empty and must stay so, because its cluster or its need to recover is not known yet. */
   get isEmpty(): boolean {
     return this.#phase === "empty" || this.#phase === "accepting";
   }
@@ -229,9 +226,8 @@ export class Recovery extends Timer implements MintWaiter {
   }
 
   /**
-   * Like `#refusalAmong` for an empty directory, but also reports callers that the configuration does not list.
-   * Otherwise a member that lists only itself by mistake would found a cluster of one while the members that list it
-   * are calling.
+   * Like `#refusalAmong` for an empty directory, but also reports callers that the configuration does not list. Otherwise a member
+   * that lists only itself by mistake would found a cluster of one while the members that list it are calling.
    */
   #refusalAtStart(): string {
     const { self, topology, links, limits, timers } = this.#parts;

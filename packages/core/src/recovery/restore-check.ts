@@ -49,18 +49,13 @@ export interface RestoreCheckParts extends OrderFetchParts, RangeRemovalParts {
 type Phase = "idle" | "checking" | "removing" | "current";
 
 const LOOK_EVERY_MS = 50;
-/**
- * Interval at which peers are asked again while partitions are held. A peer may have restarted with a newer directory.
- */
+/** Interval at which peers are asked again while partitions are held. A peer may have restarted with a newer directory. */
 const ASK_AGAIN_MS = 1_000;
 
 export class RestoreCheck extends Timer {
   readonly #parts: RestoreCheckParts;
   #phase: Phase = "idle";
-  /**
-   * Each peer's answer, with the `session` of the process that gave it: after a restart the peer may have another
-   * directory.
-   */
+  /** Each peer's answer, with the `session` of the process that gave it: after a restart the peer may have another directory. */
   readonly #heard = new Map<MemberId, Testimony & { readonly session: number; readonly atMs: number }>();
   readonly #asking = new Set<MemberId>();
   /**

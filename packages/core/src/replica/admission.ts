@@ -18,16 +18,12 @@ export interface AdmissionParts {
   readonly freeDiskBytes: () => number;
 }
 
-/**
- * The last quarter of the disk reserve, up to this many bytes, is kept free for the journal and the engine's
- * compactions.
- */
+/** The last quarter of the disk reserve, up to this many bytes, is kept free for the journal and the engine's compactions. */
 const LAST_BYTES_MAX = 64 * 1024 * 1024;
 
 /**
- * Admission control for writes. The disk reserve exists for the writes that end a shortage of space: deletes, topology
- * changes, and the repairs that a partition needs to move to another member. Other writes are refused once free space
- * is down to the reserve.
+ * Admission control for writes. The disk reserve exists for the writes that end a shortage of space: deletes, topology changes, and
+ * the repairs that a partition needs to move to another member. Other writes are refused once free space is down to the reserve.
  */
 export class Admission {
   readonly #parts: AdmissionParts;

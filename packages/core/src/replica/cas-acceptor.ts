@@ -192,8 +192,7 @@ class Preparation implements RecordHandler, AcceptorHandler {
       return;
     }
     this.#state = state;
-    // The reply reports `#state` as it was before the promise. A request without a ballot only reads, and promises
-    // nothing.
+    // The reply reports `#state` as it was before the promise. A request without a ballot only reads, and promises nothing.
     if (!isBallot(this.#ballot)) {
       this.#reply("OK");
       return;

@@ -11,8 +11,7 @@ export interface HintKeeper {
   /** Handles a corrupt record in `copies`. No other member holds that copy, so it is dropped and reported. */
   readonly repairer: RecordRepairer;
   /**
-   * Notes that replica `target` may lack this member's record at `storageKey`. The hint is durable no later than the
-   * next append.
+   * Notes that replica `target` may lack this member's record at `storageKey`. The hint is durable no later than the next append.
    */
   refer(target: MemberId, storageKey: Bytes): void;
   /** Whether a copy of `bytes` may be kept for `target`: `OK`, or the code with which the write must be refused. */

@@ -1,7 +1,6 @@
 /**
- * Base class of all operations: an id that routes replies to it, one timer, and its dependencies. An operation holds
- * the whole state of one request. It allocates nothing per message and is dropped once it has answered, so a late reply
- * finds no operation.
+ * Base class of all operations: an id that routes replies to it, one timer, and its dependencies. An operation holds the whole
+ * state of one request. It allocates nothing per message and is dropped once it has answered, so a late reply finds no operation.
  */
 import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
@@ -53,8 +52,7 @@ export abstract class Operation<Parts extends OperationParts> extends Timer {
   }
 
   /**
-   * Called when this member's disk has stalled. An operation that waits for the disk and has written nothing yet should
-   * end now.
+   * Called when this member's disk has stalled. An operation that waits for the disk and has written nothing yet should end now.
    */
   onDiskStalled(): void {
     // By default, keep waiting: background work continues later or ends at its deadline.
@@ -121,25 +119,18 @@ export abstract class Operation<Parts extends OperationParts> extends Timer {
   abstract onPeerDown(peer: MemberId): void;
 
   /**
-   * Called when the bulk link to a peer is lost. Messages on it may be lost in both directions; the foreground link is
-   * unaffected.
+   * Called when the bulk link to a peer is lost. Messages on it may be lost in both directions; the foreground link is unaffected.
    */
   onBulkDown(_peer: MemberId): void {
     // Only operations that send or await large messages need to react.
   }
 
-  /**
-   * Called after `onPeerDown` when a peer has lost all or part of its disk. Writes that it acknowledged so far may be
-   * gone.
-   */
+  /** Called after `onPeerDown` when a peer has lost all or part of its disk. Writes that it acknowledged so far may be gone. */
   onPeerForgot(_peer: MemberId): void {
     // Only operations that count durable acknowledgements from several members need to react.
   }
 
-  /**
-   * Called when a new topology is adopted. Requests sent under the previous one may be refused: see
-   * `PreferenceList.since`.
-   */
+  /** Called when a new topology is adopted. Requests sent under the previous one may be refused: see `PreferenceList.since`. */
   onTopology(): void {
     // Only operations that count replies from several members need to react.
   }
@@ -149,10 +140,7 @@ export abstract class Operation<Parts extends OperationParts> extends Timer {
     // Only operations that have not asked all replicas need to react.
   }
 
-  /**
-   * Called when a peer has gone silent. The peer may still answer; most operations have asked others as well and keep
-   * waiting.
-   */
+  /** Called when a peer has gone silent. The peer may still answer; most operations have asked others as well and keep waiting. */
   onPeerSilent(_peer: MemberId): void {
     // Only operations that wait for this peer alone need to react.
   }

@@ -20,9 +20,8 @@ import type { Peers } from "./peers.ts";
 
 export interface ProbeWaiter {
   /**
-   * Called while the frame with the probe's reply is processed; never called if the link is lost first. `counts` is
-   * false if the peer currently counts towards no quorum. `ceiling` is the clock above which the peer would continue
-   * after a restart.
+   * Called while the frame with the probe's reply is processed; never called if the link is lost first. `counts` is false if the
+   * peer currently counts towards no quorum. `ceiling` is the clock above which the peer would continue after a restart.
    */
   onProbed(peer: MemberId, counts: boolean, ceiling: number): void;
 }
@@ -41,19 +40,13 @@ export interface ProbeParts {
 /** A request that has waited this long for a peer triggers a probe of it. Most requests finish sooner. */
 export const WATCH_AFTER_MS = 3;
 
-/**
- * A probe is overdue after the smoothed round trip plus a margin of this many mean deviations, clamped to the bounds
- * below.
- */
+/** A probe is overdue after the smoothed round trip plus a margin of this many mean deviations, clamped to the bounds below. */
 const DEVIATIONS = 8;
 const MARGIN_MS_MIN = 5;
 const MARGIN_MS_MAX = 15;
 /** How long a peer counts as slow after a late reply, or after it has started. */
 const SLOW_MS = 250;
-/**
- * If the probe timer fires later than this, our own process was delayed, and the reply may be waiting unread in a
- * socket.
- */
+/** If the probe timer fires later than this, our own process was delayed, and the reply may be waiting unread in a socket. */
 const HELD_UP_MS = 2;
 
 class ProbedPeer extends Timer {
@@ -103,8 +96,7 @@ export class Probes {
   readonly #parts: ProbeParts;
   readonly #peers = new Map<MemberId, ProbedPeer>();
   /**
-   * Until when each peer counts as slow because of `passOver`: it has just started, or other replicas answered a read
-   * before it.
+   * Until when each peer counts as slow because of `passOver`: it has just started, or other replicas answered a read before it.
    */
   readonly #passedOverUntilMs = new Map<MemberId, number>();
   /**
@@ -117,10 +109,7 @@ export class Probes {
     this.#parts = parts;
   }
 
-  /**
-   * Probes a peer, and calls `waiter` on the reply. Returns false if no probe can be sent; `waiter` is then never
-   * called.
-   */
+  /** Probes a peer, and calls `waiter` on the reply. Returns false if no probe can be sent; `waiter` is then never called. */
   ask(id: MemberId, waiter: ProbeWaiter): boolean {
     const peer = this.#send(id);
     peer?.waiters.push(waiter);
@@ -151,9 +140,7 @@ export class Probes {
     return peer.slowUntilMs > 0 && Math.max(peer.pausedMs, overdueMs) >= toleratedMs;
   }
 
-  /**
-   * Treats a peer as slow for `SLOW_MS` even if it answers probes, because it has just started or its disk may hang.
-   */
+  /** Treats a peer as slow for `SLOW_MS` even if it answers probes, because it has just started or its disk may hang. */
   passOver(id: MemberId): void {
     this.#passedOverUntilMs.set(id, this.#parts.timers.nowMs() + SLOW_MS);
   }

@@ -19,8 +19,7 @@ import { versionCount } from "../version/record-layout.ts";
 /** Replaces corrupt records from peers. */
 export interface RecordRepairer {
   /**
-   * Starts repairing the corrupt `entry`, unless a repair is running. `resumed`, if given, is called when the attempt
-   * has ended.
+   * Starts repairing the corrupt `entry`, unless a repair is running. `resumed`, if given, is called when the attempt has ended.
    */
   repair(entry: KeyEntry, resumed: Resumable | null): void;
 }
@@ -126,10 +125,7 @@ export abstract class RecordMerge implements RecordHandler, Resumable {
     this.onMerged("OK", durability);
   }
 
-  /**
-   * Called when an overwrite meets siblings (then `_held` includes their values) or a record that it does not
-   * supersede.
-   */
+  /** Called when an overwrite meets siblings (then `_held` includes their values) or a record that it does not supersede. */
   protected onOverwriting(_held: Bytes): void {
     // No action by default: only a write replicated by a peer sets `isOverwrite`.
   }

@@ -212,8 +212,7 @@ export class Replica {
   }
 
   /**
-   * Tells the background budget about client traffic. The system namespace does not count, because members poll it all
-   * the time.
+   * Tells the background budget about client traffic. The system namespace does not count, because members poll it all the time.
    */
   #notePart(key: Bytes): void {
     if (namespaceOfRecordKey(key) !== SYSTEM_NAMESPACE) this.parts.budget.onPart();
@@ -266,10 +265,7 @@ class ReplicateJob extends RecordMerge implements BudgetWaiter {
     this.#epoch = parts.peers.frameEpoch;
   }
 
-  /**
-   * Starts a delivered hint when the budget allows. `resume` checks the disk again, which may have filled up during the
-   * wait.
-   */
+  /** Starts a delivered hint when the budget allows. `resume` checks the disk again, which may have filled up during the wait. */
   onGranted(): void {
     this.#isDelivery = true;
     this.resume();
@@ -294,8 +290,7 @@ class ReplicateJob extends RecordMerge implements BudgetWaiter {
   }
 
   protected override onMerged(code: OutcomeCode, durability: Durability): void {
-    // Do not acknowledge if the partition moved meanwhile: a new replica may already have synced from this one without
-    // this record.
+    // Do not acknowledge if the partition moved meanwhile: a new replica may already have synced from this one without this record.
     const isLate =
       this.#epoch < this.#parts.placement.sinceOf(slotOfRecordKey(this.#storageKey)) ||
       (this.#isDelivery && !countsAsReplica(this.#parts, this.#storageKey));

@@ -29,10 +29,7 @@ import { putScanRow } from "../wire/scan-rows.ts";
 /** A page ends at this size, because it shares the foreground link with requests and must not delay them. */
 const REPLY_BYTES_MAX = 48 * 1024;
 
-/**
- * Gaps of more empty slots than this are skipped. Opening a new engine iterator costs as much as stepping over this
- * many.
- */
+/** Gaps of more empty slots than this are skipped. Opening a new engine iterator costs as much as stepping over this many. */
 const GAP_SLOTS = 64;
 /** Maximum number of engine range reads for one page. */
 const RUNS_MAX = 8;

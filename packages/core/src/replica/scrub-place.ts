@@ -10,10 +10,7 @@ export const SCRUB_KEY = metadataKey("scrub");
 const FORMAT = 1;
 
 export interface ScrubPlace {
-  /**
-   * The storage key from which the scrub continues. Usually only a lower bound, such as a slot's start, not an existing
-   * key.
-   */
+  /** The storage key from which the scrub continues. Usually only a lower bound, such as a slot's start, not an existing key. */
   readonly from: Bytes;
   /** When the last complete pass ended, in ms since 1970; 0 if none has. */
   readonly endedMs: number;

@@ -48,10 +48,7 @@ export interface ScrubStatus {
   readonly passes: number;
   readonly keys: number;
   readonly bytes: number;
-  /**
-   * Number of corrupt records found. `open` counts those not repaired yet, and `unreadable` the ranges that could not
-   * be read.
-   */
+  /** Number of corrupt records found. `open` counts those not repaired yet, and `unreadable` the ranges that could not be read. */
   readonly corrupt: number;
   readonly open: number;
   readonly unreadable: number;

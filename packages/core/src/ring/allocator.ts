@@ -26,9 +26,7 @@ import { quotasOf } from "./quota.ts";
 const LAYOUTS = 8;
 
 export interface AllocationInput {
-  /**
-   * At least one member. Ids must be distinct, each host must be in one zone, and weights must be positive integers.
-   */
+  /** At least one member. Ids must be distinct, each host must be in one zone, and weights must be positive integers. */
   readonly members: readonly Candidate[];
   readonly partitions: number;
   /** Replicas wanted for each partition, at least 1. */
@@ -70,10 +68,7 @@ function placeReplicas(domains: Domains, partitions: number, copies: number, prn
   }
 }
 
-/**
- * Derives the random seed from the placement's inputs, so that the placement is repeatable but differs between
- * clusters.
- */
+/** Derives the random seed from the placement's inputs, so that the placement is repeatable but differs between clusters. */
 function seedOf(members: readonly Candidate[], partitions: number, copies: number): number {
   const text = [partitions, copies, ...members.map((member) => `${member.id}*${member.weight}`)].join(" ");
   const bytes = utf8Encode(text);

@@ -16,9 +16,7 @@ export interface ChainSearch {
   reach(member: number, step: number): void;
 }
 
-/**
- * Returns the steps of a shortest chain, from the taker back to the giver. Empty if there is no giver, taker or chain.
- */
+/** Returns the steps of a shortest chain, from the taker back to the giver. Empty if there is no giver, taker or chain. */
 export function shortestChain(
   members: number,
   gives: MemberTest,

@@ -71,10 +71,7 @@ function join(
   return at;
 }
 
-/**
- * Converts members to placement candidates. Zone names get a region prefix, since two regions may use the same zone
- * name.
- */
+/** Converts members to placement candidates. Zone names get a region prefix, since two regions may use the same zone name. */
 export function candidatesOf(members: readonly MemberInfo[]): Candidate[] {
   return members.map(({ id, host, region, zone, weight }) => ({
     id,

@@ -1,8 +1,7 @@
 /**
- * Chooses each partition's fallbacks, the members that take writes in place of unreachable replicas. A fallback shares
- * no host with the partition's replicas or other fallbacks, and no zone either while an unused zone is left. Fallbacks
- * are spread evenly by weight, both overall and for each replica, so that a dead member's writes go to all other
- * members alike.
+ * Chooses each partition's fallbacks, the members that take writes in place of unreachable replicas. A fallback shares no host with
+ * the partition's replicas or other fallbacks, and no zone either while an unused zone is left. Fallbacks are spread evenly by
+ * weight, both overall and for each replica, so that a dead member's writes go to all other members alike.
  */
 import type { Prng } from "../base/prng.ts";
 import type { Domains } from "./domains.ts";
@@ -10,9 +9,7 @@ import type { Replicas } from "./replica-layout.ts";
 
 const NO_MEMBER = -1;
 
-/**
- * Candidates compared for each choice in a large cluster. The least used of this many is nearly the least used of all.
- */
+/** Candidates compared for each choice in a large cluster. The least used of this many is nearly the least used of all. */
 const ENOUGH = 64;
 
 /** Returns each partition's fallbacks in order, as member indexes. All partitions get the same number. */
@@ -45,10 +42,7 @@ class FallbackChooser {
    */
   readonly #chosen: Int32Array;
   readonly #behind: Int32Array;
-  /**
-   * The last round (one `choose` call) in which each host or zone was in use. Round numbers avoid clearing between
-   * rounds.
-   */
+  /** The last round (one `choose` call) in which each host or zone was in use. Round numbers avoid clearing between rounds. */
   readonly #hostTaken: Int32Array;
   readonly #zoneTaken: Int32Array;
   /** Each member's picks at this position, divided by its weight. Cached, because every choice reads them. */

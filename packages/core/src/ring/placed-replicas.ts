@@ -1,7 +1,6 @@
 /**
- * Working state of `rebalance`: the replicas of all partitions, the moves that the placement rules allow, and each
- * member's distance from its fair share. A *place* is an index into `replicas`; the places of partition p start at `p *
- * copies`.
+ * Working state of `rebalance`: the replicas of all partitions, the moves that the placement rules allow, and each member's
+ * distance from its fair share. A *place* is an index into `replicas`; the places of partition p start at `p * copies`.
  */
 import { assert } from "../base/assert.ts";
 import type { Domains } from "./domains.ts";
@@ -24,15 +23,10 @@ export class PlacedReplicas {
   readonly #before: Replicas;
   /** Each member's surplus at each position of the preference lists, at index `position * members + member`. */
   readonly #excess: Float64Array;
-  /**
-   * Length of the list prefix whose replicas must be in distinct zones. If the list is longer, the prefix covers all
-   * zones.
-   */
+  /** Length of the list prefix whose replicas must be in distinct zones. If the list is longer, the prefix covers all zones. */
   readonly #head: number;
   readonly #shares: Float64Array;
-  /**
-   * The places of each member at each position, indexed like `#excess`. May hold stale entries, which `placesOf` drops.
-   */
+  /** The places of each member at each position, indexed like `#excess`. May hold stale entries, which `placesOf` drops. */
   readonly #places: number[][];
   /** Number of partitions that members a and b share, at both `a * members + b` and `b * members + a`. */
   readonly #meetings: Int32Array;
@@ -212,10 +206,7 @@ export class PlacedReplicas {
     return place % this.copies >= this.#head || this.#zoneIsFree(place, member);
   }
 
-  /**
-   * Whether no replica in the list's distinct-zone prefix (`#head`), other than the one at `place`, is in the zone of
-   * `member`.
-   */
+  /** Whether no replica in the list's distinct-zone prefix (`#head`), other than the one at `place`, is in the zone of `member`. */
   #zoneIsFree(place: number, member: number): boolean {
     const { zoneOf } = this.#domains;
     const front = this.front(place);
@@ -225,10 +216,7 @@ export class PlacedReplicas {
     return true;
   }
 
-  /**
-   * Whether the list's prefix stays in distinct zones if `member` takes `home` and the replica at `home` moves to
-   * `place`.
-   */
+  /** Whether the list's prefix stays in distinct zones if `member` takes `home` and the replica at `home` moves to `place`. */
   #fits(place: number, home: number, member: number): boolean {
     const { zoneOf } = this.#domains;
     const front = this.front(place);

@@ -83,10 +83,7 @@ class ListChecker {
     return problems;
   }
 
-  /**
-   * Checks that every prefix of the list spans as many zones as possible, since a namespace with a smaller n uses a
-   * prefix.
-   */
+  /** Checks that every prefix of the list spans as many zones as possible, since a namespace with a smaller n uses a prefix. */
   #checkReplicaZones(replicas: readonly MemberId[], problems: string[]): void {
     const used = new Set<string>();
     for (const [at, replica] of replicas.entries()) {

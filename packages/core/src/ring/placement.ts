@@ -4,9 +4,7 @@ import type { MemberId } from "../model/member.ts";
 import type { Move, PreferenceList, Topology } from "../model/topology.ts";
 import { SLOTS } from "./slot.ts";
 
-/**
- * Returns a slot's partition. Partitions are equal ranges of slots; their number is a power of two, at most `SLOTS`.
- */
+/** Returns a slot's partition. Partitions are equal ranges of slots; their number is a power of two, at most `SLOTS`. */
 export function partitionOfSlot(slot: number, partitions: number): number {
   return Math.floor((slot * partitions) / SLOTS);
 }
@@ -26,9 +24,7 @@ export function preferenceListOf(topology: Topology, slot: number): PreferenceLi
   return listOf(topology, partitionOfSlot(slot, topology.preferenceLists.length));
 }
 
-/**
- * Returns a partition's replicas for a namespace with `n` copies: the first `n` of the list, or all if there are fewer.
- */
+/** Returns a partition's replicas for a namespace with `n` copies: the first `n` of the list, or all if there are fewer. */
 export function replicasOf(topology: Topology, n: number, partition: number): readonly MemberId[] {
   const replicas = listOf(topology, partition).replicas;
   return n >= replicas.length ? replicas : replicas.slice(0, n);
@@ -37,10 +33,7 @@ export function replicasOf(topology: Topology, n: number, partition: number): re
 /** The members that count in the quorums of a partition's keys. */
 export interface Electorate {
   readonly members: readonly MemberId[];
-  /**
-   * 1 while the last of `members` is joining in a move, else 0. Each quorum then needs this many answers more than
-   * usual.
-   */
+  /** 1 while the last of `members` is joining in a move, else 0. Each quorum then needs this many answers more than usual. */
   readonly extra: 0 | 1;
 }
 

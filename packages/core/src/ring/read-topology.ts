@@ -1,6 +1,4 @@
-/**
- * Parses the canonical text of a topology. The text may come from a peer, so any text that is not canonical is refused.
- */
+/** Parses the canonical text of a topology. The text may come from a peer, so any text that is not canonical is refused. */
 import type { MemberAddresses, MemberFuture, MemberId, MemberInfo } from "../model/member.ts";
 import type { NamespaceInfo } from "../model/namespace.ts";
 import type { Move, MoveStage, PreferenceList, Region, Topology } from "../model/topology.ts";

@@ -22,9 +22,7 @@ import { type Candidate, type Domains, domainsOf } from "./domains.ts";
 import { chooseFallbacks } from "./fallbacks.ts";
 import { NO_MEMBER, NO_PLACE, PlacedReplicas } from "./placed-replicas.ts";
 
-/**
- * Weight of `crowding` (sharing partitions with the same members) relative to a member's surplus at a list position.
- */
+/** Weight of `crowding` (sharing partitions with the same members) relative to a member's surplus at a list position. */
 const CROWDING_WEIGHT = 0.01;
 
 export interface RebalanceInput {
@@ -192,10 +190,7 @@ function placeToTake(placed: PlacedReplicas, taker: number, barred: Set<number>)
   }
 }
 
-/**
- * Among the `places` that `taker` may take, returns the one that spreads shared partitions most evenly over pairs of
- * members.
- */
+/** Among the `places` that `taker` may take, returns the one that spreads shared partitions most evenly over pairs of members. */
 function leastCrowded(placed: PlacedReplicas, places: readonly number[], taker: number): number {
   let best = NO_PLACE;
   let least = Infinity;

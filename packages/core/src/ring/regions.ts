@@ -97,10 +97,7 @@ export function otherRegions({ regions = [], region }: Lists): readonly Region[]
   return regions.filter(({ id }) => id !== region);
 }
 
-/**
- * Whether `holds` is true for a majority of a region's members, ignoring those that are lost or have left. True if none
- * remain.
- */
+/** Whether `holds` is true for a majority of a region's members, ignoring those that are lost or have left. True if none remain. */
 export function holdsForMost(
   { members }: Pick<Topology, "members">,
   region: string,
@@ -112,10 +109,7 @@ export function holdsForMost(
   return present.length === 0 || present.filter(({ id }) => holds(id)).length > present.length / 2;
 }
 
-/**
- * Returns the id of a member's region: 0 in a single-region cluster, -1 if its region has no partitions yet, or no
- * longer.
- */
+/** Returns the id of a member's region: 0 in a single-region cluster, -1 if its region has no partitions yet, or no longer. */
 export function regionOf({ regions = [], members }: Topology, member: MemberId): RegionId {
   const name = members.find(({ id }) => id === member)?.region;
   if (regions.length === 0) return name === regionNames({ members })[0] ? 0 : -1;
@@ -127,17 +121,12 @@ export function isIn({ regions }: Pick<NamespaceInfo, "regions">, region: Region
   return regions === undefined || regions.includes(region) || (region === 0 && regions.length > 0);
 }
 
-/**
- * Whether `region` serves requests for the namespace. A region that is still copying its data, or handing it over, does
- * not.
- */
+/** Whether `region` serves requests for the namespace. A region that is still copying its data, or handing it over, does not. */
 export function isServedIn(info: Pick<NamespaceInfo, "regions" | "change">, region: RegionId): boolean {
   return isIn(info, region) && info.change?.region !== region;
 }
 
-/**
- * Returns the names of the regions that hold a namespace, in order of id. With `isServed`, only those that serve it.
- */
+/** Returns the names of the regions that hold a namespace, in order of id. With `isServed`, only those that serve it. */
 export function regionsWith(topology: Topology, info: NamespaceInfo, isServed = false): readonly string[] {
   const { regions = [] } = topology;
   if (regions.length === 0) return isIn(info, 0) ? regionNames(topology) : [];
@@ -145,10 +134,7 @@ export function regionsWith(topology: Topology, info: NamespaceInfo, isServed = 
   return regions.filter(({ id }) => has(info, id)).map(({ name }) => name);
 }
 
-/**
- * Returns the error text for a request at a member whose region does not serve the namespace: the reason, and what to
- * do.
- */
+/** Returns the error text for a request at a member whose region does not serve the namespace: the reason, and what to do. */
 export function elsewhereText(topology: Topology, info: NamespaceInfo, member: MemberId): string {
   const names = regionsWith(topology, info, true);
   const here = topology.members.find(({ id }) => id === member)?.region ?? "";

@@ -53,17 +53,11 @@ class Trader {
   readonly #hostOf: Int32Array;
   readonly #zoneOf: Int32Array;
   readonly #members: number;
-  /**
-   * True if a partition's replicas must be in distinct zones. False if zones are fewer than replicas, and each must
-   * have one.
-   */
+  /** True if a partition's replicas must be in distinct zones. False if zones are fewer than replicas, and each must have one. */
   readonly #zonesApart: boolean;
   /** Number of partitions that members a and b share, at both `a * members + b` and `b * members + a`. */
   readonly #meetings: Int32Array;
-  /**
-   * 1 / quota of each member, as a weight: two members should share partitions in proportion to the product of their
-   * quotas.
-   */
+  /** 1 / quota of each member, as a weight: two members should share partitions in proportion to the product of their quotas. */
   readonly #scarcity: Float64Array;
 
   constructor(domains: Domains, quotas: Int32Array, replicas: Replicas, copies: number) {

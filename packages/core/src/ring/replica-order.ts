@@ -116,10 +116,7 @@ class ReplicaOrder {
     return false;
   }
 
-  /**
-   * How often the replica at `second` already follows the other candidate as second after first. Always 0 beyond
-   * position 1.
-   */
+  /** How often the replica at `second` already follows the other candidate as second after first. Always 0 beyond position 1. */
   #together(front: number, position: number, second: number): number {
     if (position > 1) return 0;
     const first = second === front ? front + 1 : front;

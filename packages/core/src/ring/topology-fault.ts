@@ -17,8 +17,7 @@ const REGION_ID_MAX = 0xffff;
 /** Returns a description of the first rule that the topology breaks, or null if it is sound. */
 export function topologyFault(topology: Topology, limits: Limits): string | null {
   const { cluster, namespaces, replicas, preferenceLists, regions = [], epoch, decidesSince = 0 } = topology;
-  // Check with placeholder addresses: addresses are not part of the agreed topology, and a new member may reuse a
-  // removed member's.
+  // Check with placeholder addresses: addresses are not part of the agreed topology, and a new member may reuse a removed member's.
   const members = topology.members.map((member) => ({ ...member, ...unknownAddresses(member.id) }));
   const partitions = preferenceLists.length;
   const lists = { cluster, members, namespaces, partitions, fallbacksMax: 0, replicas };

@@ -107,8 +107,7 @@ function memberProblems(members: readonly MemberInfo[]): TopologyProblem[] {
       problems.push(...nameProblem(at(field), `${title}: ${field}`, member[field]));
     }
     problems.push(...numberProblem(at("weight"), `${title}: weight`, member.weight, 1, WEIGHT_MAX));
-    // Skip the addresses of lost and departed members: they stay listed for a while, and a successor may reuse their
-    // addresses.
+    // Skip the addresses of lost and departed members: they stay listed for a while, and a successor may reuse their addresses.
     if (member.state === "lost" || member.state === "left") continue;
     for (const [field, kind] of [
       ["peer", "peer"],
@@ -123,10 +122,7 @@ function memberProblems(members: readonly MemberInfo[]): TopologyProblem[] {
   return problems;
 }
 
-/**
- * Validates an address and checks that it is unique. `taken` maps the addresses seen so far to their owners, and is
- * updated.
- */
+/** Validates an address and checks that it is unique. `taken` maps the addresses seen so far to their owners, and is updated. */
 function addressProblems(
   at: At,
   title: string,

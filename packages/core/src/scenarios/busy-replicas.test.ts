@@ -109,10 +109,7 @@ test("a slow replica is not asked for its large record again because another's l
   expect([asked.get(2), asked.get(3)].map((times = 0) => times <= 2)).toEqual([true, true]);
 });
 
-/**
- * Writes two siblings of 60,000 bytes and deletes them unread, so that all three replicas log them in their conflict
- * ledgers.
- */
+/** Writes two siblings of 60,000 bytes and deletes them unread, so that all three replicas log them in their conflict ledgers. */
 function dropLarge(cluster: TestCluster): void {
   const key = keyAt(cluster, 1);
   const context = cluster.get(1, key).token();

@@ -47,9 +47,7 @@ export class TestMember {
   alarmMs = Infinity;
   wallOffsetMs = 0;
   freeBytes = Infinity;
-  /**
-   * If not empty, the member is told at boot that its storage may be outdated, for this reason, and starts recovery.
-   */
+  /** If not empty, the member is told at boot that its storage may be outdated, for this reason, and starts recovery. */
   doubt = "";
   /** Lanes on which this member's links are full and accept no messages. */
   fullLanes: readonly Lane[] = [];

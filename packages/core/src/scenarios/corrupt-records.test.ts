@@ -58,8 +58,7 @@ describe("a corrupt record", () => {
     expect(answer.result).toMatchObject({ code: "OK" });
     cluster.at(3).boot();
     cluster.run(3_000);
-    // Only one of the disks of members 1 and 2 was corrupt, fewer than min(R, W), so a read of members 1 and 3 must see
-    // the write.
+    // Only one of the disks of members 1 and 2 was corrupt, fewer than min(R, W), so a read of members 1 and 3 must see the write.
     cluster.cut(1, 2);
     const result = cluster.get(1, key, 2);
     expect(result.code === "OK" ? live(result) : ["v"]).toEqual(["v"]);

@@ -67,9 +67,7 @@ function creep(cluster: TestCluster, seconds: number): void {
   }
 }
 
-/**
- * Sets up a key that has member 2 but not member 1 as a replica, so that member 1 must forward writes with a context.
- */
+/** Sets up a key that has member 2 but not member 1 as a replica, so that member 1 must forward writes with a context. */
 function withoutReplicaAt1(): { cluster: TestCluster; key: string; context: string } {
   const cluster = new TestCluster(4);
   const key = keysAt(cluster, 2, 40).find((each) => !cluster.explain(1, each).replicas.includes(1)) ?? "";

@@ -165,8 +165,7 @@ test("trees know after a restart what they knew before", () => {
 
 describe("while hints bring a member what it has missed", () => {
   /**
-   * Builds a cluster whose member 3 is back after missing `writes` writes. Background work is limited to 20 operations
-   * a second.
+   * Builds a cluster whose member 3 is back after missing `writes` writes. Background work is limited to 20 operations a second.
    */
   function returned(limits: Partial<Limits> = {}, writes = 200): TestCluster {
     const cluster = exchanging({

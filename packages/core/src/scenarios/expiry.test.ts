@@ -1,6 +1,4 @@
-/**
- * Tests expiry: a single wrong clock changes no time to live, and a value that one read found expired stays expired.
- */
+/** Tests expiry: a single wrong clock changes no time to live, and a value that one read found expired stays expired. */
 import { describe, expect, it } from "vitest";
 import { latin1Decode } from "../base/utf8.ts";
 import { ALL } from "../quorum/needed.ts";

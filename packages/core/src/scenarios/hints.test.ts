@@ -138,8 +138,7 @@ describe("a replica keeps references for another", () => {
     cluster.isolate(3);
     cluster.set(1, key, "first");
     cluster.heal();
-    // The hint for the first write is in flight to member 3, whose disk hangs, when the second write arrives and cannot
-    // be sent.
+    // The hint for the first write is in flight to member 3, whose disk hangs, when the second write arrives and cannot be sent.
     cluster.at(3).storage.held = true;
     cluster.run(1_500);
     cluster.isolate(3);

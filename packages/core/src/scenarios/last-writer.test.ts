@@ -10,8 +10,7 @@ function lww(limits = {}): TestCluster {
 }
 
 /**
- * Writes "first" at member 1 alone and "second" at members 2 and 3, across a network partition. Returns the dot of
- * "first" as text.
+ * Writes "first" at member 1 alone and "second" at members 2 and 3, across a network partition. Returns the dot of "first" as text.
  */
 function twoSides(cluster: TestCluster, key: string): string {
   cluster.isolate(1);
@@ -58,8 +57,7 @@ test("a replica that merges keeps one version and notes the other", () => {
   const cluster = lww();
   const key = keyAt(cluster, 1);
   const first = twoSides(cluster, key);
-  // Delete with a token that covers only "first". Members 2 and 3 merge the tombstone with "second", which loses and is
-  // logged.
+  // Delete with a token that covers only "first". Members 2 and 3 merge the tombstone with "second", which loses and is logged.
   const read = cluster.get(1, key, 1);
   expect(read.versions().map(({ dot }) => dotText(dot))).toEqual([first]);
   const deleted = cluster.remove(1, key, { context: read.token(), w: 3 });

@@ -27,8 +27,7 @@ const TREE_LEVELS = [
 ];
 
 /**
- * Formats a record: `a | b` for siblings, `(deleted)` for a tombstone, `(nothing)` for no record, `(head)` if values
- * were left out.
+ * Formats a record: `a | b` for siblings, `(deleted)` for a tombstone, `(nothing)` for no record, `(head)` if values were left out.
  */
 function recordText(record: Bytes): string {
   if (record.length === 0) return "(nothing)";

@@ -55,9 +55,7 @@ function copyFrom(cluster: TestCluster, id: MemberId): void {
     if (isRecordKey(latin1Encode(name))) cluster.at(4).storage.rows.set(name, row);
 }
 
-/**
- * Replaces the key's replica at `position` by member 4: copies its records, and gives every member the new topology.
- */
+/** Replaces the key's replica at `position` by member 4: copies its records, and gives every member the new topology. */
 function replace(cluster: TestCluster, key: string, position: number): void {
   const { topology } = cluster;
   const at = partitionOf(cluster, key);

@@ -1,6 +1,4 @@
-/**
- * Tests namespaces that are stored in only some regions. Members 1 to 3 are in the first region, 4 to 6 in the second.
- */
+/** Tests namespaces that are stored in only some regions. Members 1 to 3 are in the first region, 4 to 6 in the second. */
 import { expect, test } from "vitest";
 import type { Bytes } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";

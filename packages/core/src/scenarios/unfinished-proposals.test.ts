@@ -1,6 +1,5 @@
 /**
- * Tests unfinished proposals and lost or corrupt acceptor state: no write may take effect twice, and no chosen write
- * may be lost.
+ * Tests unfinished proposals and lost or corrupt acceptor state: no write may take effect twice, and no chosen write may be lost.
  */
 import { expect, it } from "vitest";
 import { EMPTY_BYTES } from "../base/bytes.ts";

@@ -12,10 +12,7 @@ import { TestCluster } from "./cluster.fixture.ts";
 
 const firstList = (line: string) => (text: string) => text.replace(/^list .*$/m, line);
 
-/**
- * Pairs of an expected error text and an edit that damages the valid topology text of a three-member cluster at epoch
- * 2.
- */
+/** Pairs of an expected error text and an edit that damages the valid topology text of a three-member cluster at epoch 2. */
 const DAMAGES: readonly (readonly [fault: string, damage: (text: string) => string])[] = [
   ["names 9, which is no member", firstList("list 1,2,9 -")],
   ["names a member twice", firstList("list 1,1,1 -")],
@@ -141,8 +138,7 @@ test.each([
       const cluster = new TestCluster(members, {}, "siblings", regions);
       cluster.at(2).member?.onTopology(text);
       cluster.run(100);
-      // Look the namespace up by name. A changed id is valid, as when a namespace was lost with its regions and created
-      // again.
+      // Look the namespace up by name. A changed id is valid, as when a namespace was lost with its regions and created again.
       const namespace = relation.topology.namespaces.find(({ name }) => name === "default")?.id ?? 0;
       expect(cluster.set(2, "key", "one", { namespace }).code).toBe("OK");
     }),

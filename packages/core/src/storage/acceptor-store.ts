@@ -77,8 +77,7 @@ export class AcceptorStore implements StorageHandler {
   #pendingBytes = 0;
   #waiting = 0;
   /**
-   * Every key refuses ballots up to this clock, because rows that promised such ballots may have been lost. 0 if no
-   * rows were lost.
+   * Every key refuses ballots up to this clock, because rows that promised such ballots may have been lost. 0 if no rows were lost.
    */
   floor: number;
 
@@ -103,10 +102,7 @@ export class AcceptorStore implements StorageHandler {
     return this.#waiting;
   }
 
-  /**
-   * Loads the key's state and calls `handler.onState`, synchronously if the state is in memory. `key` is retained, not
-   * copied.
-   */
+  /** Loads the key's state and calls `handler.onState`, synchronously if the state is in memory. `key` is retained, not copied. */
   withState(key: Bytes, handler: AcceptorHandler): void {
     const hash = keyHash(key);
     const place = this.#places.get(key, hash);
@@ -254,8 +250,7 @@ export class AcceptorStore implements StorageHandler {
   }
 
   /**
-   * Moves a key with no I/O in flight from `#places` to the cache. A corrupt row is not cached, so the next access
-   * reads it again.
+   * Moves a key with no I/O in flight from `#places` to the cache. A corrupt row is not cached, so the next access reads it again.
    */
   #settle({ key, hash, loaded, state, row, pending }: Place): void {
     if (pending > 0 || !loaded) return;

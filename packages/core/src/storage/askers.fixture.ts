@@ -21,9 +21,7 @@ interface Failure {
   readonly text: string;
 }
 
-/**
- * Turns a callback-style call into a promise, which is rejected if the callback runs synchronously or reports an error.
- */
+/** Turns a callback-style call into a promise, which is rejected if the callback runs synchronously or reports an error. */
 function ask<T>(call: (answer: (error: Failure | null, result: T) => void) => void): Promise<T> {
   return new Promise((resolve, reject) => {
     let isInside = true;

@@ -1,6 +1,5 @@
 /**
- * An in-memory storage whose appends and reads complete only when a test calls `pump`. Tests can also hold them back or
- * lose them.
+ * An in-memory storage whose appends and reads complete only when a test calls `pump`. Tests can also hold them back or lose them.
  */
 import { type Bytes, copyBytes } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";

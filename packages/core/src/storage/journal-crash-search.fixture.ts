@@ -135,9 +135,7 @@ export class CrashSearch {
   }
 }
 
-/**
- * Runs all workloads of exactly `length` operations, on an empty disk and on a used one, with a crash at every step.
- */
+/** Runs all workloads of exactly `length` operations, on an empty disk and on a used one, with a crash at every step. */
 export function searchAll(length: number): CrashSearch {
   const options = { segmentBytesMax: 190 };
   const search = new CrashSearch(options);

@@ -261,10 +261,7 @@ export class Ledger {
     storage.append(latin1Encode(operation.key), value, operation.durability, handler, index);
   }
 
-  /**
-   * Describes the first operation that completed before an earlier one of the same durability; null if all completed in
-   * order.
-   */
+  /** Describes the first operation that completed before an earlier one of the same durability; null if all completed in order. */
   outOfTurn(): string | null {
     for (const durability of ["fsync", "os"]) {
       let isOpen = false;
@@ -339,9 +336,7 @@ export class Ledger {
     );
   }
 
-  /**
-   * The values that `key` may have after a crash: that of the last operation that must survive, or of any later one.
-   */
+  /** The values that `key` may have after a crash: that of the last operation that must survive, or of any later one. */
   #allowed(key: string, start: string, after: "power cut" | "kill"): Set<string> {
     let allowed = new Set([start]);
     this.operations.forEach((operation, index) => {

@@ -34,10 +34,7 @@ const disks: readonly (readonly [string, Image, ReadonlyMap<string, string>])[] 
   ["a used disk", usedDisk(options), USED_ROWS],
 ];
 
-/**
- * Issues the workload, one operation per turn, then runs all completions. Checks that nothing is acknowledged after a
- * failure.
- */
+/** Issues the workload, one operation per turn, then runs all completions. Checks that nothing is acknowledged after a failure. */
 function run(life: Life, ledger: Ledger): void {
   life.open();
   const { storage } = life;

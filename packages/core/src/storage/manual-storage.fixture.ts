@@ -1,7 +1,6 @@
 /**
- * A `Storage` whose calls a test completes by hand, within the port's contract: appends of the same durability complete
- * in call order, and a read sees at least the appends completed when it was issued, and at most those made by the time
- * it is answered.
+ * A `Storage` whose calls a test completes by hand, within the port's contract: appends of the same durability complete in call
+ * order, and a read sees at least the appends completed when it was issued, and at most those made by the time it is answered.
  */
 import { assert, unreachable } from "../base/assert.ts";
 import { type Bytes, bytesEqual, compareBytes, copyBytes } from "../base/bytes.ts";
@@ -51,10 +50,7 @@ export class ManualStorage implements Storage {
     this.#histories.set(key.join(), { values: [value], completed: 0 });
   }
 
-  /**
-   * The key's value after all completed appends, which a process crash would leave. With `all`, pending appends count
-   * too.
-   */
+  /** The key's value after all completed appends, which a process crash would leave. With `all`, pending appends count too. */
   stored(key: Bytes, all = false): Bytes | null {
     const { values, completed } = this.#history(key);
     return values[all ? values.length - 1 : completed] ?? null;

@@ -1,6 +1,4 @@
-/**
- * Conformance tests that every implementation of `Storage` (ports/storage.ts) must pass. Power cuts are not covered.
- */
+/** Conformance tests that every implementation of `Storage` (ports/storage.ts) must pass. Power cuts are not covered. */
 import type { Storage } from "../ports/storage.ts";
 import { bytesOf, StorageAsker } from "./askers.fixture.ts";
 import type { Suite } from "./suite.fixture.ts";

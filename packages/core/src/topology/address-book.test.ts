@@ -5,10 +5,7 @@ import { topologyOf } from "../peers/topology.fixture.ts";
 import { AddressBook } from "./address-book.ts";
 import { LiveTopology } from "./live-topology.ts";
 
-/**
- * Creates the address book of member `self`, whose configuration has the peer hosts in `hosts` and defaults for the
- * rest.
- */
+/** Creates the address book of member `self`, whose configuration has the peer hosts in `hosts` and defaults for the rest. */
 function bookOf(self: MemberId, hosts: Readonly<Record<MemberId, string>> = {}, stored: Bytes | null = null) {
   const topology = topologyOf([1, 2, 3]);
   const members = topology.members.map((member) => {

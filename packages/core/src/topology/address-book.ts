@@ -58,10 +58,7 @@ export class AddressBook {
     return encoded([...this.#located.values()].filter(({ member }) => members.includes(member)));
   }
 
-  /**
-   * Merges a peer's address rows. Returns the members whose addresses changed, to be passed on, or null if `rows` is
-   * malformed.
-   */
+  /** Merges a peer's address rows. Returns the members whose addresses changed, to be passed on, or null if `rows` is malformed. */
   learn(rows: Bytes): MemberId[] | null {
     const heard = decoded(rows);
     if (heard === null) return null;
@@ -71,9 +68,8 @@ export class AddressBook {
   }
 
   /**
-   * Returns the address at which to dial `peer`. Every second attempt uses the configured address, in case that is
-   * newer. Returns null if the peer has just joined and not announced its address yet, or if it is lost and another
-   * member now has its address.
+   * Returns the address at which to dial `peer`. Every second attempt uses the configured address, in case that is newer. Returns
+   * null if the peer has just joined and not announced its address yet, or if it is lost and another member now has its address.
    */
   peerAddress(peer: MemberId, attempt: number): Address | null {
     const known = this.#located.get(peer)?.peer;
@@ -118,10 +114,7 @@ function areSame(a: MemberAddresses, b: MemberAddresses): boolean {
   return KINDS.every((kind) => addressText(a[kind]) === addressText(b[kind]));
 }
 
-/**
- * Encodes for each member: id u32, version u64, then its peer, RESP and HTTP address, each host (u8 length) and port
- * u16.
- */
+/** Encodes for each member: id u32, version u64, then its peer, RESP and HTTP address, each host (u8 length) and port u16. */
 function encoded(rows: readonly Located[]): Bytes {
   const writer = new ByteWriter();
   for (const row of rows) {

@@ -24,10 +24,7 @@ export class Goals {
     this.#fallbacksMax = fallbacksMax;
   }
 
-  /**
-   * Returns the target preference lists. `lists` are the current lists, or those after the moves in progress have
-   * completed.
-   */
+  /** Returns the target preference lists. `lists` are the current lists, or those after the moves in progress have completed. */
   of(topology: Topology, lists: readonly PreferenceList[]): readonly PreferenceList[] {
     const members = localMembers(topology);
     const staying = members.filter(({ state }) => state === undefined);
@@ -77,8 +74,7 @@ export interface BalanceOptions {
 export function balanced(topology: Topology, options: BalanceOptions): Topology | null {
   const { members, preferenceLists: lists } = topology;
   if (lists.some(({ move }) => move !== undefined)) return null;
-  // Start no moves while paused or during a handover between regions, whose `ready` list refers to the current
-  // replicas.
+  // Start no moves while paused or during a handover between regions, whose `ready` list refers to the current replicas.
   const isStill = topology.isPaused === true || awaitedHere(topology).length > 0;
   const copies = isStill ? topology.replicas : replicasPossible(topology);
   if (copies > topology.replicas) return followedBy(topology, { replicas: copies });
@@ -138,8 +134,7 @@ function towards(
   const vacant = replicas.findIndex((each) => lost.has(each) && !goal.replicas.includes(each));
   const member = missing.find((each) => !mayReorder && each === goal.replicas[vacant]) ?? missing[0];
   const isShort = replicas.length < goal.replicas.length;
-  // Take the position of a replica that is not in the goal. Replacing one that stays would mean copying its data back
-  // later.
+  // Take the position of a replica that is not in the goal. Replacing one that stays would mean copying its data back later.
   const place = mayReorder
     ? replicas.findIndex((each) => !goal.replicas.includes(each))
     : goal.replicas.findIndex((each) => !replicas.includes(each));

@@ -23,8 +23,7 @@ import { withInfo, withinRegions } from "./namespace-regions.ts";
 import { type NextTopology, followedBy } from "./succession.ts";
 
 /**
- * Starts to make `region` decide the namespace's conditional writes. Returns null if it decides them already, or is
- * taking over.
+ * Starts to make `region` decide the namespace's conditional writes. Returns null if it decides them already, or is taking over.
  */
 export function withDecision(
   topology: Topology,

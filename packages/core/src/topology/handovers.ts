@@ -1,8 +1,7 @@
 /**
- * In a handover, the members of one region fetch all writes that another region has acknowledged: before they decide
- * conditional writes in its place, before they first serve clients, or before the other region leaves. The topology
- * records both regions and the members that are ready, so any member may crash at any moment. `moves/handover-sync.ts`
- * compares the data.
+ * In a handover, the members of one region fetch all writes that another region has acknowledged: before they decide conditional
+ * writes in its place, before they first serve clients, or before the other region leaves. The topology records both regions and
+ * the members that are ready, so any member may crash at any moment. `moves/handover-sync.ts` compares the data.
  */
 import type { MemberId } from "../model/member.ts";
 import type { NamespaceInfo } from "../model/namespace.ts";
@@ -22,10 +21,7 @@ export interface Handover {
   /** Number of each partition's replicas that take part in the handover. */
   readonly n: number;
   readonly ready: readonly MemberId[];
-  /**
-   * Whether region `from` is giving up the data. Then all its replicas must be compared; otherwise a majority is
-   * enough.
-   */
+  /** Whether region `from` is giving up the data. Then all its replicas must be compared; otherwise a majority is enough. */
   readonly isLast: boolean;
 }
 

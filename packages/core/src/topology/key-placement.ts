@@ -44,9 +44,7 @@ export class KeyPlacement {
     return this.#current().get(namespace)?.policy ?? "siblings";
   }
 
-  /**
-   * Returns the members that count in the quorums of a slot. Empty if the namespace is unknown or not in this region.
-   */
+  /** Returns the members that count in the quorums of a slot. Empty if the namespace is unknown or not in this region. */
   electorateOf(namespace: NamespaceId, slot: number): Electorate {
     const info = this.#current().get(namespace);
     if (info === undefined || !this.#isHere(info)) return NO_ELECTORATE;
@@ -73,10 +71,7 @@ export class KeyPlacement {
     return replicas.slice(0, this.#current().get(namespace)?.n ?? 0);
   }
 
-  /**
-   * Whether `region` (0 in a single-region cluster) holds the namespace. If not, the namespace's data must never be
-   * sent there.
-   */
+  /** Whether `region` (0 in a single-region cluster) holds the namespace. If not, the namespace's data must never be sent there. */
   isIn(region: RegionId, namespace: NamespaceId): boolean {
     const info = this.#current().get(namespace);
     return info !== undefined && isIn(info, region);
@@ -88,19 +83,14 @@ export class KeyPlacement {
     return info !== undefined && !this.#isHere(info);
   }
 
-  /**
-   * Whether this region is handing over the namespace, or all its data, and therefore acknowledges no more requests for
-   * it.
-   */
+  /** Whether this region is handing over the namespace, or all its data, and therefore acknowledges no more requests for it. */
   isHandedOver(namespace: NamespaceId): boolean {
     if (this.regionChange?.kind === "leaves") return true;
     const { kind, region } = this.#current().get(namespace)?.change ?? {};
     return kind === "leaves" && region === this.#topology.region;
   }
 
-  /**
-   * False while this region is clearing the namespace and `member` has not yet reported that it has deleted its data.
-   */
+  /** False while this region is clearing the namespace and `member` has not yet reported that it has deleted its data. */
   hasCleared(member: MemberId, namespace: NamespaceId): boolean {
     const { kind, region, ready = [] } = this.#current().get(namespace)?.change ?? {};
     return kind !== "clears" || region !== this.#topology.region || ready.includes(member);
@@ -166,10 +156,7 @@ export class KeyPlacement {
     return move?.stage === "draining" && move.position < info.n ? [...first, move.member] : first;
   }
 
-  /**
-   * Returns the slot's fencing epoch. Requests routed in an earlier epoch were meant for other replicas, and are
-   * refused.
-   */
+  /** Returns the slot's fencing epoch. Requests routed in an earlier epoch were meant for other replicas, and are refused. */
   sinceOf(slot: number): Epoch {
     return preferenceListOf(this.#topology, slot).since ?? 1;
   }
@@ -195,9 +182,7 @@ export class KeyPlacement {
     return this.#regionChange;
   }
 
-  /**
-   * Whether `member` stores the key's record: as a replica, or as the moving member of a move, which may not count in quorums.
-   */
+  /** Whether `member` stores the key's record: as a replica, or as the moving member of a move, which may not count in quorums. */
   holds(member: MemberId, storageKey: Bytes): boolean {
     const info = this.#current().get(namespaceOfRecordKey(storageKey));
     if (info === undefined || !this.#isHere(info)) return false;
@@ -206,10 +191,7 @@ export class KeyPlacement {
     return position >= 0 && position < info.n;
   }
 
-  /**
-   * Whether `member` is a fallback of the key and `target` holds the key, so that `member` may keep a hint for
-   * `target`.
-   */
+  /** Whether `member` is a fallback of the key and `target` holds the key, so that `member` may keep a hint for `target`. */
   standsInFor(member: MemberId, target: MemberId, storageKey: Bytes): boolean {
     const isFallback = this.fallbacksOf(slotOfRecordKey(storageKey)).includes(member);
     return isFallback && this.holds(target, storageKey);

@@ -86,8 +86,7 @@ export function lostAmong(members: readonly MemberInfo[]): ReadonlySet<MemberId>
 }
 
 /**
- * Cancels the move of a partition. This is safe at any stage, because each quorum during a move includes a quorum of
- * `replicas`.
+ * Cancels the move of a partition. This is safe at any stage, because each quorum during a move includes a quorum of `replicas`.
  */
 export function withoutMove({ replicas, fallbacks, since = 1 }: PreferenceList): PreferenceList {
   return { replicas, fallbacks, since };

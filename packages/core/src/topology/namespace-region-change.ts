@@ -94,8 +94,7 @@ function withChange(
 }
 
 /**
- * Handles a request made while a region is being added or removed: the request may confirm or cancel that change, or is
- * refused.
+ * Handles a request made while a region is being added or removed: the request may confirm or cancel that change, or is refused.
  */
 function withOtherWish(
   topology: Topology,
@@ -121,19 +120,13 @@ function withOtherWish(
   return no(`${there} ${what} its data of ${info.name} still; wait for that: kvorum namespace list`);
 }
 
-/**
- * Removes `region` from the namespace at epoch `since`, and starts the `clears` stage, in which its members delete
- * their data.
- */
+/** Removes `region` from the namespace at epoch `since`, and starts the `clears` stage, in which its members delete their data. */
 export function clearedIn(info: NamespaceInfo, region: RegionId, since: Epoch): NamespaceInfo {
   const regions = info.regions?.filter((id) => id !== region) ?? [];
   return { ...info, regions, change: { kind: "clears", region, other: 0, since, ready: [] } };
 }
 
-/**
- * Returns the next topology, which records that `member` has deleted its data of the namespace. Null if that changes
- * nothing.
- */
+/** Returns the next topology, which records that `member` has deleted its data of the namespace. Null if that changes nothing. */
 export function withCleared(topology: Topology, member: MemberId, namespace: NamespaceId): Topology | null {
   const info = topology.namespaces.find(({ id }) => id === namespace);
   if (info === undefined) return null;

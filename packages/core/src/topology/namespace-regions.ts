@@ -16,10 +16,7 @@ export interface PlacedWish extends NamespaceWish {
 
 /** The id that the region of a single-region cluster has once region ids are needed. */
 export const FIRST_REGION: RegionId = 1;
-/**
- * Returns the region whose shared run this member mints dots in. A single region keeps its run when other regions are
- * added.
- */
+/** Returns the region whose shared run this member mints dots in. A single region keeps its run when other regions are added. */
 export function sharedRunOf({ region = 0 }: Topology): RegionId {
   return region === 0 ? FIRST_REGION : region;
 }
@@ -30,9 +27,7 @@ export function sharedRunOf({ region = 0 }: Topology): RegionId {
  */
 const LISTS_MAX = 16;
 
-/**
- * Returns the ids of the named regions, ascending, or an error text if a region is unknown or does not serve clients.
- */
+/** Returns the ids of the named regions, ascending, or an error text if a region is unknown or does not serve clients. */
 export function regionIdsOf(topology: Topology, names: readonly string[]): readonly RegionId[] | string {
   const { regions = [] } = topology;
   const known = regionNames(topology);
@@ -58,10 +53,7 @@ export function listProblem(
   return `there are namespaces with ${LISTS_MAX} different lists of regions, and no more are possible; choose one of these lists`;
 }
 
-/**
- * Returns a key made of a namespace's `n` and region list. Namespaces with equal keys have the same replicas
- * everywhere.
- */
+/** Returns a key made of a namespace's `n` and region list. Namespaces with equal keys have the same replicas everywhere. */
 export function listOf({ n, regions }: Pick<NamespaceInfo, "n" | "regions">): string {
   return `${n}:${regions?.join() ?? "all"}`;
 }
@@ -122,10 +114,7 @@ export function withinRegions(
   });
 }
 
-/**
- * If the other region of a namespace's handover is gone, switches the handover to another region, or ends it if there
- * is none.
- */
+/** If the other region of a namespace's handover is gone, switches the handover to another region, or ends it if there is none. */
 function withSource(info: NamespaceInfo, left: readonly Region[]): NamespaceInfo {
   const { change, ...rest } = info;
   const isLeft = (region: RegionId): boolean => left.some(({ id }) => id === region);

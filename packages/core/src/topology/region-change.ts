@@ -22,8 +22,7 @@ const NAME = /^[A-Za-z0-9._-]{1,64}$/;
 export const MOVING = "partitions are moving; wait for the end with: kvorum moves --wait";
 
 /**
- * Announces the region `name` or, once it has enough hosts, starts to fill it. Null if it exists, or is still waiting
- * for members.
+ * Announces the region `name` or, once it has enough hosts, starts to fill it. Null if it exists, or is still waiting for members.
  */
 export function withRegion(topology: Topology, name: string, limits: Limits): NextTopology | null {
   const { members, replicas, epoch, preferenceLists, announced = "" } = topology;
@@ -124,8 +123,7 @@ export function regionGone(topology: Topology, gone: Region): Topology {
 }
 
 /**
- * Explains why a region cannot leave, namely that no other region holds all its namespaces, and names the command that
- * fixes this.
+ * Explains why a region cannot leave, namely that no other region holds all its namespaces, and names the command that fixes this.
  */
 function keptText(topology: Topology, region: Region, others: readonly Region[]): string {
   const lacking = others.map((other) => ({ other, infos: lackingIn(topology.namespaces, region, other) }));
@@ -137,10 +135,7 @@ function keptText(topology: Topology, region: Region, others: readonly Region[])
   return `${least.other.name} would take the data of ${region.name}, and does not have ${all}; first: kvorum namespace regions ${info.name} ${names}`;
 }
 
-/**
- * Renumbers the namespaces' regions to `FIRST_REGION` when one region is left, because it gets that id when another is
- * added.
- */
+/** Renumbers the namespaces' regions to `FIRST_REGION` when one region is left, because it gets that id when another is added. */
 export function decidedAlone(namespaces: readonly NamespaceInfo[]): readonly NamespaceInfo[] {
   return namespaces.map((info) => {
     const { change: _, ...rest } = info;
@@ -157,9 +152,7 @@ function explicit({ regions = [], preferenceLists, members }: Topology): readonl
   return [{ id: FIRST_REGION, name, preferenceLists }];
 }
 
-/**
- * Returns the placement fields for `regions`, seen from the same region as before or, if that is gone, from the first.
- */
+/** Returns the placement fields for `regions`, seen from the same region as before or, if that is gone, from the first. */
 function listsOf(
   { region = 0 }: Topology,
   regions: readonly Region[],

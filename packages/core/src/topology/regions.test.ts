@@ -117,8 +117,7 @@ test("a region needs a host for each replica", () => {
   expect(result.ok ? [] : result.problems.map(({ text }) => text)).toEqual([
     "region us has 2 hosts, and keys have 3 replicas on different hosts in each region",
   ]);
-  // Equally small regions are allowed: as in a single-region cluster, keys then get fewer replicas than the namespace
-  // asks for.
+  // Equally small regions are allowed: as in a single-region cluster, keys then get fewer replicas than the namespace asks for.
   const few = formed([...MEMBERS.slice(0, 2), ...MEMBERS.slice(4, 6)]);
   expect(few.ok && few.topology.replicas).toBe(2);
 });

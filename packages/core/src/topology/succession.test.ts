@@ -56,8 +56,7 @@ test("a new member may have the addresses of a lost one, but not its name", () =
 
 test("in a partition with a lost replica, that one is replaced first", () => {
   const five = topologyOf([1, 2, 3, 4, 5].map(place), 64, 3, 0);
-  // Raise the other members' weights, so that member 1 gives up nearly all its partitions while member 5 is being
-  // replaced.
+  // Raise the other members' weights, so that member 1 gives up nearly all its partitions while member 5 is being replaced.
   const weighed = [2, 3, 4].reduce(
     (before, member) => changed(before, { kind: "weigh", member, weight: 100 }),
     five,

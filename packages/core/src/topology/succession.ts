@@ -66,9 +66,8 @@ export function followedBy(topology: Topology, changes: Changes, epoch = topolog
 export type MemberWish = Omit<MemberInfo, "id" | "state">;
 
 /**
- * Returns the next topology, with the member added; it holds no data until partitions move to it. Returns null if it is
- * a member already. A member may ask again because it missed the reply, lost its disk, or moved to another machine with
- * its configuration.
+ * Returns the next topology, with the member added; it holds no data until partitions move to it. Returns null if it is a member
+ * already. A member may ask again because it missed the reply, lost its disk, or moved to another machine with its configuration.
  */
 export function withMember(topology: Topology, wish: MemberWish, limits: Limits): NextTopology | null {
   const known = topology.members.find(({ name }) => name === wish.name);
@@ -141,8 +140,7 @@ export function withNamespace(topology: Topology, wish: PlacedWish, limits: Limi
   const [problem] = topologyProblems({ ...lists, namespaces: [...namespaces, wish] }, limits);
   if (problem !== undefined) return { ok: false, text: problem.text };
   const numbers = [...new Set(namespaces.map(({ n }) => n))].toSorted((a, b) => a - b);
-  // Only an existing n is allowed: hash trees have sums only for those, and partitions have only as many replicas as
-  // the largest.
+  // Only an existing n is allowed: hash trees have sums only for those, and partitions have only as many replicas as the largest.
   if (!numbers.includes(wish.n)) {
     const text = `n is ${wish.n}; it must be that of a namespace that the cluster was formed with: ${numbers.join(" or ")}`;
     return { ok: false, text };
@@ -175,9 +173,8 @@ function placesOf(topology: Topology, info: NamespaceInfo): string {
 }
 
 /**
- * How a topology text relates to the local topology. `newer` and `older` are other epochs of this cluster. `other` is a
- * text of another cluster, a different text for the same epoch, or an unsound later topology; for the last, `fault`
- * says why.
+ * How a topology text relates to the local topology. `newer` and `older` are other epochs of this cluster. `other` is a text of
+ * another cluster, a different text for the same epoch, or an unsound later topology; for the last, `fault` says why.
  */
 export type Relation =
   | { readonly kind: "same" | "older" }

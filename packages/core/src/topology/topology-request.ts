@@ -18,10 +18,7 @@ export type TopologyRequest =
   | { readonly kind: "add"; readonly wish: MemberWish; readonly replaces: MemberId | null }
   /** Changes a member's weight, and so its share of the data. */
   | { readonly kind: "weigh"; readonly member: MemberId; readonly weight: number }
-  /**
-   * Removes a member. With `leaves` it hands its partitions over first; with `lost` it is given up and will never
-   * answer again.
-   */
+  /** Removes a member. With `leaves` it hands its partitions over first; with `lost` it is given up and will never answer again. */
   | { readonly kind: "remove"; readonly member: MemberId; readonly state: "leaves" | "lost" }
   /** Gives up several members as lost, without needing their votes. Data that only they held is lost. */
   | { readonly kind: "abandon"; readonly members: readonly MemberId[] }
@@ -119,8 +116,7 @@ function withoutMember(
 }
 
 /**
- * Returns the topology of `epoch` after a loss. In `marked`, members of the region that it is seen from have just been
- * marked lost.
+ * Returns the topology of `epoch` after a loss. In `marked`, members of the region that it is seen from have just been marked lost.
  */
 function afterLoss(marked: Topology, { fallbacksMax }: Limits, epoch: Epoch): Topology {
   const preferenceLists = listsAfterLoss(marked, localMembers(marked), fallbacksMax, epoch);
@@ -156,10 +152,7 @@ export function withoutMajority(
   return { ok: true, topology: followedBy(topology, { members, ...changes }, epoch) };
 }
 
-/**
- * Drops the regions that have no member left. If members of such a region still run, their messages are refused from
- * now on.
- */
+/** Drops the regions that have no member left. If members of such a region still run, their messages are refused from now on. */
 function withoutRegions(
   topology: Topology,
   lists: Lists,
@@ -184,10 +177,7 @@ function withoutRegions(
   };
 }
 
-/**
- * If the other region of a region's handover is lost, restarts the handover with another region, or ends it if none
- * qualifies.
- */
+/** If the other region of a region's handover is lost, restarts the handover with another region, or ends it if none qualifies. */
 function withoutSource(
   region: Region,
   left: readonly Region[],

@@ -15,10 +15,7 @@ import type { Dot } from "./dot.ts";
 
 const CAS_START = 1;
 
-/**
- * Returns the dot of a conditional write minted at `clock`. `run` is the epoch in which its run began; 0 for the first
- * run.
- */
+/** Returns the dot of a conditional write minted at `clock`. `run` is the epoch in which its run began; 0 for the first run. */
 export function casDot(clock: number, run: Epoch = 0): Dot {
   return { member: CAS_MEMBER, start: Math.max(CAS_START, run), clock };
 }

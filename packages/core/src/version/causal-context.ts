@@ -11,9 +11,7 @@ import { SHARED_MEMBER } from "../model/member.ts";
 import { type Dot, regionOfStart } from "./dot.ts";
 import { ENTRY_BYTES, readU32, readU64, writeEntry } from "./record-layout.ts";
 
-/**
- * Compares the runs of the entries at `a[i]` and `b[j]` in table order. Returns 0 if both are entries of the same run.
- */
+/** Compares the runs of the entries at `a[i]` and `b[j]` in table order. Returns 0 if both are entries of the same run. */
 function compareRuns(a: Bytes, i: number, b: Bytes, j: number): number {
   const nameBytes = readU32(a, i) === SHARED_MEMBER ? 8 : 12;
   for (let k = 0; k < nameBytes; k++) {
@@ -49,9 +47,7 @@ export function claimedOf(context: Bytes, member: number, start: number): number
   return readU64(context, at + 12) - (start > readU64(context, at + 4) ? 1 : 0);
 }
 
-/**
- * Returns the highest dot that `context` claims in the run of the given dot, or null if it has no entry for that run.
- */
+/** Returns the highest dot that `context` claims in the run of the given dot, or null if it has no entry for that run. */
 export function claimOnRunOf(context: Bytes, { member, start }: Dot): Dot | null {
   const at = entryOf(context, member, start);
   return at < 0 ? null : { member, start: readU64(context, at + 4), clock: readU64(context, at + 12) };
@@ -133,9 +129,7 @@ export function contextWith(context: Bytes, member: number, start: number, clock
   return contextUnion(context, entry);
 }
 
-/**
- * Returns the index of a run's entry, by which a record's versions refer to their run; -1 if there is no such entry.
- */
+/** Returns the index of a run's entry, by which a record's versions refer to their run; -1 if there is no such entry. */
 export function runIndexOf(context: Bytes, member: number, start: number): number {
   const at = entryOf(context, member, start);
   return at < 0 ? -1 : at / ENTRY_BYTES;
@@ -148,9 +142,7 @@ export function contextMaxClock(context: Bytes): number {
   return max;
 }
 
-/**
- * Whether (`member`, `start`, `clock`) is a well-formed dot: a safe clock that does not precede the start of its run.
- */
+/** Whether (`member`, `start`, `clock`) is a well-formed dot: a safe clock that does not precede the start of its run. */
 export function isInRun(member: number, start: number, clock: number): boolean {
   if (member === 0 || !Number.isSafeInteger(clock)) return false;
   return member === SHARED_MEMBER ? clock > 0 && Number.isSafeInteger(start) : start <= clock;

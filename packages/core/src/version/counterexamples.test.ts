@@ -1,8 +1,7 @@
 /**
- * Scenarios, at the level of records, that lose or resurrect a write in plausible other designs. The six "kv679" cases
- * come from Riak's issue 679 and its tests; the numbered ones are this project's own counterexamples. Each checks what
- * every replica must hold in the end. Where a rule prevents the loss, a case also shows the result of breaking that
- * rule.
+ * Scenarios, at the level of records, that lose or resurrect a write in plausible other designs. The six "kv679" cases come from
+ * Riak's issue 679 and its tests; the numbered ones are this project's own counterexamples. Each checks what every replica must
+ * hold in the end. Where a rule prevents the loss, a case also shows the result of breaking that rule.
  */
 import { describe, expect, it } from "vitest";
 import { contextWith } from "./causal-context.ts";
@@ -62,8 +61,7 @@ describe("kv679: histories that a restarted counter re-uses", () => {
     const a = new Writer(1, 10);
     const written = a.overwrite(NOTHING, "old");
     const deleted = tombstoneOver(a, written);
-    // The replicas have purged the tombstone and hold nothing. The same member then writes the key again in the same
-    // run.
+    // The replicas have purged the tombstone and hold nothing. The same member then writes the key again in the same run.
     const reborn = a.overwrite(NOTHING, "new");
     expect(valuesOf(mergeRecords(reborn.record, deleted.record))).toEqual(["new"]);
   });
@@ -94,8 +92,7 @@ describe("counterexamples", () => {
     const a = new Writer(1, 10);
     const first = a.overwrite(NOTHING, "first");
     const hinted = a.overwrite(first, "only in a hint");
-    // Replica A's copy is corrupt, and its peers have only the first write. A refetches that write and starts a new
-    // run.
+    // Replica A's copy is corrupt, and its peers have only the first write. A refetches that write and starts a new run.
     a.newRun();
     const next = a.writeSeen(first, first, "after the repair");
     expect(settle(hinted, next)).toEqual(["after the repair", "only in a hint"]);

@@ -16,10 +16,7 @@ import type { RegionId } from "../model/topology.ts";
 
 export interface Dot {
   readonly member: MemberId;
-  /**
-   * The hybrid clock (HLC) at which the run began. In a shared run, this field packs the region and the minter
-   * (`sharedDot`).
-   */
+  /** The hybrid clock (HLC) at which the run began. In a shared run, this field packs the region and the minter (`sharedDot`). */
   readonly start: number;
   /** The clock (HLC) of the write. */
   readonly clock: number;
@@ -47,8 +44,7 @@ export function minterOf({ member, start }: Dot): MemberId {
 }
 
 /**
- * Formats a dot for display and receipts, in decimal: `member.start.clock`, `member.region.clock` in a shared run, or
- * `cas.clock`.
+ * Formats a dot for display and receipts, in decimal: `member.start.clock`, `member.region.clock` in a shared run, or `cas.clock`.
  */
 export function dotText(dot: Dot): string {
   if (dot.member === CAS_MEMBER) return `cas.${dot.clock}`;
@@ -75,10 +71,7 @@ export function compareStamps(a: Stamp, b: Stamp): number {
 
 /** The origin of a version's expiry, by which merges order concurrent changes of the expiry (ADR 56). */
 export interface Term {
-  /**
-   * Stamp of the write that last set the expiry afresh, such as a SET. Writes that keep the expiry, such as INCR,
-   * inherit it.
-   */
+  /** Stamp of the write that last set the expiry afresh, such as a SET. Writes that keep the expiry, such as INCR, inherit it. */
   readonly life: Stamp;
   /** Stamp of the last amendment (EXPIRE, PERSIST) since the write `life`; `NO_STAMP` if there was none. */
   readonly amended: Stamp;

@@ -1,8 +1,7 @@
 /**
- * Replaces values that expired long ago by tombstones with the same dots. The record keeps its claims and the order of
- * its versions, and shrinks to the size of a deleted record. All replicas compute the same result, and a merge prefers
- * the tombstone. The tombstone keeps the term and the expiry, so a replica with a later amendment can still prove that
- * the value is live.
+ * Replaces values that expired long ago by tombstones with the same dots. The record keeps its claims and the order of its
+ * versions, and shrinks to the size of a deleted record. All replicas compute the same result, and a merge prefers the tombstone.
+ * The tombstone keeps the term and the expiry, so a replica with a later amendment can still prove that the value is live.
  */
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import type { Version } from "./dot.ts";
@@ -45,9 +44,7 @@ export function withoutExpired(record: Bytes, untilMs: number): Bytes {
   return encodeRecord(contextOf(record), versions);
 }
 
-/**
- * Returns the bytes freed by dropping the value of the version at offset `at`; 0 if it has not expired or is too small.
- */
+/** Returns the bytes freed by dropping the value of the version at offset `at`; 0 if it has not expired or is too small. */
 function expiredAt(record: Bytes, at: number, untilMs: number): number {
   const expiryMs = versionExpiryMs(record, at);
   const bytes = versionValueLength(record, at);

@@ -40,18 +40,12 @@ export class ExpiryClock {
     return Math.floor(this.#clock.wallMs());
   }
 
-  /**
-   * Advances to a peer's reading, so that values that have expired there are expired here too. Ignores a reading too
-   * far ahead.
-   */
+  /** Advances to a peer's reading, so that values that have expired there are expired here too. Ignores a reading too far ahead. */
   observe(judgedMs: number): void {
     if (judgedMs > this.nowMs() && judgedMs <= this.#mostMs() + EXPIRY_AHEAD_MS) this.#latestMs = judgedMs;
   }
 
-  /**
-   * Sets the bounds on the majority's time, as offsets from the monotonic clock. `clocks` is the number of clocks
-   * behind them.
-   */
+  /** Sets the bounds on the majority's time, as offsets from the monotonic clock. `clocks` is the number of clocks behind them. */
   keepWithin(lowMs: number, highMs: number, clocks: number): void {
     this.clocks = clocks;
     this.#lowMs = lowMs;

@@ -1,17 +1,13 @@
 /**
- * Finds and removes the parts of a record that are needless once all replicas have it: tombstones, expired values, and
- * claims on runs without a live version. Removing (*forgetting*) them is safe only if all replicas agree; see
- * `forgetting/forgetting.ts`.
+ * Finds and removes the parts of a record that are needless once all replicas have it: tombstones, expired values, and claims on
+ * runs without a live version. Removing (*forgetting*) them is safe only if all replicas agree; see `forgetting/forgetting.ts`.
  */
 import type { Bytes } from "../base/bytes.ts";
 import { claimedOf, contextDominates } from "./causal-context.ts";
 import { ENTRY_BYTES, readU32, readU64 } from "./record-layout.ts";
 import { contextOf, encodeRecord, isLiveVersion, versionsOf } from "./record.ts";
 
-/**
- * Returns, as a context, the record's claims that cover no live version; empty if there are none. `record` may be a
- * head.
- */
+/** Returns, as a context, the record's claims that cover no live version; empty if there are none. `record` may be a head. */
 export function needlessClaims(record: Bytes, nowMs: number): Bytes {
   const context = contextOf(record);
   const live = versionsOf(record).filter((version) => isLiveVersion(version, nowMs));
@@ -21,9 +17,7 @@ export function needlessClaims(record: Bytes, nowMs: number): Bytes {
   );
 }
 
-/**
- * Whether the record's context includes all of `claims`, and `claims` cover no live version. `record` may be a head.
- */
+/** Whether the record's context includes all of `claims`, and `claims` cover no live version. `record` may be a head. */
 export function canForget(record: Bytes | null, claims: Bytes, nowMs: number): boolean {
   return (
     record !== null &&

@@ -178,8 +178,7 @@ describe("drift", () => {
 
   it("is measured from the later of the wall clock and the clock's own time, and not from what was adopted", () => {
     const behind = openClock();
-    // The wall clock is corrected forward by an hour while the member runs. Peers' clocks near the new time are
-    // accepted.
+    // The wall clock is corrected forward by an hour while the member runs. Peers' clocks near the new time are accepted.
     world.wall += HOUR_MS;
     expect(behind.tooFarAhead(hlcOfMs(world.wall + DRIFT_MS))).toBe(false);
     expect(behind.tooFarAhead(hlcOfMs(world.wall + DRIFT_MS + 1))).toBe(true);

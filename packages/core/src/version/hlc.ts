@@ -53,10 +53,7 @@ export class HybridClock {
     this.#ceiling = ceiling;
   }
 
-  /**
-   * The maximum of this member's own time and all clocks that it has seen. Unlike `mint`, the result is not unique or
-   * durable.
-   */
+  /** The maximum of this member's own time and all clocks that it has seen. Unlike `mint`, the result is not unique or durable. */
   reading(): number {
     const physical = this.#physical();
     return physical > this.#last ? physical : this.#last;

@@ -50,10 +50,7 @@ class Replicas {
     this.tokens.push({ seen: seenOfWinner(merged), from: this.all.length - 1, history });
   }
 
-  /**
-   * Writes at replica `at` with a saved token. If the replica lacks a dot of the token, it first fetches the token's
-   * record.
-   */
+  /** Writes at replica `at` with a saved token. If the replica lacks a dot of the token, it first fetches the token's record. */
   write(at: number, token: number): void {
     const chosen = this.tokens[token % Math.max(1, this.tokens.length)];
     const writer = this.writers[at];

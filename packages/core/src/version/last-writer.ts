@@ -41,9 +41,8 @@ export function keepWinner(record: Bytes): Bytes {
 }
 
 /**
- * Returns the context for a client that is shown only the winner of a record or head. The client has not seen the
- * losers, and its next write must not replace them as if it had. So the claim on each loser's run is cut off below the
- * loser's dot.
+ * Returns the context for a client that is shown only the winner of a record or head. The client has not seen the losers, and its
+ * next write must not replace them as if it had. So the claim on each loser's run is cut off below the loser's dot.
  */
 export function seenOfWinner(record: Bytes | null, nowMs = 0): SeenContext {
   const versions = rankedVersions(record);

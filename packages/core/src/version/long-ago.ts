@@ -1,7 +1,6 @@
 /**
- * Tracks an instant that the expiry clock has been past, without interruption, for at least `ageMs`. Irreversible
- * steps, such as freeing expired values, use this instant: a clock that jumps ahead does harm only if it stays wrong
- * for `ageMs`.
+ * Tracks an instant that the expiry clock has been past, without interruption, for at least `ageMs`. Irreversible steps, such as
+ * freeing expired values, use this instant: a clock that jumps ahead does harm only if it stays wrong for `ageMs`.
  */
 export class LongAgo {
   readonly #ageMs: number;
@@ -19,10 +18,7 @@ export class LongAgo {
     return this.#earlierMs;
   }
 
-  /**
-   * Records a reading of the expiry clock; 0 means that it is not trusted, and restarts the wait. `nowMs` is monotonic
-   * time.
-   */
+  /** Records a reading of the expiry clock; 0 means that it is not trusted, and restarts the wait. `nowMs` is monotonic time. */
   note(readingMs: number, nowMs: number): void {
     if (readingMs === 0 || this.#recentMs === 0) {
       this.#earlierMs = 0;

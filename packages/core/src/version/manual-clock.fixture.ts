@@ -1,7 +1,4 @@
-/**
- * A clock that tests control: `pass` advances both wall and monotonic time, and setting `wall` steps the wall clock
- * alone.
- */
+/** A clock that tests control: `pass` advances both wall and monotonic time, and setting `wall` steps the wall clock alone. */
 import type { Clock } from "../ports/clock.ts";
 
 export class ManualClock implements Clock {

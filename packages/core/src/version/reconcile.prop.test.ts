@@ -53,8 +53,7 @@ function reach(steps: readonly Step[]): Copy[] {
       next = written.copy;
       tokens.push(written);
     } else if (action.kind === "again") {
-      // A client writes again with the token of its earlier write. A coordinator that lacks that write fetches it
-      // first.
+      // A client writes again with the token of its earlier write. A coordinator that lacks that write fetches it first.
       const earlier = tokens[action.token % Math.max(1, tokens.length)];
       if (earlier === undefined) continue;
       const known = knowsSeen(copy.record, earlier.token.context) ? copy : mergeCopies(copy, earlier.copy);

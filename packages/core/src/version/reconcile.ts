@@ -60,9 +60,7 @@ function atDot(record: Bytes, member: number, start: number, clock: number): num
   return -1;
 }
 
-/**
- * Whether two records or heads are the same record. Comparing the heads is enough, since they name all dots and claims.
- */
+/** Whether two records or heads are the same record. Comparing the heads is enough, since they name all dots and claims. */
 export function sameRecord(a: Bytes | null, b: Bytes | null): boolean {
   if (a === null || b === null) return a === b;
   // The lengths need no separate check: the first bytes of a head encode its length, and they are compared too.
@@ -71,9 +69,8 @@ export function sameRecord(a: Bytes | null, b: Bytes | null): boolean {
 }
 
 /**
- * Whether merging `held` into `incoming` gives `incoming` itself: it claims all that `held` claims, and `held` has
- * superseded none of its versions. Both may be heads, which lets a replica store a write without reading the old
- * values.
+ * Whether merging `held` into `incoming` gives `incoming` itself: it claims all that `held` claims, and `held` has superseded none
+ * of its versions. Both may be heads, which lets a replica store a write without reading the old values.
  */
 export function supersedes(incoming: Bytes, held: Bytes | null): boolean {
   if (held === null) return true;
@@ -92,8 +89,7 @@ export function supersedes(incoming: Bytes, held: Bytes | null): boolean {
     if (there < 0) return false;
     if (!hasTerms && versionIsTombstone(held, there) && !versionIsTombstone(incoming, at)) return false;
   }
-  // A version that only `held` has is claimed by `incoming`, and so is dropped. Only the expiry terms remain to be
-  // compared.
+  // A version that only `held` has is claimed by `incoming`, and so is dropped. Only the expiry terms remain to be compared.
   if (!hasTerms) return true;
   const others = versionsOf(held);
   return versionsOf(incoming).every((version) => amendedBy(others, laterCopy(others, version)) === version);
@@ -127,9 +123,7 @@ function amendedBy(others: readonly Version[], version: Version): Version {
   return latest;
 }
 
-/**
- * Returns the versions that survive a merge under the joined `context`. A value on both sides takes its bytes from `b`.
- */
+/** Returns the versions that survive a merge under the joined `context`. A value on both sides takes its bytes from `b`. */
 function joinedVersions(a: Bytes, b: Bytes, context: Bytes): Version[] {
   const [ofA, ofB] = [versionsOf(a), versionsOf(b)];
   const kept = ofA.filter(({ dot }) => !claims(contextOf(b), dot));
@@ -205,9 +199,8 @@ export function amend(record: Bytes, nowMs: number, expiryMs: number, amended: S
 }
 
 /**
- * Applies a write that carries a client's context: the versions that the client has seen are dropped, and the others
- * stay as siblings. `held` may be a head only if the client has seen all its versions. The new dot must be in no
- * context yet.
+ * Applies a write that carries a client's context: the versions that the client has seen are dropped, and the others stay as
+ * siblings. `held` may be a head only if the client has seen all its versions. The new dot must be in no context yet.
  */
 export function writeWithContext(held: Bytes | null, seen: SeenContext, version: Version): Bytes {
   const { member, start, clock } = version.dot;
@@ -216,10 +209,7 @@ export function writeWithContext(held: Bytes | null, seen: SeenContext, version:
   return encodeRecord(contextWith(contextUnion(contextOf(held), seen.claims), member, start, clock), kept);
 }
 
-/**
- * A replica's report to the coordinator of an overwrite: older writes at the replica that the new record does not
- * cover.
- */
+/** A replica's report to the coordinator of an overwrite: older writes at the replica that the new record does not cover. */
 export interface Uncovered {
   /** The replica's claims below the overwrite's clock that the new record lacks. */
   readonly claims: Bytes;

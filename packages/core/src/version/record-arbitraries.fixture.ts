@@ -1,7 +1,4 @@
-/**
- * Generators of arbitrary well-formed contexts and records, reachable or not, for tests of codecs and byte-level
- * functions.
- */
+/** Generators of arbitrary well-formed contexts and records, reachable or not, for tests of codecs and byte-level functions. */
 import fc from "fast-check";
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { contextUnion, contextWith } from "./causal-context.ts";

@@ -1,7 +1,6 @@
 /**
- * A golden record and token, with the parts that they are built from. The bytes were computed independently of this
- * code, from the descriptions of the formats. Members and clients store such bytes, so they must never change within a
- * format.
+ * A golden record and token, with the parts that they are built from. The bytes were computed independently of this code, from the
+ * descriptions of the formats. Members and clients store such bytes, so they must never change within a format.
  */
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { contextWith } from "./causal-context.ts";

@@ -45,9 +45,7 @@ export function readU32(bytes: Bytes, at: number): number {
   );
 }
 
-/**
- * Reads a u64 as a number. Values above 2^53 - 1 lose precision, so readers of untrusted bytes must check the result.
- */
+/** Reads a u64 as a number. Values above 2^53 - 1 lose precision, so readers of untrusted bytes must check the result. */
 export function readU64(bytes: Bytes, at: number): number {
   return readU32(bytes, at) * TWO_32 + readU32(bytes, at + 4);
 }

@@ -21,10 +21,7 @@ export interface Copy {
 
 export const NOTHING: Copy = { record: null, known: new Set(), live: new Set() };
 
-/**
- * Merges two copies. In the oracle, a dot stays live iff it is live on both sides, or live on one and unknown to the
- * other.
- */
+/** Merges two copies. In the oracle, a dot stays live iff it is live on both sides, or live on one and unknown to the other. */
 export function mergeCopies(a: Copy, b: Copy): Copy {
   const live = new Set<string>();
   for (const dot of a.live) if (b.live.has(dot) || !b.known.has(dot)) live.add(dot);
@@ -77,9 +74,7 @@ export class Writer {
     return this.writeWith(copy, { context: seenOf(seen.record), known: seen.known }, value).copy;
   }
 
-  /**
-   * Writes with the token of a read or of an earlier write. `copy` must already know every dot that the token names.
-   */
+  /** Writes with the token of a read or of an earlier write. `copy` must already know every dot that the token names. */
   writeWith(copy: Copy, seen: Token, value: string): { copy: Copy; token: Token } {
     const version = this.version(Math.max(this.mint(copy.record), seenMaxClock(seen.context) + 1), value);
     this.#clock = version.dot.clock;

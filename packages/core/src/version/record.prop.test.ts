@@ -179,10 +179,7 @@ const actions: fc.Arbitrary<Action[]> = fc.array(
   { maxLength: 20 },
 );
 
-/**
- * Returns every record that three replicas held during `steps`. Values repeat on purpose, so that different writes look
- * alike.
- */
+/** Returns every record that three replicas held during `steps`. Values repeat on purpose, so that different writes look alike. */
 function everHeld(steps: readonly Action[]): Bytes[] {
   const writers = [new Writer(1, 10), new Writer(2, 20), new Writer(3, 30)];
   const copies: Copy[] = [NOTHING, NOTHING, NOTHING];

@@ -61,9 +61,8 @@ export function isOvertaken({ base }: Version, context: Bytes): boolean {
 }
 
 /**
- * Encodes the canonical record of a context and versions; the context must claim every version's dot. Conditional
- * writes that the context overtakes (`isOvertaken`) are dropped here, so that every caller that joins contexts applies
- * that rule.
+ * Encodes the canonical record of a context and versions; the context must claim every version's dot. Conditional writes that the
+ * context overtakes (`isOvertaken`) are dropped here, so that every caller that joins contexts applies that rule.
  */
 export function encodeRecord(context: Bytes, versions: readonly Version[]): Bytes {
   const sorted = versions.filter((version) => !isOvertaken(version, context)).sort(compareVersions);
@@ -152,9 +151,7 @@ export function isRecord(bytes: Bytes): boolean {
   return isHeadForm(bytes) && bytes.length === recordLength(bytes) && crcHolds(bytes);
 }
 
-/**
- * Whether untrusted `bytes` are a canonical record head. The CRC covers the values too, so it cannot be checked here.
- */
+/** Whether untrusted `bytes` are a canonical record head. The CRC covers the values too, so it cannot be checked here. */
 export function isHead(bytes: Bytes): boolean {
   return isHeadForm(bytes) && bytes.length === headLength(bytes);
 }
@@ -269,8 +266,7 @@ export function hasLive(record: Bytes | null, nowMs: number): boolean {
 }
 
 /**
- * Returns when the record's last value expires, in ms: 0 if it has no value, `Infinity` if a value never expires. Works
- * on heads.
+ * Returns when the record's last value expires, in ms: 0 if it has no value, `Infinity` if a value never expires. Works on heads.
  */
 export function lastExpiryMs(record: Bytes): number {
   let untilMs = 0;

@@ -12,17 +12,14 @@ import { ENTRY_BYTES, readU32, readU64, writeEntry } from "./record-layout.ts";
 export interface SeenContext {
   readonly claims: Bytes;
   /**
-   * Dots of the values that the client saw, 20 bytes each (member u32, start u64, clock u64), sorted by clock, member
-   * and start.
+   * Dots of the values that the client saw, 20 bytes each (member u32, start u64, clock u64), sorted by clock, member and start.
    */
   readonly dots: Bytes;
   /** Whether `dots` holds the single dot of the client's own delete, in which case the client saw no value. */
   readonly isDeleted: boolean;
 }
 
-/**
- * Returns the context of a client that reads a record or head at `nowMs`. With `nowMs` 0, no value counts as expired.
- */
+/** Returns the context of a client that reads a record or head at `nowMs`. With `nowMs` 0, no value counts as expired. */
 export function seenOf(record: Bytes | null, nowMs = 0): SeenContext {
   return { claims: contextOf(record), dots: dotTable(liveDots(record, nowMs)), isDeleted: false };
 }

@@ -29,10 +29,7 @@ const ALL = [...REDIS, "far set", "put", "free"] as const;
 interface Step {
   readonly kind: (typeof ALL)[number];
   readonly member: number;
-  /**
-   * `on` picks the earlier record that the step starts from, and `other` the record to merge in, counting back from the
-   * latest.
-   */
+  /** `on` picks the earlier record that the step starts from, and `other` the record to merge in, counting back from the latest. */
   readonly on: number;
   readonly other: number;
   /** Ticks by which the member's clock is ahead. Kept small, so that different members often mint equal clocks. */

@@ -40,10 +40,7 @@ export type ChangeKind = (typeof CHANGES)[number];
 export const EXPIRY_RULES = ["clear", "keep", "at"] as const;
 export type ExpiryRule = (typeof EXPIRY_RULES)[number];
 
-/**
- * The data to return with the outcome: nothing, the old or the new value, the new length in decimal, or the whole
- * record.
- */
+/** The data to return with the outcome: nothing, the old or the new value, the new length in decimal, or the whole record. */
 export const WANTED = ["nothing", "before", "after", "length", "record"] as const;
 export type Wanted = (typeof WANTED)[number];
 
@@ -62,10 +59,7 @@ export interface ForwardedConditional {
   readonly wantReceipt: boolean;
 }
 
-/**
- * Metadata that the client's member sends to the proposer with a conditional request, so that it takes effect once (ADR
- * 57).
- */
+/** Metadata that the client's member sends to the proposer with a conditional request, so that it takes effect once (ADR 57). */
 export interface Asking {
   /** Identifies the write in `Outcomes`: a hybrid clock value of the asking member. 0 for a read. */
   readonly id: number;

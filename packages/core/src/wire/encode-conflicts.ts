@@ -36,10 +36,7 @@ export function encodeConflicts(
   putShort(writer, bytes);
 }
 
-/**
- * Id u32, code u8, flags u8, cursor (as in `encodeConflicts`), rows (u16 count, each number u32 and bytes with u32
- * length).
- */
+/** Id u32, code u8, flags u8, cursor (as in `encodeConflicts`), rows (u16 count, each number u32 and bytes with u32 length). */
 export function encodeConflictsPage(
   writer: LinkWriter,
   id: number,

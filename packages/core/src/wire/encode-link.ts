@@ -1,7 +1,4 @@
-/**
- * Encoders of the messages that manage a link: handshake, refusal, topology and address exchange, heartbeats, and
- * shutdown.
- */
+/** Encoders of the messages that manage a link: handshake, refusal, topology and address exchange, heartbeats, and shutdown. */
 import { assert } from "../base/assert.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { latin1Encode, utf8Encode } from "../base/utf8.ts";

@@ -13,10 +13,7 @@ export const golden = JSON.parse(read("golden-vectors.json")) as {
   messages: (PlainMessage & { hex: string })[];
 };
 
-/**
- * Parses the numeric constants of a source file, from the constant `first` to the next empty line, as [name, value]
- * pairs.
- */
+/** Parses the numeric constants of a source file, from the constant `first` to the next empty line, as [name, value] pairs. */
 function numbersIn(path: string, first: string): [string, number][] {
   const source = read(path);
   const [block = ""] = source.slice(source.indexOf(`export const ${first} =`)).split("\n\n");
@@ -35,9 +32,7 @@ export function encoded(message: PlainMessage): string {
   return hex(writer.written());
 }
 
-/**
- * Returns a hexadecimal SHA-256 of the current encoders' output. The bytes stored in the golden vectors are not used.
- */
+/** Returns a hexadecimal SHA-256 of the current encoders' output. The bytes stored in the golden vectors are not used. */
 export function fingerprint(): string {
   const facts = [
     golden.messages.map(encoded),

@@ -33,10 +33,7 @@ export class FrameBuilder {
     writer.end += FRAME_HEADER_BYTES;
   }
 
-  /**
-   * Fills in the header of the open frame, or removes the frame if it has no messages. Does nothing if no frame is
-   * open.
-   */
+  /** Fills in the header of the open frame, or removes the frame if it has no messages. Does nothing if no frame is open. */
   finish(writer: LinkWriter, epoch: number, clock: number, round = 0, wallMs = 0, judgedMs = 0): void {
     const start = this.#start;
     if (start === NONE) return;

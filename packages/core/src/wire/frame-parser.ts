@@ -1,7 +1,6 @@
 /**
- * Splits the byte stream of one link into frames. A frame that lies within one chunk is delivered without copying. A
- * frame that arrives in pieces is collected in a buffer that grows with the bytes received, never with the length that
- * its header claims.
+ * Splits the byte stream of one link into frames. A frame that lies within one chunk is delivered without copying. A frame that
+ * arrives in pieces is collected in a buffer that grows with the bytes received, never with the length that its header claims.
  */
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
@@ -71,10 +70,7 @@ export class FrameParser {
     return !this.#stopped;
   }
 
-  /**
-   * Appends to the partly received frame, and delivers it if complete. Returns the number of bytes consumed from
-   * `chunk`.
-   */
+  /** Appends to the partly received frame, and delivers it if complete. Returns the number of bytes consumed from `chunk`. */
   #continueHeld(chunk: Bytes): number {
     let at = 0;
     for (;;) {

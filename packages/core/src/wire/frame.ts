@@ -27,10 +27,7 @@ export const FRAME_HEADER_SUMMED = 52;
 export class FrameHeader {
   epoch = 0;
   clock = 0;
-  /**
-   * The sender's last synced journal round. Every write that the frame acknowledges as durable is in this round or
-   * earlier.
-   */
+  /** The sender's last synced journal round. Every write that the frame acknowledges as durable is in this round or earlier. */
   round = 0;
   wallMs = 0;
   judgedMs = 0;
@@ -38,10 +35,7 @@ export class FrameHeader {
   payloadCrc = 0;
   readonly #reader = new ByteReader();
 
-  /**
-   * Parses and validates the 56-byte header at `at`. Returns null if it is valid, or else a description of the
-   * violation.
-   */
+  /** Parses and validates the 56-byte header at `at`. Returns null if it is valid, or else a description of the violation. */
   read(bytes: Bytes, at: number, payloadBytesMax: number): string | null {
     const reader = this.#reader;
     reader.reset(bytes, at, at + FRAME_HEADER_BYTES);

@@ -35,8 +35,7 @@ test("what is encoded is decoded, in order, wherever in the bytes it lies", () =
 test("a message that is cut short is refused, and so is one with anything behind it", () => {
   fc.assert(
     fc.property(anyMessage, fc.nat(), (message, seed) => {
-      // Skip messages that cannot be cut short: TOPOLOGY and ADDRESSES accept a body of any length, and the other two
-      // have no body.
+      // Skip messages that cannot be cut short: TOPOLOGY and ADDRESSES accept a body of any length, and the other two have no body.
       fc.pre(!["topology", "addresses", "leave", "leaveReply"].includes(message.name));
       const encoded = encodeAll([message]);
       const body = encoded.length - 4;

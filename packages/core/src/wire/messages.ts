@@ -77,9 +77,7 @@ export const ACCEPT_REPAIRS = 1;
 /** Wildcard target. In a HINT it means all replicas in the receiver's region; in a KEEP it means all other regions. */
 export const ANY_REPLICA: MemberId = 0;
 
-/**
- * Most former directory ids that a member remembers. If a peer knows it by an older id, the member recovers once more.
- */
+/** Most former directory ids that a member remembers. If a peer knows it by an older id, the member recovers once more. */
 export const FORMER_DIRECTORIES_MAX = 32;
 
 /** Size limit of one member's address row: its id, a version, and three hosts with ports. */
@@ -107,10 +105,7 @@ export interface Hello {
   readonly formerDirectoryIds: readonly number[];
   /** The receiver's directory id as the sender remembers it; 0 if it remembers none. */
   readonly known: number;
-  /**
-   * The highest journal round that the receiver has reported to the sender, and the session that reported it; 0 if
-   * none.
-   */
+  /** The highest journal round that the receiver has reported to the sender, and the session that reported it; 0 if none. */
   readonly heardRound: number;
   readonly heardSession: number;
   /** Whether the sender is recovering: it may have lost writes that it acknowledged, and counts towards no quorum. */
@@ -214,9 +209,7 @@ export interface MessageHandler {
     storageKey: Bytes,
     record: Bytes,
   ): void;
-  /**
-   * Reply to REPLICATE or HINT. For an overwrite, `isSibling` and `claims` (a causal context) are as in `Uncovered`.
-   */
+  /** Reply to REPLICATE or HINT. For an overwrite, `isSibling` and `claims` (a causal context) are as in `Uncovered`. */
   onReplicated(
     peer: MemberId,
     id: number,
@@ -231,10 +224,7 @@ export interface MessageHandler {
    * replies with WRITTEN once those regions have the write.
    */
   onKeep(peer: MemberId, id: number, deadline: number, target: MemberId, storageKey: Bytes): void;
-  /**
-   * Asks for the peer's clock and checks that it responds. `frame` is a sequence number, echoed in the reply. See
-   * `Probes`.
-   */
+  /** Asks for the peer's clock and checks that it responds. `frame` is a sequence number, echoed in the reply. See `Probes`. */
   onProbe(peer: MemberId, frame: number): void;
   onProbed(peer: MemberId, frame: number, counts: boolean, ceiling: number): void;
   /**
@@ -250,9 +240,8 @@ export interface MessageHandler {
     storageKey: Bytes,
   ): void;
   /**
-   * Reply to READ. `bytes` is the record, or its head if `headOnly`; empty if the key is absent. With CORRUPT, `bytes`
-   * identifies the finding of corruption (`corruption-bytes.ts`). OVERLOADED means that there was no room for the
-   * reply: retry.
+   * Reply to READ. `bytes` is the record, or its head if `headOnly`; empty if the key is absent. With CORRUPT, `bytes` identifies
+   * the finding of corruption (`corruption-bytes.ts`). OVERLOADED means that there was no room for the reply: retry.
    */
   onReadReply(peer: MemberId, id: number, code: OutcomeCode, headOnly: boolean, bytes: Bytes): void;
   /**
@@ -287,10 +276,7 @@ export interface MessageHandler {
     partitions: readonly number[],
   ): void;
   onCounted(peer: MemberId, id: number, code: OutcomeCode, keys: number): void;
-  /**
-   * Asks for one page of a namespace's records: at most `rows`, from storage key `from` up to the start of slot
-   * `slotEnd`.
-   */
+  /** Asks for one page of a namespace's records: at most `rows`, from storage key `from` up to the start of slot `slotEnd`. */
   onScan(
     peer: MemberId,
     id: number,
@@ -300,17 +286,13 @@ export interface MessageHandler {
     slotEnd: number,
     from: Bytes,
   ): void;
-  /**
-   * Reply to SCAN. `next` is the first storage key of the next page; empty if the range is done. For `rows` see
-   * `scan-rows.ts`.
-   */
+  /** Reply to SCAN. `next` is the first storage key of the next page; empty if the range is done. For `rows` see `scan-rows.ts`. */
   onScanned(peer: MemberId, id: number, code: OutcomeCode, next: Bytes, rows: Bytes): void;
   /** Asks for a page of the receiver's conflict ledger. `query.key` is valid only during the call. */
   onConflicts(peer: MemberId, id: number, deadline: number, query: ConflictQuery): void;
   /**
-   * Reply to CONFLICTS, newest entry first; the bytes are valid only during the call. The peer has examined its entries
-   * down to `through`, or all of them if that is null. A code other than OK means that the peer had no room to read or
-   * send a page.
+   * Reply to CONFLICTS, newest entry first; the bytes are valid only during the call. The peer has examined its entries down to
+   * `through`, or all of them if that is null. A code other than OK means that the peer had no room to read or send a page.
    */
   onConflictsPage(
     peer: MemberId,
@@ -319,9 +301,7 @@ export interface MessageHandler {
     rows: readonly ConflictRow[],
     through: ConflictCursor | null,
   ): void;
-  /**
-   * Asks for hash-tree sums or for the contents of a leaf: see `tree-parts.ts`. `from` is valid only during the call.
-   */
+  /** Asks for hash-tree sums or for the contents of a leaf: see `tree-parts.ts`. `from` is valid only during the call. */
   onTree(
     peer: MemberId,
     id: number,
@@ -347,14 +327,10 @@ export interface MessageHandler {
     storageKey: Bytes,
     head: Bytes,
   ): void;
-  /**
-   * Reply to PREPARE. CONFLICT means that the acceptor refused the ballot, usually because it has promised a higher
-   * one.
-   */
+  /** Reply to PREPARE. CONFLICT means that the acceptor refused the ballot, usually because it has promised a higher one. */
   onPrepared(peer: MemberId, id: number, code: OutcomeCode, reply: PreparedReply): void;
   /**
-   * Paxos phase 2: asks the acceptor to accept `proposal`, whose bytes are valid only during the call. `flags` are
-   * `ACCEPT_*` bits.
+   * Paxos phase 2: asks the acceptor to accept `proposal`, whose bytes are valid only during the call. `flags` are `ACCEPT_*` bits.
    */
   onAccept(
     peer: MemberId,
@@ -364,10 +340,7 @@ export interface MessageHandler {
     storageKey: Bytes,
     proposal: Proposal,
   ): void;
-  /**
-   * Reply to ACCEPT. CONFLICT means that the acceptor refused the ballot; `promised` is then the ballot that it has
-   * promised.
-   */
+  /** Reply to ACCEPT. CONFLICT means that the acceptor refused the ballot; `promised` is then the ballot that it has promised. */
   onAccepted(peer: MemberId, id: number, code: OutcomeCode, promised: Ballot): void;
   /** Asks the receiver to act as proposer for a conditional request. The byte fields are valid only during the call. */
   onConditional(

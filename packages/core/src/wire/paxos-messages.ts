@@ -1,6 +1,4 @@
-/**
- * Decodes and dispatches a message of `encode-paxos.ts`. Returns false, without calling the handler, if it is invalid.
- */
+/** Decodes and dispatches a message of `encode-paxos.ts`. Returns false, without calling the handler, if it is invalid. */
 import type { ByteReader } from "../base/byte-reader.ts";
 import { outcomeOfWire } from "../base/outcome.ts";
 import { utf8Decode } from "../base/utf8.ts";

@@ -1,8 +1,7 @@
 /**
- * Samples of the formats that messages carry as opaque bytes or text, which the golden message vectors do not cover.
- * Each is written by the real encoder from fixed values, so it changes exactly when the format does. A new format, or a
- * new optional part of one, needs a sample here. Neighbouring fields have different values, so that swapping them
- * changes the sample.
+ * Samples of the formats that messages carry as opaque bytes or text, which the golden message vectors do not cover. Each is
+ * written by the real encoder from fixed values, so it changes exactly when the format does. A new format, or a new optional part
+ * of one, needs a sample here. Neighbouring fields have different values, so that swapping them changes the sample.
  */
 import { ForgetClocks } from "../forgetting/forget-clocks.ts";
 import { writeForgettable } from "../forgetting/forget-server.ts";
@@ -107,8 +106,7 @@ export function payloadSamples(): Record<string, string> {
 }
 
 /**
- * Builds a topology with every optional field set, consistent or not. `Required` breaks the build when a new field is
- * missing here.
+ * Builds a topology with every optional field set, consistent or not. `Required` breaks the build when a new field is missing here.
  */
 function fullTopology(plain: Topology): Required<Topology> {
   const list: Required<PreferenceList> = {
@@ -214,8 +212,7 @@ export function treeReplies(): TreeReply[] {
     cluster.run(100);
     const { fields = {} } =
       recorder.messages.find((each) => each.name === "treeReply" && each.fields["id"] === id) ?? {};
-    // Omit the reply to FORGOTTEN, which contains readings of the member's clock. The sample `forgetClocks` covers its
-    // format.
+    // Omit the reply to FORGOTTEN, which contains readings of the member's clock. The sample `forgetClocks` covers its format.
     return { level, code: fields["code"], bytes: level === tree.FORGOTTEN ? "" : fields["bytes"] };
   });
 }

@@ -4,9 +4,7 @@ import type { Bytes } from "../base/bytes.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Dot } from "../version/dot.ts";
 
-/**
- * A write's dot and the members that stored it, as its coordinator reports them to the member that forwarded the write.
- */
+/** A write's dot and the members that stored it, as its coordinator reports them to the member that forwarded the write. */
 export interface RemoteReceipt {
   readonly dot: Dot;
   readonly w: number;
@@ -29,10 +27,7 @@ export function readReceipt(reader: ByteReader): RemoteReceipt {
   return { dot, w, fsynced, replicas, fallbacks, token };
 }
 
-/**
- * Reads `count` numbers of `width` bytes each. `count` is untrusted, so it is checked against the remaining bytes
- * first.
- */
+/** Reads `count` numbers of `width` bytes each. `count` is untrusted, so it is checked against the remaining bytes first. */
 export function readNumbers(reader: ByteReader, count: number, width: 2 | 4): number[] {
   const numbers: number[] = [];
   if (reader.left < count * width) reader.fail();

@@ -72,10 +72,7 @@ export function frameOf(
   return writer.written();
 }
 
-/**
- * A message as plain data: the arguments of its callback by name, with bytes as hexadecimal and outcomes as their
- * codes.
- */
+/** A message as plain data: the arguments of its callback by name, with bytes as hexadecimal and outcomes as their codes. */
 export interface PlainMessage {
   readonly name: string;
   readonly fields: Readonly<Record<string, unknown>>;
@@ -83,10 +80,7 @@ export interface PlainMessage {
 
 type Encoder = (writer: LinkWriter, ...words: never[]) => void;
 
-/**
- * For each message: its encoder, and the names of its arguments (after `writer` in the encoder, after `peer` in the
- * callback).
- */
+/** For each message: its encoder, and the names of its arguments (after `writer` in the encoder, after `peer` in the callback). */
 const MESSAGES: Readonly<Record<string, readonly [Encoder, string]>> = {
   refuse: [link.encodeRefuse, "code text"],
   addresses: [link.encodeAddresses, "rows"],

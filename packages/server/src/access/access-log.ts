@@ -1,6 +1,4 @@
-/**
- * This member's recent authentication and permission failures, as shown by `ACL LOG`. Not shared with other members.
- */
+/** This member's recent authentication and permission failures, as shown by `ACL LOG`. Not shared with other members. */
 const ENTRIES_MAX = 128;
 const SAME_MS = 60_000;
 

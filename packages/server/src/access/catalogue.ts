@@ -42,10 +42,7 @@ export class Catalogue {
     return this.#byCategory.get(category) ?? null;
   }
 
-  /**
-   * Rows of the commands that `word` names: a command, a `command|subcommand`, or an `@category`. Null if it is
-   * unknown.
-   */
+  /** Rows of the commands that `word` names: a command, a `command|subcommand`, or an `@category`. Null if it is unknown. */
   rowsOf(word: string): readonly number[] | null {
     if (word === "@all") return Array.from({ length: this.lastRow }, (_, index) => index + 1);
     if (!word.startsWith("@")) return this.#byName.get(word) ?? null;

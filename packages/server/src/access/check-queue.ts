@@ -4,8 +4,7 @@ interface CheckLimits {
   readonly runningMax: number;
   readonly waitingMax: number;
   /**
-   * After a check, its slot stays idle for this multiple of the check's duration. A factor of 9 caps a slot at a tenth
-   * of a core.
+   * After a check, its slot stays idle for this multiple of the check's duration. A factor of 9 caps a slot at a tenth of a core.
    */
   readonly restFactor: number;
 }
@@ -20,8 +19,7 @@ export class CheckQueue {
   }
 
   /**
-   * Runs `check` when a slot is free and returns its result. Returns `full` without calling it if `waitingMax` checks
-   * are queued.
+   * Runs `check` when a slot is free and returns its result. Returns `full` without calling it if `waitingMax` checks are queued.
    */
   async run<T>(check: () => Promise<T>): Promise<T | "full"> {
     const { runningMax, waitingMax, restFactor } = this.#limits;

@@ -4,10 +4,7 @@
  */
 import type { Bytes } from "@kvorum/core";
 
-/**
- * Flags by command. `access` means that the reply reveals the value; `insert`, `update` and `delete` mean that it is
- * written.
- */
+/** Flags by command. `access` means that the reply reveals the value; `insert`, `update` and `delete` mean that it is written. */
 const KEY_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
   ["append", ["RW", "insert"]],
   ["getdel", ["RW", "access", "delete"]],

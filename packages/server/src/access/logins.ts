@@ -1,7 +1,6 @@
 /**
- * Checks passwords. A check costs tens of milliseconds of CPU, so identical attempts share one check and its result is
- * cached. Hosts that have sent a wrong password ("suspects") share a tenth of a core, and each further refusal is
- * delayed longer.
+ * Checks passwords. A check costs tens of milliseconds of CPU, so identical attempts share one check and its result is cached.
+ * Hosts that have sent a wrong password ("suspects") share a tenth of a core, and each further refusal is delayed longer.
  */
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import type { Events } from "@kvorum/core";
@@ -30,10 +29,7 @@ interface LoginsParts {
   readonly isPassword?: typeof isPassword;
 }
 
-/**
- * Result of a check. `right` is the stored hash that matched, or null if none did. `full` means that the queue had no
- * room.
- */
+/** Result of a check. `right` is the stored hash that matched, or null if none did. `full` means that the queue had no room. */
 type Verdict = { readonly right: string | null } | "full";
 
 export class Logins {
@@ -99,8 +95,7 @@ export class Logins {
   }
 
   /**
-   * Runs `check` in the normal queue, or in the slow queue if `host` has sent a wrong password, even while this check
-   * was waiting.
+   * Runs `check` in the normal queue, or in the slow queue if `host` has sent a wrong password, even while this check was waiting.
    */
   async #queue(host: string, check: () => Promise<Verdict>): Promise<Verdict> {
     const unlessSuspect = async (): Promise<Verdict | null> => (this.#wrong.has(host) ? null : check());

@@ -106,10 +106,7 @@ export class Rights {
     return may;
   }
 
-  /**
-   * Whether the user may access `key`. As in Redis, a single rule must allow everything that the command does to the
-   * key.
-   */
+  /** Whether the user may access `key`. As in Redis, a single rule must allow everything that the command does to the key. */
   #mayTouch(key: Bytes, reads: boolean, writes: boolean): boolean {
     const allows = ({ mayRead, mayWrite, matches }: KeyRule): boolean =>
       (mayRead || !reads) && (mayWrite || !writes) && matches(key);

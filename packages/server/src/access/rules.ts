@@ -7,10 +7,7 @@ import { isRedisOnly } from "./redis-only.ts";
 
 const RULES_MAX = 256;
 const PASSWORDS_MAX = 16;
-/**
- * Limit on password words in one command, because each costs a run of scrypt. Enough to replace all of a user's
- * passwords.
- */
+/** Limit on password words in one command, because each costs a run of scrypt. Enough to replace all of a user's passwords. */
 const PASSWORD_WORDS_MAX = 2 * PASSWORDS_MAX;
 
 /** Matches a rule word that adds or removes a password. Such a word must never be logged or echoed. */

@@ -1,6 +1,4 @@
-/**
- * Stores the cluster's users as a single value in the system namespace, changed only by conditional writes (ADR 28).
- */
+/** Stores the cluster's users as a single value in the system namespace, changed only by conditional writes (ADR 28). */
 import {
   EMPTY_BYTES,
   OUTCOMES,
@@ -24,10 +22,7 @@ interface Found {
 
 type Decided = Pick<ConditionalResult, "code" | "text" | "bytes">;
 
-/**
- * A failure to read or change the users. The message begins with a RESP error code and says whether anything was
- * written.
- */
+/** A failure to read or change the users. The message begins with a RESP error code and says whether anything was written. */
 export class StoreError extends Error {}
 
 export class UserStore {
@@ -41,10 +36,7 @@ export class UserStore {
     this.#member = member;
   }
 
-  /**
-   * Returns the stored users if they have changed since the last call. Null if they have not, or no quorum can be
-   * reached.
-   */
+  /** Returns the stored users if they have changed since the last call. Null if they have not, or no quorum can be reached. */
   async news(): Promise<Bytes | null> {
     if ((this.#member.topology.regions ?? []).length > 0) return this.#newsFromAfar();
     const head = await this.#readUsers(true);
@@ -56,8 +48,7 @@ export class UserStore {
   }
 
   /**
-   * `news` for a cluster with regions. Uses a serial read, because only the region that decides conditional writes has
-   * the value.
+   * `news` for a cluster with regions. Uses a serial read, because only the region that decides conditional writes has the value.
    */
   async #newsFromAfar(): Promise<Bytes | null> {
     const { code, bytes } = await this.#decide({ timeoutMs: LOOK_MS_MAX });
@@ -71,9 +62,7 @@ export class UserStore {
     return bytes;
   }
 
-  /**
-   * Reads the users linearizably, seeing every acknowledged change. Null if none are stored yet. Throws `StoreError`.
-   */
+  /** Reads the users linearizably, seeing every acknowledged change. Null if none are stored yet. Throws `StoreError`. */
   async read(): Promise<Bytes | null> {
     const { code, text, bytes } = await this.#decide({});
     if (code !== "OK") throw failure(code, text);

@@ -49,10 +49,7 @@ export type UserEdit = (before: Account | null) => Promise<Account | null>;
 
 export class Users {
   readonly catalogue: Catalogue;
-  /**
-   * The user of connections that have not logged in. Has the rights of `default` if that needs no password, otherwise
-   * none.
-   */
+  /** The user of connections that have not logged in. Has the rights of `default` if that needs no password, otherwise none. */
   readonly guest: Writable<User>;
   readonly #parts: UsersParts;
   readonly #store: UserStore;
@@ -76,8 +73,7 @@ export class Users {
   }
 
   /**
-   * Whether this member has an initial password. If so, all its clients must log in, even if `default` is `nopass` in
-   * the cluster.
+   * Whether this member has an initial password. If so, all its clients must log in, even if `default` is `nopass` in the cluster.
    */
   get needsPasswords(): boolean {
     return this.#parts.firstPassword !== null;

@@ -5,10 +5,7 @@
 import type { Events } from "@kvorum/core";
 import { Rarely } from "../observability/rarely.ts";
 
-/**
- * Why the server closes a connection: an action of the client or an operator, or the name of the limit that was
- * exceeded.
- */
+/** Why the server closes a connection: an action of the client or an operator, or the name of the limit that was exceeded. */
 export const CLOSE_REASONS = [
   "protocol",
   "http",

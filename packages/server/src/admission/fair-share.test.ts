@@ -121,9 +121,7 @@ test("greedy connections may have more while the process waits for something els
 });
 
 describe("open loops", () => {
-  /**
-   * Creates open-loop and closed-loop connections. Each array entry is one connection's number of requests in flight.
-   */
+  /** Creates open-loop and closed-loop connections. Each array entry is one connection's number of requests in flight. */
   function openLoops(open: readonly number[], closed: readonly number[]): Place[] {
     const { fairShare, places } = fairShareOf(open.length + closed.length, 0);
     adapt(fairShare, { isBusy: true, perMs: 1 });

@@ -15,9 +15,7 @@ const QUEUE_MS = 25;
  * `OVERLOADED` reply waits for the requests before it.
  */
 const OPEN_LOOP_QUEUE_MS = 12;
-/**
- * Floor of the adaptive in-flight limit. With fewer requests in flight, an event-loop turn would do too little work.
- */
+/** Floor of the adaptive in-flight limit. With fewer requests in flight, an event-loop turn would do too little work. */
 const LEAST = 32;
 /** Factors by which the adaptive in-flight limits shrink or grow in one step. */
 const SHRINK = 0.8;
@@ -40,9 +38,7 @@ export class FairShare {
   readonly openLoops = { underWay: 0, busy: 0 };
   /** Whether light clients were active recently, so that greedy connections must be throttled. */
   hasLightClients = false;
-  /**
-   * Whether the last load sample saw no request answered. Requests then wait because of a fault, not because of load.
-   */
+  /** Whether the last load sample saw no request answered. Requests then wait because of a fault, not because of load. */
   isStalled = false;
   /**
    * Adaptive limit on all requests in flight. Under load it approaches the number that can be answered within the

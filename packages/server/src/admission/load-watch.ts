@@ -1,9 +1,7 @@
 /** Samples the load of this process: whether the event loop is saturated, and how many requests are answered per ms. */
 
 const EVERY_MS = 100;
-/**
- * Utilization above which the event loop counts as busy. Below it, the event loop is not the reason why requests wait.
- */
+/** Utilization above which the event loop counts as busy. Below it, the event loop is not the reason why requests wait. */
 const BUSY_SHARE = 0.95;
 /**
  * Replaces `BUSY_SHARE` while queues are known to grow. Members that share cores, or wait for each other, reach their

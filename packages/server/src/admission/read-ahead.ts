@@ -1,8 +1,7 @@
 /**
- * Avoids a deadlock with clients that send a whole pipeline before they read any reply. The server stops reading a
- * connection that has many unsent replies, so such a client would block in its send forever. Therefore, when a client
- * reads none of its replies, its further requests are buffered in memory, and run once it reads. The `unfinished`
- * budget bounds that buffer.
+ * Avoids a deadlock with clients that send a whole pipeline before they read any reply. The server stops reading a connection that
+ * has many unsent replies, so such a client would block in its send forever. Therefore, when a client reads none of its replies,
+ * its further requests are buffered in memory, and run once it reads. The `unfinished` budget bounds that buffer.
  */
 import type { Budget } from "./budget.ts";
 
@@ -14,8 +13,7 @@ const STALL_MS = 200;
 
 export interface PausedReader {
   /**
-   * Monotonic time since which the client has accepted none of the output written to its socket. `Infinity` if no write
-   * is pending.
+   * Monotonic time since which the client has accepted none of the output written to its socket. `Infinity` if no write is pending.
    */
   readonly stuckMs: number;
   /** Resumes reading from the socket, although the connection's commands cannot start yet. */
@@ -34,8 +32,7 @@ export class ReadAhead {
   }
 
   /**
-   * Whether to keep reading from a connection whose commands cannot start: its client is stalled, and the input budget
-   * has room.
+   * Whether to keep reading from a connection whose commands cannot start: its client is stalled, and the input budget has room.
    */
   admits(reader: PausedReader): boolean {
     return !this.#unfinished.isOver && this.#nowMs() - reader.stuckMs >= STALL_MS;

@@ -62,9 +62,7 @@ export class ReadQueue {
     this.#large = { bytesMax: LARGE_SHARE * reading.bytesMax, waiting: new Map() };
   }
 
-  /**
-   * Charges `bytes` to the budget and returns true if the read may start. Otherwise queues `reader` and returns false.
-   */
+  /** Charges `bytes` to the budget and returns true if the read may start. Otherwise queues `reader` and returns false. */
   admits(reader: Reader, bytes: number): boolean {
     const lane = bytes <= this.#smallBytesMax ? this.#small : this.#large;
     if (!this.#mayBegin(lane, reader, bytes)) {
@@ -112,9 +110,7 @@ export class ReadQueue {
     for (const lane of [this.#small, this.#large]) if (lane.waiting.delete(reader)) this.#wake(lane);
   }
 
-  /**
-   * Whether a large read has waited longer than `STARVED_MS` while unsent replies fill over half of the output budget.
-   */
+  /** Whether a large read has waited longer than `STARVED_MS` while unsent replies fill over half of the output budget. */
   get isStarved(): boolean {
     if (!this.#output.isTight) return false;
     const [first] = this.#large.waiting.values();

@@ -19,8 +19,7 @@ export class ResumeQueue {
   }
 
   /**
-   * Resumes work until the turn's time is used up, but at least one light and one heavy entry. Returns false if nothing
-   * was queued.
+   * Resumes work until the turn's time is used up, but at least one light and one heavy entry. Returns false if nothing was queued.
    */
   resumeSome(): boolean {
     const light = this.#light.length;

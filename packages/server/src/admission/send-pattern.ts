@@ -58,10 +58,7 @@ export class SendPattern {
     this.#surplusMsMax = surplusMsMax;
   }
 
-  /**
-   * Updates the classification when `chunk` arrives. `backlog` is null for a client that must never count as an open
-   * loop.
-   */
+  /** Updates the classification when `chunk` arrives. `backlog` is null for a client that must never count as an open loop. */
   onRead(nowMs: number, chunk: Buffer, backlog: Backlog | null): void {
     if (backlog === null || nowMs - this.#refusedMs > CALM_MS) this.isOpenLoop = false;
     if (backlog?.isDrained === true) {
@@ -101,10 +98,7 @@ function isPrompt({ isDrained, begun, answered, oldestMs }: Backlog, nowMs: numb
   return isDrained && (begun === answered || nowMs - oldestMs < LATE_MS);
 }
 
-/**
- * Estimates how many requests start in `chunk`. May overcount, because a value can contain bytes that look like a
- * request.
- */
+/** Estimates how many requests start in `chunk`. May overcount, because a value can contain bytes that look like a request. */
 function requestsIn(chunk: Buffer): number {
   let count = chunk[0] === STAR ? 1 : 0;
   for (let at = chunk.indexOf(NEXT_REQUEST); at >= 0; at = chunk.indexOf(NEXT_REQUEST, at + 1)) count++;

@@ -7,10 +7,7 @@ function setUp(limits: Partial<TurnShares["limits"]> = {}) {
   return { clock, shares: new TurnShares(bounds, () => clock.nowMs) };
 }
 
-/**
- * Runs up to `most` commands while the connection's share allows, calling `each` for every command. Returns how many
- * ran.
- */
+/** Runs up to `most` commands while the connection's share allows, calling `each` for every command. Returns how many ran. */
 function runs(shares: TurnShares, share: TurnShare, most: number, each: () => unknown = () => null): number {
   let count = 0;
   share.enter(shares);

@@ -1,7 +1,6 @@
 /**
- * Bounds how long pipelined commands may occupy one turn of the event loop. After `turnMsMax`, connections that
- * recently stayed within their share ("modest") still get a small share. The others ("greedy") continue in a later
- * turn.
+ * Bounds how long pipelined commands may occupy one turn of the event loop. After `turnMsMax`, connections that recently stayed
+ * within their share ("modest") still get a small share. The others ("greedy") continue in a later turn.
  */
 import type { RespLimits } from "../config/limits.ts";
 
@@ -68,10 +67,7 @@ export class TurnShares {
   }
 }
 
-/**
- * Tracks the commands and time that one connection has used in this turn, and whether it exceeded its share when last
- * served.
- */
+/** Tracks the commands and time that one connection has used in this turn, and whether it exceeded its share when last served. */
 export class TurnShare {
   #turn = 0;
   #commands = 0;
@@ -129,9 +125,7 @@ export class TurnShare {
     if (this.#commands > 0 && !this.isGreedy) shares.modestMs = nowMs;
   }
 
-  /**
-   * Whether the connection exceeded its share in this turn or when last served, without enough credit to excuse that.
-   */
+  /** Whether the connection exceeded its share in this turn or when last served, without enough credit to excuse that. */
   get isGreedy(): boolean {
     return (this.#isGreedy && this.#credit < EXCUSE_TURNS) || this.#wasGreedy;
   }

@@ -91,9 +91,7 @@ describe("a queue", () => {
 
 const PAGE = "*2\r\n$1\r\n0\r\n*0\r\n";
 
-/**
- * Connects `count` clients that each send the command `words`, and waits until the server has accepted each command.
- */
+/** Connects `count` clients that each send the command `words`, and waits until the server has accepted each command. */
 async function clients(frontend: TestFrontend, count: number, words: string): Promise<TestClient[]> {
   const all: TestClient[] = [];
   for (let i = 0; i < count; i++) {

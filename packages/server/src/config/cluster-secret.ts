@@ -6,10 +6,7 @@ import { unreadableFile } from "./unreadable-file.ts";
 const SECRET_BYTES = 32;
 const SECRET_CHARS_MIN = 32;
 
-/**
- * Reads the cluster secret, creating the file if it does not exist. Throws an `Error` that tells the operator what to
- * do.
- */
+/** Reads the cluster secret, creating the file if it does not exist. Throws an `Error` that tells the operator what to do. */
 export function readClusterSecret(path: string): Buffer {
   const secret = (readIfThere(path) ?? make(path)).trim();
   if (secret.length >= SECRET_CHARS_MIN) return Buffer.from(secret);

@@ -7,33 +7,23 @@ import { assert, type Limits } from "@kvorum/core";
 export interface RespLimits {
   readonly connectionsMax: number;
   /**
-   * How many connections beyond `connectionsMax` may be receiving their error message at once. Further ones are closed
-   * silently.
+   * How many connections beyond `connectionsMax` may be receiving their error message at once. Further ones are closed silently.
    */
   readonly turnedAwayMax: number;
   /** Unanswered commands per connection. At this limit the socket is no longer read (backpressure). */
   readonly inFlightMax: number;
   /** Argument bytes of one connection's unanswered commands. At this limit the socket is no longer read. */
   readonly inFlightBytesMax: number;
-  /**
-   * Argument bytes of unanswered commands over all connections. A command beyond it is refused with OVERLOADED before
-   * it runs.
-   */
+  /** Argument bytes of unanswered commands over all connections. A command beyond it is refused with OVERLOADED before it runs. */
   readonly inFlightTotalBytesMax: number;
   /**
    * Requests in flight over all connections at which each connection becomes limited to an equal share. `FairShare`
    * lowers this threshold while the process is busy.
    */
   readonly fairShareMax: number;
-  /**
-   * Smallest share of requests in flight for a connection. Drops to 1 once `fairShareMax` requests are in flight in
-   * total.
-   */
+  /** Smallest share of requests in flight for a connection. Drops to 1 once `fairShareMax` requests are in flight in total. */
   readonly fairShareMin: number;
-  /**
-   * Requests in flight that heavy ("greedy") connections share while light ("modest") ones are active. Each gets at
-   * least one.
-   */
+  /** Requests in flight that heavy ("greedy") connections share while light ("modest") ones are active. Each gets at least one. */
   readonly fairShareGreedyMax: number;
   /** How many keys of a multi-key command are requested concurrently. */
   readonly fanOutMax: number;
@@ -42,22 +32,16 @@ export interface RespLimits {
   readonly walkPagesMax: number;
   readonly walkListsMax: number;
   readonly walkCountsMax: number;
-  /**
-   * Number and total bytes of keys in one reply of `KEYS` and similar commands. A `SCAN` can page through any number of
-   * keys.
-   */
+  /** Number and total bytes of keys in one reply of `KEYS` and similar commands. A `SCAN` can page through any number of keys. */
   readonly keyListMax: number;
   readonly keyListBytesMax: number;
   /**
-   * Time for pipelined commands in one turn of the event loop. After it, light connections still get a share and the
-   * others wait.
+   * Time for pipelined commands in one turn of the event loop. After it, light connections still get a share and the others wait.
    */
   readonly turnMsMax: number;
   /** Replaces `turnMsMax` while light ("modest") connections are active. */
   readonly turnModestMsMax: number;
-  /**
-   * A connection's share of a long turn, in commands and in ms, whichever is reached first. One command always runs.
-   */
+  /** A connection's share of a long turn, in commands and in ms, whichever is reached first. One command always runs. */
   readonly turnShareMax: number;
   readonly turnShareMsMax: number;
 
@@ -65,10 +49,7 @@ export interface RespLimits {
   readonly argumentsMax: number;
   /** Keys per command. */
   readonly keysMax: number;
-  /**
-   * Arguments of a command that takes no keys. Such commands produce a large reply, or do many comparisons, for each
-   * argument.
-   */
+  /** Arguments of a command that takes no keys. Such commands produce a large reply, or do many comparisons, for each argument. */
   readonly wordsMax: number;
   /** Bytes of all arguments of one command, including bookkeeping overhead. A larger command is skipped and refused. */
   readonly commandBytesMax: number;
@@ -79,10 +60,7 @@ export interface RespLimits {
   /** Bytes and words of an inline command (a plain text line instead of a RESP array). */
   readonly inlineBytesMax: number;
   readonly inlineWordsMax: number;
-  /**
-   * Buffered bytes of partly received requests, over all connections. Beyond it, the connection that holds the most is
-   * closed.
-   */
+  /** Buffered bytes of partly received requests, over all connections. Beyond it, the connection that holds the most is closed. */
   readonly unfinishedTotalBytesMax: number;
 
   /** Unsent reply bytes of one connection above which its socket is no longer read (backpressure). */
@@ -96,8 +74,7 @@ export interface RespLimits {
   readonly outputTotalBytesMax: number;
 
   /**
-   * Time from a request's first byte until it must have arrived completely. Time during which the socket is paused does
-   * not count.
+   * Time from a request's first byte until it must have arrived completely. Time during which the socket is paused does not count.
    */
   readonly requestMsMax: number;
   /** Idle time after which a connection is closed; 0 means never. */
@@ -148,8 +125,7 @@ export const DEFAULT_CLIENT_LIMITS: ClientLimits = {
 };
 
 /**
- * The lower backpressure threshold for a connection's unsent replies, used while more than half of
- * `outputTotalBytesMax` is taken.
+ * The lower backpressure threshold for a connection's unsent replies, used while more than half of `outputTotalBytesMax` is taken.
  */
 export const STRAITENED_PAUSE_BYTES = 64 * KIB;
 

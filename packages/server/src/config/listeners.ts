@@ -10,9 +10,7 @@ import type { ConfigShape } from "./schema.ts";
 
 type MemberShape = ConfigShape["members"][number];
 
-/**
- * An unsafe listener. `repair` identifies the fix: of several problems with the same fix, only the first is reported.
- */
+/** An unsafe listener. `repair` identifies the fix: of several problems with the same fix, only the first is reported. */
 export interface ListenerProblem extends FoundProblem {
   readonly repair: string;
 }
@@ -57,10 +55,7 @@ function refusalText(address: Address, reach: Reach, lacks: readonly string[]): 
   return `${addressText(address)} can be reached from other machines, and ${needs}; or, if only machines that you trust are in that network, set "insecure: true"`;
 }
 
-/**
- * Reports member addresses that are wildcards such as 0.0.0.0: they are advertised to peers and clients, who cannot
- * dial them.
- */
+/** Reports member addresses that are wildcards such as 0.0.0.0: they are advertised to peers and clients, who cannot dial them. */
 export function uncallable({ members }: ConfigShape): FoundProblem[] {
   return members.flatMap((member, index) =>
     (["peer", "announce", "resp", "http"] as const).flatMap((key) => {

@@ -15,8 +15,7 @@ export interface MemberConfig {
   /** Whether this member compresses the bulk links that it dials to other regions. */
   readonly compressRegions: boolean;
   /**
-   * Addresses of a running cluster to join before the first start. Empty if this member forms a cluster with the listed
-   * members.
+   * Addresses of a running cluster to join before the first start. Empty if this member forms a cluster with the listed members.
    */
   readonly join: readonly Address[];
   /** Absolute path of the data directory. */
@@ -24,8 +23,7 @@ export interface MemberConfig {
   /** Absolute path of the file with the secret that all members share. */
   readonly secretFile: string;
   /**
-   * Password of the user `default` until the cluster stores that user, as text or as an absolute file path. Null if
-   * none is needed.
+   * Password of the user `default` until the cluster stores that user, as text or as an absolute file path. Null if none is needed.
    */
   readonly firstPassword: { readonly text: string } | { readonly file: string } | null;
   /** Null if TLS is not configured. */

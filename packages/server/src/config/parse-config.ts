@@ -111,9 +111,7 @@ export interface ClientConfig {
   readonly firstPassword: MemberConfig["firstPassword"];
 }
 
-/**
- * Extracts the client settings; `self` and `dir` may be missing. Throws `ConfigError` only for YAML and schema errors.
- */
+/** Extracts the client settings; `self` and `dir` may be missing. Throws `ConfigError` only for YAML and schema errors. */
 export function clientConfig(input: ConfigText): ClientConfig {
   const read = readConfig(input);
   const { shape } = read;

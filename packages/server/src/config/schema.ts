@@ -40,8 +40,7 @@ const namespace = z.strictObject({
 
 /** Core limits that the configuration may set. Each range is chosen to stay consistent with the other limits. */
 const limits = z.strictObject({
-  // `valueBytesMax` bounds every command argument, so its minimum must leave room for the names and addresses in
-  // `KV.ADMIN`.
+  // `valueBytesMax` bounds every command argument, so its minimum must leave room for the names and addresses in `KV.ADMIN`.
   valueBytesMax: limit("valueBytesMax", 1024, VALUE_BYTES_CEILING),
   timeoutMsDefault: limit("timeoutMsDefault", 1, DEFAULT_LIMITS.timeoutMsMax),
   maxClockDriftMs: limit("maxClockDriftMs", DEFAULT_LIMITS.clockReserveMs + 1, 3_600_000),

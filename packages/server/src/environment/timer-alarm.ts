@@ -19,8 +19,7 @@ export class TimerAlarm implements Alarm {
 
   wakeAt(monoMs: number): void {
     this.#wanted = monoMs;
-    // Keep the timer when the deadline moves later: `#fired` re-arms it, which is cheaper than replacing it for every
-    // new deadline.
+    // Keep the timer when the deadline moves later: `#fired` re-arms it, which is cheaper than replacing it for every new deadline.
     if (monoMs < this.#armedFor && !this.#stopped) this.#arm();
   }
 

@@ -15,8 +15,7 @@ export class HttpAccess {
   }
 
   /**
-   * Whether a request may read the protected pages. `authorization` is its Authorization header, `host` the client's IP
-   * address.
+   * Whether a request may read the protected pages. `authorization` is its Authorization header, `host` the client's IP address.
    */
   async mayRead(authorization: string | undefined, host: string): Promise<boolean> {
     if (!this.#users.isClosed) return true;

@@ -47,8 +47,7 @@ test("what is missing is named", () => {
 });
 
 test("only the partitions that it is a replica of count", () => {
-  // With five members, each replicates the partitions whose first replica is itself or one of the two members before
-  // it.
+  // With five members, each replicates the partitions whose first replica is itself or one of the two members before it.
   const without = readiness(member([2, 3], 5), "traffic");
   expect(without.missing[0]?.text).toMatch(/^4 of 10 partitions .* member-2, member-3$/);
   const elsewhere = readiness(member([3, 4], 5), "traffic");

@@ -44,8 +44,7 @@ export function readiness(
 ): Readiness {
   const { name, state, peers, recovery, disk } = member.status();
   const missing: Readiness["missing"][number][] = [];
-  // A stalled disk does not block a restart: the member is effectively absent already, and the quorum check below
-  // counts it so.
+  // A stalled disk does not block a restart: the member is effectively absent already, and the quorum check below counts it so.
   if (state === "stalled") {
     if (wanted === "traffic") missing.push({ code: "disk", text: `the disk has stalled: ${disk.stall}` });
   } else if (state !== "serving") {

@@ -1,6 +1,4 @@
-/**
- * The read-only HTTP frontend: health, readiness and metrics. Its errors are logged and never propagate to the member.
- */
+/** The read-only HTTP frontend: health, readiness and metrics. Its errors are logged and never propagate to the member. */
 import type { IncomingMessage, Server } from "node:http";
 import type { Socket } from "node:net";
 import { fastify, type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
@@ -211,8 +209,7 @@ function refuseBrokenRequest(socket: Socket): void {
 }
 
 /**
- * Routes the server's accepted sockets through a TLS door, so that the HTTP code sees only connections that the door
- * has admitted.
+ * Routes the server's accepted sockets through a TLS door, so that the HTTP code sees only connections that the door has admitted.
  */
 function putBehind(makeDoor: DoorMaker, server: Server): ReturnType<DoorMaker> {
   const serve = server.listeners("connection");

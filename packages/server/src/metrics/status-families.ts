@@ -55,9 +55,7 @@ const GROWING = new Set([
   "maintenance.regions.repaired",
 ]);
 
-/**
- * Label names for lists in the status. By default the label is the list's name in the singular (`peers` gives `peer`).
- */
+/** Label names for lists in the status. By default the label is the list's name in the singular (`peers` gives `peer`). */
 const LABELS: Readonly<Record<string, string>> = { exchanges: "peer" };
 
 const HELP: Readonly<Record<string, string>> = {
@@ -176,10 +174,7 @@ const HELP: Readonly<Record<string, string>> = {
     "Slots whose sums are being found out; meanwhile this member begins no exchange",
 };
 
-/**
- * Exports every number in the status as a metric. Text fields appear as labels of `kvorum_member_info` and
- * `kvorum_peer_state`.
- */
+/** Exports every number in the status as a metric. Text fields appear as labels of `kvorum_member_info` and `kvorum_peer_state`. */
 export function statusFamilies(status: MemberStatus): Family[] {
   const families: Family[] = [infoFamily(status), stateFamily(status)];
   for (const [section, content] of entriesOf(status)) {

@@ -4,9 +4,7 @@
  */
 import { assert } from "@kvorum/core";
 
-/**
- * Upper bounds of the buckets in seconds, in 1-2-5 steps from 0.1 ms. Longer durations go into a final `+Inf` bucket.
- */
+/** Upper bounds of the buckets in seconds, in 1-2-5 steps from 0.1 ms. Longer durations go into a final `+Inf` bucket. */
 export const BUCKET_SECONDS: readonly number[] = [
   0.0001, 0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 60,
 ];
@@ -43,8 +41,7 @@ export class FixedHistogram {
   }
 
   /**
-   * Records a duration in `row`, which must exist. A negative duration, possible because clock readings are cached,
-   * counts as 0.
+   * Records a duration in `row`, which must exist. A negative duration, possible because clock readings are cached, counts as 0.
    */
   add(row: number, tookMs: number): void {
     const ms = tookMs > 0 ? tookMs : 0;

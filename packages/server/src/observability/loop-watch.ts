@@ -4,9 +4,7 @@ import { FixedHistogram, type BucketCounts } from "./fixed-histogram.ts";
 import { Rarely } from "./rarely.ts";
 
 const EVERY_MS = 20;
-/**
- * Event loop delay that counts as a stall: half the silence after which peers suspect this member (`suspectAfterMs`).
- */
+/** Event loop delay that counts as a stall: half the silence after which peers suspect this member (`suspectAfterMs`). */
 const STALL_MS = 300;
 
 export class LoopWatch {

@@ -1,7 +1,4 @@
-/**
- * Logs connections that are refused before their first request: at most one per second, with a count of the suppressed
- * ones.
- */
+/** Logs connections that are refused before their first request: at most one per second, with a count of the suppressed ones. */
 import type { Events } from "@kvorum/core";
 import { Rarely } from "./rarely.ts";
 

@@ -1,7 +1,6 @@
 /**
- * Measures how 1,000 idle and 200 abusive connections affect the latency of open-loop clients in another process. Quiet
- * and abused windows alternate for KVORUM_SOAK_MINUTES. Prints medians and ranges; fails only on a crash, a wrong reply
- * or no replies.
+ * Measures how 1,000 idle and 200 abusive connections affect the latency of open-loop clients in another process. Quiet and abused
+ * windows alternate for KVORUM_SOAK_MINUTES. Prints medians and ranges; fails only on a crash, a wrong reply or no replies.
  */
 import { setTimeout as later } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";

@@ -1,7 +1,4 @@
-/**
- * Test rig: runs a warmed-up member in its own process, and measures how each hostile act affects it and a well-behaved
- * client.
- */
+/** Test rig: runs a warmed-up member in its own process, and measures how each hostile act affects it and a well-behaved client. */
 import { once } from "node:events";
 import { connect } from "node:net";
 import { HostileClients, PREPARATIONS, type HostileAct } from "./hostile-acts.fixture.ts";
@@ -15,10 +12,7 @@ const PATIENCE_MS = 60_000;
 export interface Harm {
   /** Growth of the heap and buffers while the act's connections are open. */
   readonly heldBytes: number;
-  /**
-   * Growth of resident memory, including what the allocator retains: while the act's connections are open, and at the
-   * peak.
-   */
+  /** Growth of resident memory, including what the allocator retains: while the act's connections are open, and at the peak. */
   readonly residentBytes: number;
   readonly peakBytes: number;
   /** Longest delay of the member's event loop during the act. */
@@ -32,8 +26,7 @@ export class HostileStand {
   readonly #neighbour: TestClient;
 
   static async start(): Promise<HostileStand> {
-    // Use a long timeout, so that a slow disk only delays the well-behaved client's reply and does not turn it into an
-    // error.
+    // Use a long timeout, so that a slow disk only delays the well-behaved client's reply and does not turn it into an error.
     const member = await LoneMember.start({ limits: { timeoutMsDefault: 60_000 } }, 1);
     const stand = new HostileStand(member, await client(member.port));
     await stand.#warmUp();
@@ -84,9 +77,7 @@ export class HostileStand {
     return reply === expected ? null : reply;
   }
 
-  /**
-   * Warms the member up with ordinary load: many clients, small and large values, multi-key reads and wrong passwords.
-   */
+  /** Warms the member up with ordinary load: many clients, small and large values, multi-key reads and wrong passwords. */
   async #warmUp(): Promise<void> {
     for (const bytes of PREPARATIONS) await this.#neighbour.ask(bytes, "+OK\r\n");
     const clients = await Promise.all(Array.from({ length: 200 }, () => client(this.member.port)));

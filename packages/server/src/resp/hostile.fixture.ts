@@ -22,10 +22,7 @@ function harmless(name: string, bytes: string, served: number): HostileInput {
   return { name, bytes, served, error: null };
 }
 
-/**
- * The inputs are short, so that tests can split each at every byte. The expected results assume that no further input
- * follows.
- */
+/** The inputs are short, so that tests can split each at every byte. The expected results assume that no further input follows. */
 export const HOSTILE_INPUTS: readonly HostileInput[] = [
   harmless("empty line", "\r\n", 0),
   harmless("empty lines, then a command", "\r\n\n\r\nPING\r\n", 1),

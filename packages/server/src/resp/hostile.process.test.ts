@@ -6,10 +6,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { HOSTILE_ACTS } from "./hostile-acts.fixture.ts";
 import { HostileStand } from "./hostile-stand.fixture.ts";
 
-/**
- * Allowed growth of heap and buffers. A hundred unfinished lines of 64 KiB, in buffers that grow by doubling, take 13
- * MiB.
- */
+/** Allowed growth of heap and buffers. A hundred unfinished lines of 64 KiB, in buffers that grow by doubling, take 13 MiB. */
 const HELD_BYTES_MAX = 16 << 20;
 /**
  * Allowed growth of resident memory. Generous, because how much freed memory the allocator retains depends on the order

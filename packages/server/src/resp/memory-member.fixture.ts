@@ -174,10 +174,7 @@ export class MemoryMember implements MemberApi {
     this.#answer(() => handler.onPut(tag, written ?? this.#write(request)));
   }
 
-  /**
-   * Fake conditional write, without Paxos. Fails unless `decidesConditionals` is set, or the key is in the system
-   * namespace.
-   */
+  /** Fake conditional write, without Paxos. Fails unless `decidesConditionals` is set, or the key is in the system namespace. */
   conditional(request: ConditionalRequest, handler: ConditionalHandler, tag: number): void {
     if (request.namespace === SYSTEM_NAMESPACE) {
       this.#agreed.conditional(request, handler, tag);
@@ -444,9 +441,7 @@ export class MemoryMember implements MemberApi {
     answer?.();
   }
 
-  /**
-   * Adds a version beside the key's existing ones, as if it had been written on the other side of a network partition.
-   */
+  /** Adds a version beside the key's existing ones, as if it had been written on the other side of a network partition. */
   addSibling(key: string, value: string): void {
     const versions = this.#records.get(key) ?? [];
     this.#records.set(key, [this.#version("value", Buffer.from(value), 0), ...versions]);

@@ -1,6 +1,4 @@
-/**
- * Tests large reads over many connections: the bytes being read at a time are bounded, and every client gets a reply.
- */
+/** Tests large reads over many connections: the bytes being read at a time are bounded, and every client gets a reply. */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { untilTrue } from "@kvorum/testkit";
 import { describe, expect, test } from "vitest";

@@ -51,9 +51,7 @@ export interface RespServerOptions {
   readonly slowRequestMs: number;
   /** Whether FLUSHALL and FLUSHDB are enabled. */
   readonly allowFlush: boolean;
-  /**
-   * Password of the user `default` until the cluster has stored that user. Null if no password is needed until then.
-   */
+  /** Password of the user `default` until the cluster has stored that user. Null if no password is needed until then. */
   readonly firstPassword?: string | null;
   /** Path of this member's local copy of the users. Null to keep no copy. */
   readonly usersFile?: string | null;
@@ -212,10 +210,7 @@ export class RespServer implements CommandContext {
     });
   }
 
-  /**
-   * Stops listening, and closes each connection once its commands in flight are answered, or after `graceMs` at the
-   * latest.
-   */
+  /** Stops listening, and closes each connection once its commands in flight are answered, or after `graceMs` at the latest. */
   close(graceMs = CLOSE_GRACE_MS): Promise<void> {
     for (const connection of this.#connections) connection.closeAfterReplies();
     this.#door?.close();
@@ -232,10 +227,7 @@ export class RespServer implements CommandContext {
     });
   }
 
-  /**
-   * Runs at the end of each event-loop turn: enforces the memory budgets, sends replies and resumes waiting
-   * connections.
-   */
+  /** Runs at the end of each event-loop turn: enforces the memory budgets, sends replies and resumes waiting connections. */
   flush(): void {
     this.meter.onTurnEnd();
     this.#relieve();
@@ -394,10 +386,7 @@ export class RespServer implements CommandContext {
   }
 }
 
-/**
- * Returns a function that gives a connection's unsent bytes if its client has read nothing since `sinceMs`, and 0
- * otherwise.
- */
+/** Returns a function that gives a connection's unsent bytes if its client has read nothing since `sinceMs`, and 0 otherwise. */
 function unreadSince(sinceMs: number): (connection: Connection) => number {
   return (connection) => (connection.stuckMs <= sinceMs ? connection.unsentBytes : 0);
 }

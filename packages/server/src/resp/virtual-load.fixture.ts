@@ -58,9 +58,7 @@ class VirtualSocket extends EventEmitter {
   }
 }
 
-/**
- * A client's behaviour: how many requests it sends in the next millisecond, given its number of unanswered requests.
- */
+/** A client's behaviour: how many requests it sends in the next millisecond, given its number of unanswered requests. */
 export type Pattern = (unanswered: number) => number;
 
 class VirtualClient {

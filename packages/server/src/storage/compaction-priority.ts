@@ -1,22 +1,16 @@
 /**
- * Lowers the priority of RocksDB's compaction threads (`rocksdb:low`), so that requests come first. Linux has
- * priorities per thread (setpriority(2)). RocksDB's own `LowerThreadPoolCPUPriority` is not available in its Node
- * library.
+ * Lowers the priority of RocksDB's compaction threads (`rocksdb:low`), so that requests come first. Linux has priorities per thread
+ * (setpriority(2)). RocksDB's own `LowerThreadPoolCPUPriority` is not available in its Node library.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { constants, getPriority, setPriority } from "node:os";
 
 const TASKS = "/proc/self/task";
 const COMPACTING = /^rocksdb:low/;
-/**
- * Added to the process's nice value. A compaction thread then gets about a tenth of a contended core, and all of an
- * idle one.
- */
+/** Added to the process's nice value. A compaction thread then gets about a tenth of a contended core, and all of an idle one. */
 const NICER_BY = 10;
 
-/**
- * Returns the number of compaction threads found. On systems without `/proc/self/task`, returns 0 and changes nothing.
- */
+/** Returns the number of compaction threads found. On systems without `/proc/self/task`, returns 0 and changes nothing. */
 export function lowerCompactionPriority(): number {
   const threads = compactingThreads();
   const nice = Math.min(constants.priority.PRIORITY_LOW, getPriority() + NICER_BY);

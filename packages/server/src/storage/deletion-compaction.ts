@@ -22,10 +22,7 @@ export class DeletionCompaction {
   readonly #db: RocksDB;
   /** Rows that were deleted since the last compaction. */
   #rows = 0;
-  /**
-   * Value of `#rows` at which the next compaction is considered. Grows while the database is too large for one to pay
-   * off.
-   */
+  /** Value of `#rows` at which the next compaction is considered. Grows while the database is too large for one to pay off. */
   #enough = ROWS;
   #isBusy = false;
   #timer: NodeJS.Timeout | null = null;

@@ -22,10 +22,7 @@ import { readPage } from "./rocks-page.ts";
 const CORRUPTION_FILE = "engine-corrupt";
 const ROWS_MAX = 4_096;
 const BYTES_MAX = 4 * 1024 * 1024;
-/**
- * Length of the key prefix (key space, slot and hash) that is searched to find the next readable key after a corrupt
- * block.
- */
+/** Length of the key prefix (key space, slot and hash) that is searched to find the next readable key after a corrupt block. */
 const PREFIX_BYTES = 5;
 const END = 256 ** PREFIX_BYTES;
 
@@ -126,10 +123,7 @@ async function copyReadable(source: RocksDB, Library: typeof RocksDB, to: string
   return { rows, gaps };
 }
 
-/**
- * Finds the smallest key prefix after `key` at which a read succeeds, even with no rows. Null if nothing further is
- * readable.
- */
+/** Finds the smallest key prefix after `key` at which a read succeeds, even with no rows. Null if nothing further is readable. */
 async function readableAfter(source: RocksDB, key: Bytes): Promise<Bytes | null> {
   let bad = numberOf(key);
   let good = 0;

@@ -53,16 +53,10 @@ export class NodeFiles implements Files {
   /** Maps each open file to the offset of its next write, or to null if writes append. */
   readonly #open = new Map<FileHandle, number | null>();
   readonly #nowMs: () => number;
-  /**
-   * Until this time all writes go to the thread pool, because synchronous writes have used up their share of the event
-   * loop.
-   */
+  /** Until this time all writes go to the thread pool, because synchronous writes have used up their share of the event loop. */
   #inlineFromMs = -Infinity;
 
-  /**
-   * `onAnswered` is called after each completion has been delivered to its handler. Throws if the directory cannot be
-   * opened.
-   */
+  /** `onAnswered` is called after each completion has been delivered to its handler. Throws if the directory cannot be opened. */
   constructor(dir: string, onAnswered: () => void, nowMs = () => performance.now()) {
     this.#nowMs = nowMs;
     this.#dir = dir;

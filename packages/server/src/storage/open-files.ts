@@ -13,9 +13,7 @@ const FILE_BYTES = 64 * 1024 * 1024;
 /** Warn at this fraction of the engine's open-file limit, before reads get slow. */
 const WARNING_SHARE = 0.8;
 
-/**
- * How many files the engine may keep open: half of the process's limit. `limits` is the text of `/proc/self/limits`.
- */
+/** How many files the engine may keep open: half of the process's limit. `limits` is the text of `/proc/self/limits`. */
 export function engineFilesMax(limits = ownLimits()): number {
   const soft = /^Max open files +(\d+)/m.exec(limits)?.[1];
   return Math.min(FILES_MAX, Math.floor(Number(soft ?? LIMIT_UNKNOWN) / 2));

@@ -41,8 +41,7 @@ import { staggerOf } from "./stagger.ts";
 const DIR_MODE = 0o700;
 const GAPS_FILE = "engine-gaps";
 /**
- * Names allowed, besides a secret file, in a directory that has no identity yet: leftovers of an earlier start, and
- * `lost+found`.
+ * Names allowed, besides a secret file, in a directory that has no identity yet: leftovers of an earlier start, and `lost+found`.
  */
 const UNCLAIMED = new Set([
   "engine",
@@ -78,10 +77,7 @@ export interface OpenedStorage {
   readonly engine: RocksEngine;
   readonly report: RecoveryReport;
   readonly doubt: Doubt | null;
-  /**
-   * Flushes and closes the storage; no appends may follow. After a storage failure, exit the process instead of calling
-   * this.
-   */
+  /** Flushes and closes the storage; no appends may follow. After a storage failure, exit the process instead of calling this. */
   readonly close: () => Promise<void>;
 }
 
@@ -220,10 +216,9 @@ function closeJournal(storage: JournaledStorage): Promise<void> {
 }
 
 /**
- * Whether the engine may have a gap in its writes. RocksDB starts a second write-ahead log while it flushes the first.
- * Neither is fsynced, so a power cut can keep the second and lose the end of the first. RocksDB notices that only if a
- * write was torn, and it merges the logs when it opens. So a marker file records that there were several logs, until a
- * start has completed.
+ * Whether the engine may have a gap in its writes. RocksDB starts a second write-ahead log while it flushes the first. Neither is
+ * fsynced, so a power cut can keep the second and lose the end of the first. RocksDB notices that only if a write was torn, and it
+ * merges the logs when it opens. So a marker file records that there were several logs, until a start has completed.
  */
 function noteGaps(place: string, path: string): boolean {
   const file = join(place, GAPS_FILE);

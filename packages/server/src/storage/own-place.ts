@@ -32,8 +32,7 @@ export const USERS_FILE = "users.json";
 const LACKS = "lacks something: ";
 
 /**
- * How often the mark is replaced. A copy made within this time before a crash, and restored over the directory, goes
- * undetected.
+ * How often the mark is replaced. A copy made within this time before a crash, and restored over the directory, goes undetected.
  */
 const RENEW_EVERY_MS = 5_000;
 
@@ -53,8 +52,7 @@ export function doubtAbout(dir: string): Doubt | null {
 }
 
 /**
- * Records that the directory has lost acknowledged data, for `doubtAbout` to report at startup. `why` is a clause for
- * the message.
+ * Records that the directory has lost acknowledged data, for `doubtAbout` to report at startup. `why` is a clause for the message.
  */
 export function noteLoss(dir: string, why: string): void {
   writeDurably(join(dir, PLACE_FILE), () => `${LACKS}${why}\n`);
@@ -109,10 +107,7 @@ async function synced(
   }
 }
 
-/**
- * Returns the mark's content (`text`) and the content that would match its inode (`own`). Null if the file does not
- * exist.
- */
+/** Returns the mark's content (`text`) and the content that would match its inode (`own`). Null if the file does not exist. */
 function readMark(path: string): { readonly text: string; readonly own: string } | null {
   let descriptor: number;
   try {

@@ -11,9 +11,7 @@ import { engineFilesMax } from "./open-files.ts";
 import { readPage } from "./rocks-page.ts";
 import { loadRocksLibrary } from "./rocks-library.ts";
 
-/**
- * Size of a RocksDB memtable; there are at most two. Larger ones lengthen flushes and raise the member's memory use.
- */
+/** Size of a RocksDB memtable; there are at most two. Larger ones lengthen flushes and raise the member's memory use. */
 const WRITE_BUFFER_BYTES = 16 * 1024 * 1024;
 /** Size limits of one native write batch. Further queued writes go into the next batch. */
 const BATCH_OPERATIONS_MAX = 8192;
@@ -222,8 +220,7 @@ export class RocksEngine implements Engine {
           deleted++;
           this.#writer.tryDelete(key);
         } else if (isRange) this.#writer.tryDeleteRange(key, value);
-        // Pass a pooled copy of the key: native code would move each small key out of V8's heap into an allocation of
-        // its own.
+        // Pass a pooled copy of the key: native code would move each small key out of V8's heap into an allocation of its own.
         else this.#writer.tryPut(transientCopy(key), value);
       }
     }

@@ -15,9 +15,7 @@ export interface ReclaimerParts {
   readonly engine: Pick<RocksEngine, "fileBytes" | "compact">;
   /** Returns the bytes of live records in `slots`, or null while that is unknown. */
   readonly recordBytes: (slots: SlotRange) => number | null;
-  /**
-   * Returns the bytes of live rows other than records: hints, the backlog for other regions, and the conflict ledger.
-   */
+  /** Returns the bytes of live rows other than records: hints, the backlog for other regions, and the conflict ledger. */
   readonly otherBytes: () => number;
   /** How many files the engine may keep open. */
   readonly filesMax: number;
@@ -50,24 +48,13 @@ interface Range {
 const MIB = 1024 * 1024;
 const LOOK_EVERY_MS = 30_000;
 const SLOTS_OF_RANGE = 64;
-/**
- * A range is compacted when its files exceed this multiple of its live bytes. Freeing one byte then rewrites at most
- * two.
- */
+/** A range is compacted when its files exceed this multiple of its live bytes. Freeing one byte then rewrites at most two. */
 const WASTE_FACTOR = 1.5;
-/**
- * Dead bytes that justify a compaction while the engine is idle, that is, while its size is unchanged since the last
- * check.
- */
+/** Dead bytes that justify a compaction while the engine is idle, that is, while its size is unchanged since the last check. */
 const DEAD_BYTES_AT_REST = 4 * MIB;
-/**
- * Dead bytes that justify a compaction while writes continue. RocksDB's own compactions soon remove smaller amounts.
- */
+/** Dead bytes that justify a compaction while writes continue. RocksDB's own compactions soon remove smaller amounts. */
 const DEAD_BYTES_BUSY = 512 * MIB;
-/**
- * Neighbouring ranges share files, so they are compacted together in steps of up to this size. A shutdown waits for one
- * step.
- */
+/** Neighbouring ranges share files, so they are compacted together in steps of up to this size. A shutdown waits for one step. */
 const STEP_BYTES = 256 * MIB;
 
 const FIRST_KEY = Uint8Array.of(0);

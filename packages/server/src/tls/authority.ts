@@ -62,10 +62,7 @@ export async function makeAuthority(cluster: string): Promise<KeyPair> {
   return pemOf(certificate, keys.privateKey);
 }
 
-/**
- * Issues a certificate signed by `authority`. If `authority.cert` holds several certificates, the newest must come
- * first.
- */
+/** Issues a certificate signed by `authority`. If `authority.cert` holds several certificates, the newest must come first. */
 export async function makeCertificate(authority: KeyPair, wish: CertificateWish): Promise<KeyPair> {
   const issuer = new X509Certificate(authority.cert);
   const signingKey = await crypto.subtle.importKey(

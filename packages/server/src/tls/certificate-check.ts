@@ -7,9 +7,7 @@ import { unreadableFile } from "../config/unreadable-file.ts";
 import { certifiedNames, uriOf } from "./certified-name.ts";
 import { type Trial, tryHandshake } from "./trial-handshake.ts";
 
-/**
- * Prefer AES-128, which is cheaper than the default first choice, AES-256. The last two suites are for TLS 1.2 clients.
- */
+/** Prefer AES-128, which is cheaper than the default first choice, AES-256. The last two suites are for TLS 1.2 clients. */
 const CIPHERS = [
   "TLS_AES_128_GCM_SHA256",
   "TLS_AES_256_GCM_SHA384",
@@ -18,10 +16,7 @@ const CIPHERS = [
   "ECDHE-RSA-AES128-GCM-SHA256",
 ].join(":");
 
-/**
- * Advice for a missing or wrong file. It says to copy, because `kvorum certs create` without `ca.key` would create a
- * second CA.
- */
+/** Advice for a missing or wrong file. It says to copy, because `kvorum certs create` without `ca.key` would create a second CA. */
 const COPY = "copy it from where the cluster's certificates are made (kvorum certs create, beside ca.key)";
 export const RENEW = "renew it where ca.key is (kvorum certs create --renew), and copy the new files here";
 

@@ -1,6 +1,4 @@
-/**
- * Writes a cluster's certificate directory: `ca.pem`, its key `ca.key`, and `NAME.pem` and `NAME.key` for each member.
- */
+/** Writes a cluster's certificate directory: `ca.pem`, its key `ca.key`, and `NAME.pem` and `NAME.key` for each member. */
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CA_FILE } from "../config/tls-config.ts";

@@ -16,9 +16,7 @@ const LAST_DAYS = 14;
 export interface CertificateStatus {
   /** Earliest expiry time in the chain of the certificate in use, in ms since 1970. */
   readonly endsMs: number;
-  /**
-   * Why the files on disk are unusable, with advice; empty if they are fine. A restart would have to load these files.
-   */
+  /** Why the files on disk are unusable, with advice; empty if they are fine. A restart would have to load these files. */
   readonly problem: string;
   /** Whether the files have changed since they were last checked. */
   readonly isUnchecked: boolean;
@@ -84,8 +82,7 @@ export class Certificates {
   async #reloadIfChanged(events: Events): Promise<void> {
     this.#warn(events);
     const stamp = stampOf(this.#files);
-    // Certificate and key are replaced one after the other, so reload only when the files are unchanged between two
-    // polls.
+    // Certificate and key are replaced one after the other, so reload only when the files are unchanged between two polls.
     const isSettled = stamp === this.#seen;
     this.#seen = stamp;
     if (this.#isLooking || !isSettled || stamp === this.#stamp) return;
@@ -120,8 +117,7 @@ export class Certificates {
           `${files.ca} lacks the authority of the certificate in use, which other members may still have too; keep both authorities in it until every member uses a certificate of the new one`,
         );
       if (!(await isTrusted(next.pems, old.ca))) {
-        // Keep the old certificate, but trust the new CA at once. Otherwise this member would reject the peers that
-        // switch first.
+        // Keep the old certificate, but trust the new CA at once. Otherwise this member would reject the peers that switch first.
         this.#use(await checkPems({ ...old, ca: next.pems.ca }, files, this.identity));
         throw new Error(
           `${files.cert} is signed by an authority that came with it, which other members may not trust yet; when all of them have the new ${files.ca}, run: touch ${files.cert}`,

@@ -4,10 +4,7 @@
  */
 export type CertificateUse = "member" | "user";
 
-/**
- * Matches one `KIND:value` entry of Node's list of alternative names. Node quotes a value with special characters as
- * JSON.
- */
+/** Matches one `KIND:value` entry of Node's list of alternative names. Node quotes a value with special characters as JSON. */
 const NAME = /([^:,]+):("(?:[^"\\]|\\.)*"|[^,]*)(?:, |$)/gy;
 
 export function uriOf(cluster: string, use: CertificateUse, name: string): string {

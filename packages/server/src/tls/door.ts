@@ -29,10 +29,7 @@ const HUNG_UP =
 export class Door {
   readonly #parts: DoorParts;
   readonly #server: Server;
-  /**
-   * Unfinished connections in order of arrival. Keyed by both endpoint addresses, because the TLS socket is a different
-   * object.
-   */
+  /** Unfinished connections in order of arrival. Keyed by both endpoint addresses, because the TLS socket is a different object. */
   readonly #pending = new Map<string, Socket>();
   #isClosed = false;
 

@@ -15,9 +15,7 @@ import { reasonOf } from "./reasons.ts";
 export type Trial =
   /** `endsMs` is the earliest expiry time in the chain, including the CA, in ms since 1970. */
   | { readonly ok: true; readonly endsMs: number }
-  /**
-   * `role` is the side whose certificate failed. `code` is OpenSSL's code, such as `INVALID_PURPOSE`, or its message.
-   */
+  /** `role` is the side whose certificate failed. `code` is OpenSSL's code, such as `INVALID_PURPOSE`, or its message. */
   | { readonly ok: false; readonly role: "server" | "client"; readonly code: string };
 
 /** Runs a handshake in which both sides present `options.cert` and verify the other side against `options.ca`. */

@@ -36,9 +36,8 @@ function handleOf(socket: Socket): Handle | null {
 }
 
 /**
- * Delivers the socket's input to `onBytes` instead of `data` events. The bytes are valid only until the callback
- * returns. `pause`, `resume` and other events work as before. Returns false if this is not possible; the caller must
- * then listen for `data`.
+ * Delivers the socket's input to `onBytes` instead of `data` events. The bytes are valid only until the callback returns. `pause`,
+ * `resume` and other events work as before. Returns false if this is not possible; the caller must then listen for `data`.
  */
 export function readDirectly(socket: Socket, onBytes: (bytes: Uint8Array) => void): boolean {
   const handle = handleOf(socket);

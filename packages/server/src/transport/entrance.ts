@@ -1,7 +1,4 @@
-/**
- * Authenticates incoming peer connections: by TLS certificate or, where plaintext is allowed, by proof of the cluster
- * secret.
- */
+/** Authenticates incoming peer connections: by TLS certificate or, where plaintext is allowed, by proof of the cluster secret. */
 import type { Socket } from "node:net";
 import { certifiedNames } from "../tls/certified-name.ts";
 import type { Certificates } from "../tls/certificates.ts";

@@ -40,10 +40,7 @@ export class Packing {
     return new Packing(socket, onBytes);
   }
 
-  /**
-   * Starts decompressing an accepted connection if `first`, its first bytes, begin with the preface. Otherwise returns
-   * null.
-   */
+  /** Starts decompressing an accepted connection if `first`, its first bytes, begin with the preface. Otherwise returns null. */
   static accept(socket: Socket, first: Uint8Array, onBytes: (chunk: Uint8Array) => void): Packing | null {
     if (!PREFACE.equals(first.subarray(0, PREFACE.length))) return null;
     const packing = new Packing(socket, onBytes);
@@ -51,9 +48,7 @@ export class Packing {
     return packing;
   }
 
-  /**
-   * Whether `first` is an incomplete preface, so that more bytes are needed to tell if the connection is compressed.
-   */
+  /** Whether `first` is an incomplete preface, so that more bytes are needed to tell if the connection is compressed. */
   static mayBegin(first: Uint8Array): boolean {
     return first.length < PREFACE.length && PREFACE.subarray(0, first.length).equals(first);
   }

@@ -60,10 +60,7 @@ export class SecretProof {
     return new Uint8Array(this.#input);
   }
 
-  /**
-   * Consumes the other side's nonce and replies to it. Returns false if the nonce is incomplete or the magic bytes are
-   * wrong.
-   */
+  /** Consumes the other side's nonce and replies to it. Returns false if the nonce is incomplete or the magic bytes are wrong. */
   #takeNumber(): boolean {
     const headBytes = this.#role === "listener" ? MAGIC.length : 0;
     if (this.#isForeign() || this.#input.length < headBytes + NUMBER_BYTES) return false;

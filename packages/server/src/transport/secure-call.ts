@@ -15,10 +15,7 @@ export interface SecureCall {
   readonly lookup: LookupFunction;
   readonly msMax: number;
   readonly onUp: (socket: TLSSocket, certified: readonly string[]) => void;
-  /**
-   * Called once if the connection fails. `isPlain` means that the peer reset the connection, as a member without TLS
-   * does.
-   */
+  /** Called once if the connection fails. `isPlain` means that the peer reset the connection, as a member without TLS does. */
   readonly onFailed: (reason: string, isPlain: boolean) => void;
 }
 
@@ -35,8 +32,7 @@ export function callSecurely(call: SecureCall): TLSSocket {
     ...address,
     lookup: call.lookup,
     secureContext: certificates.context,
-    // Verify the member name in the certificate instead of the host name, because members can move between machines
-    // (ADR 29).
+    // Verify the member name in the certificate instead of the host name, because members can move between machines (ADR 29).
     servername: "",
     checkServerIdentity: (_host, { subjectaltname }) =>
       certifiedNames(subjectaltname, cluster, "member").length === 0 ? new Error(NO_MEMBER) : undefined,

@@ -35,10 +35,7 @@ export class TcpLink implements LinkWriter, SendHandler {
   readonly #pool: SendPool;
   #buffer: SendBuffer | null = null;
   #unsent = 0;
-  /**
-   * Time (`performance.now()`) of the last completed write, or of when output began to queue. Used to detect a stuck
-   * socket.
-   */
+  /** Time (`performance.now()`) of the last completed write, or of when output began to queue. Used to detect a stuck socket. */
   #progressMs = 0;
 
   constructor(id: LinkId, peer: MemberId, socket: Socket, pool: SendPool) {

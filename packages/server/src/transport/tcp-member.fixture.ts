@@ -1,6 +1,4 @@
-/**
- * A test member that has only the peer links, over real sockets, and records the messages and events that it receives.
- */
+/** A test member that has only the peer links, over real sockets, and records the messages and events that it receives. */
 import { eventually } from "@kvorum/testkit";
 import {
   type Address,
@@ -136,10 +134,7 @@ export class TcpMember implements MessageHandler, PeerEvents {
     this.turn.add(() => this.transport.flush());
   }
 
-  /**
-   * Wraps the transport to dial the addresses in `addresses`. The system chooses the ports, so those in the topology
-   * are wrong.
-   */
+  /** Wraps the transport to dial the addresses in `addresses`. The system chooses the ports, so those in the topology are wrong. */
   #byAddress(): Transport {
     const { transport } = this;
     return {

@@ -29,10 +29,7 @@ import type { Turn } from "./turn.ts";
 export interface TcpLimits {
   /** Backpressure limit: while a link has more unsent bytes than this, `writer` returns null. */
   readonly unsentBytesMax: number;
-  /**
-   * Limit on accepted connections that are unauthenticated, or that core has not answered yet. A further one closes the
-   * oldest.
-   */
+  /** Limit on accepted connections that are unauthenticated, or that core has not answered yet. A further one closes the oldest. */
   readonly strangersMax: number;
   readonly dialMsMax: number;
   /** How long a link that core has closed may take to send its remaining output. */
@@ -61,10 +58,7 @@ export interface TcpTransportParts {
   readonly turn: Turn;
   /** The cluster secret, which authenticates plaintext links. If null, only TLS links are allowed. */
   readonly secret: Buffer | null;
-  /**
-   * If set, peers are dialed over TLS. A peer without TLS is then dialed again in plaintext, provided that `secret` is
-   * set.
-   */
+  /** If set, peers are dialed over TLS. A peer without TLS is then dialed again in plaintext, provided that `secret` is set. */
   readonly certificates?: Certificates | null;
   /** Called when the other end of an accepted or dialed connection fails to authenticate, possibly very often. */
   readonly onRefused?: (reason: string, address: string) => void;
@@ -93,8 +87,7 @@ export class TcpTransport implements Transport {
   /** Bytes carried by dialed links that have since closed, by peer. */
   readonly #carried = new Map<MemberId, number>();
   /**
-   * Peers that closed a compressed link without sending anything, as another release might. They are redialed without
-   * compression.
+   * Peers that closed a compressed link without sending anything, as another release might. They are redialed without compression.
    */
   readonly #unpacked = new Set<MemberId>();
   /** Read buffer shared by all dialed links. Sharing is safe because each read is consumed before the next begins. */
@@ -179,10 +172,7 @@ export class TcpTransport implements Transport {
     else if (secret !== null) this.#connect(secret, peer, lane, at);
   }
 
-  /**
-   * Dials `peer` at `address` from now on. Existing dialed links to it are closed at the end of this turn, and core
-   * redials.
-   */
+  /** Dials `peer` at `address` from now on. Existing dialed links to it are closed at the end of this turn, and core redials. */
   callAt(peer: MemberId, address: Address): void {
     this.#overrides.set(peer, address);
     this.#rerouted.add(peer);
@@ -193,8 +183,7 @@ export class TcpTransport implements Transport {
     const link = this.#links.get(id);
     if (link === undefined || link.closing || link.unsent > this.#limits.unsentBytesMax) return null;
     if (link.stranger) {
-      // Core writes only to links that have identified themselves, so this link no longer counts against
-      // `strangersMax`.
+      // Core writes only to links that have identified themselves, so this link no longer counts against `strangersMax`.
       link.stranger = false;
       this.#strangers.delete(link);
     }
@@ -339,10 +328,7 @@ export class TcpTransport implements Transport {
     });
   }
 
-  /**
-   * Handles raw bytes from the socket: detects the compression preface, decompresses if needed, and passes them to
-   * core.
-   */
+  /** Handles raw bytes from the socket: detects the compression preface, decompresses if needed, and passes them to core. */
   #taken(link: TcpLink, chunk: Uint8Array): void {
     const { first } = link;
     if (first !== null) {

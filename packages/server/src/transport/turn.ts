@@ -18,8 +18,7 @@ export class Turn {
   };
 
   /**
-   * `onFailure` receives the first error that core throws. It must end the process, because core's state can no longer
-   * be trusted.
+   * `onFailure` receives the first error that core throws. It must end the process, because core's state can no longer be trusted.
    */
   constructor(onFailure: (error: unknown) => void) {
     this.#onFailure = onFailure;

@@ -1,7 +1,4 @@
-/**
- * Tests the convergence, recovery, placement and disk checkers on the disks of a small cluster that has written one
- * key.
- */
+/** Tests the convergence, recovery, placement and disk checkers on the disks of a small cluster that has written one key. */
 import * as core from "@kvorum/core";
 import { beforeAll, describe, expect, test } from "vitest";
 import { replicasOfKey, replicasOfSlot } from "../phases/keys.ts";

@@ -32,10 +32,7 @@ export interface Snapshot {
   readonly applyingUs: ReadonlyMap<MemberId, number>;
 }
 
-/**
- * Pass the same `found` cache for all snapshots of a run, because most rows stay unchanged from one snapshot to the
- * next.
- */
+/** Pass the same `found` cache for all snapshots of a run, because most rows stay unchanged from one snapshot to the next. */
 export function checkDisks(
   history: History,
   { atUs, disks, applyingUs }: Snapshot,
@@ -60,9 +57,7 @@ export function checkDisks(
 /** The context of each record, keyed by its storage key as a string; null for a corrupt record. */
 type Contexts = ReadonlyMap<string, Bytes | null>;
 
-/**
- * Caches decoded contexts and key strings by object identity. The rows must not be mutated while the cache is in use.
- */
+/** Caches decoded contexts and key strings by object identity. The rows must not be mutated while the cache is in use. */
 export class FoundRecords {
   readonly #contexts = new Map<Rows, Contexts>();
   readonly #contextOf = new Map<Bytes, Bytes | null>();

@@ -1,6 +1,5 @@
 /**
- * Checks that each member reports the true number of live keys. Members answer from counters that replicas update with
- * every write.
+ * Checks that each member reports the true number of live keys. Members answer from counters that replicas update with every write.
  */
 import { type MemberId, hasLive, isRecordKey, namespaceOfRecordKey } from "@kvorum/core";
 import { type Violation, violation } from "../history/history.ts";

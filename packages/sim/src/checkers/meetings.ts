@@ -1,7 +1,4 @@
-/**
- * For each read, finds the acknowledged writes that it must reflect ("meet"). Results are cached and shared by the
- * checkers.
- */
+/** For each read, finds the acknowledged writes that it must reflect ("meet"). Results are cached and shared by the checkers. */
 import { type History, type Operation, mustMeet } from "../history/history.ts";
 
 export class Meetings {

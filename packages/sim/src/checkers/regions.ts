@@ -1,7 +1,6 @@
 /**
- * Projects a history onto one region, to check the guarantees that the region gives its own clients. They do not wait
- * for other regions, so a write in another region may become visible at any time or never, like a write with an unknown
- * outcome.
+ * Projects a history onto one region, to check the guarantees that the region gives its own clients. They do not wait for other
+ * regions, so a write in another region may become visible at any time or never, like a write with an unknown outcome.
  */
 import type { MemberId } from "@kvorum/core";
 import type { History, Operation } from "../history/history.ts";

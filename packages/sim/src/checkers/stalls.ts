@@ -6,10 +6,7 @@ import { type Violation, violation } from "../history/history.ts";
 import type { SimProcess } from "../world/sim-member.ts";
 import type { World } from "../world/world.ts";
 
-/**
- * Heartbeats allowed beyond `diskStallMs`: one for the member to see the pending call, and the rest because timers fire
- * late.
- */
+/** Heartbeats allowed beyond `diskStallMs`: one for the member to see the pending call, and the rest because timers fire late. */
 const BEATS_MORE = 4;
 
 export class StallChecker {

@@ -95,10 +95,7 @@ export class Supersession {
     return expiryMs !== 0 && expiryMs + this.#forgetsAfterUs / 1_000 < Math.max(...clocksMs);
   }
 
-  /**
-   * The ids of all writes that `read` saw or that are in `also`, and of all writes that these may have replaced,
-   * transitively.
-   */
+  /** The ids of all writes that `read` saw or that are in `also`, and of all writes that these may have replaced, transitively. */
   accountedFor(read: Operation, also: readonly Operation[] = []): ReadonlySet<OperationId> {
     /**
      * For each write reached: the time before which another write must have begun for this write to have seen it, as

@@ -58,10 +58,7 @@ export function runRegression(name: string, options: OneOptions): Promise<boolea
   return runOne(regression.seed, options, () => regression.options);
 }
 
-/**
- * Shrinks a failing seed, and saves the result as a regression if `save` is a name. Returns false if the seed does not
- * fail.
- */
+/** Shrinks a failing seed, and saves the result as a regression if `save` is a name. Returns false if the seed does not fail. */
 export async function shrinkOne(seed: number, planted: string | null, save: string | null): Promise<boolean> {
   if (save !== null && !isRegressionName(save))
     throw new UsageError(`a regression is named like its bug, as in "scan-skips-a-key", not "${save}"`);

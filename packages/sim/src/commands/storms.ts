@@ -1,6 +1,4 @@
-/**
- * Runs many seeds of a storm: a randomized scenario that constantly injects the faults that matter to one mechanism.
- */
+/** Runs many seeds of a storm: a randomized scenario that constantly injects the faults that matter to one mechanism. */
 import * as core from "@kvorum/core";
 import { forgettingStorm } from "../storms/forgetting.ts";
 import { memberStorm } from "../storms/members.ts";

@@ -18,9 +18,7 @@ export function isAnythingCorrupt(world: World): boolean {
   );
 }
 
-/**
- * Corrupts a record of member `id`, or makes one read of it fail. Returns false if no record can be corrupted safely.
- */
+/** Corrupts a record of member `id`, or makes one read of it fail. Returns false if no record can be corrupted safely. */
 export function corruptRecord(world: World, id: MemberId, random: Prng): boolean {
   const { disk } = world.member(id);
   const candidates = disk.engineRows().filter((row) => mayGoBad(world, id, row));

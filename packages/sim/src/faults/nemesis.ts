@@ -1,7 +1,6 @@
 /**
- * Injects the faults of a seed; one injected fault is a "strike". Each fault class has its own random stream and
- * timing, so that removing one class does not change the others. Each fault ends after a while, and `World.healAll`
- * ends all of them.
+ * Injects the faults of a seed; one injected fault is a "strike". Each fault class has its own random stream and timing, so that
+ * removing one class does not change the others. Each fault ends after a while, and `World.healAll` ends all of them.
  */
 import type { TopologyRequest, MemberId, Prng } from "@kvorum/core";
 import { between, exponential, oneIn, pick } from "../world/draws.ts";
@@ -59,8 +58,7 @@ export class Nemesis {
   }
 
   /**
-   * Numbers the next strike and returns false if it is in `skippedStrikes`. Shrinking skips strikes to find out which
-   * ones matter.
+   * Numbers the next strike and returns false if it is in `skippedStrikes`. Shrinking skips strikes to find out which ones matter.
    */
   mayStrike(): boolean {
     return !this.#skipped.has(++this.#number);
@@ -95,9 +93,7 @@ class Striker implements Target {
   readonly #world: World;
   /** The random stream for the intervals between strikes. */
   readonly #rhythm: Prng;
-  /**
-   * The random stream for the current strike. Each strike has its own, so that skipping one does not change the others.
-   */
+  /** The random stream for the current strike. Each strike has its own, so that skipping one does not change the others. */
   #random: Prng;
   readonly #nemesis: Nemesis;
   #strikes = 0;
@@ -217,10 +213,7 @@ class Striker implements Target {
     });
   }
 
-  /**
-   * The directed links across the border of the region of member `id`: at random the outbound ones, the inbound ones,
-   * or both.
-   */
+  /** The directed links across the border of the region of member `id`: at random the outbound ones, the inbound ones, or both. */
   #borderOf(id: MemberId): (readonly [MemberId, MemberId])[] {
     const inside = this.#world.regionOf(id);
     const outside = this.#world.ids.filter((other) => !inside.includes(other));
@@ -263,9 +256,7 @@ class Striker implements Target {
     });
   }
 
-  /**
-   * Hangs a disk while its process keeps running and answering pings. Some hangs end before the member notices them.
-   */
+  /** Hangs a disk while its process keeps running and answering pings. Some hangs end before the member notices them. */
   #hungDisk(): void {
     const { disk } = this.#world.member(this.#anyone());
     disk.hang(pick<Hang>(this.#random, ["syncs", "syncs", "reads", "all"]));
@@ -282,10 +273,7 @@ class Striker implements Target {
     });
   }
 
-  /**
-   * Fails one file call, so that the member stops itself, and restarts it later. Often the machine also loses power
-   * soon after.
-   */
+  /** Fails one file call, so that the member stops itself, and restarts it later. Often the machine also loses power soon after. */
   #failedIo(): void {
     const machine = this.#world.member(this.#anyone());
     machine.disk.failNext(pick(this.#random, FAILING));
@@ -294,9 +282,7 @@ class Striker implements Target {
     this.#later(between(this.#random, 100_000, this.#mendUsMax), () => machine.boot());
   }
 
-  /**
-   * Corrupts a record, unless a disk has been lost: data held only by the lost disk and the corrupt copy would be gone.
-   */
+  /** Corrupts a record, unless a disk has been lost: data held only by the lost disk and the corrupt copy would be gone. */
   #corruption(): boolean {
     if (this.#world.lasting.length < this.#world.ids.length) return false;
     const id = this.#anyone();
@@ -324,10 +310,7 @@ class Striker implements Target {
     this.#world.member(this.#anyone()).stepClock(between(this.#random, -CLOCK_SPREAD_MS, CLOCK_SPREAD_MS));
   }
 
-  /**
-   * Sets a clock one hour ahead or back, and corrects it after a while. In half of the cases the member restarts in
-   * between.
-   */
+  /** Sets a clock one hour ahead or back, and corrects it after a while. In half of the cases the member restarts in between. */
   #clockLeap(): boolean {
     const machine = this.#world.member(this.#anyone());
     const before = machine.clock.offsetMs;
@@ -363,10 +346,7 @@ class Striker implements Target {
     return true;
   }
 
-  /**
-   * Typical upper bound on a fault's duration. Frequent faults must be short, or the cluster would hardly ever serve
-   * requests.
-   */
+  /** Typical upper bound on a fault's duration. Frequent faults must be short, or the cluster would hardly ever serve requests. */
   get #mendUsMax(): number {
     return this.#world.options.faultEveryUs;
   }
@@ -382,9 +362,7 @@ class Striker implements Target {
     act(a, ((a - 1 + between(this.#random, 1, count - 1)) % count) + 1);
   }
 
-  /**
-   * Schedules `mend`, which is skipped if the nemesis has stopped by then: `World.healAll` ends the remaining faults.
-   */
+  /** Schedules `mend`, which is skipped if the nemesis has stopped by then: `World.healAll` ends the remaining faults. */
   #later(delayUs: number, mend: () => void): void {
     const onDue = (): void => {
       if (!this.#nemesis.isOver) mend();

@@ -1,15 +1,13 @@
 /**
- * The history of operations as clients saw them. Apart from disk contents, checkers may look at nothing else. A put
- * writes its operation id as its value, so that every value identifies its write. Tombstones carry no bytes and cannot
- * be told apart.
+ * The history of operations as clients saw them. Apart from disk contents, checkers may look at nothing else. A put writes its
+ * operation id as its value, so that every value identifies its write. Tombstones carry no bytes and cannot be told apart.
  */
 import type { Dot, Durability, MemberId } from "@kvorum/core";
 
 export type OperationId = number;
 
 /**
- * How an operation ended. `failed`: definitely nothing was written. `unknown`: the write may have taken effect, or may
- * do so later.
+ * How an operation ended. `failed`: definitely nothing was written. `unknown`: the write may have taken effect, or may do so later.
  */
 export type Ending = "running" | "ok" | "failed" | "unknown";
 
@@ -26,9 +24,7 @@ export interface Operation {
   /** For a get: whether it used `REPAIR before`, and so was answered only once `replicas` replicas held its result. */
   readonly levelsFirst: boolean;
   readonly durability: Durability;
-  /**
-   * For a write: the get or acknowledged write whose context token it carried. Null for an overwrite without a token.
-   */
+  /** For a write: the get or acknowledged write whose context token it carried. Null for an overwrite without a token. */
   readonly contextOf: OperationId | null;
   /**
    * Whether this is a conditional write. A majority decides it, so it has seen every version that any majority of the
@@ -37,10 +33,7 @@ export interface Operation {
   readonly isConditional: boolean;
   /** Whether the write carried the token of another key, and so must be refused. */
   readonly isForeign: boolean;
-  /**
-   * For a put to a set: the elements written, including the put's own id. For a get: the union of all elements
-   * returned.
-   */
+  /** For a put to a set: the elements written, including the put's own id. For a get: the union of all elements returned. */
   elements: readonly number[];
   readonly timeoutUs: number;
   /**
@@ -51,8 +44,7 @@ export interface Operation {
   readonly excuses: readonly string[];
   readonly invokedUs: number;
   /**
-   * End time. Infinity while the operation runs or if its outcome is unknown, because it may then take effect at any
-   * later time.
+   * End time. Infinity while the operation runs or if its outcome is unknown, because it may then take effect at any later time.
    */
   endedUs: number;
   ending: Ending;
@@ -64,10 +56,7 @@ export interface Operation {
   wasLate: boolean;
   /** True if the write was acknowledged without writing anything: a delete that found nothing to remove. */
   wroteNothing: boolean;
-  /**
-   * From the receipt of an acknowledged write: the replicas that hold it, the fallbacks that hold it (`standIns`), and
-   * its dot.
-   */
+  /** From the receipt of an acknowledged write: the replicas that hold it, the fallbacks that hold it (`standIns`), and its dot. */
   holders: readonly MemberId[];
   standIns: readonly MemberId[];
   dot: Dot | null;
@@ -79,9 +68,7 @@ export interface Operation {
   tombstones: number;
   /** For a put: its expiry time in ms since 1970; 0 if it never expires. */
   expiryMs: number;
-  /**
-   * For a get: the subset of `values` reported as expired, and the time (`judgedMs`) against which expiry was judged.
-   */
+  /** For a get: the subset of `values` reported as expired, and the time (`judgedMs`) against which expiry was judged. */
   expired: readonly OperationId[];
   judgedMs: number;
   /** For a get: the replicas whose replies make up the answer. */
@@ -95,10 +82,7 @@ export interface Operation {
   clocksAfterMs: readonly number[];
   /** The highest clock reading seen at any member up to the end of the operation. */
   latestMs: number;
-  /**
-   * For a write: the highest time that its coordinator's own clocks had shown by the end (`SimMember.ownMs`); 0 if
-   * unknown.
-   */
+  /** For a write: the highest time that its coordinator's own clocks had shown by the end (`SimMember.ownMs`); 0 if unknown. */
   ownMs: number;
 }
 
@@ -111,22 +95,13 @@ export interface History {
   readonly walks: readonly Walk[];
   /** The power cuts. After one, a replica may have lost writes that it acknowledged with durability `os`. */
   readonly powerCuts: readonly Loss[];
-  /**
-   * The lost disks. Checkers treat such a member as gone for good, and rely on nothing that it does before it notices
-   * the loss.
-   */
+  /** The lost disks. Checkers treat such a member as gone for good, and rely on nothing that it does before it notices the loss. */
   readonly lostDisks: readonly Loss[];
-  /**
-   * How far a member's clock may be ahead: the drift at which members refuse each other, plus the lead that restarts
-   * can add.
-   */
+  /** How far a member's clock may be ahead: the drift at which members refuse each other, plus the lead that restarts can add. */
   readonly clockBoundMs: number;
   /** The largest possible difference between the wall clocks of two members. */
   readonly clocksApartMs: number;
-  /**
-   * The age at which a tombstone or an expired value may be removed from all replicas. If missing, they are never
-   * removed.
-   */
+  /** The age at which a tombstone or an expired value may be removed from all replicas. If missing, they are never removed. */
   readonly forgetsAfterUs?: number;
 }
 
@@ -162,18 +137,16 @@ export function violation(checker: string, what: string, ...shown: readonly Oper
 }
 
 /**
- * The replicas that acknowledged `write` and must still hold it, or a version that replaced it, at `atUs`. A replica
- * with a corrupt copy still counts, because it serves nothing for the key until it has fetched the copies of all other
- * replicas.
+ * The replicas that acknowledged `write` and must still hold it, or a version that replaced it, at `atUs`. A replica with a corrupt
+ * copy still counts, because it serves nothing for the key until it has fetched the copies of all other replicas.
  */
 export function boundHolders(write: Operation, history: History, atUs: number): readonly MemberId[] {
   return stillBound(write, write.holders, history, atUs);
 }
 
 /**
- * Whether an acknowledged write must be on its replicas once all members are back. Either a replica must still hold it,
- * or a fallback must, which then hands it off. Fallbacks do not count once a disk is lost, because their target may
- * never return.
+ * Whether an acknowledged write must be on its replicas once all members are back. Either a replica must still hold it, or a
+ * fallback must, which then hands it off. Fallbacks do not count once a disk is lost, because their target may never return.
  */
 export function isKept(write: Operation, history: History, atUs: number): boolean {
   if (boundHolders(write, history, atUs).length > 0) return true;

@@ -4,10 +4,7 @@ import { MUTANTS } from "./list.ts";
 import { SEEDS_MAX } from "./mutant.ts";
 import { applyPatch, loadPatchedCore, patched } from "./patched-core.ts";
 
-/**
- * Selected mutants with the checkers that must catch them, so that every checker has one. The full test suite runs all
- * mutants.
- */
+/** Selected mutants with the checkers that must catch them, so that every checker has one. The full test suite runs all mutants. */
 const SEEN_BY: Readonly<Record<string, readonly string[]>> = {
   "a pause makes old requests new": ["deadlines"],
   "ceiling forgotten": ["stops"],
@@ -27,9 +24,7 @@ const SEEN_BY: Readonly<Record<string, readonly string[]>> = {
   "token of another key": ["tokens"],
   "wiped member counts at once": ["recovery"],
 };
-/**
- * Checkers that fail only in scripted schedules (`schedules/planted.test.ts`), or only together with other checkers.
- */
+/** Checkers that fail only in scripted schedules (`schedules/planted.test.ts`), or only together with other checkers. */
 const SEEN_ELSEWHERE = ["agreement", "assertion", "monotonic"];
 
 /**

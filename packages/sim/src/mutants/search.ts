@@ -29,8 +29,7 @@ export async function fly(mutant: Mutant, from: number, seedsMax: number): Promi
 }
 
 /**
- * Prints a table of each mutant, the number of seeds needed to catch it, and the checker that did. Returns true if all
- * were caught.
+ * Prints a table of each mutant, the number of seeds needed to catch it, and the checker that did. Returns true if all were caught.
  */
 export async function searchMutants(from: number, print: (line: string) => void): Promise<boolean> {
   let caught = 0;

@@ -1,7 +1,6 @@
 /**
- * The last phase of a run. All members heal, except those whose disk is lost. Then every key is read from all replicas
- * at every member, written, and read again. If a member's clock got an hour ahead, the cluster stays down until the
- * true time has caught up.
+ * The last phase of a run. All members heal, except those whose disk is lost. Then every key is read from all replicas at every
+ * member, written, and read again. If a member's clock got an hour ahead, the cluster stays down until the true time has caught up.
  */
 import { type MemberId, type Prng, isRecord, isRecordKey } from "@kvorum/core";
 import { checkCaughtUp } from "../checkers/caught-up.ts";
@@ -26,9 +25,7 @@ const HEALING_MS_MAX = 90_000;
 /** A wait that outlasts any client operation and any network retry. */
 const SETTLING_MS = 5_000;
 const MOVING_MS_MAX = 300_000;
-/**
- * Limit on the waits for the topology to settle. One wait is not enough, because a partition moves in several steps.
- */
+/** Limit on the waits for the topology to settle. One wait is not enough, because a partition moves in several steps. */
 const MOVING_ROUNDS_MAX = 20;
 const TIMEOUT_MS = 10_000;
 const CATCHING_UP_MS = 3_700_000;
@@ -128,10 +125,7 @@ export class Afterwards {
     });
   }
 
-  /**
-   * Checks that all replicas are equal after two rounds of anti-entropy, and that further rounds find nothing to
-   * repair.
-   */
+  /** Checks that all replicas are equal after two rounds of anti-entropy, and that further rounds find nothing to repair. */
   #level(): Violation[] {
     const world = this.#world;
     const { exchangeEveryMs } = world.options.limits;
@@ -184,10 +178,7 @@ export class Afterwards {
     });
   }
 
-  /**
-   * Blocks one replica's fsyncs, so that it cannot store a read repair. A read that finds this replica stale must still
-   * finish.
-   */
+  /** Blocks one replica's fsyncs, so that it cannot store a read repair. A read that finds this replica stale must still finish. */
   #readBesideStuckDisk(keys: readonly string[]): void {
     const world = this.#world;
     const key = keys.find((one) => one.startsWith(FAMILIES.register)) ?? "";
@@ -236,8 +227,7 @@ export class Afterwards {
     const machine = lost[0] ?? world.member(between(this.#random, 1, world.ids.length));
     const { id, disk } = machine;
     this.#compareRegions();
-    // Skip the check if no peer remembers this member's directory: a power cut soon after they met may have erased that
-    // record.
+    // Skip the check if no peer remembers this member's directory: a power cut soon after they met may have erased that record.
     if (!world.lasting.some((other) => other !== id && hasMet(world.member(other).disk.rows(), id)))
       return [];
     const copy = copies.get(id);

@@ -14,8 +14,7 @@ test("a replica that has acknowledged a clock from the future is astray, and cou
   const { script, world, key } = formed(core);
   script.ok(script.put(1, key, { replicas: 3 }));
   world.member(1).kill();
-  // Member 3 restarts an hour ahead and mints a timestamp there. Member 2 accepts it, because its own clock is an hour
-  // ahead too.
+  // Member 3 restarts an hour ahead and mints a timestamp there. Member 2 accepts it, because its own clock is an hour ahead too.
   world.member(3).kill();
   for (const id of [2, 3]) world.member(id).stepClock(HOUR_MS);
   world.member(3).boot();

@@ -24,8 +24,7 @@ const TIMEOUT_MS = 5_000;
 const HINTS_ENOUGH = 100;
 
 export function corePhase(world: World, recorder: Recorder, random: Prng): Violation[] {
-  // Skip the phase with moves or several regions: requests then need other members than the replicas that this phase
-  // assumes.
+  // Skip the phase with moves or several regions: requests then need other members than the replicas that this phase assumes.
   if (world.options.faults.includes(MOVES) || (world.options.regions ?? 1) > 1) return [];
   const core = drawCore(world, random);
   if (core.length === 0) return [];
@@ -55,10 +54,7 @@ function drawCore(world: World, random: Prng): readonly MemberId[] {
   return left;
 }
 
-/**
- * The members whose disk is not lost and whose clock is not far ahead. Starts the members in order to read their
- * clocks.
- */
+/** The members whose disk is not lost and whose clock is not far ahead. Starts the members in order to read their clocks. */
 function usableMembers(world: World): readonly MemberId[] {
   for (const id of world.lasting) {
     world.member(id).disk.heal();
@@ -128,8 +124,7 @@ function askFallbacks(
 ): void {
   const { options, topology } = world;
   if (options.workload.fallbacks === "deny") return;
-  // With a small `hintsMax`, fallbacks may refuse the write, and the only member left to ask may be one that never
-  // answers.
+  // With a small `hintsMax`, fallbacks may refuse the write, and the only member left to ask may be one that never answers.
   const full = options.limits.hintsMax < HINTS_ENOUGH ? ["OVERLOADED", "UNKNOWN", "TIMEOUT"] : [];
   for (const [index, key] of keysOf(recorder).entries()) {
     const { fallbacks } = preferenceListOf(topology, slotOf(keyBytes(key)));

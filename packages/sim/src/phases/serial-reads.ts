@@ -1,7 +1,4 @@
-/**
- * After the final healing, reads every key of the serial clients at every member, and increments each counter once
- * more.
- */
+/** After the final healing, reads every key of the serial clients at every member, and increments each counter once more. */
 import type { GetResult, MemberId, OutcomeCode } from "@kvorum/core";
 import type { RegisterAction } from "../checkers/linearizability/register-model.ts";
 import type { World } from "../world/world.ts";
@@ -12,8 +9,7 @@ import { localReplicasOf } from "./keys.ts";
 
 const TIMEOUT_MS = 10_000;
 /**
- * Codes after which a request is retried. For example, a read that meets a corrupt copy may fail while the copy is
- * being replaced.
+ * Codes after which a request is retried. For example, a read that meets a corrupt copy may fail while the copy is being replaced.
  */
 const EXCUSED = ["CORRUPT", "CLOCK"];
 const TRIES = 5;

@@ -1,6 +1,4 @@
-/**
- * A local cluster of real processes that tolerates overlapping faults, and records when members were killed or paused.
- */
+/** A local cluster of real processes that tolerates overlapping faults, and records when members were killed or paused. */
 import type { MemberId } from "@kvorum/core";
 import { LocalCluster, type Verb } from "@kvorum/testkit";
 import { HeldUp } from "./held-up.ts";
@@ -87,10 +85,7 @@ export class DevCluster implements Breakable {
     return this.local.said.split("\n").filter((line) => line.includes(" is gone: "));
   }
 
-  /**
-   * Returns whether the supervisor did it. When faults overlap, the member may have been killed, paused or started
-   * already.
-   */
+  /** Returns whether the supervisor did it. When faults overlap, the member may have been killed, paused or started already. */
   async #do(verb: Verb, member: MemberId): Promise<boolean> {
     const { ok } = await this.local.ask({ verb, member: String(member) });
     return ok;

@@ -1,7 +1,4 @@
-/**
- * Tracks when members were "held up": paused, or killed and not yet restarted. Such a member cannot be expected to
- * answer.
- */
+/** Tracks when members were "held up": paused, or killed and not yet restarted. Such a member cannot be expected to answer. */
 import type { MemberId } from "@kvorum/core";
 
 export class HeldUp {

@@ -92,8 +92,7 @@ function map(fields: Readonly<Record<string, unknown>>): unknown[] {
 }
 
 /**
- * A `Wire` that loses writes: it acknowledges every `loseEvery`-th put without sending it, by replaying the previous
- * put's receipt.
+ * A `Wire` that loses writes: it acknowledges every `loseEvery`-th put without sending it, by replaying the previous put's receipt.
  */
 export class LosingWire implements Wire {
   readonly #wire: Wire;

@@ -120,8 +120,7 @@ export class ProcessCall {
   }
 
   /**
-   * Gives up on the operation and closes the connection, so that a late reply cannot be mistaken for the reply to the
-   * next request.
+   * Gives up on the operation and closes the connection, so that a late reply cannot be mistaken for the reply to the next request.
    */
   #leave(code: string): void {
     this.#parts.wire.hangUp(this.#wish.client, this.#wish.member);

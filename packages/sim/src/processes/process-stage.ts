@@ -67,8 +67,7 @@ export class ProcessStage implements Stage, SerialStage, History {
 
   ask(wish: Wish, asker: Asker): Operation {
     const id = this.operations.length + 1;
-    // Workloads on real members use no TTLs: an expired value is hidden from clients, so it would look like a lost
-    // write.
+    // Workloads on real members use no TTLs: an expired value is hidden from clients, so it would look like a lost write.
     const operation = beginOperation(id, wish, this.#clock.nowUs, []);
     this.operations.push(operation);
     this.#calls.add(new ProcessCall(this.#callParts, operation, wish, asker));
@@ -89,10 +88,7 @@ export class ProcessStage implements Stage, SerialStage, History {
     if (this.#calls.size === 0) for (const resolve of this.#idle.splice(0)) resolve();
   }
 
-  /**
-   * Resolves when no operation is in flight. Every operation ends by itself, at the latest some time after its
-   * deadline.
-   */
+  /** Resolves when no operation is in flight. Every operation ends by itself, at the latest some time after its deadline. */
   finish(): Promise<void> {
     if (this.#calls.size === 0) return Promise.resolve();
     return new Promise((resolve) => this.#idle.push(resolve));

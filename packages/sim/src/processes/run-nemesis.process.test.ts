@@ -1,7 +1,4 @@
-/**
- * Runs a minute of faults against real processes, and checks that the harness notices a cluster that seems to lose
- * writes.
- */
+/** Runs a minute of faults against real processes, and checks that the harness notices a cluster that seems to lose writes. */
 import { readdirSync, rmSync } from "node:fs";
 import { expect, test } from "vitest";
 import { LosingWire } from "./memory-wire.fixture.ts";

@@ -56,8 +56,7 @@ export interface NemesisReport {
 /** Number of replicas of each key, as `kvorum dev` configures it. */
 const REPLICAS = 3;
 /**
- * Duration of one workload. Each has its own keys and history, to keep the checkers fast: they compare all pairs of its
- * operations.
+ * Duration of one workload. Each has its own keys and history, to keep the checkers fast: they compare all pairs of its operations.
  */
 const WORKLOAD_MS = 15_000;
 /** Number of serial clients. They all contend for one string key and one counter. */
@@ -225,10 +224,7 @@ class NemesisRun {
     });
   }
 
-  /**
-   * Waits until the regions have delivered their missed writes to each other, and reports a violation if they do not
-   * converge.
-   */
+  /** Waits until the regions have delivered their missed writes to each other, and reports a violation if they do not converge. */
   async #meet(): Promise<void> {
     if (this.#regions.length === 1) return;
     this.#log("regions meet");

@@ -45,9 +45,7 @@ const CALM_MS_MAX = 5_000;
 const OVERLAP_ONE_IN = 5;
 const REGION_ONE_IN = 2;
 
-/**
- * The kinds to draw from, weighted by repetition: common faults are more likely than those that stop the whole cluster.
- */
+/** The kinds to draw from, weighted by repetition: common faults are more likely than those that stop the whole cluster. */
 const DRAWN: readonly [DrawnKind, ...DrawnKind[]] = [
   ...(["kill-one", "kill-one", "kill-one", "kill-some", "kill-all"] as const),
   ...(["pause", "pause", "pause"] as const),
@@ -106,10 +104,7 @@ function drawStrike(random: Prng, members: readonly MemberId[], holdMsMax: numbe
   }
 }
 
-/**
- * Draws an upper bound for the duration of a cut. Members give up a link after six seconds, so only the long cuts
- * outlast it.
- */
+/** Draws an upper bound for the duration of a cut. Members give up a link after six seconds, so only the long cuts outlast it. */
 function cutMs(random: Prng): number {
   return pick(random, [1_000, 6_000, 30_000]);
 }

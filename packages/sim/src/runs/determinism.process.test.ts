@@ -52,10 +52,7 @@ describe("a seed is the same run in another process", () => {
   let here = "";
   beforeAll(() => void (here = printed({ environment: { TZ: "UTC", LANG: "C" } })));
 
-  /**
-   * Asserts that the output matches the reference run, apart from any trace. A failure names the first checkpoint that
-   * differs.
-   */
+  /** Asserts that the output matches the reference run, apart from any trace. A failure names the first checkpoint that differs. */
   function checkSame(surroundings: Surroundings): void {
     const there = printed(surroundings);
     expect(trailOf(here).checkpoints.length).toBeGreaterThan(5);

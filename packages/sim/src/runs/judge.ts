@@ -60,8 +60,7 @@ export function judge(
 ): Violation[] {
   const { serial } = recorder;
   const history = historyOf(recorder);
-  // Leave moved keys out of the disk and placement checks: the members that acknowledged a write may no longer be its
-  // replicas.
+  // Leave moved keys out of the disk and placement checks: the members that acknowledged a write may no longer be its replicas.
   const isElsewhere = hasMoved(world);
   const atRest = { ...history, operations: history.operations.filter(({ key }) => !isElsewhere(key)) };
   const found = new FoundRecords();
@@ -137,9 +136,7 @@ function keptOf(world: World, { snapshots }: Observer, [first]: readonly Operati
   return new DiskKept([...held.values()], later, world.options.policy === "lww");
 }
 
-/**
- * Checks that a member stops itself only after a disk failure, and starts a recovery only if its disk really lost data.
- */
+/** Checks that a member stops itself only after a disk failure, and starts a recovery only if its disk really lost data. */
 function checkStops(world: World): Violation[] {
   const violations: Violation[] = [];
   const found = (text: string): void => void violations.push(violation("stops", text));

@@ -43,9 +43,7 @@ export interface SeedReport {
   readonly checkpoints: readonly string[];
   /** Number of occurrences of each kind of event, by name, for coverage. */
   readonly happened: ReadonlyMap<string, number>;
-  /**
-   * The duration of the client workload, and the number of faults (`strikes`) drawn during it, including skipped ones.
-   */
+  /** The duration of the client workload, and the number of faults (`strikes`) drawn during it, including skipped ones. */
   readonly workedUs: number;
   readonly strikes: number;
 }

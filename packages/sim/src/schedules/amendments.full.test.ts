@@ -1,6 +1,5 @@
 /**
- * Tests EXPIRE and PERSIST concurrent with other writes (ADR 56). Each rule has a schedule that fails when the rule is
- * patched out.
+ * Tests EXPIRE and PERSIST concurrent with other writes (ADR 56). Each rule has a schedule that fails when the rule is patched out.
  */
 import { patch } from "../mutants/mutant.ts";
 import { FORGETS_SOON } from "../storms/forgetting.ts";
@@ -48,8 +47,7 @@ function expireWithinIncrement(k: OneKey): readonly string[] {
 }
 
 /**
- * A reader has seen the old value with the EXPIRE applied, so the SET XX is ordered after the EXPIRE, and its own
- * expiry must win.
+ * A reader has seen the old value with the EXPIRE applied, so the SET XX is ordered after the EXPIRE, and its own expiry must win.
  */
 function expireWithinSetIfPresent(k: OneKey): readonly string[] {
   const expiryMs = k.in(2 * HOUR_MS);
@@ -140,8 +138,7 @@ function shortExpiryWhileClocksAreAhead(k: OneKey): readonly string[] {
 }
 
 /**
- * The EXPIRE reaches only C, and the increment only A and B. The two writes are first merged by the proposer of the
- * next increment.
+ * The EXPIRE reaches only C, and the increment only A and B. The two writes are first merged by the proposer of the next increment.
  */
 function proposerMeetsLateExpiry(k: OneKey): readonly string[] {
   k.ok(k.set(A, "1"));

@@ -1,6 +1,5 @@
 /**
- * Tests plain writes concurrent with conditional writes (ADR 56). Each rule has a schedule that fails when the rule is
- * patched out.
+ * Tests plain writes concurrent with conditional writes (ADR 56). Each rule has a schedule that fails when the rule is patched out.
  */
 import { patch } from "../mutants/mutant.ts";
 import { FORGETS_SOON } from "../storms/forgetting.ts";
@@ -15,8 +14,7 @@ const CROSSING_MS = 300;
 const NO_FLOOR = patch(VERDICT, "Math.max(0, clock - Math.floor(underWayMs) * HLC_TICKS)", "0");
 
 /**
- * An increment reads the key, a DEL is acknowledged, and then the increment is minted with a higher clock. The DEL must
- * still win.
+ * An increment reads the key, a DEL is acknowledged, and then the increment is minted with a higher clock. The DEL must still win.
  */
 function deleteWithinIncrement(k: OneKey): readonly string[] {
   k.ok(k.set(A, "1"));
@@ -30,10 +28,7 @@ function deleteWithinIncrement(k: OneKey): readonly string[] {
   return k.endsWith("");
 }
 
-/**
- * Makes a SET reach only C, and kills its coordinator. Messages from C to A are held back until the caller releases
- * them.
- */
+/** Makes a SET reach only C, and kills its coordinator. Messages from C to A are held back until the caller releases them. */
 function setOnlyAtC(k: OneKey): void {
   k.hold(X, [A, B], /REPLICATE /);
   k.set(X, "set");

@@ -1,7 +1,4 @@
-/**
- * Tests SET and DEL coordinated by any member (ADR 55). Each rule has a schedule that fails when the rule is patched
- * out.
- */
+/** Tests SET and DEL coordinated by any member (ADR 55). Each rule has a schedule that fails when the rule is patched out. */
 import {
   DEFAULT_LIMITS,
   EACH_QUORUM,
@@ -102,10 +99,7 @@ function equalClocks(k: OneKey): readonly string[] {
   throw new Error("X and Y never mint the same clock");
 }
 
-/**
- * A is the only running member that has seen the first SET's clock, and A has restarted since. The second SET must
- * still win.
- */
+/** A is the only running member that has seen the first SET's clock, and A has restarted since. The second SET must still win. */
 function restartAfterAcknowledging(k: OneKey): readonly string[] {
   k.hold([A, B, X], [C, Y]);
   k.pass(300);

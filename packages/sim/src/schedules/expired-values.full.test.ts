@@ -57,10 +57,7 @@ function freed(code: CoreCode): readonly string[] {
   return freedBytes === BYTES ? found : [...found, `${freedBytes} bytes were freed`];
 }
 
-/**
- * Writes a value with ten minutes to live, runs `happen`, and reports a problem if the value has been freed or has
- * expired.
- */
+/** Writes a value with ten minutes to live, runs `happen`, and reports a problem if the value has been freed or has expired. */
 function outlives(at: Formed, happen: () => void): readonly string[] {
   const { script, world, key } = at;
   const written = script.ok(script.put(1, key, { replicas: 3, ttlMs: 600_000, valueBytes: BYTES }));

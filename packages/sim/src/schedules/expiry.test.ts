@@ -1,7 +1,4 @@
-/**
- * Tests that one wrong clock does not change a TTL, and that a value seen as expired by one reader is not live for a
- * later one.
- */
+/** Tests that one wrong clock does not change a TTL, and that a value seen as expired by one reader is not live for a later one. */
 import { DEFAULT_LIMITS } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
 import type { CoreCode } from "../world/core-code.ts";
@@ -82,8 +79,7 @@ const schedules: readonly Schedule[] = [
     bug: "expiry by the hybrid clock, which follows the furthest member",
     patches: [patch("version/hlc.js", "return this.expiry.nowMs();", "return msOfHlc(this.reading());")],
     run: (code) =>
-      // The key's first replica decides on the lock. Try both a member with the right clock and the member with the
-      // wrong one.
+      // The key's first replica decides on the lock. Try both a member with the right clock and the member with the wrong one.
       [
         [1, 2, 3],
         [3, 1, 2],

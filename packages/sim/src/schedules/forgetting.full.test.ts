@@ -1,7 +1,4 @@
-/**
- * Runs storms in which replicas remove tombstones as early as they may, and schedules that once brought a deleted value
- * back.
- */
+/** Runs storms in which replicas remove tombstones as early as they may, and schedules that once brought a deleted value back. */
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
@@ -121,9 +118,7 @@ function restoredCopy(code: CoreCode): readonly string[] {
   return script.valuesAt(3, key).map((id) => `write ${id} is back`);
 }
 
-/**
- * A conditionally written value is deleted and forgotten. A second write with the condition "absent" must then succeed.
- */
+/** A conditionally written value is deleted and forgotten. A second write with the condition "absent" must then succeed. */
 function firstAgain(code: CoreCode): readonly string[] {
   const { script, world, key } = formed(code, { limits: FORGETS_SOON });
   const codes: string[] = [];

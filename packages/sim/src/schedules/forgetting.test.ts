@@ -1,7 +1,4 @@
-/**
- * Tests that deleted and expired keys leave all disks, and that live keys stay. The storms are in
- * `forgetting.full.test.ts`.
- */
+/** Tests that deleted and expired keys leave all disks, and that live keys stay. The storms are in `forgetting.full.test.ts`. */
 import * as core from "@kvorum/core";
 import { type MemberId, isRecordKey, keyOfRecordKey } from "@kvorum/core";
 import { expect, test } from "vitest";
@@ -13,9 +10,7 @@ import type { SimMember } from "../world/sim-member.ts";
 import { Script, formed } from "../storms/script.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
-/**
- * Time for a dead record to be forgotten: the wait for its slot to be visited, plus one round of asking all members.
- */
+/** Time for a dead record to be forgotten: the wait for its slot to be visited, plus one round of asking all members. */
 const FORGOTTEN_MS = 3 * FORGETS_SOON.recordAgeMsMax;
 
 /** The keys that have a record on the disk of any of these members. */
@@ -166,8 +161,7 @@ test("a restored member acknowledges nothing that it removes with what others ha
     world.members.filter(({ disk }) => disk.rows().some(([row]) => keyText(row).endsWith(written))).length;
   const written: string[] = [];
   const single = new Set<string>();
-  // Count the copies after every write: a later check would miss the loss, because the restored member copies the
-  // records again.
+  // Count the copies after every write: a later check would miss the loss, because the restored member copies the records again.
   for (let i = 0; i < 30; i++) {
     written.push(`{${key}}-${i}`);
     script.ok(script.put(3, `{${key}}-${i}`, { replicas: 2, fallbacks: "allow" }));

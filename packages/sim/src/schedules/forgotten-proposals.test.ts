@@ -26,10 +26,7 @@ function attempt({ script, key }: Formed, wish: Partial<ConditionalRequest>): st
   return codes;
 }
 
-/**
- * Deletes the key, waits until it should be forgotten, and returns the number of records and acceptor rows left on each
- * member.
- */
+/** Deletes the key, waits until it should be forgotten, and returns the number of records and acceptor rows left on each member. */
 function leftOf({ script, world, key }: Formed): readonly number[] {
   script.ok(script.put(1, key, { replicas: 3 }));
   script.ok(script.remove(1, key, { replicas: 3 }));

@@ -134,10 +134,7 @@ function foundAgain(code: CoreCode): string[] {
   return [...apart, ...checkAnswers(script, 1, "1002 CONDITION")];
 }
 
-/**
- * Restores member 1 of a grown cluster from a copy made when it was the only member, and starts it cut off from the
- * others.
- */
+/** Restores member 1 of a grown cluster from a copy made when it was the only member, and starts it cut off from the others. */
 function restoredApart(code: CoreCode): Script {
   const copies: DiskCopy[] = [];
   const script = grown(code, (world) => void copies.push(world.member(1).disk.copy()));

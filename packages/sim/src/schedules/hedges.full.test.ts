@@ -24,10 +24,7 @@ const hangReads: Stall = ({ disk }) => {
   return () => disk.hang(null);
 };
 
-/**
- * Sets up a cluster whose reads cycle through `keys` stored keys. The caches are minimal, so that every read goes to
- * the disks.
- */
+/** Sets up a cluster whose reads cycle through `keys` stored keys. The caches are minimal, so that every read goes to the disks. */
 function reading(code: CoreCode, keys: number) {
   const limits = { ...core.DEFAULT_LIMITS, valueCacheBytesMax: 0, contextCacheEntriesMax: 1 };
   const { script, world } = formed(code, { limits });
@@ -43,10 +40,7 @@ function reading(code: CoreCode, keys: number) {
   };
 }
 
-/**
- * After many fast reads, each of the other two replicas stalls in turn, too briefly to be suspected. No read may wait
- * for it.
- */
+/** After many fast reads, each of the other two replicas stalls in turn, too briefly to be suspected. No read may wait for it. */
 function oneStalls(code: CoreCode, stall: Stall): readonly string[] {
   const { script, world, read, hedged } = reading(code, 100);
   for (let i = 0; i < 20; i++) for (const each of read(100)) script.ok(each);

@@ -1,7 +1,4 @@
-/**
- * Measures, in fsyncs, the cost of a hot key whose clients wait for each answer before they send the next request (ADR
- * 60).
- */
+/** Measures, in fsyncs, the cost of a hot key whose clients wait for each answer before they send the next request (ADR 60). */
 import { patch } from "../mutants/mutant.ts";
 import { A, B, C, type OneKey, REPLICAS, type Reply, onOneKey } from "./one-key.fixture.ts";
 import { testPlanted } from "./planted.fixture.ts";

@@ -1,7 +1,6 @@
 /**
- * The disk of a key's first replica hangs while its process keeps running and answering pings. Clients of the other
- * members must see no failure, and the member's own clients must get a definite refusal. The member must serve again
- * when the disk does.
+ * The disk of a key's first replica hangs while its process keeps running and answering pings. Clients of the other members must
+ * see no failure, and the member's own clients must get a definite refusal. The member must serve again when the disk does.
  */
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";

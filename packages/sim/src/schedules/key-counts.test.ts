@@ -8,10 +8,7 @@ import { testPlanted } from "./planted.fixture.ts";
 /** Slow reads, so that a member is still counting the keys in its slots when its first write arrives. */
 const DISK = { writeUs: 20, syncUs: 50, readUs: 20_000 };
 
-/**
- * Deletes a key at a member that has just started. The member is cut off, so that no peer can count its partitions for
- * it.
- */
+/** Deletes a key at a member that has just started. The member is cut off, so that no peer can count its partitions for it. */
 function deleteEarly(code: CoreCode): readonly string[] {
   const { script, world, key } = formed(code, { disk: DISK });
   script.ok(script.put(1, key, { replicas: 3 }));

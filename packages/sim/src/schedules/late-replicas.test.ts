@@ -9,10 +9,7 @@ import type { CoreCode } from "../world/core-code.ts";
 import type { SimDisk } from "../world/disk.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
-/**
- * Impairs the disks of `replicas`, writes a key, and reads it at the last replica. Returns a description of each
- * problem.
- */
+/** Impairs the disks of `replicas`, writes a key, and reads it at the last replica. Returns a description of each problem. */
 function readAfterWrite(
   code: CoreCode,
   replicas: readonly number[],

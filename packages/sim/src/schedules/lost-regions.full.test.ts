@@ -86,10 +86,7 @@ function lockAgain(code: CoreCode): readonly string[] {
   return early !== "OK" && late === "CONDITION" ? [] : [`the lock is taken again: ${early} ${late}`];
 }
 
-/**
- * Three regions have one member each. Two are restored from old copies, and reach each other before they reach the
- * third.
- */
+/** Three regions have one member each. Two are restored from old copies, and reach each other before they reach the third. */
 function restoreTwo(code: CoreCode): readonly string[] {
   const script = formed(code, { members: 3, replicas: 1, regions: 3 });
   const { world } = script;

@@ -100,10 +100,7 @@ export class OneKey {
     this.pass(2);
   }
 
-  /**
-   * Resets the connections between `from` and `to`, so that the held messages are lost, and waits for the members to
-   * reconnect.
-   */
+  /** Resets the connections between `from` and `to`, so that the held messages are lost, and waits for the members to reconnect. */
   lose(from: MemberId, to: Members): void {
     for (const other of [to].flat()) this.world.network.reset(from, other);
     this.release(from, to);

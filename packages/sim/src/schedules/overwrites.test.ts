@@ -70,8 +70,7 @@ test("an overwrite that is overtaken at its coordinator supersedes what the othe
   script.world.member(1).disk.holdSyncs(false);
   script.ok(second);
   script.ok(first);
-  // The first write was superseded during its second round, but its receipt must still name the replicas that
-  // acknowledged it.
+  // The first write was superseded during its second round, but its receipt must still name the replicas that acknowledged it.
   expect(first.holders.length).toBeGreaterThanOrEqual(2);
   for (const id of script.world.ids) expect(script.valuesAt(id, key)).toEqual([second.id]);
 });

@@ -116,8 +116,7 @@ const schedules: readonly Schedule[] = [
     },
   },
   {
-    // Bug: the read answers as soon as its repairs are sent, so the next read can ask replicas that do not have them
-    // yet.
+    // Bug: the read answers as soon as its repairs are sent, so the next read can ask replicas that do not have them yet.
     bug: "read that levels first does not wait",
     patches: [
       patch(

@@ -210,8 +210,7 @@ const schedules: readonly Schedule[] = [
     },
   },
   {
-    // The journal has dropped the rounds that the engine had flushed, and then the engine's files are reverted to an
-    // older state.
+    // The journal has dropped the rounds that the engine had flushed, and then the engine's files are reverted to an older state.
     bug: "an engine that is older than its journal counts",
     patches: [patch("storage/journal/recovery.js", "markedThrough < flushedThrough", "false")],
     run: (code) => {
@@ -235,8 +234,7 @@ const schedules: readonly Schedule[] = [
     },
   },
   {
-    // Simulates an engine that was copied without a corrupt block. The saved hash trees still describe the missing
-    // records.
+    // Simulates an engine that was copied without a corrupt block. The saved hash trees still describe the missing records.
     bug: "sums on disk are believed of a directory that lacks records",
     patches: [patch("hashtree/hash-trees.js", "if (this.#parts.isDoubted)", "if (false)")],
     run: (code) => {
@@ -353,8 +351,7 @@ test("a member that has recovered does not begin again because of one that was a
   fifth.kill();
   fifth.disk.lose();
   fifth.boot();
-  // Member 2 shares no partition with member 5, but may still be coordinating writes, so the recovery waits a minute
-  // for it.
+  // Member 2 shares no partition with member 5, but may still be coordinating writes, so the recovery waits a minute for it.
   const hasRecovered = (): boolean => fifth.events.get("recovered") === 1;
   expect(world.passUntil(50_000, hasRecovered)).toBe(false);
   expect(world.passUntil(20_000, hasRecovered)).toBe(true);

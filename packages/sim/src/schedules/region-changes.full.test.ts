@@ -22,8 +22,7 @@ const LIMITS = {
 const KEYS = 30;
 
 /**
- * Lists the keys that each member reads wrongly: every third key was deleted and must be absent, and all others must be
- * present.
+ * Lists the keys that each member reads wrongly: every third key was deleted and must be absent, and all others must be present.
  */
 function lacking(script: Script, members: readonly number[]): readonly string[] {
   return Array.from({ length: KEYS }, (_, i) => `key-${i}`).flatMap((key, i) =>

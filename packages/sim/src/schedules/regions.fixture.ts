@@ -63,9 +63,7 @@ export function change({ world }: Script, member: number, wish: TopologyRequest)
   if (!world.passUntil(60_000, () => isDone)) throw new Error(`${wish.kind} does not end`);
 }
 
-/**
- * Adds the spare machine `id` to the cluster through member 1, in `place.region` if given, and waits until it serves.
- */
+/** Adds the spare machine `id` to the cluster through member 1, in `place.region` if given, and waits until it serves. */
 export function addMember({ world }: Script, id: number, place: { region?: string } = {}): void {
   const { id: _, ...wish } = { ...infoOf(world.options, id), ...place };
   const api = world.member(1).process?.api;

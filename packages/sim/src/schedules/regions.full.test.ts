@@ -57,8 +57,7 @@ function writeWhileCut(code: CoreCode): readonly string[] {
   for (const a of [1, 2]) for (const b of [3, 4]) world.cut(a, b);
   world.pass(2_000);
   const { id } = script.ok(script.put(2, "key"));
-  // Cut the power of both members, including the one that has the write in its backlog, which must therefore be on
-  // disk.
+  // Cut the power of both members, including the one that has the write in its backlog, which must therefore be on disk.
   for (const member of [1, 2]) world.member(member).powerCut();
   world.pass(1_000);
   world.healAll();
@@ -146,10 +145,7 @@ function missTurns(code: CoreCode): readonly string[] {
   });
 }
 
-/**
- * A namespace is stored in one region only. The other region must not get it, neither from the backlog nor by
- * anti-entropy.
- */
+/** A namespace is stored in one region only. The other region must not get it, neither from the backlog nor by anti-entropy. */
 function writeApart(code: CoreCode): readonly string[] {
   const limits = { ...DEFAULT_LIMITS, exchangeEveryMs: 1_000, regionExchangeEveryMs: 300 };
   const script = formed(code, { members: 6, replicas: 3, limits });

@@ -1,7 +1,4 @@
-/**
- * Tests that hinted handoff and anti-entropy bring a replica the writes that it has missed, even if links break on the
- * way.
- */
+/** Tests that hinted handoff and anti-entropy bring a replica the writes that it has missed, even if links break on the way. */
 import { type Limits, isRecordKey } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
 import type { CoreCode } from "../world/core-code.ts";

@@ -66,8 +66,7 @@ function restoredAcrossMoves(code: CoreCode): readonly string[] {
 }
 
 /**
- * Every replica of some partitions loses its disk and starts empty. Later, an old copy of one of those disks is found
- * and restored.
+ * Every replica of some partitions loses its disk and starts empty. Later, an old copy of one of those disks is found and restored.
  */
 function copyFoundLater(code: CoreCode): readonly string[] {
   const restores = new Restores(code, 5);

@@ -25,8 +25,7 @@ test("a member dies before its own fsync of a write that the others acknowledged
 
 test("a member loses an os write in a power cut", () => {
   const { script, world, key } = formed(core);
-  // Wait for the fsyncs with which members record the peers they have just met. Those would make the `os` write durable
-  // too.
+  // Wait for the fsyncs with which members record the peers they have just met. Those would make the `os` write durable too.
   world.pass(1_000);
   const first = script.ok(script.put(1, key, { durability: "os", replicas: 3 }));
   world.member(1).powerCut("everything");

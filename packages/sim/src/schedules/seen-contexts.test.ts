@@ -1,6 +1,4 @@
-/**
- * Tests writes whose token names a version that only one member holds, sent to members that have missed that version.
- */
+/** Tests writes whose token names a version that only one member holds, sent to members that have missed that version. */
 import { DEFAULT_LIMITS } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
 import type { CoreCode } from "../world/core-code.ts";
@@ -19,10 +17,7 @@ const LIMITS = {
   scrubPassMs: 0,
 };
 
-/**
- * Kills the members `dead` and starts all others. Waits until those reach each other and know that the dead ones are
- * down.
- */
+/** Kills the members `dead` and starts all others. Waits until those reach each other and know that the dead ones are down. */
 function without({ world }: Formed, ...dead: readonly number[]): void {
   for (const { id } of world.members) if (dead.includes(id)) world.member(id).kill();
   const others = world.ids.filter((id) => !dead.includes(id));
@@ -40,8 +35,7 @@ function replaceUnknown(code: CoreCode): readonly string[] {
   const cluster = formed(code, { limits: LIMITS });
   const { script, world, key } = cluster;
   without(cluster, 1, 2);
-  // Write with a token, so that the receipt's token names this write's dot and claims nothing more than the earlier
-  // read.
+  // Write with a token, so that the receipt's token names this write's dot and claims nothing more than the earlier read.
   const nothing = script.ok(script.get(3, key, { replicas: 1 }));
   const old = script.ok(script.put(3, key, { replicas: 1, contextOf: nothing }));
   without(cluster);

@@ -1,7 +1,4 @@
-/**
- * Tests that waiting requests for one key share the next round of messages, and never join a round that is already in
- * flight.
- */
+/** Tests that waiting requests for one key share the next round of messages, and never join a round that is already in flight. */
 import { patch } from "../mutants/mutant.ts";
 import { type Schedule, testPlanted } from "./planted.fixture.ts";
 import { formed } from "../storms/script.ts";

@@ -1,7 +1,4 @@
-/**
- * Tests takeovers: another region becomes the one that decides conditional writes, while the previous region is still
- * running.
- */
+/** Tests takeovers: another region becomes the one that decides conditional writes, while the previous region is still running. */
 import { DEFAULT_LIMITS, type NamespaceInfo } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
 import type { CoreCode } from "../world/core-code.ts";

@@ -1,7 +1,6 @@
 /**
- * A workload and checker for a namespace that is stored in only some regions. Those regions must have every
- * acknowledged write, and the other regions must have no trace of the namespace's keys. Each key is written once, and
- * may be deleted once.
+ * A workload and checker for a namespace that is stored in only some regions. Those regions must have every acknowledged write, and
+ * the other regions must have no trace of the namespace's keys. Each key is written once, and may be deleted once.
  */
 import {
   type GetResult,
@@ -25,8 +24,7 @@ const TIMEOUT_MS = 3_000;
 
 interface Key {
   /**
-   * The member that wrote the key. Only its region deletes the key: another region may not have it yet, and would
-   * delete nothing.
+   * The member that wrote the key. Only its region deletes the key: another region may not have it yet, and would delete nothing.
    */
   readonly writer: MemberId;
   /** The state is `unknown` while the key's last write is not acknowledged. */

@@ -194,10 +194,7 @@ class Storm {
     });
   }
 
-  /**
-   * Whether the value of this write can still be read. Tries five times, because a corrupt record must be repaired
-   * first.
-   */
+  /** Whether the value of this write can still be read. Tries five times, because a corrupt record must be repaired first. */
   #isThere({ id, key }: Operation): boolean {
     const reads = Array.from({ length: 5 }, () => this.#script.ended(this.#script.get(this.#anyone(), key)));
     return reads.some(({ values, expired }) => values.includes(id) && !expired.includes(id));
@@ -252,9 +249,8 @@ class Storm {
 }
 
 /**
- * Runs the storm for one seed and returns a description of each problem found. By default, seeds cycle through
- * `SHAPES`. In every other pair of seeds a member is down most of the time, so that little is forgotten and expired
- * values are freed instead.
+ * Runs the storm for one seed and returns a description of each problem found. By default, seeds cycle through `SHAPES`. In every
+ * other pair of seeds a member is down most of the time, so that little is forgotten and expired values are freed instead.
  */
 export function forgettingStorm(
   seed: number,

@@ -15,8 +15,7 @@ import type { SimMember } from "../world/sim-member.ts";
 
 const MACHINES = 11;
 /**
- * The storm itself uses only this many machines. The rest are reserved for the operator, who may have to replace each
- * lost member.
+ * The storm itself uses only this many machines. The rest are reserved for the operator, who may have to replace each lost member.
  */
 const STORMY_MACHINES = 7;
 /** The initial number of members, chosen by seed. In the small clusters, keys gain replicas as members join. */
@@ -152,10 +151,7 @@ class Storm {
     });
   }
 
-  /**
-   * Reports lost writes: at every member, each key must return its last acknowledged write, or a write that may be
-   * newer.
-   */
+  /** Reports lost writes: at every member, each key must return its last acknowledged write, or a write that may be newer. */
   #lost(): readonly string[] {
     const { world } = this.#script;
     const problems: string[] = [];

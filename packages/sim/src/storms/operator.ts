@@ -17,10 +17,7 @@ import type { World } from "../world/world.ts";
 
 export const SETTLING_MS_MAX = 600_000;
 
-/**
- * Interval between the operator's status checks: long enough for a started member to connect and for a command to
- * finish.
- */
+/** Interval between the operator's status checks: long enough for a started member to connect and for a command to finish. */
 const LOOK_EVERY_MS = 5_000;
 const COMMAND_MS = 3_000;
 

@@ -36,8 +36,7 @@ class Storm {
   constructor(seed: number, code: CoreCode) {
     this.#random = new Prng(seed);
     this.#isRoaming = seed % 4 === 0;
-    // Short limits, so that within one storm tombstones are forgotten, and a namespace can return to a region that it
-    // has left.
+    // Short limits, so that within one storm tombstones are forgotten, and a namespace can return to a region that it has left.
     const soon = { timeoutMsMax: 3_000, recordAgeMsMax: 9_000 };
     const limits = { ...DEFAULT_LIMITS, exchangeEveryMs: 1_000, regionExchangeEveryMs: 1_000, ...soon };
     const change = { replicas: 3, regions: 3, spares: 3, limits };

@@ -79,10 +79,7 @@ export class Restores {
     return [member, this.world.member(member).disk.copy()];
   }
 
-  /**
-   * Stops the given members, replaces their disks with the copies, and restarts them. A null copy means an empty
-   * directory.
-   */
+  /** Stops the given members, replaces their disks with the copies, and restarts them. A null copy means an empty directory. */
   restore(copies: Iterable<readonly [MemberId, DiskCopy | null]>): void {
     for (const [id, copy] of copies) {
       const member = this.world.member(id);
@@ -127,10 +124,7 @@ export class Restores {
   }
 }
 
-/**
- * The cluster shapes, as machine count and options: three members, five members, one member that grows, and two
- * regions.
- */
+/** The cluster shapes, as machine count and options: three members, five members, one member that grows, and two regions. */
 const SHAPES: readonly (readonly [number, Partial<WorldOptions>])[] = [
   [6, { spares: 3 }],
   [7, { spares: 2 }],

@@ -1,7 +1,4 @@
-/**
- * Support for scripted tests ("schedules"): a simulated cluster with no faults or requests except those that the test
- * issues.
- */
+/** Support for scripted tests ("schedules"): a simulated cluster with no faults or requests except those that the test issues. */
 import {
   type ConditionalRequest,
   type ConditionalResult,
@@ -97,10 +94,7 @@ export class Script {
     return this.#ask("get", member, key, manner);
   }
 
-  /**
-   * Sends a conditional write or a serial read. If the member is not running, nothing is sent and `onEnded` is never
-   * called.
-   */
+  /** Sends a conditional write or a serial read. If the member is not running, nothing is sent and `onEnded` is never called. */
   conditional(
     member: MemberId,
     key: string,

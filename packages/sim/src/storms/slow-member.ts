@@ -27,10 +27,7 @@ const GAP_US = 2_000;
 /** Duration of the load before the fault and after its end. The member's return must not delay clients either. */
 const BEFORE_MS = 500;
 const AFTER_MS = 1_000;
-/**
- * Duration of the fault: long enough for peers to suspect a silent member, and for a member to notice that its disk
- * hangs.
- */
+/** Duration of the fault: long enough for peers to suspect a silent member, and for a member to notice that its disk hangs. */
 const FAULT_MS = DEFAULT_LIMITS.diskStallMs + 500;
 const SPREAD_KEYS = 100;
 /** The one-way delay between the two regions. */
@@ -163,8 +160,7 @@ function play(code: CoreCode, load: SlowLoad, steps: readonly Step[]): TimedRequ
   const script = new Script({ members: load.members, code, change });
   script.form();
   const { world } = script;
-  // Write a key and restart the slow member: a member reads its disk for uncached keys only if its engine held rows at
-  // startup.
+  // Write a key and restart the slow member: a member reads its disk for uncached keys only if its engine held rows at startup.
   script.ok(script.put(SLOW, keyWithRank(world, 0), { replicas: change.replicas }));
   world.member(SLOW).kill();
   world.member(SLOW).boot();

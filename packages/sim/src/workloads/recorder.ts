@@ -131,9 +131,7 @@ export class Recorder implements History, Stage, SerialStage {
   }
 }
 
-/**
- * The largest difference between two wall clocks that this seed allows. Ignores drift, which adds little during a run.
- */
+/** The largest difference between two wall clocks that this seed allows. Ignores drift, which adds little during a run. */
 function clocksApartMs({ faults, machines }: WorldOptions): number {
   if (faults.includes("clock-leap")) return Infinity;
   if (faults.includes("clock-step")) return 2 * CLOCK_SPREAD_MS;
@@ -310,10 +308,7 @@ class Call implements Target, GetHandler, PutHandler, ConditionalHandler {
     api.put(request, this, this.#operation.id);
   }
 
-  /**
-   * Ends an unanswered operation as `unknown`. The silence counts against the member unless its process died or was
-   * paused.
-   */
+  /** Ends an unanswered operation as `unknown`. The silence counts against the member unless its process died or was paused. */
   #giveUp(): void {
     const process = this.#process;
     if (process === null) return;

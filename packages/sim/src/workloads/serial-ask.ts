@@ -54,8 +54,7 @@ export class SerialAsk implements Target, ConditionalHandler {
     const answered = code === "OK" || code === "CONDITION";
     if (answered) this.#operation.action = withResult(this.#operation.action, result);
     if (answered) this.#end("ok", code);
-    // If the error text says that nothing was written, hold the member to that, even if the code alone leaves the
-    // outcome open.
+    // If the error text says that nothing was written, hold the member to that, even if the code alone leaves the outcome open.
     else
       this.#end(OUTCOMES[code].definite || text.includes("nothing was written") ? "failed" : "unknown", code);
   }

@@ -13,10 +13,7 @@ export const SERIAL = "serial";
 
 /** Pause after a failed operation. */
 const BACKOFF_US = 30_000;
-/**
- * Limits per key that keep the linearizability check fast. Each operation with an unknown outcome doubles the search
- * space.
- */
+/** Limits per key that keep the linearizability check fast. Each operation with an unknown outcome doubles the search space. */
 const OPERATIONS_MAX = 150;
 const UNKNOWN_MAX = 8;
 

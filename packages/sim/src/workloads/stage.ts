@@ -27,9 +27,7 @@ export interface Wish {
   /** Whether fallbacks may stand in for replicas. */
   readonly fallbacks: FallbackUse;
   readonly context: Token | null;
-  /**
-   * Whether to also send an EXPIRE with a time far in the future. The EXPIRE must change nothing that a checker sees.
-   */
+  /** Whether to also send an EXPIRE with a time far in the future. The EXPIRE must change nothing that a checker sees. */
   readonly touches: boolean;
   /**
    * Whether to send the put as a conditional write: decided by a majority, and linearizable with other conditional
@@ -73,10 +71,7 @@ export function plainRead(member: MemberId, key: string, replicas: number, timeo
   };
 }
 
-/**
- * Callback for the end of an operation, successful or not. `token` is the returned context token, or "" if there is
- * none.
- */
+/** Callback for the end of an operation, successful or not. `token` is the returned context token, or "" if there is none. */
 export interface Asker {
   onEnded(operation: Operation, token: string): void;
 }

@@ -1,6 +1,5 @@
 /**
- * The addresses at which members listen. A member can move to a new address, and the other members' configurations are
- * not updated.
+ * The addresses at which members listen. A member can move to a new address, and the other members' configurations are not updated.
  */
 import type { Address, MemberId } from "@kvorum/core";
 
@@ -13,9 +12,8 @@ export class Addresses {
   readonly #configured = new Map<MemberId, Moves>();
 
   /**
-   * Gives the member's next process a new address, and returns how often the member has moved. With "informed", its
-   * configuration also gets the current addresses of its peers: if all members moved and none knew a new address, they
-   * could never reconnect.
+   * Gives the member's next process a new address, and returns how often the member has moved. With "informed", its configuration
+   * also gets the current addresses of its peers: if all members moved and none knew a new address, they could never reconnect.
    */
   move(id: MemberId, manner: "informed" | "alone"): number {
     const count = (this.#moves.get(id) ?? 0) + 1;

@@ -52,9 +52,7 @@ export type PowerLoss = "everything" | "drawn";
 /** The calls that block on a hung disk: fsyncs, the engine's point reads, or all calls. */
 export type Hang = "syncs" | "reads" | "all";
 
-/**
- * Cap on the latency of a call, so that a slow disk's calls finish soon after `heal`, when requests must succeed again.
- */
+/** Cap on the latency of a call, so that a slow disk's calls finish soon after `heal`, when requests must succeed again. */
 const LATENCY_US_MAX = 2_000_000;
 
 const LOSE_EVERYTHING: Survival = { keepsSector: () => false, keepsChange: () => false };
@@ -80,14 +78,9 @@ export class SimDisk implements FileCalls {
   #failures = 0;
   readonly #rows = new Remains(Infinity);
   readonly #durableRows = new Remains(0);
-  /**
-   * The storage of the latest process, if it batches journal rounds before it writes them to the engine; otherwise
-   * null.
-   */
+  /** The storage of the latest process, if it batches journal rounds before it writes them to the engine; otherwise null. */
   #storage: JournaledStorage | null = null;
-  /**
-   * Cached result of `rows()`, with its inputs: the engine's rows and the sequence number of the last unapplied round.
-   */
+  /** Cached result of `rows()`, with its inputs: the engine's rows and the sequence number of the last unapplied round. */
   #merged: { readonly base: EngineRows; readonly through: number; readonly rows: EngineRows } | null = null;
   #hang: Hang | null = null;
   /** Calls that are due but blocked by the hang, oldest first, with the time at which each was blocked. */
@@ -136,10 +129,7 @@ export class SimDisk implements FileCalls {
     for (const call of this.#engineCalls.splice(0)) call.deliver();
   }
 
-  /**
-   * Discards unsynced data after a power cut: all of it or a random part, depending on `loss`. The process must be
-   * dead.
-   */
+  /** Discards unsynced data after a power cut: all of it or a random part, depending on `loss`. The process must be dead. */
   afterPowerCut(loss: PowerLoss): void {
     this.#endCalls(loss === "everything");
     const survival = loss === "everything" ? LOSE_EVERYTHING : this.#drawSurvival();
@@ -177,9 +167,7 @@ export class SimDisk implements FileCalls {
     this.#engine = this.#newEngine(rows);
   }
 
-  /**
-   * Records that the engine has lost journal rounds, so that later processes know it too until the doubt is resolved.
-   */
+  /** Records that the engine has lost journal rounds, so that later processes know it too until the doubt is resolved. */
   noteLoss(): Doubt {
     this.doubt = { text: "the engine lacks rounds", resolve: () => (this.doubt = null) };
     return this.doubt;
@@ -195,10 +183,7 @@ export class SimDisk implements FileCalls {
     this.#failing = kind;
   }
 
-  /**
-   * Registers a storage that batches journal rounds before writing them to the engine, so that `rows()` can include
-   * them.
-   */
+  /** Registers a storage that batches journal rounds before writing them to the engine, so that `rows()` can include them. */
   holdsRounds(storage: JournaledStorage): void {
     this.#storage = storage;
     this.#merged = null;
@@ -272,10 +257,7 @@ export class SimDisk implements FileCalls {
     );
   }
 
-  /**
-   * Blocks `call` if the current hang applies to it, and returns whether it did. The call is rescheduled when the hang
-   * ends.
-   */
+  /** Blocks `call` if the current hang applies to it, and returns whether it did. The call is rescheduled when the hang ends. */
   holds(call: PendingFileCall | PendingEngineCall): boolean {
     const kind = call.kind === "datasync" ? "syncs" : call.kind === "engine-get" ? "reads" : "all";
     if (this.#hang !== "all" && this.#hang !== kind) return false;
@@ -297,9 +279,7 @@ export class SimDisk implements FileCalls {
     this.#scheduler.after(this.#latencyUs(kind, bytes), call, 0);
   }
 
-  /**
-   * Removes a file call that is due from the in-flight list. Returns false, and keeps the call, if a hang blocks it.
-   */
+  /** Removes a file call that is due from the in-flight list. Returns false, and keeps the call, if a hang blocks it. */
   completes(call: PendingFileCall): boolean {
     if (this.holds(call)) return false;
     this.#fileCalls.splice(this.#fileCalls.indexOf(call), 1);
@@ -363,10 +343,7 @@ export class SimDisk implements FileCalls {
     return Math.min(Math.round(usualUs * this.slowness), LATENCY_US_MAX);
   }
 
-  /**
-   * Draws which unsynced data survives a power cut: none, all, or each sector and directory change by its own coin
-   * toss.
-   */
+  /** Draws which unsynced data survives a power cut: none, all, or each sector and directory change by its own coin toss. */
   #drawSurvival(): Survival {
     const manner = between(this.#random, 0, 3);
     const keeps = () => (manner === 0 ? false : manner === 1 ? true : oneIn(this.#random, 2));

@@ -1,7 +1,6 @@
 /**
- * The host APIs ("doors") that simulated code must not use, because they could make two runs of a seed differ. Core
- * gets time, randomness, timers and the network through its ports; the simulator gets them from its scheduler and its
- * seed.
+ * The host APIs ("doors") that simulated code must not use, because they could make two runs of a seed differ. Core gets time,
+ * randomness, timers and the network through its ports; the simulator gets them from its scheduler and its seed.
  */
 export interface Doors {
   /** Advice for the error message: the deterministic alternative to these APIs. */
@@ -11,8 +10,7 @@ export interface Doors {
 }
 
 /**
- * Globals that the guard hides behind a proxy instead of modifying them, because Node itself uses them while a run
- * prints output.
+ * Globals that the guard hides behind a proxy instead of modifying them, because Node itself uses them while a run prints output.
  */
 export const HOST_OBJECTS: readonly string[] = ["performance", "process", "crypto", "Intl"];
 

@@ -100,8 +100,7 @@ export class EventLog {
   }
 
   /**
-   * Applies MurmurHash's mixing step to two 32-bit halves. The high half feeds into the low half, so they act as one
-   * 64-bit state.
+   * Applies MurmurHash's mixing step to two 32-bit halves. The high half feeds into the low half, so they act as one 64-bit state.
    */
   #mix(word: number): void {
     let high = Math.imul(this.#high ^ word, 0xcc9e2d51);

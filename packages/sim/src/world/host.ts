@@ -7,9 +7,8 @@ export interface Host {
   /** False permanently once the process has crashed. */
   readonly isAlive: boolean;
   /**
-   * Call this before delivering any input to the process. If it returns true, the process is running and the end of its
-   * turn has been scheduled. If it returns false, the process is dead, or paused: `target.onDue(tag)` is then called
-   * again on resume.
+   * Call this before delivering any input to the process. If it returns true, the process is running and the end of its turn has
+   * been scheduled. If it returns false, the process is dead, or paused: `target.onDue(tag)` is then called again on resume.
    */
   admits(target: Target, tag: number): boolean;
   readonly links: LinkInputs;

@@ -54,10 +54,7 @@ export class Network implements Route {
   readonly #random: Random;
   readonly #log: EventLog;
   readonly #options: NetworkOptions;
-  /**
-   * Side length of the per-pair matrices below. Member ids run from 1 to `#side - 1`; a pair's index is `from * #side +
-   * to`.
-   */
+  /** Side length of the per-pair matrices below. Member ids run from 1 to `#side - 1`; a pair's index is `from * #side + to`. */
   readonly #side: number;
   readonly #cut: Uint8Array;
   readonly #generation: Int32Array;
@@ -67,10 +64,7 @@ export class Network implements Route {
   readonly #listeners: (Listener | null)[];
   readonly #holds = new Map<number, (chunk: Bytes) => boolean>();
   #pipes: Pipe[] = [];
-  /**
-   * For each pair, the outbound pipe of the latest connection that `from` dialled to `to`. `ghost` replays its
-   * handshake.
-   */
+  /** For each pair, the outbound pipe of the latest connection that `from` dialled to `to`. `ghost` replays its handshake. */
   readonly #calls: (Pipe | null)[];
 
   constructor(
@@ -138,9 +132,8 @@ export class Network implements Route {
   }
 
   /**
-   * Stalls each connection from `from` to `to` at the first chunk (whole frames) for which `isFirst` returns true,
-   * until `hold` is called again for this direction. Null releases everything. Held chunks are lost if the connection
-   * is reset or the sender dies.
+   * Stalls each connection from `from` to `to` at the first chunk (whole frames) for which `isFirst` returns true, until `hold` is
+   * called again for this direction. Null releases everything. Held chunks are lost if the connection is reset or the sender dies.
    */
   hold(from: MemberId, to: MemberId, isFirst: ((chunk: Bytes) => boolean) | null): void {
     if (isFirst === null) this.#holds.delete(this.#place(from, to));
@@ -230,10 +223,7 @@ export class Network implements Route {
     }
   }
 
-  /**
-   * Creates the connection after the peer has answered `dial`. Returns false if the peer has stopped listening
-   * meanwhile.
-   */
+  /** Creates the connection after the peer has answered `dial`. Returns false if the peer has stopped listening meanwhile. */
   connect(dial: Dial): boolean {
     const { from, peer, lane } = dial;
     const acceptor = this.#acceptor(dial);

@@ -1,7 +1,6 @@
 /**
- * Derives the options of a simulation from its seed: cluster size, limits, the behaviour of network, disks and clocks,
- * and the fault classes. Each group of options has its own random stream, so that removing a fault does not change the
- * other draws.
+ * Derives the options of a simulation from its seed: cluster size, limits, the behaviour of network, disks and clocks, and the
+ * fault classes. Each group of options has its own random stream, so that removing a fault does not change the other draws.
  */
 import {
   type ConflictPolicy,
@@ -34,22 +33,16 @@ export const FAULT_CLASSES = [
   "clock-leap",
 ] as const;
 
-/**
- * Fault class that changes member weights or splits partitions, so that data moves. Enabled by its own random stream.
- */
+/** Fault class that changes member weights or splits partitions, so that data moves. Enabled by its own random stream. */
 export const MOVES = "move";
 
 /** Fault class in which a disk stops answering for a while. Enabled by its own random stream. */
 export const HANGS = "hung-disk";
 
-/**
- * Fault classes that cut a region off or slow its links to the other regions. Only for clusters with several regions.
- */
+/** Fault classes that cut a region off or slow its links to the other regions. Only for clusters with several regions. */
 export const REGION_FAULTS = ["region-cut", "region-slow"] as const;
 
-/**
- * Fault class in which another region takes over deciding conditional writes. Only for clusters with several regions.
- */
+/** Fault class in which another region takes over deciding conditional writes. Only for clusters with several regions. */
 export const TAKEOVERS = "takeover";
 
 export type FaultClass =
@@ -67,9 +60,7 @@ export interface MachineOptions {
 /** Which writes allow fallbacks to stand in for replicas: none, all, or every second write. */
 export type FallbackTemper = "deny" | "allow" | "mixed";
 
-/**
- * How many replicas clients ask for: always a majority, mostly one, or mostly a majority and sometimes a random number.
- */
+/** How many replicas clients ask for: always a majority, mostly one, or mostly a majority and sometimes a random number. */
 export type QuorumTemper = "majority" | "one" | "mixed";
 
 export interface WorkloadOptions {
@@ -88,9 +79,7 @@ export interface WorkloadOptions {
   readonly touchEvery: number;
   /** Every Nth read repairs stale replicas before it answers (`REPAIR before`); 0 means never. */
   readonly levelEvery: number;
-  /**
-   * Number of clients that send conditional writes and serial reads, and number of keys in each of their key families.
-   */
+  /** Number of clients that send conditional writes and serial reads, and number of keys in each of their key families. */
   readonly serialClients: number;
   readonly serialKeys: number;
   /** Percentage of register puts without a token that are sent as conditional writes. */
@@ -111,10 +100,7 @@ export interface WorkloadOptions {
   /** The largest value, in bytes; most are far smaller. */
   readonly valueBytesMax: number;
   readonly timeoutMs: number;
-  /**
-   * Clients run until `eventsMin`, `operationsMin` and `durationUsMin` are all reached, but no longer than
-   * `durationUsMax`.
-   */
+  /** Clients run until `eventsMin`, `operationsMin` and `durationUsMin` are all reached, but no longer than `durationUsMax`. */
   readonly eventsMin: number;
   readonly operationsMin: number;
   readonly durationUsMin: number;
@@ -136,9 +122,7 @@ export interface WorldOptions {
   readonly partitions: number;
   readonly limits: Limits;
   readonly segmentBytes: number;
-  /**
-   * Bytes of journal rounds to batch before writing them to the engine. If missing or 0, each round is written at once.
-   */
+  /** Bytes of journal rounds to batch before writing them to the engine. If missing or 0, each round is written at once. */
   readonly engineBatchBytes?: number;
   readonly machines: readonly MachineOptions[];
   /** Number of machines, at the end of `machines`, that start outside the cluster and can join later. */
@@ -310,8 +294,7 @@ function workloadFor(policy: ConflictPolicy, workload: DrawnWorkload): DrawnWork
  * `looksOften` minimizes the caches, because corruption is found only by reads that go to the disk.
  */
 function drawLimits(random: Prng, valueBytesMax: number, looksOften: boolean): Limits {
-  // The value cache must fit the largest possible record. Writes stop at `siblingsMax` siblings, but merges may exceed
-  // it.
+  // The value cache must fit the largest possible record. Writes stop at `siblingsMax` siblings, but merges may exceed it.
   const siblingsMax = pick(random, [4, DEFAULT_LIMITS.siblingsMax]);
   const smallCacheBytes = siblingsMax * (1_000 + 4 * valueBytesMax);
   const valueCacheBytesMax = pick(random, [
@@ -350,8 +333,7 @@ function drawLimits(random: Prng, valueBytesMax: number, looksOften: boolean): L
 export const CLOCK_SPREAD_MS = 3_000;
 
 /**
- * Draws clock offsets and drift rates. Any two clocks stay within `maxClockDriftMs` of each other, even after
- * `clock-step` faults.
+ * Draws clock offsets and drift rates. Any two clocks stay within `maxClockDriftMs` of each other, even after `clock-step` faults.
  */
 function drawMachines(random: Prng, members: number): MachineOptions[] {
   const spreadMs = pick(random, [0, 50, CLOCK_SPREAD_MS]);

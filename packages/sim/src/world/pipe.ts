@@ -26,9 +26,7 @@ export interface Route {
 export interface StreamOptions {
   /** A delivery is split in two with probability 1 / `splitOneIn`; 0 means never. */
   readonly splitOneIn: number;
-  /**
-   * A delivery is delayed with probability 1 / `lingerOneIn`, so that it coalesces with later chunks; 0 means never.
-   */
+  /** A delivery is delayed with probability 1 / `lingerOneIn`, so that it coalesces with later chunks; 0 means never. */
   readonly lingerOneIn: number;
   /** Backpressure limit: while more bytes than this are queued, the transport hands out no writer. */
   readonly sendBufferBytes: number;
@@ -60,9 +58,7 @@ export class Pipe implements Target {
   #queuedBytes = 0;
   #isStalled = false;
   #armedGeneration = -1;
-  /**
-   * Reason for the close, reported to the receiver after all earlier bytes have arrived; null while the stream is open.
-   */
+  /** Reason for the close, reported to the receiver after all earlier bytes have arrived; null while the stream is open. */
   #endReason: string | null = null;
   #endAtUs = 0;
   /** A copy of the first chunk sent: the sender's handshake. */
@@ -143,9 +139,7 @@ export class Pipe implements Target {
     this.#arriveAtUs.length = kept.length;
   }
 
-  /**
-   * Call when a slow link returns to normal speed: bytes in flight then arrive no later than if they had been sent now.
-   */
+  /** Call when a slow link returns to normal speed: bytes in flight then arrive no later than if they had been sent now. */
   hurry(): void {
     const latestUs = this.#scheduler.nowUs + this.#route.delayUs(this.from, this.to);
     if (this.#lastAtUs <= latestUs) return;
@@ -197,10 +191,7 @@ export class Pipe implements Target {
     if (this.#endAtUs <= this.#scheduler.nowUs) this.to.shut(this.#endReason);
   }
 
-  /**
-   * Handles bytes that arrive at a closed end: the receiving machine answers with a reset, unless the return path is
-   * blocked.
-   */
+  /** Handles bytes that arrive at a closed end: the receiving machine answers with a reset, unless the return path is blocked. */
   #refuse(): void {
     this.#drop();
     if (!this.from.isOpen) return;

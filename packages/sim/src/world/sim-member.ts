@@ -55,9 +55,7 @@ export interface ProcessPorts {
   readonly events: Events;
   readonly freeDiskBytes: () => number;
   readonly doubt: Doubt | null;
-  /**
-   * Lets the process tell the simulated disk about lost data, and about journal rounds not yet written to the engine.
-   */
+  /** Lets the process tell the simulated disk about lost data, and about journal rounds not yet written to the engine. */
   readonly disk: Pick<SimDisk, "noteLoss" | "holdsRounds">;
 }
 
@@ -102,10 +100,7 @@ export class SimMember {
   #ownMs = 0;
   /** The error codes with which this machine's processes stopped themselves. */
   readonly fatals: string[] = [];
-  /**
-   * Totals by name, over all processes: how often each event was reported, and the counters of the processes that have
-   * ended.
-   */
+  /** Totals by name, over all processes: how often each event was reported, and the counters of the processes that have ended. */
   readonly events = new Map<string, number>();
 
   constructor(id: MemberId, disk: SimDisk, clock: MachineClock, random: Prng, surroundings: Surroundings) {

@@ -158,10 +158,7 @@ export class World {
     return all.reduce((latest, each) => (each.epoch > latest.epoch ? each : latest), this.topology);
   }
 
-  /**
-   * Whether the given members all use the latest topology, no partition is moving, and no region takeover is in
-   * progress.
-   */
+  /** Whether the given members all use the latest topology, no partition is moving, and no region takeover is in progress. */
   isSettled(ids: readonly MemberId[]): boolean {
     const { epoch } = this.latestTopology;
     const lists = fromAll(this.latestTopology).flatMap(({ preferenceLists }) => preferenceLists);
@@ -172,9 +169,7 @@ export class World {
     );
   }
 
-  /**
-   * Whether each of the given members is serving, reaches all the others, and is not suspended because of its clock.
-   */
+  /** Whether each of the given members is serving, reaches all the others, and is not suspended because of its clock. */
   isWhole(ids: readonly MemberId[]): boolean {
     return ids.every((id) => {
       const api = this.member(id).process?.api ?? null;

@@ -56,19 +56,14 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
   /** Deadline, on the monotonic clock of `Timers`. */
   readonly deadlineMs: number;
   readonly #host: AskHost;
-  /**
-   * The unanswered writes of the same key. Null for a read, which needs no deduplication because it can safely run
-   * twice.
-   */
+  /** The unanswered writes of the same key. Null for a read, which needs no deduplication because it can safely run twice. */
   readonly #line: AskLine | null;
   readonly #handler: ConditionalEndHandler;
   /** Request id under which proposers record the outcome. 0 for a read, or until the id is minted. */
   #name = 0;
   /** Epoch since which the deciding region has been in charge, as of when the request was sent. */
   #since: Epoch = 0;
-  /**
-   * Quorum read of this region's replicas, whose record travels with the request. Null unless another region decides.
-   */
+  /** Quorum read of this region's replicas, whose record travels with the request. Null unless another region decides. */
   #local: GetOperation | null = null;
   /** The previous and next unanswered writes of this key in the same client's pipeline, or null. */
   #before: Ask | null = null;
@@ -147,10 +142,7 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     else this.#goOn();
   }
 
-  /**
-   * Sends this request and the parked ones behind it. Stays parked if its predecessor in the pipeline has not been sent
-   * yet.
-   */
+  /** Sends this request and the parked ones behind it. Stays parked if its predecessor in the pipeline has not been sent yet. */
   #goOn(): void {
     this.#state = "parked";
     const before = this.#before;
@@ -168,14 +160,11 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     }
   }
 
-  /**
-   * Sends the request to one more proposer. Fails the request if no proposer is left to ask and none is still awaited.
-   */
+  /** Sends the request to one more proposer. Fails the request if no proposer is left to ask and none is still awaited. */
   #askNext(): void {
     const { self, peers, placement } = this.parts;
     const { since } = placement.decisionOf(this.request.namespace);
-    // Switch to a new deciding region only if no earlier copy can have run: the new region's acceptors lack the old
-    // one's outcomes.
+    // Switch to a new deciding region only if no earlier copy can have run: the new region's acceptors lack the old one's outcomes.
     if (this.#awaited.length === 0 && !this.#isUnsure) this.#since = since;
     const deciders = since === this.#since ? placement.decidersOfRecordKey(this.storageKey) : [];
     const isFree = (member: MemberId): boolean =>
@@ -240,8 +229,7 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
   }
 
   /**
-   * Receives the outcome from a remote proposer. Copies its bytes, which are valid only during the call: frontends may
-   * keep them.
+   * Receives the outcome from a remote proposer. Copies its bytes, which are valid only during the call: frontends may keep them.
    */
   override onConditionalDone(peer: MemberId, outcome: ConditionalOutcome): void {
     const bytes = outcome.bytes === null ? null : copyBytes(outcome.bytes);
@@ -256,8 +244,7 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     if (this.#state === "closed" || at < 0) return;
     this.#awaited.splice(at, 1);
     const isOnlyCopy = this.#line === null || (this.#awaited.length === 0 && !this.#isUnsure);
-    // If the key's queue is full at the local proposer, do not retry elsewhere: a second proposer would only add
-    // contention.
+    // If the key's queue is full at the local proposer, do not retry elsewhere: a second proposer would only add contention.
     const isQueueFull = isOnlyCopy && code === "OVERLOADED" && proposer === this.parts.self;
     const isFailure = !OUTCOMES[code].definite || (mayTryElsewhere(code) && !isQueueFull);
     if (standing === "recorded" || (!isFailure && isOnlyCopy)) {
@@ -280,8 +267,7 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
   }
 
   /**
-   * Accepts `outcome` as the final answer. `at` is the number of proposers that were asked before `proposer` and have
-   * not answered.
+   * Accepts `outcome` as the final answer. `at` is the number of proposers that were asked before `proposer` and have not answered.
    */
   #take(proposer: MemberId, at: number, outcome: ConditionalOutcome): void {
     const { self, probes, timers } = this.parts;
@@ -335,10 +321,7 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     if (this.#awaited.length === 0 || this.#isHeldUp) this.#askNext();
   }
 
-  /**
-   * The request or its answer may have been lost with the bulk link. The same peer may be asked again over the
-   * foreground link.
-   */
+  /** The request or its answer may have been lost with the bulk link. The same peer may be asked again over the foreground link. */
   override onBulkDown(peer: MemberId): void {
     const at = this.#awaited.indexOf(peer);
     if (at < 0) return;
@@ -381,8 +364,7 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     const nextMs =
       nowMs < hedgeAtMs ? Math.min(nowMs + WATCH_EVERY_MS, hedgeAtMs) : nowMs + WATCH_HEDGED_EVERY_MS;
     timers.at(this, Math.min(nextMs, this.deadlineMs));
-    // Treat a proposer that stays silent as down: it may never wake up, and the client should not have to wait out a
-    // long deadline.
+    // Treat a proposer that stays silent as down: it may never wake up, and the client should not have to wait out a long deadline.
     if (nowMs >= this.#silentMs + SILENCES_MORE * limits.suspectAfterMs)
       for (const member of others) if (!peers.linked(member)) this.onPeerDown(member);
     if (only === undefined || !this.#awaited.includes(only) || this.#state === "closed") return;
@@ -422,8 +404,7 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     if (this.#before !== null) this.#before.#behind = behind;
     if (behind === null) return;
     behind.#before = this.#before;
-    // Wake the next request through its timer. With direct calls, a long pipeline of failing requests would overflow
-    // the stack.
+    // Wake the next request through its timer. With direct calls, a long pipeline of failing requests would overflow the stack.
     if (behind.#state === "parked") this.parts.timers.after(behind, 0);
   }
 }

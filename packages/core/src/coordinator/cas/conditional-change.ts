@@ -21,8 +21,7 @@ export interface NextValue {
 }
 
 /**
- * Result of applying a change: an error in `refused`, or the version to write in `next`. Both are null if the key stays
- * unchanged.
+ * Result of applying a change: an error in `refused`, or the version to write in `next`. Both are null if the key stays unchanged.
  */
 export type Change =
   | { readonly refused: Refused; readonly next: null }
@@ -31,10 +30,7 @@ export type Change =
 const UNCHANGED: Change = { refused: null, next: null };
 const ZERO = latin1Encode("0");
 
-/**
- * Whether the condition or change depends on the key's current value, and so is undefined if the key has several
- * siblings.
- */
+/** Whether the condition or change depends on the key's current value, and so is undefined if the key has several siblings. */
 export function needsOneValue({ condition, change }: ForwardedConditional): boolean {
   const isOfValue =
     condition !== "none" && condition !== "absent" && condition !== "present" && condition !== "context";

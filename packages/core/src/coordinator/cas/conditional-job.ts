@@ -20,9 +20,7 @@ import { receiptOf } from "../write/write-result.ts";
 import type { Verdict } from "./verdict.ts";
 
 export interface ConditionalEndHandler {
-  /**
-   * `coordinator` is the member whose proposer gave the outcome, or 0 if the request ended without a proposer's answer.
-   */
+  /** `coordinator` is the member whose proposer gave the outcome, or 0 if the request ended without a proposer's answer. */
   onConditionalEnd(outcome: ConditionalOutcome, coordinator: MemberId): void;
 }
 
@@ -55,9 +53,7 @@ export function failedOutcome(
   };
 }
 
-/**
- * A request that is queued at a proposer or being decided. The job lives until it is answered or its deadline passes.
- */
+/** A request that is queued at a proposer or being decided. The job lives until it is answered or its deadline passes. */
 export class ConditionalJob extends Timer {
   readonly request: ConditionalRequest;
   /** The member that received the request from the client, and the request id and ordering data that it attached. */
@@ -115,8 +111,7 @@ export class ConditionalJob extends Timer {
     if (this.isDone) return;
     this.release();
     const { timers, self, budget } = this.#parts;
-    // Report only client latency to the background budget. The system namespace carries topology changes, which are
-    // internal.
+    // Report only client latency to the background budget. The system namespace carries topology changes, which are internal.
     if (outcome.code === "OK" && this.request.namespace !== SYSTEM_NAMESPACE)
       budget.onForeground(this.request.timeoutMs - (this.deadlineMs - timers.nowMs()));
     this.#handler.onConditionalEnd(outcome, self);

@@ -1,7 +1,4 @@
-/**
- * Entry point of conditional writes and serial reads: passes them to the proposer of their key, here or at another
- * member.
- */
+/** Entry point of conditional writes and serial reads: passes them to the proposer of their key, here or at another member. */
 import { ByteMap, keyHash } from "../../base/byte-map.ts";
 import { type Bytes, copyBytes } from "../../base/bytes.ts";
 import { latin1Decode } from "../../base/utf8.ts";
@@ -33,10 +30,7 @@ const QUEUE_FULL: Refusal = {
   text: "too many conditional writes wait for this key (conditionalQueueMax), or for all keys together (operationsMax); nothing was written; retry after 50 ms",
 };
 
-/**
- * Whether a request may use the disk's reserved space, because it stores no new client value (see
- * `replica/admission.ts`).
- */
+/** Whether a request may use the disk's reserved space, because it stores no new client value (see `replica/admission.ts`). */
 function isRelief({ namespace, change }: ConditionalRequest): boolean {
   return namespace === SYSTEM_NAMESPACE || change === "delete" || change === "none";
 }
@@ -170,10 +164,7 @@ export class Conditionals implements AskHost {
     else this.#proposers.submit(storageKey, new ConditionalJob(parts, asked));
   }
 
-  /**
-   * Returns a refusal if the deciding region is unreachable or a takeover between regions is in progress, otherwise
-   * null.
-   */
+  /** Returns a refusal if the deciding region is unreachable or a takeover between regions is in progress, otherwise null. */
   #absence(namespace: NamespaceId, deciders: readonly MemberId[]): Refusal | null {
     const { topology, placement, peers, self } = this.#parts;
     const { region, from } = placement.decisionOf(namespace);

@@ -36,9 +36,7 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
   #askedMs = 0;
   #isOver = false;
 
-  /**
-   * This member must be a replica of the key. If the fast path cannot answer, it releases `job` and calls `otherwise`.
-   */
+  /** This member must be a replica of the key. If the fast path cannot answer, it releases `job` and calls `otherwise`. */
   constructor(parts: CoordinatorParts, storageKey: Bytes, job: ConditionalJob, otherwise: () => void) {
     super(parts, storageKey);
     this.#job = job;
@@ -139,8 +137,7 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
   }
 
   /**
-   * Asks the remaining replicas. If too few are reachable from here, hands the read to the proposer, which may still
-   * reach them.
+   * Asks the remaining replicas. If too few are reachable from here, hands the read to the proposer, which may still reach them.
    */
   #goOn(): void {
     const { self, peers } = this.parts;
@@ -162,8 +159,7 @@ export class FastSerialRead extends ProposalFrame implements RecordHandler {
     this.poll.ask(replica);
     const isSent = this.#acceptors.prepare(replica, this.deadline, NO_BALLOT, headBytes(this.#own));
     if (!isSent) this.poll.onBad(replica, false);
-    // The local acceptor can answer synchronously. If that answer already rules out the fast path, do not ask the
-    // others.
+    // The local acceptor can answer synchronously. If that answer already rules out the fast path, do not ask the others.
     else if (!this.#promises.isClean) this.#giveUp();
   }
 

@@ -24,8 +24,7 @@ export interface Plan {
   readonly record: Bytes | null;
   readonly outcomes: Outcomes;
   /**
-   * False if nothing changes. The jobs can then be answered without an accept phase, once a majority is known to hold
-   * the record.
+   * False if nothing changes. The jobs can then be answered without an accept phase, once a majority is known to hold the record.
    */
   readonly needsRound: boolean;
   /** The time used to judge expiry, in ms since 1970. */
@@ -33,10 +32,7 @@ export interface Plan {
 }
 
 const OVER = unwritten("UNKNOWN", "");
-/**
- * Verdict for a request whose predecessor in the pipeline is not decided yet. The asking member resends it after that
- * one.
- */
+/** Verdict for a request whose predecessor in the pipeline is not decided yet. The asking member resends it after that one. */
 const EARLY = unwritten("QUORUM", "");
 const OTHER_REGION = unwritten("EPOCH", "another region has come to decide; nothing was written; retry");
 
@@ -105,9 +101,7 @@ export function writesOf({ verdicts }: Plan): Written[] {
   return verdicts.flatMap(({ written }) => written ?? []);
 }
 
-/**
- * Ends each job with its verdict. `replication` is that of the commit phase, or null if the plan needed no Paxos round.
- */
+/** Ends each job with its verdict. `replication` is that of the commit phase, or null if the plan needed no Paxos round. */
 export function answerAll(parts: CoordinatorParts, plan: Plan, replication: Replication | null): void {
   for (const [i, job] of plan.jobs.entries()) {
     const verdict = plan.verdicts[i];
@@ -143,10 +137,7 @@ function writtenElsewhere(
   return { version, seen: seenWith(seenOf(null), version) };
 }
 
-/**
- * Fails all `jobs`. A job that was proposed ends in `UNKNOWN`. Any other job was definitely not written, so it never
- * does.
- */
+/** Fails all `jobs`. A job that was proposed ends in `UNKNOWN`. Any other job was definitely not written, so it never does. */
 export function refuseAll(jobs: readonly ConditionalJob[], code: OutcomeCode, text: string): void {
   for (const job of jobs) {
     if (job.isProposed) job.fail("UNKNOWN", code === "UNKNOWN" ? text : "");

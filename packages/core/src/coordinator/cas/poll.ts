@@ -61,8 +61,7 @@ export class Poll {
   }
 
   /**
-   * True if more replicas must be asked: the positive and pending answers cannot make a quorum, and some replica is
-   * still unasked.
+   * True if more replicas must be asked: the positive and pending answers cannot make a quorum, and some replica is still unasked.
    */
   get wantsMore(): boolean {
     return (

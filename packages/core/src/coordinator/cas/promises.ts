@@ -20,9 +20,7 @@ export class Promises {
   #unfinished: Bytes = EMPTY_BYTES;
   #hasUnfinished = false;
 
-  /**
-   * `own` is this member's record, whose head was sent in PREPARE. Acceptors return their record only if it differs.
-   */
+  /** `own` is this member's record, whose head was sent in PREPARE. Acceptors return their record only if it differs. */
   constructor(own: Bytes | null) {
     this.#committed = own;
     this.#merged = own === null ? [] : [own];
@@ -38,10 +36,7 @@ export class Promises {
     return this.#outcomes;
   }
 
-  /**
-   * True if all answering acceptors hold the same committed record, and none has an accepted value that this record
-   * lacks.
-   */
+  /** True if all answering acceptors hold the same committed record, and none has an accepted value that this record lacks. */
   get isClean(): boolean {
     return this.#allSame && !this.#hasUnfinished;
   }

@@ -38,10 +38,7 @@ export abstract class ProposalFrame extends CoordinatorOperation {
     this.#placed = parts.topology.epoch;
   }
 
-  /**
-   * Switches to the current replicas if the key's partition has moved, so that earlier votes are void. Returns whether
-   * it has.
-   */
+  /** Switches to the current replicas if the key's partition has moved, so that earlier votes are void. Returns whether it has. */
   protected follow(): boolean {
     if (this.#since === this.#sinceNow) return false;
     this.#take(this.#place(this.where.storageKey));
@@ -71,10 +68,7 @@ export abstract class ProposalFrame extends CoordinatorOperation {
     this.#run = this.#runNow;
   }
 
-  /**
-   * True if no other region has begun to take over decisions since `beginRun`, and this member is still a replica of
-   * the key.
-   */
+  /** True if no other region has begun to take over decisions since `beginRun`, and this member is still a replica of the key. */
   protected get isOfRun(): boolean {
     return this.#run === this.#runNow && this.isDecider && this.where.replicas.includes(this.parts.self);
   }
@@ -139,10 +133,9 @@ export abstract class ProposalFrame extends CoordinatorOperation {
   }
 
   /**
-   * Whether the replicas that answered would agree on which versions of `record` have expired by `nowMs`. False if a
-   * version expired between request and reply. Only this member's clock may say so, and a later read could then find
-   * the version live again; or a new expiry may have been acknowledged meanwhile. The caller must ask again, which
-   * passes on this member's clock.
+   * Whether the replicas that answered would agree on which versions of `record` have expired by `nowMs`. False if a version
+   * expired between request and reply. Only this member's clock may say so, and a later read could then find the version live
+   * again; or a new expiry may have been acknowledged meanwhile. The caller must ask again, which passes on this member's clock.
    */
   protected atMajority(record: Bytes | null, nowMs: number): boolean {
     return !expiresWithin(record, this.#askedClockMs, nowMs);

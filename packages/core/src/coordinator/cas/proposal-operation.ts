@@ -39,9 +39,8 @@ import { Promises } from "./promises.ts";
 import { ProposalFrame, headBytes } from "./proposal-frame.ts";
 
 /**
- * Phases of a round, including three outside Paxos. `opening`: reading this member's own record. `resting`: backing off
- * before a retry, usually after losing to another proposer. `lingering`: waiting briefly for the last round's clients
- * to join the next one.
+ * Phases of a round, including three outside Paxos. `opening`: reading this member's own record. `resting`: backing off before a
+ * retry, usually after losing to another proposer. `lingering`: waiting briefly for the last round's clients to join the next one.
  */
 type Phase = "opening" | "looking" | "preparing" | "accepting" | "committing" | "resting" | "lingering";
 
@@ -155,8 +154,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
   }
 
   override onReplicated(peer: MemberId, code: OutcomeCode, fsynced: boolean): void {
-    // `EPOCH` is no failure: this member's topology is stale. When the new one arrives, `onTopology` commits to the new
-    // replicas.
+    // `EPOCH` is no failure: this member's topology is stale. When the new one arrives, `onTopology` commits to the new replicas.
     if (code !== "EPOCH") this.#committing?.onAnswer(peer, code, fsynced);
     this.#settle();
   }
@@ -228,8 +226,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
   }
 
   /**
-   * True if an earlier proposal for these jobs may still be chosen. Only a value chosen at a higher ballot settles
-   * their outcome.
+   * True if an earlier proposal for these jobs may still be chosen. Only a value chosen at a higher ballot settles their outcome.
    */
   get #hasProposed(): boolean {
     return this.jobs.some(({ isProposed }) => isProposed);
@@ -309,8 +306,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
   }
 
   /**
-   * Runs `all`, which sends a phase's requests, and defers `#settle` until it returns: the local acceptor may answer
-   * synchronously.
+   * Runs `all`, which sends a phase's requests, and defers `#settle` until it returns: the local acceptor may answer synchronously.
    */
   #ask(all: () => void): void {
     this.#isAsking = true;
@@ -404,8 +400,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     this.#proposed = { plan, record, outcomes };
     for (const [i, verdict] of plan.verdicts.entries())
       if (plan.jobs[i]?.isRead === false) plan.jobs[i].proposed.push(verdict);
-    // A corrupt acceptor may accept this ballot if all others have promised it: no lower ballot can be chosen without
-    // one of them.
+    // A corrupt acceptor may accept this ballot if all others have promised it: no lower ballot can be chosen without one of them.
     const corrupt = this.#phase === "preparing" ? this.poll.lastCorrupt : 0;
     this.#proposer.forget();
     this.#enter("accepting");
@@ -444,19 +439,16 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     this.poll.onBad(replica, code === "CORRUPT");
     if (compareBallots(promised, this.#outbid) > 0) this.#outbid = promised;
     if ((code === "CONFLICT" || code === "EPOCH") && !this.#isContested) {
-      // The other acceptors may still form a majority, but one of them may hang. Wait for them no longer than one
-      // backoff.
+      // The other acceptors may still form a majority, but one of them may hang. Wait for them no longer than one backoff.
       this.#isContested = true;
       this.watch(this.restMs(this.#failures++));
     }
-    // Remember a specific error (such as `CORRUPT`) for the client: it says more than an unreachable replica or a lost
-    // ballot does.
+    // Remember a specific error (such as `CORRUPT`) for the client: it says more than an unreachable replica or a lost ballot does.
     if (code !== "CONFLICT" && code !== "QUORUM") this.#refusal = code;
   }
 
   /**
-   * Counts an awaited peer as failed after its link broke. The peer may have received the request, but its reply will
-   * not arrive.
+   * Counts an awaited peer as failed after its link broke. The peer may have received the request, but its reply will not arrive.
    */
   #lose(peer: MemberId): void {
     if (this.poll.isAwaited(peer)) this.#fail(peer, "QUORUM", NO_BALLOT);
@@ -514,9 +506,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     this.parts.timers.after(this, lingerMs(this.parts.timers.nowMs() - this.#beganMs));
   }
 
-  /**
-   * Fails all jobs of this round and starts the next one. Jobs that were proposed end in `UNKNOWN` (see `refuseAll`).
-   */
+  /** Fails all jobs of this round and starts the next one. Jobs that were proposed end in `UNKNOWN` (see `refuseAll`). */
   #refuse(code: OutcomeCode, text: string): void {
     this.#endCommit();
     this.#proposer.forget();

@@ -19,9 +19,8 @@ export class ProposerHedges {
   }
 
   /**
-   * A proposer whose late probes take less than this is not replaced, although it counts as slow. Under load, requests
-   * queue for longer than such a pause anyway, and a second proposer would cost the clients of a hot key more than it
-   * saves.
+   * A proposer whose late probes take less than this is not replaced, although it counts as slow. Under load, requests queue for
+   * longer than such a pause anyway, and a second proposer would cost the clients of a hot key more than it saves.
    */
   get toleratedMs(): number {
     return TOLERATED_TIMES * this.#usualMs;

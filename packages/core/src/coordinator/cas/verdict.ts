@@ -28,9 +28,7 @@ export interface BatchRules {
   readonly scope: TokenScope;
   /** The time used to judge expiry, in ms since 1970. */
   readonly nowMs: number;
-  /**
-   * Epoch in which the current run of conditional writes began. The run is part of their dots (`version/cas-actor.ts`).
-   */
+  /** Epoch in which the current run of conditional writes began. The run is part of their dots (`version/cas-actor.ts`). */
   readonly run: Epoch;
   /** The deciding region (as `sharedRunOf` numbers it), and the epoch since which it decides. */
   readonly region: RegionId;
@@ -48,8 +46,7 @@ export interface Verdict extends Outcome {
 }
 
 /**
- * Evaluates `request` against `record`, which must include its values. Returns null if no timestamp could be minted for
- * the write.
+ * Evaluates `request` against `record`, which must include its values. Returns null if no timestamp could be minted for the write.
  */
 export function judge(
   record: Bytes | null,
@@ -123,10 +120,7 @@ function baseOf(record: Bytes | null, clock: number, { limits, region }: BatchRu
   return { clock: base.clock, member: base.member, region };
 }
 
-/**
- * Evaluates the `context` condition: whether the record's values are exactly those that the holder of the token had
- * read.
- */
+/** Evaluates the `context` condition: whether the record's values are exactly those that the holder of the token had read. */
 function isExactly(
   record: Bytes | null,
   { key, operand }: ForwardedConditional,

@@ -20,8 +20,7 @@ export class ConflictsOperation extends CoordinatorOperation implements Conflict
   readonly #unasked: MemberId[] = [];
   #found: FoundConflict[] = [];
   /**
-   * Ledger position below which the merged result may be incomplete, and where the next page begins. Null if nothing
-   * was cut off.
+   * Ledger position below which the merged result may be incomplete, and where the next page begins. Null if nothing was cut off.
    */
   #horizon: ConflictCursor | null = null;
   #done = false;

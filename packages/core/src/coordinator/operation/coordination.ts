@@ -73,9 +73,7 @@ export interface CoordinatorParts extends OperationParts {
   readonly hotRequests: HotRequests;
   /** A hash of the cluster's name, for context tokens. */
   readonly clusterHash: number;
-  /**
-   * How long input that arrives now may have waited at this member, for example during a pause of the process, in ms.
-   */
+  /** How long input that arrives now may have waited at this member, for example during a pause of the process, in ms. */
   readonly lateMs: () => number;
   /** True while this member recovers lost data and serves no requests. */
   readonly isRecovering: () => boolean;

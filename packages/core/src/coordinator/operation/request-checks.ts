@@ -14,9 +14,7 @@ import type { CoordinatorParts } from "./coordination.ts";
 export interface Place {
   readonly slot: number;
   readonly replicas: readonly MemberId[];
-  /**
-   * Number of `replicas` beyond N while one is being replaced. Each raises the quorum by one (see `replicasNeeded`).
-   */
+  /** Number of `replicas` beyond N while one is being replaced. Each raises the quorum by one (see `replicasNeeded`). */
   readonly extra: number;
   readonly fallbacks: readonly MemberId[];
   readonly storageKey: Bytes;
@@ -80,8 +78,7 @@ export class RequestChecks {
     const { limits } = this.#parts;
     const absence = this.absence(namespace);
     if (absence !== null) return absence;
-    // The size limits are for clients. A topology in the system namespace must be storable whatever limits are
-    // configured.
+    // The size limits are for clients. A topology in the system namespace must be storable whatever limits are configured.
     if (namespace === SYSTEM_NAMESPACE && value.length <= TEXT_LENGTH_MAX) return null;
     if (key.length > limits.keyBytesMax) {
       return {

@@ -29,9 +29,7 @@ export interface Shareable {
   readonly deadlineMs: number;
 }
 
-/**
- * Timer that starts the next round when requests have waited too long for the current one, or when lingering is over.
- */
+/** Timer that starts the next round when requests have waited too long for the current one, or when lingering is over. */
 class Patience<Asked extends Shareable> extends Timer {
   readonly #rounds: SharedRounds<Asked>;
   readonly #round: Round<Asked>;

@@ -53,10 +53,7 @@ export class CorruptRecordRepair implements RecordRepairer {
   }
 }
 
-/**
- * Identifies one detection of corruption at a peer: the peer's session, and the number that the peer gave the finding
- * (ADR 12).
- */
+/** Identifies one detection of corruption at a peer: the peer's session, and the number that the peer gave the finding (ADR 12). */
 interface Corruption {
   readonly session: number;
   readonly corruption: number;
@@ -116,10 +113,7 @@ class RepairOperation extends CoordinatorOperation implements ByteKeyed, RecordH
     this.#settle();
   }
 
-  /**
-   * Starts a new actor id before the repaired record becomes usable, because this member may have forgotten dots of the
-   * key.
-   */
+  /** Starts a new actor id before the repaired record becomes usable, because this member may have forgotten dots of the key. */
   onMintable(): void {
     if (this.parts.minter.beginActor() === 0) this.parts.minter.wait(this);
     else this.parts.store.withEntry(this.key, false, this, 0);
@@ -187,8 +181,7 @@ class RepairOperation extends CoordinatorOperation implements ByteKeyed, RecordH
   #ask(replica: MemberId): void {
     const writer = this.parts.peers.writer(replica, "foreground");
     const deadline = this.deadlineClock(Math.max(0, this.#endMs - this.parts.timers.nowMs()));
-    // Ask for uncommitted writes too: together with this member's earlier acknowledgement, such a write may still reach
-    // its quorum.
+    // Ask for uncommitted writes too: together with this member's earlier acknowledgement, such a write may still reach its quorum.
     if (writer === null) this.#defer(replica);
     else encodeRead(writer, this.id, deadline, false, this.key, true);
   }

@@ -1,7 +1,4 @@
-/**
- * Reads a majority of the replicas in each region that has the namespace, and so sees writes acknowledged in any
- * region.
- */
+/** Reads a majority of the replicas in each region that has the namespace, and so sees writes acknowledged in any region. */
 import type { Bytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";

@@ -29,15 +29,9 @@ import type { GetRequest, GetResult, GetHandler } from "../request/request.ts";
  * restart it forever.
  */
 const REPEATS_MAX = 2;
-/**
- * After this many times `readHedgeMs`, or half its timeout, a read asks all replicas even if the hedge budget is
- * exhausted.
- */
+/** After this many times `readHedgeMs`, or half its timeout, a read asks all replicas even if the hedge budget is exhausted. */
 const OVERDUE_HEDGES = 4;
-/**
- * A read of another region asks all replicas there almost at once: asking one more later would cost another long round
- * trip.
- */
+/** A read of another region asks all replicas there almost at once: asking one more later would cost another long round trip. */
 const FAR_HEDGE_MS = 1;
 /** Added to a slow peer's round-trip time, so that it is asked last. */
 const SLOW_PENALTY_MS = 10_000;
@@ -78,9 +72,7 @@ export class GetOperation
   #hasWaited = false;
   /** Bitmask of the replicas that had not answered when the read hedged. */
   #slowMask = 0;
-  /**
-   * True once the read has hedged. Missing values are then fetched from every replica that has them, not from just one.
-   */
+  /** True once the read has hedged. Missing values are then fetched from every replica that has them, not from just one. */
   #isLate = false;
   /**
    * Bitmask of replicas to retry, because they had no room for the answer or the link to them was full. Links drain, so
@@ -218,8 +210,7 @@ export class GetOperation
 
   #tryHedge(isOverdue: boolean): void {
     const { hedges, counters } = this.parts;
-    // Charge no hedge to the budget if the read is late only because its region is far away, or if no replica is left
-    // to ask.
+    // Charge no hedge to the budget if the read is late only because its region is far away, or if no replica is left to ask.
     if (
       this.#region !== null ||
       this.#candidates().every((position) => (this.#askedMask & (1 << position)) !== 0)
@@ -288,8 +279,7 @@ export class GetOperation
   }
 
   /**
-   * Asks the peer again, because its answer may have been lost with the bulk link. The new answer comes over the
-   * foreground link.
+   * Asks the peer again, because its answer may have been lost with the bulk link. The new answer comes over the foreground link.
    */
   override onBulkDown(peer: MemberId): void {
     const position = this.#replicas.indexOf(peer);
@@ -397,8 +387,7 @@ export class GetOperation
     if (this.#done || this.#starting) return;
     if (this.#quorum.state === "reached") this.#conclude();
     if (this.#done || this.#quorum.state === "reached") return;
-    // Replace failed replicas, and keep waiting while R answers are still possible. Otherwise fail now instead of at
-    // the deadline.
+    // Replace failed replicas, and keep waiting while R answers are still possible. Otherwise fail now instead of at the deadline.
     if (this.#replaceFailed() >= this.r && this.#quorum.state !== "impossible") return;
     if (this.#done) return;
     if (this.#corrupt) this.#finish("CORRUPT", "");
@@ -413,10 +402,7 @@ export class GetOperation
     return `not all of the ${this.r} replicas asked for could be brought to what was read${why}`;
   }
 
-  /**
-   * Asks further replicas in place of those that failed or had no room. Returns how many replicas have answered or
-   * still may.
-   */
+  /** Asks further replicas in place of those that failed or had no room. Returns how many replicas have answered or still may. */
   #replaceFailed(): number {
     let prompt = this.#countOpen(this.#lostMask);
     for (const position of prompt < this.r ? this.#candidates() : []) {
@@ -544,8 +530,7 @@ export class GetOperation
     );
     this.#done = true;
     if (code === "OK" && this.#slowMask !== 0) this.#noteOvertaken();
-    // Report latency to the background budget only for client reads in this region. A remote read measures distance,
-    // not load.
+    // Report latency to the background budget only for client reads in this region. A remote read measures distance, not load.
     const isClients = this.#request.namespace !== SYSTEM_NAMESPACE;
     if (isClients && this.#region === null) this.close(code, this.#request.timeoutMs, this.#deadlineMs);
     else this.retire();

@@ -25,10 +25,7 @@ export function shownVersions(record: Bytes | null, lww: boolean): Version[] {
   return shown;
 }
 
-/**
- * The context token for a read of `record`. Under `lww` it does not cover losing versions, which the reader was not
- * shown.
- */
+/** The context token for a read of `record`. Under `lww` it does not cover losing versions, which the reader was not shown. */
 export function readToken(
   record: Bytes | null,
   lww: boolean,

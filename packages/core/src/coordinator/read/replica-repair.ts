@@ -10,10 +10,7 @@ import { encodeReplicate } from "../../wire/encode.ts";
 import { type CoordinatorParts, CoordinatorOperation } from "../operation/coordination.ts";
 
 export interface ReplicaRepairHandler {
-  /**
-   * Called once, possibly from inside `start`. `OK` means that the replica has the record, or one that supersedes it,
-   * on disk.
-   */
+  /** Called once, possibly from inside `start`. `OK` means that the replica has the record, or one that supersedes it, on disk. */
   onReplicaRepaired(replica: MemberId, record: Bytes, code: OutcomeCode): void;
 }
 
@@ -41,8 +38,7 @@ export class ReplicaRepair extends CoordinatorOperation {
   /** Sends the record. `asked` is the hybrid clock value at the start of the read that produced it. */
   start(lane: Lane, timeoutMs: number, asked: number): void {
     const { parts } = this;
-    // Cap the deadline by the time of the read. After a pause of this process the record may be too old to be stored
-    // (ADR 27).
+    // Cap the deadline by the time of the read. After a pause of this process the record may be too old to be stored (ADR 27).
     const longest = asked + 2 * parts.limits.timeoutMsMax * HLC_TICKS;
     const deadline = Math.min(this.deadlineClock(timeoutMs), longest);
     this.register();

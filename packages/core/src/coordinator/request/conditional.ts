@@ -55,8 +55,7 @@ export interface ConditionalResult {
    */
   readonly read: GetResult | null;
   /**
-   * Set if a receipt was requested and something was written. The `clock` of its dot grows with every conditional write
-   * of the key.
+   * Set if a receipt was requested and something was written. The `clock` of its dot grows with every conditional write of the key.
    */
   readonly receipt: Receipt | null;
 }

@@ -20,8 +20,7 @@ export interface CountRequest {
 }
 
 /**
- * A replica's key count for some partitions. `code` is `LOADING` if some of them are being recounted, so that `keys` is
- * too low.
+ * A replica's key count for some partitions. `code` is `LOADING` if some of them are being recounted, so that `keys` is too low.
  */
 export interface KeyCount {
   readonly code: OutcomeCode;
@@ -29,10 +28,7 @@ export interface KeyCount {
 }
 
 interface Share {
-  /**
-   * Partitions that one request asked a replica to count. Emptied when they are reassigned, so that the reply is
-   * ignored.
-   */
+  /** Partitions that one request asked a replica to count. Emptied when they are reassigned, so that the reply is ignored. */
   readonly partitions: readonly number[];
   /** True if no other replica is left to ask, so that even an incomplete count is accepted. */
   readonly isLast: boolean;

@@ -1,8 +1,7 @@
 /**
- * Builds one scan result from live keys that are offered in storage key order. A bucket (keys with equal slot and hash)
- * is added only once it is complete, so the result always ends at a position that a cursor can express. A bucket with
- * more than `bucketKeysMax` keys is split: those with the lowest second hashes are returned, and the cursor points at
- * the next one.
+ * Builds one scan result from live keys that are offered in storage key order. A bucket (keys with equal slot and hash) is added
+ * only once it is complete, so the result always ends at a position that a cursor can express. A bucket with more than
+ * `bucketKeysMax` keys is split: those with the lowest second hashes are returned, and the cursor points at the next one.
  */
 import { type Bytes, copyBytes } from "../../base/bytes.ts";
 import { keyOfRecordKey } from "../../storage/keyspace.ts";
@@ -44,10 +43,7 @@ export class ScanCollector {
     return this.#isFull;
   }
 
-  /**
-   * True if more than `bucketKeysMax` keys share both hashes. No cursor can point between them, so the scan cannot
-   * continue.
-   */
+  /** True if more than `bucketKeysMax` keys share both hashes. No cursor can point between them, so the scan cannot continue. */
   get isCrowded(): boolean {
     return this.#isCrowded;
   }
@@ -96,10 +92,7 @@ export class ScanCollector {
     this.#isFull = this.keys.length >= this.#count || this.#keyBytes >= this.#keyBytesMax;
   }
 
-  /**
-   * Cuts an oversized bucket down to the keys with the lowest second hashes. Keys with the same second hash stay
-   * together.
-   */
+  /** Cuts an oversized bucket down to the keys with the lowest second hashes. Keys with the same second hash stay together. */
   #trim(): void {
     this.#open.sort((a, b) => a.sub - b.sub);
     this.#cut = this.#open[this.#bucketKeysMax]?.sub ?? SUBS;

@@ -1,8 +1,7 @@
 /**
- * Serves one SCAN call. Each round asks a majority of the replicas of some partitions for a page, and advances only as
- * far as all of them have read. The number of partitions doubles whenever a round exhausts its range, and rounds are
- * limited, so a call ends soon on any data. A lost or slow replica is replaced; without a replacement, the call returns
- * the keys found so far, or fails.
+ * Serves one SCAN call. Each round asks a majority of the replicas of some partitions for a page, and advances only as far as all
+ * of them have read. The number of partitions doubles whenever a round exhausts its range, and rounds are limited, so a call ends
+ * soon on any data. A lost or slow replica is replaced; without a replacement, the call returns the keys found so far, or fails.
  */
 import { type Bytes, bytesEqual, compareBytes, copyBytes } from "../../base/bytes.ts";
 import { latin1Decode } from "../../base/utf8.ts";
@@ -32,13 +31,10 @@ import { type ScannedKey, mergeScanned } from "./scan-merge.ts";
 import { isSoundPage } from "./scan-page.ts";
 import { type ScanPlan, planScan } from "./scan-plan.ts";
 
-/**
- * Rows requested beyond the wanted count, because the last bucket of a page may be incomplete and cannot be returned.
- */
+/** Rows requested beyond the wanted count, because the last bucket of a page may be incomplete and cannot be returned. */
 const SPARE_ROWS = 16;
 /**
- * Approximate limit on the key bytes of one result: the frontend matches its pattern against all of them in one event
- * loop turn.
+ * Approximate limit on the key bytes of one result: the frontend matches its pattern against all of them in one event loop turn.
  */
 const KEY_BYTES_MAX = 64 * 1024;
 /**
@@ -52,10 +48,7 @@ const LITTLE = 16;
  * for milliseconds.
  */
 const LOOKED_AT_MAX = 2_048;
-/**
- * Rows to request after skipping a stretch of deleted keys. Kept small, because the keys that follow may be deleted
- * too.
- */
+/** Rows to request after skipping a stretch of deleted keys. Kept small, because the keys that follow may be deleted too. */
 const ROWS_AFTER_GAP = 64;
 /**
  * A replica may answer probes yet send no page, for example when its disk hangs. A page counts as late after
@@ -85,9 +78,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   #asked: ReadonlySet<MemberId> = new Set();
   /** Storage key at which the current round starts. All lower keys are done. */
   #from: Bytes;
-  /**
-   * The round's range ends before slot `#slotEnd`, and before storage key `#end` if a replica's page stopped earlier.
-   */
+  /** The round's range ends before slot `#slotEnd`, and before storage key `#end` if a replica's page stopped earlier. */
   #slotEnd = 0;
   #end: Bytes | null = null;
   #round = 0;
@@ -99,10 +90,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   #live = 0;
   /** True if this round is a look: it fetches no rows, and only asks where the next live key may be. */
   #isLook = false;
-  /**
-   * False once looks have proved useless in this call: a member of an older release rejected one, or a look skipped
-   * nothing.
-   */
+  /** False once looks have proved useless in this call: a member of an older release rejected one, or a look skipped nothing. */
   #mayLook = true;
   /** Error to report if too few replicas remain: `QUORUM`, unless a replica failed with `CORRUPT` or `OVERLOADED`. */
   #lossCode: OutcomeCode = "QUORUM";
@@ -278,8 +266,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   }
 
   /**
-   * Restarts the round without the failed `member`. If it only rejected a look (older releases do), it stays and is
-   * asked for rows.
+   * Restarts the round without the failed `member`. If it only rejected a look (older releases do), it stays and is asked for rows.
    */
   #lose(member: MemberId, code: OutcomeCode): void {
     if (code === "CORRUPT" || (code === "OVERLOADED" && this.#lossCode === "QUORUM")) this.#lossCode = code;
@@ -320,8 +307,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   }
 
   #decide(): void {
-    // Judge expiry by the latest clock of all replicas that answered: this member adopts the clock of each incoming
-    // frame.
+    // Judge expiry by the latest clock of all replicas that answered: this member adopts the clock of each incoming frame.
     const nowMs = this.parts.clock.nowMs();
     for (; this.#at < this.#found.length; this.#at++) {
       const found = this.#found[this.#at];

@@ -5,9 +5,7 @@ import { isRecordKey, namespaceOfRecordKey, slotOfRecordKey } from "../../storag
 import { isHead } from "../../version/record.ts";
 import type { ScanRow } from "../../wire/scan-rows.ts";
 
-/**
- * The range of a page request: the keys of `namespace` from storage key `from` up to, but excluding, slot `slotEnd`.
- */
+/** The range of a page request: the keys of `namespace` from storage key `from` up to, but excluding, slot `slotEnd`. */
 export interface AskedRange {
   readonly namespace: NamespaceId;
   readonly from: Bytes;

@@ -6,9 +6,7 @@ import { electorateOf, partitionOfSlot, slotsOfPartition } from "../../ring/plac
 
 export interface ScanPlan {
   readonly members: ReadonlySet<MemberId>;
-  /**
-   * The planned range ends before this slot. Equals the start slot if the first partition has too few usable replicas.
-   */
+  /** The planned range ends before this slot. Equals the start slot if the first partition has too few usable replicas. */
   readonly slotEnd: number;
   /** Usable and required replicas of the partition that cut the range short. Both are 0 if none did. */
   readonly able: number;

@@ -53,9 +53,7 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
   #state: State = "resting";
   readonly #began: Bytes;
   #from: Bytes;
-  /**
-   * The round's range ends before slot `#slotEnd`, and before storage key `#end` if a replica's page stopped earlier.
-   */
+  /** The round's range ends before slot `#slotEnd`, and before storage key `#end` if a replica's page stopped earlier. */
   #slotEnd = 0;
   #end: Bytes | null = null;
   #round = 0;

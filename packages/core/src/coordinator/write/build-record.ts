@@ -57,10 +57,7 @@ export class Written {
       ledger.noteOverwritten(storageKey, this.overwritten, this.version.dot, durability);
   }
 
-  /**
-   * Returns a refusal if the record exceeds a limit, otherwise null. Only new writes are checked: merges are never
-   * refused.
-   */
+  /** Returns a refusal if the record exceeds a limit, otherwise null. Only new writes are checked: merges are never refused. */
   beyond(limits: Limits): Refusal | null {
     const entries = contextCount(this.record);
     if (entries > limits.contextEntriesMax) {
@@ -82,9 +79,8 @@ export class Written {
 }
 
 /**
- * Builds an overwrite, which supersedes everything in `held` and everything that the context `extra` claims. The head
- * of `held` is enough, unless several live siblings are replaced: the ledger needs their values, so the result is then
- * null.
+ * Builds an overwrite, which supersedes everything in `held` and everything that the context `extra` claims. The head of `held` is
+ * enough, unless several live siblings are replaced: the ledger needs their values, so the result is then null.
  */
 export function writeOver(held: Bytes | null, extra: Bytes, version: Version, nowMs: number): Written | null {
   const overwritten = severalLive(held, nowMs);

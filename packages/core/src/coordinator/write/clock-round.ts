@@ -54,10 +54,7 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter, Get
   #isReading = false;
   #isLinkFull = false;
 
-  /**
-   * `onEnded` is called when `state` changes, possibly from inside `start`. The deadline timer keeps running until
-   * `leave`.
-   */
+  /** `onEnded` is called when `state` changes, possibly from inside `start`. The deadline timer keeps running until `leave`. */
   constructor(parts: CoordinatorParts, write: CheckedWrite, onEnded: (storageKey: Bytes) => void) {
     super(parts);
     this.write = write;

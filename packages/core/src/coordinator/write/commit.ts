@@ -1,7 +1,4 @@
-/**
- * Replicates a record that Paxos has chosen, or that another region has written, and waits until a majority has fsynced
- * it.
- */
+/** Replicates a record that Paxos has chosen, or that another region has written, and waits until a majority has fsynced it. */
 import type { Bytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
@@ -54,10 +51,7 @@ export class Commit {
     this.replication.onAnswer(peer, code, fsynced);
   }
 
-  /**
-   * Call when the write's result is reported. Returns true if a straggler watch has taken over `id` to await late
-   * replicas.
-   */
+  /** Call when the write's result is reported. Returns true if a straggler watch has taken over `id` to await late replicas. */
   stop(id: number): boolean {
     this.#isTold = true;
     return watchStragglers(this.#parts, id, this.replication);

@@ -76,9 +76,8 @@ export class EachRegion extends Timer implements WriteHandler, Crossing {
 }
 
 /**
- * Waits for the other regions when the coordinator stores no copy. Two replicas that hold the write are asked to send
- * it there, and the first to report success ends the write. Asking only one would stall the write if that replica
- * stopped.
+ * Waits for the other regions when the coordinator stores no copy. Two replicas that hold the write are asked to send it there, and
+ * the first to report success ends the write. Asking only one would stall the write if that replica stopped.
  */
 export function awaitRegions(
   parts: CoordinatorParts,

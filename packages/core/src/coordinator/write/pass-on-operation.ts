@@ -1,7 +1,6 @@
 /**
- * Receives a record that another region has written, and replicates it in this region like a local write. Replies to
- * the sender when a majority has the record on disk. Failing that, replies that this replica alone has it, and keeps
- * hints for the others.
+ * Receives a record that another region has written, and replicates it in this region like a local write. Replies to the sender
+ * when a majority has the record on disk. Failing that, replies that this replica alone has it, and keeps hints for the others.
  */
 import { type Bytes, EMPTY_BYTES, copyBytes } from "../../base/bytes.ts";
 import { OUTCOMES, type OutcomeCode } from "../../base/outcome.ts";
@@ -23,10 +22,7 @@ export class PassOnOperation extends CoordinatorOperation implements BudgetWaite
   readonly #path: ReplyPath;
   readonly #key: Bytes;
   readonly #record: Bytes;
-  /**
-   * The sender's deadline, as a hybrid clock value. Checked so that a record that was read too long ago is never
-   * stored.
-   */
+  /** The sender's deadline, as a hybrid clock value. Checked so that a record that was read too long ago is never stored. */
   readonly #deadline: number;
   readonly #workClass: WorkClass | null;
   /** The sender's topology epoch when it sent the record. */
@@ -136,9 +132,7 @@ export class PassOnOperation extends CoordinatorOperation implements BudgetWaite
     return refusalOfRecord(this.parts, this.#key, this.#record, () => this.#isReplica);
   }
 
-  /**
-   * Checks again, after the wait for the budget, that this member may store the record. Returns `OK` or the refusal.
-   */
+  /** Checks again, after the wait for the budget, that this member may store the record. Returns `OK` or the refusal. */
   #change(): OutcomeCode {
     const { placement, isRecovering, storable } = this.parts;
     if (isRecovering()) return "LOADING";

@@ -58,16 +58,11 @@ export class PutOperation
   implements RecordHandler, MintWaiter, Resumable, GetHandler, ProbeWaiter
 {
   readonly #write: ReadyWrite;
-  /**
-   * Timestamps of the earlier writes in this shared round, one each. This write replaces them before they are stored.
-   */
+  /** Timestamps of the earlier writes in this shared round, one each. This write replaces them before they are stored. */
   readonly #replaced: number[];
   /** Whether the local record must be loaded with its values, not only its head. */
   #whole = false;
-  /**
-   * When the client's context names dots unknown here, the replicas are read: how many have answered, and their merged
-   * record.
-   */
+  /** When the client's context names dots unknown here, the replicas are read: how many have answered, and their merged record. */
   #lookedAt = 0;
   #found: Bytes | null = null;
   #isLooking = false;
@@ -76,10 +71,7 @@ export class PutOperation
   #reported: Bytes | null = null;
   #needsCover = false;
   #isCovering = false;
-  /**
-   * Replicas whose probe replies show a persisted clock ceiling at or above this write's clock. Null until probes are
-   * sent.
-   */
+  /** Replicas whose probe replies show a persisted clock ceiling at or above this write's clock. Null until probes are sent. */
   #clockHolders: MemberId[] | null = null;
   #existed: boolean;
   /** Number of the corruption finding for which repair found no intact copy at any replica, or 0. */
@@ -302,8 +294,7 @@ export class PutOperation
     this.#isCovering = true;
     this.parts.counters.secondRounds++;
     this.#written = coverAlso(written, this.#reported ?? EMPTY_BYTES);
-    // Queue the key for the other regions again. The first round's record may be there already, and would leave
-    // siblings there too.
+    // Queue the key for the other regions again. The first round's record may be there already, and would leave siblings there too.
     this.isOwed = false;
     this.send(this.#written.record, false);
   }

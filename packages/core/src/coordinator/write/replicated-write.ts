@@ -27,10 +27,7 @@ export type WriteFacts = Omit<WriteEnd, "code" | "text" | "coordinator">;
 
 export abstract class ReplicatedWrite extends CoordinatorOperation {
   protected where: WritePlace;
-  /**
-   * This member's own copy of the write. Null if it is neither a replica nor a fallback for the write, and stores
-   * nothing.
-   */
+  /** This member's own copy of the write. Null if it is neither a replica nor a fallback for the write, and stores nothing. */
   protected copy: LocalCopy | null;
   protected replication: Replication;
   protected readonly deadlineMs: number;
@@ -72,8 +69,7 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
 
   start(): void {
     assert(this.id === 0 && !this.isDone, "a write is started once");
-    // While the write was waiting, this region may have begun to hand its data over, or the key's partition may have
-    // moved.
+    // While the write was waiting, this region may have begun to hand its data over, or the key's partition may have moved.
     if (this.parts.placement.isHandedOver(this.#terms.namespace))
       this.refuse(HANDED_OVER.code, HANDED_OVER.text);
     if (this.#placed < this.parts.topology.epoch) this.onTopology();
@@ -89,10 +85,7 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
     this.prepare();
   }
 
-  /**
-   * Builds the record, and eventually calls `send` or `finish`. Called again if the placement changes before anything
-   * is sent.
-   */
+  /** Builds the record, and eventually calls `send` or `finish`. Called again if the placement changes before anything is sent. */
   protected abstract prepare(): void;
 
   /** Called when W members hold the record of the current round. */
@@ -101,8 +94,7 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
   protected abstract factsOf(code: OutcomeCode): WriteFacts;
 
   /**
-   * Called when a member acknowledges this round's record, with the older claims that the record does not cover (see
-   * `Uncovered`).
+   * Called when a member acknowledges this round's record, with the older claims that the record does not cover (see `Uncovered`).
    */
   protected onHeld(_peer: MemberId, _isSibling: boolean, _claims: Bytes): void {
     // Ignored by default: only overwrites ask replicas for their claims.
@@ -126,8 +118,7 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
     const deadline = this.deadlineClock(this.deadlineMs - parts.timers.nowMs());
     // Send before the local append, so that all disks work in parallel.
     this.replication.send({ id: this.id, deadline, overwrite: isOverwrite, record });
-    // Only a replica queues the key for other regions. For a fallback's copy, the replica that later receives it does
-    // so.
+    // Only a replica queues the key for other regions. For a fallback's copy, the replica that later receives it does so.
     if (copy?.target === 0 && !this.isOwed) parts.regions.owe(this.where.storageKey, this.#crossing);
     this.isOwed ||= copy !== null;
     if (isStored) return;
@@ -177,10 +168,7 @@ export abstract class ReplicatedWrite extends CoordinatorOperation {
     this.settle();
   }
 
-  /**
-   * Fails the write if nothing was sent yet. A write that was sent continues, because the other replicas can form its
-   * quorum.
-   */
+  /** Fails the write if nothing was sent yet. A write that was sent continues, because the other replicas can form its quorum. */
   override onDiskStalled(): void {
     if (this.record === null) this.finish(STALLED.code, STALLED.text);
   }

@@ -40,9 +40,7 @@ export class Replication {
   readonly #copy: LocalCopy | null;
   readonly #durability: Durability;
   readonly #members: readonly MemberId[];
-  /**
-   * For each fallback asked so far, the replica that it stands in for. 0 if the fallback was unreachable or refused.
-   */
+  /** For each fallback asked so far, the replica that it stands in for. 0 if the fallback was unreachable or refused. */
   readonly #targets: MemberId[] = [];
   readonly #quorum: WriteQuorum;
   /** True if a member may hold the write without having acknowledged it. */
@@ -186,10 +184,7 @@ export class Replication {
     return false;
   }
 
-  /**
-   * Counts `peer` as failed, and asks a fallback if one is needed. `isRefusal` means that the peer confirmed it stored
-   * nothing.
-   */
+  /** Counts `peer` as failed, and asks a fallback if one is needed. `isRefusal` means that the peer confirmed it stored nothing. */
   onFailure(peer: MemberId, isRefusal = false): void {
     const at = this.#members.indexOf(peer);
     if (at < 0 || !this.#isAsked(at)) return;
@@ -219,10 +214,7 @@ export class Replication {
     this.#fill();
   }
 
-  /**
-   * A silent replica may still answer, but a fallback is asked too if needed. A silent fallback is replaced by the next
-   * one.
-   */
+  /** A silent replica may still answer, but a fallback is asked too if needed. A silent fallback is replaced by the next one. */
   onSilent(peer: MemberId): void {
     if (this.place.replicas.includes(peer)) this.#fill();
     else this.onFailure(peer);

@@ -6,9 +6,7 @@ import type { Epoch } from "../../model/topology.ts";
 export interface WritePlace {
   readonly storageKey: Bytes;
   readonly replicas: readonly MemberId[];
-  /**
-   * Members that may stand in for replicas, in order of preference. A coordinator that acts as a fallback comes first.
-   */
+  /** Members that may stand in for replicas, in order of preference. A coordinator that acts as a fallback comes first. */
   readonly fallbacks: readonly MemberId[];
   /** Acknowledgements required, from 1 to the number of replicas. */
   readonly w: number;

@@ -57,9 +57,7 @@ export class RemoteWriteHandler implements WriteHandler {
   }
 }
 
-/**
- * Builds the frontend's receipt from the wire form, adding the zones and regions of the members that hold the write.
- */
+/** Builds the frontend's receipt from the wire form, adding the zones and regions of the members that hold the write. */
 export function receiptOf(parts: CoordinatorParts, written: RemoteReceipt, coordinator: MemberId): Receipt {
   const { topology } = parts;
   const infos = [...written.replicas, ...written.fallbacks].map((replica) =>

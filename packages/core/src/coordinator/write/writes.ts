@@ -56,9 +56,7 @@ export class Writes {
     this.#decide = decide;
   }
 
-  /**
-   * Starts a write. `mayForward` is true if it comes from a client of this member, and false if a peer forwarded it.
-   */
+  /** Starts a write. `mayForward` is true if it comes from a client of this member, and false if a peer forwarded it. */
   begin(request: PutRequest, handler: WriteHandler, mayForward: boolean): void {
     const parts = this.#parts;
     const { namespace, key, value } = request;

@@ -18,10 +18,7 @@ export interface FeedHost {
   onEngineFailed(operation: string, error: EngineError): void;
 }
 
-/**
- * Number of hash buckets in which writes are tracked. A read of a key waits for pending writes to any key in its
- * bucket.
- */
+/** Number of hash buckets in which writes are tracked. A read of a key waits for pending writes to any key in its bucket. */
 const PLACES = 8_192;
 /** A batch is sent at this many rounds, which bounds the `Round` objects that the journal keeps for reuse. */
 const BATCH_ROUNDS_MAX = 128;

@@ -4,9 +4,7 @@ import type { Durability, StorageHandler } from "../../ports/storage.ts";
 import { EMPTY_DISK, Life } from "../journal-crash.fixture.ts";
 import type { JournaledStorage } from "./journaled-storage.ts";
 
-/**
- * Test rig: a storage that records the names of its file calls, and whose I/O completes only when the test steps it.
- */
+/** Test rig: a storage that records the names of its file calls, and whose I/O completes only when the test steps it. */
 class Bench {
   readonly calls: string[] = [];
   readonly answered: number[] = [];
@@ -249,9 +247,7 @@ describe("closing", () => {
 });
 
 describe("the engine", () => {
-  /**
-   * A bench with nine acknowledged rounds of 65 bytes that the engine has not been sent. A tenth would fill the batch.
-   */
+  /** A bench with nine acknowledged rounds of 65 bytes that the engine has not been sent. A tenth would fill the batch. */
   function holding(): Bench {
     const bench = new Bench(100_000, 650);
     for (let round = 0; round < 9; round++) {

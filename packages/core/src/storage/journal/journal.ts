@@ -28,10 +28,7 @@ export interface JournalListener {
    * `Journal.onApplied` when the engine has it.
    */
   onRoundStarted(round: Round): void;
-  /**
-   * Called when all appends of a round have completed and the engine has applied it. `round` is reused after the call
-   * returns.
-   */
+  /** Called when all appends of a round have completed and the engine has applied it. `round` is reused after the call returns. */
   onRoundEnded(round: Round): void;
   /** Called when a segment is full. Rounds after `lastSequence` go to a new segment. */
   onSegmentSealed(lastSequence: number): void;
@@ -191,8 +188,7 @@ export class Journal implements SegmentLogHandler {
   }
 
   /**
-   * Must be called when the engine has flushed all rounds up to `sequence`. `onClaimed` follows once a synced round
-   * records that.
+   * Must be called when the engine has flushed all rounds up to `sequence`. `onClaimed` follows once a synced round records that.
    */
   onFlushed(sequence: number): void {
     assert(sequence > this.#claimedThrough, "a claim says something new");

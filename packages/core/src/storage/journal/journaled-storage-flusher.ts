@@ -60,10 +60,7 @@ export class Flusher implements EngineHandler {
     return this.#requests.length > 0;
   }
 
-  /**
-   * Requests the final flush before closing. Afterwards the journal writes only one empty round, which records the
-   * flush.
-   */
+  /** Requests the final flush before closing. Afterwards the journal writes only one empty round, which records the flush. */
   close(count: number, handler: StorageHandler): void {
     this.#isClosing = true;
     this.request(count, handler, 0);

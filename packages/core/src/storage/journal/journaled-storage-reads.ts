@@ -100,10 +100,7 @@ export class PointReads implements EngineHandler {
     }
   }
 
-  /**
-   * Sends the point reads collected in this turn as one batch, as soon as the engine has the appends that they must
-   * see.
-   */
+  /** Sends the point reads collected in this turn as one batch, as soon as the engine has the appends that they must see. */
   send(): void {
     const batch = this.#filling;
     if (batch.keys.length === 0) return;

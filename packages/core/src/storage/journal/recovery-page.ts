@@ -1,7 +1,4 @@
-/**
- * Collects replayed journal entries and keeps the last one of each key, so that the engine writes each key once per
- * page.
- */
+/** Collects replayed journal entries and keeps the last one of each key, so that the engine writes each key once per page. */
 import { type ByteKeyed, ByteMap, keyHash } from "../../base/byte-map.ts";
 import type { Bytes } from "../../base/bytes.ts";
 
@@ -18,10 +15,7 @@ export class RecoveryPage {
     return this.#rows.size;
   }
 
-  /**
-   * Total size of all added entries, including replaced ones, because the buffers that they point into are still in
-   * memory.
-   */
+  /** Total size of all added entries, including replaced ones, because the buffers that they point into are still in memory. */
   get bytes(): number {
     return this.#bytes;
   }

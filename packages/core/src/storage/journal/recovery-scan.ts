@@ -1,8 +1,7 @@
 /**
- * Scans a journal segment from the front, accepting valid rounds of consecutive sequence up to the first invalid one.
- * That round is either an unsynced tail or corruption: later rounds decide, because each records how far the journal
- * had been synced. (On why an unsynced tail can be in any state, see Pillai et al., "All File Systems Are Not Created
- * Equal", OSDI 2014.)
+ * Scans a journal segment from the front, accepting valid rounds of consecutive sequence up to the first invalid one. That round is
+ * either an unsynced tail or corruption: later rounds decide, because each records how far the journal had been synced. (On why an
+ * unsynced tail can be in any state, see Pillai et al., "All File Systems Are Not Created Equal", OSDI 2014.)
  */
 import type { Bytes } from "../../base/bytes.ts";
 import { cutBytesOf, isRoundMagic, readRoundHeader, ROUND_HEADER_BYTES } from "./round-codec.ts";

@@ -65,10 +65,7 @@ interface FoundSegment {
   readonly number: number;
   readonly name: string;
   readonly size: number;
-  /**
-   * The segment's header; null if it is invalid, as when a crash interrupted its write before the segment held any
-   * round.
-   */
+  /** The segment's header; null if it is invalid, as when a crash interrupted its write before the segment held any round. */
   readonly header: SegmentHeader | null;
   readonly seed: number;
 }

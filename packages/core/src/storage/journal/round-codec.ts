@@ -98,9 +98,7 @@ export function isRoundMagic(bytes: Bytes, at: number): boolean {
   return bytes[at] === 0x6b && bytes[at + 1] === 0x76 && bytes[at + 2] === 0x72 && bytes[at + 3] === 0x64;
 }
 
-/**
- * Number of bytes present of a partly written round at offset `at`; 0 if no round with this `sequence` begins there.
- */
+/** Number of bytes present of a partly written round at offset `at`; 0 if no round with this `sequence` begins there. */
 export function cutBytesOf(bytes: Bytes, at: number, sequence: number): number {
   const reader = new ByteReader(bytes, Math.min(at + LENGTH_AT, bytes.length), bytes.length);
   const length = reader.u32();

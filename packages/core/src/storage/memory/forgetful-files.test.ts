@@ -22,10 +22,7 @@ filesConformance(
   VITEST,
 );
 
-/**
- * Test rig: `ForgetfulFiles` with completions under the test's control, and the last result kept in `error` and
- * `result`.
- */
+/** Test rig: `ForgetfulFiles` with completions under the test's control, and the last result kept in `error` and `result`. */
 class Desk {
   readonly work = new DeferredWork();
   readonly files: ForgetfulFiles;

@@ -110,10 +110,7 @@ class FileBody {
       .flatMap((range) => (range.isForgotten ? outside(range, done) : [range]));
   }
 
-  /**
-   * The file's contents if the process is killed after the operating system has taken `count` bytes of the write in
-   * flight.
-   */
+  /** The file's contents if the process is killed after the operating system has taken `count` bytes of the write in flight. */
   remainsAfterKill(count: number): Bytes {
     const { inFlight } = this;
     const out = copyBytes(this.bytes.subarray(0, this.length));
@@ -245,8 +242,7 @@ export class ForgetfulFiles implements Files {
   }
 
   /**
-   * The files that killing the process would leave now, if the operating system has taken `inFlightBytes` of each write
-   * in flight.
+   * The files that killing the process would leave now, if the operating system has taken `inFlightBytes` of each write in flight.
    */
   remainsAfterKill(inFlightBytes: number): DiskContents {
     const contents = new Map<string, Bytes>();

@@ -159,8 +159,7 @@ export class MemoryEngine implements Engine {
   #enqueue(operation: string, bytes: number, write: Write): void {
     this.#called++;
     this.#waiting.push(write);
-    // Deferred callbacks may run in any order, so each applies the oldest waiting write. This keeps writes in call
-    // order.
+    // Deferred callbacks may run in any order, so each applies the oldest waiting write. This keeps writes in call order.
     this.#defer(operation, bytes, () => {
       const next = this.#waiting.shift();
       assert(next !== undefined, "each write is applied once");

@@ -1,7 +1,4 @@
-/**
- * Wrappers of `Files` and `Engine` that forward every call. Tests and the simulator subclass them to override single
- * calls.
- */
+/** Wrappers of `Files` and `Engine` that forward every call. Tests and the simulator subclass them to override single calls. */
 import type { Bytes } from "../../base/bytes.ts";
 import type { Engine, EngineHandler } from "../../ports/engine.ts";
 import type { FileHandle, Files, FileHandler, OpenMode } from "../../ports/files.ts";

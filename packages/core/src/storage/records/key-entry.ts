@@ -24,9 +24,7 @@ export interface Waiter {
   readonly settled: boolean;
 }
 
-/**
- * The in-memory state of one key. Its records are either whole or only a *head*, which is a record without its values.
- */
+/** The in-memory state of one key. Its records are either whole or only a *head*, which is a record without its values. */
 export class KeyEntry implements ByteKeyed {
   readonly key: Bytes;
   readonly hash: number;
@@ -46,9 +44,7 @@ export class KeyEntry implements ByteKeyed {
   pendingSyncs = 0;
   /** Number of appends in flight from which the reducer dropped versions into the conflict ledger. */
   pendingDrops = 0;
-  /**
-   * True while the replacement of a corrupt record is in flight. The entry counts as corrupt until that is committed.
-   */
+  /** True while the replacement of a corrupt record is in flight. The entry counts as corrupt until that is committed. */
   replacing = false;
   /** Pin count: the entry stays in the store's table while a handler is using or holding it. */
   shown = 0;
@@ -59,10 +55,7 @@ export class KeyEntry implements ByteKeyed {
   waiters: Waiter[] | null = null;
   /** True if `committed` must be written to the cache when the entry is no longer in use. */
   changed = false;
-  /**
-   * True if the committed record was copied from another member and no request has read it. Only its head is cached
-   * then.
-   */
+  /** True if the committed record was copied from another member and no request has read it. Only its head is cached then. */
   isUnasked = false;
 
   constructor(key: Bytes, hash: number) {

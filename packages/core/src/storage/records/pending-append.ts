@@ -1,6 +1,4 @@
-/**
- * An append of the record store that is in flight, with the handler to call when it completes. Instances are pooled.
- */
+/** An append of the record store that is in flight, with the handler to call when it completes. Instances are pooled. */
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { Durability } from "../../ports/storage.ts";
 import type { KeyEntry, RecordHandler } from "./key-entry.ts";

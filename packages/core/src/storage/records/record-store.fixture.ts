@@ -14,10 +14,7 @@ export interface Sight {
   readonly committed: Bytes | null;
 }
 
-/**
- * A handler that records all its callbacks. It runs `act` inside `onEntry`, the only time at which a handler may use
- * the entry.
- */
+/** A handler that records all its callbacks. It runs `act` inside `onEntry`, the only time at which a handler may use the entry. */
 export class Caller implements RecordHandler {
   readonly sights: Sight[] = [];
   readonly commits: [tag: number, durability: Durability][] = [];

@@ -1,7 +1,6 @@
 /**
- * Checks the record store against a model that keeps every put of each key. In whatever order the storage answers,
- * readers must see the latest completed put, writers must build on the latest put of all, and corrupt data must never
- * be served.
+ * Checks the record store against a model that keeps every put of each key. In whatever order the storage answers, readers must see
+ * the latest completed put, writers must build on the latest put of all, and corrupt data must never be served.
  */
 import fc from "fast-check";
 import { expect, it } from "vitest";

@@ -33,8 +33,7 @@ export class RecordStore implements StorageHandler {
   /** Idle entries that stay in `#entries` only because their record is corrupt, least recently used first. */
   readonly #remembered = new Set<KeyEntry>();
   /**
-   * Slot ranges whose removal is in flight. Reads of their keys must wait, because the storage may still return the old
-   * records.
+   * Slot ranges whose removal is in flight. Reads of their keys must wait, because the storage may still return the old records.
    */
   readonly #removals = new Set<SlotRange>();
   readonly #appends: PendingAppend[] = [];
@@ -47,10 +46,7 @@ export class RecordStore implements StorageHandler {
   #pendingBytes = 0;
   #waiting = 0;
 
-  /**
-   * `coverClocks` is called before a record is appended, and returns true if the append must be fsynced. See
-   * `Minter.cover`.
-   */
+  /** `coverClocks` is called before a record is appended, and returns true if the append must be fsynced. See `Minter.cover`. */
   constructor(
     storage: Storage,
     limits: RecordCacheLimits,
@@ -196,10 +192,7 @@ export class RecordStore implements StorageHandler {
     this.#appendRemoval(entry, entry.pendingSyncs > 0 ? "fsync" : "os", handler, tag);
   }
 
-  /**
-   * Removes all records of `slots`, including those with reads or appends in flight. Calls `ended` when the removal is
-   * durable.
-   */
+  /** Removes all records of `slots`, including those with reads or appends in flight. Calls `ended` when the removal is durable. */
   removeSlots(slots: SlotRange, ended: () => void): void {
     this.#watcher.onRemoving?.(slots);
     this.#settled.forgetSlots(slots);
@@ -344,8 +337,7 @@ export class RecordStore implements StorageHandler {
   }
 
   #read(entry: KeyEntry): void {
-    // No read is needed while an append is in flight: its record is whole in memory, and becomes `committed` on
-    // completion.
+    // No read is needed while an append is in flight: its record is whole in memory, and becomes `committed` on completion.
     if (entry.reading || entry.pendingAppends > 0) return;
     for (const slots of this.#removals) if (isWithin(entry.key, slots)) return;
     entry.reading = true;
@@ -372,8 +364,7 @@ export class RecordStore implements StorageHandler {
   }
 
   /**
-   * Moves an entry that is no longer in use to the cache. A corrupt entry stays in the table, because it has no record
-   * to cache.
+   * Moves an entry that is no longer in use to the cache. A corrupt entry stays in the table, because it has no record to cache.
    */
   #settle(entry: KeyEntry): void {
     if (isInUse(entry)) return;

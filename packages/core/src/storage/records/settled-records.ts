@@ -41,9 +41,7 @@ export class SettledRecords implements EvictionHandler {
     return this.#values.valueBytes;
   }
 
-  /**
-   * Fills a newly created entry from the cache, if its key is cached. Unless `whole` is set, only the head is copied.
-   */
+  /** Fills a newly created entry from the cache, if its key is cached. Unless `whole` is set, only the head is copied. */
   recall(entry: KeyEntry, whole: boolean): void {
     const { key } = entry;
     const hash = this.#salts.hashOf(key, entry.hash);

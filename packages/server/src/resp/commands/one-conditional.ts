@@ -16,8 +16,7 @@ const SET_OPTIONS = ["nx", "xx", "get", "keepttl"] as const;
 export function markOneConditional(command: Command): Command {
   if (command.effect !== "write") return command;
   if (CONDITIONAL_COMMANDS.includes(command)) return { ...command, isOneConditional: () => true };
-  // Every option of EXPIRE and its variants (NX, XX, GT, LT) is a condition, so any extra argument makes the call
-  // conditional.
+  // Every option of EXPIRE and its variants (NX, XX, GT, LT) is a condition, so any extra argument makes the call conditional.
   if (EXPIRY_COMMANDS.includes(command)) return { ...command, isOneConditional: (args) => args.length > 3 };
   return command.name === "set" ? { ...command, isOneConditional: isConditionalSet } : command;
 }

@@ -30,8 +30,7 @@ export class ConnectionTimeouts {
   }
 
   /**
-   * Records input from the client. `begun` is the number of requests started so far; when it changes, the request
-   * timeout restarts.
+   * Records input from the client. `begun` is the number of requests started so far; when it changes, the request timeout restarts.
    */
   onInput(nowMs: number, begun: number): void {
     this.#activeMs = nowMs;

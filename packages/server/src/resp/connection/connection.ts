@@ -51,9 +51,7 @@ import { DirectWriter, READ_BYTES, readDirectly } from "../../transport/direct-s
 /** Limit on the input buffered from a delayed client to find out whether it is an open loop (see `SendPattern`). */
 const WATCHED_BYTES = 1024 * 1024;
 
-/**
- * A client that has sent nothing for this long counts as idle, and can be disconnected at once before a planned stop.
- */
+/** A client that has sent nothing for this long counts as idle, and can be disconnected at once before a planned stop. */
 const AT_REST_MS = 100;
 
 export class Connection implements Session, SlotOwner, Resumable, Flushable, Reader, PausedReader {
@@ -105,9 +103,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   readonly #bulkyBytes: number;
   /** Whether the parser holds a complete command that cannot start yet. It blocks all later commands. */
   #held = false;
-  /**
-   * The command that waits for room in the `ReadQueue`: the held command, the next queued command, or null for none.
-   */
+  /** The command that waits for room in the `ReadQueue`: the held command, the next queued command, or null for none. */
   #awaitsRoom: "held" | Queued | null = null;
   /** Whether the connection has reached its limit of commands in flight. */
   #isHeldBack = false;
@@ -331,10 +327,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     return this.#ring.length === 0 && this.#output.isHandedOver;
   }
 
-  /**
-   * Whether the client appears to be between requests: everything is answered, no input is pending, and no `MULTI` is
-   * open.
-   */
+  /** Whether the client appears to be between requests: everything is answered, no input is pending, and no `MULTI` is open. */
   get #isQuiet(): boolean {
     const { unfinished, unreadBytes } = this.#parser;
     return (
@@ -347,10 +340,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     );
   }
 
-  /**
-   * Writes buffered replies at the end of the turn, and ends the socket if the connection is closing and fully
-   * answered.
-   */
+  /** Writes buffered replies at the end of the turn, and ends the socket if the connection is closing and fully answered. */
   flush(): void {
     this.#dirty = false;
     if (this.closed) return;
@@ -440,8 +430,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   }
 
   /**
-   * Whether to keep reading from a delayed client for open-loop detection: how much it sends shows whether it waits for
-   * replies.
+   * Whether to keep reading from a delayed client for open-loop detection: how much it sends shows whether it waits for replies.
    */
   get #isWatched(): boolean {
     const { budgets, limits } = this.frontend;
@@ -548,17 +537,12 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     return this.#waiting;
   }
 
-  /**
-   * Returns the limit on this connection's unsent bytes: `bytesMax`, or less while the shared output budget is tight.
-   */
+  /** Returns the limit on this connection's unsent bytes: `bytesMax`, or less while the shared output budget is tight. */
   #unsentBytesMax(bytesMax: number): number {
     return this.frontend.budgets.output.isTight ? Math.min(bytesMax, STRAITENED_PAUSE_BYTES) : bytesMax;
   }
 
-  /**
-   * Starts, queues or refuses the command just parsed. Returns false if the command is held, which blocks all later
-   * commands.
-   */
+  /** Starts, queues or refuses the command just parsed. Returns false if the command is held, which blocks all later commands. */
   #run(): boolean {
     if (this.isLoggingIn) return false;
     const { args } = this.#parser;
@@ -606,8 +590,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
 
   #waitOf(found: Command, claim: Claim): Wait {
     if (claim.access !== "none") return this.#order.waitOf(claim);
-    // Hold a keyless command while others are queued: KV.USE, AUTH or KV.DEFAULTS would change the meaning of the
-    // queued commands.
+    // Hold a keyless command while others are queued: KV.USE, AUTH or KV.DEFAULTS would change the meaning of the queued commands.
     return found.isStateless || this.#order.queued.size === 0 ? "none" : "hold";
   }
 
@@ -654,9 +637,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     return null;
   }
 
-  /**
-   * Allocates a command's reply slot, appends it to the reply order, and charges `heldBytes` to the in-flight budget.
-   */
+  /** Allocates a command's reply slot, appends it to the reply order, and charges `heldBytes` to the in-flight budget. */
   #takeIn(found: Command, claim: Claim, heldBytes: number): ReplySlot {
     const slot = this.frontend.slots.take();
     slot.take(this, this.protocol, found.row, this.frontend.meter.clock.nowMs());

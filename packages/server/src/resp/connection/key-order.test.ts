@@ -138,8 +138,7 @@ describe("order", () => {
   test("a queued write does not begin after a pause that outlasted its timeout", async () => {
     const frontend = await held("GET a; SET a 1");
     const { member, server, client } = frontend;
-    // Send one PING during the pause and one after it. The second ends the pause, but only for commands that arrive
-    // later.
+    // Send one PING during the pause and one after it. The second ends the pause, but only for commands that arrive later.
     for (const lateMs of [60_000, 0]) {
       member.lateMs = () => lateMs;
       const { bytesIn } = server.stats;

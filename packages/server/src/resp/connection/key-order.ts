@@ -138,8 +138,7 @@ export class KeyOrder {
       queue.access = queued.slot.access;
     }
     begin(queued);
-    // Grant the keys to the next commands only after `begin`, because the command may have become exclusive as it
-    // started.
+    // Grant the keys to the next commands only after `begin`, because the command may have become exclusive as it started.
     for (const queue of queues) {
       queue.isGranted = false;
       this.#advance(queue);

@@ -1,7 +1,6 @@
 /**
- * Output buffer of one connection. Small replies are copied into pooled blocks, large ones are referenced. `flush`
- * writes to the socket in bounded portions, so that a client that does not read is noticed and unsent data can be
- * dropped.
+ * Output buffer of one connection. Small replies are copied into pooled blocks, large ones are referenced. `flush` writes to the
+ * socket in bounded portions, so that a client that does not read is noticed and unsent data can be dropped.
  */
 import type { Bytes } from "@kvorum/core";
 import { BLOCK_BYTES, type BlockPool } from "../../admission/block-pool.ts";
@@ -14,10 +13,7 @@ export interface Sink {
   write(bytes: Bytes, written: () => void): boolean;
 }
 
-/**
- * Fast path that bypasses the socket's stream: writes as much as the kernel accepts at once, and returns that byte
- * count.
- */
+/** Fast path that bypasses the socket's stream: writes as much as the kernel accepts at once, and returns that byte count. */
 type Shortcut = Pick<DirectWriter, "write">;
 
 /** A piece of unsent output. `block` is its pooled buffer, if any, which returns to the pool after the write. */
@@ -27,10 +23,7 @@ interface Segment {
 }
 
 const SHORT_BYTES = 32;
-/**
- * Approximate size of one batch of writes to the socket. The next batch starts only when the previous one has
- * completed.
- */
+/** Approximate size of one batch of writes to the socket. The next batch starts only when the previous one has completed. */
 export const BITE_BYTES = 256 * 1024;
 
 export class Output {
@@ -48,10 +41,7 @@ export class Output {
   readonly #writing: Segment[] = [];
   #block: Buffer | null = null;
   #end = 0;
-  /**
-   * Completion callback shared by all writes. One is enough, because writes complete in the order in which they were
-   * issued.
-   */
+  /** Completion callback shared by all writes. One is enough, because writes complete in the order in which they were issued. */
   readonly #onWritten = (): void => {
     const segment = this.#writing.shift();
     if (segment === undefined) return;

@@ -27,10 +27,7 @@ export class ReplyLine {
     return this.#output.unsent + this.#parkedBytes;
   }
 
-  /**
-   * Takes the reply just written for `slot` from the writer. Sends it if `slot` is the oldest command, and parks it
-   * otherwise.
-   */
+  /** Takes the reply just written for `slot` from the writer. Sends it if `slot` is the oldest command, and parks it otherwise. */
   take(slot: ReplySlot): void {
     const writer = this.#writer;
     if (this.ring.first() !== slot) {

@@ -75,8 +75,7 @@ export abstract class KeyGather implements Resumable {
   protected abstract ask(index: number): void;
 
   /**
-   * Called when all requests are answered. `failure` is the error of the first failed key in argument order, or "" if
-   * none failed.
+   * Called when all requests are answered. `failure` is the error of the first failed key in argument order, or "" if none failed.
    */
   protected abstract reply(failure: string): void;
 

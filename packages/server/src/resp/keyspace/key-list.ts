@@ -14,10 +14,7 @@ export interface ListParts {
   readonly most: number;
 }
 
-/**
- * Scans and replies with the matching keys. If they exceed the limits of one reply, replies with an error that
- * recommends SCAN.
- */
+/** Scans and replies with the matching keys. If they exceed the limits of one reply, replies with an error that recommends SCAN. */
 export function replyKeyList(session: Scope, slot: ReplySlot, parts: ListParts): void {
   session.frontend.walks.lists.enter(session.id, new KeyList(session, slot, parts));
 }

@@ -1,7 +1,6 @@
 /**
- * Scans the keys of a namespace for one command, page by page. Each page waits in a `WalkQueue`, so other commands run
- * in between. The walk stops when it has enough keys, at the end of its range, at the first failure, or at its
- * deadline.
+ * Scans the keys of a namespace for one command, page by page. Each page waits in a `WalkQueue`, so other commands run in between.
+ * The walk stops when it has enough keys, at the end of its range, at the first failure, or at its deadline.
  */
 import { OUTCOMES, type Bytes, type ScanRequest, type ScanResult, type ScanHandler } from "@kvorum/core";
 import type { ReplySlot } from "../session/reply-slot.ts";
@@ -10,10 +9,7 @@ import type { Walker } from "../../admission/walk-queue.ts";
 
 /** Callbacks through which a command consumes the pages of a scan. */
 export interface WalkPlan {
-  /**
-   * Receives the live keys of one page and the cursor of the next page (0 if there is none). Returns true to stop the
-   * walk.
-   */
+  /** Receives the live keys of one page and the cursor of the next page (0 if there is none). Returns true to stop the walk. */
   take(keys: readonly Bytes[], cursor: number): boolean;
   /** Called after a successful walk. Writes the reply, or starts another walk. */
   done(slot: ReplySlot): void;
@@ -24,9 +20,7 @@ export interface WalkPlan {
 /** The range of a scan (start cursor and end slot) and its page size. */
 export type Way = Pick<ScanRequest, "cursor" | "slotEnd" | "count">;
 
-/**
- * Time limit for all pages of a command, including queueing: as a duration, and as a deadline on the frontend's clock.
- */
+/** Time limit for all pages of a command, including queueing: as a duration, and as a deadline on the frontend's clock. */
 export interface WalkTime {
   readonly walkMs: number;
   readonly endMs: number;

@@ -46,9 +46,7 @@ export class RequestParser {
   error = "";
   /** Number of requests whose first byte has been parsed. */
   begun = 0;
-  /**
-   * Memory that `args` keeps alive: the chunks behind the views, reassembled arguments, and the overhead per argument.
-   */
+  /** Memory that `args` keeps alive: the chunks behind the views, reassembled arguments, and the overhead per argument. */
   keptBytes = 0;
 
   /** Limits on requests. They are stricter until the client has logged in. */
@@ -120,10 +118,7 @@ export class RequestParser {
     this.#collector.clear();
   }
 
-  /**
-   * Parses up to the end of the next command. Returns `more` if the input runs out first, and `broken` after a protocol
-   * error.
-   */
+  /** Parses up to the end of the next command. Returns `more` if the input runs out first, and `broken` after a protocol error. */
   next(): ParseStep {
     if (this.#state === "start") this.#begin();
     for (;;) {
@@ -168,8 +163,7 @@ export class RequestParser {
   }
 
   /**
-   * Runs one step of the state machine, which consumes at least one byte or changes state. Returns true when a command
-   * is complete.
+   * Runs one step of the state machine, which consumes at least one byte or changes state. Returns true when a command is complete.
    */
   #step(): boolean {
     switch (this.#state) {
@@ -313,10 +307,7 @@ export class RequestParser {
     this.#state = "end";
   }
 
-  /**
-   * Consumes the CR LF after an argument, and verifies it, which Redis does not. Returns true if that completes the
-   * command.
-   */
+  /** Consumes the CR LF after an argument, and verifies it, which Redis does not. Returns true if that completes the command. */
   #end(): boolean {
     while (this.#at < this.#chunk.length) {
       const byte = this.#chunk[this.#at++] ?? 0;

@@ -10,10 +10,7 @@ import { assert, type Bytes } from "@kvorum/core";
 
 export type Protocol = 2 | 3;
 
-/**
- * A whole reply as plain data, for replies that are not on the hot path. An object becomes a map, without its undefined
- * fields.
- */
+/** A whole reply as plain data, for replies that are not on the hot path. An object becomes a map, without its undefined fields. */
 export type ReplyValue =
   | string
   | number
@@ -306,10 +303,7 @@ export class ReplyWriter {
     this.end += text.length;
   }
 
-  /**
-   * Writes text as Latin-1, so that an argument echoed in an error keeps its original bytes. All other such text is
-   * ASCII.
-   */
+  /** Writes text as Latin-1, so that an argument echoed in an error keeps its original bytes. All other such text is ASCII. */
   #latin1(text: string): void {
     for (let i = 0; i < text.length; i++) {
       const code = text.charCodeAt(i);
@@ -318,10 +312,7 @@ export class ReplyWriter {
     this.end += text.length;
   }
 
-  /**
-   * Ensures space for `count` more bytes. A reply stays contiguous: it moves to a new page when it outgrows the current
-   * page.
-   */
+  /** Ensures space for `count` more bytes. A reply stays contiguous: it moves to a new page when it outgrows the current page. */
   #ensure(count: number): void {
     if (this.end + count > this.bytes.length) this.#moveOn(count);
   }

@@ -74,8 +74,7 @@ export class ClusterView {
   }
 
   /**
-   * Returns a member's node id in Redis's format, 40 hex digits. Deterministic, so all members agree on it, also across
-   * restarts.
+   * Returns a member's node id in Redis's format, 40 hex digits. Deterministic, so all members agree on it, also across restarts.
    */
   nodeId(id: MemberId): string {
     let nodeId = this.#nodeIds.get(id);

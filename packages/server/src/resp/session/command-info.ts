@@ -2,10 +2,7 @@
 import type { Bytes, NamespaceId } from "@kvorum/core";
 import type { CommandTable } from "./command-table.ts";
 
-/**
- * A command's effect on keys. On one connection and key, a command never overtakes an earlier command that it conflicts
- * with.
- */
+/** A command's effect on keys. On one connection and key, a command never overtakes an earlier command that it conflicts with. */
 export type Effect = "none" | "read" | "write";
 
 /**
@@ -36,9 +33,7 @@ export interface CommandInfo {
   /** Number of arguments, including the command name. A negative value -n means at least n. */
   readonly arity: number;
   readonly flags: readonly string[];
-  /**
-   * Positions of the keys among the arguments. `firstKey` 0 means no keys; `lastKey` -1 means up to the last argument.
-   */
+  /** Positions of the keys among the arguments. `firstKey` 0 means no keys; `lastKey` -1 means up to the last argument. */
   readonly firstKey: number;
   readonly lastKey: number;
   readonly step: number;
@@ -52,10 +47,7 @@ export interface CommandInfo {
   readonly looksFirstIf: ((args: readonly Bytes[]) => boolean) | null;
   /** Whether the command, with these arguments, sends exactly one conditional write as it starts (or fails at once). */
   readonly isOneConditional: ((args: readonly Bytes[]) => boolean) | null;
-  /**
-   * Whether the command has no keys and neither reads nor changes any state, so that it may start before earlier
-   * commands.
-   */
+  /** Whether the command has no keys and neither reads nor changes any state, so that it may start before earlier commands. */
   readonly isStateless: boolean;
   /** Whether the command also runs between `MULTI` and `EXEC`, where all other commands are refused. */
   readonly duringMulti: boolean;

@@ -18,10 +18,7 @@ const COLUMN_OF_WORD: ReadonlyMap<string, number> = new Map(
   CODES.map((code) => [OUTCOMES[code].resp, OUTCOMES[code].wire]),
 );
 
-/**
- * Maps an error reply to its outcome column by its first word. Redis error codes that match no kvorum outcome count as
- * `ERR`.
- */
+/** Maps an error reply to its outcome column by its first word. Redis error codes that match no kvorum outcome count as `ERR`. */
 export function columnOfError(text: string): number {
   const space = text.indexOf(" ");
   return COLUMN_OF_WORD.get(space < 0 ? text : text.slice(0, space)) ?? OUTCOMES.INVALID.wire;
@@ -49,10 +46,7 @@ export class CommandMeter {
   readonly #rejected: Float64Array;
   readonly #latencies: FixedHistogram;
   readonly #rarely = new Rarely();
-  /**
-   * Commands that finished in this turn: the index of each one's counter (`row * COLUMNS + column`), and its start
-   * time.
-   */
+  /** Commands that finished in this turn: the index of each one's counter (`row * COLUMNS + column`), and its start time. */
   readonly #endedAt = new Int32Array(ENDED_MAX);
   readonly #startedMs = new Float64Array(ENDED_MAX);
   #ended = 0;

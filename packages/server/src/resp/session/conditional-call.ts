@@ -22,10 +22,7 @@ export function fillConditional(slot: ReplySlot, session: Scope, key: Bytes): Co
   return call;
 }
 
-/**
- * Sends a conditional write on the key in `args[1]`. `wish` gives the condition and the change; `reply` writes the
- * reply.
- */
+/** Sends a conditional write on the key in `args[1]`. `wish` gives the condition and the change; `reply` writes the reply. */
 export function decide(
   session: Session,
   slot: ReplySlot,

@@ -25,8 +25,7 @@ interface Described<Command extends CommandInfo> extends CommandInfo {
 }
 
 /**
- * Looks up the command or subcommand. Returns the parent command if the subcommand is unknown, and null if the command
- * is unknown.
+ * Looks up the command or subcommand. Returns the parent command if the subcommand is unknown, and null if the command is unknown.
  */
 export function findCommand<Command extends Described<Command>>(
   table: CommandTable<Command>,
@@ -70,10 +69,7 @@ function denial(
   return `NOPERM ${denialText(reason, user.name, found.name)}`;
 }
 
-/**
- * Checks the user's right to a command that a script would call. Returns the `NOPERM` error reply, or "" if it is
- * allowed.
- */
+/** Checks the user's right to a command that a script would call. Returns the `NOPERM` error reply, or "" if it is allowed. */
 export function commandDenial({ frontend, user, address }: Asking, name: string): string {
   if (user.rights === null) return "";
   const [row = 0] = frontend.users.catalogue.rowsOf(name) ?? [];

@@ -283,10 +283,7 @@ export class ReplySlot
     else this.#onCreated(this, created);
   }
 
-  /**
-   * Starts the reply and returns the shared writer. The caller must write the whole reply synchronously, then call
-   * `end`.
-   */
+  /** Starts the reply and returns the shared writer. The caller must write the whole reply synchronously, then call `end`. */
   begin(): ReplyWriter {
     return this.#ownerNow().writer.begin(this.protocol);
   }

@@ -44,8 +44,7 @@ export class SlotMasters {
    */
   #isLeaving = false;
   /**
-   * Evidence that a client routes by slot, gained when it asks for one more slot of this member: the log2 of the
-   * likelihood ratio.
+   * Evidence that a client routes by slot, gained when it asks for one more slot of this member: the log2 of the likelihood ratio.
    */
   ownBits = 0;
   /** Like `ownBits`, for a slot of another member. Negative. */
@@ -89,8 +88,7 @@ export class SlotMasters {
 }
 
 /**
- * Detects whether one connection routes by slot, with a sequential test (Page's CUSUM) over the distinct slots that it
- * asks for.
+ * Detects whether one connection routes by slot, with a sequential test (Page's CUSUM) over the distinct slots that it asks for.
  */
 export class SlotRedirect {
   readonly #masters: SlotMasters;

@@ -33,10 +33,7 @@ interface Drawn {
 
 const ENDINGS: Readonly<Record<string, Ending>> = { "]": "ok", "|": "ok", "?": "unknown", "!": "failed" };
 
-/**
- * Parses a drawing. Operations are numbered from 1 in the order of their calls; simultaneous calls from the top line
- * down.
- */
+/** Parses a drawing. Operations are numbered from 1 in the order of their calls; simultaneous calls from the top line down. */
 export function draw(drawing: string): SerialHistory {
   const lines = drawing.split("\n").filter((line) => line.trim() !== "");
   const drawn = lines.flatMap((line, client) => operationsOf(line, client + 1));

@@ -1,7 +1,4 @@
-/**
- * Verifies the model's `isReadOnly`, `outcome`, `mayGrowInto` and `describe` against `step`, because the search prunes
- * by them.
- */
+/** Verifies the model's `isReadOnly`, `outcome`, `mayGrowInto` and `describe` against `step`, because the search prunes by them. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { type RegisterAction, registerModel, type Value } from "./register-model.ts";

@@ -15,18 +15,14 @@ export type Condition =
 export type RegisterAction =
   | { readonly kind: "read"; readonly result: { readonly value: Value } | null }
   | { readonly kind: "write"; readonly value: string; readonly result: "done" | null }
-  /**
-   * If the condition failed, `result` is `{ current }` when the reply gave the current value, and "refused" otherwise.
-   */
+  /** If the condition failed, `result` is `{ current }` when the reply gave the current value, and "refused" otherwise. */
   | {
       readonly kind: "compare-and-set";
       readonly condition: Condition;
       readonly value: Value;
       readonly result: "done" | "refused" | { readonly current: Value } | null;
     }
-  /**
-   * An absent key counts as 0. An increment of anything but a canonical integer fails, and is left out of the history.
-   */
+  /** An absent key counts as 0. An increment of anything but a canonical integer fails, and is left out of the history. */
   | { readonly kind: "increment"; readonly by: number; readonly result: { readonly value: number } | null }
   | { readonly kind: "append"; readonly text: string; readonly result: { readonly length: number } | null }
   | {
@@ -112,10 +108,7 @@ function isReadOnly(action: RegisterAction): boolean {
   }
 }
 
-/**
- * The state that `action` always leaves behind. Undefined for reads, refusals, appends, and increments with an unknown
- * result.
- */
+/** The state that `action` always leaves behind. Undefined for reads, refusals, appends, and increments with an unknown result. */
 function outcome(action: RegisterAction): Value | undefined {
   switch (action.kind) {
     case "write":

@@ -28,8 +28,7 @@ export interface Judgement<O> {
   /** A valid order of the operations if the history is linearizable; otherwise the longest valid prefix found. */
   readonly order: readonly O[];
   /**
-   * The earliest-returning operation missing from `order`, which the search could not place. Null if the history is
-   * linearizable.
+   * The earliest-returning operation missing from `order`, which the search could not place. Null if the history is linearizable.
    */
   readonly unplaced: O | null;
   /** Number of times that the search placed an operation. */
@@ -48,8 +47,7 @@ export function judge<State, Action, O extends Timed<Action>>(
 class Search<State, Action, O extends Timed<Action>> {
   readonly #model: NumberedModel<State, Action>;
   /**
-   * The operations, indexed by number: first the completed ones, then those with unknown outcome, each group in the
-   * order of calls.
+   * The operations, indexed by number: first the completed ones, then those with unknown outcome, each group in the order of calls.
    */
   readonly #operations: readonly O[];
   readonly #known: number;
@@ -149,8 +147,7 @@ class Search<State, Action, O extends Timed<Action>> {
     for (const unknown of this.#unknownNow()) {
       if (!this.#isFree(unknown)) continue;
       for (const next of this.#model.step(state, unknown)) {
-        // Skip this step if `unknown` reaches the same state directly from `start`: the operations in between would be
-        // redundant.
+        // Skip this step if `unknown` reaches the same state directly from `start`: the operations in between would be redundant.
         if (state !== start && this.#model.step(start, unknown).includes(next)) continue;
         this.#put(unknown);
         this.#state = next;
@@ -170,8 +167,7 @@ class Search<State, Action, O extends Timed<Action>> {
     while (operation !== NONE) {
       if (this.#isFittingRead(operation)) {
         this.#put(operation);
-        // Restart from the first call: removing the read's return from the timeline may have made more operations
-        // eligible.
+        // Restart from the first call: removing the read's return from the timeline may have made more operations eligible.
         operation = this.#timeline.firstCall();
       } else operation = this.#timeline.callAfter(operation);
     }
@@ -183,9 +179,7 @@ class Search<State, Action, O extends Timed<Action>> {
     );
   }
 
-  /**
-   * Whether this configuration is a dead end: the unplaced operation that returned first can no longer have its result.
-   */
+  /** Whether this configuration is a dead end: the unplaced operation that returned first can no longer have its result. */
   #isLost(): boolean {
     const first = this.#timeline.firstReturn();
     if (first === NONE) return false;
@@ -293,8 +287,7 @@ class Search<State, Action, O extends Timed<Action>> {
   }
 
   /**
-   * The index of the operation's word in `#placed`. Operations with unknown outcome use separate words, after the
-   * completed ones.
+   * The index of the operation's word in `#placed`. Operations with unknown outcome use separate words, after the completed ones.
    */
   #wordOf(operation: number): number {
     if (operation < this.#known) return operation >>> 5;

@@ -9,9 +9,8 @@ export type StateKey = string | number | null;
 export interface SequentialModel<State, Action> {
   readonly initial: State;
   /**
-   * The states that `action` can lead to with its result; empty if it cannot have that result in `state`. Also empty
-   * for an action with unknown outcome that has no effect in `state`, since that action may just as well never take
-   * effect.
+   * The states that `action` can lead to with its result; empty if it cannot have that result in `state`. Also empty for an action
+   * with unknown outcome that has no effect in `state`, since that action may just as well never take effect.
    */
   step(state: State, action: Action): readonly State[];
   key(state: State): StateKey;
@@ -36,8 +35,7 @@ export interface Timed<Action> {
   readonly client: number;
   readonly invokedUs: number;
   /**
-   * The time of the return. Infinity if the outcome is unknown: the action may take effect at any time after its call,
-   * or never.
+   * The time of the return. Infinity if the outcome is unknown: the action may take effect at any time after its call, or never.
    */
   readonly endedUs: number;
   readonly action: Action;

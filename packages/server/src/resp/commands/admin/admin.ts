@@ -64,10 +64,7 @@ const CHANGING = new Set([
 ]);
 
 interface Verb {
-  /**
-   * Whether the verb takes one argument: never, optionally or always. With `many`, the verb parses its arguments
-   * itself.
-   */
+  /** Whether the verb takes one argument: never, optionally or always. With `many`, the verb parses its arguments itself. */
   readonly word: "never" | "maybe" | "always" | "many";
   run(session: Session, slot: ReplySlot, word: Bytes | null, words: readonly Bytes[]): void;
 }
@@ -270,10 +267,7 @@ function adminRunsOf(lists: readonly PreferenceList[]): AdminRun[] {
   return runs;
 }
 
-/**
- * Counts, for each member of this region, the partitions of which it is a replica and those of which it is the first
- * replica.
- */
+/** Counts, for each member of this region, the partitions of which it is a replica and those of which it is the first replica. */
 function sharesOf(topology: Topology): AdminAnswers["RING"]["members"] {
   const { preferenceLists } = topology;
   const replicas = new Map<MemberId, number>();

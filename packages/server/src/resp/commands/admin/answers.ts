@@ -247,10 +247,7 @@ const ring = z.object({
   runs: list(run),
 });
 
-/**
- * A key's record as one replica holds it. Dots (write ids) are formatted `member.start.clock`; `expiryMs` 0 means no
- * expiry.
- */
+/** A key's record as one replica holds it. Dots (write ids) are formatted `member.start.clock`; `expiryMs` 0 means no expiry. */
 const view = z.object({
   member: number,
   name: text,
@@ -285,10 +282,7 @@ const difference = z.object({
 });
 
 export const ADMIN_ANSWERS = {
-  /**
-   * Everything that the new member needs to start: its id, the agreed topology as text, and the addresses of the
-   * members.
-   */
+  /** Everything that the new member needs to start: its id, the agreed topology as text, and the addresses of the members. */
   "ADD-MEMBER": z.object({ id: number, topology: text, members: list(member) }),
   BUDGET: z.object({
     operationsRate: number,

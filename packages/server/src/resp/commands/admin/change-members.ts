@@ -21,9 +21,7 @@ import { replyAnswer } from "./admin-copies.ts";
 import { membersOf } from "./members-of.ts";
 import { changeTimeoutMs } from "./change-timeout.ts";
 
-/**
- * `KV.ADMIN ADD-MEMBER`. Adding an existing member at the same address succeeds, so that a joining member can retry.
- */
+/** `KV.ADMIN ADD-MEMBER`. Adding an existing member at the same address succeeds, so that a joining member can retry. */
 export function addMember(member: MemberApi, slot: ReplySlot, words: readonly Bytes[]): void {
   const change = changeOf(member, slot, ADD, words);
   if (change?.kind !== "add") return;

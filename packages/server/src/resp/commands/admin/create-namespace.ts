@@ -1,6 +1,5 @@
 /**
- * `KV.ADMIN CREATE-NAMESPACE name [POLICY policy] [N replicas] [REGIONS eu,us]`. Replies once all members have the new
- * namespace.
+ * `KV.ADMIN CREATE-NAMESPACE name [POLICY policy] [N replicas] [REGIONS eu,us]`. Replies once all members have the new namespace.
  */
 import type { Bytes, MemberApi } from "@kvorum/core";
 import { argument, utf8, wholeNumber } from "../../session/arguments.ts";

@@ -1,7 +1,4 @@
-/**
- * `KV.ADMIN REGIONS`, `ADD-REGION name` and `REMOVE-REGION name`. A change is answered once all reachable members know
- * of it.
- */
+/** `KV.ADMIN REGIONS`, `ADD-REGION name` and `REMOVE-REGION name`. A change is answered once all reachable members know of it. */
 import { type Bytes, type MemberApi, regionNames } from "@kvorum/core";
 import { argument, utf8 } from "../../session/arguments.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";

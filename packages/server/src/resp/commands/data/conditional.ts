@@ -157,10 +157,7 @@ function counting(
   });
 }
 
-/**
- * Negates the decimal 64-bit argument of DECRBY. Returns an error reply, as a string, if it is invalid or would
- * overflow.
- */
+/** Negates the decimal 64-bit argument of DECRBY. Returns an error reply, as a string, if it is invalid or would overflow. */
 function negated(bytes: Bytes): Bytes | string {
   const text = latin1(bytes);
   if (text.length > 20 || !/^(0|-?[1-9][0-9]*)$/.test(text)) return NOT_AN_INTEGER;

@@ -45,10 +45,7 @@ export function expiryTime(
   return { error: "", expiryMs };
 }
 
-/**
- * Whether the expiry in ms overflows a signed 64-bit integer. Uses BigInt, because a double is too imprecise for this
- * check.
- */
+/** Whether the expiry in ms overflows a signed 64-bit integer. Uses BigInt, because a double is too imprecise for this check. */
 function overflows(text: Bytes, unitMs: number, fromMs: number): boolean {
   const ms = BigInt(latin1(text)) * BigInt(unitMs);
   return ms < INT64_MIN || ms + BigInt(Math.floor(fromMs)) > INT64_MAX;

@@ -54,8 +54,7 @@ function nearestSecond(ms: number): number {
 }
 
 /**
- * Defines a command that reports a key's expiry, such as TTL. `shown` computes the reply for a key that exists and has
- * an expiry.
+ * Defines a command that reports a key's expiry, such as TTL. `shown` computes the reply for a key that exists and has an expiry.
  */
 function asking(
   name: string,
@@ -150,9 +149,7 @@ function parseConditions(args: readonly Bytes[]): Conditions {
   return found;
 }
 
-/**
- * Maps the options NX, XX, GT and LT to a condition. A key without an expiry counts as expiring later than any time.
- */
+/** Maps the options NX, XX, GT and LT to a condition. A key without an expiry counts as expiring later than any time. */
 function conditionOf({ nx, xx, gt, lt }: Conditions): ConditionKind {
   if (nx) return "no-expiry";
   if (gt) return "expires-earlier";

@@ -105,10 +105,7 @@ interface GetexOptions {
   readonly amount: Bytes;
 }
 
-/**
- * Parses the options of GETEX; null on a syntax error. Only one kind of option is allowed. If it is repeated, the last
- * wins.
- */
+/** Parses the options of GETEX; null on a syntax error. Only one kind of option is allowed. If it is repeated, the last wins. */
 function getexOptions(args: readonly Bytes[]): GetexOptions | null {
   let options: GetexOptions | null = null;
   for (let i = 2; i < args.length; i++) {

@@ -37,8 +37,7 @@ export interface KvOptions {
   /** Replicas that must answer a read: 1 or more, `QUORUM`, `EACH_QUORUM` or `ALL`. */
   r: number;
   /**
-   * Whether R was given explicitly. The read is then a plain read from R replicas, even in a namespace whose policy is
-   * `strong`.
+   * Whether R was given explicitly. The read is then a plain read from R replicas, even in a namespace whose policy is `strong`.
    */
   saysR: boolean;
   w: number;
@@ -49,9 +48,7 @@ export interface KvOptions {
   expiryMs: number;
   timeoutMs: number;
   repair: ReadRepair;
-  /**
-   * `serial` asks for a serial read, and `condition` for a conditional write. A majority of the replicas decides both.
-   */
+  /** `serial` asks for a serial read, and `condition` for a conditional write. A majority of the replicas decides both. */
   serial: boolean;
   condition: ConditionKind;
   operand: Bytes;

@@ -42,9 +42,7 @@ export function absence({ id, topology }: MemberApi, namespace: NamespaceId): st
   return `ERR ${elsewhereText(topology, info, id)}`;
 }
 
-/**
- * Number of replicas that a key of the namespace has. Less than the namespace's `n` if the cluster has too few members.
- */
+/** Number of replicas that a key of the namespace has. Less than the namespace's `n` if the cluster has too few members. */
 export function keyReplicas(topology: Topology, namespace: NamespaceId): number {
   const { n = 1 } = topology.namespaces.find(({ id }) => id === namespace) ?? {};
   return replicasOf(topology, n, 0).length;

@@ -48,8 +48,7 @@ export class LockCall {
   }
 
   /**
-   * Sends a conditional write on the lock's key. `fill` sets its condition and change; `then` learns whether the
-   * condition held.
+   * Sends a conditional write on the lock's key. `fill` sets its condition and change; `then` learns whether the condition held.
    */
   decide(
     fill: (call: ConditionalCall) => void,

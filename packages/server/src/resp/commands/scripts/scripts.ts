@@ -29,8 +29,7 @@ export const SCRIPT_COMMANDS: readonly Command[] = [
       "Run a script of a lock library, given as text",
       (text, sent) => scriptOf(text, sent) ?? NOT_RUN,
     ),
-    // Register the script even while EVAL is queued: clients send the text once, and use EVALSHA later in the same
-    // pipeline.
+    // Register the script even while EVAL is queued: clients send the text once, and use EVALSHA later in the same pipeline.
     onQueued: ({ frontend }, args) => void scriptOf(latin1(argument(args, 1)), frontend.sentScripts),
   },
   running(

@@ -116,9 +116,7 @@ function addressTest(address: Bytes): Test {
   return (client) => client.address === wanted;
 }
 
-/**
- * Parses the filters of CLIENT KILL, all of which must match. The calling client is spared unless it gives `SKIPME no`.
- */
+/** Parses the filters of CLIENT KILL, all of which must match. The calling client is spared unless it gives `SKIPME no`. */
 function killTest(session: Session, args: readonly Bytes[]): Test | string {
   const tests: Test[] = [];
   let sparesMe = true;

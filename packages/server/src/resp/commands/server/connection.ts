@@ -1,6 +1,4 @@
-/**
- * PING, ECHO, HELLO, AUTH, SELECT, QUIT, RESET, READONLY, READWRITE and ASKING, and the guard against HTTP requests.
- */
+/** PING, ECHO, HELLO, AUTH, SELECT, QUIT, RESET, READONLY, READWRITE and ASKING, and the guard against HTTP requests. */
 import type { Bytes } from "@kvorum/core";
 import { argument, isNameText, latin1 } from "../../session/arguments.ts";
 import { defaultNamespace } from "../../session/cluster-view.ts";

@@ -1,7 +1,4 @@
-/**
- * The command statistics of INFO, in Redis's format. Times include waiting for replicas, whereas Redis counts only CPU
- * time.
- */
+/** The command statistics of INFO, in Redis's format. Times include waiting for replicas, whereas Redis counts only CPU time. */
 import { OUTCOMES } from "@kvorum/core";
 import { BUCKET_SECONDS, type BucketCounts } from "../../../observability/fixed-histogram.ts";
 import type { CommandCounts } from "../../session/command-meter.ts";
@@ -67,10 +64,7 @@ function isError({ outcome }: CommandCounts["outcomes"][number]): boolean {
   return outcome !== OUTCOMES.OK.resp;
 }
 
-/**
- * Estimates a percentile by linear interpolation within its bucket. Durations beyond the last bucket count as its upper
- * bound.
- */
+/** Estimates a percentile by linear interpolation within its bucket. Durations beyond the last bucket count as its upper bound. */
 function percentileMicros({ cumulative, count }: BucketCounts, percent: number): number {
   const rank = (count * percent) / 100;
   const at = cumulative.findIndex((upTo) => upTo >= rank);

@@ -158,8 +158,7 @@ function stats({ member, statistics }: ServerContext): readonly InfoLine[] {
 }
 
 /**
- * Builds the Replication section. Every member reports itself as a master without followers, because kvorum's replicas
- * are peers.
+ * Builds the Replication section. Every member reports itself as a master without followers, because kvorum's replicas are peers.
  */
 function replication(): readonly InfoLine[] {
   return [

@@ -1,6 +1,4 @@
-/**
- * AUTH, and the AUTH option of HELLO. No other command of the connection starts while its password is being checked.
- */
+/** AUTH, and the AUTH option of HELLO. No other command of the connection starts while its password is being checked. */
 import type { Bytes } from "@kvorum/core";
 import { DEFAULT_USER } from "../../../access/account.ts";
 import { argument, latin1 } from "../../session/arguments.ts";

@@ -36,10 +36,7 @@ export const SERVER_COMMANDS: readonly Command[] = [
   ),
 ];
 
-/**
- * Runs FLUSHALL or FLUSHDB. `ASYNC` and `SYNC` are accepted and ignored: the reply always comes after the keys are
- * deleted.
- */
+/** Runs FLUSHALL or FLUSHDB. `ASYNC` and `SYNC` are accepted and ignored: the reply always comes after the keys are deleted. */
 function flush(session: Session, slot: ReplySlot, args: readonly Bytes[], name: string): void {
   const { frontend, namespace, address } = session;
   if (!frontend.allowFlush) {
