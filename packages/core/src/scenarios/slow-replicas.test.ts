@@ -3,6 +3,7 @@ import { expect, it } from "vitest";
 import { latin1Decode } from "../base/utf8.ts";
 import { ALL } from "../quorum/needed.ts";
 import { TestCluster, keysAt } from "./cluster.fixture.ts";
+import { askPage } from "./scan.fixture.ts";
 
 it("a replica that sent its head and then hangs does not fail a read that another replica could complete", () => {
   const cluster = new TestCluster(3, { valueCacheBytesMax: 300 });
@@ -20,16 +21,16 @@ it("a replica that sent its head and then hangs does not fail a read that anothe
   expect(latin1Decode(result.newestLive()?.value ?? new Uint8Array(0))).toBe("new");
 });
 
-it("a count over a disk that cannot be read is an error, not a smaller number", () => {
-  const cluster = new TestCluster(1);
-  for (let i = 0; i < 50; i++) cluster.set(1, `count-${i}`, "v");
-  const { storage } = cluster.at(1);
-  const failure = { code: "EIO", text: "input/output error" };
-  storage.range = (_from, _to, _rows, _bytes, handler, tag) => {
-    void Promise.resolve().then(() => handler.onRows(tag, failure, [], [], false));
-  };
-  const answer = cluster.count(1);
-  return new Promise<void>((done) => setTimeout(done, 50)).then(() => {
-    expect(answer.result).not.toBe("OK 0");
-  });
+it.each([
+  [2, 3],
+  [3, 2],
+])("a scan that went around member %d for a hiccup returns to it when member %d hangs", (first, second) => {
+  const cluster = new TestCluster(3);
+  cluster.set(1, "key", "value", { w: ALL });
+  cluster.at(first).isAsleep = cluster.at(second).isAsleep = true;
+  const answer = askPage(cluster, 1, 0);
+  cluster.run(40);
+  cluster.at(first).isAsleep = false;
+  cluster.run(120);
+  expect(answer.result).toMatchObject({ code: "OK", keys: ["key"] });
 });

@@ -117,7 +117,12 @@ export class CountOperation extends CoordinatorOperation {
     } else if (!this.#isLate && nowMs >= this.#startMs + timeoutMs / 2) {
       this.#isLate = true;
       for (const peer of awaited) this.#passOver(peer);
-    } else for (const peer of awaited) this.parts.probes.watch(peer);
+    } else
+      for (const peer of awaited) {
+        this.parts.probes.watch(peer);
+        // The other replicas may have been slow too when this peer turned slow, and have recovered since.
+        if (this.parts.probes.isSlow(peer)) this.onPeerSlow(peer);
+      }
     this.#setTimer(nowMs);
     this.#endIfDone();
   }

@@ -69,10 +69,12 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   readonly #lost = new Set<MemberId>();
   /** Replicas found slow in this call, which are asked only if there is no majority without them. */
   readonly #slow = new Set<MemberId>();
+  /** The replicas that were found slow last. */
+  #slowest: readonly MemberId[] = [];
   /** Replicas whose pages were late in the round before this one. */
   #late: readonly MemberId[] = [];
   /** Time after which a page counts as late, and when this round's pages were requested. */
-  readonly #lateMs: number;
+  #lateMs: number;
   #askedMs = 0;
   readonly #answers = new Map<MemberId, readonly ScanRow[]>();
   #asked: ReadonlySet<MemberId> = new Set();
@@ -183,13 +185,15 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     return !this.#done && !this.#isMerged && this.#asked.has(member) && !this.#answers.has(member);
   }
 
-  #plan(avoidSlow: boolean): ScanPlan {
+  /** `avoided` says which slow replicas are not to be asked. */
+  #plan(avoided: "all" | "slowest" | "none"): ScanPlan {
     const { topology, peers, probes, self } = this.parts;
     const slot = slotOfRecordKey(this.#from);
     const slotEnd = Math.min(this.#request.slotEnd, this.#isLook ? slot + LOOKED_AT_MAX : Infinity);
     return planScan(topology, this.#n, slot, slotEnd, this.#stretch, (member) => {
-      if (this.#lost.has(member) || (avoidSlow && (this.#slow.has(member) || probes.isSlow(member))))
+      if (this.#lost.has(member) || (avoided === "slowest" && this.#slowest.includes(member)))
         return Infinity;
+      if (avoided === "all" && (this.#slow.has(member) || probes.isSlow(member))) return Infinity;
       if (member === self) return -1;
       return peers.reachable(member) ? peers.roundTripMs(member) : Infinity;
     });
@@ -197,8 +201,9 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
 
   #nextRound(): void {
     const slot = slotOfRecordKey(this.#from);
-    let plan = this.#plan(true);
-    if (plan.slotEnd === slot) plan = this.#plan(false);
+    let plan = this.#plan("all");
+    if (plan.slotEnd === slot) plan = this.#plan("slowest");
+    if (plan.slotEnd === slot) plan = this.#plan("none");
     if (plan.slotEnd === slot) {
       const { able, needed } = plan;
       const text = `only ${able} of the ${needed} replicas needed for slot ${slot} can be asked; go on from the same cursor later`;
@@ -275,11 +280,20 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     this.#nextRound();
   }
 
-  /** Restarts the round without the `slow` replicas, if the others form a majority. */
+  /**
+   * Restarts the round without the `slow` replicas, if the others form a majority. If they do so only with a replica that was
+   * slow earlier, that one gets another chance once the page is late: it may have had a hiccup, while the awaited one hangs. The
+   * patience then doubles, so that the scan still ends where all replicas are slow.
+   */
   #goAround(slow: readonly MemberId[], isLate: boolean): void {
+    const isPossible = (plan: ScanPlan): boolean => plan.slotEnd > slotOfRecordKey(this.#from);
     for (const member of slow) this.#slow.add(member);
-    if (this.#plan(true).slotEnd === slotOfRecordKey(this.#from)) return;
-    this.#late = isLate ? slow : [];
+    this.#slowest = slow;
+    if (isPossible(this.#plan("all"))) this.#late = isLate ? slow : [];
+    else if (isLate && isPossible(this.#plan("slowest"))) {
+      this.#late = [];
+      this.#lateMs *= 2;
+    } else return;
     this.#nextRound();
   }
 
