@@ -2,7 +2,7 @@
  * This member's view of the cluster's users. The member polls for changes and keeps a copy on its own disk, so that
  * after a restart it can authenticate clients even without the other members.
  */
-import { readFileSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import type { Events, MemberApi } from "@kvorum/core";
 import {
   type Account,
@@ -159,14 +159,23 @@ export class Users {
     }
   }
 
+  /**
+   * Reads the local copy of the users. A copy that exists and cannot be read may have given `default` a password, so that user is
+   * locked until the cluster's users have been read.
+   */
   #copy(): readonly Account[] {
-    const { file } = this.#parts;
+    const { file, firstPassword } = this.#parts;
+    if (file === null || !existsSync(file)) return [];
     try {
-      return file === null ? [] : (readAccounts(readFileSync(file, "utf8")) ?? []);
+      const accounts = readAccounts(readFileSync(file, "utf8"));
+      if (accounts !== null) return accounts;
     } catch {
-      // The file does not exist until the first user has been stored.
-      return [];
+      // Reported below, like a file that makes no sense.
     }
+    this.#tell(
+      `${file} cannot be read; clients may be refused until this member has fetched the users from the others`,
+    );
+    return firstPassword === null ? [newAccount(DEFAULT_USER)] : [];
   }
 
   #use(accounts: readonly Account[]): void {

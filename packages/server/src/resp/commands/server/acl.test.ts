@@ -1,5 +1,5 @@
 /** Tests users and rights over real sockets. */
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
@@ -210,6 +210,16 @@ test("passwords are in no reply and no file as they are", async () => {
     ["auth joe tell-nobody", OK],
     ["acl whoami", bulk("joe")],
   ]);
+});
+
+test("a damaged copy of the users lets nobody in without a login", async () => {
+  const usersFile = join(temporaryDirectory(), "users.json");
+  writeFileSync(usersFile, '[{"name":"default","isO');
+  const frontend = await startFrontend({ usersFile });
+  const client = await TestClient.connect(frontend.port);
+  client.send(request("get", "key"));
+  expect(await client.until((text) => text.endsWith("\r\n"))).toMatch(/^-NOAUTH/);
+  expect(frontend.events.join()).toContain("users-unreadable");
 });
 
 test("another member hears of users by itself", async () => {
