@@ -48,7 +48,6 @@ export async function rebuildIfCorrupt(dir: string, events: Events): Promise<Eng
     return null;
   }
   if (existsSync(current)) {
-    for (const leftover of [fresh, old]) rmSync(leftover, { recursive: true, force: true });
     const Library = await loadRocksLibrary();
     if ("code" in Library) return Library;
     const source = new Library(current, { createIfMissing: false, maxOpenFiles: 512 });
@@ -57,6 +56,8 @@ export async function rebuildIfCorrupt(dir: string, events: Events): Promise<Eng
     } catch (error) {
       return openRefusal(current, errorOf(error).text);
     }
+    // Leftovers are removed only under the lock, because they may belong to a rebuild that another process is still running.
+    for (const leftover of [fresh, old]) rmSync(leftover, { recursive: true, force: true });
     const said = readFileSync(mark, "utf8").trim();
     events.event("warn", "engine-rebuilding", `the engine has a corrupt block and is copied without it`, {
       reason: said,
