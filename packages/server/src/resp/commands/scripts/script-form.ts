@@ -6,7 +6,8 @@
 /** Scripts longer than this are not normalized, and so not recognized by form. */
 const CHARS_MAX = 2_048;
 
-const TOKENS = /--[^\n]*|"([^"\\\n]*)"|'([^'\\\n]*)'|[A-Za-z_]\w*|\d+|[=~<>]=|\S/g;
+/** A block comment ends at its brackets, not at the end of its line: code may follow it. */
+const TOKENS = /--\[\[[^]*?\]\]|--(?!\[=*\[)[^\n]*|"([^"\\\n]*)"|'([^'\\\n]*)'|[A-Za-z_]\w*|\d+|[=~<>]=|\S/g;
 
 /** Returns the normalized text of a script, or "" if it is too long to be a known script. */
 export function formOf(text: string): string {

@@ -20,6 +20,7 @@ test("scripts that differ in spaces, quotes, comments and names only have one fo
     ["ARGV[1]", "'ARGV[1]'"],
     ["return 0", "return 1"],
     ["v ==", "w =="],
+    ["0 end", "0 end --[[ why ]] more()"],
   ] as const)
     expect(formOf(plain.replace(was, is))).not.toBe(formOf(plain));
 });
