@@ -104,3 +104,9 @@ describe("decimal fractions", () => {
     );
   });
 });
+
+test("a number beyond the range of a long double is refused, however long its fraction", () => {
+  const sumWith = (text: string) => addDecimals(latin1Encode(text), latin1Encode("0"));
+  expect(sumWith(`1.${"0".repeat(100)}e5000`)).toBe("invalid");
+  expect(sumWith("0.000001e4935")).toHaveLength(4_930);
+});

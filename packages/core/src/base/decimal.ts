@@ -66,8 +66,8 @@ function parseDecimal(text: string): Decimal | null {
   const [, sign = "", whole = "", fraction = "", exponent = "0"] = match;
   if (whole.length + fraction.length === 0) return null;
   const places = fraction.length - Number(exponent);
-  if (whole.length - fraction.length - places > EXPONENT_MAX || Math.abs(places) > 2 * EXPONENT_MAX)
-    return null;
+  const magnitude = (whole + fraction).replace(/^0+/, "").length - places;
+  if (magnitude > EXPONENT_MAX || Math.abs(places) > 2 * EXPONENT_MAX) return null;
   const digits = BigInt(whole + fraction) * (sign === "-" ? -1n : 1n);
   return places >= 0 ? { digits, places } : { digits: digits * tenTo(-places), places: 0 };
 }
