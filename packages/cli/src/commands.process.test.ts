@@ -251,7 +251,7 @@ describe("the cluster", () => {
     expect(set).toMatchObject(
       [1, 2, 3].map(() => ({ budget: { operationsRateMax: 500, bytesRateMax: 1_000_000 } })),
     );
-    const one = await shop.json("budget", "--rate", "700", "--server", `127.0.0.1:${base + 2}`);
+    const one = await shop.json("budget", "--rate", "700", "--server", `localhost:${base + 2}`);
     expect(one).toMatchObject([
       { name: "member-2", budget: { operationsRateMax: 700, bytesRateMax: 1_000_000 } },
     ]);

@@ -35,8 +35,11 @@ export function addBudget(program: Command, terminal: Terminal, done: (code: Exi
       const { server, dir, rate, bytes } = options;
       const servers = serversToAsk({ server: server ?? null, dir, env: terminal.env });
       const all = (await askAdmin(servers, ADMIN_MS, "MEMBERS")).value;
-      // With `--server`, show or change only that member's budget.
-      const meant = server === undefined ? all : all.filter(({ resp }) => resp === server);
+      // With `--server`, show or change only the budgets of those members. An alias such as `localhost` matches no member's own
+      // address, so the member that answers there is asked for its id.
+      const listed = server === undefined ? all : all.filter(({ resp }) => servers.includes(resp));
+      const answering = listed.length > 0 ? 0 : (await askAdmin(servers, ADMIN_MS, "EXCHANGES")).value.id;
+      const meant = [...listed, ...all.filter(({ id }) => id === answering)];
       const words = [
         ...(rate === undefined ? [] : ["RATE", String(rate)]),
         ...(bytes === undefined ? [] : ["BYTES", String(bytes)]),
