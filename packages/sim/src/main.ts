@@ -5,6 +5,7 @@ import { printDelays } from "./commands/delays.ts";
 import { runMany } from "./commands/many.ts";
 import { UsageError, runOne, runRegression, shrinkOne } from "./commands/one.ts";
 import { print } from "./commands/print.ts";
+import { inWorld } from "./runs/run-seed.ts";
 import { runStorms } from "./commands/storms.ts";
 
 const USAGE = `npm run sim -- --seeds N [--from SEED] [--minutes M]   fresh seeds, or those from SEED on
@@ -15,6 +16,7 @@ npm run sim -- --shrink SEED [--save NAME]             makes a failing seed smal
 npm run sim -- --regression NAME [--trace [--key KEY]] a seed that was kept
 npm run sim -- --delays [--only ROW] [--seeds N]       how much longer requests take while one member is slow
 npm run sim -- --mutants [--from SEED]                planted bugs: how soon each is caught
+      --world SEED    with --seed: the cluster, workload and kinds of faults of another seed
       --planted BUG   with --seed, --shrink or --regression: core with this planted bug`;
 
 function wholeNumber(name: string, text: string | undefined, otherwise: number): number {
@@ -47,6 +49,7 @@ async function main(words: string[]): Promise<boolean> {
       delays: { type: "boolean" },
       only: { type: "string" },
       mutants: { type: "boolean" },
+      world: { type: "string" },
       planted: { type: "string" },
     },
   });
@@ -60,7 +63,8 @@ async function main(words: string[]): Promise<boolean> {
     withCheckpoints: values.checkpoints === true,
     planted: values.planted ?? null,
   };
-  if (values.seed !== undefined) return runOne(wholeNumber("seed", values.seed, 0), one);
+  const world = values.world === undefined ? null : inWorld(wholeNumber("world", values.world, 0));
+  if (values.seed !== undefined) return runOne(wholeNumber("seed", values.seed, 0), one, world);
   if (values.regression !== undefined) return runRegression(values.regression, one);
   if (values.shrink !== undefined)
     return shrinkOne(wholeNumber("shrink", values.shrink, 0), one.planted, values.save ?? null);

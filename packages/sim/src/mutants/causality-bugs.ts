@@ -9,7 +9,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
       patch("replica/replica.js", "this.#uncovered = uncovered(held, this.record, written.dot);", ";"),
     ],
     checkers: ["resurrection"],
-    seed: 13,
+    world: 13,
   },
   {
     name: "context taken for overwrite",
@@ -22,7 +22,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: SAFETY,
-    seed: 1,
+    world: 1,
   },
   {
     name: "a delta that claims the whole record",
@@ -35,7 +35,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: SAFETY,
-    seed: 1,
+    world: 1,
   },
   {
     name: "context ignored",
@@ -48,7 +48,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["resurrection", "visibility"],
-    seed: 3,
+    world: 3,
   },
   {
     name: "merge keeps the newest",
@@ -61,7 +61,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: SAFETY,
-    seed: 7,
+    world: 7,
   },
   {
     name: "merge keeps everything",
@@ -74,7 +74,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["resurrection", "visibility"],
-    seed: 14,
+    world: 14,
   },
   {
     name: "plain GET shows nothing",
@@ -87,14 +87,14 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["quorum"],
-    seed: 1,
+    world: 1,
   },
   {
     name: "token of another key",
     trap: "a context is taken from wherever it comes",
     patches: [patch("version/context-token.js", "if (!sameKey)", "if (bytes.length === 0)")],
     checkers: ["tokens"],
-    seed: 4,
+    world: 4,
   },
   {
     name: "time to live is lost",
@@ -107,14 +107,14 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["expiry"],
-    seed: 21,
+    world: 21,
   },
   {
     name: "clock from the future adopted",
     trap: "one clock that is an hour ahead leads all the others away",
     patches: [patch("version/hlc.js", "return this.aheadMs(clock) > this.#driftMs;", "return false;")],
     checkers: ["expiry"],
-    seed: 9,
+    world: 9,
   },
   {
     name: "a pause makes old requests new",
@@ -123,7 +123,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
       patch("control/stall-watch.js", "return nowMs < this.#lateUntilMs ? this.#lateMs : 0;", "return 0;"),
     ],
     checkers: ["deadlines"],
-    seed: 20,
+    world: 20,
   },
   {
     name: "wiped member counts at once",
@@ -136,14 +136,14 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["recovery"],
-    seed: 5,
+    world: 5,
   },
   {
     name: "a member counts before it has caught up",
     trap: "replicas that were not compared yet hold what the member has forgotten",
     patches: [patch("recovery/recovery.js", "this.#waitsFor().length > 0", "false")],
     checkers: ["recovery"],
-    seed: 9,
+    world: 9,
   },
   {
     name: "clock read past its port",
@@ -156,7 +156,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["guard"],
-    seed: 1,
+    world: 1,
   },
   {
     name: "chance drawn past its port",
@@ -169,6 +169,6 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["guard"],
-    seed: 1,
+    world: 1,
   },
 ];

@@ -13,7 +13,7 @@ export const CONFLICT_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["durability"],
-    seed: 126,
+    world: 126,
   },
   {
     name: "entry after the acknowledgement",
@@ -26,7 +26,7 @@ export const CONFLICT_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["durability"],
-    seed: 2069,
+    world: 2069,
   },
   {
     name: "winner by member before clock",
@@ -39,6 +39,6 @@ export const CONFLICT_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["agreement", "durability", "quorum"],
-    seed: 62,
+    world: 62,
   },
 ];

@@ -27,18 +27,18 @@ export const HINT_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["placement", ...SAFETY],
-    seed: 74,
+    world: 74,
   },
   {
     name: "two fallbacks on one host",
     trap: "the host of a fallback is not taken for the next one",
     patches: [patch("ring/fallbacks.js", "fallbacks.forEach((fallback) => this.#take(fallback));", "")],
     checkers: ["placement"],
-    seed: 11,
+    world: 11,
   },
   {
     name: "fallback past its cap acks",
-    trap: "row 19: a fallback without room says that it has kept the write, and knows nothing of it afterwards",
+    trap: "a fallback without room says that it has kept the write, and knows nothing of it afterwards",
     patches: [
       patch(
         "hints/hints.js",
@@ -57,6 +57,6 @@ export const HINT_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: SAFETY,
-    seed: 68,
+    world: 68,
   },
 ];

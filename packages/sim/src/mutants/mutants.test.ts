@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { runSeed } from "../runs/run-seed.ts";
 import { MUTANTS } from "./list.ts";
-import { SEEDS_MAX } from "./mutant.ts";
 import { applyPatch, loadPatchedCore, patched } from "./patched-core.ts";
+import { runsFor } from "./search.ts";
 
 /** Selected mutants with the checkers that must catch them, so that every checker has one. The full test suite runs all mutants. */
 const SEEN_BY: Readonly<Record<string, readonly string[]>> = {
@@ -27,16 +27,14 @@ const SEEN_BY: Readonly<Record<string, readonly string[]>> = {
 /** Checkers that fail only in scripted schedules (`schedules/planted.test.ts`), or only together with other checkers. */
 const SEEN_ELSEWHERE = ["agreement", "assertion", "monotonic"];
 
-/**
- * After a change to core, the recorded seed may no longer catch a mutant. The test then tries the following seeds, and
- * the mutant's `seed` should be updated.
- */
 test.each(Object.entries(SEEN_BY))("%s is seen by %j", async (name, checkers) => {
-  const { patches, seed } = MUTANTS.find((one) => one.name === name) ?? { patches: [], seed: 0 };
-  const code = await loadPatchedCore(patches);
+  const mutant = MUTANTS.find((one) => one.name === name) ?? expect.unreachable();
+  const code = await loadPatchedCore(mutant.patches);
   const blind = new Set(checkers);
-  for (let tried = 0; tried < SEEDS_MAX && blind.size > 0; tried++)
-    for (const { checker } of runSeed(seed + tried, { code }).violations) blind.delete(checker);
+  for (const { seed, ...choices } of runsFor(mutant)) {
+    for (const { checker } of runSeed(seed, { ...choices, code }).violations) blind.delete(checker);
+    if (blind.size === 0) break;
+  }
   expect([...blind]).toEqual([]);
 });
 

@@ -11,7 +11,7 @@ export const PAXOS_BUGS: readonly Mutant[] = [
     trap: "a proposer that was overtaken gets its value chosen beside the later one",
     patches: [patch("paxos/acceptor.js", "compareBallots(ballot, state.promised) < 0", "false")],
     checkers: ["linearizability"],
-    seed: 107,
+    world: 107,
   },
   {
     name: "base is all that was accepted",
@@ -24,7 +24,7 @@ export const PAXOS_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["linearizability"],
-    seed: 102,
+    world: 102,
   },
   {
     name: "base is what is committed",
@@ -37,14 +37,14 @@ export const PAXOS_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["linearizability"],
-    seed: 193,
+    world: 193,
   },
   {
     name: "what is accepted and not committed counts as settled",
     trap: "a serial read answers without it, and the next one finds it",
     patches: [patch("coordinator/cas/promises.js", "this.#allSame && !this.#hasUnfinished", "this.#allSame")],
     checkers: ["linearizability"],
-    seed: 107,
+    world: 107,
   },
   {
     name: "a serial read takes this replica's word",
@@ -57,7 +57,7 @@ export const PAXOS_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["linearizability"],
-    seed: 69,
+    world: 69,
   },
   {
     name: "one acceptor decides",
@@ -70,14 +70,14 @@ export const PAXOS_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["linearizability"],
-    seed: 16,
+    world: 16,
   },
   {
     name: "a retry does not know its own",
     trap: "an increment whose first try was accepted somewhere is made twice",
     patches: [patch("coordinator/cas/plan.js", "if (outcome !== null)", "if (false)")],
     checkers: ["linearizability"],
-    seed: 96,
+    world: 96,
   },
   {
     name: "answered as soon as it is accepted",
@@ -91,6 +91,6 @@ export const PAXOS_BUGS: readonly Mutant[] = [
       patch("coordinator/cas/proposal-operation.js", 'state === "pending"', "false"),
     ],
     checkers: ["quorum", "placement", "durability"],
-    seed: 15,
+    world: 15,
   },
 ];

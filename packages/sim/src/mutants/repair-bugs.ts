@@ -7,21 +7,21 @@ export const REPAIR_BUGS: readonly Mutant[] = [
     trap: "after a crash the tree says what was there before it, and a replica that missed the change looks level",
     patches: [patch("hashtree/hash-trees.js", "before !== CHANGED && before !== AT_REST", "false")],
     checkers: ["convergence"],
-    seed: 38,
+    world: 38,
   },
   {
     name: "sum keeps what was replaced",
     trap: "digests are added and never taken away, so equal replicas look different for ever",
     patches: [patch("hashtree/slot-trees.js", "if (before !== null)", "if (false)")],
     checkers: ["convergence"],
-    seed: 4,
+    world: 4,
   },
   {
     name: "deleted keys are counted",
     trap: "a key counts when it gets a value, and still does when it has none",
     patches: [patch("hashtree/slot-trees.js", "if (untilMs === 0)", "if (untilMs === 0 || sign < 0)")],
     checkers: ["counts"],
-    seed: 5,
+    world: 5,
   },
   {
     name: "digest of more than the record",
@@ -30,7 +30,7 @@ export const REPAIR_BUGS: readonly Mutant[] = [
       patch("member/coordination-parts.js", "seed: clusterHashOf(topology)", "seed: memory.directoryId"),
     ],
     checkers: ["convergence"],
-    seed: 3,
+    world: 3,
   },
   {
     name: "read waits for its repairs",
@@ -43,7 +43,7 @@ export const REPAIR_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["liveness"],
-    seed: 1,
+    world: 1,
   },
   {
     name: "repair replaces what is there",
@@ -56,13 +56,13 @@ export const REPAIR_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["disks", ...SAFETY],
-    seed: 10,
+    world: 10,
   },
   {
     name: "scrub passes over corruption",
     trap: "records are read, and what their sums say is not looked at",
     patches: [patch("replica/scrub.js", "if (!isRecord(stored))", "if (stored.length === 0)")],
     checkers: ["scrub"],
-    seed: 32,
+    world: 32,
   },
 ];

@@ -13,7 +13,7 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: SAFETY,
-    seed: 12,
+    world: 12,
   },
   {
     name: "replicas do not sync",
@@ -31,7 +31,7 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: [...SAFETY, "disks"],
-    seed: 66,
+    world: 66,
   },
   {
     name: "unreachable replica counts as acked",
@@ -44,7 +44,7 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: SAFETY,
-    seed: 1,
+    world: 1,
   },
   {
     name: "refusal counts as ack",
@@ -57,7 +57,7 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: SAFETY,
-    seed: 5,
+    world: 5,
   },
   {
     name: "one ack too few",
@@ -70,7 +70,7 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["assertion", "placement"],
-    seed: 1,
+    world: 1,
   },
   {
     name: "one answer too few",
@@ -83,7 +83,7 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["assertion", "placement", ...SAFETY],
-    seed: 1,
+    world: 1,
   },
   {
     name: "a replica answers twice",
@@ -96,7 +96,7 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["placement", ...SAFETY],
-    seed: 5,
+    world: 5,
   },
   {
     name: "failed replica counts as read",
@@ -109,7 +109,7 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: SAFETY,
-    seed: 1,
+    world: 1,
   },
   {
     name: "differing answers are not merged",
@@ -122,7 +122,7 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: SAFETY,
-    seed: 13,
+    world: 13,
   },
   {
     name: "read waits for nobody",
@@ -135,6 +135,6 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["liveness"],
-    seed: 1,
+    world: 1,
   },
 ];

@@ -1,45 +1,56 @@
-/**
- * Searches for a seed that catches each mutant: within `SEEDS_MAX` seeds, one of the mutant's checkers must fail on a
- * seed that passes without the mutant.
- */
+/** Searches for runs in which a checker catches a mutant. */
 import * as core from "@kvorum/core";
-import { runSeed } from "../runs/run-seed.ts";
+import { type RunChoices, inWorld, runSeed } from "../runs/run-seed.ts";
 import { type Mutant, SEEDS_MAX } from "./mutant.ts";
 import { MUTANTS } from "./list.ts";
 import { loadPatchedCore } from "./patched-core.ts";
 
+export interface Run extends Pick<RunChoices, "change"> {
+  readonly seed: number;
+}
+
 export interface Catch {
   readonly seed: number;
-  readonly seeds: number;
+  /** The number of runs that it took. */
+  readonly runs: number;
   readonly checker: string;
 }
 
-/** Runs seeds from `from` on until one catches the mutant. Returns null if none of `seedsMax` seeds does. */
-export async function fly(mutant: Mutant, from: number, seedsMax: number): Promise<Catch | null> {
+/** Runs in a mutant's own world before the search turns to others. */
+const WORLD_RUNS = 40;
+
+/** `SEEDS_MAX` ordinary runs, each with its own options. */
+export function runsFrom(first: number): Run[] {
+  return Array.from({ length: SEEDS_MAX }, (_, i) => ({ seed: first + i }));
+}
+
+/** The runs that are most likely to catch a mutant: first different schedules in its world, then ordinary seeds. */
+export function runsFor({ world }: Mutant): Run[] {
+  const own = Array.from({ length: WORLD_RUNS }, (_, i) => ({ seed: world + i, change: inWorld(world) }));
+  return [...own, ...runsFrom(world + 1)];
+}
+
+/** Returns the first run in which one of the mutant's checkers fails although unmodified core passes, or null. */
+export async function findCatch(mutant: Mutant, runs: readonly Run[]): Promise<Catch | null> {
   const code = await loadPatchedCore(mutant.patches);
-  for (let tried = 0; tried < seedsMax; tried++) {
-    const seed = from + tried;
-    const caught = runSeed(seed, { code }).violations.find(({ checker }) =>
-      mutant.checkers.includes(checker),
-    );
-    if (caught === undefined || runSeed(seed, { code: core }).violations.length > 0) continue;
-    return { seed, seeds: tried + 1, checker: caught.checker };
+  for (const [tried, { seed, ...choices }] of runs.entries()) {
+    const { violations } = runSeed(seed, { ...choices, code });
+    const caught = violations.find(({ checker }) => mutant.checkers.includes(checker));
+    if (caught === undefined || runSeed(seed, { ...choices, code: core }).violations.length > 0) continue;
+    return { seed, runs: tried + 1, checker: caught.checker };
   }
   return null;
 }
 
-/**
- * Prints a table of each mutant, the number of seeds needed to catch it, and the checker that did. Returns true if all were caught.
- */
+/** Prints how many ordinary seeds it takes to catch each mutant, and which checker does. Returns true if all were caught. */
 export async function searchMutants(from: number, print: (line: string) => void): Promise<boolean> {
   let caught = 0;
   print(`${"planted bug".padEnd(40)} ${"seeds".padStart(5)}  caught by`);
   for (const mutant of MUTANTS) {
-    const found = await fly(mutant, from, SEEDS_MAX);
+    const found = await findCatch(mutant, runsFrom(from));
     if (found !== null) caught++;
-    const seeds = found === null ? `${SEEDS_MAX}` : `${found.seeds}`;
     const how = found === null ? "NOT CAUGHT" : `${found.checker} (seed ${found.seed})`;
-    print(`${mutant.name.padEnd(40)} ${seeds.padStart(5)}  ${how}`);
+    print(`${mutant.name.padEnd(40)} ${String(found?.runs ?? SEEDS_MAX).padStart(5)}  ${how}`);
   }
   print(`mutants: caught ${caught} of ${MUTANTS.length}`);
   return caught === MUTANTS.length;

@@ -7,7 +7,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     trap: "the journal answers when its bytes are written, and a power cut takes them back",
     patches: [patch("storage/journal/journal.js", "this.#log.sync();", "this.#endFlight(round);")],
     checkers: SAFETY,
-    seed: 15,
+    world: 15,
   },
   {
     name: "fsync tried again",
@@ -20,7 +20,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: SAFETY,
-    seed: 667,
+    world: 667,
   },
   {
     name: "segment's name not synced",
@@ -33,7 +33,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: [...SAFETY, "stops"],
-    seed: 4,
+    world: 4,
   },
   {
     name: "tail trusted without its sum",
@@ -47,14 +47,14 @@ export const STORAGE_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: [...SAFETY, "invented", "stops", "assertion"],
-    seed: 31,
+    world: 31,
   },
   {
     name: "tail is not replayed",
     trap: "what the engine lost and only the journal has is forgotten at the start",
     patches: [patch("storage/journal/recovery.js", "this.#page.add(key, value);", "")],
     checkers: SAFETY,
-    seed: 1,
+    world: 1,
   },
   {
     name: "segment goes before the flush",
@@ -69,7 +69,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
       patch("storage/journal/recovery.js", "markedThrough < flushedThrough", "false"),
     ],
     checkers: SAFETY,
-    seed: 17,
+    world: 17,
   },
   {
     name: "read overtakes the engine",
@@ -82,21 +82,21 @@ export const STORAGE_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: SAFETY,
-    seed: 19,
+    world: 19,
   },
   {
     name: "read misses a held round",
     trap: "a write waits in memory for its batch, and a read of its key goes to the engine",
     patches: [patch("storage/journal/engine-feed.js", "% PLACES] = round.sequence;", "% PLACES] = 0;")],
     checkers: SAFETY,
-    seed: 19,
+    world: 19,
   },
   {
     name: "stored key not remembered",
     trap: "a key passes for one that was never stored, and is written as if nothing were there",
     patches: [patch("storage/journal/journaled-storage.js", "this.#stored?.add(key);", "")],
     checkers: SAFETY,
-    seed: 11,
+    world: 11,
   },
   {
     name: "corrupt taken for absent",
@@ -109,7 +109,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: SAFETY,
-    seed: 8,
+    world: 8,
   },
   {
     name: "corrupt record fetched from one replica",
@@ -122,13 +122,13 @@ export const STORAGE_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: ["disks", ...SAFETY],
-    seed: 118,
+    world: 118,
   },
   {
     name: "ceiling forgotten",
     trap: "a restart knows nothing of the clocks that were minted before it",
     patches: [patch("member/boot.js", "decodeDirectoryState(stored)", "NEW_DIRECTORY_STATE")],
     checkers: ["stops", ...SAFETY],
-    seed: 3,
+    world: 3,
   },
 ];

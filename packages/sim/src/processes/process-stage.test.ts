@@ -108,7 +108,7 @@ describe("what a client comes to know is noted", () => {
     expect(read).toMatchObject({ values: [1, 2], elements: [1, 2], answered: [1, 2, 3] });
   });
 
-  test("and what runs when clients go replica is unknown", async () => {
+  test("and what runs when clients stop is unknown", async () => {
     const wire = new MemoryWire();
     const stage = stageOn(wire);
     wire.next = "silence";

@@ -60,6 +60,11 @@ const FORMING_MS_MAX = 30_000;
 /** Interval at which the run samples the cluster and checks whether the workload has run long enough. */
 const SLICE_MS = 100;
 
+/** A `change` that gives a run the options of the seed `world`. The run's own seed still decides all its requests and faults. */
+export function inWorld(world: number): (options: WorldOptions) => WorldOptions {
+  return ({ seed }) => ({ ...drawOptions(world, new Prng(world)), seed });
+}
+
 export function runSeed(seed: number, choices: RunChoices): SeedReport {
   const root = new Prng(seed);
   const drawn = drawOptions(seed, root);

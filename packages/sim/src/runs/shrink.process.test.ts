@@ -4,6 +4,7 @@ import { describe, expect, test } from "vitest";
 import type { Mutant } from "../mutants/mutant.ts";
 import { MUTANTS } from "../mutants/list.ts";
 import { loadPatchedCore } from "../mutants/patched-core.ts";
+import { findCatch, runsFrom } from "../mutants/search.ts";
 import { readRegressions } from "./regression.ts";
 import { runSeed } from "./run-seed.ts";
 import { shrink } from "./shrink.ts";
@@ -22,7 +23,8 @@ function planted(name: string): ReturnType<typeof loadPatchedCore> {
 test("a failing seed gets small, and still fails in the same way", async () => {
   const bug = "fsync tried again";
   const code = await planted(bug);
-  const seed = bugNamed(bug)?.seed ?? 0;
+  const mutant = bugNamed(bug) ?? expect.unreachable();
+  const { seed } = (await findCatch(mutant, runsFrom(mutant.world))) ?? expect.unreachable();
   const whole = runSeed(seed, { code });
   const told: string[] = [];
   const shrunk = shrink(seed, code, (line) => told.push(line));

@@ -94,9 +94,11 @@ class Shrinking {
 
   #shorten(): void {
     for (const factor of TIME_FACTORS) {
-      while (
-        this.#try(`${Math.round(100 * factor)} % of the time`, (options) => this.#lasting(options, factor))
-      );
+      // A run cannot get shorter than one slice, so stop when a try gains nothing.
+      for (let beforeUs = Infinity; this.#best.workedUs < beforeUs;) {
+        beforeUs = this.#best.workedUs;
+        this.#try(`${Math.round(100 * factor)} % of the time`, (options) => this.#lasting(options, factor));
+      }
     }
   }
 
