@@ -10,7 +10,7 @@ const pages = ["README.md", ...listFiles("docs").filter((path) => path.endsWith(
 
 test.each(pages)("%s names only keys that a configuration can have", (path) => {
   const rows = new Set(matches(read("docs/configuration.md"), /^\| `([^`]+)`/gm));
-  const named = matches(read(path), /\b((?:limits|clients|log)\.[a-z][A-Za-z0-9]+)/g);
+  const named = matches(read(path), /(?<![\w-])((?:limits|clients|log)\.[a-z][A-Za-z0-9]+)/g);
   expect(named.filter((key) => !rows.has(key))).toEqual([]);
 });
 

@@ -2,7 +2,8 @@ import { describe, expect, it } from "vitest";
 import { allOrders, ordersOf } from "./orders.ts";
 
 it("core depends on no order but that of its data", () => {
-  expect(allOrders()).toEqual([]);
+  // The one exception lists the fields of a call, which are identifiers written in the source.
+  expect(allOrders().map(({ key }) => key)).toEqual(["packages/core/src/calls/codec.ts#keys"]);
 });
 
 describe("the order check refuses", () => {

@@ -43,10 +43,10 @@ test("a member has every metric and every label that they name", async () => {
   for (const path of [...files, "docs/operating.md"]) {
     const wanted = selected(read(path));
     expect(wanted.length).toBeGreaterThan(15);
-    // Skip region metrics, which a single-region cluster lacks, and certificate metrics, which
+    // Skip metrics of regions and goals, which an idle single-region cluster lacks, and certificate metrics, which
     // secure-advice.process.test.ts covers.
     const missing = wanted.filter(
-      (name) => !offered.has(name) && !/^kvorum_(region|certificate)_/.test(name),
+      (name) => !offered.has(name) && !/^kvorum_(region|certificate|goal)_/.test(name),
     );
     expect({ path, missing }).toEqual({ path, missing: [] });
   }

@@ -48,8 +48,7 @@ export type {
   PeerStatus,
 } from "./member/api.ts";
 export type { ChangeEnded, NamespaceHandler, NamespaceRequest } from "./moves/topology-changes.ts";
-export type { ExchangeStatus } from "./antientropy/exchanges.ts";
-export type { PartitionStatus } from "./member/maintenance.ts";
+export type { ExchangeStatus, PartitionStatus } from "./member/background-status.ts";
 export type { Address, MemberAddresses, MemberId, MemberInfo } from "./model/member.ts";
 export {
   CONFLICT_POLICIES,
@@ -96,7 +95,8 @@ export { bootMember, type BootParts, type BootHandler } from "./member/boot.ts";
 export { Member } from "./member/member.ts";
 export type { Doubt, MemberParts } from "./member/parts.ts";
 export type { ChangeKind, ConditionKind, ExpiryRule, Wanted } from "./wire/conditional.ts";
-export type { ConflictCursor, FallbackUse } from "./wire/messages.ts";
+export type { ConflictCursor } from "./ledger/conflict-page.ts";
+export type { FallbackUse } from "./wire/messages.ts";
 export type {
   ConditionalRequest,
   ConditionalResult,

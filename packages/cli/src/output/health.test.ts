@@ -26,7 +26,7 @@ const whole: StatusRow = {
   clock: { suspended: false },
   recovery: "",
   disk: { stall: "" },
-  maintenance: { slotsUnknown: 0, exchangeEveryMs: 1_000, exchanges: [], regions: [] },
+  maintenance: { slotsUnknown: 0, exchangeEveryMs: 1_000, goals: [], exchanges: [], regions: [] },
   release: "0.1.0",
   process: {
     uptimeMs: 100_000,
@@ -200,6 +200,7 @@ describe("an old verification is worth a look", () => {
   };
   const maintenance = (change: Partial<ExchangeRow>) => ({
     slotsUnknown: 0,
+    goals: [],
     exchangeEveryMs: 1_000,
     exchanges: [{ ...exchange, ...change }],
     regions: [],
@@ -271,4 +272,11 @@ describe("people read", () => {
     expect(statusText(three, healthOf(three))).toMatch(/^orchard, epoch 1: all 3 members serve\n/);
     expect(statusText([gone(1)], healthOf([gone(1)]))).toMatch(/^no member answered\n/);
   });
+});
+
+test("a goal shows its progress and whom it waits for", () => {
+  const goals = [{ name: "move", partitions: 12, verified: 4, awaited: ["m2", "m3"], absent: ["m3"] }];
+  expect(healthOf([seen(1, { maintenance: { ...whole.maintenance, goals } })]).look).toEqual([
+    "move at m1: 4 of 12 partitions verified; it waits for m2, m3 (does not answer)",
+  ]);
 });

@@ -219,7 +219,7 @@ function toLookAt({ member: { name }, status }: Seen): string[] {
       `${name} keeps ${waiting} deleted records (${bytesText(waitingBytes)}) until ${awaited.join(", ")} returns; if that ` +
         "is lost, give it up with kvorum member remove NAME --lost",
     );
-  found.push(...notVerified(name, status), ...certificateEnd(name, status));
+  found.push(...goalsOf(name, status), ...notVerified(name, status), ...certificateEnd(name, status));
   for (const { name: peer, state, clockOffsetMs } of peers) {
     if (state === "up" && clockOffsetMs >= CLOCK_OFFSET_MS)
       found.push(`the clock of ${peer} is ${durationText(clockOffsetMs)} ahead of that of ${name}`);
@@ -234,6 +234,15 @@ function certificateEnd(name: string, { process: { certificate } }: StatusRow): 
   return [
     `the certificate of ${name} or its authority ends in ${durationText(leftMs)}; renew it where ca.key is (kvorum certs create --renew)`,
   ];
+}
+
+/** Reports the progress of a member's recovery, moves and handover, with the members that each waits for. */
+function goalsOf(name: string, { maintenance }: StatusRow): string[] {
+  return maintenance.goals.map(({ name: goal, partitions, verified, awaited, absent }) => {
+    const names = awaited.map((peer) => (absent.includes(peer) ? `${peer} (does not answer)` : peer));
+    const waits = names.length === 0 ? "" : `; it waits for ${names.join(", ")}`;
+    return `${goal} at ${name}: ${verified} of ${partitions} partitions verified${waits}`;
+  });
 }
 
 /** Warns of connected peers whose last in-sync verification is overdue. A peer that is down is already reported elsewhere. */

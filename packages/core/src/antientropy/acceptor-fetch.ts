@@ -1,97 +1,115 @@
 /**
- * Copies Paxos acceptor state from a peer to a member that lost its own or is taking over a partition. For each key,
- * the value accepted at the highest ballot wins. A value that was chosen by this member and one other is then held by
- * both again. Copied state never counts as a vote (ADR 22).
+ * Copies Paxos state to a member that lost it or becomes a replica: for each key, the value that the other replicas accepted at
+ * the highest ballot. A value that this member and one other had chosen is then held by both again. Copied state never counts
+ * as a vote.
  */
 import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
+import { defineCall } from "../calls/call.ts";
+import type { Calls } from "../calls/calls.ts";
+import { bytes, fields, list, u16 } from "../calls/codec.ts";
+import type { Budget } from "../control/budget.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Topology } from "../model/topology.ts";
 import { type AcceptorState, NEW_ACCEPTOR, decodeAcceptorRow } from "../paxos/acceptor-row.ts";
 import { learnInto } from "../paxos/acceptor.ts";
 import { NO_BALLOT, isBallot } from "../paxos/ballot.ts";
+import type { Storage } from "../ports/storage.ts";
 import { slotsOfPartition } from "../ring/placement.ts";
-import type { AcceptorStore, AcceptorHandler } from "../storage/acceptor-store.ts";
-import { acceptorKey, slotStart } from "../storage/keyspace.ts";
-import { RowFetch, type RowFetchParts, type RowRange, type RowTaken } from "./row-fetch.ts";
-import { ACCEPTORS, IDS_MAX, partitionId, sharedPartitions } from "./tree-parts.ts";
+import type { AcceptorStore } from "../storage/acceptor-store.ts";
+import {
+  type KeySpace,
+  acceptorKey,
+  namespaceOfRecordKey,
+  slotOfRecordKey,
+  slotStart,
+} from "../storage/keyspace.ts";
+import type { KeyPlacement } from "../topology/key-placement.ts";
+import { RowFetch, type RowRange, type RowSink } from "./row-fetch.ts";
+import { replyWithPage, rowPage } from "./row-pages.ts";
+import { type SharingParts, partitionOf, sharedPartitions, sharesWith } from "./shared-partitions.ts";
 
-export interface AcceptorFetchParts extends RowFetchParts {
+/** Partitions in one call. Most have few acceptor rows, so one read of the disk covers many. */
+const PARTITIONS_MAX = 1_024;
+
+export interface FetchAcceptorsParts extends SharingParts {
+  readonly placement: KeyPlacement;
+  readonly storage: Storage;
+}
+
+/** Returns one page of the acceptor rows of some partitions, from the storage key `from` on. */
+export const fetchAcceptors = defineCall({
+  number: 6,
+  name: "FetchAcceptors",
+  // `partitionCount` is the caller's. After a split that only one side knows of, partition numbers mean different slots.
+  request: fields({ partitionCount: u16, partitions: list(u16, PARTITIONS_MAX), from: bytes }),
+  reply: rowPage,
+  serve(parts: FetchAcceptorsParts, { partitionCount, partitions, from }, caller) {
+    const { topology, placement, storage } = parts;
+    const isSameSplit = partitionCount === topology.preferenceLists.length;
+    const [share] = sharesWith(parts, caller, isSameSplit ? partitions : []) ?? [];
+    if (share === undefined) return;
+    const asked = new Set(partitions);
+    const choose = (key: Bytes, row: Bytes): Bytes | null => {
+      const partition = partitionOf(topology, slotOfRecordKey(key));
+      if (!asked.has(partition) || !placement.isIn(share.region, namespaceOfRecordKey(key))) return null;
+      // A row with only a promise is not needed: the caller refuses all ballots up to its clock anyway. A row whose value has been
+      // committed and cleared is needed, because its ballot shows that values at other acceptors are older.
+      return isBallot(decodeAcceptorRow(row)?.accepted ?? NO_BALLOT) ? row : null;
+    };
+    replyWithPage(storage, caller, rangeOf(partitions, partitionCount), from, choose);
+  },
+});
+
+/** The storage keys from the first acceptor row of these partitions to the last. Rows of other partitions may lie between. */
+function rangeOf(partitions: readonly number[], partitionCount: number): KeySpace {
+  const { first } = slotsOfPartition(Math.min(...partitions), partitionCount);
+  const { last } = slotsOfPartition(Math.max(...partitions), partitionCount);
+  return { from: acceptorKey(slotStart(first)), to: acceptorKey(slotStart(last + 1)) };
+}
+
+export interface AcceptorFetchParts {
   readonly self: MemberId;
   readonly topology: Topology;
+  readonly calls: Calls;
+  readonly budget: Budget;
   readonly acceptors: AcceptorStore;
-  /** True while this member counts in no quorum. After recovery it refuses every ballot that it may have promised. */
   readonly isRecovering: () => boolean;
 }
 
-/**
- * The key range that covers the acceptor rows of `partitions` (ascending, at least one). The range may include rows of
- * other partitions in between.
- */
-export function acceptorsOf(topology: Topology, partitions: readonly number[]): RowRange {
-  const { length } = topology.preferenceLists;
-  const { first } = slotsOfPartition(partitions[0] ?? 0, length);
-  const { last } = slotsOfPartition(partitions.at(-1) ?? 0, length);
-  const ids = partitions.map((partition) => partitionId(topology, partition));
-  return { ids, from: acceptorKey(slotStart(first)), to: acceptorKey(slotStart(last + 1)) };
-}
-
-/**
- * Selects the acceptor rows to send to a peer: returns `row` if it has accepted a ballot, else null.
- *
- * A row whose value was cleared after its commit is sent too, because its ballot shows that other acceptors' values are
- * older. Rows with only a promise are left out: the receiver's clock is an upper bound for such promises.
- */
-export function acceptedRow(row: Bytes): Bytes | null {
-  return isBallot(decodeAcceptorRow(row)?.accepted ?? NO_BALLOT) ? row : null;
-}
-
-export class AcceptorFetch extends RowFetch<AcceptorFetchParts> {
-  constructor(parts: AcceptorFetchParts, peer: MemberId, onEnd: (code: OutcomeCode) => void) {
-    const { topology, self, isRecovering } = parts;
-    // Outside recovery, fetch only partitions that are moving to or from this member. In its other partitions it may
-    // already have forgotten a deleted value that the peer's acceptor still holds.
-    const partitions = sharedPartitions(topology, self, peer).filter(
-      (partition) => isRecovering() || topology.preferenceLists[partition]?.move?.member === self,
-    );
-    const ranges: RowRange[] = [];
-    for (let i = 0; i < partitions.length; i += IDS_MAX)
-      ranges.push(acceptorsOf(topology, partitions.slice(i, i + IDS_MAX)));
-    super(parts, peer, ACCEPTORS, ranges, onEnd);
+/** `ended` runs once, with `OK` when all copied state is on disk. */
+export function copyAcceptors(
+  parts: AcceptorFetchParts,
+  peer: MemberId,
+  ended: (code: OutcomeCode) => void,
+): void {
+  const { self, topology, calls, budget, acceptors, isRecovering } = parts;
+  const partitionCount = topology.preferenceLists.length;
+  // An intact member copies only partitions that move to it. Elsewhere it may have forgotten a value that the peer still has.
+  const needed = sharedPartitions(topology, self, peer).filter(
+    (partition) => isRecovering() || topology.preferenceLists[partition]?.move?.member === self,
+  );
+  const ranges: RowRange[] = [];
+  while (needed.length > 0) {
+    const partitions = needed.splice(0, PARTITIONS_MAX);
+    ranges.push({
+      ...rangeOf(partitions, partitionCount),
+      fetch: (from, onPage) => calls.call(peer, fetchAcceptors, { partitionCount, partitions, from }, onPage),
+    });
   }
-
-  protected override take(key: Bytes, value: Bytes, taken: RowTaken): void {
-    const state = decodeAcceptorRow(value);
-    if (state === null) taken("OK");
-    else this.parts.acceptors.withState(key, new Takeover(this.parts, taken, key, state));
-  }
-}
-
-/** Merges a peer's acceptor state for one key into the local state. The value accepted at the higher ballot wins. */
-class Takeover implements AcceptorHandler {
-  readonly #parts: AcceptorFetchParts;
-  readonly #taken: RowTaken;
-  readonly #key: Bytes;
-  readonly #theirs: AcceptorState;
-
-  constructor(parts: AcceptorFetchParts, taken: RowTaken, key: Bytes, theirs: AcceptorState) {
-    this.#parts = parts;
-    this.#taken = taken;
-    this.#key = key;
-    this.#theirs = theirs;
-  }
-
-  onState(own: AcceptorState | null): void {
-    const { acceptors, isRecovering } = this.#parts;
-    // `own` is null if the local row is corrupt. Its promises are unknown, so leave it corrupt, which keeps the
-    // acceptor from voting. Only a recovering member may start afresh, because it will refuse all old ballots.
-    const known = own ?? (isRecovering() ? NEW_ACCEPTOR : null);
-    const next = known === null ? null : learnInto(known, this.#theirs);
-    if (next === null) this.#taken("OK");
-    else acceptors.put(this.#key, next, this);
-  }
-
-  onDurable(): void {
-    this.#taken("OK");
-  }
+  const learn: RowSink = (key, value, _deadline, stored) => {
+    const theirs = decodeAcceptorRow(value);
+    const handler = {
+      onState: (own: AcceptorState | null): void => {
+        // A corrupt row (`own` is null) has unknown promises. Only a recovery may replace it, since it ends by refusing old ballots.
+        const known = own ?? (isRecovering() ? NEW_ACCEPTOR : null);
+        const next = known === null || theirs === null ? null : learnInto(known, theirs);
+        if (next === null) stored("OK");
+        else acceptors.put(key, next, handler);
+      },
+      onDurable: (): void => stored("OK"),
+    };
+    acceptors.withState(key, handler);
+  };
+  new RowFetch(budget, ranges, learn, ended).start();
 }

@@ -4,7 +4,6 @@
  */
 import { type Bytes, copyBytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
-import type { Limits } from "../config/limits.ts";
 import type { MemberId } from "../model/member.ts";
 import { LocalMerge } from "../replica/local-merge.ts";
 import { PeerOperation, type OperationParts } from "../replica/operation.ts";
@@ -16,43 +15,39 @@ import { sameRecord } from "../version/reconcile.ts";
 import { encodeRead, encodeReplicate } from "../wire/encode.ts";
 
 export interface RepairParts extends OperationParts, MergeParts {
-  readonly self: MemberId;
-  readonly limits: Limits;
   readonly peers: Peers;
 }
 
-export interface KeyRepairHandler {
-  /** `bytes` is the size of the records sent and received. Unless `code` is `OK`, the two replicas may still differ. */
-  onRepaired(code: OutcomeCode, bytes: number): void;
-}
+/** `bytes` is the size of the records sent and received. Unless `code` is `OK`, the two replicas may still differ. */
+type Repaired = (code: OutcomeCode, bytes: number) => void;
 
 /** Timeout of a repair, longer than any disk should take. A key that times out is left for the next exchange. */
 const REPAIR_MS = 10_000;
 
 export class KeyRepair extends PeerOperation<RepairParts> implements RecordHandler {
   readonly #key: Bytes;
-  readonly #isThere: boolean;
-  readonly #handler: KeyRepairHandler;
+  readonly #peerMayBeNewer: boolean;
+  readonly #ended: Repaired;
   #theirs: Bytes | null = null;
   #deadline = 0;
   #bytes = 0;
 
   /**
-   * `isThere` says that the peer may have versions that this member lacks, so its record is fetched first. `key` is
+   * `peerMayBeNewer` says that the peer may have versions that this member lacks, so its record is fetched first. `key` is
    * retained, so the caller must not reuse the buffer.
    */
-  constructor(parts: RepairParts, peer: MemberId, key: Bytes, isThere: boolean, handler: KeyRepairHandler) {
+  constructor(parts: RepairParts, peer: MemberId, key: Bytes, peerMayBeNewer: boolean, ended: Repaired) {
     super(parts, peer);
     this.#key = key;
-    this.#isThere = isThere;
-    this.#handler = handler;
+    this.#peerMayBeNewer = peerMayBeNewer;
+    this.#ended = ended;
   }
 
   start(): void {
     this.register();
     this.#deadline = this.deadlineClock(REPAIR_MS);
     this.parts.timers.after(this, REPAIR_MS);
-    if (this.#isThere) this.#fetch();
+    if (this.#peerMayBeNewer) this.#fetch();
     else this.#compare();
   }
 
@@ -120,6 +115,6 @@ export class KeyRepair extends PeerOperation<RepairParts> implements RecordHandl
   protected override end(code: OutcomeCode): void {
     if (this.id === 0) return;
     this.retire();
-    this.#handler.onRepaired(code, this.#bytes);
+    this.#ended(code, this.#bytes);
   }
 }

@@ -15,9 +15,9 @@ function written(clock: number): Uint8Array {
 test.each([
   ["older than here", 2, 1, false],
   ["newer than here", 1, 2, true],
-])("what is %s is fetched from the other: %i, %i, %s", (_what, own, theirs, isThere) => {
+])("what is %s is fetched from the other: %i, %i, %s", (_what, own, theirs, peerMayBeNewer) => {
   const row = (clock: number) => [{ storageKey: key, head: written(clock) }];
-  expect(differingKeys(row(own), row(theirs), null)).toEqual([{ key, isThere, isCorrupt: false }]);
+  expect(differingKeys(row(own), row(theirs), null)).toEqual([{ key, peerMayBeNewer, isCorrupt: false }]);
 });
 
 test("a record that one of the two cannot read is fetched whatever is here", () => {
@@ -26,5 +26,5 @@ test("a record that one of the two cannot read is fetched whatever is here", () 
     [{ storageKey: key, head: null }],
     null,
   );
-  expect(found).toEqual([{ key, isThere: true, isCorrupt: true }]);
+  expect(found).toEqual([{ key, peerMayBeNewer: true, isCorrupt: true }]);
 });

@@ -6,7 +6,7 @@ import type { ScanRow } from "../wire/scan-rows.ts";
 export interface Difference {
   readonly key: Bytes;
   /** True if the peer may have versions that this member lacks. */
-  readonly isThere: boolean;
+  readonly peerMayBeNewer: boolean;
   /** True if the record is unreadable on at least one of the two replicas. */
   readonly isCorrupt: boolean;
 }
@@ -33,7 +33,7 @@ export function differingKeys(
     const isSame = isHere && isThere && !isCorrupt && sameRecord(mine.head, other.head);
     const head = isHere && !isCorrupt ? mine.head : null;
     const isKnown = isThere && head !== null && supersedes(head, other.head);
-    if (!isSame) found.push({ key, isThere: isThere && !isKnown, isCorrupt });
+    if (!isSame) found.push({ key, peerMayBeNewer: isThere && !isKnown, isCorrupt });
   }
 }
 

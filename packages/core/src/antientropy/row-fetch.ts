@@ -1,131 +1,109 @@
-/**
- * Base class that fetches ranges of stored rows from one peer. It requests the next page while the previous one is being stored.
- */
-import { type Bytes, EMPTY_BYTES, compareBytes, copyBytes } from "../base/bytes.ts";
+/** Copies ranges of stored rows from one peer, page by page. The next page is requested while the last one is being stored. */
+import { type Bytes, compareBytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
+import type { CallResult } from "../calls/calls.ts";
 import type { Budget } from "../control/budget.ts";
-import type { MemberId } from "../model/member.ts";
-import { PeerOperation, type OperationParts } from "../replica/operation.ts";
-import type { Peers } from "../replica/peers.ts";
-import { encodeTree } from "../wire/encode-trees.ts";
-import { readRowPage } from "./row-pages.ts";
+import type { KeySpace } from "../storage/keyspace.ts";
+import type { RowPage } from "./row-pages.ts";
 
-export interface RowFetchParts extends OperationParts {
-  readonly peers: Peers;
-  readonly budget: Budget;
+/** A range of storage keys, and the call that fetches its page from `from` on. */
+export interface RowRange extends KeySpace {
+  readonly fetch: (from: Bytes, ended: (result: CallResult<RowPage>) => void) => void;
 }
 
-/** A range to fetch: the `ids` sent in the request, and the keys allowed in the reply (`from` inclusive, `to` exclusive). */
-export interface RowRange {
-  readonly ids: readonly number[];
-  readonly from: Bytes;
-  readonly to: Bytes;
-}
+/** To be called once for each row. `OK`: the row is on disk or was not wanted. Any other code ends the fetch. */
+export type RowStored = (code: OutcomeCode) => void;
 
-const ANSWER_MS = 10_000;
-/** Maximum number of pages being stored at a time. Kept low because a page may be one large record. */
+/** Stores one row. Key and value may be kept. `deadline` is that of the call which brought the row. */
+export type RowSink = (key: Bytes, value: Bytes, deadline: number, stored: RowStored) => void;
+
+/** Pages that are being stored at a time. This bounds memory, since a page may be one very large record. */
 const PAGES_MAX = 2;
 
-/** Callback to call exactly once per row: with `OK` when the row is on disk or not wanted. Any other code ends the fetch. */
-export type RowTaken = (code: OutcomeCode) => void;
-
-export abstract class RowFetch<Parts extends RowFetchParts> extends PeerOperation<Parts> {
-  readonly #level: number;
+export class RowFetch {
+  readonly #budget: Budget;
+  /** The ranges that are left. The first one begins at its next page. */
   readonly #ranges: RowRange[];
-  readonly #onEnd: (code: OutcomeCode) => void;
-  /** Total bytes of the pages received so far. */
+  readonly #store: RowSink;
+  readonly #ended: (code: OutcomeCode) => void;
+  /** Rows and wire bytes received so far. */
+  rows = 0;
   bytes = 0;
-  #from: Bytes = EMPTY_BYTES;
-  /** Deadline of the latest page request, as a hybrid clock. */
-  protected deadline = 0;
-  #isAsking = false;
-  /** Number of received pages that are not completely on disk yet. */
+  #isFetching = false;
+  /** Pages that have arrived and are not wholly on disk yet. */
   #pages = 0;
-  #done = false;
+  #isEnded = false;
 
-  /** `ranges` may be in any order. `onEnd` is called with `OK` once all rows are on disk, or with the first failure. */
+  /** `ended` runs once, with `OK` when all rows are on disk. */
   constructor(
-    parts: Parts,
-    peer: MemberId,
-    level: number,
+    budget: Budget,
     ranges: readonly RowRange[],
-    onEnd: (code: OutcomeCode) => void,
+    store: RowSink,
+    ended: (code: OutcomeCode) => void,
   ) {
-    super(parts, peer);
-    this.#level = level;
+    this.#budget = budget;
     this.#ranges = [...ranges];
-    this.#onEnd = onEnd;
+    this.#store = store;
+    this.#ended = ended;
   }
 
   start(): void {
-    if (this.#done || this.#isAsking || this.#pages >= PAGES_MAX) return;
-    if (this.#ranges.length === 0) {
-      if (this.#pages === 0) this.end("OK");
+    if (this.#isEnded || this.#isFetching || this.#pages >= PAGES_MAX) return;
+    const [range] = this.#ranges;
+    if (range === undefined) {
+      if (this.#pages === 0) this.#end("OK");
       return;
     }
-    this.#isAsking = true;
-    // Wait for the background budget, because each page makes the peer read its disk.
-    this.parts.budget.request("exchange", { onGranted: () => this.#ask() });
+    this.#isFetching = true;
+    const onGranted = (): void => {
+      if (!this.#isEnded) range.fetch(range.from, (result) => this.#onPage(range, result));
+    };
+    // Each page makes the peer read from disk, so it takes a turn of the background budget.
+    this.#budget.request("exchange", { onGranted });
   }
 
-  /** Stores one row. `key` and `value` are views into the page: retaining either keeps the whole page in memory. */
-  protected abstract take(key: Bytes, value: Bytes, taken: RowTaken): void;
+  /** Ends the fetch without calling `ended`. */
+  stop(): void {
+    this.#isEnded = true;
+  }
 
-  override onTreeReply(peer: MemberId, code: OutcomeCode, next: Bytes, bytes: Bytes): void {
-    const [range] = this.#ranges;
-    if (peer !== this.peer || this.#done || !this.#isAsking || range === undefined) return;
-    const isInside = (key: Bytes): boolean =>
-      compareBytes(key, range.from) >= 0 && compareBytes(key, range.to) < 0;
-    const isForward = next.length === 0 || (isInside(next) && compareBytes(next, this.#from) > 0);
-    // Copy the whole reply once, which is cheaper than copying each row.
-    const rows = code === "OK" ? readRowPage(copyBytes(bytes)) : null;
-    if (rows === null || !isForward || !rows.every(({ key }) => isInside(key))) {
-      this.end(code === "OK" ? "CORRUPT" : code);
+  #onPage(range: RowRange, { code, reply, bytes, deadline }: CallResult<RowPage>): void {
+    if (this.#isEnded) return;
+    if (reply === null || !isPageOf(range, reply)) {
+      this.#end(code === "OK" ? "CORRUPT" : code);
       return;
     }
-    this.retire();
-    this.bytes += bytes.length;
-    this.parts.budget.charge("exchange", bytes.length);
-    this.#isAsking = false;
-    this.#from = copyBytes(next);
-    if (next.length === 0) this.#ranges.shift();
+    this.rows += reply.rows.length;
+    this.bytes += bytes;
+    this.#budget.charge("exchange", bytes);
+    this.#isFetching = false;
+    if (reply.next.length === 0) this.#ranges.shift();
+    else this.#ranges[0] = { ...range, from: reply.next };
     this.#pages++;
-    // The extra count keeps the page from completing before all its rows have been passed to `take`.
-    let waiting = rows.length + 1;
-    const taken: RowTaken = (outcome) => {
-      if (outcome !== "OK") this.end(outcome);
+    // The extra count keeps the page from finishing while this loop still starts its rows.
+    let waiting = reply.rows.length + 1;
+    const stored: RowStored = (outcome) => {
+      if (outcome !== "OK") this.#end(outcome);
       else if (--waiting === 0) {
         this.#pages--;
         this.start();
       }
     };
-    for (const { key, value } of rows) this.take(key, value, taken);
-    taken("OK");
+    for (const { key, value } of reply.rows) this.#store(key, value, deadline, stored);
+    stored("OK");
     this.start();
   }
 
-  #ask(): void {
-    const [range] = this.#ranges;
-    if (this.#done || range === undefined) return;
-    this.register();
-    this.parts.timers.after(this, ANSWER_MS);
-    const writer = this.parts.peers.writer(this.peer, "bulk");
-    if (writer === null) this.end("QUORUM");
-    else {
-      this.deadline = this.deadlineClock(ANSWER_MS);
-      encodeTree(writer, this.id, this.deadline, this.#level, range.ids, this.#from);
-    }
-  }
-
-  /** Cancels the fetch without calling `onEnd`. */
-  stop(): void {
-    this.#done = true;
-    this.retire();
-  }
-
-  protected override end(code: OutcomeCode): void {
-    if (this.#done) return;
+  #end(code: OutcomeCode): void {
+    if (this.#isEnded) return;
     this.stop();
-    this.#onEnd(code);
+    this.#ended(code);
   }
+}
+
+/** Whether a page stays within the range and makes progress. A faulty peer must not write elsewhere or keep the fetch going for ever. */
+function isPageOf({ from, to }: KeySpace, { rows, next }: RowPage): boolean {
+  const isInside = (key: Bytes): boolean => compareBytes(key, from) >= 0 && compareBytes(key, to) < 0;
+  const isForward = next.length === 0 || (isInside(next) && compareBytes(next, from) > 0);
+  return isForward && rows.every(({ key }) => isInside(key));
 }

@@ -1,77 +1,48 @@
-/** Encoding of one page of a replica's stored rows: key (u16 length), then value (u32 length). */
-import { ByteReader } from "../base/byte-reader.ts";
-import { ByteWriter } from "../base/byte-writer.ts";
-import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
-import type { OutcomeCode } from "../base/outcome.ts";
-import type { Storage, StorageError, StorageHandler } from "../ports/storage.ts";
-import { successorOf } from "../storage/keyspace.ts";
+/** A page of stored rows: the reply of the calls that copy records and Paxos state. */
+import { type Bytes, EMPTY_BYTES, compareBytes } from "../base/bytes.ts";
+import type { Caller } from "../calls/call.ts";
+import { bytes, fields, list } from "../calls/codec.ts";
+import type { Storage, StorageHandler } from "../ports/storage.ts";
+import { type KeySpace, successorOf } from "../storage/keyspace.ts";
 
 const PAGE_ROWS_MAX = 512;
 const PAGE_BYTES_MAX = 256 * 1024;
-/** Of a row, beside its key and value. */
-const ROW_BYTES = 6;
 
-export interface StoredRow {
-  /** A view. */
-  readonly key: Bytes;
-  readonly value: Bytes;
+export interface RowPage {
+  readonly rows: readonly { readonly key: Bytes; readonly value: Bytes }[];
+  /** The storage key at which the next page begins. Empty after the last page. */
+  readonly next: Bytes;
 }
 
-export interface PageReply {
-  send(code: OutcomeCode, next: Bytes, bytes: Bytes): void;
-}
+export const rowPage = fields<RowPage>({
+  rows: list(fields({ key: bytes, value: bytes }), PAGE_ROWS_MAX),
+  next: bytes,
+});
 
-/** What is sent of a row; null: nothing. */
-export type RowChoice = (key: Bytes, stored: Bytes) => Bytes | null;
-
-export function readRowPage(bytes: Bytes): readonly StoredRow[] | null {
-  const reader = new ByteReader(bytes);
-  const rows: StoredRow[] = [];
-  while (reader.left > 0 && !reader.failed)
-    rows.push({ key: reader.bytes(reader.u16()), value: reader.bytes(reader.u32()) });
-  return reader.complete ? rows : null;
-}
-
-/** Reads one page and sends it. */
-export class RowPage implements StorageHandler {
-  readonly #reply: PageReply;
-  readonly #choose: RowChoice;
-
-  constructor(reply: PageReply, choose: RowChoice) {
-    this.#reply = reply;
-    this.#choose = choose;
+/**
+ * Reads the page of `range` that begins at `from`, and replies with it. `choose` returns the value to send for a stored row, or
+ * null to leave the row out.
+ */
+export function replyWithPage(
+  storage: Storage,
+  caller: Pick<Caller<RowPage>, "reply" | "refuse">,
+  range: KeySpace,
+  from: Bytes,
+  choose: (key: Bytes, stored: Bytes) => Bytes | null,
+): void {
+  if (compareBytes(from, range.from) < 0 || compareBytes(from, range.to) >= 0) {
+    caller.refuse("INVALID");
+    return;
   }
-
-  read(storage: Storage, from: Bytes, to: Bytes): void {
-    storage.range(from, to, PAGE_ROWS_MAX, PAGE_BYTES_MAX, this, 0);
-  }
-
-  onRows(
-    _tag: number,
-    error: StorageError | null,
-    keys: readonly Bytes[],
-    values: readonly (Bytes | null)[],
-    more: boolean,
-  ): void {
-    if (error !== null) {
-      this.#reply.send("CORRUPT", EMPTY_BYTES, EMPTY_BYTES);
-      return;
-    }
-    const bytes = keys.reduce((sum, key, i) => sum + ROW_BYTES + key.length + (values[i]?.length ?? 0), 0);
-    const out = new ByteWriter(bytes);
+  const onRows: StorageHandler["onRows"] = (_tag, error, keys, values, more) => {
+    const rows: RowPage["rows"][number][] = [];
     for (const [i, key] of keys.entries()) {
-      const row = this.#choose(key, values[i] ?? EMPTY_BYTES);
-      if (row === null) continue;
-      out.u16(key.length);
-      out.bytes(key);
-      out.u32(row.length);
-      out.bytes(row);
+      const value = choose(key, values[i] ?? EMPTY_BYTES);
+      if (value !== null) rows.push({ key, value });
     }
     const last = keys.at(-1);
-    this.#reply.send("OK", more && last !== undefined ? successorOf(last) : EMPTY_BYTES, out.view());
-  }
-
-  onStored(): void {
-    // It appends nothing.
-  }
+    if (error !== null) caller.refuse("CORRUPT");
+    else caller.reply({ rows, next: more && last !== undefined ? successorOf(last) : EMPTY_BYTES });
+  };
+  storage.range(from, range.to, PAGE_ROWS_MAX, PAGE_BYTES_MAX, { onRows, onStored: () => undefined }, 0);
 }

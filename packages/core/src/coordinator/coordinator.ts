@@ -5,23 +5,19 @@
 import { type Bytes, EMPTY_BYTES, copyBytes } from "../base/bytes.ts";
 import { OUTCOMES, type OutcomeCode } from "../base/outcome.ts";
 import { transientCopy } from "../base/transient-bytes.ts";
-import type { WorkClass } from "../control/budget.ts";
 import type { MemberId } from "../model/member.ts";
 import { type NamespaceId, SYSTEM_NAMESPACE } from "../model/namespace.ts";
 import { EACH_QUORUM, QUORUM, replicasNeeded } from "../quorum/needed.ts";
-import { ConflictPage, type ConflictPageHandler } from "../ledger/conflict-page.ts";
 import { partitionOfSlot } from "../ring/placement.ts";
-import { regionOf } from "../ring/regions.ts";
 import { SLOTS, slotOf } from "../ring/slot.ts";
-import { decodeConflict } from "../storage/conflict-row.ts";
 import { isRecordKey, isSoundRecordKey, recordKey, slotOfRecordKey } from "../storage/keyspace.ts";
-import { encodeConflictsPage } from "../wire/encode-conflicts.ts";
 import { encodeCounted } from "../wire/encode.ts";
 import type { Asking, ForwardedConditional } from "../wire/conditional.ts";
-import { ANY_REPLICA, type ConflictQuery, type ConflictRow } from "../wire/messages.ts";
+import type { RegionPriority } from "../wire/messages.ts";
 import type { ConditionalRequest, ConditionalHandler } from "./request/conditional.ts";
 import { Conditionals } from "./cas/conditionals.ts";
 import type { ConflictsRequest, ConflictsHandler } from "./request/conflicts.ts";
+import { CONFLICT_READERS_MAX } from "./inspect/conflicts-call.ts";
 import { ConflictsOperation } from "./inspect/conflicts-operation.ts";
 import { CountOperation, countKeys } from "./scan/count-operation.ts";
 import { ExplainOperation } from "./inspect/explain-operation.ts";
@@ -129,16 +125,24 @@ export class Coordinator {
     this.#writes.begin(kept, new RemoteWriteHandler(this.#parts, peer, id), false);
   }
 
-  /**
-   * Handles KEEP: a coordinator that stores no copy of a write asks this replica to keep a hint for `target`, or to
-   * send the key to the other regions (see `MessageHandler.onKeep`). `key` is valid only during the call.
-   */
-  onKeep(peer: MemberId, id: number, deadline: number, target: MemberId, key: Bytes): void {
-    const { self, placement, hints, regions, timers } = this.#parts;
+  /** See `MessageHandler.onKeepHint`. `key` is valid only during the call. */
+  onKeepHint(target: MemberId, key: Bytes): void {
+    const { self, placement, hints } = this.#parts;
+    if (
+      isSoundRecordKey(key) &&
+      placement.holds(self, key) &&
+      target !== self &&
+      placement.holds(target, key)
+    )
+      hints.refer(target, copyBytes(key));
+  }
+
+  /** See `MessageHandler.onKeepForRegions`. `key` is valid only during the call. */
+  onKeepForRegions(peer: MemberId, id: number, deadline: number, isAwaited: boolean, key: Bytes): void {
+    const { self, placement, regions, timers } = this.#parts;
     const isHeld = isSoundRecordKey(key) && placement.holds(self, key);
-    if (id === 0) {
-      if (isHeld && target === ANY_REPLICA) regions.owe(copyBytes(key), null);
-      else if (isHeld && target !== self && placement.holds(target, key)) hints.refer(target, copyBytes(key));
+    if (!isAwaited) {
+      if (isHeld) regions.owe(copyBytes(key), null);
       return;
     }
     const handler = new RemoteWriteHandler(this.#parts, peer, id);
@@ -152,18 +156,16 @@ export class Coordinator {
     crossing.onWriteEnd({ code: "OK", text: "", existed: false, coordinator: self, written: null });
   }
 
-  /**
-   * Handles a record that another region wrote, and passes it on to this region's replicas. `workClass` is the class of background
-   * work that it is charged to, or null if a client is waiting for it. `key` and `record` are valid only during the call.
-   */
-  onOwed(
+  /** See `MessageHandler.onRegionReplicate`. `key` and `record` are valid only during the call. */
+  onRegionReplicate(
     peer: MemberId,
     id: number,
     deadline: number,
-    workClass: WorkClass | null,
+    priority: RegionPriority,
     key: Bytes,
     record: Bytes,
   ): void {
+    const workClass = priority === "client" ? null : priority === "recent" ? "hints" : "regions";
     new PassOnOperation(this.#parts, peer, id, deadline, workClass, key, record).start();
   }
 
@@ -259,37 +261,6 @@ export class Coordinator {
     handler.onConflicts(tag, { code: "OVERLOADED", entries: [], unasked: [], next: null });
   }
 
-  /** A peer asks for a page of this member's own conflict ledger. */
-  onConflicts(peer: MemberId, id: number, deadline: number, query: ConflictQuery): void {
-    const { clock, ledger, limits, peers, topology, placement } = this.#parts;
-    if (clock.reading() > deadline) return;
-    const session = peers.session(peer);
-    const sendNone = (): void => {
-      const writer = peers.session(peer) === session ? peers.writer(peer, "foreground") : null;
-      if (writer !== null) encodeConflictsPage(writer, id, OUTCOMES.OVERLOADED.wire, [], null);
-    };
-    if (ledger.readers >= CONFLICT_READERS_MAX) {
-      sendNone();
-      return;
-    }
-    const region = regionOf(topology, peer);
-    // Hide ledger entries of namespaces that the peer's region does not store: such data must not reach that region (ADR 37).
-    const isShown = ({ row }: ConflictRow): boolean =>
-      placement.isIn(region, decodeConflict(row)?.namespace ?? 0);
-    const handler: ConflictPageHandler = {
-      onConflictPage(found, through): void {
-        const rows = found.filter(isShown);
-        const bytes = rows.reduce((sum, { row }) => sum + row.length, 0);
-        const lane = bytes < limits.bulkBytesMin ? "foreground" : "bulk";
-        const writer = peers.session(peer) === session ? peers.writer(peer, lane) : null;
-        if (writer === null) sendNone();
-        else encodeConflictsPage(writer, id, OUTCOMES.OK.wire, rows, through);
-      },
-    };
-    const key = query.key === null ? null : copyBytes(query.key);
-    new ConflictPage(this.#parts, { ...query, key }, handler).start();
-  }
-
   #failedGet(refusal: Refusal): GetResult {
     return {
       ...refusal,
@@ -306,9 +277,6 @@ export class Coordinator {
 
 const MAJORITY_DECIDES =
   "a majority of the replicas in one region decides writes of a strong namespace, so W cannot ask for more; nothing was written; leave W out";
-
-/** Maximum number of conflict ledger pages that a member reads concurrently. */
-const CONFLICT_READERS_MAX = 64;
 
 const NOTHING_VERIFIED = { keys: 0, compared: 0, different: 0, differences: [], unasked: [] };
 

@@ -4,6 +4,8 @@
  */
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
+import { defineCall } from "../calls/call.ts";
+import { fields, list, u64 } from "../calls/codec.ts";
 import type { Limits } from "../config/limits.ts";
 import type { MemberId } from "../model/member.ts";
 import type { AcceptorState } from "../paxos/acceptor-row.ts";
@@ -16,6 +18,20 @@ import { contextDominates } from "../version/causal-context.ts";
 import { EXPIRED_BYTES_MIN, expiredBytes, isAllExpired, withoutExpired } from "../version/expired.ts";
 import type { HybridClock } from "../version/hlc.ts";
 import { contextOf, isHeadOnly } from "../version/record.ts";
+import { RECORDS_MAX, recordKey } from "./forget-calls.ts";
+
+/** Orders a replica to replace the values of these keys with tombstones if they had expired at `untilMs`, a wall-clock time. */
+export const freeExpired = defineCall({
+  number: 10,
+  name: "FreeExpired",
+  request: fields({ storageKeys: list(recordKey, RECORDS_MAX), untilMs: u64 }),
+  reply: fields({}),
+  serve({ expiredServer }: { readonly expiredServer: ExpiredServer }, { storageKeys, untilMs }, caller) {
+    expiredServer.remove(storageKeys, untilMs, (code) =>
+      code === "OK" ? caller.reply({}) : caller.refuse(code),
+    );
+  },
+});
 
 export interface ExpiredServerParts {
   readonly self: MemberId;

@@ -13,29 +13,36 @@
  */
 import { type Bytes, copyBytes } from "../base/bytes.ts";
 import { Timer } from "../base/timer-wheel.ts";
+import type { Calls } from "../calls/calls.ts";
 import type { Limits } from "../config/limits.ts";
+import type { Timers } from "../control/timers.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Topology } from "../model/topology.ts";
+import type { Peers } from "../replica/peers.ts";
 import { partitionOfSlot } from "../ring/placement.ts";
 import { regionOf } from "../ring/regions.ts";
 import { SLOTS } from "../ring/slot.ts";
 import { EXPIRED_BYTES_MIN, expiredBytes } from "../version/expired.ts";
+import type { HybridClock } from "../version/hlc.ts";
 import { LongAgo } from "../version/long-ago.ts";
 import { hasLive } from "../version/record.ts";
 import { recordLength } from "../version/record-layout.ts";
-import { ExpiredRound, type ExpiredRoundParts } from "./expired-round.ts";
+import { freeExpired } from "./expired-server.ts";
+import { RECORDS_MAX } from "./forget-calls.ts";
 import type { HashTrees } from "../hashtree/hash-trees.ts";
-import { SlotRead, type SlotReadParts } from "./slot-read.ts";
+import { SWEEP_EVERY_MS, type SlotReader, SlotSweep, type SlotSweepParts } from "./slot-sweep.ts";
 
-export interface ExpiredValuesParts extends ExpiredRoundParts, SlotReadParts {
+export interface ExpiredValuesParts extends SlotSweepParts {
+  readonly self: MemberId;
+  readonly timers: Timers;
+  readonly clock: HybridClock;
+  readonly peers: Pick<Peers, "reachable">;
+  readonly calls: Calls;
   readonly topology: Topology;
   readonly limits: Limits;
   readonly isRecovering: () => boolean;
 }
 
-const LOOK_EVERY_MS = 500;
-/** Slots examined per timer tick. A pass over all slots takes four seconds. */
-const SLOTS_AT_ONCE = 2_048;
 /** A slot is read only if that can free at least this many bytes per row read. */
 const BYTES_PER_ROW = 8;
 /** Maximum number of expired keys collected in one read of a slot. */
@@ -45,12 +52,9 @@ export class ExpiredValues extends Timer {
   readonly #parts: ExpiredValuesParts;
   readonly #trees: HashTrees;
   readonly #longAgo: LongAgo;
-  /** Per slot: the earliest time (monotonic ms) at which the slot may be read again. */
-  readonly #restsUntil = new Float64Array(SLOTS);
+  readonly #sweep: SlotSweep;
   /** Per slot: bytes of dead records that cannot be freed here (keys, heads, small values), as of the last read. */
   readonly #kept = new Float64Array(SLOTS);
-  #slot = 0;
-  #isReading = false;
   /**
    * When a member was last unreachable (monotonic ms). `#completeMs` is the last time at which all members had been
    * reachable long enough for a forgetting round.
@@ -62,22 +66,22 @@ export class ExpiredValues extends Timer {
     super();
     this.#parts = parts;
     this.#trees = trees;
+    this.#sweep = new SlotSweep(parts);
     this.#longAgo = new LongAgo(parts.limits.expiredAgeMsMax);
   }
 
   start(): void {
     this.#completeMs = this.#parts.timers.nowMs();
-    this.#parts.timers.after(this, LOOK_EVERY_MS);
+    this.#parts.timers.after(this, SWEEP_EVERY_MS);
   }
 
   override onTimer(nowMs: number): void {
     const { timers, clock, isRecovering } = this.#parts;
-    timers.after(this, LOOK_EVERY_MS);
+    timers.after(this, SWEEP_EVERY_MS);
     this.#longAgo.note(this.#knowsMostClocks() ? clock.nowMs() : 0, nowMs);
     const isNeeded = this.#isForgettingHeldUp(nowMs);
-    if (this.#isReading || this.#longAgo.instantMs === 0 || isRecovering() || !isNeeded) return;
-    this.#isReading = true;
-    this.#read(this.#findDueSlots(nowMs));
+    if (this.#sweep.isReading || this.#longAgo.instantMs === 0 || isRecovering() || !isNeeded) return;
+    this.#sweep.read(this.#findDueSlots(nowMs), (slot) => this.#readerOf(slot));
   }
 
   #knowsMostClocks(): boolean {
@@ -111,48 +115,53 @@ export class ExpiredValues extends Timer {
     const { trees } = this.#trees;
     const { self, clock } = this.#parts;
     const atMs = clock.nowMs();
-    const due: number[] = [];
-    for (let seen = 0; seen < SLOTS_AT_ONCE; seen++) {
-      const slot = this.#slot;
-      this.#slot = (slot + 1) % SLOTS;
+    return this.#sweep.advance((slot) => {
       const records = trees.records[slot] ?? 0;
-      if (records === 0 || trees.exact[slot] !== 1 || nowMs < (this.#restsUntil[slot] ?? 0)) continue;
+      if (records === 0 || trees.exact[slot] !== 1 || nowMs < (this.#sweep.restsUntil[slot] ?? 0))
+        return false;
       const dead = trees.deadBytes(slot, atMs);
       const kept = Math.min(this.#kept[slot] ?? 0, dead);
       this.#kept[slot] = kept;
-      const isWorthIt = dead - kept >= Math.max(EXPIRED_BYTES_MIN, records * BYTES_PER_ROW);
-      if (isWorthIt && this.#present(slot)[0] === self) due.push(slot);
-    }
-    return due;
+      return (
+        dead - kept >= Math.max(EXPIRED_BYTES_MIN, records * BYTES_PER_ROW) && this.#present(slot)[0] === self
+      );
+    });
   }
 
-  /** Reads `slots` one at a time, and frees the expired values of each before reading the next. */
-  #read(slots: number[]): void {
-    const { self, timers, limits, clock } = this.#parts;
-    const slot = slots.shift();
-    if (slot === undefined) {
-      this.#isReading = false;
-      return;
-    }
+  /** Collects the long expired keys of a slot, and frees their values before the next slot is read. */
+  #readerOf(slot: number): SlotReader {
+    const { timers, limits, clock } = this.#parts;
     const untilMs = this.#longAgo.instantMs;
     const nowMs = clock.nowMs();
     const keys: Bytes[] = [];
     let kept = 0;
-    const found = (storageKey: Bytes, head: Bytes): void => {
-      if (!hasLive(head, nowMs)) kept += storageKey.length + recordLength(head) - expiredBytes(head, nowMs);
-      if (keys.length < KEYS_MAX && expiredBytes(head, untilMs) > 0) keys.push(copyBytes(storageKey));
+    return {
+      onHead: (storageKey, head) => {
+        if (!hasLive(head, nowMs)) kept += storageKey.length + recordLength(head) - expiredBytes(head, nowMs);
+        if (keys.length < KEYS_MAX && expiredBytes(head, untilMs) > 0) keys.push(copyBytes(storageKey));
+      },
+      onSlotRead: (next) => {
+        this.#kept[slot] = kept;
+        // If the key limit was hit, more expired values remain, so let the slot be read again on the next pass.
+        if (keys.length < KEYS_MAX) this.#sweep.restsUntil[slot] = timers.nowMs() + limits.expiredAgeMsMax;
+        this.#free(slot, keys, untilMs, next);
+      },
     };
-    const ended = (isWhole: boolean): void => {
-      if (!isWhole) {
-        this.#read([]);
-        return;
-      }
-      this.#kept[slot] = kept;
-      // If the key limit was hit, more expired values remain, so let the slot be read again on the next pass.
-      if (keys.length < KEYS_MAX) this.#restsUntil[slot] = timers.nowMs() + limits.expiredAgeMsMax;
-      const others = this.#present(slot).filter((id) => id !== self);
-      new ExpiredRound(this.#parts, others, keys, untilMs, () => this.#read(slots)).start();
-    };
-    new SlotRead(this.#parts, slot, found, ended).start();
+  }
+
+  /** Has all reachable replicas free the values, one batch at a time. A replica that refuses gets the tombstones from an exchange. */
+  #free(slot: number, keys: Bytes[], untilMs: number, ended: () => void): void {
+    const { calls, budget } = this.#parts;
+    const storageKeys = keys.splice(0, RECORDS_MAX);
+    const replicas = this.#present(slot);
+    const onGranted = (): void =>
+      calls.callAll(replicas, freeExpired, { storageKeys, untilMs }, (results) => {
+        budget.charge("housekeeping", results[0]?.bytes ?? 0);
+        // If no replica could do it, the remaining keys are left for a later pass.
+        if (results.some(({ code }) => code === "OK")) this.#free(slot, keys, untilMs, ended);
+        else ended();
+      });
+    if (storageKeys.length === 0 || replicas.length === 0) ended();
+    else budget.request("housekeeping", { onGranted });
   }
 }

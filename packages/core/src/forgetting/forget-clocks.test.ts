@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { decode, encode } from "../calls/codec.ts";
 import { ForgetClocks } from "./forget-clocks.ts";
 
 const HERE = 1;
@@ -37,9 +38,9 @@ test("a newcomer learns orders and losses, but not what another directory has an
 
 test("what is stored is read again, and bytes that are cut short are refused", () => {
   const facts = { intactEpoch: 3, lastLoss: 4, hasStrays: true };
-  const bytes = Object.assign(clocks([[3, 7]], [[2, 20]]), facts).encode();
-  const read = ForgetClocks.decode(bytes);
+  const bytes = encode(ForgetClocks.codec, Object.assign(clocks([[3, 7]], [[2, 20]]), facts));
+  const read = decode(ForgetClocks.codec, bytes);
   expect(read).toMatchObject(facts);
   expect([read?.latestOrder(HERE), read?.answeredTo(3)]).toEqual([20, 7]);
-  expect(ForgetClocks.decode(bytes.subarray(0, -1))).toBeNull();
+  expect(decode(ForgetClocks.codec, bytes.subarray(0, -1))).toBeNull();
 });

@@ -7,9 +7,7 @@
  * removed. A directory that did not answer it is *outdated*. Members pass orders on to each other, so that members that
  * join later can recognise an outdated copy too (ADR 46).
  */
-import { ByteReader } from "../base/byte-reader.ts";
-import { ByteWriter } from "../base/byte-writer.ts";
-import type { Bytes } from "../base/bytes.ts";
+import { type Codec, bool, fields, list, u32, u64 } from "../calls/codec.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Epoch, RegionId } from "../model/topology.ts";
 
@@ -18,6 +16,15 @@ type Clocks = Map<MemberId, number>;
 
 /** Pseudo member id whose entry in `#answered` applies to the questions of every member. */
 const ANYONE: MemberId = 0;
+
+const entries = list(fields({ member: u32, clock: u64 }), 0xffff);
+const stored = fields({
+  intactEpoch: u32,
+  lastLoss: u64,
+  hasStrays: bool,
+  answered: entries,
+  orders: list(fields({ region: u32, given: entries }), 0xffff),
+});
 
 export class ForgetClocks {
   readonly #answered: Clocks = new Map();
@@ -77,52 +84,29 @@ export class ForgetClocks {
     );
   }
 
-  /**
-   * Layout: `intactEpoch` u32, `lastLoss` u64, `hasStrays` u8, the answered questions, then for each region its id u32
-   * and its orders. Answers and orders are each a count u32 followed by that many pairs of member u32 and clock u64.
-   */
-  encode(): Bytes {
-    const all = [this.#answered, ...this.#orders.values()];
-    const writer = new ByteWriter(all.reduce((sum, { size }) => sum + 8 + 12 * size, 13));
-    writer.u32(this.intactEpoch);
-    writer.u64(this.lastLoss);
-    writer.u8(this.hasStrays ? 1 : 0);
-    writeClocks(writer, this.#answered);
-    for (const [region, orders] of this.#orders) {
-      writer.u32(region);
-      writeClocks(writer, orders);
-    }
-    return writer.copy();
-  }
-
-  /** Returns null if the bytes are malformed. */
-  static decode(bytes: Bytes): ForgetClocks | null {
-    const reader = new ByteReader(bytes);
-    const clocks = new ForgetClocks();
-    clocks.intactEpoch = reader.u32();
-    clocks.lastLoss = reader.u64();
-    clocks.hasStrays = reader.u8() === 1;
-    readClocks(reader, (member, clock) => clocks.noteAnswered(member, clock));
-    while (reader.left > 0 && !reader.failed) {
-      const region = reader.u32();
-      readClocks(reader, (member, clock) => clocks.noteOrder(region, member, clock));
-    }
-    return reader.complete ? clocks : null;
-  }
+  /** The format in which the history is stored and sent. */
+  static readonly codec: Codec<ForgetClocks> = {
+    layout: stored.layout,
+    write: (out, clocks) => {
+      const { intactEpoch, lastLoss, hasStrays } = clocks;
+      const orders = [...clocks.#orders].map(([region, given]) => ({ region, given: entriesOf(given) }));
+      stored.write(out, { intactEpoch, lastLoss, hasStrays, answered: entriesOf(clocks.#answered), orders });
+    },
+    read: (reader) => {
+      const { answered, orders, ...state } = stored.read(reader);
+      const clocks = Object.assign(new ForgetClocks(), state);
+      for (const { member, clock } of answered) clocks.noteAnswered(member, clock);
+      for (const { region, given } of orders)
+        for (const { member, clock } of given) clocks.noteOrder(region, member, clock);
+      return clocks;
+    },
+  };
 }
 
 function raise(clocks: Clocks, member: MemberId, clock: number): void {
   clocks.set(member, Math.max(clocks.get(member) ?? 0, clock));
 }
 
-function writeClocks(writer: ByteWriter, clocks: Clocks): void {
-  writer.u32(clocks.size);
-  for (const [member, clock] of clocks) {
-    writer.u32(member);
-    writer.u64(clock);
-  }
-}
-
-function readClocks(reader: ByteReader, note: (member: MemberId, clock: number) => void): void {
-  for (let left = reader.u32(); left > 0 && !reader.failed; left--) note(reader.u32(), reader.u64());
+function entriesOf(clocks: Clocks) {
+  return [...clocks].map(([member, clock]) => ({ member, clock }));
 }

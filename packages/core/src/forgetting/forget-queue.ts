@@ -12,11 +12,12 @@ import type { KeyPlacement } from "../topology/key-placement.ts";
 import { needlessClaims } from "../version/forgetting.ts";
 import { hasLive } from "../version/record.ts";
 import { ENTRY_BYTES, contextCount } from "../version/record-layout.ts";
-import { ForgetRound, type ForgetRoundParts } from "./forget-round.ts";
+import { RECORDS_MAX } from "./forget-calls.ts";
+import { ForgetRound, type ForgetRoundParts, type TakeTurn } from "./forget-round.ts";
 import { isForgottenHere } from "./forget-scope.ts";
-import { type Forgettable, forgettableBytes } from "./forget-server.ts";
+import type { Forgettable } from "./forget-server.ts";
 
-export interface ForgetQueueParts extends Omit<ForgetRoundParts, "turns"> {
+export interface ForgetQueueParts extends ForgetRoundParts {
   readonly budget: Budget;
   readonly placement: KeyPlacement;
 }
@@ -30,10 +31,9 @@ interface Gathering {
 }
 
 /**
- * A round starts when its batch has `ROUND_ITEMS` records or `ROUND_BYTES` bytes, or is `GATHER_MS` old. Batches are
+ * A round starts when its batch has `RECORDS_MAX` records or `ROUND_BYTES` bytes, or is `GATHER_MS` old. Batches are
  * small because a member answers for the whole batch at once.
  */
-const ROUND_ITEMS = 200;
 const ROUND_BYTES = 60_000;
 const GATHER_MS = 10_000;
 /** A live record may keep this many claims (entries of its causal context). Dropping so few costs more than storing them. */
@@ -84,7 +84,7 @@ export class ForgetQueue {
     const claims = needlessClaims(head, nowMs).subarray(0, CLAIMS_MAX * ENTRY_BYTES);
     if (claims.length === 0) return;
     const item = { storageKey: copyBytes(storageKey), claims };
-    const bytes = forgettableBytes(item);
+    const bytes = storageKey.length + claims.length;
     const gathering = this.#gatheringFor(info, bytes);
     gathering.items.push(item);
     gathering.bytes += bytes;
@@ -98,18 +98,18 @@ export class ForgetQueue {
       if (nowMs - gathering.sinceMs >= GATHER_MS) this.#begin(regions, gathering);
   }
 
-  /** Calls `ask` once no other round is asking and the background budget allows. The round must then call `ended`. */
-  take(bytes: number, ask: () => void): void {
+  /** A turn also waits for the background budget. */
+  readonly #takeTurn: TakeTurn = (bytes, call) => {
     const { budget } = this.#parts;
     const onGranted = (): void => {
       budget.charge("housekeeping", bytes);
-      ask();
+      call(() => this.#nextTurn());
     };
     this.#turns.push(() => budget.request("housekeeping", { onGranted }));
-    if (!this.#isAsking) this.ended();
-  }
+    if (!this.#isAsking) this.#nextTurn();
+  };
 
-  ended(): void {
+  #nextTurn(): void {
     const next = this.#turns.shift();
     this.#isAsking = next !== undefined;
     next?.();
@@ -119,7 +119,7 @@ export class ForgetQueue {
   #gatheringFor(namespace: NamespaceInfo, bytes: number): Gathering {
     const regions = namespace.regions?.join() ?? "";
     const known = this.#gathered.get(regions);
-    if (known !== undefined && known.items.length < ROUND_ITEMS && known.bytes + bytes <= ROUND_BYTES)
+    if (known !== undefined && known.items.length < RECORDS_MAX && known.bytes + bytes <= ROUND_BYTES)
       return known;
     if (known !== undefined) this.#begin(regions, known);
     const begun = { namespace, items: [], sinceMs: this.#parts.timers.nowMs(), bytes: 0 };
@@ -146,7 +146,7 @@ export class ForgetQueue {
       for (const hash of hashes) this.#hashes.delete(hash);
       for (const slot of slots) this.#count(slot, -1);
     };
-    new ForgetRound({ ...this.#parts, turns: this }, items.filter(isAlike), info, ended).start();
+    new ForgetRound(this.#parts, items.filter(isAlike), info, this.#takeTurn, ended).start();
   }
 
   #count(slot: number, more: 1 | -1): void {

@@ -1,223 +1,147 @@
-/**
- * Runs one forgetting round for a batch of records: asks all members that may hold the keys, waits, asks again, and
- * then orders the replicas to forget. `forgetting.ts` explains the protocol.
- */
-import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
-import type { OutcomeCode } from "../base/outcome.ts";
+/** One round of forgetting: asks all members that may hold the keys, waits, asks again, and gives the order. See `forgetting.ts`. */
+import { assert } from "../base/assert.ts";
+import { type Bytes, copyBytes } from "../base/bytes.ts";
+import { Timer } from "../base/timer-wheel.ts";
+import type { Calls } from "../calls/calls.ts";
+import { decode, encode } from "../calls/codec.ts";
 import type { Limits } from "../config/limits.ts";
+import type { Timers } from "../control/timers.ts";
 import type { MemberId } from "../model/member.ts";
 import type { NamespaceInfo } from "../model/namespace.ts";
 import type { Epoch, Topology } from "../model/topology.ts";
-import { Operation, type OperationParts } from "../replica/operation.ts";
 import type { Peers } from "../replica/peers.ts";
-import { HLC_TICKS } from "../version/hlc.ts";
-import { encodeTree } from "../wire/encode-trees.ts";
+import { HLC_TICKS, type HybridClock } from "../version/hlc.ts";
+import { canForget, forget, forgettables } from "./forget-calls.ts";
 import { othersWith } from "./forget-scope.ts";
-import {
-  type ForgetServer,
-  type Forgettable,
-  NOT_REPAIRED,
-  readForgettable,
-  writeForgettable,
-} from "./forget-server.ts";
-import { FORGET, FORGETTABLE } from "../antientropy/tree-parts.ts";
+import type { ForgetServer, Forgettable } from "./forget-server.ts";
 
-export interface ForgetRoundParts extends OperationParts {
+export interface ForgetRoundParts {
   readonly self: MemberId;
   readonly topology: Topology;
   readonly limits: Limits;
-  readonly peers: Peers;
-  readonly server: ForgetServer;
-  /** Lets one round ask at a time. `take` calls `ask` when it is this round's turn, and `ended` passes the turn on. */
-  readonly turns: { take(bytes: number, ask: () => void): void; ended(): void };
+  readonly timers: Timers;
+  readonly clock: HybridClock;
+  readonly peers: Pick<Peers, "reachable">;
+  readonly calls: Calls;
+  readonly forgetServer: ForgetServer;
 }
 
-const ANSWER_MS = 10_000;
-/** Delay before the first question, so that a tombstone that was just written can reach all replicas. */
+/** Runs `call` when no other round is calling. `call` must run `release` when its calls have ended. */
+export type TakeTurn = (bytes: number, call: (release: () => void) => void) => void;
+
+/** The delay before the first question, in which a delete that was just written reaches all replicas. */
 const SETTLING_MS = 1_000;
-/** While a member answers `NOT_REPAIRED`, the second question is retried this many times per `recordAgeMsMax`. */
+/** While replicas are not repaired, the second question is repeated this many times in each `recordAgeMsMax`. */
 const ASKS_PER_WAIT = 8;
-const TWO_32 = 2 ** 32;
+/** Questions to which all members must say yes before the order (ADR 27). */
+const QUESTIONS = 2;
 
-/** The steps of a round, in order. */
-const STEPS = ["settle", "ask", "wait", "ask again", "forget"] as const;
-
-export class ForgetRound extends Operation<ForgetRoundParts> {
-  #items: readonly Forgettable[];
-  /** The serialized `#items`, which take less memory while the round waits for minutes. */
-  #packed = EMPTY_BYTES;
+export class ForgetRound extends Timer {
+  readonly #parts: ForgetRoundParts;
+  readonly #namespace: NamespaceInfo;
+  readonly #takeTurn: TakeTurn;
   readonly #ended: (forgotten: number) => void;
   readonly #epoch: Epoch;
-  readonly #namespace: NamespaceInfo;
-  #step = -1;
-  #isAsking = false;
-  #awaited = new Set<MemberId>();
-  /** Per index of `#items`: whether every member that has answered so far said yes. */
-  #agreed: boolean[] = [];
-  /** The hybrid clock of the first question, which also identifies the order. 0 until that question is asked. */
-  #first = 0;
-  /** When all members had answered the first question: `#heard` by the hybrid clock, `#heardMs` in monotonic ms. */
-  #heard = 0;
-  #heardMs = 0;
+  /** The records that all members have agreed to so far. They are kept encoded, because many rounds wait for minutes. */
+  #records: Bytes;
+  /** Questions that all members have answered. */
+  #answered = 0;
+  /** The clock of the first question, and the time at which all had answered it, by the hybrid clock and by the timers. */
+  #first: { readonly clock: number; readonly answeredClock: number; readonly answeredMs: number } | null =
+    null;
 
-  /**
-   * `namespace` is the namespace of any one of the `items`. The others' namespaces must be stored in the same regions.
-   * `ended` receives the number of records forgotten.
-   */
+  /** All records belong to `namespace`, or to namespaces in the same regions. `ended` runs once, with the number forgotten. */
   constructor(
     parts: ForgetRoundParts,
-    items: readonly Forgettable[],
+    records: readonly Forgettable[],
     namespace: NamespaceInfo,
+    takeTurn: TakeTurn,
     ended: (forgotten: number) => void,
   ) {
-    super(parts);
-    this.#items = items;
+    super();
+    this.#parts = parts;
+    this.#records = copyBytes(encode(forgettables, records));
     this.#namespace = namespace;
+    this.#takeTurn = takeTurn;
     this.#ended = ended;
     this.#epoch = parts.topology.epoch;
   }
 
   start(): void {
-    this.#next();
-  }
-
-  override onTreeReply(peer: MemberId, code: OutcomeCode, _next: Bytes, answers: Bytes): void {
-    this.#onAnswers(peer, code, answers);
-  }
-
-  override onPeerDown(): void {
-    this.#end(0);
+    this.#parts.timers.after(this, SETTLING_MS);
   }
 
   override onTimer(): void {
-    const step = STEPS[this.#step];
-    if (step === "settle") this.#next();
-    else if (step === "wait") this.#wait();
-    else this.#end(0);
+    const leftMs = this.#waitLeftMs();
+    if (leftMs >= 0) this.#parts.timers.after(this, leftMs + 1);
+    else this.#inTurn((members, records, release) => this.#ask(members, records, release));
   }
 
-  #next(): void {
-    const { clock, timers, turns } = this.parts;
-    if (this.#items.length === 0) {
-      this.#end(0);
-      return;
-    }
-    const step = STEPS[++this.#step];
-    if (step === "settle") timers.after(this, SETTLING_MS);
-    else if (step === "wait") {
-      this.#heard = clock.reading();
-      this.#heardMs = timers.nowMs();
-      this.#packed = writeForgettable(this.#items);
-      this.#items = [];
-      this.#wait();
-    } else {
-      const bytes = writeForgettable(this.#items);
-      turns.take(bytes.length, () => this.#askAll(bytes, step === "forget"));
-    }
+  /** The wait between the questions is measured by the hybrid clock, because replicas judge the age of a record by that one. */
+  #waitLeftMs(): number {
+    const { clock, limits } = this.#parts;
+    return this.#first === null
+      ? -1
+      : limits.recordAgeMsMax - (clock.reading() - this.#first.answeredClock) / HLC_TICKS;
   }
 
-  #wait(): void {
-    const { clock, limits, timers } = this.parts;
-    // Measure the wait by the hybrid clock, by which replicas refuse old records. It may lag behind the timers.
-    const leftMs = limits.recordAgeMsMax - (clock.reading() - this.#heard) / HLC_TICKS;
-    if (leftMs >= 0) {
-      timers.after(this, leftMs + 1);
-      return;
-    }
-    this.#items = readForgettable(this.#packed) ?? [];
-    this.#packed = EMPTY_BYTES;
-    this.#next();
+  /** Runs one step when its turn has come, or ends the round if the step is no longer possible. */
+  #inTurn(
+    step: (members: readonly MemberId[], records: readonly Forgettable[], release: () => void) => void,
+  ): void {
+    this.#takeTurn(this.#records.length, (release) => {
+      const { self, topology, peers } = this.#parts;
+      const records = decode(forgettables, this.#records) ?? [];
+      const others = othersWith(topology, self, this.#namespace).map(({ id }) => id);
+      // Every member must be reachable for the order too: a recovering one may have collected the history of orders already.
+      // After a new epoch, a member that was asked as a fallback may be a replica.
+      if (records.length > 0 && topology.epoch === this.#epoch && others.every((id) => peers.reachable(id)))
+        step([...others, self], records, release);
+      else {
+        release();
+        this.#ended(0);
+      }
+    });
   }
 
-  #askAll(bytes: Bytes, isOrder: boolean): void {
-    const { self, topology, peers, timers, server } = this.parts;
-    const items = this.#items;
-    this.#isAsking = true;
-    // Abort if the topology has changed since the round began: a member that was asked as a fallback may be a replica now.
-    if (topology.epoch !== this.#epoch) {
-      this.#end(0);
-      return;
-    }
-    this.#agreed = items.map(() => true);
-    const others = othersWith(topology, self, this.#namespace);
-    this.#awaited = new Set([self, ...others.map(({ id }) => id)]);
-    this.register();
-    timers.after(this, ANSWER_MS);
-    const clock = isOrder ? this.#first : server.nextQuestion();
-    const waitedMs = this.#first === 0 ? 0 : Math.min(Math.floor(timers.nowMs() - this.#heardMs), TWO_32 - 1);
-    const question = { asker: self, clock, since: this.#first, waitedMs };
-    if (this.#first === 0) this.#first = clock;
-    const ids = [...halves(clock), ...(isOrder ? [] : [...halves(question.since), waitedMs])];
-    const deadline = this.deadlineClock(ANSWER_MS);
-    // Send only if every member is reachable, which a recovering member is not. It may already have asked its peers
-    // which orders they know, and would miss this one.
-    const isComplete = others.every(({ id }) => peers.reachable(id));
-    for (const { id } of others) {
-      const writer = isComplete ? peers.writer(id, "bulk") : null;
-      if (writer === null) {
-        this.#end(0);
+  #ask(members: readonly MemberId[], records: readonly Forgettable[], release: () => void): void {
+    const { calls, timers, clock, limits, forgetServer } = this.#parts;
+    assert(
+      this.#waitLeftMs() < 0,
+      "the second question waits until records in flight at the first are too old to be stored",
+    );
+    const asked = forgetServer.nextQuestion();
+    const waitedMs = Math.min(Math.floor(timers.nowMs() - (this.#first?.answeredMs ?? 0)), 0xffff_ffff);
+    const first = this.#first === null ? null : { clock: this.#first.clock, waitedMs };
+    calls.callAll(members, canForget, { records, clock: asked, first }, (results) => {
+      release();
+      // The first question stays valid. Starting over would never finish where repairs take longer than the wait.
+      if (
+        results.every(({ reply }) => reply !== null) &&
+        results.some(({ reply }) => reply?.isRepaired === false)
+      ) {
+        timers.after(this, limits.recordAgeMsMax / ASKS_PER_WAIT);
         return;
       }
-      encodeTree(writer, this.id, deadline, isOrder ? FORGET : FORGETTABLE, ids, bytes);
-    }
-    const { id } = this;
-    const answered = (code: OutcomeCode, answers: Uint8Array): void => {
-      if (this.id === id) this.#onAnswers(self, code, answers);
-    };
-    if (isOrder) server.forget(items, question, answered);
-    else server.ask(items, question, answered);
+      const agreed = records.filter((_, i) => results.every(({ reply }) => reply?.answers[i] === true));
+      this.#records = copyBytes(encode(forgettables, agreed));
+      this.#first ??= { clock: asked, answeredClock: clock.reading(), answeredMs: timers.nowMs() };
+      if (agreed.length === 0) this.#ended(0);
+      else if (++this.#answered < QUESTIONS) this.onTimer();
+      else this.#inTurn((...turn) => this.#order(...turn));
+    });
   }
 
-  #onAnswers(member: MemberId, code: OutcomeCode, answers: Uint8Array): void {
-    if (!this.#awaited.delete(member)) return;
-    if (code === NOT_REPAIRED && STEPS[this.#step] === "ask again") {
-      this.#askLater();
-      return;
-    }
-    if (code !== "OK" || answers.length !== this.#items.length) {
-      this.#end(0);
-      return;
-    }
-    this.#agreed = this.#agreed.map((agreed, i) => agreed && answers[i] === 1);
-    if (this.#awaited.size > 0) return;
-    this.retire();
-    this.#items = this.#items.filter((_, i) => this.#agreed[i]);
-    this.#letNextAsk();
-    if (STEPS[this.#step] === "forget") this.#end(this.#items.length);
-    else this.#next();
+  #order(members: readonly MemberId[], records: readonly Forgettable[], release: () => void): void {
+    assert(
+      this.#answered === QUESTIONS && this.#first !== null,
+      "the order follows two questions that all members agreed to",
+    );
+    this.#parts.calls.callAll(members, forget, { records, firstClock: this.#first.clock }, (results) => {
+      release();
+      this.#ended(
+        records.filter((_, i) => results.every(({ reply }) => reply?.forgotten[i] === true)).length,
+      );
+    });
   }
-
-  /**
-   * Schedules a retry of the second question, keeping the answers to the first. Restarting the whole round would never
-   * succeed if repairs take longer than the wait between the questions.
-   */
-  #askLater(): void {
-    const { timers, limits } = this.parts;
-    this.retire();
-    this.#awaited.clear();
-    this.#step--;
-    this.#packed = writeForgettable(this.#items);
-    this.#items = [];
-    timers.after(this, limits.recordAgeMsMax / ASKS_PER_WAIT);
-    this.#letNextAsk();
-  }
-
-  #end(forgotten: number): void {
-    this.retire();
-    if (this.#step === STEPS.length) return;
-    this.#step = STEPS.length;
-    this.#items = [];
-    this.#letNextAsk();
-    this.#ended(forgotten);
-  }
-
-  #letNextAsk(): void {
-    if (!this.#isAsking) return;
-    this.#isAsking = false;
-    this.parts.turns.ended();
-  }
-}
-
-function halves(clock: number): readonly number[] {
-  return [Math.floor(clock / TWO_32), clock % TWO_32];
 }

@@ -40,7 +40,7 @@ class World extends OneReplica {
     this.server.ask(
       [ITEM],
       { asker: 1, clock: 9, since, waitedMs: 0 },
-      (code, answers) => (answer = `${code} ${answers.join()}`),
+      (code, answers) => (answer = `${code} ${answers.map(Number).join()}`),
     );
     while (this.storage.pump());
     return answer;
@@ -51,7 +51,7 @@ class World extends OneReplica {
     this.server.forget(
       [ITEM],
       { asker: 1, clock: 5 },
-      (code, answers) => (answer = `${code} ${answers.join()}`),
+      (code, answers) => (answer = `${code} ${answers.map(Number).join()}`),
     );
     while (this.storage.pump());
     return answer;

@@ -2,10 +2,10 @@
  * The answering side of forgetting (see `forgetting.ts`). Tells the asker, for each record, whether this member can do
  * without the given claims, and drops those claims when the order comes.
  */
-import { ByteReader } from "../base/byte-reader.ts";
-import { ByteWriter } from "../base/byte-writer.ts";
-import { type Bytes, EMPTY_BYTES, copyBytes } from "../base/bytes.ts";
+import { assert } from "../base/assert.ts";
+import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
+import { decode, encode } from "../calls/codec.ts";
 import type { Limits } from "../config/limits.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Topology } from "../model/topology.ts";
@@ -14,14 +14,14 @@ import { isBallot } from "../paxos/ballot.ts";
 import type { Storage } from "../ports/storage.ts";
 import { otherRegions } from "../ring/regions.ts";
 import type { AcceptorHandler, AcceptorStore } from "../storage/acceptor-store.ts";
-import { acceptorKey, isSoundRecordKey, metadataKey, namespaceOfRecordKey } from "../storage/keyspace.ts";
+import { acceptorKey, metadataKey, namespaceOfRecordKey } from "../storage/keyspace.ts";
 import type { KeyEntry, RecordHandler } from "../storage/records/key-entry.ts";
 import type { RecordStore } from "../storage/records/record-store.ts";
 import type { KeyPlacement } from "../topology/key-placement.ts";
-import { contextDominates, isContext } from "../version/causal-context.ts";
+import { contextDominates } from "../version/causal-context.ts";
 import { canForget, withoutClaims } from "../version/forgetting.ts";
 import { HLC_TICKS, type HybridClock } from "../version/hlc.ts";
-import { contextOf, isHeadOnly } from "../version/record.ts";
+import { contextOf, hasLive, isHeadOnly } from "../version/record.ts";
 import { versionCount } from "../version/record-layout.ts";
 import { ForgetClocks } from "./forget-clocks.ts";
 import { isAskedIn } from "./forget-scope.ts";
@@ -72,8 +72,8 @@ export interface Question {
 /** Reply to the second question from a member whose data has not reached all replicas since the first. The asker retries. */
 export const NOT_REPAIRED: OutcomeCode = "QUORUM";
 
-/** Callback for a question or an order. `answers` has one byte per item: 1 for yes (or forgotten), 0 for no. */
-export type ForgetAnswer = (code: OutcomeCode, answers: Uint8Array) => void;
+/** Callback for a question or an order. `answers` says for each item whether it can be, or was, forgotten. */
+export type ForgetAnswer = (code: OutcomeCode, answers: readonly boolean[]) => void;
 
 /** The step of a forgetting round that a request belongs to. */
 type Step = "ask" | "ask again" | "forget";
@@ -82,35 +82,6 @@ const HEADS_SUFFICE = 0;
 const WHOLE = 1;
 /** Storage key of the encoded `ForgetClocks`. */
 const FORGOTTEN_KEY = metadataKey("forgotten");
-
-/** Serializes items. Each is its key followed by its claims, both prefixed with a u16 length. */
-export function writeForgettable(items: readonly Forgettable[]): Bytes {
-  const writer = new ByteWriter(items.reduce((sum, item) => sum + forgettableBytes(item), 0));
-  for (const { storageKey, claims } of items) {
-    writer.u16(storageKey.length);
-    writer.bytes(storageKey);
-    writer.u16(claims.length);
-    writer.bytes(claims);
-  }
-  return writer.copy();
-}
-
-export function forgettableBytes({ storageKey, claims }: Forgettable): number {
-  return 4 + storageKey.length + claims.length;
-}
-
-/** Parses the output of `writeForgettable`. Returns null if it is malformed. The items are copied out of `bytes`. */
-export function readForgettable(bytes: Bytes): Forgettable[] | null {
-  const reader = new ByteReader(bytes);
-  const items: Forgettable[] = [];
-  while (reader.left > 0 && !reader.failed) {
-    const storageKey = copyBytes(reader.bytes(reader.u16()));
-    const claims = copyBytes(reader.bytes(reader.u16()));
-    if (!isSoundRecordKey(storageKey) || !isContext(claims)) return null;
-    items.push({ storageKey, claims });
-  }
-  return reader.failed ? null : items;
-}
 
 export class ForgetServer {
   readonly #parts: ForgetServerParts;
@@ -130,9 +101,9 @@ export class ForgetServer {
     const { self, topology, storage, clock, isNewDirectory } = this.#parts;
     const region = topology.region ?? 0;
     const onRows = (_: number, error: unknown, __: unknown, [row]: readonly (Bytes | null)[]): void => {
-      const stored = row ? ForgetClocks.decode(row) : null;
+      const stored = row ? decode(ForgetClocks.codec, row) : null;
       this.clocks = stored ?? this.clocks;
-      this.#before = (row ? ForgetClocks.decode(row) : null) ?? this.#before;
+      this.#before = (row ? decode(ForgetClocks.codec, row) : null) ?? this.#before;
       const isUnreadable = error !== null || (Boolean(row) && stored === null);
       // An unreadable row may have held an order as late as now, so assume one: restored members then count as
       // outdated. The assumed order proves no repair, so also record a loss. That makes those members ask the operator
@@ -140,6 +111,8 @@ export class ForgetServer {
       if (isUnreadable) {
         this.clocks.lastLoss = clock.reading();
         this.clocks.noteOrder(region, self, clock.reading());
+        // The row may also have said that stray records wait for their handover. `Moves` finds out whether there are any.
+        this.clocks.hasStrays = true;
       }
       this.isLoaded = true;
       this.forgotten = this.clocks.latestOrder(region);
@@ -165,13 +138,14 @@ export class ForgetServer {
    */
   save(ended: () => void, isIntact = !this.#parts.isRecovering()): void {
     const { topology, storage } = this.#parts;
+    assert(this.isLoaded, "the history of forgetting is loaded before it is overwritten");
     const { regions = [], region = 0, epoch } = topology;
     if (isIntact && regions.find(({ id }) => id === region)?.change?.kind !== "fills")
       this.clocks.intactEpoch = epoch;
     this.forgotten = this.clocks.latestOrder(region);
     storage.append(
       FORGOTTEN_KEY,
-      this.clocks.encode(),
+      encode(ForgetClocks.codec, this.clocks),
       "fsync",
       { onStored: ended, onRows: () => undefined },
       0,
@@ -188,11 +162,11 @@ export class ForgetServer {
     // Refuse the second question if this member has restarted since the first: it no longer knows which fallback copies
     // it kept in between.
     if (code !== "OK" || (since > 0 && this.#before.answeredTo(asker) >= since)) {
-      ended(code === "OK" ? "CONFLICT" : code, new Uint8Array(0));
+      ended(code === "OK" ? "CONFLICT" : code, []);
       return;
     }
     if (since > 0 && !this.#parts.isRepairedWithin(waitedMs)) {
-      ended(NOT_REPAIRED, new Uint8Array(0));
+      ended(NOT_REPAIRED, []);
       return;
     }
     this.#each(items, since > 0 ? "ask again" : "ask", since, (answers) => {
@@ -208,7 +182,7 @@ export class ForgetServer {
   forget(items: readonly Forgettable[], { asker, clock }: Order, ended: ForgetAnswer): void {
     const code = this.#able(items);
     if (code !== "OK") {
-      ended(code, new Uint8Array(0));
+      ended(code, []);
       return;
     }
     for (const region of this.#regionsAsked(items)) this.clocks.noteOrder(region, asker, clock);
@@ -242,10 +216,10 @@ export class ForgetServer {
     items: readonly Forgettable[],
     step: Step,
     since: number,
-    ended: (answers: Uint8Array) => void,
+    ended: (answers: readonly boolean[]) => void,
   ): void {
     const { hints } = this.#parts;
-    const answers = new Uint8Array(items.length);
+    const answers = items.map(() => false);
     // The extra count keeps `ended` from being called before all checks have started.
     let left = items.length + 1;
     const checked = (): void => {
@@ -253,7 +227,7 @@ export class ForgetServer {
     };
     for (const [i, item] of items.entries()) {
       const done = (isDone: boolean): void => {
-        answers[i] = isDone ? 1 : 0;
+        answers[i] = isDone;
         checked();
       };
       if (since > 0 && hints.mayHaveKeptSince(item.storageKey, since)) done(false);
@@ -342,6 +316,11 @@ class RecordCheck implements RecordHandler, AcceptorHandler {
     const { latest } = entry;
     const { storageKey, claims } = this.#item;
     const rest = latest === null ? null : withoutClaims(latest, claims);
+    const nowMs = this.#parts.clock.nowMs();
+    assert(
+      latest === null || !hasLive(latest, nowMs) || (rest !== null && hasLive(rest, nowMs)),
+      "forgetting removes no live value",
+    );
     if (latest !== null && rest !== null && versionCount(rest) > 0 && isHeadOnly(latest)) {
       store.release(entry);
       store.withEntry(storageKey, true, this, WHOLE);

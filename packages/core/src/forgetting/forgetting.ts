@@ -23,7 +23,6 @@
 import type { Bytes } from "../base/bytes.ts";
 import { Timer } from "../base/timer-wheel.ts";
 import { partitionOfSlot } from "../ring/placement.ts";
-import { SLOTS } from "../ring/slot.ts";
 import { slotOfRecordKey } from "../storage/keyspace.ts";
 import { lastExpiryMs } from "../version/record.ts";
 import { contextCount } from "../version/record-layout.ts";
@@ -31,9 +30,15 @@ import type { ExpiredServer } from "./expired-server.ts";
 import { CLAIMS_ENOUGH, ForgetQueue, type ForgetQueueParts } from "./forget-queue.ts";
 import { isForgottenHere, othersAsked } from "./forget-scope.ts";
 import type { HashTrees } from "../hashtree/hash-trees.ts";
-import { SLOT_PAGE_ROWS, SlotRead, type SlotReadParts } from "./slot-read.ts";
+import {
+  SLOT_PAGE_ROWS,
+  SWEEP_EVERY_MS,
+  type SlotReader,
+  SlotSweep,
+  type SlotSweepParts,
+} from "./slot-sweep.ts";
 
-export interface ForgettingParts extends ForgetQueueParts, SlotReadParts {
+export interface ForgettingParts extends ForgetQueueParts, SlotSweepParts {
   readonly expiredServer: ExpiredServer;
   readonly isRecovering: () => boolean;
 }
@@ -54,9 +59,6 @@ export interface ForgettingStatus {
   readonly freedBytes: number;
 }
 
-const LOOK_EVERY_MS = 500;
-/** Slots examined per timer tick. A pass over all slots takes four seconds. */
-const SLOTS_AT_ONCE = 2_048;
 /**
  * Maximum number of rows worth reading to find one dead record. A slot with a lower share of dead records is read only
  * once a day, unless it fits in one page.
@@ -70,9 +72,7 @@ export class Forgetting extends Timer {
   readonly #parts: ForgettingParts;
   readonly #trees: HashTrees;
   readonly #queue: ForgetQueue;
-  /** Per slot: the earliest time (monotonic ms) at which the slot may be read again. */
-  readonly #restsUntil = new Float64Array(SLOTS);
-  #slot = 0;
+  readonly #sweep: SlotSweep;
   /** Dead records and their bytes: `#waiting` from the last complete pass over the slots, `#counted` from the current pass. */
   #waiting = { records: 0, bytes: 0 };
   #counted = { records: 0, bytes: 0 };
@@ -81,21 +81,21 @@ export class Forgetting extends Timer {
   #heldUpSinceMs = 0;
   /** When forgetting was last blocked, and the names of the members that were unreachable then. */
   #missing: { atMs: number; names: readonly string[] } = { atMs: 0, names: [] };
-  #isReading = false;
 
   constructor(parts: ForgettingParts, trees: HashTrees) {
     super();
     this.#parts = parts;
     this.#trees = trees;
+    this.#sweep = new SlotSweep(parts);
     this.#queue = new ForgetQueue(parts);
   }
 
   start(): void {
-    this.#parts.timers.after(this, LOOK_EVERY_MS);
+    this.#parts.timers.after(this, SWEEP_EVERY_MS);
   }
 
   override onTimer(nowMs: number): void {
-    this.#parts.timers.after(this, LOOK_EVERY_MS);
+    this.#parts.timers.after(this, SWEEP_EVERY_MS);
     const names = this.#awaited();
     const isBlocked = names.length > 0 || this.#parts.isRecovering();
     this.#isBlocked = isBlocked;
@@ -105,9 +105,7 @@ export class Forgetting extends Timer {
       this.#heldUpSinceMs = 0;
     this.#queue.onTick(nowMs);
     const due = this.#findDueSlots(nowMs);
-    if (isBlocked || this.#isReading) return;
-    this.#isReading = true;
-    this.#read(due);
+    if (!isBlocked && !this.#sweep.isReading) this.#sweep.read(due, (slot) => this.#readerOf(slot));
   }
 
   /**
@@ -151,22 +149,19 @@ export class Forgetting extends Timer {
     return replicas?.[0] === self && move === undefined;
   }
 
-  /** Counts the dead records in the next `SLOTS_AT_ONCE` slots, and returns the slots that are worth reading. */
+  /** Counts the dead records in the next stretch of slots, and returns the slots that are worth reading. */
   #findDueSlots(nowMs: number): number[] {
     const { trees } = this.#trees;
     const atMs = this.#parts.clock.nowMs();
-    const due: number[] = [];
-    for (let seen = 0; seen < SLOTS_AT_ONCE; seen++) {
-      const slot = this.#slot++;
+    const due = this.#sweep.advance((slot) => {
       const dead = trees.records[slot] !== 0 && this.#isOwn(slot) ? trees.deadRecords(slot, atMs) : 0;
-      if (dead === 0) continue;
+      if (dead === 0) return false;
       this.#counted.records += dead;
       this.#counted.bytes += trees.deadBytes(slot, atMs);
       const missed = dead - this.#queue.countOf(slot);
-      if (missed > 0 && trees.exact[slot] === 1 && this.#isWorthReading(slot, missed, nowMs)) due.push(slot);
-    }
-    if (this.#slot === SLOTS) {
-      this.#slot = 0;
+      return missed > 0 && trees.exact[slot] === 1 && this.#isWorthReading(slot, missed, nowMs);
+    });
+    if (this.#sweep.slot === 0) {
       this.#waiting = this.#counted;
       this.#counted = { records: 0, bytes: 0 };
     }
@@ -175,22 +170,17 @@ export class Forgetting extends Timer {
 
   /** Weighs the cost of reading a slot (its rows) against the gain (`missed`, its dead records that are not queued yet). */
   #isWorthReading(slot: number, missed: number, nowMs: number): boolean {
-    const restsUntil = this.#restsUntil[slot] ?? 0;
+    const restsUntil = this.#sweep.restsUntil[slot] ?? 0;
     const rows = this.#trees.trees.records[slot] ?? 0;
     if (nowMs < restsUntil) return false;
     return rows <= Math.max(SLOT_PAGE_ROWS, missed * ROWS_OF_DEAD) || nowMs >= restsUntil + DAY_MS;
   }
 
-  /** Reads `slots` one at a time and queues their dead records. Stops when the queue is full or a read fails. */
-  #read(slots: number[]): void {
+  /** Queues the dead records of a slot. Null while the queue is full. */
+  #readerOf(slot: number): SlotReader | null {
     const { timers, limits } = this.#parts;
-    const slot = this.#queue.isFull ? undefined : slots.shift();
-    if (slot === undefined) {
-      this.#isReading = false;
-      return;
-    }
-    this.#restsUntil[slot] = timers.nowMs() + limits.recordAgeMsMax + LOOK_EVERY_MS;
-    const ended = (isWhole: boolean): void => this.#read(isWhole ? slots : []);
-    new SlotRead(this.#parts, slot, (key, head) => this.#queue.add(key, head), ended).start();
+    if (this.#queue.isFull) return null;
+    this.#sweep.restsUntil[slot] = timers.nowMs() + limits.recordAgeMsMax + SWEEP_EVERY_MS;
+    return { onHead: (key, head) => this.#queue.add(key, head), onSlotRead: (next) => next() };
   }
 }

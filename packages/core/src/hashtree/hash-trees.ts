@@ -18,20 +18,13 @@ import { Timer } from "../base/timer-wheel.ts";
 import { utf8Encode } from "../base/utf8.ts";
 import type { Limits } from "../config/limits.ts";
 import type { Timers } from "../control/timers.ts";
-import type { Sum } from "../merkle/leaf-sums.ts";
-import type { RegionId, Topology } from "../model/topology.ts";
+import type { Topology } from "../model/topology.ts";
 import type { Storage, StorageError, StorageHandler } from "../ports/storage.ts";
 import { type SlotRange, slotsOfPartition } from "../ring/placement.ts";
 import { SLOTS } from "../ring/slot.ts";
-import {
-  metadataKey,
-  slotOfRecordKey,
-  slotOfTreeKey,
-  successorOf,
-  treeKey,
-  treeSpace,
-} from "../storage/keyspace.ts";
+import { metadataKey, slotOfRecordKey, slotOfTreeKey, treeKey, treeSpace } from "../storage/keyspace.ts";
 import type { RecordStore } from "../storage/records/record-store.ts";
+import { RowScan } from "../storage/row-scan.ts";
 import { changedRow, exactRow, sequenceOfRow, totalsOfRow } from "../storage/tree-row.ts";
 import type { RecordWatcher } from "../storage/records/record-watcher.ts";
 import type { RecordRepairer } from "../replica/record-merge.ts";
@@ -72,10 +65,6 @@ export interface PartitionSize {
  * member's starts; they used to be clocks, which a restart may set back.
  */
 const MARKER_KEY = metadataKey("trees");
-const MARKER_TAG = 0;
-const ROWS_TAG = 1;
-const PAGE_ROWS = 1_000;
-const PAGE_BYTES = 1024 * 1024;
 /** Maximum number of rows of sums written per event loop turn. */
 const WRITTEN_MAX = 256;
 /** Maximum number of slots visited per event loop turn. Each visit has to compact the slot's key counts. */
@@ -121,7 +110,7 @@ export class HashTrees extends Timer implements RecordWatcher, StorageHandler {
 
   start(): void {
     if (this.#parts.isDoubted) this.#distrust();
-    else this.#parts.storage.get(MARKER_KEY, this, MARKER_TAG);
+    else this.#parts.storage.get(MARKER_KEY, this, 0);
     this.#parts.timers.after(this, this.#parts.limits.treeWriteEveryMs);
   }
 
@@ -203,16 +192,6 @@ export class HashTrees extends Timer implements RecordWatcher, StorageHandler {
     for (let isDone = false; !isDone;) isDone = this.#write();
   }
 
-  /** Whether the sums of all slots of the partition are exact. */
-  isExact(partition: number): boolean {
-    return this.trees.isPartitionExact(partition);
-  }
-
-  /** The partition's hash sum over the namespaces that have more than `position` replicas both here and in `region`. */
-  sumOfPartition(partition: number, position: number, region: RegionId): Sum {
-    return this.trees.sumOfPartition(partition, position, region);
-  }
-
   /** The size of the partition on this member, counting only slots with exact sums. */
   sizeOf(partition: number): PartitionSize {
     const { exact, records, bytes } = this.trees;
@@ -247,16 +226,15 @@ export class HashTrees extends Timer implements RecordWatcher, StorageHandler {
     return this.trees.unknown;
   }
 
-  onRows(
-    tag: number,
-    error: StorageError | null,
-    keys: readonly Bytes[],
-    values: readonly (Bytes | null)[],
-    more: boolean,
-  ): void {
-    if (tag === MARKER_TAG) this.#onMarker(error === null ? (values[0] ?? null) : null);
-    else if (error !== null) this.#distrust();
-    else this.#onPage(keys, values, more);
+  /** Receives the marker row. */
+  onRows(_tag: number, error: StorageError | null, _keys: unknown, values: readonly (Bytes | null)[]): void {
+    const reader = new ByteReader((error === null ? values[0] : null) ?? EMPTY_BYTES);
+    this.#era = reader.u64();
+    this.#isMarked = bytesEqual(reader.bytes(reader.left), this.#signature) && !reader.failed;
+    const onRow = (key: Bytes, row: Bytes): void => this.#onRow(slotOfTreeKey(key), row);
+    const onRowsRead = (isWhole: boolean): void => (isWhole ? this.#onLoaded() : this.#distrust());
+    if (this.#isMarked) new RowScan(this.#parts.storage, [treeSpace()], { onRow, onRowsRead }).start();
+    else this.#distrust();
   }
 
   onStored(_tag: number, error: StorageError | null): void {
@@ -273,34 +251,14 @@ export class HashTrees extends Timer implements RecordWatcher, StorageHandler {
     return slotsOfPartition(partition, this.#parts.topology.preferenceLists.length);
   }
 
-  #onMarker(marker: Bytes | null): void {
-    const reader = new ByteReader(marker ?? EMPTY_BYTES);
-    this.#era = reader.u64();
-    if (!bytesEqual(reader.bytes(reader.left), this.#signature) || reader.failed) this.#distrust();
-    else {
-      this.#isMarked = true;
-      this.#page(treeSpace().from);
-    }
-  }
-
-  #page(from: Bytes): void {
-    this.#parts.storage.range(from, treeSpace().to, PAGE_ROWS, PAGE_BYTES, this, ROWS_TAG);
-  }
-
-  #onPage(keys: readonly Bytes[], values: readonly (Bytes | null)[], more: boolean): void {
-    for (const [i, key] of keys.entries()) this.#onRow(slotOfTreeKey(key), values[i] ?? null);
-    const last = keys.at(-1);
-    if (more && last !== undefined) {
-      this.#page(successorOf(last));
-      return;
-    }
+  #onLoaded(): void {
     this.trees.setAllExact(true);
     for (const slot of this.#unknown) this.trees.setExact(slot, false);
     this.#begin();
   }
 
-  #onRow(slot: number, row: Bytes | null): void {
-    if (slot < 0 || slot >= SLOTS || row === null || (sequenceOfRow(row) ?? Infinity) < this.#era) return;
+  #onRow(slot: number, row: Bytes): void {
+    if (slot < 0 || slot >= SLOTS || (sequenceOfRow(row) ?? Infinity) < this.#era) return;
     const totals = totalsOfRow(row, this.trees.width);
     if (totals !== null && [...totals.apart.keys()].every((namespace) => this.trees.isKnown(namespace))) {
       this.trees.load(slot, totals);

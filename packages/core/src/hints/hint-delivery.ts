@@ -11,8 +11,7 @@ import { Operation, type OperationParts } from "../replica/operation.ts";
 import type { Peers } from "../replica/peers.ts";
 import type { MergeParts } from "../replica/record-merge.ts";
 import type { KeyEntry, RecordHandler } from "../storage/records/key-entry.ts";
-import { encodeHint } from "../wire/encode-hints.ts";
-import { ANY_REPLICA } from "../wire/messages.ts";
+import { encodeHint, encodeRegionReplicate } from "../wire/encode-hints.ts";
 import type { Hint } from "./hint-index.ts";
 
 export interface DeliveryParts extends OperationParts {
@@ -99,8 +98,11 @@ export class HintDelivery extends Operation<DeliveryParts> implements RecordHand
   }
 
   override onReplicated(peer: MemberId, code: OutcomeCode, fsynced: boolean): void {
-    const isLoose = code === "OK" && !fsynced && this.#hint.kind !== "region";
-    this.#onAnswer(peer, isLoose ? "UNKNOWN" : code, fsynced);
+    this.#onAnswer(peer, code === "OK" && !fsynced ? "UNKNOWN" : code, fsynced);
+  }
+
+  override onRegionReplicated(peer: MemberId, code: OutcomeCode, atMajority: boolean): void {
+    this.#onAnswer(peer, code, atMajority);
   }
 
   override onPeerDown(peer: MemberId): void {
@@ -123,18 +125,10 @@ export class HintDelivery extends Operation<DeliveryParts> implements RecordHand
     }
     const deadline = this.deadlineClock(DELIVERY_MS);
     const { kind, storageKey } = this.#hint;
-    const target = kind === "region" ? ANY_REPLICA : receiver;
     const workClass = this.#workClass;
-    encodeHint(
-      writer,
-      this.id,
-      deadline,
-      workClass !== "regions",
-      workClass === null,
-      target,
-      storageKey,
-      record,
-    );
+    const priority = workClass === null ? "client" : workClass === "regions" ? "backlog" : "recent";
+    if (kind === "region") encodeRegionReplicate(writer, this.id, deadline, priority, storageKey, record);
+    else encodeHint(writer, this.id, deadline, true, false, receiver, storageKey, record);
     if (workClass !== null) this.parts.budget.charge(workClass, storageKey.length + record.length);
   }
 

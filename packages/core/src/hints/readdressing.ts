@@ -6,7 +6,6 @@ import type { KeyPlacement } from "../topology/key-placement.ts";
 import { LocalMerge } from "../replica/local-merge.ts";
 import type { MergeParts } from "../replica/record-merge.ts";
 import { type HintPlace, hintKey, namespaceOfRecordKey } from "../storage/keyspace.ts";
-import { readdress } from "./readdress.ts";
 
 export interface ReaddressParts {
   readonly self: MemberId;
@@ -31,13 +30,12 @@ export function moveHint(
   ended: (isMoved: boolean) => void,
 ): void {
   const { self, placement, storable, records, clock, limits } = parts;
-  const replicas = placement.replicasOfRecordKey(storageKey);
+  const targets = placement.replicasOfRecordKey(storageKey);
   if (placement.isElsewhere(namespaceOfRecordKey(storageKey))) {
     ended(true);
     return;
   }
   // The former replicas are unknown here, so the hint goes to all current ones. A removed namespace has no replicas.
-  const targets = readdress(target, [], replicas);
   if (targets.length === 0 || targets.includes(target)) return;
   const key = copyBytes(storageKey);
   if (kind === "reference") {

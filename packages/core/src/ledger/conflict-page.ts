@@ -4,15 +4,43 @@ import { keyHash } from "../base/byte-map.ts";
 import type { Bytes } from "../base/bytes.ts";
 import type { Limits } from "../config/limits.ts";
 import type { MemberId } from "../model/member.ts";
+import type { NamespaceId } from "../model/namespace.ts";
 import type { Storage, StorageError, StorageHandler } from "../ports/storage.ts";
 import { slotOf } from "../ring/slot.ts";
 import { type ConflictPlace, conflictKey, recordKey } from "../storage/keyspace.ts";
-import type { ConflictCursor, ConflictQuery, ConflictRow } from "../wire/messages.ts";
 import type { IndexedConflict } from "./conflict-index.ts";
 import type { ConflictLedger } from "./conflict-ledger.ts";
 
+/**
+ * A position in the merged conflict ledgers of all members, ordered by instant, member and number. A page starts with
+ * the newest entry below the cursor.
+ */
+export interface ConflictCursor {
+  readonly instant: number;
+  readonly member: MemberId;
+  readonly number: number;
+}
+
+/** A request for one page of a conflict ledger. */
+export interface ConflictQuery {
+  /** The namespace to list; 0 for all namespaces. */
+  readonly namespace: NamespaceId;
+  /** The key to list; null for all keys. */
+  readonly key: Bytes | null;
+  /** Most entries to return. */
+  readonly count: number;
+  /** Return only entries older than this cursor; null to start at the newest entry. */
+  readonly below: ConflictCursor | null;
+}
+
+/** A conflict ledger entry in the on-disk encoding of the member that logged it. */
+export interface ConflictRow {
+  readonly number: number;
+  readonly row: Bytes;
+}
+
 export interface ConflictPageHandler {
-  /** Receives the page; the arguments are as in `MessageHandler.onConflictsPage`. Unreadable rows are left out. */
+  /** Receives the page; the ledger was examined down to `through`, or wholly if that is null. Unreadable rows are left out. */
   onConflictPage(rows: readonly ConflictRow[], through: ConflictCursor | null): void;
 }
 

@@ -4,7 +4,7 @@ import type { Limits } from "../config/limits.ts";
 import type { BudgetStatus } from "../control/budget.ts";
 import type { DiskStatus } from "../control/disk-watch.ts";
 import type { HintTotals } from "../hints/hint-tally.ts";
-import type { PartitionStatus, MaintenanceStatus } from "./maintenance.ts";
+import type { PartitionStatus, MaintenanceStatus } from "./background-status.ts";
 import type { ChangeEnded, NamespaceHandler, NamespaceRequest } from "../moves/topology-changes.ts";
 import type { HotKeyRates, HotRequests } from "../coordinator/operation/hot-requests.ts";
 import type { ConditionalRequest, ConditionalHandler } from "../coordinator/request/conditional.ts";

@@ -4,6 +4,7 @@ import { hash32 } from "../base/hash.ts";
 import type { Bytes } from "../base/bytes.ts";
 import type { SlotTable } from "../base/slot-table.ts";
 import { latin1Encode } from "../base/utf8.ts";
+import { Calls } from "../calls/calls.ts";
 import type { Budget } from "../control/budget.ts";
 import type { DiskWatch } from "../control/disk-watch.ts";
 import type { Timers } from "../control/timers.ts";
@@ -29,7 +30,6 @@ import { namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import type { RecordStore } from "../storage/records/record-store.ts";
 import type { HybridClock } from "../version/hlc.ts";
 import type { Admission } from "../replica/admission.ts";
-import type { Maintenance } from "./maintenance.ts";
 import type { MemberParts } from "./parts.ts";
 
 export interface SharedParts {
@@ -49,9 +49,9 @@ export interface SharedParts {
   readonly disk: DiskWatch;
   readonly lateMs: () => number;
   readonly isRecovering: () => boolean;
-  /** True while the directory is empty and must not store anything yet. See `founding.ts`. */
-  readonly isEmpty: () => boolean;
-  readonly maintenance: () => Pick<Maintenance, "forgotten" | "mayRemoveAll">;
+  /** See `Recovery.mayStore`. */
+  readonly mayStore: () => boolean;
+  readonly forgotten: CoordinatorParts["forgotten"];
 }
 
 export interface Coordination extends CoordinatorParts {
@@ -87,12 +87,10 @@ export function hashTreesOf(
 export function coordinationOf(shared: SharedParts): Coordination {
   const { self, topology, limits, storage, random, events, memory } = shared.parts;
   const { timers, clock, links, operations, placement, budget, store, minter, ledger, counters } = shared;
-  const { admission, disk, keyCounts, lateMs, isRecovering, maintenance } = shared;
+  const { admission, disk, keyCounts, lateMs, isRecovering, mayStore, forgotten } = shared;
   const repairer = new CorruptRecordRepair(() => parts);
   const storable: Storable = (key, record, sender) =>
-    disk.isStalled || (isRecovering() && (shared.isEmpty() || maintenance().mayRemoveAll()))
-      ? "LOADING"
-      : admission.storable(key, record, sender);
+    disk.isStalled || !mayStore() ? "LOADING" : admission.storable(key, record, sender);
   const shipping = { limits, random, timers, clock, storage, peers: links, operations, placement, budget };
   const records = { store, repairer };
   const hints = new Hints({ ...shipping, self, events, storable, records, isRecovering });
@@ -125,6 +123,7 @@ export function coordinationOf(shared: SharedParts): Coordination {
     storage,
     store,
     peers: links,
+    calls: new Calls({ self, topology, limits, timers, clock, operations, peers: links }),
     probes: new Probes({ ...shared, peers: links, isServing: () => !isRecovering() && !disk.isStalled }),
     repairer,
     repairs: new ReadRepairs(() => parts),
@@ -146,7 +145,7 @@ export function coordinationOf(shared: SharedParts): Coordination {
     lateMs,
     isRecovering,
     disk,
-    forgotten: () => maintenance().forgotten,
+    forgotten,
     writable: (isRelief) => admission.writable(isRelief),
     storable,
   };

@@ -39,7 +39,6 @@ import type { MovePlan } from "../topology/balance.ts";
 import type { LiveTopology } from "../topology/live-topology.ts";
 import type { TopologyRequest } from "../topology/topology-request.ts";
 import type { Relation } from "../topology/succession.ts";
-import type { AcceptorStore } from "../storage/acceptor-store.ts";
 import { type DirectoryState, saveAddresses } from "../storage/metadata-store.ts";
 import { RecordStore } from "../storage/records/record-store.ts";
 import { HybridClock } from "../version/hlc.ts";
@@ -49,10 +48,10 @@ import { type Advice, adviceOf } from "../moves/advice.ts";
 import type { MemberApi, MemberState, MemberStatus } from "./api.ts";
 import { coordinationOf, hashTreesOf } from "./coordination-parts.ts";
 import { routeMessages } from "./message-router.ts";
-import { Moves } from "../moves/moves.ts";
 import type { MemberParts } from "./parts.ts";
-import { Recovery } from "../recovery/recovery.ts";
-import { type PartitionStatus, Maintenance } from "./maintenance.ts";
+import type { Recovery } from "../recovery/recovery.ts";
+import { type BackgroundView, type PartitionStatus, partitionStatuses } from "./background-status.ts";
+import { type Background, backgroundOf } from "./background.ts";
 import { memberStatus } from "./status.ts";
 import {
   type ChangeEnded,
@@ -84,10 +83,10 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   readonly #stalls: StallWatch;
   readonly #disk: DiskWatch;
   readonly #coordinator: Coordinator;
-  readonly #maintenance: Maintenance;
+  readonly #background: Background;
   readonly #recovery: Recovery;
   readonly #changes: TopologyChanges;
-  readonly #moves: Moves;
+  readonly #startedMs: number;
   readonly #budget: Budget;
   /**
    * Exposed so that the host can save the sums before an orderly stop, and compare the size of the records with that of
@@ -105,6 +104,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#parts = parts;
     this.#clock = new HybridClock(parts.clock, limits.maxClockDriftMs, parts.memory.ceiling);
     this.#timers = new Timers(parts.clock, parts.alarm);
+    this.#startedMs = parts.clock.monoMs();
     this.#stalls = new StallWatch(parts.clock.monoMs());
     this.#disk = new DiskWatch({ ...parts, onChange: (isStalled) => this.#onDisk(isStalled) });
     this.#budget = this.#newBudget();
@@ -113,7 +113,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       acceptor: coordination.acceptor,
       probes: this.#probes,
       coordinator: this.#coordinator,
-      maintenance: this.#maintenance,
+      calls: coordination.calls,
     }));
     const save = (rows: Bytes): void => saveAddresses(storage, rows);
     this.#addresses = new AddressBook({ self, topology, stored: parts.addresses, save });
@@ -121,7 +121,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#placement = new KeyPlacement(topology);
     this.#ledger = this.#newLedger();
     const onCommitted = (key: Bytes, record: Bytes): void =>
-      this.#maintenance.forgetting.onCommitted(key, record);
+      this.#background.forgetting.onCommitted(key, record);
     const hashTrees = hashTreesOf(parts, this.#timers, this.#clock, () => coordination, onCommitted);
     this.hashTrees = hashTrees;
     this.#store = new RecordStore(storage, limits, this.#ledger, hashTrees, (record) =>
@@ -146,24 +146,26 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       disk: this.#disk,
       lateMs: () => this.#lateMs(),
       isRecovering: () => this.#recovery.isActive,
-      isEmpty: () => this.#recovery.isEmpty,
-      maintenance: () => this.#maintenance,
+      mayStore: () => this.#recovery.mayStore,
+      forgotten: () => this.#background.forgetServer.forgotten,
     });
     this.hotRequests = coordination.hotRequests;
     this.#probes = coordination.probes;
     this.#replica = new Replica(coordination);
     this.#coordinator = new Coordinator(coordination);
-    this.#recovery = this.#newRecovery(coordination.acceptors);
-    const links = this.#links;
-    const onAdopted = (): void => this.#onAdopted();
-    this.#changes = new TopologyChanges({ ...coordination, topology, links, onAdopted }, this.#coordinator);
-    const maintenance = (): Maintenance => this.#maintenance;
-    const isEmptied = (partition: number): boolean => this.#moves.isEmptied(partition);
-    const changes = this.#changes;
-    this.#moves = new Moves({ ...coordination, links, hashTrees, maintenance, changes, isEmptied });
-    const isBehind = (): boolean =>
-      (this.#recovery.isActive && !this.#recovery.isEmpty) || this.#moves.isActive;
-    this.#maintenance = new Maintenance({ ...coordination, isBehind, isEmptied }, hashTrees);
+    this.#changes = this.#newChanges();
+    this.#background = backgroundOf(coordination, this.#links, hashTrees, this.#changes, () => {
+      parts.doubt?.resolve();
+      coordination.hints.readdress();
+      this.#serve();
+    });
+    this.#recovery = this.#background.recovery;
+  }
+
+  #newChanges(): TopologyChanges {
+    const { self, topology, limits, storage, events } = this.#parts;
+    const running = { timers: this.#timers, links: this.#links, onAdopted: () => this.#onAdopted() };
+    return new TopologyChanges({ self, topology, limits, storage, events, ...running }, this.#coordinator);
   }
 
   #newLedger(): ConflictLedger {
@@ -203,14 +205,10 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
 
   /** Starts dialling peers and serving. Writes wait until the first clock ceiling is on disk. */
   start(): void {
-    const { doubt, memory } = this.#parts;
-    if (memory.isRecovering)
-      this.#recovery.start(doubt?.text ?? "this member had not recovered its data when it stopped");
-    else this.#recovery.checkDirectory();
+    this.#recovery.start(this.#parts.doubt?.text);
     this.#links.start();
     this.#ledger.start();
-    this.#moves.onTopology();
-    this.#maintenance.start();
+    this.#background.start();
     this.#minter.start();
     // The first clock ceiling is normally reserved when a peer has accepted our clock. A lone member has no peer to wait for.
     if (this.topology.members.length === 1) this.#minter.reserve();
@@ -238,8 +236,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   }
 
   #onAdopted(): void {
-    this.#moves.onTopology();
-    this.#maintenance.onTopology();
+    this.#background.onTopology();
     this.#operations.forEach((operation) => operation.onTopology());
   }
 
@@ -291,7 +288,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   }
 
   keepCopy(): number {
-    return this.#maintenance.restore.keep();
+    return this.#recovery.keepCopy();
   }
 
   found(): string {
@@ -304,7 +301,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   }
 
   planMoves(change: TopologyRequest | null): MovePlan | string {
-    return this.#moves.planned(change);
+    return this.#background.moves.planned(change);
   }
 
   advice(): Advice[] {
@@ -315,14 +312,14 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       topology: this.topology.current,
       links: this.#links,
       isRecovering: this.#recovery.isActive,
-      held: this.#maintenance.restore.held,
+      held: this.#recovery.held,
       isDiskFull: this.#admission.isDiskFull,
       refusal: this.#changes.refusal,
     });
   }
 
   partitions(first: number, count: number): PartitionStatus[] {
-    return this.#maintenance.partitions(first, count);
+    return partitionStatuses(this.#backgroundView(), first, count);
   }
 
   nowMs(): number {
@@ -352,7 +349,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       hotRequests: this.hotRequests,
       store: this.#store,
       conflicts: this.#ledger.status(),
-      maintenance: this.#maintenance,
+      view: this.#backgroundView(),
       budget: this.#budget.status(),
       operations: this.#operations.size,
     });
@@ -395,7 +392,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#minter.reserve();
     // Treat the peer as slow for a while: if it has just started, it is still cold.
     this.#probes.passOver(peer);
-    this.#maintenance.onPeerUp(peer);
+    this.#background.onPeerUp(peer);
   }
 
   onPeerDown(peer: MemberId): void {
@@ -417,7 +414,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
 
   onSuspect(peer: MemberId, suspect: boolean): void {
     if (suspect) this.#operations.forEach((operation) => operation.onPeerSilent(peer));
-    else this.#maintenance.onPeerUp(peer);
+    else this.#background.onPeerUp(peer);
   }
 
   /** The state that is persisted together with the clock ceiling. */
@@ -430,27 +427,14 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     return this.#stalls.lateMs(this.#parts.clock.monoMs());
   }
 
-  #newRecovery(acceptors: AcceptorStore): Recovery {
-    const { events, limits, doubt } = this.#parts;
-    return new Recovery({
+  #backgroundView(): BackgroundView {
+    return {
       self: this.id,
       topology: this.topology,
-      events,
-      limits,
-      timers: this.#timers,
-      clock: this.#clock,
-      links: this.#links,
-      minter: this.#minter,
-      acceptors,
-      unequalSince: (sinceMs) => this.#maintenance.unequalSince(sinceMs),
-      exchange: (isMet) => this.#maintenance.recover(isMet),
-      restore: () => this.#maintenance.restore,
-      onCompared: (sinceMs) => this.#maintenance.endRecovery(sinceMs),
-      onRecovered: () => {
-        doubt?.resolve();
-        this.#maintenance.onRecovered();
-        this.#serve();
-      },
-    });
+      background: this.#background,
+      exchangeEveryMs: this.limits.exchangeEveryMs,
+      nowMs: this.#timers.nowMs(),
+      startedMs: this.#startedMs,
+    };
   }
 }

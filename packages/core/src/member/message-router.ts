@@ -3,27 +3,21 @@
  * wait for them.
  */
 import type { SlotTable } from "../base/slot-table.ts";
+import type { Calls } from "../calls/calls.ts";
 import type { Coordinator } from "../coordinator/coordinator.ts";
 import type { CasAcceptor } from "../replica/cas-acceptor.ts";
 import type { AnyOperation } from "../replica/operation.ts";
 import type { Probes } from "../replica/probes.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { MessageHandler } from "../wire/messages.ts";
-import {
-  ANY_REPLICA,
-  WRITE_DELETE,
-  WRITE_FALLBACKS,
-  WRITE_FSYNC,
-  WRITE_WANT_RECEIPT,
-} from "../wire/messages.ts";
-import type { Maintenance } from "./maintenance.ts";
+import { WRITE_DELETE, WRITE_FALLBACKS, WRITE_FSYNC, WRITE_WANT_RECEIPT } from "../wire/messages.ts";
 
 export interface Receivers {
   readonly replica: Replica;
   readonly acceptor: CasAcceptor;
   readonly probes: Probes;
   readonly coordinator: Coordinator;
-  readonly maintenance: Maintenance;
+  readonly calls: Calls;
 }
 
 /**
@@ -35,20 +29,14 @@ export function routeMessages(operations: SlotTable<AnyOperation>, parts: () => 
     // A replicated record is merged even if it arrives a little after its deadline: another replica has it already, so
     // this one will need it too.
     onReplicate: (...message) => parts().replica.onReplicate(...message),
-    onHint: (peer, id, deadline, fsync, overwrite, target, key, record) =>
-      target === ANY_REPLICA
-        ? parts().coordinator.onOwed(
-            peer,
-            id,
-            deadline,
-            overwrite ? null : fsync ? "hints" : "regions",
-            key,
-            record,
-          )
-        : parts().replica.onHint(peer, id, deadline, fsync, overwrite, target, key, record),
+    onHint: (...message) => parts().replica.onHint(...message),
+    onRegionReplicate: (...message) => parts().coordinator.onRegionReplicate(...message),
+    onRegionReplicated: (peer, id, code, atMajority) =>
+      operations.get(id)?.onRegionReplicated(peer, code, atMajority),
     onReplicated: (peer, id, code, fsynced, isSibling, claims) =>
       operations.get(id)?.onReplicated(peer, code, fsynced, isSibling, claims),
-    onKeep: (...message) => parts().coordinator.onKeep(...message),
+    onKeepHint: (_peer, target, key) => parts().coordinator.onKeepHint(target, key),
+    onKeepForRegions: (...message) => parts().coordinator.onKeepForRegions(...message),
     onProbe: (peer, frame) => parts().probes.onProbe(peer, frame),
     onProbed: (peer, frame, counts, ceiling) => parts().probes.onProbed(peer, frame, counts, ceiling),
     onRead: (peer, id, deadline, headOnly, latest, storageKey) =>
@@ -77,9 +65,8 @@ export function routeMessages(operations: SlotTable<AnyOperation>, parts: () => 
     onScan: (peer, id, deadline, namespace, rows, slotEnd, from) =>
       parts().replica.onScan(peer, id, deadline, namespace, rows, slotEnd, from),
     onScanned: (peer, id, code, next, rows) => operations.get(id)?.onScanned(peer, code, next, rows),
-    onTree: (peer, id, deadline, level, ids, from) =>
-      parts().maintenance.trees.onTree(peer, id, deadline, level, ids, from),
-    onTreeReply: (peer, id, code, next, bytes) => operations.get(id)?.onTreeReply(peer, code, next, bytes),
+    onCall: (...message) => parts().calls.onCall(...message),
+    onCallReply: (peer, id, code, body) => operations.get(id)?.onCallReply(peer, code, body),
     onPrepare: (peer, id, deadline, ballot, storageKey, head) =>
       parts().acceptor.onPrepare(peer, id, deadline, ballot, storageKey, head),
     onPrepared: (peer, id, code, reply) => operations.get(id)?.onPrepared(peer, code, reply),
@@ -88,8 +75,5 @@ export function routeMessages(operations: SlotTable<AnyOperation>, parts: () => 
     onAccepted: (peer, id, code, promised) => operations.get(id)?.onAccepted(peer, code, promised),
     onConditional: (...message) => parts().coordinator.onConditional(...message),
     onConditionalDone: (peer, id, outcome) => operations.get(id)?.onConditionalDone(peer, outcome),
-    onConflicts: (peer, id, deadline, query) => parts().coordinator.onConflicts(peer, id, deadline, query),
-    onConflictsPage: (peer, id, code, rows, through) =>
-      operations.get(id)?.onConflictsPage(peer, code, rows, through),
   };
 }

@@ -12,7 +12,7 @@ import type { StorageSizes } from "../ports/storage.ts";
 import type { ConflictStatus } from "../ledger/conflict-ledger.ts";
 import type { RecordStore } from "../storage/records/record-store.ts";
 import type { HybridClock } from "../version/hlc.ts";
-import type { Maintenance } from "./maintenance.ts";
+import { type BackgroundView, maintenanceStatus } from "./background-status.ts";
 import type { ClockStatus, MemberState, MemberStatus, PeerStatus } from "./api.ts";
 
 export interface StatusSources {
@@ -28,7 +28,7 @@ export interface StatusSources {
   readonly hotRequests: HotRequests;
   readonly store: RecordStore;
   readonly conflicts: ConflictStatus;
-  readonly maintenance: Maintenance;
+  readonly view: BackgroundView;
   readonly budget: BudgetStatus;
   /** Number of operations in flight. */
   readonly operations: number;
@@ -36,7 +36,7 @@ export interface StatusSources {
 
 export function memberStatus(sources: StatusSources): MemberStatus {
   const { id, state, topology, links, storage, clock, counters, store, conflicts } = sources;
-  const maintenance = sources.maintenance.status();
+  const maintenance = maintenanceStatus(sources.view);
   return {
     id,
     name: topology.members.find((member) => member.id === id)?.name ?? "",
@@ -53,23 +53,8 @@ export function memberStatus(sources: StatusSources): MemberStatus {
     disk: sources.disk,
     clock: clockStatus(clock, links.clockSuspended()),
     counters: {
-      gets: counters.gets,
-      puts: counters.puts,
-      deletes: counters.deletes,
-      conditionals: counters.conditionals,
+      ...counters,
       failures: Object.fromEntries(counters.failures),
-      forwarded: counters.forwarded,
-      slowdowns: counters.slowdowns,
-      repeatedConditionals: counters.repeatedConditionals,
-      secondRounds: counters.secondRounds,
-      hedgedReads: counters.hedgedReads,
-      sharedReads: counters.sharedReads,
-      sharedWrites: counters.sharedWrites,
-      fallbackWrites: counters.fallbackWrites,
-      divergentReads: counters.divergentReads,
-      readRepairs: counters.readRepairs,
-      readRepairsFailed: counters.readRepairsFailed,
-      readRepairsSkipped: counters.readRepairsSkipped,
       corruptRecords: store.corruptRecords,
     },
     hotKey: sources.hotRequests.rates(),
@@ -84,8 +69,8 @@ export function memberStatus(sources: StatusSources): MemberStatus {
     maintenance,
     budget: sources.budget,
     hints: hintTotals(maintenance.hints),
-    scrub: sources.maintenance.scrub.status(),
-    forgetting: sources.maintenance.forgetting.status(),
+    scrub: sources.view.background.scrub.status(),
+    forgetting: sources.view.background.forgetting.status(),
   };
 }
 

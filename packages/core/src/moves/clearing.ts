@@ -5,37 +5,37 @@
  *
  * The set of cleared namespaces is stored on disk, so a member resumes after a crash, and clears again after a restore.
  */
-import { assert } from "../base/assert.ts";
-import { ByteReader } from "../base/byte-reader.ts";
-import { ByteWriter } from "../base/byte-writer.ts";
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { Timer } from "../base/timer-wheel.ts";
+import { decode, encode, list, u16 } from "../calls/codec.ts";
 import type { Limits } from "../config/limits.ts";
 import type { Timers } from "../control/timers.ts";
+import type { Hints } from "../hints/hints.ts";
 import type { MemberId } from "../model/member.ts";
 import type { NamespaceId } from "../model/namespace.ts";
 import type { Topology } from "../model/topology.ts";
-import type { Durability, StorageError, StorageHandler } from "../ports/storage.ts";
+import type { Durability, StorageHandler } from "../ports/storage.ts";
 import { isIn, regionOf } from "../ring/regions.ts";
 import { metadataKey } from "../storage/keyspace.ts";
 import { withCleared } from "../topology/namespace-region-change.ts";
-import { ClearingPass, type ClearingPassParts } from "./clearing-pass.ts";
-import type { TopologyChanges } from "./topology-changes.ts";
+import { type ClearingPassParts, clearOnce } from "./clearing-pass.ts";
+import { StepProposer, type TopologyChanges } from "./topology-changes.ts";
 
 export interface ClearingParts extends ClearingPassParts {
   readonly self: MemberId;
   readonly topology: Topology;
   readonly limits: Limits;
   readonly timers: Timers;
+  readonly hints: Pick<Hints, "readdress">;
   readonly changes: TopologyChanges;
 }
 
 const LOOK_EVERY_MS = 1_000;
-/** Storage key of the list of namespaces that have no data on this member, one u16 each. */
+/** Storage key of the list of namespaces that have no data on this member. */
 const CLEARED_KEY = metadataKey("cleared");
-const LOADED = 0;
+const namespaceList = list(u16, 0xffff);
 
-export class Clearing extends Timer implements StorageHandler {
+export class Clearing extends Timer {
   readonly #parts: ClearingParts;
   /** The namespaces known to have no data on this member. Null until loaded from disk. */
   #cleared: Set<NamespaceId> | null = null;
@@ -46,11 +46,12 @@ export class Clearing extends Timer implements StorageHandler {
   /** When the next `ClearingPass` is due (monotonic ms). */
   #passMs = 0;
   #isBusy = false;
-  #isProposing = false;
+  readonly #proposer: StepProposer;
 
   constructor(parts: ClearingParts) {
     super();
     this.#parts = parts;
+    this.#proposer = new StepProposer(parts.changes);
   }
 
   /** Called at startup and after every topology change. */
@@ -58,7 +59,9 @@ export class Clearing extends Timer implements StorageHandler {
     const { topology, storage, timers } = this.#parts;
     const cleared = this.#cleared;
     if (cleared === null) {
-      storage.get(CLEARED_KEY, this, LOADED);
+      const onRows: StorageHandler["onRows"] = (_tag, error, _keys, [row = null]) =>
+        this.#onLoaded(error === null ? row : null);
+      storage.get(CLEARED_KEY, { onRows, onStored: () => undefined }, 0);
       return;
     }
     const before = [...cleared].join();
@@ -81,21 +84,10 @@ export class Clearing extends Timer implements StorageHandler {
     this.#sinceMs.set(namespace, this.#parts.timers.nowMs());
   }
 
-  onRows(
-    _tag: number,
-    error: StorageError | null,
-    _keys: readonly Bytes[],
-    values: readonly (Bytes | null)[],
-  ): void {
+  #onLoaded(row: Bytes | null): void {
     if (this.#cleared !== null) return;
-    const reader = new ByteReader((error === null ? values[0] : null) ?? EMPTY_BYTES);
-    this.#cleared = new Set<NamespaceId>();
-    while (reader.left > 0 && !reader.failed) this.#cleared.add(reader.u16());
+    this.#cleared = new Set(decode(namespaceList, row ?? EMPTY_BYTES));
     this.onTopology();
-  }
-
-  onStored(): void {
-    assert(false, "what is saved has handlers of its own");
   }
 
   override onTimer(nowMs: number): void {
@@ -128,7 +120,8 @@ export class Clearing extends Timer implements StorageHandler {
   #pass(nowMs: number): void {
     const { hints, limits } = this.#parts;
     const gone = new Map(this.#sinceMs);
-    const isGone = (namespace: NamespaceId): boolean => gone.has(namespace) && this.#sinceMs.has(namespace);
+    const isGone = (namespace: NamespaceId): boolean =>
+      gone.has(namespace) && this.#sinceMs.get(namespace) === gone.get(namespace);
     // Records that were in flight when the namespace left may still be stored for up to `recordAgeMsMax`. Only a pass
     // that begins after that proves the namespace clear.
     const endsMs = (sinceMs: number): number => sinceMs + limits.recordAgeMsMax + 1;
@@ -144,7 +137,7 @@ export class Clearing extends Timer implements StorageHandler {
       if (clear.length > 0) this.#save("fsync", () => this.#clear(clear.map(([namespace]) => namespace)));
     };
     this.#isBusy = true;
-    new ClearingPass(this.#parts, isGone, ended).start();
+    clearOnce(this.#parts, isGone, ended);
   }
 
   /** Marks namespaces as cleared. Call only after the removal of their rows has been fsynced. */
@@ -154,20 +147,19 @@ export class Clearing extends Timer implements StorageHandler {
   }
 
   #tell(): void {
-    const { changes, self } = this.#parts;
+    const { self } = this.#parts;
     const namespace = this.#awaited().find((each) => this.#cleared?.has(each));
-    if (namespace === undefined || this.#isProposing) return;
-    this.#isProposing = true;
-    changes.proposeStep(
-      (current) => withCleared(current, self, namespace),
-      () => (this.#isProposing = false),
-    );
+    if (namespace !== undefined) this.#proposer.propose((current) => withCleared(current, self, namespace));
   }
 
   #save(durability: Durability, saved: () => void = () => undefined): void {
-    const writer = new ByteWriter(2 * (this.#cleared?.size ?? 0));
-    for (const namespace of this.#cleared ?? []) writer.u16(namespace);
     const handler = { onStored: saved, onRows: () => undefined };
-    this.#parts.storage.append(CLEARED_KEY, writer.copy(), durability, handler, 0);
+    this.#parts.storage.append(
+      CLEARED_KEY,
+      encode(namespaceList, [...(this.#cleared ?? [])]),
+      durability,
+      handler,
+      0,
+    );
   }
 }

@@ -1,142 +1,117 @@
 /**
- * Finds out when this member has all that another region has acknowledged, and says so in the topology. See
- * `topology/handovers.ts`.
+ * Copies everything that another region has acknowledged to this member, and then marks the member as ready in the topology.
+ * `topology/handovers.ts` says when that is needed. Handovers are served one after the other.
  */
-import {
-  Exchange,
-  type ExchangeHandler,
-  type ExchangeParts,
-  type ExchangeResult,
-} from "../antientropy/exchange.ts";
-import { learnOrders } from "../forgetting/forget-history.ts";
-import { mostShared } from "../antientropy/tree-parts.ts";
+import type { PeersByPartition, SyncLog } from "../antientropy/sync-log.ts";
+import type { SyncGoal, SyncScheduler } from "../antientropy/sync-scheduler.ts";
 import { Timer } from "../base/timer-wheel.ts";
-import type { MemberId } from "../model/member.ts";
+import type { Timers } from "../control/timers.ts";
 import type { Hints } from "../hints/hints.ts";
+import type { MemberId } from "../model/member.ts";
+import type { Topology } from "../model/topology.ts";
 import type { PeerLinks } from "../peers/links.ts";
 import { type Handover, awaitedHere, withReady } from "../topology/handovers.ts";
 import { isGone } from "../topology/succession.ts";
-import type { Maintenance } from "../member/maintenance.ts";
-import type { TopologyChanges } from "./topology-changes.ts";
+import { StepProposer, type TopologyChanges } from "./topology-changes.ts";
 
-export interface TakeoversParts extends ExchangeParts {
-  readonly links: PeerLinks;
+export interface HandoverSyncParts {
+  readonly self: MemberId;
+  readonly topology: Topology;
+  readonly timers: Timers;
+  readonly links: Pick<PeerLinks, "reachable" | "epochOf">;
   readonly changes: TopologyChanges;
+  readonly hints: Pick<Hints, "isEmpty">;
+  readonly log: SyncLog;
+  readonly sync: SyncScheduler;
   readonly isRecovering: () => boolean;
-  readonly hints: Hints;
-  readonly maintenance: () => Maintenance;
 }
 
-const LOOK_EVERY_MS = 100;
+const POLL_MS = 100;
 
-/** What is to be proven. */
-interface Takeover {
-  readonly handover: Handover;
-  /** By partition: members of the other region that this one has found itself equal to since then. */
-  readonly equal: Map<number, Set<MemberId>>;
-}
+export class HandoverSync extends Timer implements SyncGoal {
+  readonly name = "handover";
+  readonly #parts: HandoverSyncParts;
+  readonly #proposer: StepProposer;
+  #handover: Handover | null = null;
+  /**
+   * When each member of the other region was first seen to use the handover's topology. From then on it acknowledges no write
+   * that was placed earlier, so only later exchanges with it count.
+   */
+  readonly #fencedMs = new Map<MemberId, number>();
 
-export class Takeovers extends Timer implements ExchangeHandler {
-  readonly #parts: TakeoversParts;
-  #takeover: Takeover | null = null;
-  /** How many partitions there were. */
-  #count = 0;
-  /** What the exchange that is under way will add to. */
-  #exchange: Takeover["equal"] | null = null;
-  #isProposing = false;
-
-  constructor(parts: TakeoversParts) {
+  constructor(parts: HandoverSyncParts) {
     super();
     this.#parts = parts;
+    this.#proposer = new StepProposer(parts.changes);
   }
 
-  /** At the start, and whenever another topology is in force. One comes after the other. */
+  /** Called at the start and for each new topology. */
   onTopology(): void {
-    const { topology, self, timers } = this.#parts;
-    const handover = awaitedHere(topology).find(({ ready }) => !ready.includes(self));
-    const { length } = topology.preferenceLists;
-    const isSame = this.#takeover?.handover.since === handover?.since && this.#count === length;
-    const equal = isSame ? this.#takeover?.equal : undefined;
-    this.#takeover =
-      handover === undefined ? null : { handover, equal: equal ?? new Map<number, Set<MemberId>>() };
-    this.#count = length;
-    if (handover !== undefined) timers.after(this, LOOK_EVERY_MS);
+    const { topology, self, timers, sync } = this.#parts;
+    const handover = awaitedHere(topology).find(({ ready }) => !ready.includes(self)) ?? null;
+    if (handover?.since !== this.#handover?.since) this.#fencedMs.clear();
+    this.#handover = handover;
+    if (handover === null || handover.from === topology.region) sync.release(this);
+    else sync.require(this);
+    if (handover !== null) timers.after(this, POLL_MS);
   }
 
-  override onTimer(): void {
-    const takeover = this.#takeover;
-    if (takeover === null) return;
-    this.#parts.timers.after(this, LOOK_EVERY_MS);
-    if (this.#exchange !== null || this.#isProposing || this.#parts.isRecovering()) return;
-    if (takeover.handover.from === this.#parts.topology.region) {
-      // What it keeps for others of its region is to be compared too.
-      if (this.#parts.hints.isEmpty) this.#propose(takeover);
+  override onTimer(nowMs: number): void {
+    const { self, topology, timers, hints, isRecovering } = this.#parts;
+    const handover = this.#handover;
+    if (handover === null) return;
+    timers.after(this, POLL_MS);
+    if (isRecovering()) {
+      this.#fencedMs.clear();
       return;
     }
-    if (takeover.handover.isLast && !this.#mayLeave(takeover.handover)) return;
-    const lacking = this.#lacking(takeover);
-    if (lacking.size === 0) this.#propose(takeover);
-    else this.#compare(takeover, lacking);
+    // A member of a leaving region is ready when it has delivered its hints, so that the comparison covers those writes too.
+    const isReady = handover.from === topology.region ? hints.isEmpty : this.#hasCopied(handover, nowMs);
+    if (isReady) this.#proposer.propose((current) => withReady(current, self, handover.since));
   }
 
-  onExchanged(peer: MemberId, { inSync }: ExchangeResult): void {
-    const equal = this.#exchange;
-    this.#exchange = null;
-    for (const partition of inSync)
-      equal?.set(partition, (equal.get(partition) ?? new Set<MemberId>()).add(peer));
-  }
-
-  /** Whether all members of a region that leaves are ready to be compared. */
-  #mayLeave({ from, ready }: Handover): boolean {
-    const { regions = [], members } = this.#parts.topology;
-    const name = regions.find(({ id }) => id === from)?.name;
-    return members.every(
-      ({ id, region, state }) =>
-        region !== name || state === "lost" || state === "left" || ready.includes(id),
-    );
-  }
-
-  /** Partitions of this member, with those that it is still to be compared with. */
-  #lacking({ handover, equal }: Takeover): ReadonlyMap<number, readonly MemberId[]> {
-    const { topology, self } = this.#parts;
-    const { from, n, isLast } = handover;
+  awaited(): PeersByPartition {
+    const { topology, self, log } = this.#parts;
+    const { from, n = 0, isLast = false } = this.#handover ?? {};
     const theirs = topology.regions?.find(({ id }) => id === from)?.preferenceLists ?? [];
-    const lacking = new Map<number, readonly MemberId[]>();
+    const awaited = new Map<number, readonly MemberId[]>();
     for (const [partition, { replicas }] of topology.preferenceLists.entries()) {
       if (!replicas.slice(0, n).includes(self)) continue;
-      const before = theirs[partition]?.replicas.slice(0, n) ?? [];
-      const left = before.filter((replica) => equal.get(partition)?.has(replica) !== true);
-      const isEnough = isLast
-        ? left.every((replica) => isGone(topology, replica))
-        : before.length - left.length > before.length / 2;
-      if (!isEnough) lacking.set(partition, left);
+      const sources = theirs[partition]?.replicas.slice(0, n) ?? [];
+      const left = sources.filter(
+        (peer) => !log.isIntactSince(peer, partition, this.#fencedMs.get(peer) ?? Infinity),
+      );
+      // A majority has every acknowledged write. A region that leaves for good must also give up what only one replica has.
+      if (isLast)
+        awaited.set(
+          partition,
+          left.filter((peer) => !isGone(topology, peer)),
+        );
+      else awaited.set(partition, left.length < sources.length / 2 ? [] : left);
     }
-    return lacking;
+    return awaited;
   }
 
-  /** With whom most can be proven now. A member that uses the topology of the takeover acknowledges nothing that came before it. */
-  #compare(takeover: Takeover, lacking: ReadonlyMap<number, readonly MemberId[]>): void {
-    const { links, hashTrees } = this.#parts;
-    if (hashTrees.trees.unknown > 0) return;
-    const next = mostShared(
-      lacking,
-      (member) => links.reachable(member) && links.epochOf(member) >= takeover.handover.since,
-    );
-    if (next === null) return;
-    this.#exchange = takeover.equal;
-    const exchange = new Exchange(this.#parts, next.peer, this, next.partitions);
-    learnOrders(this.#parts, this.#parts.maintenance().forgetServer, next.peer, (code) => {
-      if (code === "OK") exchange.start();
-      else this.#exchange = null;
-    });
+  isDue(peer: MemberId): boolean {
+    return this.#fencedMs.has(peer) && this.#parts.links.reachable(peer);
   }
 
-  #propose({ handover: { since } }: Takeover): void {
-    const { changes, self } = this.#parts;
-    this.#isProposing = true;
-    changes.proposeStep(
-      (current) => withReady(current, self, since),
-      () => (this.#isProposing = false),
-    );
+  /** Notes which members of the other region are fenced, and returns whether all partitions are verified with enough of them. */
+  #hasCopied({ from, since, ready, isLast }: Handover, nowMs: number): boolean {
+    const { topology, links, sync } = this.#parts;
+    const name = topology.regions?.find(({ id }) => id === from)?.name;
+    const sources = topology.members.filter(({ region }) => region === name);
+    if (name === undefined) return false;
+    if (
+      isLast &&
+      !sources.every(({ id, state }) => state === "lost" || state === "left" || ready.includes(id))
+    )
+      return false;
+    for (const { id } of sources) {
+      if (this.#fencedMs.has(id) || !links.reachable(id) || links.epochOf(id) < since) continue;
+      this.#fencedMs.set(id, nowMs);
+      sync.copyMetadataFrom([id]);
+    }
+    return [...this.awaited().values()].every((peers) => peers.length === 0);
   }
 }

@@ -11,27 +11,47 @@
  *    requests, and has taken the old replica's place. The old replica hands over any data that only it may hold, takes
  *    no more hints, and deletes the partition.
  */
+import type { PeersByPartition, SyncLog } from "../antientropy/sync-log.ts";
+import type { SyncGoal, SyncScheduler } from "../antientropy/sync-scheduler.ts";
+import { assert } from "../base/assert.ts";
 import { Timer } from "../base/timer-wheel.ts";
 import type { Limits } from "../config/limits.ts";
+import type { Timers } from "../control/timers.ts";
+import type { ForgetServer } from "../forgetting/forget-server.ts";
+import type { HashTrees } from "../hashtree/hash-trees.ts";
+import type { Hints } from "../hints/hints.ts";
 import type { MemberId, MemberInfo } from "../model/member.ts";
-import type { Epoch, Move, PreferenceList, RegionId, Topology } from "../model/topology.ts";
+import type { Epoch, Move, RegionId, Topology } from "../model/topology.ts";
+import type { PeerLinks } from "../peers/links.ts";
 import type { Events } from "../ports/events.ts";
 import { localMembers } from "../ring/regions.ts";
-import { type SlotRange, partitionOfSlot, slotsOfPartition, withArrived } from "../ring/placement.ts";
+import { type SlotRange, partitionOfSlot, slotsOfPartition } from "../ring/placement.ts";
 import { RangeRemoval, type RangeRemovalParts } from "../replica/range-removal.ts";
 import { Goals, type MovePlan, balanced, movePlan } from "../topology/balance.ts";
 import { type TopologyRequest, afterChange } from "../topology/topology-request.ts";
 import { afterLeaving, followedBy, isGone } from "../topology/succession.ts";
-import { Clearing, type ClearingParts } from "./clearing.ts";
-import { Takeovers, type TakeoversParts } from "./handover-sync.ts";
-import { REMOVED } from "./topology-changes.ts";
+import { advanced, withDraining } from "./move-steps.ts";
+import { REMOVED, StepProposer, type TopologyChanges } from "./topology-changes.ts";
 
-export interface MovesParts extends RangeRemovalParts, TakeoversParts, ClearingParts {
+export interface MovesParts extends RangeRemovalParts {
+  readonly self: MemberId;
+  readonly topology: Topology;
   readonly limits: Limits;
+  readonly timers: Timers;
   readonly events: Events;
+  readonly links: Pick<PeerLinks, "linked" | "reachable" | "epochOf">;
+  readonly changes: TopologyChanges;
+  readonly hints: Pick<Hints, "isEmpty">;
+  readonly hashTrees: HashTrees;
+  readonly forgetServer: ForgetServer;
+  readonly log: SyncLog;
+  readonly sync: SyncScheduler;
+  /** Maintained here and read by anti-entropy: the partitions that this member has handed over and is deleting. */
+  readonly handedOver: Set<number>;
+  readonly isRecovering: () => boolean;
 }
 
-const LOOK_EVERY_MS = 100;
+const POLL_MS = 100;
 /** Interval between planning attempts. One member plans for its whole region, and another takes over while it is unreachable. */
 const PLAN_EVERY_MS = 1_000;
 
@@ -50,24 +70,25 @@ const REMOVALS_MAX = 8;
 /** This member's progress through the current stage of one partition's move. */
 interface Step {
   readonly move: Move;
+  /** Exchanges that began earlier do not count. */
+  sinceMs: number;
   /**
-   * When the members involved were first all seen to use this stage's topology, or null until then. Only exchanges that
-   * began later count.
+   * Whether all members involved were seen to use this stage's topology at `sinceMs`. Until then writes routed by an older one may
+   * still arrive, so exchanges only copy ahead and prove nothing.
    */
-  sinceMs: number | null;
+  isFenced: boolean;
   isRemoving: boolean;
   isRemoved: boolean;
 }
 
-export class Moves extends Timer {
+export class Moves extends Timer implements SyncGoal {
+  readonly name = "move";
   readonly #goals: Goals;
   readonly #goalsElsewhere = new Map<RegionId, Goals>();
   readonly #parts: MovesParts;
-  readonly #takeovers: Takeovers;
-  readonly #clearing: Clearing;
+  readonly #proposer: StepProposer;
   /** The moves in which this member is the moving member, by partition. */
   readonly #steps = new Map<number, Step>();
-  #isProposing = false;
   #hasLeft = false;
   #planMs = 0;
   /** The partitions of which this member was a replica or a moving member in the last topology that it saw. */
@@ -85,19 +106,13 @@ export class Moves extends Timer {
   constructor(parts: MovesParts) {
     super();
     this.#parts = parts;
-    this.#takeovers = new Takeovers(parts);
-    this.#clearing = new Clearing(parts);
+    this.#proposer = new StepProposer(parts.changes);
     this.#goals = new Goals(parts.limits.fallbacksMax);
-  }
-
-  /** True while this member is copying or handing over partitions. Exchanges then run back to back. */
-  get isActive(): boolean {
-    return this.#steps.size > 0;
   }
 
   /** Called at startup and after every topology change. */
   onTopology(): void {
-    const { self, topology, timers } = this.#parts;
+    const { self, topology, timers, sync, handedOver } = this.#parts;
     if (this.#count !== topology.preferenceLists.length) this.#begin();
     for (const [partition, { replicas, move }] of topology.preferenceLists.entries()) {
       const known = this.#steps.get(partition)?.move;
@@ -108,11 +123,18 @@ export class Moves extends Timer {
       } else if (this.#held.delete(partition)) this.#left.set(partition, timers.nowMs() + SWEEP_MS);
       if (move === undefined || move.member !== self) this.#steps.delete(partition);
       else if (known?.stage !== move.stage || known.position !== move.position)
-        this.#steps.set(partition, { move, sinceMs: null, isRemoving: false, isRemoved: false });
+        this.#steps.set(partition, {
+          move,
+          sinceMs: timers.nowMs(),
+          isFenced: false,
+          isRemoving: false,
+          isRemoved: false,
+        });
+      if (this.#steps.get(partition)?.isRemoving !== true) handedOver.delete(partition);
     }
-    timers.after(this, LOOK_EVERY_MS);
-    this.#takeovers.onTopology();
-    this.#clearing.onTopology();
+    timers.after(this, POLL_MS);
+    if (this.#steps.size > 0) sync.require(this);
+    else sync.release(this);
   }
 
   /**
@@ -134,17 +156,20 @@ export class Moves extends Timer {
   }
 
   override onTimer(nowMs: number): void {
-    this.#parts.timers.after(this, this.isActive ? LOOK_EVERY_MS : PLAN_EVERY_MS);
+    this.#parts.timers.after(this, this.#steps.size > 0 ? POLL_MS : PLAN_EVERY_MS);
     if (nowMs >= this.#planMs) {
       this.#planMs = nowMs + PLAN_EVERY_MS;
       this.#plan();
     }
     this.#sweep(nowMs);
-    if (!this.isActive) return;
-    const ready = [...this.#steps].filter(([partition, step]) => this.#isReady(partition, step, nowMs));
-    if (this.#isProposing || ready.length === 0) return;
+    if (this.#steps.size === 0) return;
+    const lagging = this.#laggingBehind(this.#parts.topology.epoch);
+    const ready = [...this.#steps].filter(([partition, step]) =>
+      this.#isReady(partition, step, lagging, nowMs),
+    );
+    if (ready.length === 0) return;
     const partitions = new Map(ready.map(([partition, { move }]) => [partition, move]));
-    this.#propose((topology) => {
+    this.#proposer.propose((topology) => {
       const lists = advanced(topology, partitions);
       return lists === null ? null : followedBy(topology, { preferenceLists: lists });
     });
@@ -156,15 +181,14 @@ export class Moves extends Timer {
    * records over, by becoming a leaving replica (ADR 46).
    */
   #sweep(nowMs: number): void {
-    const { self, maintenance, isRecovering, hashTrees } = this.#parts;
-    const { forgetServer } = maintenance();
+    const { self, forgetServer, isRecovering, hashTrees } = this.#parts;
     if (isRecovering() || !forgetServer.isLoaded) return;
     if (forgetServer.clocks.hasStrays) {
-      if (this.#isProposing || hashTrees.unknown > 0) return;
+      if (this.#proposer.isBusy || hashTrees.unknown > 0) return;
       const strays = new Set([...this.#left.keys()].filter((partition) => hashTrees.mayHold(partition)));
       const count = this.#count;
       if (strays.size > 0) {
-        this.#propose((topology) => withLeaving(topology, self, strays, count));
+        this.#proposer.propose((topology) => withDraining(topology, self, strays, count));
         return;
       }
       forgetServer.clocks.hasStrays = false;
@@ -188,8 +212,8 @@ export class Moves extends Timer {
 
   /** Returns the outstanding moves, or those that `change` would cause. Returns an error text if `change` is not possible. */
   planned(change: TopologyRequest | null): MovePlan | string {
-    const { self, topology, links, limits, maintenance, changes } = this.#parts;
-    const bytes = maintenance().partitionBytes();
+    const { self, topology, links, limits, hashTrees, changes } = this.#parts;
+    const bytes = hashTrees.averageBytes();
     const isReachable = (member: MemberId): boolean => member === self || links.reachable(member);
     const next = change === null ? null : afterChange(changes.parts.topology.current, change, limits);
     if (next === null) return movePlan(topology, (region) => this.#goalsOf(region), isReachable, bytes);
@@ -203,7 +227,7 @@ export class Moves extends Timer {
    */
   #plan(): void {
     const { self, topology, links } = this.#parts;
-    if (this.#isProposing || this.#hasLeft) return;
+    if (this.#proposer.isBusy || this.#hasLeft) return;
     if (topology.members.find(({ id }) => id === self)?.state === "left") {
       // Stop only when a remaining member has this topology too, so that it can tell the others.
       this.#hasLeft = topology.members.some(
@@ -215,9 +239,10 @@ export class Moves extends Timer {
     if (afterLeaving(topology, self) !== null) {
       // Leave only with no hints or strays, which would be deleted with this directory, and only when all members have
       // this topology, because one with an older topology may still send hints.
-      const { clocks } = this.#parts.maintenance().forgetServer;
-      const isLast = this.#parts.hints.isEmpty && !clocks.hasStrays && this.#areAllAt(topology.epoch);
-      if (isLast) this.#propose((current) => afterLeaving(current, self));
+      const { clocks } = this.#parts.forgetServer;
+      const isLast =
+        this.#parts.hints.isEmpty && !clocks.hasStrays && this.#laggingBehind(topology.epoch).length === 0;
+      if (isLast) this.#proposer.propose((current) => afterLeaving(current, self));
       return;
     }
     const first = localMembers(topology).find(
@@ -227,62 +252,84 @@ export class Moves extends Timer {
     // A removed member that is stopping still answers its last clients. Dropping it from the topology while it is
     // connected would close the links that those requests need.
     const isReachable = (member: MemberId): boolean => links.linked(member);
-    const atOnce = Math.max(
-      1,
-      Math.floor(ROUND_BYTES / Math.max(1, this.#parts.maintenance().partitionBytes())),
-    );
+    const atOnce = Math.max(1, Math.floor(ROUND_BYTES / Math.max(1, this.#parts.hashTrees.averageBytes())));
     const next = (current: Topology) => balanced(current, { goals: this.#goals, atOnce, isReachable });
-    if (next(topology) !== null) this.#propose(next);
+    if (next(topology) !== null) this.#proposer.propose(next);
     else if (!localMembers(topology).some(isAway)) this.#plannedEpoch = topology.epoch;
   }
 
   /**
-   * Whether all members of this region, except those that have left or are lost, use `epoch` or a later one. Other
-   * regions need not be waited for: they send only to replicas, and writes sent by an older topology are refused.
+   * The members of this region that are not known to use `epoch` yet, without those that have left or are lost. Other regions
+   * need not be waited for: they send only to replicas, and writes sent by an older topology are refused.
    */
-  #areAllAt(epoch: Epoch): boolean {
+  #laggingBehind(epoch: Epoch): MemberId[] {
     const { self, topology, links } = this.#parts;
-    return localMembers(topology).every(
-      (member) => member.id === self || isAway(member) || links.epochOf(member.id) >= epoch,
+    return localMembers(topology)
+      .filter((member) => member.id !== self && !isAway(member) && links.epochOf(member.id) < epoch)
+      .map(({ id }) => id);
+  }
+
+  awaited(): PeersByPartition {
+    const { epoch } = this.#parts.topology;
+    const lagging = this.#laggingBehind(epoch);
+    return new Map(
+      [...this.#steps].map(([partition, step]) => {
+        const unverified = this.#otherReplicas(partition).filter((peer) => this.isDue(peer, partition));
+        return [
+          partition,
+          step.isFenced ? unverified : [...unverified, ...this.#unfenced(partition, step, lagging)],
+        ];
+      }),
     );
   }
 
-  #propose(change: (topology: Topology) => Topology | null): void {
-    this.#isProposing = true;
-    this.#parts.changes.proposeStep(change, () => (this.#isProposing = false));
+  /**
+   * The members that may still act on an older topology. A newcomer waits for the replicas. A draining replica waits for all
+   * `lagging` members, because a coordinator with an older topology may still send it writes.
+   */
+  #unfenced(partition: number, { move }: Step, lagging: readonly MemberId[]): readonly MemberId[] {
+    const { topology, links } = this.#parts;
+    const { since = 1 } = topology.preferenceLists[partition] ?? {};
+    return move.stage === "draining"
+      ? lagging
+      : this.#otherReplicas(partition).filter((replica) => links.epochOf(replica) < since);
   }
 
-  #isReady(partition: number, step: Step, nowMs: number): boolean {
-    const { self, topology, links, maintenance } = this.#parts;
-    const { exchanges } = maintenance();
-    const { replicas = [], since = 1 } = topology.preferenceLists[partition] ?? {};
-    const others = replicas.filter((replica) => replica !== self && !isGone(topology, replica));
-    if (step.sinceMs === null) {
-      // A leaving replica waits for all members of the region, because a coordinator with an older topology may still
-      // send it writes.
-      const isInUse =
-        step.move.stage === "draining"
-          ? this.#areAllAt(topology.epoch)
-          : others.every((replica) => links.epochOf(replica) >= since);
-      if (!isInUse) return false;
+  isDue(peer: MemberId, partition: number): boolean {
+    const step = this.#steps.get(partition);
+    if (step === undefined || step.isRemoving || !this.#otherReplicas(partition).includes(peer)) return false;
+    return !this.#parts.log.isVerifiedSince(peer, partition, step.sinceMs);
+  }
+
+  #otherReplicas(partition: number): MemberId[] {
+    const { self, topology } = this.#parts;
+    const { replicas = [] } = topology.preferenceLists[partition] ?? {};
+    return replicas.filter((replica) => replica !== self && !isGone(topology, replica));
+  }
+
+  /** Advances the work of one stage, and returns whether the partition may enter the next. */
+  #isReady(partition: number, step: Step, lagging: readonly MemberId[], nowMs: number): boolean {
+    const { self, topology, sync, handedOver } = this.#parts;
+    const { replicas = [] } = topology.preferenceLists[partition] ?? {};
+    const others = this.#otherReplicas(partition);
+    const isDraining = step.move.stage === "draining";
+    if (!step.isFenced) {
+      step.isFenced = this.#unfenced(partition, step, lagging).length === 0;
+      if (!step.isFenced) return false;
       step.sinceMs = nowMs;
-      if (step.move.stage !== "draining") for (const replica of others) exchanges.fetchFrom(replica);
+      if (!isDraining) sync.copyMetadataFrom(others);
       return false;
     }
-    const { sinceMs } = step;
-    const isEqual = others.every((replica) => exchanges.isVerifiedSince(partition, replica, sinceMs));
-    if (step.move.stage !== "draining") return isEqual;
-    if (isEqual && !step.isRemoving) {
+    const isVerified = !others.some((replica) => this.isDue(replica, partition));
+    if (!isDraining) return isVerified;
+    if (isVerified && !step.isRemoving) {
+      assert(!replicas.includes(self), "a member deletes a partition only where it is no replica");
       step.isRemoving = true;
+      handedOver.add(partition);
       this.#remove(partition, () => (step.isRemoved = true));
     }
     // Wait until all deletions have finished, so that the partitions advance together in one epoch.
     return step.isRemoved && this.#removing === 0;
-  }
-
-  /** Whether this member has handed the partition over and begun to delete it. Exchanges must then skip the partition. */
-  isEmptied(partition: number): boolean {
-    return this.#steps.get(partition)?.isRemoving ?? false;
   }
 
   #remove(partition: number, ended: () => void): void {
@@ -319,57 +366,4 @@ export class Moves extends Timer {
 
 function isAway({ state }: MemberInfo): boolean {
   return state === "left" || state === "lost";
-}
-
-/**
- * Returns the next topology, with `member` as a draining replica of those `partitions` that are not already moving. Null
- * if there are none, or if a split has changed the number of partitions from `count`.
- */
-function withLeaving(
-  topology: Topology,
-  member: MemberId,
-  partitions: ReadonlySet<number>,
-  count: number,
-): Topology | null {
-  const lists = topology.preferenceLists.map((list, partition): PreferenceList => {
-    if (!partitions.has(partition) || list.move !== undefined || list.replicas.includes(member)) return list;
-    const fallbacks = list.fallbacks.filter((id) => id !== member);
-    // Use position 0, which holds every namespace, so that all stray records are handed over.
-    return { ...list, fallbacks, move: { member, position: 0, stage: "draining" } };
-  });
-  const isChanged = lists.length === count && lists.some((list, at) => list !== topology.preferenceLists[at]);
-  return isChanged ? followedBy(topology, { preferenceLists: lists }) : null;
-}
-
-/**
- * Returns the preference lists with the moves in `moves` advanced by one stage. Skips moves that have changed
- * meanwhile, and returns null if all have.
- */
-function advanced(topology: Topology, moves: ReadonlyMap<number, Move>): readonly PreferenceList[] | null {
-  let isChanged = false;
-  const lists = topology.preferenceLists.map((list, partition) => {
-    const move = moves.get(partition);
-    const { stage, member, position } = list.move ?? {};
-    if (move === undefined || move.stage !== stage || move.member !== member || move.position !== position)
-      return list;
-    isChanged = true;
-    const next = afterStep(list, move, topology.epoch + 1);
-    const leaver = topology.members.find(({ id }) => id === next.move?.member);
-    // A lost member has nothing to hand over, so skip its `draining` stage.
-    if (next.move?.stage !== "draining" || leaver?.state !== "lost") return next;
-    return afterStep(next, next.move, topology.epoch + 1);
-  });
-  return isChanged ? lists : null;
-}
-
-function afterStep(list: PreferenceList, move: Move, epoch: number): PreferenceList {
-  const { replicas, fallbacks, since = 1 } = list;
-  if (move.stage === "copying")
-    return { replicas, fallbacks, since: epoch, move: { ...move, stage: "joint" } };
-  if (move.stage === "draining") return { replicas, fallbacks, since };
-  const arrived = { replicas: withArrived(replicas, move), fallbacks, since };
-  const replaced = replicas[move.position];
-  return replaced === undefined
-    ? arrived
-    : { ...arrived, move: { ...move, member: replaced, stage: "draining" } };
 }

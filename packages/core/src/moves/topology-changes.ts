@@ -284,6 +284,26 @@ export class TopologyChanges {
   }
 }
 
+/** Proposes the steps of one part that polls, one at a time: a step that is offered while another is in flight is dropped. */
+export class StepProposer {
+  readonly #changes: TopologyChanges;
+  #isBusy = false;
+
+  constructor(changes: TopologyChanges) {
+    this.#changes = changes;
+  }
+
+  propose(step: (topology: Topology) => Topology | null): void {
+    if (this.#isBusy) return;
+    this.#isBusy = true;
+    this.#changes.proposeStep(step, () => (this.#isBusy = false));
+  }
+
+  get isBusy(): boolean {
+    return this.#isBusy;
+  }
+}
+
 /** Drives one topology change: proposes it for each next epoch until it is decided, then waits until all connected peers use it. */
 class Proposal extends Timer implements ConditionalHandler {
   readonly #changes: TopologyChanges;

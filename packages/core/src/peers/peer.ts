@@ -27,7 +27,10 @@ export class Peer {
   readonly links: Record<Lane, PeerLink | null> = { foreground: null, bulk: null };
   /** Accepted links that await the peer's first ping. */
   readonly confirming: Record<Lane, PeerLink | null> = { foreground: null, bulk: null };
-  /** The dialer of each lane. A peer with a lower id gets only a foreground dialer, whose calls just ask it to call back. */
+  /**
+   * The dialer of each lane. Of two members, the one with the lower id opens the links. The other one has only a foreground dialer,
+   * which it uses to ask for a call back.
+   */
   readonly dialers: Record<Lane, Dialer | null> = { foreground: null, bulk: null };
   suspect = false;
   isRecovering = false;

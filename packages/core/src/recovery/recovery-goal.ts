@@ -1,167 +1,124 @@
 /**
- * Recovers data from other regions. A recovering member normally gets its data from the other replicas in its region.
- * If too many of them have lost theirs too, an acknowledged write may survive only in other regions. The member then
- * also runs exchanges with replicas there before it counts in quorums again (ADR 22).
+ * Decides with whom a recovering member has to verify each partition. First come all other replicas of its region. If too many of
+ * those have lost their data too, an acknowledged write may be left only in another region, so replicas there are needed as well.
  */
-import { Timer } from "../base/timer-wheel.ts";
+import type { PeersByPartition, SyncLog } from "../antientropy/sync-log.ts";
+import type { SyncGoal } from "../antientropy/sync-scheduler.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Region, Topology } from "../model/topology.ts";
 import { QUORUM, replicasNeeded } from "../quorum/needed.ts";
+import type { Peers } from "../replica/peers.ts";
 import { isServedIn, otherRegions } from "../ring/regions.ts";
 import { awaitedHere } from "../topology/handovers.ts";
 import { isGone } from "../topology/succession.ts";
-import {
-  Exchange,
-  type ExchangeHandler,
-  type ExchangeParts,
-  type ExchangeResult,
-} from "../antientropy/exchange.ts";
-import type { Exchanges } from "../antientropy/exchanges.ts";
-import { mostShared } from "../antientropy/tree-parts.ts";
 
-export interface RegionRecoveryParts extends ExchangeParts {
-  readonly isRecovering: () => boolean;
-  /** The exchanges with the other replicas in this member's own region. */
-  readonly exchanges: Pick<Exchanges, "isSoundSince" | "unequalSince">;
-  readonly isOutdated: () => boolean;
+export interface RecoveryGoalParts {
+  readonly self: MemberId;
+  readonly topology: Topology;
+  readonly links: Pick<Peers, "linked" | "reachable">;
+  readonly log: SyncLog;
 }
 
-/** Records that an exchange, begun at `beganMs`, left a partition in sync with a replica in another region. */
-interface Proof {
-  readonly beganMs: number;
-  /** True if the peer had lost no data itself when the exchange began. */
-  readonly isSound: boolean;
-}
+export class RecoveryGoal implements SyncGoal {
+  readonly name = "recovery";
+  readonly #parts: RecoveryGoalParts;
+  /** Only exchanges that begin after this time count. */
+  #sinceMs: number;
+  /** False during the first pass, which copies most of the data but proves nothing. */
+  #isFenced = false;
 
-const LOOK_EVERY_MS = 50;
-
-export class RegionRecovery extends Timer implements ExchangeHandler {
-  readonly #parts: RegionRecoveryParts;
-  /** Results of finished exchanges, by remote member and then by partition. */
-  readonly #proofs = new Map<MemberId, Map<number, Proof>>();
-  #sinceMs = 0;
-  /** Number of partitions in the topology when the proofs were made, to detect a split. */
-  #count = 0;
-  /** The proof that the running exchange will yield, or null if none is running. */
-  #proof: Proof | null = null;
-
-  constructor(parts: RegionRecoveryParts) {
-    super();
+  constructor(parts: RecoveryGoalParts, nowMs: number) {
     this.#parts = parts;
+    this.#sinceMs = nowMs;
   }
 
-  /** Starts the comparison with other regions, and discards all earlier proofs. */
-  start(): void {
-    const { timers } = this.#parts;
-    this.#sinceMs = timers.nowMs();
-    this.#proofs.clear();
-    timers.after(this, LOOK_EVERY_MS);
+  /** Starts the pass that counts. From now on, no earlier acknowledgement of this member can complete a write. */
+  fence(nowMs: number): void {
+    this.#sinceMs = nowMs;
+    this.#isFenced = true;
   }
 
-  /** Members of other regions that this member must still be compared with. */
-  lacking(): MemberId[] {
-    return [...new Set([...this.#lacking().values()].flat())];
-  }
-
-  override onTimer(): void {
-    const { timers, isRecovering, exchanges, hashTrees, peers } = this.#parts;
-    if (!isRecovering()) return;
-    timers.after(this, LOOK_EVERY_MS);
-    if (this.#proof !== null || this.#parts.isOutdated() || hashTrees.trees.unknown > 0) return;
-    // Finish the exchanges within this region first, so that data that survives nearby is not fetched from far away.
-    if (exchanges.unequalSince(this.#sinceMs).length > 0) return;
-    const next = mostShared(this.#lacking(), (member) => peers.linked(member));
-    if (next === null) return;
-    this.#proof = { beganMs: timers.nowMs(), isSound: peers.reachable(next.peer) };
-    new Exchange(this.#parts, next.peer, this, next.partitions).start();
-  }
-
-  onExchanged(peer: MemberId, { inSync }: ExchangeResult): void {
-    const proof = this.#proof;
-    this.#proof = null;
-    if (proof === null || proof.beganMs < this.#sinceMs) return;
-    const proofs = this.#proofs.get(peer) ?? new Map<number, Proof>();
-    this.#proofs.set(peer, proofs);
-    for (const partition of inSync) proofs.set(partition, proof);
-  }
-
-  /** Maps each partition whose data may survive only in other regions to the remote replicas still to be compared with. */
-  #lacking(): ReadonlyMap<number, readonly MemberId[]> {
-    const { topology, self } = this.#parts;
-    // A split renumbers the partitions, which invalidates earlier proofs. `Exchange` discards the results of running exchanges.
-    if (this.#count !== topology.preferenceLists.length) this.#proofs.clear();
-    this.#count = topology.preferenceLists.length;
-    const lacking = new Map<number, readonly MemberId[]>();
-    const needs = needsOf(topology, self);
-    if (needs.length === 0) return lacking;
-    for (const [partition, { replicas }] of topology.preferenceLists.entries()) {
-      if (!replicas.includes(self)) continue;
-      const left = new Set<MemberId>();
-      for (const need of needs) {
-        const here = replicas.slice(0, need.n);
-        if (!here.includes(self) || (!need.isElsewhere && this.#isWhole(partition, here))) continue;
-        for (const member of this.#leftOf(partition, need)) left.add(member);
+  awaited(): PeersByPartition {
+    const { topology, self, log } = this.#parts;
+    const awaited = log.unverifiedSince(this.#isFenced ? this.#sinceMs : Infinity);
+    // Other regions come last, so that nothing crosses between regions that this one still has.
+    if (!this.#isFenced || [...awaited.values()].some((peers) => peers.length > 0)) return awaited;
+    for (const need of needsOf(topology, self))
+      for (const [partition, { replicas }] of topology.preferenceLists.entries()) {
+        const left = this.#leftOf(partition, replicas.slice(0, need.n), need);
+        if (left.length > 0) awaited.set(partition, [...(awaited.get(partition) ?? []), ...left]);
       }
-      if (left.size > 0) lacking.set(partition, [...left]);
-    }
-    return lacking;
+    return awaited;
   }
 
-  /** Whether every write quorum of `replicas` includes one that has lost nothing and that this member is in sync with. */
-  #isWhole(partition: number, replicas: readonly MemberId[]): boolean {
-    const { exchanges } = this.#parts;
-    const sound = replicas.filter((replica) =>
-      exchanges.isSoundSince(partition, replica, this.#sinceMs),
-    ).length;
-    return sound > replicas.length - replicasNeeded(QUORUM, replicas.length);
+  isDue(peer: MemberId, partition: number): boolean {
+    return this.#isFenced || !this.#parts.log.isVerifiedSince(peer, partition, this.#sinceMs);
+  }
+
+  /** Whether some partition had no intact replica in this region to recover from, so that keys may be missing. */
+  get isLossy(): boolean {
+    const { topology, self } = this.#parts;
+    return topology.preferenceLists.some(
+      ({ replicas }, partition) => replicas.includes(self) && this.#intactAmong(replicas, partition) === 0,
+    );
+  }
+
+  #intactAmong(replicas: readonly MemberId[], partition: number): number {
+    return replicas.filter((replica) => this.#parts.log.isIntactSince(replica, partition, this.#sinceMs))
+      .length;
   }
 
   /**
-   * The remote replicas still to be compared with for a partition. A majority of intact replicas in one region is
-   * enough, unless `isLast` is set. Failing that, all replicas in all regions are needed, whatever they have lost.
+   * The members with which a partition still has to be verified for one need. An intact majority of any one other region is
+   * enough. Without one, all replicas of all regions are needed, whatever they have lost.
    */
-  #leftOf(partition: number, { n, regions, isLast }: Need): readonly MemberId[] {
-    const { topology, peers } = this.#parts;
-    const proofOf = (replica: MemberId): Proof | null => this.#proofs.get(replica)?.get(partition) ?? null;
+  #leftOf(
+    partition: number,
+    local: readonly MemberId[],
+    { n, regions, isHandover, isLast }: Need,
+  ): readonly MemberId[] {
+    const { self, topology, links, log } = this.#parts;
+    // If every write quorum here has an intact replica, this region still has all acknowledged writes.
+    const isWhole = this.#intactAmong(local, partition) > local.length - replicasNeeded(QUORUM, local.length);
+    if (!local.includes(self) || (isWhole && !isHandover)) return [];
     const lists = regions.map(
       ({ preferenceLists }) => preferenceLists[partition]?.replicas.slice(0, n) ?? [],
     );
-    const isEnough = (replicas: readonly MemberId[]): boolean =>
-      replicas.filter((replica) => proofOf(replica)?.isSound === true).length > replicas.length / 2;
-    if (!isLast && lists.some(isEnough)) return [];
-    const lefts = lists.map((replicas) =>
-      replicas.filter((replica) => {
-        const proof = proofOf(replica);
-        // Compare again with a replica that was recovering at the time and has finished since: it may have more data now.
-        const isOpen = proof === null || (!proof.isSound && peers.reachable(replica));
-        return isOpen && !isGone(topology, replica);
-      }),
-    );
-    return lefts.find((left) => left.some((member) => peers.linked(member))) ?? lefts.flat();
+    if (!isLast && lists.some((replicas) => this.#intactAmong(replicas, partition) > replicas.length / 2))
+      return [];
+    // A replica that was recovering too at the last exchange, and is intact now, may have more data by now.
+    const hasRecovered = (replica: MemberId): boolean =>
+      links.reachable(replica) && !log.isIntactSince(replica, partition, this.#sinceMs);
+    const isOpen = (replica: MemberId): boolean =>
+      !isGone(topology, replica) &&
+      (!log.isVerifiedSince(replica, partition, this.#sinceMs) || hasRecovered(replica));
+    const open = lists.map((replicas) => replicas.filter(isOpen));
+    const remote = open.find((replicas) => replicas.some((replica) => links.linked(replica))) ?? open.flat();
+    // Such a replica of this region may make the other regions unnecessary, which matters when they cannot be reached.
+    const near = local.filter((replica) => replica !== self && hasRecovered(replica));
+    return remote.length === 0 || isHandover ? remote : [...near, ...remote];
   }
 }
 
-/** Describes data that this member must have and can get from other regions. */
+/** Data of this region that other regions have too. */
 interface Need {
-  /** Number of replicas of the data in each region. */
+  /** The data's number of replicas in each region. */
   readonly n: number;
-  /** The other regions that each hold all of the data. */
+  /** Each of these regions has all of it. */
   readonly regions: readonly Region[];
-  /** True if the replicas in this region may not have the data even when intact, so a remote comparison is always needed. */
-  readonly isElsewhere: boolean;
-  /** True if the source region is giving the data up, so that every replica there must be compared, not just a majority. */
+  /** This member has declared itself ready in a handover, so it must have data that its neighbours may still lack. */
+  readonly isHandover: boolean;
+  /** The other region is leaving, so all its replicas are needed and not only a majority. */
   readonly isLast: boolean;
 }
 
 function needsOf(topology: Topology, self: MemberId): readonly Need[] {
   const { region: here = 0, namespaces } = topology;
   const others = otherRegions(topology);
-  // If the topology lists this member as ready in a handover, it must again get all the data of the source region. The
-  // other replicas here may not have that data yet.
   const needs: Need[] = awaitedHere(topology)
     .filter(({ to, ready }) => to === here && ready.includes(self))
     .map(({ from, n, isLast }) => {
-      return { n, regions: others.filter(({ id }) => id === from), isElsewhere: true, isLast };
+      return { n, regions: others.filter(({ id }) => id === from), isHandover: true, isLast };
     });
   const known = new Set<string>();
   for (const info of namespaces) {
@@ -169,7 +126,7 @@ function needsOf(topology: Topology, self: MemberId): readonly Need[] {
     const name = `${info.n}:${regions.map(({ id }) => id).join()}`;
     if (regions.length === 0 || known.has(name) || !isServedIn(info, here)) continue;
     known.add(name);
-    needs.push({ n: info.n, regions, isElsewhere: false, isLast: false });
+    needs.push({ n: info.n, regions, isHandover: false, isLast: false });
   }
   return needs;
 }

@@ -16,7 +16,8 @@
  * acknowledgement may still complete a write. An old directory shares no data until all other members have said what
  * they have forgotten (`RestoreCheck`).
  */
-import { type RestoreCheck, heldText } from "./restore-check.ts";
+import { type SyncLog, peersIn } from "../antientropy/sync-log.ts";
+import type { SyncScheduler } from "../antientropy/sync-scheduler.ts";
 import { assert } from "../base/assert.ts";
 import { Timer } from "../base/timer-wheel.ts";
 import type { Limits } from "../config/limits.ts";
@@ -25,10 +26,13 @@ import type { PeerLinks } from "../peers/links.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Events } from "../ports/events.ts";
 import type { Topology } from "../model/topology.ts";
-import type { MintWaiter, Minter } from "../replica/minter.ts";
+import type { Minter } from "../replica/minter.ts";
+import { localMembers } from "../ring/regions.ts";
 import type { AcceptorStore } from "../storage/acceptor-store.ts";
 import type { HybridClock } from "../version/hlc.ts";
 import { clusterIdOf, judgeEmptyDirectory } from "./founding.ts";
+import { RecoveryGoal } from "./recovery-goal.ts";
+import { type RestoreCheck, heldText } from "./restore-check.ts";
 
 export interface RecoveryParts {
   readonly self: MemberId;
@@ -40,19 +44,10 @@ export interface RecoveryParts {
   readonly links: PeerLinks;
   readonly minter: Minter;
   readonly acceptors: AcceptorStore;
-  /** The members with which some shared partition has not been verified by an exchange that began since `sinceMs`. */
-  readonly unequalSince: (sinceMs: number) => readonly MemberId[];
-  /**
-   * Starts exchanges with all other replicas, each preceded by a fetch of that replica's acceptor state. `isMet` is
-   * true once all members that must learn the new directory id have learned it.
-   */
-  readonly exchange: (isMet: boolean) => void;
-  readonly restore: () => Pick<RestoreCheck, "isPending" | "held" | "unasked">;
-  /**
-   * Called when exchanges begun since `sinceMs` have verified all partitions. Rows that the callback appends are
-   * durable before the member counts in quorums.
-   */
-  readonly onCompared: (sinceMs: number) => void;
+  readonly log: SyncLog;
+  readonly sync: SyncScheduler;
+  readonly restoreCheck: RestoreCheck;
+  /** Called when the member may serve: after a recovery, or after an empty directory was accepted. */
   readonly onRecovered: () => void;
 }
 
@@ -62,7 +57,17 @@ export interface RecoveryParts {
  */
 type Phase = "none" | "empty" | "accepting" | "meeting" | "comparing" | "ending";
 
-const LOOK_EVERY_MS = 50;
+/** The phases from which each phase may be entered. */
+const COMES_AFTER: Readonly<Record<Phase, readonly Phase[]>> = {
+  none: ["accepting", "ending"],
+  empty: ["none"],
+  accepting: ["empty"],
+  meeting: ["none", "empty", "accepting"],
+  comparing: ["meeting"],
+  ending: ["comparing"],
+};
+
+const POLL_MS = 50;
 
 /**
  * Number of `redialMsMax` periods to wait for calls from unlisted members, which redial once per period. If no listed member has
@@ -70,12 +75,13 @@ const LOOK_EVERY_MS = 50;
  */
 const CALLS_AWAITED = 5;
 
-export class Recovery extends Timer implements MintWaiter {
+export class Recovery extends Timer {
   readonly #parts: RecoveryParts;
   #phase: Phase = "none";
   #why = "";
   #beganMs = 0;
-  #comparingMs = 0;
+  /** The partitions to verify. Null outside the phases `meeting` and `comparing`. */
+  #goal: RecoveryGoal | null = null;
 
   constructor(parts: RecoveryParts) {
     super();
@@ -103,8 +109,7 @@ export class Recovery extends Timer implements MintWaiter {
     const awaited = this.#waitsFor();
     const refusal = this.#refusalAmong(awaited);
     if (refusal !== "") return `${this.#why}; this member cannot recover its data while ${refusal}`;
-    const { held } = this.#parts.restore();
-    if (held > 0) return heldText(held);
+    if (this.held > 0) return heldText(this.held);
     const left = this.#namesOf(awaited);
     const waits =
       left.length === 0
@@ -113,27 +118,39 @@ export class Recovery extends Timer implements MintWaiter {
     return `${this.#why}; this member recovers its data from the other replicas and counts towards no quorum until then${waits}`;
   }
 
-  /** Starts a recovery. The directory must already have its new id. `why` is the reason shown to the operator. */
-  start(why: string): void {
-    const { events, timers, exchange } = this.#parts;
-    this.#phase = "meeting";
-    this.#why = why;
-    this.#beganMs = timers.nowMs();
-    timers.after(this, LOOK_EVERY_MS);
-    exchange(false);
-    events.event("error", "recovering", this.text, {});
+  /** Whether the directory may hold keys that the others have forgotten. The member must then share none of its data. */
+  get mayBeOutdated(): boolean {
+    return this.#parts.restoreCheck.isPending;
+  }
+
+  /** False while a stored record could not be kept: the directory belongs to no cluster yet, or may be wiped as outdated. */
+  get mayStore(): boolean {
+    return !this.isActive || !(this.isEmpty || this.mayBeOutdated);
+  }
+
+  /** The number of partitions of an outdated directory that may be the last copy of their keys. */
+  get held(): number {
+    return this.#parts.restoreCheck.held;
+  }
+
+  /** Keeps the held partitions on the operator's command, and returns their number. */
+  keepCopy(): number {
+    return this.#parts.restoreCheck.keep();
   }
 
   /**
-   * Called at startup instead of `start`. If the directory is empty, keeps the member from serving until `founding.ts`
-   * has a verdict.
+   * Called once at startup. Resumes a recovery if the stored state asks for one, with `doubt` as the reason shown to the operator.
+   * An empty directory keeps the member from serving until `founding.ts` has a verdict.
    */
-  checkDirectory(): void {
+  start(doubt = "this member had not recovered its data when it stopped"): void {
     const { links, timers, events } = this.#parts;
-    if (!links.remembered().isEmpty) return;
-    this.#phase = "empty";
-    timers.after(this, LOOK_EVERY_MS);
-    events.event("info", "directory-empty", this.text, {});
+    const { isRecovering, isEmpty } = links.remembered();
+    if (isRecovering) this.#meet(doubt);
+    else if (isEmpty) {
+      this.#enter("empty");
+      timers.after(this, POLL_MS);
+      events.event("info", "directory-empty", this.text, {});
+    }
   }
 
   /**
@@ -165,18 +182,18 @@ export class Recovery extends Timer implements MintWaiter {
     const { links, minter } = this.#parts;
     links.beginRecovery();
     // No need to wait for this save: a member that crashes before it is durable detects the data loss again.
-    minter.saveNow({ onMintable: () => undefined });
-    this.start(why);
+    minter.saveNow(() => undefined);
+    this.#meet(why);
   }
 
   override onTimer(nowMs: number): void {
     if (this.#phase === "empty") this.#judgeEmpty();
     else if (this.#phase === "meeting" || this.#phase === "comparing") this.#advance(nowMs);
-    if (this.isActive && this.#phase !== "ending") this.#parts.timers.after(this, LOOK_EVERY_MS);
+    if (this.isActive && this.#phase !== "ending") this.#parts.timers.after(this, POLL_MS);
   }
 
   /** Called when the end of the recovery is durable. The member then counts in quorums again. */
-  onMintable(): void {
+  #onEndSaved(): void {
     const { links, minter, events } = this.#parts;
     minter.beginActor();
     links.reconnect("this member has recovered its data");
@@ -192,7 +209,7 @@ export class Recovery extends Timer implements MintWaiter {
   #end(): void {
     const { links, onRecovered } = this.#parts;
     assert(links.remembered().clusterId !== 0, "a member serves only in a cluster that was founded");
-    this.#phase = "none";
+    this.#enter("none");
     onRecovered();
   }
 
@@ -202,15 +219,13 @@ export class Recovery extends Timer implements MintWaiter {
     if (verdict === "lost")
       this.begin("this member's data directory is empty, though the cluster counts on its data");
     if (verdict !== "new") return;
-    this.#phase = "accepting";
     links.acceptEmpty();
-    minter.saveNow({
-      onMintable: () => {
-        // A recovery may have begun during the save, if a peer remembered an earlier directory of this member.
-        if (this.#phase !== "accepting") return;
-        links.reconnect("this member has had no other data directory");
-        this.#end();
-      },
+    this.#enter("accepting");
+    minter.saveNow(() => {
+      // A recovery may have begun during the save, if a peer remembered an earlier directory of this member.
+      if (this.#phase !== "accepting") return;
+      links.reconnect("this member has had no other data directory");
+      this.#end();
     });
   }
 
@@ -252,25 +267,71 @@ export class Recovery extends Timer implements MintWaiter {
     return ids.map((id) => members.find((member) => member.id === id)?.name ?? id).join(", ");
   }
 
+  /** Changes the phase. The stored state, from which peers learn whether this member counts, must have been changed first. */
+  #enter(phase: Phase): void {
+    const { isRecovering, isEmpty } = this.#parts.links.remembered();
+    assert(COMES_AFTER[phase].includes(this.#phase), `recovery does not go from ${this.#phase} to ${phase}`);
+    assert(
+      isRecovering === (phase === "meeting" || phase === "comparing"),
+      "peers are told of a recovery while it runs",
+    );
+    assert(isEmpty === (phase === "empty"), "peers are told of an empty directory until it is judged");
+    this.#phase = phase;
+  }
+
+  /** Begins step 1. The directory has its new id already. */
+  #meet(why: string): void {
+    const { events, timers, sync, restoreCheck } = this.#parts;
+    restoreCheck.begin(this.isEmpty);
+    this.#enter("meeting");
+    this.#why = why;
+    this.#beganMs = timers.nowMs();
+    this.#goal = new RecoveryGoal(this.#parts, this.#beganMs);
+    this.#copyAcceptors();
+    sync.require(this.#goal);
+    timers.after(this, POLL_MS);
+    events.event("error", "recovering", this.text, {});
+  }
+
+  #copyAcceptors(): void {
+    const { topology, sync } = this.#parts;
+    sync.copyMetadataFrom(localMembers(topology).map(({ id }) => id));
+  }
+
   #advance(nowMs: number): void {
-    const { topology, limits, links, minter, acceptors, clock, exchange } = this.#parts;
+    const { topology, limits, links, restoreCheck } = this.#parts;
+    const goal = this.#goal;
+    assert(goal !== null, "a running recovery has a goal");
     if (this.#waitsFor().length > 0) return;
-    if (this.#phase === "meeting") {
-      const isAlone = !topology.members.some(({ id }) => links.reachable(id));
-      if (isAlone && nowMs - this.#beganMs < CALLS_AWAITED * limits.redialMsMax) return;
-      this.#phase = "comparing";
-      this.#comparingMs = nowMs;
-      exchange(true);
-      this.#advance(nowMs);
+    if (this.#phase === "comparing") {
+      if (!restoreCheck.isPending) this.#finish(goal);
       return;
     }
-    if (this.#parts.restore().isPending) return;
-    this.#phase = "ending";
-    this.#parts.onCompared(this.#comparingMs);
+    const isAlone = !topology.members.some(({ id }) => links.reachable(id));
+    if (isAlone && nowMs - this.#beganMs < CALLS_AWAITED * limits.redialMsMax) return;
+    this.#enter("comparing");
+    restoreCheck.onMet();
+    goal.fence(nowMs);
+    // Paxos state is copied again, because a vote of the old directory could complete a proposal until now.
+    this.#copyAcceptors();
+    this.#advance(nowMs);
+  }
+
+  #finish(goal: RecoveryGoal): void {
+    const { links, minter, acceptors, clock, sync, restoreCheck } = this.#parts;
+    assert(
+      peersIn(goal.awaited()).length === 0,
+      "a member counts again only when every partition is verified",
+    );
+    sync.release(goal);
+    this.#goal = null;
+    restoreCheck.end(goal.isLossy);
+    // The lost directory may have promised any ballot up to now.
     const floor = clock.reading();
     acceptors.floor = floor;
     links.endRecovery(floor);
-    minter.saveNow(this);
+    this.#enter("ending");
+    minter.saveNow(() => this.#onEndSaved());
   }
 
   /**
@@ -278,14 +339,15 @@ export class Recovery extends Timer implements MintWaiter {
    * waited for only until `timeoutMsMax` has passed, because by then every write that it coordinated has ended.
    */
   #waitsFor(): readonly MemberId[] {
-    const { links, limits, timers, unequalSince } = this.#parts;
-    if (this.#phase !== "meeting") {
-      const unasked = this.#parts.restore().unasked();
-      return unasked.length > 0 ? unasked : unequalSince(this.#comparingMs);
+    const { links, limits, timers, restoreCheck } = this.#parts;
+    if (this.#goal === null) return [];
+    const replicas = peersIn(this.#goal.awaited());
+    if (this.#phase === "comparing") {
+      const unasked = restoreCheck.unasked();
+      return unasked.length > 0 ? unasked : replicas;
     }
     const unmet = links.unmet();
     if (timers.nowMs() - this.#beganMs < limits.timeoutMsMax) return unmet;
-    const replicas = unequalSince(Infinity);
     return unmet.filter((member) => replicas.includes(member));
   }
 }

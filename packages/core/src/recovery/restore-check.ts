@@ -11,24 +11,34 @@
  *
  * See docs/adr/0046-keep-the-last-copy.md.
  */
+import type { SyncLog } from "../antientropy/sync-log.ts";
 import { assert } from "../base/assert.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { Timer } from "../base/timer-wheel.ts";
+import type { Calls } from "../calls/calls.ts";
+import type { Timers } from "../control/timers.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Topology } from "../model/topology.ts";
 import type { Events } from "../ports/events.ts";
+import type { Peers } from "../replica/peers.ts";
 import { RangeRemoval, type RangeRemovalParts } from "../replica/range-removal.ts";
 import { type SlotRange, partitionOfSlot, slotsOfPartition } from "../ring/placement.ts";
 import { slotOfRecordKey } from "../storage/keyspace.ts";
+import type { HybridClock } from "../version/hlc.ts";
 import type { ForgetServer } from "../forgetting/forget-server.ts";
 import type { HashTrees } from "../hashtree/hash-trees.ts";
 import { type Testimony, isKeptElsewhere } from "./last-copy.ts";
-import { OrderFetch, type OrderFetchParts } from "../forgetting/forget-history.ts";
+import { forgetHistory } from "../forgetting/forget-history.ts";
 
-export interface RestoreCheckParts extends OrderFetchParts, RangeRemovalParts {
+export interface RestoreCheckParts extends RangeRemovalParts {
   readonly self: MemberId;
   readonly topology: Topology;
+  readonly timers: Timers;
+  readonly clock: HybridClock;
   readonly events: Events;
+  readonly peers: Peers;
+  readonly calls: Calls;
+  readonly log: Pick<SyncLog, "partners">;
   readonly hashTrees: HashTrees;
   readonly forgetServer: ForgetServer;
   readonly hints: {
@@ -36,10 +46,6 @@ export interface RestoreCheckParts extends OrderFetchParts, RangeRemovalParts {
     copiedKeys(): readonly Bytes[];
     removeCopies(isKept: (storageKey: Bytes) => boolean, ended: () => void): void;
   };
-  /** The members that share a partition with this member. */
-  readonly partners: () => readonly MemberId[];
-  /** The directory was empty when the member started. */
-  readonly isNewDirectory: boolean;
 }
 
 /**
@@ -48,7 +54,7 @@ export interface RestoreCheckParts extends OrderFetchParts, RangeRemovalParts {
  */
 type Phase = "idle" | "checking" | "removing" | "current";
 
-const LOOK_EVERY_MS = 50;
+const POLL_MS = 50;
 /** Interval at which peers are asked again while partitions are held. A peer may have restarted with a newer directory. */
 const ASK_AGAIN_MS = 1_000;
 
@@ -58,11 +64,8 @@ export class RestoreCheck extends Timer {
   /** Each peer's answer, with the `session` of the process that gave it: after a restart the peer may have another directory. */
   readonly #heard = new Map<MemberId, Testimony & { readonly session: number; readonly atMs: number }>();
   readonly #asking = new Set<MemberId>();
-  /**
-   * True if the directory was empty when this process started, until its first recovery ends. Data that was copied from
-   * peers since the start cannot be outdated.
-   */
-  #isFresh: boolean;
+  /** True if the directory was empty when the recovery began. Data that is copied from peers since cannot be outdated. */
+  #isFresh = false;
   /**
    * Whether to wait also for disconnected members that share no partition with this one. Cleared when the recovery has
    * met them or has stopped waiting for them.
@@ -74,7 +77,6 @@ export class RestoreCheck extends Timer {
   constructor(parts: RestoreCheckParts) {
     super();
     this.#parts = parts;
-    this.#isFresh = parts.isNewDirectory;
   }
 
   /**
@@ -91,22 +93,27 @@ export class RestoreCheck extends Timer {
     return this.#held.length;
   }
 
-  /** Called when a recovery begins (`isMet` is false), and again when it has met all members that it waits for. */
-  recover(isMet: boolean): void {
-    this.#awaitsAll = !isMet;
-    if (isMet) return;
+  /** Called when a recovery begins. */
+  begin(isEmpty: boolean): void {
+    assert(this.#phase === "idle", "one recovery runs at a time");
+    this.#isFresh = isEmpty;
+    this.#awaitsAll = true;
     this.#phase = "checking";
     this.#heard.clear();
     this.#beganClock = this.#parts.clock.reading();
-    this.#parts.timers.after(this, LOOK_EVERY_MS);
+    this.#parts.timers.after(this, POLL_MS);
+  }
+
+  /** Called when the recovery has met all members that it waits for. */
+  onMet(): void {
+    this.#awaitsAll = false;
   }
 
   /** Members whose answer the recovery still needs. */
   unasked(): MemberId[] {
-    const { peers, partners } = this.#parts;
-    const near = new Set(partners());
+    const { peers, log } = this.#parts;
     const isAwaited = (id: MemberId): boolean =>
-      near.has(id) || (!this.#isFresh && (this.#awaitsAll || peers.linked(id)));
+      log.partners.has(id) || (!this.#isFresh && (this.#awaitsAll || peers.linked(id)));
     return this.#others().filter((id) => !this.#heard.has(id) && isAwaited(id));
   }
 
@@ -138,13 +145,12 @@ export class RestoreCheck extends Timer {
     );
     forgetServer.save(() => undefined, true);
     this.#phase = "idle";
-    this.#isFresh = false;
     timers.cancel(this);
   }
 
   override onTimer(nowMs: number): void {
     const { timers, peers } = this.#parts;
-    timers.after(this, LOOK_EVERY_MS);
+    timers.after(this, POLL_MS);
     for (const id of this.#others()) {
       const heardMs = this.#heard.get(id)?.atMs;
       const isDue = heardMs === undefined || (this.held > 0 && nowMs - heardMs >= ASK_AGAIN_MS);
@@ -161,16 +167,16 @@ export class RestoreCheck extends Timer {
   }
 
   #ask(peer: MemberId): void {
-    const { peers, timers } = this.#parts;
+    const { peers, timers, calls } = this.#parts;
     const asked = { isIntact: peers.reachable(peer), session: peers.session(peer) };
     this.#asking.add(peer);
-    new OrderFetch(this.#parts, peer, (_code, clocks) => {
+    calls.call(peer, forgetHistory, {}, ({ reply: clocks }) => {
       this.#asking.delete(peer);
       if (clocks === null || this.#phase === "idle") return;
       this.#heard.set(peer, { ...asked, clocks, atMs: timers.nowMs() });
       if (this.#phase === "current") this.#phase = "checking";
       this.#decide();
-    }).start();
+    });
   }
 
   #decide(): void {

@@ -115,11 +115,11 @@ export class Minter extends Timer implements StorageHandler {
     this.#raise();
   }
 
-  /** Persists the current `Remembered` state, and calls `waiter` when it is on disk. */
-  saveNow(waiter: MintWaiter): void {
+  /** Persists the current `Remembered` state, and calls `saved` when it is on disk. */
+  saveNow(saved: () => void): void {
     // A save in flight holds older state, so wait for it and then start another.
-    if (this.#raising.length === 0) this.wait(waiter);
-    else this.#waiters.push({ onMintable: () => this.saveNow(waiter) });
+    if (this.#raising.length === 0) this.wait({ onMintable: saved });
+    else this.#waiters.push({ onMintable: () => this.saveNow(saved) });
   }
 
   /**

@@ -11,7 +11,7 @@ import type { MemberId } from "../model/member.ts";
 import { HLC_TICKS, type HybridClock } from "../version/hlc.ts";
 import type { Ballot } from "../paxos/ballot.ts";
 import type { ConditionalOutcome } from "../wire/conditional.ts";
-import type { ConflictCursor, ConflictRow, PreparedReply } from "../wire/messages.ts";
+import type { PreparedReply } from "../wire/messages.ts";
 import type { RemoteReceipt } from "../wire/receipt.ts";
 
 /** Dependencies that every operation needs. */
@@ -90,17 +90,12 @@ export abstract class Operation<Parts extends OperationParts> extends Timer {
     // Ignored unless the operation asks for scan pages.
   }
 
-  onConflictsPage(
-    _peer: MemberId,
-    _code: OutcomeCode,
-    _rows: readonly ConflictRow[],
-    _through: ConflictCursor | null,
-  ): void {
-    // Ignored unless the operation reads a peer's conflict ledger.
+  onCallReply(_peer: MemberId, _code: OutcomeCode, _body: Bytes): void {
+    // Ignored unless the operation is a background call.
   }
 
-  onTreeReply(_peer: MemberId, _code: OutcomeCode, _next: Bytes, _bytes: Bytes): void {
-    // Ignored unless the operation sends a request that gets a tree reply.
+  onRegionReplicated(_peer: MemberId, _code: OutcomeCode, _atMajority: boolean): void {
+    // Ignored unless the operation delivers a record to another region.
   }
 
   onPrepared(_peer: MemberId, _code: OutcomeCode, _reply: PreparedReply): void {

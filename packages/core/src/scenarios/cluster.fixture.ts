@@ -16,7 +16,7 @@ import type {
   PutResult,
   ReadRepair,
 } from "../coordinator/request/request.ts";
-import type { MemberId } from "../model/member.ts";
+import type { MemberId, MemberInfo } from "../model/member.ts";
 import type { ConflictPolicy } from "../model/namespace.ts";
 import type { Topology } from "../model/topology.ts";
 import type { Events } from "../ports/events.ts";
@@ -25,6 +25,9 @@ import { QUORUM } from "../quorum/needed.ts";
 import { HeldStorage, flipped } from "../storage/held-storage.fixture.ts";
 import { isRecordKey } from "../storage/keyspace.ts";
 import { formTopology } from "../ring/form-topology.ts";
+import { topologyText } from "../ring/topology-text.ts";
+import { saveLatestTopologyText } from "../storage/metadata-store.ts";
+import type { TopologyRequest } from "../topology/topology-request.ts";
 import { bootMember } from "../member/boot.ts";
 import type { Member } from "../member/member.ts";
 import { TestWriter } from "../wire/wire.fixture.ts";
@@ -138,17 +141,9 @@ export class TestCluster {
     const formed = formTopology(
       {
         cluster: "test",
-        members: Array.from({ length: count }, (_, i) => ({
-          id: i + 1,
-          name: `member-${i + 1}`,
-          host: `host-${i + 1}`,
-          zone: `zone-${i + 1}`,
-          region: regions === 1 ? "local" : regionOf(i),
-          weight: 1,
-          peer: { host: "127.0.0.1", port: 7601 + i },
-          resp: { host: "127.0.0.1", port: 7401 + i },
-          http: { host: "127.0.0.1", port: 7501 + i },
-        })),
+        members: Array.from({ length: count }, (_, i) =>
+          memberInfo(i + 1, regions === 1 ? "local" : regionOf(i)),
+        ),
         namespaces: [{ name: "default", policy, n: 3 }],
         partitions: 16,
         fallbacksMax: limits.fallbacksMax ?? 0,
@@ -167,6 +162,25 @@ export class TestCluster {
     do this.run(10);
     while (this.at(1).member?.found() !== "");
     this.run(500);
+  }
+
+  /** Asks a member for a change of the topology, and returns the code and text of its answer. */
+  change(at: MemberId, request: TopologyRequest): string {
+    const answer: Answer<string> = { result: null };
+    this.at(at).member?.changeMembers(request, 2_000, (code, text) => (answer.result = `${code} ${text}`));
+    return this.wait(answer);
+  }
+
+  /** Adds a member and starts it with the current topology, like `kvorum start --join`. */
+  join(region: string): string {
+    const member = new TestMember(this.members.length + 1, this);
+    const { id: _, ...wish } = memberInfo(member.id, region);
+    this.members.push(member);
+    const answer = this.change(1, { kind: "add", wish, replaces: null });
+    const text = topologyText(this.at(1).member?.topology.current ?? this.topology);
+    saveLatestTopologyText(member.storage, text, { onStored: () => member.boot(), onRows: () => undefined });
+    this.pump();
+    return answer;
   }
 
   at(id: MemberId): TestMember {
@@ -381,6 +395,12 @@ export class TestCluster {
     owner.member?.onLinkUp(near.link, peer, lane);
     other.member.onLinkUp(far.link, 0, null);
   }
+}
+
+function memberInfo(id: MemberId, region: string): MemberInfo {
+  const at = (port: number) => ({ host: "127.0.0.1", port: port + id });
+  const place = { host: `host-${id}`, zone: `zone-${id}`, region };
+  return { id, name: `member-${id}`, ...place, weight: 1, peer: at(7600), resp: at(7400), http: at(7500) };
 }
 
 function pair(a: MemberId, b: MemberId): string {

@@ -193,7 +193,8 @@ describe("while hints bring a member what it has missed", () => {
       .maintenance.exchanges.find((each) => each.peer === peer);
 
   test("nobody compares what it holds with the others; they do with each other", () => {
-    const cluster = returned();
+    // Member 3 knows of the hints only once they queue up there, after 300 ms. With this period its first turn comes later.
+    const cluster = returned({ exchangeEveryMs: 2_000 });
     const before = partner(cluster, 1, 3)?.exchanges;
     cluster.run(5_000);
     expect(hintsFor3(cluster)).toBeGreaterThan(2 * 8);

@@ -127,7 +127,7 @@ describe("while no replica can be reached", () => {
     expect([d, e].map((holder) => copiesAt(cluster, holder))).toEqual([0, 0]);
   });
 
-  it("row 3: what a fallback mints after a delivery claims nothing of what it minted before", () => {
+  it("what a fallback mints after a delivery claims nothing of what it minted before", () => {
     const cluster = sloppy(6);
     const { replicas, fallbacks } = placeOf(cluster);
     const [a = 0, b = 0, c = 0] = replicas;
@@ -149,7 +149,7 @@ describe("while no replica can be reached", () => {
 });
 
 describe("a fallback", () => {
-  it("row 19: past its cap refuses, and is not counted", () => {
+  it("past its cap refuses, and is not counted", () => {
     const cluster = sloppy(4, { hintsMax: 0 });
     const { replicas, fallbacks } = placeOf(cluster);
     const [a = 0, , c = 0] = replicas;
@@ -195,7 +195,7 @@ describe("a fallback", () => {
   });
 });
 
-describe("row 17: a hint for a member that is no replica any more", () => {
+describe("a hint for a member that is no replica any more", () => {
   it("goes to all replicas at the next start of its holder", () => {
     const cluster = sloppy(6);
     const { replicas, fallbacks } = placeOf(cluster);

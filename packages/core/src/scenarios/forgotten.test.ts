@@ -1,5 +1,6 @@
 /** Tests a member restored from a copy that may be older than tombstones which the others have since removed. */
 import { expect, test } from "vitest";
+import { encode } from "../calls/codec.ts";
 import { ForgetClocks } from "../forgetting/forget-clocks.ts";
 import { latin1Decode } from "../base/utf8.ts";
 import { metadataKey } from "../storage/keyspace.ts";
@@ -13,7 +14,7 @@ test("a member that recovers keeps what it has until it knows what it was told t
   const clocks = new ForgetClocks();
   clocks.noteAnswered(1, 1_000_000);
   clocks.noteOrder(0, 1, 1_000_000);
-  for (const { storage } of cluster.members) storage.rows.set(FORGOTTEN, clocks.encode());
+  for (const { storage } of cluster.members) storage.rows.set(FORGOTTEN, encode(ForgetClocks.codec, clocks));
   cluster.restart(1, 2);
   cluster.isolate(3);
   expect(cluster.set(3, key, "only here", { w: 1 }).code).toBe("OK");
@@ -44,7 +45,7 @@ test.each([1, 3])(
     const key = keyAt(cluster, 3);
     const order = new ForgetClocks();
     order.noteOrder(0, 1, 1_000_000);
-    cluster.at(2).storage.rows.set(FORGOTTEN, order.encode());
+    cluster.at(2).storage.rows.set(FORGOTTEN, encode(ForgetClocks.codec, order));
     cluster.at(id).storage.rows.set(FORGOTTEN, new Uint8Array(3));
     cluster.restart(1, 2);
     cluster.isolate(3);

@@ -159,7 +159,7 @@ describe("with members away", () => {
 });
 
 describe("counterexamples in a cluster", () => {
-  it("row 1: a SET by a member that crashed between minting and its own fsync erases nothing acknowledged", () => {
+  it("a SET by a member that crashed between minting and its own fsync erases nothing acknowledged", () => {
     const cluster = new TestCluster(3);
     const key = keyAt(cluster, 1);
     cluster.at(1).storage.held = true;
@@ -173,7 +173,7 @@ describe("counterexamples in a cluster", () => {
     expect(cluster.values(1, key, ALL)).toEqual(["acknowledged", "blind"]);
   });
 
-  it("row 22: a replica back from a restart does not turn plain SETs and DELs into siblings", () => {
+  it("a replica back from a restart does not turn plain SETs and DELs into siblings", () => {
     const cluster = new TestCluster(3);
     const key = keyAt(cluster, 1);
     cluster.set(1, key, "v1", { w: ALL });
@@ -228,7 +228,7 @@ describe("counterexamples in a cluster", () => {
     expect(cluster.at(1).member?.status().counters.corruptRecords).toBe(1);
   });
 
-  it("row 24: a reader whose clock is ahead sees nothing expire that others would revive", () => {
+  it("a reader whose clock is ahead sees nothing expire that others would revive", () => {
     const cluster = new TestCluster(3);
     const key = keyAt(cluster, 1);
     const nowMs = cluster.at(1).member?.nowMs() ?? 0;

@@ -1,30 +1,24 @@
 /** Formats messages between members as lines of text, for the transcripts. */
-import { RECORDS } from "../antientropy/tree-parts.ts";
+import { unreachable } from "../base/assert.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { latin1Decode } from "../base/utf8.ts";
+import type { CallFormat } from "../calls/call.ts";
+import { decode } from "../calls/codec.ts";
+import { ForgetClocks } from "../forgetting/forget-clocks.ts";
+import { CALLS } from "../member/call-list.ts";
 import type { MemberId } from "../model/member.ts";
 import { type Ballot, isBallot } from "../paxos/ballot.ts";
-import { keyOfRecordKey } from "../storage/keyspace.ts";
+import { isAcceptorKey, isSoundRecordKey, keyOfRecordKey } from "../storage/keyspace.ts";
 import { isHeadOnly, versionsOf } from "../version/record.ts";
 import { FrameParser } from "../wire/frame-parser.ts";
 import { MessageDecoder } from "../wire/message-decoder.ts";
 import type { LinkHandler } from "../wire/link-handler.ts";
-import { ANY_REPLICA, type Hello, type MessageHandler, WRITE_DELETE } from "../wire/messages.ts";
+import { type Hello, type MessageHandler, WRITE_DELETE } from "../wire/messages.ts";
 import { readScanRows } from "../wire/scan-rows.ts";
 
 const FRAME_BYTES_MAX = 2 ** 24;
-/** Names of the TREE message levels, indexed by the numbers in `antientropy/tree-parts.ts`. */
-const TREE_LEVELS = [
-  "partition sums",
-  "slot sums",
-  "leaf sums",
-  "leaf rows",
-  "acceptor rows",
-  "records",
-  "what can be forgotten",
-  "an order to forget",
-  "last order to forget",
-];
+/** Fields of calls that only position a page or guard against splits. */
+const UNTOLD_FIELDS = ["from", "next", "partitionCount", "liveKeys"];
 
 /**
  * Formats a record: `a | b` for siblings, `(deleted)` for a tombstone, `(nothing)` for no record, `(head)` if values were left out.
@@ -46,16 +40,21 @@ type Texts = {
 export class MessageText {
   /** Whether to print handshake messages too. */
   showsLinks = false;
+  /** If set, receives the lines of background calls in place of `print`, with the member that made the call. */
+  onCallLine: ((caller: MemberId, line: string) => void) | null = null;
   readonly #print: (line: string) => void;
   readonly #decoder: MessageDecoder;
   readonly #ballots: string[] = [];
+  /** The call behind each request id that a member has used. */
+  readonly #calls = new Map<string, CallFormat<unknown, unknown>>();
+  readonly #clocks: number[] = [];
   #from = 0;
   #to = 0;
 
   constructor(print: (line: string) => void) {
     this.#print = print;
     const texts = Object.entries<(...told: never[]) => string>(this.#texts);
-    const handler = texts.map(([name, text]) => [name, (...told: never[]) => this.#say(text(...told))]);
+    const handler = texts.map(([name, text]) => [name, (...told: never[]) => this.#say(text(...told), name)]);
     this.#decoder = new MessageDecoder(Object.fromEntries(handler) as MessageHandler);
   }
 
@@ -77,8 +76,31 @@ export class MessageText {
     return `b${this.#ballots.indexOf(name) + 1} of ${ballot.member}`;
   }
 
-  #say(text: string): void {
-    this.#print(`${this.#from} -> ${this.#to}  ${text}`);
+  /** Shows a call's fields. Long lists are counted, and clocks are numbered as they appear: `c1` is the first. */
+  #fields(value: unknown, name = ""): string {
+    if (typeof value === "number" && value > 2 ** 32) {
+      if (!this.#clocks.includes(value)) this.#clocks.push(value);
+      return `c${this.#clocks.indexOf(value) + 1}`;
+    }
+    if (value instanceof ForgetClocks) return value.latestOrder(0) === 0 ? "no orders" : "orders";
+    if (value instanceof Uint8Array) {
+      if (name === "heads") return rowsText(value);
+      return isSoundRecordKey(value) || isAcceptorKey(value) ? keyText(value) : `${value.length} bytes`;
+    }
+    if (Array.isArray(value))
+      return name === "sums" || value.length > 3
+        ? `[${value.length}x]`
+        : `[${value.map((each) => this.#fields(each)).join(", ")}]`;
+    if (typeof value !== "object" || value === null) return String(value);
+    const shown = Object.entries(value).filter(([field]) => !UNTOLD_FIELDS.includes(field));
+    const text = shown.map(([field, each]) => `${field}=${this.#fields(each, field)}`).join(" ");
+    return name === "" ? text : `{${text}}`;
+  }
+
+  #say(text: string, handler = ""): void {
+    const line = `${this.#from} -> ${this.#to}  ${text}`;
+    if (this.onCallLine === null || !handler.startsWith("onCall")) this.#print(line);
+    else this.onCallLine(handler === "onCall" ? this.#from : this.#to, line);
   }
 
   #link(): LinkHandler {
@@ -103,11 +125,12 @@ export class MessageText {
   readonly #texts: Texts = {
     onReplicate: (_peer, _id, _deadline, _fsync, overwrite, key, record) =>
       `REPLICATE ${keyText(key)} = ${recordText(record)}${overwrite ? ", overwrite" : ""}`,
-    onHint: (_peer, _id, _deadline, _fsync, _overwrite, target, key, record) => {
-      const elsewhere = target === ANY_REPLICA ? "for your region" : `for ${target}`;
-      const whose = target === this.#to ? "that you missed" : elsewhere;
-      return `HINT ${whose}: ${keyText(key)} = ${recordText(record)}`;
-    },
+    onHint: (_peer, _id, _deadline, _fsync, _overwrite, target, key, record) =>
+      `HINT ${target === this.#to ? "that you missed" : `for ${target}`}: ${keyText(key)} = ${recordText(record)}`,
+    onRegionReplicate: (_peer, _id, _deadline, priority, key, record) =>
+      `REGION_REPLICATE ${keyText(key)} = ${recordText(record)}, ${priority}`,
+    onRegionReplicated: (_peer, _id, code, atMajority) =>
+      `REGION_REPLICATED ${code}${atMajority ? ", at a majority" : ""}`,
     onReplicated: (_peer, _id, code, fsynced, isSibling, claims) => {
       const rest = isSibling
         ? ", holds what the write does not cover"
@@ -116,8 +139,8 @@ export class MessageText {
           : "";
       return `REPLICATED ${code}${fsynced ? " fsynced" : ""}${rest}`;
     },
-    onKeep: (_peer, _id, _deadline, target, key) =>
-      `KEEP ${keyText(key)} for ${target === ANY_REPLICA ? "the other regions" : target}`,
+    onKeepHint: (_peer, target, key) => `KEEP_HINT ${keyText(key)} for ${target}`,
+    onKeepForRegions: (_peer, _id, _deadline, _isAwaited, key) => `KEEP_FOR_REGIONS ${keyText(key)}`,
     onProbe: () => "PROBE",
     onProbed: () => "PROBED",
     onRead: (_peer, _id, _deadline, headOnly, _latest, key) =>
@@ -135,13 +158,16 @@ export class MessageText {
     onScan: (_peer, _id, _deadline, _namespace, rows) => `SCAN at most ${rows} rows`,
     onScanned: (_peer, _id, code, next, rows) =>
       `SCANNED ${code}: ${rowsText(rows)}${next.length === 0 ? ", the range is done" : ", there is more"}`,
-    onConflicts: (_peer, _id, _deadline, query) => `CONFLICTS at most ${query.count}`,
-    onConflictsPage: (_peer, _id, code, rows) => `CONFLICTS_PAGE ${code}, ${rows.length} entries`,
-    onTree: (_peer, _id, _deadline, level, ids) =>
-      level === RECORDS
-        ? `TREE records of slots ${ids.join(" to ")}`
-        : `TREE ${TREE_LEVELS[level]} of ${ids.length}`,
-    onTreeReply: (_peer, _id, code, _next, bytes) => `TREE_REPLY ${code}, ${bytes.length} bytes`,
+    onCall: (peer, id, _deadline, number, body) => {
+      const call: CallFormat<unknown, unknown> =
+        CALLS.find((each) => each.number === number) ?? unreachable("no such call");
+      this.#calls.set(`${peer}/${id}`, call);
+      return `${call.name} ${this.#fields(decode(call.request, body))}`.trimEnd();
+    },
+    onCallReply: (_peer, id, code, body) => {
+      const call = this.#calls.get(`${this.#to}/${id}`) ?? unreachable("no such call");
+      return `${call.name} ${code} ${code === "OK" ? this.#fields(decode(call.reply, body)) : ""}`.trimEnd();
+    },
     onPrepare: (_peer, _id, _deadline, ballot, key) =>
       `PREPARE ${keyText(key)}${isBallot(ballot) ? `, ballot ${this.#ballot(ballot)}` : ", no ballot"}`,
     onPrepared: (_peer, _id, code, { promised, unfinished, same, committed }) => {

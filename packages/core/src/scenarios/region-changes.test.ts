@@ -1,18 +1,11 @@
 /** Tests adding and removing regions while the cluster serves requests. */
 import { expect, test } from "vitest";
-import type { TopologyRequest } from "../topology/topology-request.ts";
-import { type Answer, TestCluster } from "./cluster.fixture.ts";
+import { TestCluster } from "./cluster.fixture.ts";
 import { increment } from "./conditional.fixture.ts";
 
-function ask(cluster: TestCluster, at: number, change: TopologyRequest): string {
-  const answer: Answer<string> = { result: null };
-  cluster.at(at).member?.changeMembers(change, 2_000, (code, text) => (answer.result = `${code} ${text}`));
-  return cluster.wait(answer);
-}
-
-const add = (cluster: TestCluster, region: string) => ask(cluster, 1, { kind: "add-region", region });
+const add = (cluster: TestCluster, region: string) => cluster.change(1, { kind: "add-region", region });
 const remove = (cluster: TestCluster, at: number, region: string) =>
-  ask(cluster, at, { kind: "remove-region", region });
+  cluster.change(at, { kind: "remove-region", region });
 
 test("a region leaves, with all that it has acknowledged", () => {
   const cluster = new TestCluster(6, {}, "siblings", 2);
@@ -20,7 +13,7 @@ test("a region leaves, with all that it has acknowledged", () => {
     "INVALID region-1 decides conditional writes of default; first: kvorum namespace decides default region-2",
   );
   expect(increment(cluster, 1, "count")).toBe("OK 1");
-  expect(ask(cluster, 1, { kind: "decide", namespace: 1, region: "region-2" })).toBe("OK ");
+  expect(cluster.change(1, { kind: "decide", namespace: 1, region: "region-2" })).toBe("OK ");
   cluster.run(3_000);
   // Cut the regions apart, so that the following writes exist only in the first one.
   for (const a of [1, 2, 3]) for (const b of [4, 5, 6]) cluster.cut(a, b);
@@ -49,7 +42,7 @@ test("a region leaves without a member that is given up", () => {
   cluster.run(5_000);
   expect(cluster.at(1).member?.topology.regions?.length).toBe(2);
   expect(cluster.at(4).member?.planMoves(null)).toMatchObject({ replicas: 0 });
-  expect(ask(cluster, 2, { kind: "remove", member: 6, state: "lost" })).toBe("OK ");
+  expect(cluster.change(2, { kind: "remove", member: 6, state: "lost" })).toBe("OK ");
   cluster.run(10_000);
   expect(cluster.at(1).member?.topology.regions).toEqual([]);
   for (const member of [4, 5]) expect(cluster.at(member).fatals).toEqual(["removed"]);

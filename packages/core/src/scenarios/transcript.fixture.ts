@@ -12,6 +12,9 @@ import { QUORUM } from "../quorum/needed.ts";
 import { partitionOfSlot } from "../ring/placement.ts";
 import { fromAll } from "../ring/regions.ts";
 import { slotOf } from "../ring/slot.ts";
+import { isRecordKey } from "../storage/keyspace.ts";
+import { awaitedHere } from "../topology/handovers.ts";
+import type { TopologyRequest } from "../topology/topology-request.ts";
 import { type Answer, TestCluster } from "./cluster.fixture.ts";
 import { type Wish, propose } from "./conditional.fixture.ts";
 import { MessageText } from "./message-text.fixture.ts";
@@ -32,7 +35,12 @@ const DAY_MS = 86_400_000;
 
 export class Transcript {
   readonly #lines: string[] = [];
-  readonly #messages = new MessageText((line) => this.#say(line));
+  readonly #messages = new MessageText((line) => {
+    if (this.#followed === 0) this.#say(line);
+  });
+  /** The member whose background calls are shown instead of all messages; 0 for none. */
+  #followed = 0;
+  #epoch = 1;
   #cluster = new TestCluster(1);
   #pending: Pending[] = [];
   #context: string | null = null;
@@ -90,6 +98,26 @@ export class Transcript {
       this.#cluster.at(atOf(options)).member?.createNamespace(request, { onNamespaceCreated }, 0);
       this.#wait(`namespace ${subject}`, () => text);
     },
+    follow: ({ subject }) => {
+      this.#followed = Number(subject);
+      this.#messages.onCallLine = (caller, line) => {
+        this.#showEpoch();
+        if (caller === this.#followed) this.#say(line);
+      };
+    },
+    join: ({ subject }) =>
+      this.#say(`${this.#cluster.join(subject).trim()}, member ${this.#cluster.members.length}`),
+    "add-region": ({ subject }) => this.#change({ kind: "add-region", region: subject }),
+    decide: ({ subject }) => this.#change({ kind: "decide", namespace: 1, region: subject }),
+    weigh: ({ subject, options }) =>
+      this.#change({ kind: "weigh", member: atOf(options), weight: Number(subject) }),
+    stored: ({ subject }) => {
+      const isOfKey = (name: string): boolean => name.endsWith(subject) && isRecordKey(latin1Encode(name));
+      const holders = this.#cluster.members.filter(({ storage }) => [...storage.rows.keys()].some(isOfKey));
+      this.#say(
+        holders.length === 0 ? "on no disk" : `on the disks of ${holders.map(({ id }) => id).join(" ")}`,
+      );
+    },
     kill: ({ subject }) => this.#cluster.at(Number(subject)).kill(),
     leave: ({ subject }) => this.#cluster.at(Number(subject)).member?.leave(),
     start: ({ subject }) => {
@@ -115,7 +143,12 @@ export class Transcript {
     "sound-disk": ({ subject }) => (this.#cluster.at(Number(subject)).storage.held = false),
     stop: ({ subject }) => (this.#cluster.at(Number(subject)).isAsleep = true),
     resume: ({ subject }) => (this.#cluster.at(Number(subject)).isAsleep = false),
-    pass: ({ subject }) => this.#cluster.run(Number(subject.replace("ms", ""))),
+    pass: ({ subject }) => {
+      for (let ms = 0; ms < Number(subject.replace("ms", "")); ms += 10) {
+        this.#cluster.run(10);
+        this.#showEpoch();
+      }
+    },
     together: () => (this.#isHeld = true),
     go: () => (this.#isHeld = false),
     links: ({ subject }) => (this.#messages.showsLinks = subject === "on"),
@@ -125,6 +158,28 @@ export class Transcript {
     this.#lines.push(`  ${text}`);
   }
 
+  #change(request: TopologyRequest): void {
+    this.#say(this.#cluster.change(1, request).trim());
+    this.#showEpoch();
+  }
+
+  /** While a member is followed, shows each new topology: the moves in its region, and the handovers between regions. */
+  #showEpoch(): void {
+    const topology = this.#cluster.members[this.#followed - 1]?.member?.topology;
+    if (topology === undefined || topology.epoch === this.#epoch) return;
+    this.#epoch = topology.epoch;
+    const moves = topology.preferenceLists.flatMap(({ replicas, move }, partition) =>
+      move === undefined
+        ? []
+        : [`partition ${partition} at ${replicas.join(" ")}, member ${move.member} ${move.stage}`],
+    );
+    const handovers = awaitedHere(topology).map(
+      ({ from, to, ready }) =>
+        `region ${to} takes over from region ${from}, ready: ${ready.join(" ") || "none"}`,
+    );
+    this.#say(`epoch ${topology.epoch}: ${[...moves, ...handovers].join("; ") || "nothing under way"}`);
+  }
+
   #form(members: number, options: ReadonlyMap<string, string>): void {
     const isOn = (name: string): boolean => options.get(name) === "on";
     this.#cluster = new TestCluster(
@@ -132,6 +187,7 @@ export class Transcript {
       {
         fallbacksMax: members > 3 && !options.has("regions") ? 2 : 0,
         hintsMax: isOn("hints") ? DEFAULT_LIMITS.hintsMax : 0,
+        ...(isOn("forgetting") ? { recordAgeMsMax: 2_000 } : {}),
         exchangeEveryMs: isOn("exchanges") ? 4_000 : DAY_MS,
         // Disable the caches unless asked, so that records are read from disk and corruption is found.
         ...(isOn("cache") ? {} : { valueCacheBytesMax: 0, contextCacheEntriesMax: 1 }),

@@ -5,12 +5,16 @@ import type { Storage, StorageError, StorageHandler } from "../ports/storage.ts"
 import { type KeySpace, successorOf } from "./keyspace.ts";
 
 const PAGE_ROWS = 1_000;
+/** A paced scan runs beside clients, so its pages take less of a turn. */
+const PACED_PAGE_ROWS = 256;
 const PAGE_BYTES = 1024 * 1024;
 
 export interface RowScanHandler {
   onRow(key: Bytes, row: Bytes): void;
   /** Called once, when the scan has ended. `isWhole` is false if a read failed, so that rows may be missing. */
   onRowsRead(isWhole: boolean): void;
+  /** If present, each page is read only when this calls `read`, so that a long scan can be paced. */
+  pace?(read: () => void): void;
 }
 
 export class RowScan implements StorageHandler {
@@ -55,6 +59,8 @@ export class RowScan implements StorageHandler {
 
   #page(at: number, from: Bytes): void {
     const to = this.#spaces[at]?.to ?? from;
-    this.#storage.range(from, to, PAGE_ROWS, PAGE_BYTES, this, at);
+    const read = (rows: number): void => this.#storage.range(from, to, rows, PAGE_BYTES, this, at);
+    if (this.#handler.pace === undefined) read(PAGE_ROWS);
+    else this.#handler.pace(() => read(PACED_PAGE_ROWS));
   }
 }

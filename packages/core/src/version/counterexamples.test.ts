@@ -88,7 +88,7 @@ describe("kv679: histories that a restarted counter re-uses", () => {
 });
 
 describe("counterexamples", () => {
-  it("row 2: a corrupt record refetched from peers that lack its last write begins a new run", () => {
+  it("a corrupt record refetched from peers that lack its last write begins a new run", () => {
     const a = new Writer(1, 10);
     const first = a.overwrite(NOTHING, "first");
     const hinted = a.overwrite(first, "only in a hint");
@@ -98,7 +98,7 @@ describe("counterexamples", () => {
     expect(settle(hinted, next)).toEqual(["after the repair", "only in a hint"]);
   });
 
-  it("row 4: a replica that silently lost a version does not kill it elsewhere", () => {
+  it("a replica that silently lost a version does not kill it elsewhere", () => {
     const a = new Writer(1, 10);
     const b = new Writer(2, 20);
     const held = a.overwrite(NOTHING, "v");
@@ -107,7 +107,7 @@ describe("counterexamples", () => {
     expect(sameRecord(mergeRecords(held.record, null), held.record)).toBe(true);
   });
 
-  it("row 23: a clock below what its author saw would make merges depend on their order", () => {
+  it("a clock below what its author saw would make merges depend on their order", () => {
     const a = new Writer(1, 10);
     const seen = a.overwrite(NOTHING, "seen");
     const b = new Writer(2, 1);

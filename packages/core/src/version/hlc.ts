@@ -124,9 +124,9 @@ export class HybridClock {
   }
 
   /**
-   * Returns the ceiling to persist so that minting above `floor` can continue for `reserveMs`. A clock that is ahead of
-   * real time (as after a restart, which begins at the old ceiling) gets only `RESERVE_MS_MIN` more. It barely advances
-   * until real time catches up, and a full reserve at each restart would push it further and further ahead.
+   * Returns the next ceiling: the persisted upper bound on the clocks that this member may issue. It normally lies `reserveMs`
+   * ahead, and above `floor`. A clock that is ahead of real time gets only `RESERVE_MS_MIN` more, because a restart begins at the
+   * old ceiling, and a full reserve at each restart would push the clock further and further ahead.
    */
   nextCeiling(reserveMs: number, floor = 0): number {
     const ample = this.#physical() + Math.ceil(reserveMs) * HLC_TICKS;

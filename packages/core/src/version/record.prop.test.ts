@@ -17,7 +17,7 @@ import {
   newestLive,
   versionsOf,
 } from "./record.ts";
-import { sealRecord } from "./record-layout.ts";
+import { RECORD_FORMAT, sealRecord } from "./record-layout.ts";
 import { sameRecord } from "./reconcile.ts";
 
 function oldestFirst(a: Version, b: Version): number {
@@ -133,7 +133,10 @@ describe("corruption and hostile bytes", () => {
   });
 
   it("random bytes are refused and never throw", () => {
-    const prefix = fc.constantFrom([], [1], [1, 0], [1, 0, 0, 1, 0, 1, 0, 0], [1, 0, 0, 0, 0, 0, 0, 0]);
+    const prefix = fc.constantFrom(
+      [],
+      ...[[], [0], [0, 0, 1, 0, 1, 0, 0], [0, 0, 0, 0, 0, 0, 0]].map((rest) => [RECORD_FORMAT, ...rest]),
+    );
     const bytes = fc
       .tuple(prefix, fc.uint8Array({ maxLength: 90 }))
       .map(([start, rest]) => new Uint8Array([...start, ...rest]));

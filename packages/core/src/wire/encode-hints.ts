@@ -1,10 +1,18 @@
-/** Encoders of the hinted handoff messages, HINT and KEEP. `MessageHandler` documents the arguments. */
+/** Encoders of the messages for hinted handoff and for replication between regions. `MessageHandler` documents the arguments. */
 import type { Bytes } from "../base/bytes.ts";
 import type { MemberId } from "../model/member.ts";
 import type { LinkWriter } from "../ports/transport.ts";
 import { beginMessage, putLong, putShort, putU32, putU64, putU8 } from "./encode-pieces.ts";
 import { REPLICATE_FSYNC, REPLICATE_OVERWRITE } from "./message-flags.ts";
-import { HINT, KEEP } from "./messages.ts";
+import {
+  HINT,
+  KEEP_FOR_REGIONS,
+  KEEP_HINT,
+  REGION_PRIORITIES,
+  REGION_REPLICATE,
+  REGION_REPLICATED,
+  type RegionPriority,
+} from "./messages.ts";
 
 /** Id u32, deadline u64, flags u8, target u32, storage key (u16 length), record (u32 length). */
 export function encodeHint(
@@ -26,17 +34,54 @@ export function encodeHint(
   putLong(writer, record);
 }
 
-/** Id u32, deadline u64, target u32, storage key (u16 length). */
-export function encodeKeep(
+/** Target u32, storage key (u16 length). */
+export function encodeKeepHint(writer: LinkWriter, target: MemberId, storageKey: Bytes): void {
+  beginMessage(writer, KEEP_HINT, 6 + storageKey.length);
+  putU32(writer, target);
+  putShort(writer, storageKey);
+}
+
+/** Id u32, deadline u64, is awaited u8, storage key (u16 length). */
+export function encodeKeepForRegions(
   writer: LinkWriter,
   id: number,
   deadline: number,
-  target: MemberId,
+  isAwaited: boolean,
   storageKey: Bytes,
 ): void {
-  beginMessage(writer, KEEP, 18 + storageKey.length);
+  beginMessage(writer, KEEP_FOR_REGIONS, 15 + storageKey.length);
   putU32(writer, id);
   putU64(writer, deadline);
-  putU32(writer, target);
+  putU8(writer, isAwaited ? 1 : 0);
   putShort(writer, storageKey);
+}
+
+/** Id u32, deadline u64, priority u8, storage key (u16 length), record (u32 length). */
+export function encodeRegionReplicate(
+  writer: LinkWriter,
+  id: number,
+  deadline: number,
+  priority: RegionPriority,
+  storageKey: Bytes,
+  record: Bytes,
+): void {
+  beginMessage(writer, REGION_REPLICATE, 19 + storageKey.length + record.length);
+  putU32(writer, id);
+  putU64(writer, deadline);
+  putU8(writer, REGION_PRIORITIES.indexOf(priority));
+  putShort(writer, storageKey);
+  putLong(writer, record);
+}
+
+/** Id u32, code u8, at majority u8. */
+export function encodeRegionReplicated(
+  writer: LinkWriter,
+  id: number,
+  code: number,
+  atMajority: boolean,
+): void {
+  beginMessage(writer, REGION_REPLICATED, 6);
+  putU32(writer, id);
+  putU8(writer, code);
+  putU8(writer, atMajority ? 1 : 0);
 }

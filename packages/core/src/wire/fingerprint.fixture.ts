@@ -3,8 +3,9 @@ import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { OUTCOMES } from "../base/outcome.ts";
 import { hex } from "../base/utf8.ts";
+import { CALLS } from "../member/call-list.ts";
 import { CHANGES, CONDITIONS, EXPIRY_RULES, WANTED } from "./conditional.ts";
-import { payloadSamples, treeReplies } from "./payloads.fixture.ts";
+import { dataReplies, payloadSamples } from "./payloads.fixture.ts";
 import { encodePlain, frameOf, type PlainMessage, TestWriter } from "./wire.fixture.ts";
 
 export const read = (path: string): string => readFileSync(new URL(path, import.meta.url), "utf8");
@@ -24,7 +25,6 @@ function numbersIn(path: string, first: string): [string, number][] {
 }
 
 export const types = numbersIn("messages.ts", "HELLO");
-export const levels = numbersIn("../antientropy/tree-parts.ts", "ROOTS");
 
 export function encoded(message: PlainMessage): string {
   const writer = new TestWriter();
@@ -37,10 +37,11 @@ export function fingerprint(): string {
   const facts = [
     golden.messages.map(encoded),
     hex(frameOf(Uint8Array.of(1), 2, 3, 4, 5, 6)),
-    [types, levels, CONDITIONS, CHANGES, EXPIRY_RULES, WANTED],
+    [types, CONDITIONS, CHANGES, EXPIRY_RULES, WANTED],
     Object.entries(OUTCOMES).map(([code, { wire }]) => [code, wire]),
     payloadSamples(),
-    treeReplies(),
+    CALLS.map(({ number, request, reply }) => [number, request.layout, reply.layout]),
+    dataReplies(),
   ];
   return createHash("sha256").update(JSON.stringify(facts)).digest("hex");
 }

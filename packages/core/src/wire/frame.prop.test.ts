@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { FrameParser } from "./frame-parser.ts";
-import { FRAME_HEADER_BYTES, type FrameHeader } from "./frame.ts";
+import { FRAME_HEADER_BYTES, FRAME_VERSION, type FrameHeader } from "./frame.ts";
 import { frameOf } from "./wire.fixture.ts";
 
 interface Frame {
@@ -75,7 +75,7 @@ test("random bytes, whole or in pieces, never throw and never yield a frame", ()
       fc.array(fc.nat(), { maxLength: 5 }),
       fc.boolean(),
       (bytes, places, magic) => {
-        if (magic) bytes.set([0x4b, 0x56, 0x46, 0x31, 1, 0, 0, 0].slice(0, bytes.length));
+        if (magic) bytes.set([0x4b, 0x56, 0x46, 0x31, FRAME_VERSION, 0, 0, 0].slice(0, bytes.length));
         expect(parse(cut(bytes, places)).frames).toEqual([]);
       },
     ),

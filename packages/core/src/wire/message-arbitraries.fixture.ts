@@ -67,16 +67,6 @@ const receipt = fc.record({
   token: bytes,
 });
 
-const cursor = fc.option(fc.record({ instant: u64, member: u32, number: u32 }));
-
-const conflictQuery = fc.record({ namespace: u16, key: fc.option(bytes), count: u16, below: cursor });
-
-const conflictsPage = fc.record({
-  ...reply,
-  rows: fc.array(fc.record({ number: u32, row: bytes }), { maxLength: 20 }),
-  through: cursor,
-});
-
 const ballot = fc.record({ epoch: u32, clock: u64, member: u32 });
 const preparedReply = fc.record({
   promised: ballot,
@@ -150,7 +140,18 @@ export const anyMessage: fc.Arbitrary<PlainMessage> = fc.oneof(
     "replicated" as const,
     fc.record({ ...reply, fsynced: fc.boolean(), isSibling: fc.boolean(), uncovered: bytes }),
   ),
-  named("keep" as const, fc.record({ ...request, target: u32, storageKey: bytes })),
+  named("keepHint" as const, fc.record({ target: u32, storageKey: bytes })),
+  named("keepForRegions" as const, fc.record({ ...request, isAwaited: fc.boolean(), storageKey: bytes })),
+  named(
+    "regionReplicate" as const,
+    fc.record({
+      ...request,
+      priority: fc.constantFrom("client", "recent", "backlog"),
+      storageKey: bytes,
+      record: bytes,
+    }),
+  ),
+  named("regionReplicated" as const, fc.record({ ...reply, atMajority: fc.boolean() })),
   named("probe" as const, fc.record({ frame: u64 })),
   named("probed" as const, fc.record({ frame: u64, counts: fc.boolean(), ceiling: u64 })),
   named(
@@ -170,13 +171,8 @@ export const anyMessage: fc.Arbitrary<PlainMessage> = fc.oneof(
   named("counted" as const, fc.record({ ...reply, keys: u64 })),
   named("scan" as const, fc.record({ ...request, namespace: u16, rows: u16, slotEnd: u16, from: bytes })),
   named("scanned" as const, fc.record({ ...reply, next: bytes, rows: bytes })),
-  named(
-    "tree" as const,
-    fc.record({ ...request, level: u8, ids: fc.array(u32, { maxLength: 20 }), from: bytes }),
-  ),
-  named("treeReply" as const, fc.record({ ...reply, next: bytes, bytes })),
-  named("conflicts" as const, fc.record({ ...request, query: conflictQuery })),
-  named("conflictsPage" as const, conflictsPage),
+  named("call" as const, fc.record({ ...request, number: u8, body: bytes })),
+  named("callReply" as const, fc.record({ ...reply, body: bytes })),
   named("prepare" as const, fc.record({ ...request, ballot, storageKey: bytes, head: bytes })),
   named("prepared" as const, fc.record({ ...reply, reply: preparedReply })),
   named(

@@ -10,8 +10,6 @@ import { latin1Decode, utf8Decode } from "../base/utf8.ts";
 import { EACH_QUORUM } from "../quorum/needed.ts";
 import { decodeLinkMessage } from "./link-messages.ts";
 import {
-  CONFLICTS_HAS_CURSOR,
-  CONFLICTS_HAS_KEY,
   READ_HEAD_ONLY,
   READ_LATEST,
   REPLICATED_SIBLING,
@@ -24,15 +22,14 @@ import {
 } from "./message-flags.ts";
 import type { LinkHandler } from "./link-handler.ts";
 import {
-  CONFLICTS,
-  CONFLICTS_PAGE,
-  type ConflictCursor,
-  type ConflictRow,
   COUNT,
   COUNTED,
   FIRST_DATA_TYPE,
   HINT,
-  KEEP,
+  KEEP_FOR_REGIONS,
+  KEEP_HINT,
+  REGION_REPLICATE,
+  REGION_REPLICATED,
   MESSAGE_HEADER_BYTES,
   type MessageHandler,
   PROBE,
@@ -43,8 +40,8 @@ import {
   REPLICATED,
   SCAN,
   SCANNED,
-  TREE,
-  TREE_REPLY,
+  CALL,
+  CALL_REPLY,
   WRITE,
   WRITE_DELETE,
   WRITE_FALLBACKS,
@@ -52,6 +49,7 @@ import {
   WRITE_WANT_RECEIPT,
   WRITTEN,
 } from "./messages.ts";
+import { HANDOFF_DECODERS } from "./handoff-messages.ts";
 import { decodePaxosMessage } from "./paxos-messages.ts";
 import { readNumbers, readReceipt } from "./receipt.ts";
 
@@ -109,8 +107,11 @@ export class MessageDecoder {
         return this.#hint(link.peer);
       case REPLICATED:
         return this.#replicated(link.peer);
-      case KEEP:
-        return this.#keep(link.peer);
+      case KEEP_HINT:
+      case KEEP_FOR_REGIONS:
+      case REGION_REPLICATE:
+      case REGION_REPLICATED:
+        return HANDOFF_DECODERS[type](this.#reader, link.peer, this.#handler);
       case PROBE:
         return this.#probe(link.peer);
       case PROBED:
@@ -131,14 +132,10 @@ export class MessageDecoder {
         return this.#scan(link.peer);
       case SCANNED:
         return this.#scanned(link.peer);
-      case CONFLICTS:
-        return this.#conflicts(link.peer);
-      case CONFLICTS_PAGE:
-        return this.#conflictsPage(link.peer);
-      case TREE:
-        return this.#tree(link.peer);
-      case TREE_REPLY:
-        return this.#treeReply(link.peer);
+      case CALL:
+        return this.#call(link.peer);
+      case CALL_REPLY:
+        return this.#callReply(link.peer);
       default:
         return decodePaxosMessage(type, this.#reader, link.peer, this.#handler);
     }
@@ -184,17 +181,6 @@ export class MessageDecoder {
     const fsynced = (flags & REPLICATED_FSYNCED) !== 0;
     const isSibling = (flags & REPLICATED_SIBLING) !== 0;
     this.#handler.onReplicated(peer, id, code, fsynced, isSibling, uncovered);
-    return true;
-  }
-
-  #keep(peer: number): boolean {
-    const reader = this.#reader;
-    const id = reader.u32();
-    const deadline = reader.u64();
-    const target = reader.u32();
-    const storageKey = reader.bytes(reader.u16());
-    if (!reader.complete) return false;
-    this.#handler.onKeep(peer, id, deadline, target, storageKey);
     return true;
   }
 
@@ -313,68 +299,24 @@ export class MessageDecoder {
     return true;
   }
 
-  #tree(peer: number): boolean {
+  #call(peer: number): boolean {
     const reader = this.#reader;
     const id = reader.u32();
     const deadline = reader.u64();
-    const level = reader.u8();
-    const ids = readNumbers(reader, reader.u16(), 4);
-    const from = reader.bytes(reader.u16());
+    const number = reader.u8();
+    const body = reader.bytes(reader.u32());
     if (!reader.complete) return false;
-    this.#handler.onTree(peer, id, deadline, level, ids, from);
+    this.#handler.onCall(peer, id, deadline, number, body);
     return true;
   }
 
-  #treeReply(peer: number): boolean {
+  #callReply(peer: number): boolean {
     const reader = this.#reader;
     const id = reader.u32();
     const code = outcomeOfWire(reader.u8());
-    const next = reader.bytes(reader.u16());
-    const bytes = reader.bytes(reader.u32());
+    const body = reader.bytes(reader.u32());
     if (!reader.complete || code === null) return false;
-    this.#handler.onTreeReply(peer, id, code, next, bytes);
+    this.#handler.onCallReply(peer, id, code, body);
     return true;
-  }
-
-  #conflicts(peer: number): boolean {
-    const reader = this.#reader;
-    const id = reader.u32();
-    const deadline = reader.u64();
-    const flags = reader.u8();
-    const namespace = reader.u16();
-    const count = reader.u16();
-    const below = this.#cursor((flags & CONFLICTS_HAS_CURSOR) !== 0);
-    const bytes = reader.bytes(reader.u16());
-    const hasKey = (flags & CONFLICTS_HAS_KEY) !== 0;
-    if (!reader.complete || (flags & ~(CONFLICTS_HAS_CURSOR | CONFLICTS_HAS_KEY)) !== 0) return false;
-    if (!hasKey && bytes.length > 0) return false;
-    this.#handler.onConflicts(peer, id, deadline, { namespace, key: hasKey ? bytes : null, count, below });
-    return true;
-  }
-
-  #conflictsPage(peer: number): boolean {
-    const reader = this.#reader;
-    const id = reader.u32();
-    const code = outcomeOfWire(reader.u8());
-    const flags = reader.u8();
-    const through = this.#cursor((flags & CONFLICTS_HAS_CURSOR) !== 0);
-    const count = reader.u16();
-    const rows: ConflictRow[] = [];
-    for (let i = 0; i < count && !reader.failed; i++) {
-      const number = reader.u32();
-      rows.push({ number, row: reader.bytes(reader.u32()) });
-    }
-    if (!reader.complete || code === null || (flags & ~CONFLICTS_HAS_CURSOR) !== 0) return false;
-    this.#handler.onConflictsPage(peer, id, code, rows, through);
-    return true;
-  }
-
-  /** Reads a cursor field. An absent cursor must be all zeros, so that each message has exactly one encoding. */
-  #cursor(isThere: boolean): ConflictCursor | null {
-    const reader = this.#reader;
-    const cursor = { instant: reader.u64(), member: reader.u32(), number: reader.u32() };
-    if (isThere) return cursor;
-    if (cursor.instant !== 0 || cursor.member !== 0 || cursor.number !== 0) reader.fail();
-    return null;
   }
 }

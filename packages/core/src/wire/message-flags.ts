@@ -7,8 +7,6 @@ export const READ_HEAD_ONLY = 1;
 export const READ_LATEST = 2;
 /** Flag of WRITE, beside the `WRITE_*` flags in `messages.ts`: the message ends with a context token. */
 export const WRITE_HAS_CONTEXT = 8;
-export const CONFLICTS_HAS_CURSOR = 1;
-export const CONFLICTS_HAS_KEY = 2;
 export const PREPARED_SAME = 1;
 export const CONDITIONAL_WANT_RECEIPT = 1;
 export const CONDITIONAL_MUST_RECORD = 2;

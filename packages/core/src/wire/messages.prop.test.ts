@@ -61,7 +61,7 @@ test("random bytes never throw", () => {
 
 test("random bodies of every type never throw", () => {
   fc.assert(
-    fc.property(fc.integer({ min: 0, max: 30 }), fc.uint8Array({ maxLength: 120 }), (type, body) => {
+    fc.property(fc.integer({ min: 0, max: 63 }), fc.uint8Array({ maxLength: 120 }), (type, body) => {
       const bytes = new Uint8Array(5 + body.length);
       new DataView(bytes.buffer).setUint32(0, body.length + 1);
       bytes[4] = type;

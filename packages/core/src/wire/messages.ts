@@ -18,8 +18,8 @@ import type { Asking, ConditionalOutcome, ForwardedConditional } from "./conditi
 import type { RemoteReceipt } from "./receipt.ts";
 
 /** The protocol versions this release speaks, oldest and newest. */
-export const PROTOCOL_MIN = 3;
-export const PROTOCOL_MAX = 3;
+export const PROTOCOL_MIN = 4;
+export const PROTOCOL_MAX = 4;
 
 /** Message type numbers; never reused. Types from `FIRST_DATA_TYPE` on are accepted only after the handshake. */
 export const HELLO = 1;
@@ -43,12 +43,13 @@ export const SCAN = 24;
 export const SCANNED = 25;
 export const PROBE = 26;
 export const PROBED = 27;
-export const CONFLICTS = 32;
-export const CONFLICTS_PAGE = 33;
-export const TREE = 40;
-export const TREE_REPLY = 41;
+export const CALL = 42;
+export const CALL_REPLY = 43;
 export const HINT = 48;
-export const KEEP = 49;
+export const KEEP_HINT = 50;
+export const KEEP_FOR_REGIONS = 51;
+export const REGION_REPLICATE = 52;
+export const REGION_REPLICATED = 53;
 export const PREPARE = 56;
 export const PREPARED = 57;
 export const ACCEPT = 58;
@@ -74,8 +75,9 @@ export const WRITE_FALLBACKS = 32;
 /** Flag of ACCEPT: all other acceptors have promised this ballot, so an acceptor with corrupt state may accept it. */
 export const ACCEPT_REPAIRS = 1;
 
-/** Wildcard target. In a HINT it means all replicas in the receiver's region; in a KEEP it means all other regions. */
-export const ANY_REPLICA: MemberId = 0;
+/** How urgent a record from another region is: a client waits for it, it was written recently, or it is old backlog. */
+export const REGION_PRIORITIES = ["client", "recent", "backlog"] as const;
+export type RegionPriority = (typeof REGION_PRIORITIES)[number];
 
 /** Most former directory ids that a member remembers. If a peer knows it by an older id, the member recovers once more. */
 export const FORMER_DIRECTORIES_MAX = 32;
@@ -131,34 +133,6 @@ export interface ForwardedWrite {
   readonly wantReceipt: boolean;
 }
 
-/**
- * A position in the merged conflict ledgers of all members, ordered by instant, member and number. A page starts with
- * the newest entry below the cursor.
- */
-export interface ConflictCursor {
-  readonly instant: number;
-  readonly member: MemberId;
-  readonly number: number;
-}
-
-/** A request for one page of a conflict ledger. */
-export interface ConflictQuery {
-  /** The namespace to list; 0 for all namespaces. */
-  readonly namespace: NamespaceId;
-  /** The key to list; null for all keys. */
-  readonly key: Bytes | null;
-  /** Most entries to return. */
-  readonly count: number;
-  /** Return only entries older than this cursor; null to start at the newest entry. */
-  readonly below: ConflictCursor | null;
-}
-
-/** A conflict ledger entry in the on-disk encoding of the member that logged it. */
-export interface ConflictRow {
-  readonly number: number;
-  readonly row: Bytes;
-}
-
 /** An acceptor's reply to PREPARE: its state of the key. The byte fields are valid only during the call. */
 export interface PreparedReply {
   /** The ballot promised before this request. With CONFLICT, this is the promise that blocks the proposer. */
@@ -190,14 +164,8 @@ export interface MessageHandler {
     record: Bytes,
   ): void;
   /**
-   * Delivers a hint; answered like `onReplicate`. The meaning depends on `target`:
-   *
-   * - Another replica of the key: the receiver is a fallback, and keeps the record for `target`.
-   * - The receiver itself: the record is a write that the receiver has missed.
-   * - `ANY_REPLICA`: the record comes from another region, and the receiver passes it on to the other replicas in its
-   *   own. Then `overwrite` means that a client is waiting, and `fsync` that the write is recent rather than old
-   *   backlog. In the reply, `fsynced` means that a majority of the region's replicas has the record on disk, not only
-   *   the receiver.
+   * Delivers a record that is meant for the replica `target`, and is answered like `onReplicate`. If that is another member, the
+   * receiver is a fallback and keeps the record for it. Otherwise the record is a write that the receiver has missed.
    */
   onHint(
     peer: MemberId,
@@ -218,12 +186,24 @@ export interface MessageHandler {
     isSibling: boolean,
     claims: Bytes,
   ): void;
+  /** Sent by a coordinator that is no replica to a replica that has acknowledged its write: keep a hint for `target`. No reply. */
+  onKeepHint(peer: MemberId, target: MemberId, storageKey: Bytes): void;
   /**
-   * Sent by a coordinator that is no replica to a replica that has acknowledged its write. Asks the replica to keep a
-   * hint for `target`, or with `ANY_REPLICA` to queue the key for all other regions. Unless `id` is 0, the replica
-   * replies with WRITTEN once those regions have the write.
+   * Like `onKeepHint`, but asks the replica to queue the key for all other regions. If `isAwaited`, the replica replies with WRITTEN
+   * once those regions have the write; otherwise `id` and `deadline` are unused.
    */
-  onKeep(peer: MemberId, id: number, deadline: number, target: MemberId, storageKey: Bytes): void;
+  onKeepForRegions(peer: MemberId, id: number, deadline: number, isAwaited: boolean, storageKey: Bytes): void;
+  /** Delivers a record that another region wrote. The receiver passes it on to the other replicas in its own region. */
+  onRegionReplicate(
+    peer: MemberId,
+    id: number,
+    deadline: number,
+    priority: RegionPriority,
+    storageKey: Bytes,
+    record: Bytes,
+  ): void;
+  /** With `OK`, the receiver has the record on disk. `atMajority`: a majority of its region's replicas has it too. */
+  onRegionReplicated(peer: MemberId, id: number, code: OutcomeCode, atMajority: boolean): void;
   /** Asks for the peer's clock and checks that it responds. `frame` is a sequence number, echoed in the reply. See `Probes`. */
   onProbe(peer: MemberId, frame: number): void;
   onProbed(peer: MemberId, frame: number, counts: boolean, ceiling: number): void;
@@ -288,33 +268,10 @@ export interface MessageHandler {
   ): void;
   /** Reply to SCAN. `next` is the first storage key of the next page; empty if the range is done. For `rows` see `scan-rows.ts`. */
   onScanned(peer: MemberId, id: number, code: OutcomeCode, next: Bytes, rows: Bytes): void;
-  /** Asks for a page of the receiver's conflict ledger. `query.key` is valid only during the call. */
-  onConflicts(peer: MemberId, id: number, deadline: number, query: ConflictQuery): void;
-  /**
-   * Reply to CONFLICTS, newest entry first; the bytes are valid only during the call. The peer has examined its entries down to
-   * `through`, or all of them if that is null. A code other than OK means that the peer had no room to read or send a page.
-   */
-  onConflictsPage(
-    peer: MemberId,
-    id: number,
-    code: OutcomeCode,
-    rows: readonly ConflictRow[],
-    through: ConflictCursor | null,
-  ): void;
-  /** Asks for hash-tree sums or for the contents of a leaf: see `tree-parts.ts`. `from` is valid only during the call. */
-  onTree(
-    peer: MemberId,
-    id: number,
-    deadline: number,
-    level: number,
-    ids: readonly number[],
-    from: Bytes,
-  ): void;
-  /**
-   * Reply to TREE. `next` is where the leaf's next page begins; empty after the last page. The format of `bytes`
-   * depends on the request's level, and they are valid only during the call.
-   */
-  onTreeReply(peer: MemberId, id: number, code: OutcomeCode, next: Bytes, bytes: Bytes): void;
+  /** A background call. `number` says which, and how to read `body`: see `calls/call.ts`. */
+  onCall(peer: MemberId, id: number, deadline: number, number: number, body: Bytes): void;
+  /** The reply to a background call. `body` is empty unless `code` is `OK`. */
+  onCallReply(peer: MemberId, id: number, code: OutcomeCode, body: Bytes): void;
   /**
    * Paxos phase 1: asks the acceptor to refuse lower ballots, and to report its accepted and committed records. With
    * `NO_BALLOT` it only reports. `head` is the head of the record that the proposer knows; empty if it knows none.

@@ -3,11 +3,15 @@
  * written by the real encoder from fixed values, so it changes exactly when the format does. A new format, or a new optional part
  * of one, needs a sample here. Neighbouring fields have different values, so that swapping them changes the sample.
  */
-import { ForgetClocks } from "../forgetting/forget-clocks.ts";
-import { writeForgettable } from "../forgetting/forget-server.ts";
-import * as tree from "../antientropy/tree-parts.ts";
+import { fetchAcceptors } from "../antientropy/acceptor-fetch.ts";
+import { leafHeads } from "../antientropy/leaf-comparison.ts";
+import { fetchRecords } from "../antientropy/record-copy.ts";
+import { partitionOf } from "../antientropy/shared-partitions.ts";
+import { leafSums, partitionSums, slotSums } from "../antientropy/sum-calls.ts";
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { hex, latin1Decode, latin1Encode } from "../base/utf8.ts";
+import type { CallFormat } from "../calls/call.ts";
+import { encode } from "../calls/codec.ts";
 import type { MemberInfo } from "../model/member.ts";
 import type { NamespaceInfo } from "../model/namespace.ts";
 import type { PreferenceList, Region, Topology } from "../model/topology.ts";
@@ -18,9 +22,9 @@ import { corruptBytes } from "../replica/corrupt-bytes.ts";
 import { slotOf } from "../ring/slot.ts";
 import { topologyDigest, topologyText } from "../ring/topology-text.ts";
 import { TestCluster } from "../scenarios/cluster.fixture.ts";
-import { forge } from "../scenarios/forged-messages.fixture.ts";
+import { callFrom2, forge } from "../scenarios/forged-messages.fixture.ts";
 import { encodeConflict } from "../storage/conflict-row.ts";
-import { acceptorKey, hashOfRecordKey, recordKey } from "../storage/keyspace.ts";
+import { acceptorKey, hashOfRecordKey, recordKey, slotStart } from "../storage/keyspace.ts";
 import { AddressBook } from "../topology/address-book.ts";
 import { LiveTopology } from "../topology/live-topology.ts";
 import { contextWith } from "../version/causal-context.ts";
@@ -30,10 +34,6 @@ import { hlcOfMs } from "../version/hlc.ts";
 import { encodeRecord, headOf } from "../version/record.ts";
 import { seenOf } from "../version/seen-context.ts";
 import { encodeReplicate } from "./encode.ts";
-import { encodeTree } from "./encode-trees.ts";
-import { FrameParser } from "./frame-parser.ts";
-import { MessageDecoder } from "./message-decoder.ts";
-import { newRecorder } from "./wire.fixture.ts";
 
 /** A hybrid clock value one day before the start time of a `TestCluster`. */
 const PAST = hlcOfMs(1_700_000_000_000 - 86_400_000);
@@ -96,8 +96,6 @@ export function payloadSamples(): Record<string, string> {
     conflictOfLargeValue: hex(encodeConflict(conflict, 1)),
     corruption: hex(corruptBytes(9)),
     addresses: hex(book.all()),
-    forgettable: hex(forgettable()),
-    forgetClocks: hex(forgetClocks().encode()),
     // Each founder computes the first topology by itself, so its placement is part of the protocol too.
     firstTopology: topologyText(plain),
     laterTopology: text,
@@ -149,35 +147,11 @@ function fullTopology(plain: Topology): Required<Topology> {
   };
 }
 
-/** Encodes two claims to forget: one that the sample record no longer needs, and one that covers a live value. */
-function forgettable(): Bytes {
-  return writeForgettable(
-    [4, 1].map((member) => ({ storageKey: STORAGE_KEY, claims: claimOf(EMPTY_BYTES, dotOf(member)) })),
-  );
-}
-
-function forgetClocks(): ForgetClocks {
-  const clocks = new ForgetClocks();
-  clocks.intactEpoch = 2;
-  clocks.lastLoss = PAST;
-  clocks.hasStrays = true;
-  clocks.noteAnswered(3, PAST + 1);
-  clocks.noteOrder(4, 5, PAST + 2);
-  return clocks;
-}
-
-export interface TreeReply {
-  readonly level: number;
-  readonly code: unknown;
-  readonly bytes: unknown;
-}
-
 /**
- * Returns the replies of a real member, which holds one record, to a fixed TREE request of each level. The replies show
- * the layout of sums, rows and pages, and how records are hashed. A changed request layout shows too, since the member
- * then rejects the fixed request.
+ * Returns what a real member that holds one record answers to the calls whose replies depend on more than their declared fields:
+ * on how records are hashed and how rows are stored. Null stands for a refusal.
  */
-export function treeReplies(): TreeReply[] {
+export function dataReplies(): (string | null)[] {
   const cluster = new TestCluster(3);
   const ballot = (member: number) => ({ epoch: 1, clock: PAST + 1_000 * member, member });
   const acceptor = { promised: ballot(3), accepted: ballot(2), outcomes: sampleOutcomes(), record: RECORD };
@@ -186,35 +160,20 @@ export function treeReplies(): TreeReply[] {
   forge(cluster, (writer) => encodeReplicate(writer, 1, deadline, true, false, STORAGE_KEY, RECORD));
   cluster.run(3_000);
 
-  const partition = tree.partitionId(cluster.topology, tree.partitionOf(cluster.topology, SLOT));
-  const halves = (value: number): number[] => [Math.floor(value / 2 ** 32), value % 2 ** 32];
-  const requests: [level: number, ids: number[], from?: Bytes][] = [
-    [tree.ROOTS, [partition]],
-    [tree.SLOT_SUMS, [SLOT, SLOT + 1]],
-    [tree.LEAVES, [SLOT]],
-    [tree.ROWS, [tree.leafId(SLOT, leafOfHash(hashOfRecordKey(STORAGE_KEY)))]],
-    [tree.ACCEPTORS, [partition]],
-    [tree.RECORDS, [SLOT, SLOT]],
-    [tree.FORGETTABLE, [...halves(PAST + 5_000), ...halves(0), 0], forgettable()],
-    [tree.FORGET, halves(PAST + 5_000), forgettable()],
-    [tree.FORGOTTEN, [0]],
-    [tree.EXPIRED, halves(1_600_000_000_000), forgettable()],
+  const partitions = { partitionCount: 16, partitions: [partitionOf(cluster.topology, SLOT)] };
+  const leaf = leafOfHash(hashOfRecordKey(STORAGE_KEY));
+  const replyTo = <Request, Reply>(call: CallFormat<Request, Reply>, request: Request): string | null => {
+    const { code, body } = callFrom2(cluster, call.number, encode(call.request, request));
+    return code === "OK" ? body : null;
+  };
+  return [
+    replyTo(partitionSums, partitions),
+    replyTo(slotSums, { slots: [SLOT, SLOT + 1] }),
+    replyTo(leafSums, { slots: [SLOT] }),
+    replyTo(leafHeads, { slot: SLOT, leaf, from: STORAGE_KEY }),
+    replyTo(fetchRecords, { firstSlot: SLOT, lastSlot: SLOT, from: slotStart(SLOT) }),
+    replyTo(fetchAcceptors, { ...partitions, from: acceptorKey(STORAGE_KEY) }),
   ];
-  return requests.map(([level, ids, from = EMPTY_BYTES]) => {
-    const id = 1_000_000 + level;
-    const recorder = newRecorder();
-    const decoder = new MessageDecoder(recorder);
-    const onFrame = (chunk: Bytes, start: number, end: number) => decoder.decode(chunk, start, end, recorder);
-    cluster.onDelivery = (sender, _, bytes) => {
-      if (sender === 1) new FrameParser({ onFrame }, 1 << 20).push(bytes);
-    };
-    forge(cluster, (writer) => encodeTree(writer, id, deadline, level, ids, from));
-    cluster.run(100);
-    const { fields = {} } =
-      recorder.messages.find((each) => each.name === "treeReply" && each.fields["id"] === id) ?? {};
-    // Omit the reply to FORGOTTEN, which contains readings of the member's clock. The sample `forgetClocks` covers its format.
-    return { level, code: fields["code"], bytes: level === tree.FORGOTTEN ? "" : fields["bytes"] };
-  });
 }
 
 function sampleOutcomes(): Uint8Array {

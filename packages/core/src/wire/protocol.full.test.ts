@@ -21,17 +21,23 @@ async function fingerprintWith(file: string, find: RegExp, replace: string): Pro
 }
 
 test("a change that no member can see keeps the fingerprint", async () => {
-  expect(await fingerprintWith("antientropy/row-pages.ts", /\bout\b/g, "page")).toBe(fingerprint());
+  expect(await fingerprintWith("calls/codec.ts", /\bout\b/g, "page")).toBe(fingerprint());
 });
 
 // Each planted change keeps all field widths, so the fingerprint must detect more than a changed length.
 test.each([
   ["a flag of a message", "wire/messages.ts", /(?<=const WRITE_FSYNC = )[^;]+/, "128"],
   [
-    "the order of the lanes of sums within TREE",
-    "antientropy/tree-parts.ts",
-    /out.u32\(\(sum\[lane\]/,
-    "out.u32((sum[LANES - 1 - lane]",
+    "the order of the lanes of sums",
+    "antientropy/sum-calls.ts",
+    /of value\) out/,
+    "of value.toReversed()) out",
+  ],
+  [
+    "the order of a call's fields",
+    "forgetting/forget-calls.ts",
+    /clock: u64, waitedMs: u32/,
+    "waitedMs: u32, clock: u64",
   ],
   ["the format of records", "version/record-layout.ts", /(?<=const \w*FORMAT = )\d+/, "77"],
   ["the words of a topology", "ring/topology-text.ts", /\$\{since\}:\$\{run\}/, "${run}:${since}"],

@@ -5,31 +5,25 @@
  */
 import { writeFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { encoded, fingerprint, golden, levels, read, types } from "./fingerprint.fixture.ts";
+import { encoded, fingerprint, golden, read, types } from "./fingerprint.fixture.ts";
 import { unhex } from "./hex.fixture.ts";
 import { MessageDecoder } from "./message-decoder.ts";
 import { PROTOCOL_MAX } from "./messages.ts";
-import { treeReplies } from "./payloads.fixture.ts";
+import { dataReplies } from "./payloads.fixture.ts";
 import { newRecorder } from "./wire.fixture.ts";
 
 const write = (path: string, text: string): void => writeFileSync(new URL(path, import.meta.url), text);
 
 const recorded = JSON.parse(read("protocols.json")) as string[];
 
-test("every type of message has a vector, and so has every request within TREE", () => {
-  expect([types.length > 25, levels.length > 9]).toEqual([true, true]);
+test("every type of message has a vector", () => {
+  expect(types.length).toBeGreaterThan(25);
   const hasType = new Set(golden.messages.map((message) => unhex(encoded(message))[4]));
   expect(types.filter(([, type]) => !hasType.has(type))).toEqual([]);
-  const hasLevel = new Set(
-    golden.messages.map(({ name, fields }) => (name === "tree" ? fields["level"] : null)),
-  );
-  expect(levels.filter(([, level]) => !hasLevel.has(level))).toEqual([]);
 });
 
-test("every request within TREE has a sample that a member accepts", () => {
-  expect(treeReplies().map(({ level, code }) => [level, code])).toEqual(
-    levels.map(([, level]) => [level, "OK"]),
-  );
+test("a member accepts the sample calls, so their replies show its data", () => {
+  expect(dataReplies()).not.toContain(null);
 });
 
 test("the messages are those recorded for this protocol number; if not, run: npm run protocol", () => {

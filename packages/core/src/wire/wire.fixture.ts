@@ -2,11 +2,16 @@
 import { OUTCOMES, type OutcomeCode } from "../base/outcome.ts";
 import { hex, utf8Decode, utf8Encode } from "../base/utf8.ts";
 import type { LinkWriter } from "../ports/transport.ts";
-import { encodeConflicts, encodeConflictsPage } from "./encode-conflicts.ts";
-import { encodeHint, encodeKeep } from "./encode-hints.ts";
+import {
+  encodeHint,
+  encodeKeepForRegions,
+  encodeKeepHint,
+  encodeRegionReplicate,
+  encodeRegionReplicated,
+} from "./encode-hints.ts";
 import * as link from "./encode-link.ts";
 import * as paxos from "./encode-paxos.ts";
-import { encodeTree, encodeTreeReply } from "./encode-trees.ts";
+import { encodeCall, encodeCallReply } from "./encode-calls.ts";
 import * as data from "./encode.ts";
 import { FrameBuilder } from "./frame-builder.ts";
 import { unhex } from "./hex.fixture.ts";
@@ -91,7 +96,10 @@ const MESSAGES: Readonly<Record<string, readonly [Encoder, string]>> = {
   replicate: [data.encodeReplicate, "id deadline fsync overwrite storageKey record"],
   hint: [encodeHint, "id deadline fsync overwrite target storageKey record"],
   replicated: [data.encodeReplicated, "id code fsynced isSibling uncovered"],
-  keep: [encodeKeep, "id deadline target storageKey"],
+  keepHint: [encodeKeepHint, "target storageKey"],
+  keepForRegions: [encodeKeepForRegions, "id deadline isAwaited storageKey"],
+  regionReplicate: [encodeRegionReplicate, "id deadline priority storageKey record"],
+  regionReplicated: [encodeRegionReplicated, "id code atMajority"],
   probe: [data.encodeProbe, "frame"],
   probed: [data.encodeProbed, "frame counts ceiling"],
   read: [encodeRead, "id deadline headOnly latest storageKey"],
@@ -102,10 +110,8 @@ const MESSAGES: Readonly<Record<string, readonly [Encoder, string]>> = {
   counted: [data.encodeCounted, "id code keys"],
   scan: [data.encodeScan, "id deadline namespace rows slotEnd from"],
   scanned: [data.encodeScanned, "id code next rows"],
-  tree: [encodeTree, "id deadline level ids from"],
-  treeReply: [encodeTreeReply, "id code next bytes"],
-  conflicts: [encodeConflicts, "id deadline query"],
-  conflictsPage: [encodeConflictsPage, "id code rows through"],
+  call: [encodeCall, "id deadline number body"],
+  callReply: [encodeCallReply, "id code body"],
   prepare: [paxos.encodePrepare, "id deadline ballot storageKey head"],
   prepared: [paxos.encodePrepared, "id code reply"],
   accept: [paxos.encodeAccept, "id deadline flags storageKey proposal"],
@@ -118,7 +124,7 @@ const LINK_MESSAGES = new Set(["refuse", "addresses", "ping", "pong", "leave", "
 
 /** Names of the fields that hold bytes, written as hexadecimal in a `PlainMessage`. */
 const BYTES = new Set(
-  "storageKey record uncovered bytes key value operand token next rows row from head unfinished committed digest addresses outcomes carried".split(
+  "body storageKey record uncovered bytes key value operand token next rows row from head unfinished committed digest addresses outcomes carried".split(
     " ",
   ),
 );

@@ -57,7 +57,10 @@ export class TcpMember implements MessageHandler, PeerEvents {
   readonly onTopology = (): "other" => "other";
   readonly onPeerForgot = nothing;
   readonly onHint = nothing;
-  readonly onKeep = nothing;
+  readonly onKeepHint = nothing;
+  readonly onKeepForRegions = nothing;
+  readonly onRegionReplicate = nothing;
+  readonly onRegionReplicated = nothing;
   readonly onProbe = nothing;
   readonly onProbed = nothing;
   readonly onReplicated = nothing;
@@ -68,10 +71,8 @@ export class TcpMember implements MessageHandler, PeerEvents {
   readonly onCounted = nothing;
   readonly onScan = nothing;
   readonly onScanned = nothing;
-  readonly onTree = nothing;
-  readonly onTreeReply = nothing;
-  readonly onConflicts = nothing;
-  readonly onConflictsPage = nothing;
+  readonly onCall = nothing;
+  readonly onCallReply = nothing;
   readonly onPrepare = nothing;
   readonly onPrepared = nothing;
   readonly onAccept = nothing;

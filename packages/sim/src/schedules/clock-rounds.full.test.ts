@@ -389,7 +389,13 @@ testPlanted([
   },
   {
     bug: "nobody owes other regions the write of a coordinator that is no replica",
-    patches: [patch("coordinator/write/replication.js", "this.#askToKeep(ANY_REPLICA);", ";")],
+    patches: [
+      patch(
+        "coordinator/write/replication.js",
+        "encodeKeepForRegions(writer, 0, 0, false, this.place.storageKey);",
+        ";",
+      ),
+    ],
     run: onOneKey(setCrosses, { regions: 2 }),
   },
   {

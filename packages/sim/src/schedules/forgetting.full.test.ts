@@ -44,7 +44,7 @@ test.each(SHAPES)("nothing comes back, and nothing goes too early, while a membe
 test.each([
   {
     bug: "members are asked once",
-    patches: [patch("forgetting/forget-round.js", '"ask", "wait", "ask again", "forget"', '"ask", "forget"')],
+    patches: [patch("forgetting/forget-round.js", "const QUESTIONS = 2;", "const QUESTIONS = 1;")],
   },
   {
     bug: "members of one region are asked",

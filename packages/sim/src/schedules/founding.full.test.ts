@@ -173,8 +173,8 @@ testPlanted([
     patches: [
       patch(
         "recovery/recovery.js",
-        'this.#phase = "empty";',
-        'this.#phase = "empty"; if (this.#parts.topology.members.length === 1) this.found();',
+        'this.#enter("empty");',
+        'this.#enter("empty"); if (this.#parts.topology.members.length === 1) this.found();',
       ),
     ],
     run: loseFirstMember,

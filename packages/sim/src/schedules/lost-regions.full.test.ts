@@ -152,7 +152,7 @@ function askNew(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "a region that has lost all its disks counts before it has its data",
-    patches: [patch("recovery/recovery-goal.js", "if (needs.length === 0)", "if (true)")],
+    patches: [patch("recovery/recovery-goal.js", "of needsOf(topology, self))", "of [])")],
     run: startEmpty,
   },
   {
@@ -168,15 +168,15 @@ testPlanted([
     patches: [
       patch(
         "recovery/recovery-goal.js",
-        "return lefts.find((left)",
-        "if (lefts.some(({ length }) => length === 0)) return [];\nreturn lefts.find((left)",
+        "const remote =",
+        "if (open.some(({ length }) => length === 0)) return [];\nconst remote =",
       ),
     ],
     run: restoreTwo,
   },
   {
     bug: "what was compared with a recovering member is never compared again",
-    patches: [patch("recovery/recovery-goal.js", "(!proof.isSound && peers.reachable(replica))", "false")],
+    patches: [patch("recovery/recovery-goal.js", "|| hasRecovered(replica))", ")")],
     run: restoreTwo,
   },
   {

@@ -92,7 +92,7 @@ function joinBesideStaleReplica(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "a partition moves on before it is the same at the newcomer",
-    patches: [patch("moves/moves.js", "exchanges.isVerifiedSince(partition, replica, sinceMs)", "true")],
+    patches: [patch("moves/moves.js", "!others.some((replica) => this.isDue(replica, partition))", "true")],
     run: joinBesideStaleReplica,
   },
 ]);

@@ -202,7 +202,7 @@ testPlanted([
     bug: "the time says which replica compares with another region",
     patches: [
       patch(
-        "antientropy/region-exchanges.js",
+        "antientropy/routine-exchanges.js",
         "(this.#turns.get(region.id) ?? Math.floor(clock.readingMs() / limits.regionExchangeEveryMs)) + 1",
         "Math.floor(clock.readingMs() / limits.regionExchangeEveryMs)",
       ),

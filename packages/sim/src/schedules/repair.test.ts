@@ -44,8 +44,8 @@ testPlanted([
     patches: [
       patch(
         "hints/hint-delivery.js",
-        "target, storageKey, record);",
-        'target, storageKey, record); this.#onAnswer(receiver, "OK", true);',
+        "receiver, storageKey, record);",
+        'receiver, storageKey, record); this.#onAnswer(receiver, "OK", true);',
       ),
     ],
     run: (code) => {

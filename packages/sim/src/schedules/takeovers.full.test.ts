@@ -133,12 +133,12 @@ function bytes(text: string): Uint8Array {
 testPlanted([
   {
     bug: "a member that was ready gets its data from its neighbours alone",
-    patches: [patch("recovery/recovery-goal.js", "isElsewhere: true", "isElsewhere: false")],
+    patches: [patch("recovery/recovery-goal.js", "isHandover: true", "isHandover: false")],
     run: loseReady,
   },
   {
     bug: "a region decides before it has what the one before has acknowledged",
-    patches: [patch("moves/handover-sync.js", "if (lacking.size === 0)", "if (true)")],
+    patches: [patch("moves/handover-sync.js", "(peers) => peers.length === 0", "() => true")],
     run: lockTwice,
   },
   {

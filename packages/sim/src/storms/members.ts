@@ -123,7 +123,7 @@ class Storm {
   }
 
   /**
-   * Sometimes destroys a member permanently. Prefers the target of a partition move (its `move`), because each stage
+   * Sometimes destroys a member permanently. Prefers the target of a partition move, because each stage
    * of a move is too short to be hit by chance.
    */
   #loseForEver(): void {

@@ -3,16 +3,14 @@
  * any member's page are left for the next page, so that none is skipped.
  */
 import { type Bytes, bytesEqual } from "../../base/bytes.ts";
-import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
-import { ConflictPage, type ConflictPageHandler } from "../../ledger/conflict-page.ts";
+import type { ConflictCursor, ConflictRow } from "../../ledger/conflict-page.ts";
 import { decodeConflict } from "../../storage/conflict-row.ts";
-import { encodeConflicts } from "../../wire/encode-conflicts.ts";
-import type { ConflictCursor, ConflictRow } from "../../wire/messages.ts";
 import type { ConflictsRequest, ConflictsHandler, FoundConflict } from "../request/conflicts.ts";
 import { type CoordinatorParts, CoordinatorOperation } from "../operation/coordination.ts";
+import { listConflicts } from "./conflicts-call.ts";
 
-export class ConflictsOperation extends CoordinatorOperation implements ConflictPageHandler {
+export class ConflictsOperation extends CoordinatorOperation {
   readonly #request: ConflictsRequest;
   readonly #handler: ConflictsHandler;
   readonly #tag: number;
@@ -36,49 +34,17 @@ export class ConflictsOperation extends CoordinatorOperation implements Conflict
     const { parts } = this;
     this.register();
     parts.timers.after(this, this.#request.timeoutMs);
-    const deadline = this.deadlineClock(this.#request.timeoutMs);
-    for (const { id } of parts.topology.members) {
-      const writer = id === parts.self ? null : parts.peers.writer(id, "foreground");
-      if (id !== parts.self && writer === null) this.#unasked.push(id);
-      else this.#waiting.add(id);
-      if (writer !== null) encodeConflicts(writer, this.id, deadline, this.#request);
-    }
-    new ConflictPage(parts, this.#request, this).start();
+    for (const { id } of parts.topology.members) this.#waiting.add(id);
+    for (const { id } of parts.topology.members)
+      parts.calls.call(id, listConflicts, this.#request, ({ reply }) => {
+        if (this.#done || !this.#waiting.delete(id)) return;
+        if (reply === null || !this.#take(id, reply.rows, reply.through)) this.#unasked.push(id);
+        this.#settle();
+      });
   }
 
-  /** Receives the page of this member's own ledger. */
-  onConflictPage(rows: readonly ConflictRow[], through: ConflictCursor | null): void {
-    this.onConflictsPage(this.parts.self, "OK", rows, through);
-  }
-
-  override onConflictsPage(
-    peer: MemberId,
-    code: OutcomeCode,
-    rows: readonly ConflictRow[],
-    through: ConflictCursor | null,
-  ): void {
-    if (this.#done || !this.#waiting.has(peer)) return;
-    const { below } = this.#request;
-    const end = through === null ? null : { ...through, member: peer };
-    // Reject a page whose end is not below the requested start: the client would page forever without progress.
-    if (code !== "OK" || (end !== null && below !== null && compareCursors(end, below) >= 0)) {
-      this.#giveUp(peer);
-      return;
-    }
-    this.#waiting.delete(peer);
-    for (const { number, row } of rows.slice(0, this.#request.count)) this.#add(peer, number, row);
-    if (end !== null) this.#raise(end);
-    this.#cut();
-    this.#settle();
-  }
-
-  override onPeerDown(peer: MemberId): void {
-    this.#giveUp(peer);
-  }
-
-  /** Gives up on the peer, because its page may have been lost with the bulk link. */
-  override onBulkDown(peer: MemberId): void {
-    this.#giveUp(peer);
+  override onPeerDown(): void {
+    // The call to that peer ends by itself.
   }
 
   override onTimer(): void {
@@ -87,10 +53,15 @@ export class ConflictsOperation extends CoordinatorOperation implements Conflict
     this.#settle();
   }
 
-  #giveUp(peer: MemberId): void {
-    if (this.#done || !this.#waiting.delete(peer)) return;
-    this.#unasked.push(peer);
-    this.#settle();
+  /** Returns false for a page whose end is not below the requested start: the client would page forever without progress. */
+  #take(member: MemberId, rows: readonly ConflictRow[], through: ConflictCursor | null): boolean {
+    const { below, count } = this.#request;
+    const end = through === null ? null : { ...through, member };
+    if (end !== null && below !== null && compareCursors(end, below) >= 0) return false;
+    for (const { number, row } of rows.slice(0, count)) this.#add(member, number, row);
+    if (end !== null) this.#raise(end);
+    this.#cut();
+    return true;
   }
 
   #add(member: MemberId, number: number, row: Bytes): void {

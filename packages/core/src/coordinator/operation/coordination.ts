@@ -1,5 +1,6 @@
 /** Dependencies and counters that all coordinated operations share. */
 import type { OutcomeCode } from "../../base/outcome.ts";
+import type { Calls } from "../../calls/calls.ts";
 import type { Limits } from "../../config/limits.ts";
 import type { Budget } from "../../control/budget.ts";
 import type { ReadHedges } from "../../control/read-hedges.ts";
@@ -52,6 +53,7 @@ export interface CoordinatorParts extends OperationParts {
   readonly storage: Storage;
   readonly store: RecordStore;
   readonly peers: Peers;
+  readonly calls: Calls;
   readonly probes: Probes;
   readonly repairer: RecordRepairer;
   readonly repairs: ReadRepairer;

@@ -7,8 +7,7 @@ import { Timer } from "../../base/timer-wheel.ts";
 import type { Timers } from "../../control/timers.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Crossing } from "../../replica/region-keeper.ts";
-import { encodeKeep } from "../../wire/encode-hints.ts";
-import { ANY_REPLICA } from "../../wire/messages.ts";
+import { encodeKeepForRegions } from "../../wire/encode-hints.ts";
 import { type CoordinatorParts, CoordinatorOperation } from "../operation/coordination.ts";
 import type { Replication } from "./replication.ts";
 import type { WriteEnd, WriteHandler } from "./write-end.ts";
@@ -111,7 +110,7 @@ class RemoteCrossing extends CoordinatorOperation {
     for (const keeper of this.#keepers) {
       const writer = peers.writer(keeper, "foreground");
       if (writer === null) this.onPeerDown(keeper);
-      else encodeKeep(writer, this.id, deadline, ANY_REPLICA, place.storageKey);
+      else encodeKeepForRegions(writer, this.id, deadline, true, place.storageKey);
     }
   }
 

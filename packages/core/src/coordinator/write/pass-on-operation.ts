@@ -2,7 +2,7 @@
  * Receives a record that another region has written, and replicates it in this region like a local write. Replies to the sender
  * when a majority has the record on disk. Failing that, replies that this replica alone has it, and keeps hints for the others.
  */
-import { type Bytes, EMPTY_BYTES, copyBytes } from "../../base/bytes.ts";
+import { type Bytes, copyBytes } from "../../base/bytes.ts";
 import { OUTCOMES, type OutcomeCode } from "../../base/outcome.ts";
 import type { BudgetWaiter, WorkClass } from "../../control/budget.ts";
 import type { MemberId } from "../../model/member.ts";
@@ -11,7 +11,7 @@ import { QUORUM, replicasNeeded } from "../../quorum/needed.ts";
 import { refusalOfRecord } from "../../replica/record-refusal.ts";
 import { ReplyPath } from "../../replica/reply-path.ts";
 import { namespaceOfRecordKey, slotOfRecordKey } from "../../storage/keyspace.ts";
-import { encodeReplicated } from "../../wire/encode.ts";
+import { encodeRegionReplicated } from "../../wire/encode-hints.ts";
 import { type CoordinatorParts, CoordinatorOperation } from "../operation/coordination.ts";
 import { Commit } from "./commit.ts";
 
@@ -158,7 +158,6 @@ export class PassOnOperation extends CoordinatorOperation implements BudgetWaite
     if (this.#commit?.stop(this.id) === true) this.id = 0;
     this.retire();
     const writer = this.#path.writer("foreground");
-    if (writer !== null)
-      encodeReplicated(writer, this.#path.id, OUTCOMES[code].wire, atMajority, false, EMPTY_BYTES);
+    if (writer !== null) encodeRegionReplicated(writer, this.#path.id, OUTCOMES[code].wire, atMajority);
   }
 }

@@ -13,9 +13,8 @@ import type { MemberId } from "../../model/member.ts";
 import type { Durability } from "../../ports/storage.ts";
 import type { Lane } from "../../ports/transport.ts";
 import { type QuorumState, WriteQuorum } from "../../quorum/write-quorum.ts";
-import { ANY_REPLICA } from "../../wire/messages.ts";
 import { laneFor } from "../../replica/peers.ts";
-import { encodeHint, encodeKeep } from "../../wire/encode-hints.ts";
+import { encodeHint, encodeKeepForRegions, encodeKeepHint } from "../../wire/encode-hints.ts";
 import { encodeReplicate } from "../../wire/encode.ts";
 import type { CoordinatorParts } from "../operation/coordination.ts";
 import type { LocalCopy } from "./local-copy.ts";
@@ -246,12 +245,14 @@ export class Replication {
    * lost, anti-entropy repairs the difference.
    */
   oweRegions(): void {
-    if ((this.#parts.topology.regions ?? []).length > 0) this.#askToKeep(ANY_REPLICA);
+    if ((this.#parts.topology.regions ?? []).length === 0) return;
+    const writer = this.#parts.peers.writer(this.keepers[0] ?? NO_MEMBER, "foreground");
+    if (writer !== null) encodeKeepForRegions(writer, 0, 0, false, this.place.storageKey);
   }
 
   #askToKeep(target: MemberId): void {
     const writer = this.#parts.peers.writer(this.keepers[0] ?? NO_MEMBER, "foreground");
-    if (writer !== null) encodeKeep(writer, 0, 0, target, this.place.storageKey);
+    if (writer !== null) encodeKeepHint(writer, target, this.place.storageKey);
   }
 
   #isAsked(at: number): boolean {

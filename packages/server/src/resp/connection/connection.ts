@@ -94,7 +94,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   readonly #timeouts: ConnectionTimeouts;
   readonly #age = new RequestAge();
   readonly #redirect: SlotRedirect;
-  /** Whether the next command arrived with no earlier input waiting, so that it may not be part of a pipeline. */
+  /** Whether the command being parsed arrived with no earlier input waiting. If so, it is possibly not pipelined. */
   #isAlone = false;
   /** Whether the last chunk filled the read buffer, so that more input may be waiting in the socket. */
   #isMoreUnread = false;

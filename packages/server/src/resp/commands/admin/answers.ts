@@ -139,6 +139,10 @@ const region = z.object({
 const maintenance = z.object({
   slotsUnknown: number,
   exchangeEveryMs: number,
+  /** The recovery, moves and handover that the member verifies partitions for, and the members that each waits for. */
+  goals: list(
+    z.object({ name: text, partitions: number, verified: number, awaited: list(text), absent: list(text) }),
+  ),
   exchanges: list(exchange),
   regions: list(region),
 });

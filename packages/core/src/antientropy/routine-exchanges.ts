@@ -1,0 +1,171 @@
+/**
+ * Decides when routine exchanges are due, and with whom. They find differences that nothing else knows of, such as writes whose
+ * hints were dropped or were lost with a coordinator's disk. `SyncScheduler` runs them.
+ */
+import { Timer } from "../base/timer-wheel.ts";
+import type { Limits } from "../config/limits.ts";
+import type { Budget } from "../control/budget.ts";
+import type { Timers } from "../control/timers.ts";
+import type { MemberId } from "../model/member.ts";
+import type { Region, RegionId, Topology } from "../model/topology.ts";
+import type { Random } from "../ports/random.ts";
+import type { Peers } from "../replica/peers.ts";
+import { otherRegions } from "../ring/regions.ts";
+import type { HybridClock } from "../version/hlc.ts";
+import type { SyncLog } from "./sync-log.ts";
+
+export interface RoutineParts {
+  readonly self: MemberId;
+  readonly topology: Topology;
+  readonly limits: Limits;
+  readonly timers: Timers;
+  readonly clock: HybridClock;
+  readonly random: Random;
+  readonly peers: Pick<Peers, "linked" | "reachable">;
+  readonly budget: Pick<Budget, "waiting">;
+  readonly log: SyncLog;
+  readonly hints: { isCatchingUp(target: MemberId): boolean };
+  readonly regions: { isCatchingUp(region: RegionId): boolean };
+  readonly isRecovering: () => boolean;
+}
+
+/** An exchange that is to be run. */
+export interface PlannedExchange {
+  readonly peer: MemberId;
+  readonly partitions: readonly number[];
+}
+
+export interface Routine {
+  /** Returns the next exchange that is due, and takes it off the plan. `lastBeganMs`: of the last exchange with a peer. */
+  take(lastBeganMs: (peer: MemberId) => number): PlannedExchange | null;
+  /** Sets the timer for the next turn. */
+  schedule(): void;
+}
+
+/** Turns that a peer's exchange waits for hints at most (an hour by default): hints may have been dropped, or may never end. */
+const LOCAL_PATIENCE_TURNS = 360;
+/** Turns in a row that a region's exchanges wait for its backlog at most. */
+const REGION_PATIENCE_TURNS = 10;
+
+/** Within the region, each partner's turn comes about once in `exchangeEveryMs`, the least recently compared first. */
+export class LocalRoutine extends Timer implements Routine {
+  readonly #parts: RoutineParts;
+  readonly #onDue: () => void;
+  readonly #startedMs: number;
+  #isDue = false;
+
+  constructor(parts: RoutineParts, onDue: () => void) {
+    super();
+    this.#parts = parts;
+    this.#onDue = onDue;
+    this.#startedMs = parts.timers.nowMs();
+  }
+
+  schedule(): void {
+    const { timers, limits, random, log } = this.#parts;
+    this.#isDue = false;
+    // The jitter keeps the members of a cluster from all starting their exchanges at the same moment.
+    const jitter = 0.5 + random.u32() / 0x1_0000_0000;
+    timers.after(this, Math.max(1, (limits.exchangeEveryMs / Math.max(1, log.partners.size)) * jitter));
+  }
+
+  override onTimer(): void {
+    this.schedule();
+    this.#isDue = true;
+    this.#onDue();
+  }
+
+  take(lastBeganMs: (peer: MemberId) => number): PlannedExchange | null {
+    if (!this.#isDue) return null;
+    this.#isDue = false;
+    const { log, peers, hints, budget, limits, timers } = this.#parts;
+    // While hints are being delivered, an exchange would find the same keys at a higher cost.
+    const waitsForHints = (peer: MemberId): boolean =>
+      (hints.isCatchingUp(peer) || budget.waiting("hints") > 0) &&
+      timers.nowMs() - Math.max(lastBeganMs(peer), this.#startedMs) <
+        LOCAL_PATIENCE_TURNS * limits.exchangeEveryMs;
+    const able = [...log.partners].filter(([peer]) => peers.linked(peer) && !waitsForHints(peer));
+    const [next] = able.toSorted(([a], [b]) => lastBeganMs(a) - lastBeganMs(b));
+    return next === undefined ? null : { peer: next[0], partitions: next[1] };
+  }
+}
+
+/**
+ * Between regions, each partition is compared about once in `regionExchangeEveryMs` by one replica on each side. Exchanges within
+ * each region then spread the repairs to its other replicas.
+ */
+export class RegionRoutine extends Timer implements Routine {
+  readonly #parts: RoutineParts;
+  readonly #onDue: () => void;
+  /** Turns in a row that each region was skipped because of its backlog. */
+  readonly #skipped = new Map<RegionId, number>();
+  /** The turn in which this member last compared with each region. */
+  readonly #turns = new Map<RegionId, number>();
+  #planned: PlannedExchange[] = [];
+  #isDue = false;
+
+  constructor(parts: RoutineParts, onDue: () => void) {
+    super();
+    this.#parts = parts;
+    this.#onDue = onDue;
+  }
+
+  /** Turns begin at multiples of the period, so that frequent calls, as on each new topology, do not postpone them. */
+  schedule(): void {
+    const { timers, limits, topology, clock } = this.#parts;
+    const leftMs = limits.regionExchangeEveryMs - (clock.readingMs() % limits.regionExchangeEveryMs);
+    if (otherRegions(topology).length > 0) timers.after(this, leftMs + 1);
+    // A turn that came while the last turn's exchanges ran is skipped.
+    this.#isDue = false;
+  }
+
+  override onTimer(): void {
+    this.schedule();
+    this.#isDue = this.#planned.length === 0;
+    this.#onDue();
+  }
+
+  take(): PlannedExchange | null {
+    const { topology, peers, isRecovering } = this.#parts;
+    if (this.#isDue && !isRecovering()) {
+      // Of two regions, the one with the lower id starts the exchanges.
+      const others = otherRegions(topology).filter(({ id }) => id > (topology.region ?? 0));
+      this.#planned = others.filter((region) => this.#takesTurn(region)).flatMap((each) => this.#plan(each));
+    }
+    this.#isDue = false;
+    let next = this.#planned.shift();
+    while (next !== undefined && !peers.reachable(next.peer)) next = this.#planned.shift();
+    return next ?? null;
+  }
+
+  /** While the backlog is being delivered, an exchange would find the same keys at a higher cost. */
+  #takesTurn({ id }: Region): boolean {
+    const skipped = this.#skipped.get(id) ?? 0;
+    const isDue = skipped >= REGION_PATIENCE_TURNS || !this.#parts.regions.isCatchingUp(id);
+    this.#skipped.set(id, isDue ? 0 : skipped + 1);
+    return isDue;
+  }
+
+  /**
+   * The pair of replicas that compares a partition rotates through all pairs, so no replica needs to know whether another one is up.
+   * A member counts the turns that it takes instead of deriving them from the time. Otherwise two members whose exchanges last
+   * longer than a turn could each miss every turn in which a partition is theirs.
+   */
+  #plan(region: Region): PlannedExchange[] {
+    const { topology, self, clock, limits } = this.#parts;
+    const turn =
+      (this.#turns.get(region.id) ?? Math.floor(clock.readingMs() / limits.regionExchangeEveryMs)) + 1;
+    this.#turns.set(region.id, turn);
+    const byPeer = new Map<MemberId, number[]>();
+    for (const [partition, { replicas }] of topology.preferenceLists.entries()) {
+      const here = (partition + turn) % replicas.length;
+      if (replicas[here] !== self) continue;
+      const theirs = region.preferenceLists[partition]?.replicas ?? [];
+      const peer = theirs[(here + Math.floor(turn / replicas.length)) % Math.max(1, theirs.length)] ?? 0;
+      const partitions = byPeer.get(peer) ?? [];
+      partitions.push(partition);
+      byPeer.set(peer, partitions);
+    }
+    return [...byPeer].map(([peer, partitions]) => ({ peer, partitions }));
+  }
+}

@@ -1,0 +1,110 @@
+/** Builds the status of anti-entropy, hints and partitions as plain data. */
+import type { ExchangeTotals, GoalStatus } from "../antientropy/sync-scheduler.ts";
+import type { PartitionSize } from "../hashtree/hash-trees.ts";
+import type { TargetStatus } from "../hints/hint-tally.ts";
+import type { RegionBacklogStatus } from "../hints/region-backlog.ts";
+import type { MemberId } from "../model/member.ts";
+import type { Topology } from "../model/topology.ts";
+import { otherRegions } from "../ring/regions.ts";
+import type { Background } from "./background.ts";
+
+export interface MaintenanceStatus {
+  /** Slots whose sums are being rebuilt, after a start or after corruption was found. */
+  readonly slotsUnknown: number;
+  /** The period in which each peer of the region gets a routine exchange. */
+  readonly exchangeEveryMs: number;
+  /** The recovery, moves and handover that this member is verifying partitions for. */
+  readonly goals: readonly GoalStatus[];
+  readonly exchanges: readonly ExchangeStatus[];
+  /** An entry for each member for which there are hints, or were since the start. */
+  readonly hints: readonly TargetStatus[];
+  /** An entry for each other region. */
+  readonly regions: readonly RegionStatus[];
+}
+
+/** The exchanges that this member has started with one peer of its region. */
+export interface ExchangeStatus extends Readonly<ExchangeTotals> {
+  readonly peer: MemberId;
+  readonly name: string;
+  /** Partitions that both members have, and how many of those were verified since this member's start. */
+  readonly partitions: number;
+  readonly inSync: number;
+  /** The age of the oldest verification in ms. A partition that was never verified counts from this member's start. */
+  readonly verifiedAgeMs: number;
+}
+
+/** The backlog for another region, and the exchanges that this member has started with it. */
+interface RegionStatus
+  extends RegionBacklogStatus, Pick<ExchangeTotals, "exchanges" | "different" | "repaired"> {
+  readonly exchangedBytes: number;
+}
+
+/** A partition as one of its replicas sees it. */
+export interface PartitionStatus extends PartitionSize {
+  readonly partition: number;
+  readonly replicas: readonly MemberId[];
+  /** The age in ms of this member's last verification with each other replica; null if there was none since its start. */
+  readonly verified: readonly { readonly peer: MemberId; readonly ageMs: number | null }[];
+}
+
+export interface BackgroundView {
+  readonly self: MemberId;
+  readonly topology: Topology;
+  readonly background: Background;
+  readonly exchangeEveryMs: number;
+  /** The timers' clock now, and at this member's start. */
+  readonly nowMs: number;
+  readonly startedMs: number;
+}
+
+export function maintenanceStatus(view: BackgroundView): MaintenanceStatus {
+  const { topology, nowMs, startedMs, exchangeEveryMs } = view;
+  const { log, sync, hashTrees, hints, regions } = view.background;
+  const exchanges = [...log.partners].map(([peer, partitions]) => {
+    const times = partitions.map((partition) => log.verifiedMs(peer, partition));
+    return {
+      peer,
+      name: topology.members.find(({ id }) => id === peer)?.name ?? "",
+      partitions: partitions.length,
+      inSync: times.filter((ms) => ms > -Infinity).length,
+      verifiedAgeMs: nowMs - Math.max(startedMs, Math.min(...times)),
+      ...sync.totalsOf(peer),
+    };
+  });
+  const backlogs = regions.status();
+  const others = otherRegions(topology).flatMap((region) => {
+    const backlog = backlogs.find(({ name }) => name === region.name);
+    const { exchanges: count, different, repaired, bytes } = sync.totalsOf(region);
+    return backlog === undefined
+      ? []
+      : [{ ...backlog, exchanges: count, different, repaired, exchangedBytes: bytes }];
+  });
+  return {
+    slotsUnknown: hashTrees.unknown,
+    exchangeEveryMs,
+    goals: sync.goals(),
+    exchanges,
+    hints: hints.status(),
+    regions: others,
+  };
+}
+
+/** The partitions that this member is a replica of, among `count` from `first` on. Reads nothing: sizes are kept with the sums. */
+export function partitionStatuses(
+  { self, topology, background, nowMs }: BackgroundView,
+  first: number,
+  count: number,
+): PartitionStatus[] {
+  const { log, hashTrees } = background;
+  return topology.preferenceLists.slice(first, first + count).flatMap(({ replicas }, i) => {
+    const partition = first + i;
+    if (!replicas.includes(self)) return [];
+    const verified = [...log.partners].flatMap(([peer, partitions]) => {
+      const atMs = log.verifiedMs(peer, partition);
+      return partitions.includes(partition)
+        ? [{ peer, ageMs: atMs === -Infinity ? null : nowMs - atMs }]
+        : [];
+    });
+    return [{ partition, replicas, ...hashTrees.sizeOf(partition), verified }];
+  });
+}

@@ -1,0 +1,125 @@
+/**
+ * Builds the parts of a member that work in the background, from the bottom up: anti-entropy, forgetting, recovery, moves.
+ * Each part gets exactly the dependencies that are listed here.
+ */
+import { copyAcceptors } from "../antientropy/acceptor-fetch.ts";
+import { Exchange } from "../antientropy/exchange.ts";
+import type { SharingParts } from "../antientropy/shared-partitions.ts";
+import { SyncLog } from "../antientropy/sync-log.ts";
+import { SyncScheduler, type SyncSchedulerParts } from "../antientropy/sync-scheduler.ts";
+import { ExpiredServer } from "../forgetting/expired-server.ts";
+import { ExpiredValues } from "../forgetting/expired-values.ts";
+import { copyForgetHistory } from "../forgetting/forget-history.ts";
+import { ForgetServer } from "../forgetting/forget-server.ts";
+import { Forgetting } from "../forgetting/forgetting.ts";
+import { type RepairProofParts, isRepairedWithin } from "../forgetting/repair-proof.ts";
+import type { HashTrees } from "../hashtree/hash-trees.ts";
+import type { MemberId } from "../model/member.ts";
+import { Clearing } from "../moves/clearing.ts";
+import { HandoverSync } from "../moves/handover-sync.ts";
+import { Moves } from "../moves/moves.ts";
+import type { TopologyChanges } from "../moves/topology-changes.ts";
+import type { PeerLinks } from "../peers/links.ts";
+import { Recovery } from "../recovery/recovery.ts";
+import { RestoreCheck } from "../recovery/restore-check.ts";
+import { Scrub } from "../replica/scrub.ts";
+import { CALLS } from "./call-list.ts";
+import type { Coordination } from "./coordination-parts.ts";
+
+export type Background = ReturnType<typeof backgroundOf>;
+
+export function backgroundOf(
+  coordination: Coordination,
+  links: PeerLinks,
+  hashTrees: HashTrees,
+  changes: TopologyChanges,
+  onRecovered: () => void,
+) {
+  const { self, topology, limits, timers, clock, events, calls, peers, placement, budget } = coordination;
+  const { storage, store, acceptors, ledger, hints, regions, minter, repairer, isRecovering } = coordination;
+  const common = { self, topology, limits, timers, clock, events };
+  const stores = { storage, store, acceptors };
+  // Anti-entropy depends on recovery and forgetting, which are built on it, only through these two callbacks.
+  const { log, sync, handedOver, sharing } = antiEntropyOf(coordination, hashTrees, {
+    isOutdated: (): boolean => recovery.mayBeOutdated,
+    copyForgetHistory: (peer, ended): void => copyForgetHistory(calls, forgetServer, peer, ended),
+  });
+  const { forgetServer, expiredServer, forgetting, expiredValues } = forgettingOf(coordination, hashTrees, {
+    log,
+    sync,
+  });
+  const scrub = new Scrub({ ...common, ...stores, repairer, budget });
+  calls.serve(CALLS, { ...sharing, storage, ledger, placement, forgetServer, expiredServer });
+
+  const checked = { hashTrees, hints, log, forgetServer };
+  const restoreCheck = new RestoreCheck({ ...common, ...stores, ...checked, calls, peers });
+  const recovering = { links, minter, acceptors, log, sync, restoreCheck, onRecovered };
+  const recovery: Recovery = new Recovery({ ...common, ...recovering });
+
+  const stepping = { ...common, links, changes, hints, log, sync, isRecovering };
+  const moves = new Moves({ ...stepping, ...stores, hashTrees, forgetServer, handedOver });
+  const clearing = new Clearing({ ...common, ...stores, changes, budget, ledger, hints, regions });
+  const steppers = [moves, new HandoverSync(stepping), clearing];
+
+  const exposed = { log, sync, hashTrees, hints, regions, scrub, forgetServer, forgetting };
+  return {
+    ...exposed,
+    recovery,
+    moves,
+    start(): void {
+      for (const part of steppers) part.onTopology();
+      for (const part of [hashTrees, forgetServer, sync, hints, regions, scrub, forgetting, expiredValues])
+        part.start();
+    },
+    onTopology(): void {
+      for (const part of [sync, ...steppers, hashTrees]) part.onTopology();
+      hints.readdress();
+      regions.start();
+    },
+    /** Called when a peer is reachable again. */
+    onPeerUp(peer: MemberId): void {
+      for (const part of [hints, regions]) part.onPeerUp(peer);
+    },
+  };
+}
+
+function antiEntropyOf(
+  coordination: Coordination,
+  hashTrees: HashTrees,
+  above: Pick<SharingParts, "isOutdated"> & Pick<SyncSchedulerParts, "copyForgetHistory">,
+) {
+  const { self, topology, limits, timers, clock, random, operations, calls, peers, budget } = coordination;
+  const { store, acceptors, scans, hints, regions, repairer, storable, isRecovering } = coordination;
+  const handedOver = new Set<number>();
+  const common = { self, topology, limits, timers, clock, budget };
+  const sharing = { ...common, handedOver, isOutdated: above.isOutdated, hashTrees, store, scans };
+  const exchanging = { ...sharing, calls, operations, peers, repairer, storable };
+  const log = new SyncLog({ self, topology, handedOver });
+  const routine = { ...common, random, peers, log, hints, regions, isRecovering };
+  const sync = new SyncScheduler({
+    ...routine,
+    isPaused: () => above.isOutdated() || hashTrees.unknown > 0,
+    exchange: ({ peer, partitions }, ended) => new Exchange(exchanging, peer, partitions, ended).start(),
+    copyAcceptors: (peer, ended) => copyAcceptors({ ...common, calls, acceptors, isRecovering }, peer, ended),
+    copyForgetHistory: above.copyForgetHistory,
+  });
+  return { log, sync, handedOver, sharing };
+}
+
+function forgettingOf(
+  coordination: Coordination,
+  hashTrees: HashTrees,
+  { log, sync }: Pick<RepairProofParts, "log" | "sync">,
+) {
+  const { self, topology, limits, timers, clock, calls, peers, placement, budget, scans, hints, regions } =
+    coordination;
+  const { storage, store, acceptors, storable, isRecovering, isNewDirectory } = coordination;
+  const common = { self, topology, limits, timers, clock, placement, isRecovering };
+  const isRepaired = (ms: number): boolean => isRepairedWithin({ timers, log, sync, hints, regions }, ms);
+  const stores = { storage, store, acceptors, hints, storable, isNewDirectory };
+  const forgetServer = new ForgetServer({ ...common, ...stores, isRepairedWithin: isRepaired });
+  const expiredServer = new ExpiredServer({ ...common, store, acceptors });
+  const sweeping = { ...common, calls, peers, budget, scans };
+  const forgetting = new Forgetting({ ...sweeping, forgetServer, expiredServer }, hashTrees);
+  return { forgetServer, expiredServer, forgetting, expiredValues: new ExpiredValues(sweeping, hashTrees) };
+}

@@ -1,0 +1,37 @@
+/** Background calls of a faulty peer, and the progress that a member reports for its goals. */
+import fc from "fast-check";
+import { expect, test } from "vitest";
+import { partitionSums } from "../antientropy/sum-calls.ts";
+import type { CallFormat } from "../calls/call.ts";
+import { decode, encode } from "../calls/codec.ts";
+import { CALLS } from "../member/call-list.ts";
+import { TestCluster } from "./cluster.fixture.ts";
+import { callFrom2 } from "./forged-messages.fixture.ts";
+
+/** Mostly small bytes, so that counts and lengths are often plausible and the body reaches a handler. */
+const bodies = fc.array(fc.oneof(fc.constant(0), fc.constant(0), fc.nat(3), fc.nat(255)), { maxLength: 24 });
+
+test("every call is answered, whatever its body, and harms no data", () => {
+  const cluster = new TestCluster(3);
+  cluster.set(1, "key", "value", { w: 3 });
+  fc.assert(
+    fc.property(fc.nat(CALLS.length + 1), bodies, (number, bytes) => {
+      const body = Uint8Array.from(bytes);
+      const call: CallFormat<unknown, unknown> | undefined = CALLS.find((each) => each.number === number);
+      const { code } = callFrom2(cluster, number, body);
+      if (call === undefined || decode(call.request, body) === null) expect(code).toBe("INVALID");
+      else expect(["OK", "INVALID", "CLOCK"]).toContain(code);
+    }),
+  );
+  expect([cluster.values(1, "key", 1), cluster.at(1).fatals]).toEqual([["value"], []]);
+});
+
+test.each([
+  [16, [3], "OK"],
+  [32, [3], "INVALID"],
+  [16, [16], "INVALID"],
+  [16, [], "INVALID"],
+])("sums of %d partitions, asked for %j: %s", (partitionCount, partitions, code) => {
+  const body = encode(partitionSums.request, { partitionCount, partitions });
+  expect(callFrom2(new TestCluster(3), partitionSums.number, body).code).toBe(code);
+});

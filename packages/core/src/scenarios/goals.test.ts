@@ -1,0 +1,55 @@
+/** A member reports the progress of its recovery, moves and handovers, and whom they wait for. */
+import { expect, test } from "vitest";
+import { TestCluster } from "./cluster.fixture.ts";
+
+const maintenanceOf = (cluster: TestCluster, id: number) => cluster.at(id).member?.status().maintenance;
+
+test("a recovery names the replica that it waits for, and is gone when it has ended", () => {
+  const cluster = new TestCluster(3);
+  for (const id of [2, 3]) cluster.at(id).kill();
+  cluster.at(3).storage.rows.clear();
+  cluster.at(3).boot();
+  cluster.run(2_000);
+  expect(maintenanceOf(cluster, 3)?.goals).toEqual([
+    {
+      name: "recovery",
+      partitions: 16,
+      verified: 0,
+      awaited: ["member-1", "member-2"],
+      absent: ["member-2"],
+    },
+  ]);
+  cluster.at(2).boot();
+  cluster.run(3_000);
+  expect([maintenanceOf(cluster, 3)?.goals, cluster.at(3).member?.status().state]).toEqual([[], "serving"]);
+});
+
+test("a move that waits for an absent replica says so, and does not compare with the others over and over", () => {
+  const cluster = new TestCluster(4);
+  cluster.at(3).kill();
+  cluster.run(1_000);
+  expect(cluster.change(1, { kind: "remove", member: 4, state: "leaves" })).toBe("OK ");
+  cluster.run(4_000);
+  const waiting = maintenanceOf(cluster, 1);
+  expect(waiting?.goals).toMatchObject([{ name: "move", awaited: ["member-3"], absent: ["member-3"] }]);
+  cluster.run(2_000);
+  const counts = (status = maintenanceOf(cluster, 1)) => status?.exchanges.map(({ exchanges }) => exchanges);
+  expect(counts()).toEqual(counts(waiting));
+  cluster.at(3).boot();
+  cluster.run(8_000);
+  expect([maintenanceOf(cluster, 1)?.goals, cluster.at(4).fatals]).toEqual([[], ["removed"]]);
+});
+
+test("what a handover copies counts among the exchanges with the other region", () => {
+  const cluster = new TestCluster(6, { regionHintsMax: 0 }, "siblings", 2);
+  cluster.set(1, "key", "value", { w: 3 });
+  expect(cluster.change(1, { kind: "decide", namespace: 1, region: "region-2" })).toBe("OK ");
+  cluster.run(100);
+  expect(maintenanceOf(cluster, 4)?.goals).toMatchObject([{ name: "handover", partitions: 16, absent: [] }]);
+  cluster.run(3_000);
+  // The copied records are the key and the decision about the topology.
+  expect(maintenanceOf(cluster, 4)).toMatchObject({
+    goals: [],
+    regions: [{ name: "region-1", repaired: 2 }],
+  });
+});
