@@ -275,8 +275,14 @@ describe("people read", () => {
 });
 
 test("a goal shows its progress and whom it waits for", () => {
-  const goals = [{ name: "move", partitions: 12, verified: 4, awaited: ["m2", "m3"], absent: ["m3"] }];
+  const goals = [
+    { name: "move", partitions: 12, verified: 4, keys: 900, awaited: ["m2", "m3"], absent: ["m3"] },
+  ];
   expect(healthOf([seen(1, { maintenance: { ...whole.maintenance, goals } })]).look).toEqual([
-    "move at m1: 4 of 12 partitions verified; it waits for m2, m3 (does not answer)",
+    "move at m1: 900 keys copied, 4 of 12 partitions verified; it waits for m3 to answer",
+  ]);
+  const { member } = seen(2, {});
+  expect(healthOf([{ member: { ...member, arriving: 12 }, status: null, error: "" }]).look).toEqual([
+    "move at m2: 12 partitions wait for it to answer",
   ]);
 });

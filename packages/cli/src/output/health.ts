@@ -197,8 +197,10 @@ function disagreement(seen: readonly Seen[]): string[] {
   return [`the members do not agree on the topology: ${text}; ${difference}`];
 }
 
-function toLookAt({ member: { name }, status }: Seen): string[] {
-  if (status === null) return [];
+function toLookAt({ member: { name, arriving, leaving }, status }: Seen): string[] {
+  const moving = arriving + leaving;
+  if (status === null)
+    return moving > 0 ? [`move at ${name}: ${moving} partitions wait for it to answer`] : [];
   const found: string[] = [];
   const { peers } = status;
   const { diskFreeBytes: free, diskTotalBytes: total } = status.process;
@@ -238,10 +240,10 @@ function certificateEnd(name: string, { process: { certificate } }: StatusRow): 
 
 /** Reports the progress of a member's recovery, moves and handover, with the members that each waits for. */
 function goalsOf(name: string, { maintenance }: StatusRow): string[] {
-  return maintenance.goals.map(({ name: goal, partitions, verified, awaited, absent }) => {
-    const names = awaited.map((peer) => (absent.includes(peer) ? `${peer} (does not answer)` : peer));
-    const waits = names.length === 0 ? "" : `; it waits for ${names.join(", ")}`;
-    return `${goal} at ${name}: ${verified} of ${partitions} partitions verified${waits}`;
+  return maintenance.goals.map(({ name: goal, partitions, verified, keys, awaited, absent }) => {
+    const working = awaited.length === 0 ? "" : `; working with ${awaited.join(", ")}`;
+    const waits = absent.length === 0 ? working : `; it waits for ${absent.join(", ")} to answer`;
+    return `${goal} at ${name}: ${keys} keys copied, ${verified} of ${partitions} partitions verified${waits}`;
   });
 }
 

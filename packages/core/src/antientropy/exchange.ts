@@ -41,11 +41,15 @@ export interface ExchangeResult {
   readonly code: OutcomeCode;
   /** Partitions that were found equal or were made equal. Empty unless `code` is `OK`. */
   readonly inSync: readonly number[];
+}
+
+/** Counters that an exchange adds to while it runs, so that a long one shows its progress. */
+export interface ExchangeCounts {
   /** Keys that differed, and how many of those were made equal. */
-  readonly different: number;
-  readonly repaired: number;
+  different: number;
+  repaired: number;
   /** Approximate wire bytes of sums, heads and records, in both directions. */
-  readonly bytes: number;
+  bytes: number;
 }
 
 /** Keys that are repaired at a time. */
@@ -62,6 +66,7 @@ export class Exchange implements LeafHandler {
   readonly #parts: ExchangeParts;
   readonly #peer: MemberId;
   readonly #region: RegionId;
+  readonly #counts: ExchangeCounts;
   readonly #ended: (result: ExchangeResult) => void;
   /** The part of each partition that the two members shared when the exchange began. */
   readonly #shares: readonly Share[];
@@ -76,20 +81,19 @@ export class Exchange implements LeafHandler {
   readonly #keys: Difference[] = [];
   #comparing = 0;
   #repairing = 0;
-  #different = 0;
-  #repaired = 0;
-  #bytes = 0;
 
   /** `ended` runs once. */
   constructor(
     parts: ExchangeParts,
     peer: MemberId,
     partitions: readonly number[],
+    counts: ExchangeCounts,
     ended: (result: ExchangeResult) => void,
   ) {
     this.#parts = parts;
     this.#peer = peer;
     this.#region = regionOf(parts.topology, peer);
+    this.#counts = counts;
     this.#ended = ended;
     this.#shares = partitions.map((partition) => this.#shareOf(partition));
     this.#partitionCount = parts.topology.preferenceLists.length;
@@ -214,11 +218,8 @@ export class Exchange implements LeafHandler {
     this.#hasCopied = true;
     for (let i = 0; i < Math.min(COPIES_MAX, ranges.length); i++) {
       const own = ranges.filter((_, at) => at % COPIES_MAX === i);
-      const copy = recordCopy(this.#parts, this.#peer, own, (code) => {
+      const copy = recordCopy(this.#parts, this.#peer, own, this.#counts, (code) => {
         this.#copies.delete(copy);
-        this.#bytes += copy.bytes;
-        this.#different += copy.rows;
-        this.#repaired += copy.rows;
         if (code !== "OK") this.#end(code);
         else if (this.#copies.size === 0) done();
       });
@@ -245,7 +246,7 @@ export class Exchange implements LeafHandler {
       const { partition, position, region } = this.#shareOf(this.#partitionOfKey(difference.key));
       if (!this.#parts.hashTrees.trees.isShared(namespaceOfRecordKey(difference.key), position, region))
         continue;
-      this.#different++;
+      this.#counts.different++;
       if (difference.isCorrupt) this.#unverified.add(partition);
       this.#keys.push({ ...difference, key: copyBytes(difference.key) });
     }
@@ -266,7 +267,7 @@ export class Exchange implements LeafHandler {
       const onRepaired = (code: OutcomeCode, bytes: number): void => {
         this.#repairing--;
         this.#charge(bytes);
-        if (code === "OK") this.#repaired++;
+        if (code === "OK") this.#counts.repaired++;
         else this.#unverified.add(this.#partitionOfKey(next.key));
         this.#compareKeys();
       };
@@ -297,7 +298,7 @@ export class Exchange implements LeafHandler {
   }
 
   #charge(bytes: number): void {
-    this.#bytes += bytes;
+    this.#counts.bytes += bytes;
     this.#parts.budget.charge("exchange", bytes);
   }
 
@@ -316,6 +317,6 @@ export class Exchange implements LeafHandler {
     const isVerified = ({ partition, position }: Share): boolean =>
       !this.#unverified.has(partition) && this.#shareOf(partition).position === position;
     const inSync = isComplete ? this.#shares.filter(isVerified).map(({ partition }) => partition) : [];
-    this.#ended({ code, inSync, different: this.#different, repaired: this.#repaired, bytes: this.#bytes });
+    this.#ended({ code, inSync });
   }
 }

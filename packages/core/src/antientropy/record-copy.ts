@@ -78,6 +78,7 @@ export function recordCopy(
   parts: RecordCopyParts,
   peer: MemberId,
   slots: readonly SlotRange[],
+  counts: { different: number; repaired: number; bytes: number },
   ended: (code: OutcomeCode) => void,
 ): RowFetch {
   const ranges = slots.map(({ first, last }): RowRange => ({
@@ -88,6 +89,9 @@ export function recordCopy(
   }));
   // A record that is corrupt on either side is skipped. The comparison that follows the copy finds it.
   const merge: RowSink = (key, value, deadline, stored) => {
+    counts.different++;
+    counts.repaired++;
+    counts.bytes += key.length + value.length;
     if (!isRecord(value)) stored("OK");
     else if (!parts.clock.observe(latestClock(value))) stored("CLOCK");
     else {

@@ -26,9 +26,6 @@ export class RowFetch {
   readonly #ranges: RowRange[];
   readonly #store: RowSink;
   readonly #ended: (code: OutcomeCode) => void;
-  /** Rows and wire bytes received so far. */
-  rows = 0;
-  bytes = 0;
   #isFetching = false;
   /** Pages that have arrived and are not wholly on disk yet. */
   #pages = 0;
@@ -73,8 +70,6 @@ export class RowFetch {
       this.#end(code === "OK" ? "CORRUPT" : code);
       return;
     }
-    this.rows += reply.rows.length;
-    this.bytes += bytes;
     this.#budget.charge("exchange", bytes);
     this.#isFetching = false;
     if (reply.next.length === 0) this.#ranges.shift();

@@ -9,7 +9,7 @@ function logOf(members: number, preferenceLists: readonly PreferenceList[]) {
     ...topologyOf(Array.from({ length: members }, (_, i) => i + 1)),
     preferenceLists,
   };
-  const log = new SyncLog({ self: 1, topology, handedOver: new Set() });
+  const log = new SyncLog({ self: 1, topology, timers: { nowMs: () => 0 }, handedOver: new Set() });
   const adopt = (lists: readonly PreferenceList[]): void => {
     topology.preferenceLists = lists;
     topology.epoch++;

@@ -5,6 +5,7 @@
  * A verification is dated by the *start* of its exchange, because only data that existed by then is known to be on both sides.
  */
 import { assert } from "../base/assert.ts";
+import type { Timers } from "../control/timers.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Epoch, Topology } from "../model/topology.ts";
 import { localMembers } from "../ring/regions.ts";
@@ -13,6 +14,7 @@ import { isCompared, sharedPartitions } from "./shared-partitions.ts";
 export interface SyncLogParts {
   readonly self: MemberId;
   readonly topology: Topology;
+  readonly timers: Pick<Timers, "nowMs">;
   /** Partitions that this member has handed over and is deleting. */
   readonly handedOver: ReadonlySet<number>;
 }
@@ -43,10 +45,13 @@ export class SyncLog {
   /** The epoch and the number of partitions that the log is valid for. */
   #epoch: Epoch = 0;
   #partitionCount = 0;
+  /** When each partner last began to share another partition with this member. Nothing older can have been verified of that one. */
+  readonly sharedMs = new Map<MemberId, number>();
   #partners: ReadonlyMap<MemberId, readonly number[]> = new Map();
 
   constructor(parts: SyncLogParts) {
     this.#parts = parts;
+    this.onTopology();
   }
 
   /** The members of this region with which this member compares partitions, each with these partitions. */
@@ -57,7 +62,7 @@ export class SyncLog {
 
   /** Drops the verifications that the new topology invalidates. Readers call this too, so the order of listeners is of no concern. */
   onTopology(): void {
-    const { self, topology } = this.#parts;
+    const { self, topology, timers } = this.#parts;
     if (this.#epoch === topology.epoch) return;
     this.#epoch = topology.epoch;
     // After a split, a partition number means other slots.
@@ -74,6 +79,10 @@ export class SyncLog {
     const shared = peers.map(
       ({ id }) => [id, own.filter((each) => isCompared(topology, each, self, id))] as const,
     );
+    for (const [id, partitions] of shared) {
+      const before = new Set(this.#partners.get(id));
+      if (partitions.some((each) => !before.has(each))) this.sharedMs.set(id, timers.nowMs());
+    }
     this.#partners = new Map(shared.filter(([, partitions]) => partitions.length > 0));
   }
 

@@ -13,7 +13,7 @@ import { Timer } from "../base/timer-wheel.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Region } from "../model/topology.ts";
 import { regionOf } from "../ring/regions.ts";
-import type { ExchangeResult } from "./exchange.ts";
+import type { ExchangeCounts, ExchangeResult } from "./exchange.ts";
 import {
   LocalRoutine,
   type PlannedExchange,
@@ -29,6 +29,8 @@ export interface SyncGoal {
   awaited(): PeersByPartition;
   /** Whether to exchange this partition with this awaited peer now. False while the exchange would be of no use. */
   isDue(peer: MemberId, partition: number): boolean;
+  /** For the status: the members that hold the goal up right now, if these are not simply the awaited ones. */
+  blockers?(): readonly MemberId[];
 }
 
 type Ended = (code: OutcomeCode) => void;
@@ -36,19 +38,18 @@ type Ended = (code: OutcomeCode) => void;
 export interface SyncSchedulerParts extends RoutineParts {
   /** Whether no exchange may start: the hash trees are being rebuilt, or the directory may be an outdated copy. */
   readonly isPaused: () => boolean;
-  readonly exchange: (planned: PlannedExchange, ended: (result: ExchangeResult) => void) => void;
+  readonly exchange: (
+    planned: PlannedExchange,
+    counts: ExchangeCounts,
+    ended: (result: ExchangeResult) => void,
+  ) => void;
   readonly copyAcceptors: (peer: MemberId, ended: Ended) => void;
   readonly copyForgetHistory: (peer: MemberId, ended: Ended) => void;
 }
 
 /** Totals of the exchanges that this member has started with a peer or a region since its own start. */
-export interface ExchangeTotals {
+export interface ExchangeTotals extends ExchangeCounts {
   exchanges: number;
-  /** Keys that differed, and how many of those were made equal. */
-  different: number;
-  repaired: number;
-  /** Wire bytes in both directions. */
-  bytes: number;
   /** The outcome of the last exchange; empty before the first one has ended. */
   lastCode: string;
 }
@@ -59,6 +60,8 @@ export interface GoalStatus {
   readonly partitions: number;
   /** Partitions that wait for no member any more. */
   readonly verified: number;
+  /** Keys that exchanges have copied or repaired since the goal began. This rises while `verified` still waits for their end. */
+  readonly keys: number;
   /** Names of the members that the other partitions wait for, and of those among them that do not answer. */
   readonly awaited: readonly string[];
   readonly absent: readonly string[];
@@ -77,7 +80,8 @@ const POLL_MS = 50;
 
 export class SyncScheduler extends Timer {
   readonly #parts: SyncSchedulerParts;
-  readonly #goals = new Set<SyncGoal>();
+  /** Each goal, with the number of keys that had been repaired when it began. */
+  readonly #goals = new Map<SyncGoal, number>();
   readonly #localRoutine: LocalRoutine;
   readonly #regionRoutine: RegionRoutine;
   readonly #lanes: readonly Lane[];
@@ -111,7 +115,7 @@ export class SyncScheduler extends Timer {
 
   /** Works for a goal until it is released. Calling this again for the same goal changes nothing. */
   require(goal: SyncGoal): void {
-    this.#goals.add(goal);
+    if (!this.#goals.has(goal)) this.#goals.set(goal, this.#repaired);
     this.#wake(POLL_MS);
   }
 
@@ -149,17 +153,22 @@ export class SyncScheduler extends Timer {
     const { topology, peers } = this.#parts;
     const nameOf = (peer: MemberId): string =>
       topology.members.find(({ id }) => id === peer)?.name ?? `${peer}`;
-    return [...this.#goals].map((goal) => {
+    return [...this.#goals].map(([goal, repairedBefore]) => {
       const awaited = goal.awaited();
-      const members = peersIn(awaited);
+      const members = goal.blockers?.() ?? peersIn(awaited);
       return {
         name: goal.name,
         partitions: awaited.size,
         verified: [...awaited.values()].filter(({ length }) => length === 0).length,
+        keys: this.#repaired - repairedBefore,
         awaited: members.map(nameOf),
         absent: members.filter((peer) => !peers.linked(peer)).map(nameOf),
       };
     });
+  }
+
+  get #repaired(): number {
+    return [...this.#totals.values()].reduce((sum, { repaired }) => sum + repaired, 0);
   }
 
   override onTimer(): void {
@@ -186,7 +195,7 @@ export class SyncScheduler extends Timer {
   /** Picks the least recently tried peer, so that one failing peer does not block the others; then the one with the most work. */
   #planForGoals({ isLocal }: Lane, lastBeganMs: (peer: MemberId) => number): PlannedExchange | null {
     const due = new Map<MemberId, Set<number>>();
-    for (const goal of this.#goals)
+    for (const goal of this.#goals.keys())
       for (const [partition, peers] of goal.awaited())
         for (const peer of peers)
           if (goal.isDue(peer, partition)) due.set(peer, (due.get(peer) ?? new Set<number>()).add(partition));
@@ -203,11 +212,8 @@ export class SyncScheduler extends Timer {
     const partitionCount = topology.preferenceLists.length;
     const start = { beganMs: timers.nowMs(), partitionCount, peerWasIntact: peers.reachable(peer) };
     const totals = this.totalsOf(this.#regionOf(peer) ?? peer);
-    const ended = ({ code, inSync, different, repaired, bytes }: ExchangeResult): void => {
+    const ended = ({ code, inSync }: ExchangeResult): void => {
       log.record(peer, inSync, start);
-      totals.different += different;
-      totals.repaired += repaired;
-      totals.bytes += bytes;
       totals.lastCode = code;
       lane.isBusy = false;
       if (!lane.wasForGoal) lane.routine.schedule();
@@ -217,8 +223,8 @@ export class SyncScheduler extends Timer {
     totals.exchanges++;
     this.#lastBeganMs.set(peer, start.beganMs);
     this.#copyMetadata(lane, peer, (code) => {
-      if (code === "OK") exchange(planned, ended);
-      else ended({ code, inSync: [], different: 0, repaired: 0, bytes: 0 });
+      if (code === "OK") exchange(planned, totals, ended);
+      else ended({ code, inSync: [] });
     });
   }
 

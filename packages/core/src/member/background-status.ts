@@ -29,7 +29,7 @@ export interface ExchangeStatus extends Readonly<ExchangeTotals> {
   /** Partitions that both members have, and how many of those were verified since this member's start. */
   readonly partitions: number;
   readonly inSync: number;
-  /** The age of the oldest verification in ms. A partition that was never verified counts from this member's start. */
+  /** The age of the oldest verification in ms. A partition that was never verified counts from when the two began to share it. */
   readonly verifiedAgeMs: number;
 }
 
@@ -52,13 +52,11 @@ export interface BackgroundView {
   readonly topology: Topology;
   readonly background: Background;
   readonly exchangeEveryMs: number;
-  /** The timers' clock now, and at this member's start. */
   readonly nowMs: number;
-  readonly startedMs: number;
 }
 
 export function maintenanceStatus(view: BackgroundView): MaintenanceStatus {
-  const { topology, nowMs, startedMs, exchangeEveryMs } = view;
+  const { topology, nowMs, exchangeEveryMs } = view;
   const { log, sync, hashTrees, hints, regions } = view.background;
   const exchanges = [...log.partners].map(([peer, partitions]) => {
     const times = partitions.map((partition) => log.verifiedMs(peer, partition));
@@ -67,7 +65,8 @@ export function maintenanceStatus(view: BackgroundView): MaintenanceStatus {
       name: topology.members.find(({ id }) => id === peer)?.name ?? "",
       partitions: partitions.length,
       inSync: times.filter((ms) => ms > -Infinity).length,
-      verifiedAgeMs: nowMs - Math.max(startedMs, Math.min(...times)),
+      verifiedAgeMs:
+        nowMs - Math.min(...times.map((ms) => (ms > -Infinity ? ms : (log.sharedMs.get(peer) ?? nowMs)))),
       ...sync.totalsOf(peer),
     };
   });

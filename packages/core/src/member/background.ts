@@ -94,12 +94,13 @@ function antiEntropyOf(
   const common = { self, topology, limits, timers, clock, budget };
   const sharing = { ...common, handedOver, isOutdated: above.isOutdated, hashTrees, store, scans };
   const exchanging = { ...sharing, calls, operations, peers, repairer, storable };
-  const log = new SyncLog({ self, topology, handedOver });
+  const log = new SyncLog({ self, topology, timers, handedOver });
   const routine = { ...common, random, peers, log, hints, regions, isRecovering };
   const sync = new SyncScheduler({
     ...routine,
     isPaused: () => above.isOutdated() || hashTrees.unknown > 0,
-    exchange: ({ peer, partitions }, ended) => new Exchange(exchanging, peer, partitions, ended).start(),
+    exchange: ({ peer, partitions }, counts, ended) =>
+      new Exchange(exchanging, peer, partitions, counts, ended).start(),
     copyAcceptors: (peer, ended) => copyAcceptors({ ...common, calls, acceptors, isRecovering }, peer, ended),
     copyForgetHistory: above.copyForgetHistory,
   });

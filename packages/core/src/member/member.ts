@@ -86,7 +86,6 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   readonly #background: Background;
   readonly #recovery: Recovery;
   readonly #changes: TopologyChanges;
-  readonly #startedMs: number;
   readonly #budget: Budget;
   /**
    * Exposed so that the host can save the sums before an orderly stop, and compare the size of the records with that of
@@ -104,7 +103,6 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#parts = parts;
     this.#clock = new HybridClock(parts.clock, limits.maxClockDriftMs, parts.memory.ceiling);
     this.#timers = new Timers(parts.clock, parts.alarm);
-    this.#startedMs = parts.clock.monoMs();
     this.#stalls = new StallWatch(parts.clock.monoMs());
     this.#disk = new DiskWatch({ ...parts, onChange: (isStalled) => this.#onDisk(isStalled) });
     this.#budget = this.#newBudget();
@@ -434,7 +432,6 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       background: this.#background,
       exchangeEveryMs: this.limits.exchangeEveryMs,
       nowMs: this.#timers.nowMs(),
-      startedMs: this.#startedMs,
     };
   }
 }

@@ -21,14 +21,16 @@ export interface RecoveryGoalParts {
 
 export class RecoveryGoal implements SyncGoal {
   readonly name = "recovery";
+  readonly blockers: () => readonly MemberId[];
   readonly #parts: RecoveryGoalParts;
   /** Only exchanges that begin after this time count. */
   #sinceMs: number;
   /** False during the first pass, which copies most of the data but proves nothing. */
   #isFenced = false;
 
-  constructor(parts: RecoveryGoalParts, nowMs: number) {
+  constructor(parts: RecoveryGoalParts, nowMs: number, blockers: () => readonly MemberId[]) {
     this.#parts = parts;
+    this.blockers = blockers;
     this.#sinceMs = nowMs;
   }
 

@@ -286,7 +286,7 @@ export class Recovery extends Timer {
     this.#enter("meeting");
     this.#why = why;
     this.#beganMs = timers.nowMs();
-    this.#goal = new RecoveryGoal(this.#parts, this.#beganMs);
+    this.#goal = new RecoveryGoal(this.#parts, this.#beganMs, () => this.#waitsFor());
     this.#copyAcceptors();
     sync.require(this.#goal);
     timers.after(this, POLL_MS);

@@ -15,7 +15,8 @@ test("a recovery names the replica that it waits for, and is gone when it has en
       name: "recovery",
       partitions: 16,
       verified: 0,
-      awaited: ["member-1", "member-2"],
+      keys: 0,
+      awaited: ["member-2"],
       absent: ["member-2"],
     },
   ]);
@@ -52,4 +53,26 @@ test("what a handover copies counts among the exchanges with the other region", 
     goals: [],
     regions: [{ name: "region-1", repaired: 2 }],
   });
+});
+
+test("a slow copy shows the keys that have arrived before any partition is verified", () => {
+  const cluster = new TestCluster(3, { backgroundOpsMin: 10, backgroundOpsMax: 10 });
+  for (let i = 0; i < 100; i++) cluster.set(1, `key-${i}`, "value", { w: 3 });
+  cluster.at(3).kill();
+  cluster.at(3).storage.rows.clear();
+  cluster.at(3).boot();
+  const goal = () => maintenanceOf(cluster, 3)?.goals[0];
+  for (let ms = 0; ms < 20_000 && !(goal()?.keys ?? 0); ms += 100) cluster.run(100);
+  expect(goal()).toMatchObject({ verified: 0, absent: [] });
+  expect(goal()?.keys).toBeLessThan(10);
+});
+
+test("partitions that two members have just begun to share do not count as unverified since the start", () => {
+  const cluster = new TestCluster(3);
+  cluster.run(10_000);
+  cluster.join("local");
+  cluster.run(3_000);
+  const ageOf = (peer: number) =>
+    maintenanceOf(cluster, 1)?.exchanges.find((each) => each.peer === peer)?.verifiedAgeMs;
+  expect(ageOf(4)).toBeLessThanOrEqual(3_000);
 });

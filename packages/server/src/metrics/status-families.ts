@@ -155,12 +155,13 @@ const HELP: Readonly<Record<string, string>> = {
   "maintenance.exchanges.different": "Keys that differed in an exchange with the peer",
   "maintenance.exchanges.exchanges": "Exchanges with the peer that this member began",
   "maintenance.exchanges.verifiedAgeMs":
-    "Since when some partition shared with the peer has not been verified to be in sync; at most since the start",
+    "Since when some partition shared with the peer has not been verified to be in sync; at most since both have it",
   "maintenance.exchanges.partitions": "Partitions of which the peer is a replica too",
   "maintenance.exchanges.inSync": "Those of them that were verified to be in sync since the start",
   "maintenance.exchanges.repaired": "Keys that differed from what the peer holds and were made the same",
   "maintenance.goals.partitions":
     "Partitions that this member has to verify for its recovery, a move or a handover between regions",
+  "maintenance.goals.keys": "Keys that exchanges have copied or repaired since the goal began",
   "maintenance.goals.verified": "Partitions of the goal that wait for no member any more",
   "maintenance.regions.bytes": "Bytes on disk of references to records that the region is still to get",
   "maintenance.regions.delivered": "Records that this member has brought to the region",

@@ -387,7 +387,7 @@ export class MemoryMember implements MemberApi {
       maintenance: {
         slotsUnknown: 3,
         exchangeEveryMs: 10_000,
-        goals: [{ name: "move", partitions: 4, verified: 1, awaited: ["member-2"], absent: [] }],
+        goals: [{ name: "move", partitions: 4, verified: 1, keys: 900, awaited: ["member-2"], absent: [] }],
         exchanges: [TEST_EXCHANGE],
         hints: [TEST_HINTS],
         regions: [TEST_REGION],

@@ -141,7 +141,14 @@ const maintenance = z.object({
   exchangeEveryMs: number,
   /** The recovery, moves and handover that the member verifies partitions for, and the members that each waits for. */
   goals: list(
-    z.object({ name: text, partitions: number, verified: number, awaited: list(text), absent: list(text) }),
+    z.object({
+      name: text,
+      partitions: number,
+      verified: number,
+      keys: number,
+      awaited: list(text),
+      absent: list(text),
+    }),
   ),
   exchanges: list(exchange),
   regions: list(region),
