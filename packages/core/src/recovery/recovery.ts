@@ -172,7 +172,7 @@ export class Recovery extends Timer {
     }
     links.found(clusterIdOf(topology, self, links.remembered()));
     events.event("warn", "founded", `the cluster ${topology.cluster} is founded`, {});
-    this.#judgeEmpty();
+    if (this.#phase === "empty") this.#judgeEmpty();
     return "";
   }
 

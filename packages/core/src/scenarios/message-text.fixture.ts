@@ -165,7 +165,8 @@ export class MessageText {
       return `${call.name} ${this.#fields(decode(call.request, body))}`.trimEnd();
     },
     onCallReply: (_peer, id, code, body) => {
-      const call = this.#calls.get(`${this.#to}/${id}`) ?? unreachable("no such call");
+      const call = this.#calls.get(`${this.#to}/${id}`);
+      if (call === undefined) return `CALL_REPLY ${code}`;
       return `${call.name} ${code} ${code === "OK" ? this.#fields(decode(call.reply, body)) : ""}`.trimEnd();
     },
     onPrepare: (_peer, _id, _deadline, ballot, key) =>

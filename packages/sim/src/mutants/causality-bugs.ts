@@ -141,7 +141,10 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
   {
     name: "a member counts before it has caught up",
     trap: "replicas that were not compared yet hold what the member has forgotten",
-    patches: [patch("recovery/recovery.js", "this.#waitsFor().length > 0", "false")],
+    patches: [
+      patch("recovery/recovery.js", "this.#waitsFor().length > 0", "false"),
+      patch("recovery/recovery.js", "peersIn(goal.awaited()).length === 0", "true"),
+    ],
     checkers: ["recovery"],
     world: 9,
   },

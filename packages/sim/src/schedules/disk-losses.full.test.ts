@@ -128,6 +128,7 @@ test("no value is given twice", () => {
 test("it catches a member that counts before everything was compared", async () => {
   const patched = await loadPatchedCore([
     patch("recovery/recovery.js", "this.#waitsFor().length > 0", "false"),
+    patch("recovery/recovery.js", "peersIn(goal.awaited()).length === 0", "true"),
   ]);
   expect(search(patched)).not.toBe("");
 });

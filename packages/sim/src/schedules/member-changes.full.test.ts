@@ -92,7 +92,9 @@ function joinBesideStaleReplica(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "a partition moves on before it is the same at the newcomer",
-    patches: [patch("moves/moves.js", "!others.some((replica) => this.isDue(replica, partition))", "true")],
+    patches: [
+      patch("moves/moves.js", "!this.#parts.log.isVerifiedSince(peer, partition, step.sinceMs)", "false"),
+    ],
     run: joinBesideStaleReplica,
   },
 ]);

@@ -99,7 +99,7 @@ function gather(code: CoreCode): readonly string[] {
   return keys.judge(world.memberIds);
 }
 
-const isReadyAtOnce = patch("moves/handover-sync.js", "(peers) => peers.length === 0", "() => true");
+const isReadyAtOnce = patch("moves/handover-sync.js", "!log.isIntactSince(", "false && !log.isIntactSince(");
 
 testPlanted([
   { bug: "a region serves before it has its data", patches: [isReadyAtOnce], run: grow },

@@ -138,7 +138,7 @@ testPlanted([
   },
   {
     bug: "a region decides before it has what the one before has acknowledged",
-    patches: [patch("moves/handover-sync.js", "(peers) => peers.length === 0", "() => true")],
+    patches: [patch("moves/handover-sync.js", "!log.isIntactSince(", "false && !log.isIntactSince(")],
     run: lockTwice,
   },
   {
