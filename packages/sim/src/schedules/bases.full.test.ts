@@ -47,7 +47,7 @@ function oldSetTurnsUp(k: OneKey): readonly string[] {
 
 function lockOnHalfForgottenKey(k: OneKey): readonly string[] {
   k.ok(k.set(A, "old"));
-  k.hold(A, C, /an order to forget/);
+  k.hold(A, C, / Forget records/);
   k.ok(k.del(A));
   if (!k.world.passUntil(120_000, () => k.stored(A).length + k.stored(B).length === 0))
     throw new Error("A and B forget nothing");

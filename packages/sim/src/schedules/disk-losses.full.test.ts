@@ -112,8 +112,8 @@ class Storm {
 }
 
 /** Runs the storm for all seeds and describes the first problem; "" if there is none. */
-function search(code: CoreCode): string {
-  for (let seed = 0; seed < SEEDS; seed++) {
+function search(code: CoreCode, seeds = SEEDS): string {
+  for (let seed = 0; seed < seeds; seed++) {
     const storm = new Storm(seed, code);
     storm.run();
     if (storm.wrong !== "") return `seed ${seed}: ${storm.wrong}`;
@@ -130,5 +130,6 @@ test("it catches a member that counts before everything was compared", async () 
     patch("recovery/recovery.js", "this.#waitsFor().length > 0", "false"),
     patch("recovery/recovery.js", "peersIn(goal.awaited()).length === 0", "true"),
   ]);
-  expect(search(patched)).not.toBe("");
+  // Few storms expose this bug, and a change of core changes which. The search ends at the first one.
+  expect(search(patched, 10 * SEEDS)).not.toBe("");
 });
