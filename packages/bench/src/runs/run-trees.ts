@@ -128,18 +128,18 @@ function exchange(pair: MemberPair): TreesRow {
 interface Moment {
   /** Number of exchanges that each member has started. */
   readonly begun: readonly number[];
-  /** Total bytes of finished exchanges. An increase shows that an exchange has ended. */
+  /** The sum of the times of both members' last verifications. An increase shows that an exchange has ended. */
   readonly ended: number;
   readonly mended: number;
   readonly wireBytes: number;
   readonly busyMs: readonly number[];
 }
 
-function momentOf({ sides, wireBytes }: MemberPair): Moment {
+function momentOf({ sides, wireBytes, nowMs }: MemberPair): Moment {
   const found = sides.map((side) => side.exchanges());
   return {
     begun: found.map(({ exchanges }) => exchanges),
-    ended: found.reduce((sum, { bytes }) => sum + bytes, 0),
+    ended: found.reduce((sum, { verifiedAgeMs }) => sum + nowMs - verifiedAgeMs, 0),
     mended: found.reduce((sum, { repaired }) => sum + repaired, 0),
     wireBytes,
     busyMs: sides.map(({ busyMs }) => busyMs),

@@ -95,6 +95,10 @@ export class MemberPair {
     this.settle();
   }
 
+  get nowMs(): number {
+    return this.#nowMs;
+  }
+
   get partitions(): number {
     return this.#topology.preferenceLists.length;
   }

@@ -29,8 +29,8 @@ const MOVING_MS_MAX = 300_000;
 const MOVING_ROUNDS_MAX = 20;
 const TIMEOUT_MS = 10_000;
 const CATCHING_UP_MS = 3_700_000;
-/** Bytes per partition that an exchange needs to compare root hashes: request plus answer. */
-const ROOT_BYTES = 21;
+/** The bytes, request plus reply, with which an exchange compares the root sums of some partitions. */
+const rootBytes = (partitions: number): number => 6 + 19 * partitions;
 /** Extra time for anti-entropy rounds, to allow for slow disks and links. */
 const ROUND_SLACK_MS = 3_000;
 /** Extra time for an exchange with a distant region, which may take several turns if nearly all keys differ. */
@@ -208,8 +208,8 @@ export class Afterwards {
     return {
       different: sum((each) => each.different),
       bytes: sum((each) => each.bytes),
-      rootBytes: sum((each) => each.exchanges * each.partitions * ROOT_BYTES),
-      oneBytes: sum((each) => each.partitions * ROOT_BYTES),
+      rootBytes: sum((each) => each.exchanges * rootBytes(each.partitions)),
+      oneBytes: sum((each) => rootBytes(each.partitions)),
     };
   }
 
