@@ -117,7 +117,8 @@ export class Supersession {
     for (let write = frontier.pop(); write !== undefined; write = frontier.pop()) {
       const limitUs = Math.min(limits.get(write.id) ?? 0, write.endedUs);
       if (write.contextOf === null) {
-        for (const displaced of this.displacedBy(write)) reach(displaced, limits.get(write.id) ?? 0);
+        // The limit is the read's own: a context can bring the claim of a lost overwrite back long after it was read.
+        for (const displaced of this.displacedBy(write)) reach(displaced, read.endedUs);
         if (limitUs <= sweptUs) continue;
         sweptUs = limitUs;
         for (const other of this.writes(write.key)) if (other !== write) reach(other, limitUs);

@@ -57,7 +57,7 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
       ),
     ],
     checkers: SAFETY,
-    world: 5,
+    world: 23,
   },
   {
     name: "one ack too few",

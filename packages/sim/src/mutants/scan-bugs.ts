@@ -21,7 +21,7 @@ export const SCAN_BUGS: readonly Mutant[] = [
     trap: "a record that cannot be read passes for one that is not there",
     patches: [patch("coordinator/scan/scan-merge.js", "corrupt = true;", ";")],
     checkers: ["walks"],
-    world: 122,
+    world: 170,
   },
   {
     name: "deleted keys are listed",

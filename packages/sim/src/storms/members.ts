@@ -4,7 +4,7 @@
  * Afterwards, an operator who only follows the cluster's advice must end up with a serving cluster. Acknowledged writes
  * must survive, unless all members that held them may be among the lost.
  */
-import { Prng, type TopologyRequest } from "@kvorum/core";
+import { type MemberId, Prng, type TopologyRequest } from "@kvorum/core";
 import { checkReads } from "../checkers/quorum-reads.ts";
 import type { Operation } from "../history/history.ts";
 import { followAdvice, join, start } from "./operator.ts";
@@ -38,6 +38,8 @@ class Storm {
   readonly #random: Prng;
   readonly #script: Script;
   readonly #writes: Operation[] = [];
+  /** Members that were seen serving. One that never has may not have met the cluster, and so cannot carry it on. */
+  readonly #served = new Set<MemberId>();
   #deathsLeft: number;
   /** Number of lost members that may have held acknowledged writes. A partition's only replica counts as two. */
   #copiesLost = 0;
@@ -64,6 +66,8 @@ class Storm {
       for (let i = this.#random.below(4); i > 0; i--) this.#write();
       for (let i = this.#random.below(8); i > 0; i--) this.#read();
       world.pass(1 + this.#random.below(this.#random.below(3) === 0 ? 1_500 : 30));
+      for (const { id, process } of world.members)
+        if (process?.api?.status().state === "serving") this.#served.add(id);
       this.#strike();
       if (step === LULL_STEP) tombstones.forget(mend);
       if (step > LULL_STEP) this.#loseForEver();
@@ -133,7 +137,8 @@ class Storm {
     if (this.#deathsLeft === 0 || this.#random.below(move === undefined ? 40 : 6) > 0) return;
     const victim = move !== undefined && this.#random.below(3) > 0 ? move.member : this.#anyone();
     const hasSurvivor = members.some(
-      ({ id, state }) => id !== victim && state === undefined && world.member(id).hasRecovered,
+      ({ id, state }) =>
+        id !== victim && state === undefined && this.#served.has(id) && world.member(id).hasRecovered,
     );
     if (!hasSurvivor || world.member(victim).diskLostUs < Infinity) return;
     this.#deathsLeft--;
