@@ -121,6 +121,9 @@ export class Calls {
       (code, replyBody) => {
         const writer = path.writer(this.#laneOf(number, replyBody));
         if (writer !== null) encodeCallReply(writer, id, OUTCOMES[code].wire, replyBody);
+        // A client should not wait for the timeout because a large reply found the bulk link full.
+        const spare = writer === null && this.#forClients.has(number) ? path.writer("foreground") : null;
+        if (spare !== null) encodeCallReply(spare, id, OUTCOMES.OVERLOADED.wire, EMPTY_BYTES);
       },
     );
   }

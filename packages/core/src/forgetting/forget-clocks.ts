@@ -85,22 +85,30 @@ export class ForgetClocks {
   }
 
   /** The format in which the history is stored and sent. */
-  static readonly codec: Codec<ForgetClocks> = {
-    layout: stored.layout,
-    write: (out, clocks) => {
-      const { intactEpoch, lastLoss, hasStrays } = clocks;
-      const orders = [...clocks.#orders].map(([region, given]) => ({ region, given: entriesOf(given) }));
-      stored.write(out, { intactEpoch, lastLoss, hasStrays, answered: entriesOf(clocks.#answered), orders });
-    },
-    read: (reader) => {
-      const { answered, orders, ...state } = stored.read(reader);
-      const clocks = Object.assign(new ForgetClocks(), state);
-      for (const { member, clock } of answered) clocks.noteAnswered(member, clock);
-      for (const { region, given } of orders)
-        for (const { member, clock } of given) clocks.noteOrder(region, member, clock);
-      return clocks;
-    },
-  };
+  static get codec(): Codec<ForgetClocks> {
+    return {
+      layout: stored.layout,
+      write: (out, clocks) => {
+        const { intactEpoch, lastLoss, hasStrays } = clocks;
+        const orders = [...clocks.#orders].map(([region, given]) => ({ region, given: entriesOf(given) }));
+        stored.write(out, {
+          intactEpoch,
+          lastLoss,
+          hasStrays,
+          answered: entriesOf(clocks.#answered),
+          orders,
+        });
+      },
+      read: (reader) => {
+        const { answered, orders, ...state } = stored.read(reader);
+        const clocks = Object.assign(new ForgetClocks(), state);
+        for (const { member, clock } of answered) clocks.noteAnswered(member, clock);
+        for (const { region, given } of orders)
+          for (const { member, clock } of given) clocks.noteOrder(region, member, clock);
+        return clocks;
+      },
+    };
+  }
 }
 
 function raise(clocks: Clocks, member: MemberId, clock: number): void {
