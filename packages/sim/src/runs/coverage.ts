@@ -53,7 +53,6 @@ export const SOMETIMES: readonly string[] = [
   "put failed LIMIT",
   "put failed DISKFULL",
   "put failed CLOCK",
-  "put failed CONFLICT",
   "put failed OVERLOADED",
   "put unknown TIMEOUT",
   "put unknown UNKNOWN",
