@@ -1,12 +1,9 @@
-/** Checks that `kvorum compact` frees the space of deleted values, and that a graceful stop saves the hash trees. */
+/** Checks that `kvorum compact` frees the space of deleted values, and that the hash trees survive a restart. */
 import { randomBytes } from "node:crypto";
-import { join } from "node:path";
+import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { LocalCluster } from "@kvorum/testkit";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
-import { totalsOfRow } from "../../packages/core/src/storage/tree-row.ts";
-import { treeSpace } from "../../packages/core/src/storage/keyspace.ts";
-import { RocksEngine, openRocksEngine } from "../../packages/server/src/storage/rocks-engine.ts";
 
 const KEYS = Array.from({ length: 1_000 }, (_, i) => `key-${i}`);
 const shop = new Workshop();
@@ -39,30 +36,21 @@ test("kvorum compact frees the space of deleted values, and keeps the others", a
   expect((await shop.run("compact", "nobody", ...server)).code).toBe(2);
 });
 
-test("after an orderly stop, the stored sums of all slots are exact, so the next start reads no record", async () => {
-  const client = await cluster.connected(1);
-  await Promise.all(KEYS.slice(0, 50).map((key) => client.set(key, "v")));
-  await cluster.do("stop", 1);
-  const quiet = { onAnswered: () => undefined, onCorruption: () => undefined };
-  const engine = await openRocksEngine({
-    path: join(cluster.dataOf(1), "engine"),
-    createIfMissing: false,
-    ...quiet,
-  });
-  if (!(engine instanceof RocksEngine)) throw new Error(engine.text);
-  const { from, to } = treeSpace();
-  const rows = await new Promise<readonly (Uint8Array | null)[]>((resolve) => {
-    engine.range(
-      from,
-      to,
-      16_384,
-      1e8,
-      { onEngine: () => undefined, onRows: (_tag, _error, _keys, values) => resolve(values) },
-      0,
-    );
-  });
-  await engine.close();
-  expect(rows.length).toBeGreaterThanOrEqual(50);
-  // Every row must hold totals. A row without them only marks its slot as changed, to be recomputed at the next start.
-  expect(rows.filter((row) => row === null || totalsOfRow(row, 64) === null)).toEqual([]);
-});
+test.each(["stop", "kill"] as const)(
+  "after a %s beside writes, a start reads no record and counts all keys",
+  async (action) => {
+    const client = await cluster.connected(1);
+    await Promise.all(KEYS.slice(0, 50).map((key) => client.set(key, "v")));
+    for (const key of KEYS) client.set(`${action}-${key}`, "v").catch(() => undefined);
+    await client.get(`${action}-${KEYS[100]}`);
+    await cluster.do(action, 1);
+    client.disconnect();
+    await cluster.do("start", 1);
+    const again = await cluster.connected(1);
+    const { maintenance } = JSON.parse(
+      String(await again.call("KV.ADMIN", "STATUS")),
+    ) as AdminAnswers["STATUS"];
+    expect(maintenance).toMatchObject({ slotsUnknown: 0, treeRecordsRead: 0 });
+    expect(await again.dbsize()).toBe((await again.keys("*")).length);
+  },
+);

@@ -1,7 +1,7 @@
 /** Public API of core, for servers, simulators and command lines. */
 export { AssertionError, assert, unreachable } from "./base/assert.ts";
 export { EMPTY_BYTES, bytesEqual, compareBytes, copyBytes, type Bytes } from "./base/bytes.ts";
-export { sumNatively } from "./base/crc32c.ts";
+export { crc32c, sumNatively } from "./base/crc32c.ts";
 export { transientCopy } from "./base/transient-bytes.ts";
 export { OUTCOMES, outcomeOfWire, type OutcomeCode, type OutcomeInfo } from "./base/outcome.ts";
 export { DEFAULT_LIMITS, VALUE_BYTES_CEILING, checkLimits, type Limits } from "./config/limits.ts";
@@ -135,4 +135,4 @@ export {
 export { decodeConflict, type Conflict, type ConflictKind } from "./storage/conflict-row.ts";
 export type { RecoveryReport } from "./storage/journal/recovery.ts";
 export type { StorageRefusal } from "./storage/journal/recovery-refusal.ts";
-export { slotStart } from "./storage/keyspace.ts";
+export { bucketStart, slotStart, successorOf, treeSpace } from "./storage/keyspace.ts";

@@ -1,5 +1,4 @@
 /** Internal functions of the hot path, exported for micro-benchmarks only. */
-export { crc32c } from "./base/crc32c.ts";
 export { hash32 } from "./base/hash.ts";
 export { ByteWriter } from "./base/byte-writer.ts";
 export { ByteMap, keyHash } from "./base/byte-map.ts";

@@ -1,5 +1,6 @@
 /** Micro-benchmarks of finding a key's replicas and its in-memory entry, and of topology changes. */
 import {
+  crc32c,
   formTopology,
   readTopology,
   recordKey,
@@ -12,7 +13,6 @@ import {
 import {
   balanced,
   ByteMap,
-  crc32c,
   followedBy,
   Goals,
   hash32,

@@ -53,8 +53,7 @@ export function regionsText({
 function outageText({ keys, before, owed, drainSeconds }: Outage, valueBytes: number): string {
   const perSecond = keys / drainSeconds;
   const memory = (owed.residentBytes - before.residentBytes) / MB;
-  const dropped = owed.dropped === 0 ? "" : ` ${grouped(owed.dropped)} more found no room.`;
-  return `While the other region is cut off, ${grouped(keys)} keys are written. What is owed for them takes ${grouped(owed.bytes / MB)} MB on the disks of the three members; their memory grows by ${grouped(memory)} MB, caches included.${dropped} All of it crosses in ${drainSeconds.toFixed(1)} s: ${grouped(perSecond)} keys or ${((perSecond * valueBytes) / MB).toFixed(1)} MB of values a second.`;
+  return `While the other region is cut off, ${grouped(keys)} keys are written. What is owed for them takes ${grouped(owed.bytes / MB)} MB on the disks of the three members; their memory grows by ${grouped(memory)} MB, caches included. All of it crosses in ${drainSeconds.toFixed(1)} s: ${grouped(perSecond)} keys or ${((perSecond * valueBytes) / MB).toFixed(1)} MB of values a second.`;
 }
 
 function figuresOf({ report }: Outage, name: string): string[] {

@@ -26,8 +26,6 @@ export interface Backlog {
   readonly keys: number;
   /** Disk space taken by the references to undelivered keys. */
   readonly bytes: number;
-  /** References that were dropped because the backlog was full. */
-  readonly dropped: number;
   readonly residentBytes: number;
 }
 
@@ -115,12 +113,11 @@ export class FarRegions {
     const all = await statusesOf(this.ports);
     const sum = (of: (status: (typeof all)[number]) => number): number =>
       all.reduce((total, one) => total + of(one), 0);
-    const owed = (of: "keys" | "bytes" | "dropped"): number =>
+    const owed = (of: "keys" | "bytes"): number =>
       sum(({ maintenance }) => maintenance.regions.reduce((total, region) => total + region[of], 0));
     return {
       keys: owed("keys"),
       bytes: owed("bytes"),
-      dropped: owed("dropped"),
       residentBytes: sum(({ process: { residentBytes } }) => residentBytes),
     };
   }

@@ -17,22 +17,28 @@ export function keyName(index: number): Bytes {
   return Buffer.from(`key:${String(index).padStart(12, "0")}`);
 }
 
+/** The row of a key that was written once. `index` makes its dot unique. */
+export function filledRow(name: Bytes, index: number, value: Bytes): { key: Bytes; record: Bytes } {
+  const clock = 2_000 + index;
+  const record = encodeSingle(
+    contextWith(NO_CONTEXT, WRITER, RUN_START, clock),
+    WRITER,
+    RUN_START,
+    clock,
+    false,
+    0,
+    value,
+  );
+  return { key: keyOfName(name), record };
+}
+
+export function keyOfName(name: Bytes): Bytes {
+  return recordKey(slotOf(name), NAMESPACE, name);
+}
+
 export function filledRows(count: number, valueBytes: number): FilledRows {
   const value = new Uint8Array(valueBytes).fill(120);
-  const rows = Array.from({ length: count }, (_, index) => {
-    const name = keyName(index);
-    const clock = 2_000 + index;
-    const record = encodeSingle(
-      contextWith(NO_CONTEXT, WRITER, RUN_START, clock),
-      WRITER,
-      RUN_START,
-      clock,
-      false,
-      0,
-      value,
-    );
-    return { key: recordKey(slotOf(name), NAMESPACE, name), record };
-  });
+  const rows = Array.from({ length: count }, (_, index) => filledRow(keyName(index), index, value));
   rows.sort((a, b) => compareBytes(a.key, b.key));
   return { keys: rows.map(({ key }) => key), records: rows.map(({ record }) => record) };
 }

@@ -51,6 +51,10 @@ export class RowStorage implements Storage {
     });
   }
 
+  setTrailer(): void {
+    // No-op: these members never restart, so they need no log of their hash trees.
+  }
+
   get(key: Bytes, handler: StorageHandler, tag: number): void {
     this.#queue.push(() => handler.onRows(tag, null, [key], [this.#get(key)], false));
   }

@@ -85,7 +85,7 @@ function rowsOf(told: Told<readonly HintRow[]>): string[][] {
     bytesText(row.bytes),
     kept(row) === 0 ? "" : durationText(row.oldestMs),
     String(row.delivered),
-    String(row.dropped + row.refused),
+    String(row.refused),
     row.lastCode,
   ]);
 }

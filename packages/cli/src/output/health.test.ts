@@ -26,7 +26,14 @@ const whole: StatusRow = {
   clock: { suspended: false },
   recovery: "",
   disk: { stall: "" },
-  maintenance: { slotsUnknown: 0, exchangeEveryMs: 1_000, goals: [], exchanges: [], regions: [] },
+  maintenance: {
+    slotsUnknown: 0,
+    treeRecordsRead: 0,
+    exchangeEveryMs: 1_000,
+    goals: [],
+    exchanges: [],
+    regions: [],
+  },
   release: "0.1.0",
   process: {
     uptimeMs: 100_000,
@@ -53,7 +60,7 @@ function gone(id: number, error = ""): Seen {
 const down = (id: number): PeerRow => peer(id, { state: "down", reason: "connection refused" });
 
 test("what another region lacks is told once it is more than a moment behind", () => {
-  const region = { name: "us", bytes: 90, delivered: 5, dropped: 0 };
+  const region = { name: "us", bytes: 90, delivered: 5 };
   const owing = (id: number, keys: number, oldestMs: number): Seen =>
     seen(id, { maintenance: { ...whole.maintenance, regions: [{ ...region, keys, oldestMs }] } });
   expect(healthOf([owing(1, 3, 100), owing(2, 4, 200)]).look).toEqual([]);
@@ -200,6 +207,7 @@ describe("an old verification is worth a look", () => {
   };
   const maintenance = (change: Partial<ExchangeRow>) => ({
     slotsUnknown: 0,
+    treeRecordsRead: 0,
     goals: [],
     exchangeEveryMs: 1_000,
     exchanges: [{ ...exchange, ...change }],

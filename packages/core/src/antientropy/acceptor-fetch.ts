@@ -47,7 +47,7 @@ export const fetchAcceptors = defineCall({
   serve(parts: FetchAcceptorsParts, { partitionCount, partitions, from }, caller) {
     const { topology, placement, storage } = parts;
     const isSameSplit = partitionCount === topology.preferenceLists.length;
-    const [share] = sharesWith(parts, caller, isSameSplit ? partitions : []) ?? [];
+    const [share] = sharesWith(parts, caller, "goal", isSameSplit ? partitions : []) ?? [];
     if (share === undefined) return;
     const asked = new Set(partitions);
     const choose = (key: Bytes, row: Bytes): Bytes | null => {
@@ -97,7 +97,7 @@ export function copyAcceptors(
       fetch: (from, onPage) => calls.call(peer, fetchAcceptors, { partitionCount, partitions, from }, onPage),
     });
   }
-  const learn: RowSink = (key, value, _deadline, stored) => {
+  const learn: RowSink = (key, value, stored) => {
     const theirs = decodeAcceptorRow(value);
     const handler = {
       onState: (own: AcceptorState | null): void => {
@@ -111,5 +111,5 @@ export function copyAcceptors(
     };
     acceptors.withState(key, handler);
   };
-  new RowFetch(budget, ranges, learn, ended).start();
+  new RowFetch(budget, isRecovering() ? "recovery" : "exchange", ranges, learn, ended).start();
 }

@@ -1,322 +1,364 @@
 /**
- * One anti-entropy exchange of some partitions with one peer. It compares hash trees from the root down: partitions, slots,
- * leaves, record heads. Keys that differ are merged in both directions. Equal trees cost one call, and differences cost in
- * proportion to their number. Slots of which this member has less than half are copied whole, and their partitions are then
- * compared again.
+ * One anti-entropy exchange of some partitions with one peer. It compares hash trees from the root down: partitions, slots, and
+ * nodes as deep as both trees go. The records of the leaves that differ are then made equal (`range-sync.ts`). Equal trees cost one
+ * call, and differences cost in proportion to their number. The descent is depth-first and waits for the repairs, so its memory
+ * does not depend on how much differs.
  *
- * A partition is *in sync* when, at some moment since the exchange began, everything that both members held was equal
- * or was made equal. Concurrent writes do not prevent that.
+ * A partition is *in sync* when, for each of its keys, the two members were equal or were made equal at some moment since the
+ * exchange began. Concurrent writes do not prevent that. Each partition is reported as soon as it is in sync.
  */
 import { assert } from "../base/assert.ts";
-import { type Bytes, copyBytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
+import { Timer } from "../base/timer-wheel.ts";
 import type { CallFormat } from "../calls/call.ts";
-import { type Sum, sameSum } from "../merkle/leaf-sums.ts";
+import type { Timers } from "../control/timers.ts";
+import { type Sum, isZero, nodesAt, sameSum } from "../merkle/leaf-sums.ts";
 import type { MemberId } from "../model/member.ts";
-import type { RegionId } from "../model/topology.ts";
-import { type SlotRange, slotsOfPartition } from "../ring/placement.ts";
+import { slotsOfPartition } from "../ring/placement.ts";
 import { regionOf } from "../ring/regions.ts";
-import { namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
-import { KeyRepair, type RepairParts } from "./key-repair.ts";
-import { type Leaf, type LeafHandler, type LeafParts, compareLeaf } from "./leaf-comparison.ts";
-import type { Difference } from "./leaf-difference.ts";
-import { type RecordCopyParts, recordCopy } from "./record-copy.ts";
-import type { RowFetch } from "./row-fetch.ts";
-import { type Share, partitionOf, sharedPosition } from "./shared-partitions.ts";
+import type { KeySpace } from "../storage/keyspace.ts";
+import { RangeQueue } from "./range-queue.ts";
+import { type ExchangeCounts, RangeSync, type RangeSyncHost, type RangeSyncParts } from "./range-sync.ts";
+import { type Purpose, type Share, shareOf, sharedPosition, workClassOf } from "./shared-partitions.ts";
 import {
-  LEAF_SLOTS_MAX,
+  NODES_MAX,
   SUMS_MAX,
-  type SumParts,
-  leafSums,
+  type TreeNode,
+  childSums,
   partitionSum,
   partitionSums,
-  slotSum,
   slotSums,
-  sumsOfLeaves,
+  sumsOfChildren,
+  treeOf,
 } from "./sum-calls.ts";
 
-export interface ExchangeParts extends SumParts, LeafParts, RepairParts, RecordCopyParts {}
-
-export interface ExchangeResult {
-  readonly code: OutcomeCode;
-  /** Partitions that were found equal or were made equal. Empty unless `code` is `OK`. */
-  readonly inSync: readonly number[];
+export interface ExchangeParts extends RangeSyncParts {
+  readonly timers: Timers;
 }
 
-/** Counters that an exchange adds to while it runs, so that a long one shows its progress. */
-export interface ExchangeCounts {
-  /** Keys that differed, and how many of those were made equal. */
-  different: number;
-  repaired: number;
-  /** Approximate wire bytes of sums, heads and records, in both directions. */
-  bytes: number;
+/** An exchange that is to be run. */
+export interface PlannedExchange {
+  readonly peer: MemberId;
+  readonly partitions: readonly number[];
+  readonly purpose: Purpose;
 }
 
-/** Keys that are repaired at a time. */
-const REPAIRS_MAX = 32;
-/** Leaves that are compared at a time. Each page waits for the network and two disks, so one at a time would be slow. */
-const COMPARISONS_MAX = 16;
-/** Ranges of slots that are copied at a time. */
-const COPIES_MAX = 4;
-/** Leaves that one exchange compares at most. The partitions of the rest stay unverified until a later exchange. */
-const LEAVES_MAX = 32_768;
+export interface ExchangeHandler {
+  onInSync(partitions: readonly number[]): void;
+  /** Called once. `code` is `OK`, or the last failure. */
+  onEnded(code: OutcomeCode): void;
+}
 
-export class Exchange implements LeafHandler {
-  isEnded = false;
+/** A node that differs, and whose children are yet to be compared. */
+interface Suspect extends TreeNode {
+  readonly share: Share;
+  /** The lesser depth of the slot's two trees, and the greater number of records. */
+  readonly depth: number;
+  readonly records: number;
+  /** For a second look: a bit for each leaf that differed the first time, and when to look. */
+  readonly again?: { readonly leaves: number; readonly atMs: number };
+}
+
+/** Ranges that are worked on at a time. Each page waits for the network and two disks, and far longer between regions. */
+const RANGES_NEAR = 6;
+const RANGES_FAR = 16;
+/** The descent pauses while this many ranges, or second looks, are waiting. */
+const RANGES_WAITING_MAX = 64;
+const LOOKS_WAITING_MAX = 2_048;
+/** A write in flight looks like a difference. So a few differing leaves are compared again after this time, before they are read. */
+const LOOK_AGAIN_MS = 30;
+/** The leaves whose sums one call may have to add up, which bounds the time that it takes of a turn. */
+const LEAVES_OF_CALL = 1 << 18;
+/** A call that times out or finds the peer overloaded is repeated. This many failures in a row end the exchange. */
+const FAILURES_MAX = 3;
+
+export class Exchange extends Timer implements RangeSyncHost {
+  readonly peer: MemberId;
+  readonly purpose: Purpose;
+  readonly counts: ExchangeCounts;
   readonly #parts: ExchangeParts;
-  readonly #peer: MemberId;
-  readonly #region: RegionId;
-  readonly #counts: ExchangeCounts;
-  readonly #ended: (result: ExchangeResult) => void;
-  /** The part of each partition that the two members shared when the exchange began. */
-  readonly #shares: readonly Share[];
+  readonly #handler: ExchangeHandler;
   readonly #partitionCount: number;
-  readonly #unverified = new Set<number>();
-  /** Slots of which this member has less than half of the peer's keys. */
-  readonly #sparse = new Set<number>();
-  readonly #copies = new Set<RowFetch>();
-  #hasCopied = false;
-  /** Leaves and keys that differ and have not been started yet. */
-  #leaves: Leaf[] = [];
-  readonly #keys: Difference[] = [];
-  #comparing = 0;
-  #repairing = 0;
+  /** The partitions that are not finished, each with the number of its slots, nodes and ranges that are queued or under way. */
+  readonly #open = new Map<number, { readonly share: Share; work: number; isFlawed: boolean }>();
+  readonly #partitions: Share[];
+  readonly #slots: { readonly slot: number; readonly share: Share }[] = [];
+  readonly #suspects: Suspect[] = [];
+  readonly #secondLooks: Suspect[] = [];
+  readonly #ranges: RangeQueue;
+  #inSync: number[] = [];
+  #isAsking = false;
+  #syncing = 0;
+  #failures = 0;
+  #code: OutcomeCode = "OK";
+  #state: "idle" | "advancing" | "ended" = "idle";
 
-  /** `ended` runs once. */
   constructor(
     parts: ExchangeParts,
-    peer: MemberId,
-    partitions: readonly number[],
+    planned: PlannedExchange,
     counts: ExchangeCounts,
-    ended: (result: ExchangeResult) => void,
+    handler: ExchangeHandler,
   ) {
+    super();
+    this.peer = planned.peer;
+    this.purpose = planned.purpose;
+    this.counts = counts;
     this.#parts = parts;
-    this.#peer = peer;
-    this.#region = regionOf(parts.topology, peer);
-    this.#counts = counts;
-    this.#ended = ended;
-    this.#shares = partitions.map((partition) => this.#shareOf(partition));
+    this.#handler = handler;
     this.#partitionCount = parts.topology.preferenceLists.length;
+    this.#partitions = planned.partitions.map((partition) => shareOf(parts, partition, this.peer));
+    for (const share of this.#partitions)
+      this.#open.set(share.partition, { share, work: 1, isFlawed: false });
+    this.#ranges = new RangeQueue((slot) => parts.hashTrees.trees.of(slot).records);
   }
 
   start(): void {
-    this.#comparePartitions(this.#shares.map(({ partition }) => partition));
+    this.#advance();
   }
 
-  #comparePartitions(all: readonly number[]): void {
-    const partitionCount = this.#partitionCount;
-    const slots: number[] = [];
-    this.#askForSums(partitionSums, all, SUMS_MAX, {
-      request: (partitions) => ({ partitionCount, partitions }),
-      compare: (partition, { sums }, i) => {
-        if (!this.#differs(partition, partitionSum(this.#parts, this.#shareOf(partition)), sums[i])) return;
-        const { first, last } = slotsOfPartition(partition, partitionCount);
-        for (let slot = first; slot <= last; slot++) slots.push(slot);
-      },
-      done: () => this.#compareSlots(slots),
-    });
+  override onTimer(): void {
+    this.#advance();
   }
 
-  #compareSlots(all: readonly number[]): void {
-    const differing: number[] = [];
-    this.#askForSums(slotSums, all, SUMS_MAX, {
-      request: (slots) => ({ slots }),
-      compare: (slot, { sums, liveKeys }, i) => {
-        const share = this.#shareOf(this.#partitionOf(slot));
-        if (!this.#differs(share.partition, slotSum(this.#parts, slot, share), sums[i])) return;
-        differing.push(slot);
-        if (this.#parts.hashTrees.counts.isSparse(slot, share.position, share.region, liveKeys[i] ?? 0))
-          this.#sparse.add(slot);
-      },
-      done: () => {
-        const ranges = this.#hasCopied ? [] : this.#rangesToCopy(differing);
-        if (ranges.length === 0) this.#compareLeafSums(differing);
-        // After the copy most partitions are equal, which one call at the root shows.
-        else
-          this.#copy(ranges, () =>
-            this.#comparePartitions([...new Set(differing.map((slot) => this.#partitionOf(slot)))]),
-          );
-      },
-    });
+  isWanted({ partition, position, ranks }: Share): boolean {
+    const { topology, self, handedOver, hashTrees } = this.#parts;
+    // After a split, partition numbers mean other slots. After a change of position or of regions, other namespaces are shared.
+    return (
+      this.#open.has(partition) &&
+      this.#partitionCount === topology.preferenceLists.length &&
+      position === sharedPosition(topology, partition, self, this.peer) &&
+      !handedOver.has(partition) &&
+      ranks.join() === hashTrees.trees.ranks.shared(position, regionOf(topology, this.peer)).join()
+    );
   }
 
-  #compareLeafSums(all: readonly number[]): void {
-    const leaves: Leaf[] = [];
-    this.#askForSums(leafSums, all, LEAF_SLOTS_MAX, {
-      request: (slots) => ({ slots }),
-      compare: (slot, { sums }, i) => {
-        const share = this.#shareOf(this.#partitionOf(slot));
-        const own = sumsOfLeaves(this.#parts, slot, share);
-        if (own === null) this.#unverified.add(share.partition);
-        for (const [leaf, sum] of own?.entries() ?? [])
-          if (this.#differs(share.partition, sum, sums[i]?.[leaf])) leaves.push({ slot, leaf });
-      },
-      done: () => {
-        for (const { slot } of leaves.splice(LEAVES_MAX)) this.#unverified.add(this.#partitionOf(slot));
-        this.#leaves = leaves;
-        this.#compareKeys();
-      },
-    });
+  onFlawed({ partition }: Share, code: OutcomeCode = this.#code): void {
+    const open = this.#open.get(partition);
+    if (open !== undefined) open.isFlawed = true;
+    this.#code = code;
   }
 
-  /** Asks for the sums of one level of the tree, `batch` ids in each call, and passes every id with its reply to `compare`. */
-  #askForSums<Request, Reply>(
-    call: CallFormat<Request, Reply>,
-    ids: readonly number[],
-    batch: number,
-    level: {
-      request(ids: readonly number[]): Request;
-      compare(id: number, reply: Reply, index: number): void;
-      done(): void;
-    },
-    at = 0,
-  ): void {
-    const asked = ids.slice(at, at + batch);
-    const onGranted = (): void =>
-      this.#parts.calls.call(this.#peer, call, level.request(asked), ({ code, reply, bytes }) => {
-        this.#charge(bytes);
-        if (reply === null || this.#isSplit) {
-          this.#end(code);
-          return;
-        }
-        for (const [i, id] of asked.entries()) level.compare(id, reply, i);
-        this.#askForSums(call, ids, batch, level, at + batch);
-      });
-    if (asked.length === 0) level.done();
-    else this.#parts.budget.request("exchange", { onGranted });
+  /** Starts all work that may start, and ends the exchange when none is left. Work may finish before it returns. */
+  #advance(): void {
+    if (this.#state !== "idle") return;
+    const { topology, timers, isCatchingUp } = this.#parts;
+    const lanes = regionOf(topology, this.peer) === (topology.region ?? 0) ? RANGES_NEAR : RANGES_FAR;
+    if (this.purpose === "routine" && isCatchingUp(this.peer)) this.#giveUp("LOADING");
+    this.#state = "advancing";
+    while (
+      this.#open.size > 0 &&
+      ((this.#syncing < lanes && this.#syncNext()) || (!this.#isAsking && this.#askNext()))
+    );
+    this.#state = "idle";
+    if (this.#inSync.length > 0) this.#handler.onInSync(this.#inSync.splice(0));
+    if (this.#isAsking || this.#syncing > 0) return;
+    if (this.#open.size > 0) assert(this.scheduled, "an exchange that has work left waits for something");
+    else {
+      this.#state = "ended";
+      timers.cancel(this);
+      this.#handler.onEnded(this.#code);
+    }
   }
 
-  /** Whether two sums are known to differ. If either is unknown, the partition cannot be verified by this exchange. */
-  #differs(partition: number, own: Sum | null, theirs: Sum | null = null): boolean {
-    if (own !== null && theirs !== null) return !sameSum(own, theirs, 0);
-    this.#unverified.add(partition);
+  /** Starts the next call for sums, deepest first. Returns false if there is none now. */
+  #askNext(): boolean {
+    const { timers } = this.#parts;
+    if (this.#ranges.length >= RANGES_WAITING_MAX) return false;
+    const nowMs = timers.nowMs();
+    const [look] = this.#secondLooks;
+    const waitsUntilMs = look?.again?.atMs ?? Infinity;
+    if (waitsUntilMs <= nowMs) this.#compareNodes(this.#takeNodes(this.#secondLooks, nowMs));
+    else if (this.#secondLooks.length >= LOOKS_WAITING_MAX) return this.#waitUntil(waitsUntilMs);
+    else if (this.#suspects.length > 0) this.#compareNodes(this.#takeNodes(this.#suspects, nowMs));
+    else if (this.#slots.length > 0) this.#compareSlots(this.#slots.splice(0, SUMS_MAX));
+    else if (this.#partitions.length > 0) this.#comparePartitions(this.#partitions.splice(0, SUMS_MAX));
+    else return this.#waitUntil(waitsUntilMs);
+    return true;
+  }
+
+  #waitUntil(atMs: number): false {
+    if (atMs < Infinity) this.#parts.timers.at(this, atMs);
     return false;
   }
 
-  /**
-   * Selects the differing slots of which this member has little or nothing, as ranges within one partition each. "Little" is
-   * included because a member that lost its disk gets new writes at once, so its slots do not stay empty.
-   */
-  #rangesToCopy(differing: readonly number[]): SlotRange[] {
-    const { records, pending } = this.#parts.hashTrees.trees;
-    const isEmpty = (slot: number): boolean => records[slot] === 0 && pending[slot] === 0;
-    const ranges: { first: number; last: number }[] = [];
-    for (const slot of differing) {
-      if (!isEmpty(slot) && !this.#sparse.has(slot)) continue;
-      const range = ranges.at(-1);
-      // A range may span slots that are empty here and equal, because they are empty at the peer too.
-      let next = (range?.last ?? slot) + 1;
-      while (next < slot && isEmpty(next)) next++;
-      if (range !== undefined && next === slot && this.#partitionOf(slot) === this.#partitionOf(range.first))
-        range.last = slot;
-      else ranges.push({ first: slot, last: slot });
+  #takeNodes(from: Suspect[], nowMs: number): Suspect[] {
+    let [count, leaves] = [0, 0];
+    for (const { depth, level, again } of from) {
+      if (count === NODES_MAX || leaves >= LEAVES_OF_CALL || (again?.atMs ?? 0) > nowMs) break;
+      count++;
+      leaves += nodesAt(depth) / nodesAt(level);
     }
-    return ranges;
+    return from.splice(0, count);
   }
 
-  #copy(ranges: readonly SlotRange[], done: () => void): void {
-    this.#hasCopied = true;
-    for (let i = 0; i < Math.min(COPIES_MAX, ranges.length); i++) {
-      const own = ranges.filter((_, at) => at % COPIES_MAX === i);
-      const copy = recordCopy(this.#parts, this.#peer, own, this.#counts, (code) => {
-        this.#copies.delete(copy);
-        if (code !== "OK") this.#end(code);
-        else if (this.#copies.size === 0) done();
+  #comparePartitions(shares: readonly Share[]): void {
+    const partitionCount = this.#partitionCount;
+    const request = {
+      purpose: this.purpose,
+      partitionCount,
+      partitions: shares.map(({ partition }) => partition),
+    };
+    this.#ask(partitionSums, request, ({ sums }) => {
+      for (const [i, share] of shares.entries()) {
+        if (this.#differs(share, partitionSum(this.#parts, share), sums[i])) {
+          const { first, last } = slotsOfPartition(share.partition, partitionCount);
+          for (let slot = first; slot <= last; slot++) this.#slots.push({ slot, share });
+          this.#count(share, last - first + 1);
+        }
+        this.#count(share, -1);
+      }
+    });
+  }
+
+  #compareSlots(slots: readonly { readonly slot: number; readonly share: Share }[]): void {
+    this.#ask(slotSums, { purpose: this.purpose, slots: slots.map(({ slot }) => slot) }, ({ sums }) => {
+      for (const [i, { slot, share }] of slots.entries()) {
+        const [tree, theirs = null] = [treeOf(this.#parts, slot, share), sums[i]];
+        const own = tree?.sumOf(share.ranks) ?? null;
+        if (this.#differs(share, own, theirs?.sum) && tree !== null && own !== null && theirs !== null) {
+          if (2 * tree.records < theirs.records) this.#parts.hashTrees.expect(slot, theirs.depth);
+          const size = {
+            depth: Math.min(tree.depth, theirs.depth),
+            records: Math.max(tree.records, theirs.records),
+          };
+          this.#descend(
+            { slot, level: 0, index: 0, share, ...size },
+            isZero(own) || isZero(theirs.sum),
+            this.#suspects,
+          );
+        }
+        this.#count(share, -1);
+      }
+    });
+  }
+
+  #compareNodes(suspects: readonly Suspect[]): void {
+    const nodes = suspects.map(({ slot, level, index }) => ({ slot, level, index }));
+    this.#ask(childSums, { purpose: this.purpose, nodes }, ({ sums }) => {
+      const deeper: Suspect[] = [];
+      for (const [i, suspect] of suspects.entries()) {
+        const [own, theirs = null] = [sumsOfChildren(this.#parts, suspect, suspect.share), sums[i]];
+        if (own === null || theirs === null) this.onFlawed(suspect.share);
+        // One of the trees has become shallower since its slot was compared.
+        else if (own.length === 0 || own.length !== theirs.length) this.#descend(suspect, true, deeper);
+        else this.#compareChildren(suspect, own, theirs, deeper);
+        this.#count(suspect.share, -1);
+      }
+      this.#suspects.unshift(...deeper);
+    });
+  }
+
+  #compareChildren(
+    { again, ...parent }: Suspect,
+    own: readonly Sum[],
+    theirs: readonly Sum[],
+    deeper: Suspect[],
+  ): void {
+    const level = parent.level + 1;
+    const differing = own.flatMap((sum, child) => {
+      const other = theirs[child] ?? sum;
+      const isEqual = sameSum(sum, other) || (again !== undefined && (again.leaves & (1 << child)) === 0);
+      return isEqual ? [] : [{ child, isOneSided: isZero(sum) || isZero(other) }];
+    });
+    if (
+      level === parent.depth &&
+      again === undefined &&
+      differing.length > 0 &&
+      differing.length <= own.length / 2
+    ) {
+      const leaves = differing.reduce((bits, { child }) => bits | (1 << child), 0);
+      this.#secondLooks.push({
+        ...parent,
+        again: { leaves, atMs: this.#parts.timers.nowMs() + LOOK_AGAIN_MS },
       });
-      this.#copies.add(copy);
+      this.#count(parent.share, 1);
+      return;
     }
-    for (const copy of this.#copies) copy.start();
+    for (const { child, isOneSided } of differing)
+      this.#descend({ ...parent, level, index: parent.index * own.length + child }, isOneSided, deeper);
   }
 
-  /** Keeps repairs and leaf comparisons going, and ends the exchange when none is left. Both may finish synchronously. */
-  #compareKeys(): void {
-    this.#repairKeys();
-    while (!this.isEnded && this.#comparing < COMPARISONS_MAX && this.#keys.length <= REPAIRS_MAX) {
-      const leaf = this.#leaves.shift();
-      if (leaf === undefined) break;
-      this.#comparing++;
-      compareLeaf(this.#parts, this.#peer, leaf, this);
-    }
-    if (this.#comparing === 0 && this.#repairing === 0) this.#end("OK");
+  /** Queues a node that differs. If it is a leaf, or `isWhole` because one side has nothing of it, its records come next. */
+  #descend(node: Suspect, isWhole: boolean, deeper: Suspect[]): void {
+    const isLeaf = isWhole || node.level >= node.depth;
+    if (!isLeaf) deeper.push(node);
+    if (!isLeaf || this.#ranges.add(node.share.partition, node, node.records)) this.#count(node.share, 1);
   }
 
-  onDifferences(found: readonly Difference[], wireBytes: number): void {
-    this.#charge(wireBytes);
-    for (const difference of found) {
-      const { partition, position, region } = this.#shareOf(this.#partitionOfKey(difference.key));
-      if (!this.#parts.hashTrees.trees.isShared(namespaceOfRecordKey(difference.key), position, region))
-        continue;
-      this.#counts.different++;
-      if (difference.isCorrupt) this.#unverified.add(partition);
-      this.#keys.push({ ...difference, key: copyBytes(difference.key) });
-    }
-    this.#repairKeys();
+  /** Whether two sums are known to differ. If either is unknown, the partition cannot be verified by this exchange. */
+  #differs(share: Share, own: Sum | null, theirs: Sum | null = null): boolean {
+    if (own !== null && theirs !== null) return !sameSum(own, theirs);
+    this.onFlawed(share);
+    return false;
   }
 
-  onLeafEnd({ slot }: Leaf, code: OutcomeCode): void {
-    this.#comparing--;
-    if (code === "INVALID") this.#unverified.add(this.#partitionOf(slot));
-    if (code === "OK" || code === "INVALID") this.#compareKeys();
-    else this.#end(code);
+  #ask<Request, Reply>(
+    call: CallFormat<Request, Reply>,
+    request: Request,
+    compare: (reply: Reply) => void,
+  ): void {
+    const { calls, budget } = this.#parts;
+    const workClass = workClassOf(this.purpose);
+    const onGranted = (): void =>
+      calls.call(this.peer, call, request, ({ code, reply, bytes }) => {
+        this.counts.bytes += bytes;
+        budget.charge(workClass, bytes);
+        this.#isAsking = false;
+        if (this.#mayRepeat(code)) this.#ask(call, request, compare);
+        else if (reply === null) this.#giveUp(code);
+        else compare(reply);
+        this.#advance();
+      });
+    this.#isAsking = true;
+    budget.request(workClass, { onGranted });
   }
 
-  #repairKeys(): void {
-    while (!this.isEnded && this.#repairing < REPAIRS_MAX) {
-      const next = this.#keys.shift();
-      if (next === undefined) return;
-      const onRepaired = (code: OutcomeCode, bytes: number): void => {
-        this.#repairing--;
-        this.#charge(bytes);
-        if (code === "OK") this.#counts.repaired++;
-        else this.#unverified.add(this.#partitionOfKey(next.key));
-        this.#compareKeys();
-      };
-      this.#repairing++;
-      const repair = new KeyRepair(this.#parts, this.#peer, next.key, next.peerMayBeNewer, onRepaired);
-      this.#parts.budget.request("exchange", { onGranted: () => repair.start() });
-    }
+  /** Starts on the next piece of a range. Returns false if none is queued. */
+  #syncNext(): boolean {
+    const piece = this.#ranges.take();
+    const share = this.#open.get(piece?.partition ?? -1)?.share;
+    if (piece === null || share === undefined) return piece !== null;
+    if (!piece.isLast) this.#count(share, 1);
+    this.#sync(share, piece);
+    return true;
   }
 
-  /** After a split, the partition numbers of this exchange mean other slots, so it proves nothing. */
-  get #isSplit(): boolean {
-    return this.#partitionCount !== this.#parts.topology.preferenceLists.length;
+  #sync(share: Share, range: KeySpace): void {
+    this.#syncing++;
+    new RangeSync(this.#parts, this, share, range, (code, from) => {
+      this.#syncing--;
+      if (code === "EPOCH") this.#open.delete(share.partition);
+      else if (this.#mayRepeat(code)) this.#sync(share, { from, to: range.to });
+      else if (code === "OK") this.#count(share, -1);
+      else if (code === "CORRUPT" || code === "INVALID") {
+        this.onFlawed(share, code);
+        this.#count(share, -1);
+      } else this.#giveUp(code);
+      this.#advance();
+    }).start();
   }
 
-  /** The part of a partition that the two members share now. The position is -1 if the partition has moved away from one of them. */
-  #shareOf(partition: number): Share {
-    const { topology, self } = this.#parts;
-    const position = sharedPosition(topology, partition, self, this.#peer);
-    return { partition, position, region: this.#region };
-  }
-
-  #partitionOf(slot: number): number {
-    return partitionOf(this.#parts.topology, slot);
-  }
-
-  #partitionOfKey(storageKey: Bytes): number {
-    return this.#partitionOf(slotOfRecordKey(storageKey));
-  }
-
-  #charge(bytes: number): void {
-    this.#counts.bytes += bytes;
-    this.#parts.budget.charge("exchange", bytes);
-  }
-
-  #end(code: OutcomeCode): void {
-    if (this.isEnded) return;
-    this.isEnded = true;
-    for (const copy of this.#copies) copy.stop();
-    const isComplete = code === "OK" && !this.#isSplit;
-    const open =
-      this.#leaves.length + this.#keys.length + this.#comparing + this.#repairing + this.#copies.size;
-    assert(
-      !isComplete || open === 0,
-      "an exchange verifies partitions only when all their differences are handled",
+  #mayRepeat(code: OutcomeCode): boolean {
+    if (code === "OK") this.#failures = 0;
+    return (
+      (code === "TIMEOUT" || code === "OVERLOADED") && this.#open.size > 0 && ++this.#failures < FAILURES_MAX
     );
-    // If a position has changed, the two may now share namespaces that were not compared.
-    const isVerified = ({ partition, position }: Share): boolean =>
-      !this.#unverified.has(partition) && this.#shareOf(partition).position === position;
-    const inSync = isComplete ? this.#shares.filter(isVerified).map(({ partition }) => partition) : [];
-    this.#ended({ code, inSync });
+  }
+
+  /** Leaves all unfinished partitions unverified. The exchange ends when the calls under way have. */
+  #giveUp(code: OutcomeCode): void {
+    if (this.#open.size > 0) this.#code = code;
+    this.#open.clear();
+  }
+
+  /** Counts work that was added to a partition or has been done. A partition without work left is finished. */
+  #count(share: Share, more: number): void {
+    const open = this.#open.get(share.partition);
+    if (open === undefined) return;
+    open.work += more;
+    assert(open.work >= 0, "each part of an exchange ends once");
+    if (open.work > 0) return;
+    if (!open.isFlawed && this.isWanted(share)) this.#inSync.push(share.partition);
+    this.#open.delete(share.partition);
   }
 }

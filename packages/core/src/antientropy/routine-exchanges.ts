@@ -1,10 +1,9 @@
 /**
  * Decides when routine exchanges are due, and with whom. They find differences that nothing else knows of, such as writes whose
- * hints were dropped or were lost with a coordinator's disk. `SyncScheduler` runs them.
+ * hints were lost with a coordinator's disk. `SyncScheduler` runs them.
  */
 import { Timer } from "../base/timer-wheel.ts";
 import type { Limits } from "../config/limits.ts";
-import type { Budget } from "../control/budget.ts";
 import type { Timers } from "../control/timers.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Region, RegionId, Topology } from "../model/topology.ts";
@@ -12,6 +11,7 @@ import type { Random } from "../ports/random.ts";
 import type { Peers } from "../replica/peers.ts";
 import { otherRegions } from "../ring/regions.ts";
 import type { HybridClock } from "../version/hlc.ts";
+import type { PlannedExchange } from "./exchange.ts";
 import type { SyncLog } from "./sync-log.ts";
 
 export interface RoutineParts {
@@ -22,17 +22,10 @@ export interface RoutineParts {
   readonly clock: HybridClock;
   readonly random: Random;
   readonly peers: Pick<Peers, "linked" | "reachable">;
-  readonly budget: Pick<Budget, "waiting">;
   readonly log: SyncLog;
-  readonly hints: { isCatchingUp(target: MemberId): boolean };
-  readonly regions: { isCatchingUp(region: RegionId): boolean };
+  /** See `SharingParts.isCatchingUp`. An exchange would find the keys that are being delivered, at a higher cost. */
+  readonly isCatchingUp: (peer: MemberId) => boolean;
   readonly isRecovering: () => boolean;
-}
-
-/** An exchange that is to be run. */
-export interface PlannedExchange {
-  readonly peer: MemberId;
-  readonly partitions: readonly number[];
 }
 
 export interface Routine {
@@ -42,23 +35,16 @@ export interface Routine {
   schedule(): void;
 }
 
-/** Turns that a peer's exchange waits for hints at most (an hour by default): hints may have been dropped, or may never end. */
-const LOCAL_PATIENCE_TURNS = 360;
-/** Turns in a row that a region's exchanges wait for its backlog at most. */
-const REGION_PATIENCE_TURNS = 10;
-
 /** Within the region, each partner's turn comes about once in `exchangeEveryMs`, the least recently compared first. */
 export class LocalRoutine extends Timer implements Routine {
   readonly #parts: RoutineParts;
   readonly #onDue: () => void;
-  readonly #startedMs: number;
   #isDue = false;
 
   constructor(parts: RoutineParts, onDue: () => void) {
     super();
     this.#parts = parts;
     this.#onDue = onDue;
-    this.#startedMs = parts.timers.nowMs();
   }
 
   schedule(): void {
@@ -78,15 +64,11 @@ export class LocalRoutine extends Timer implements Routine {
   take(lastBeganMs: (peer: MemberId) => number): PlannedExchange | null {
     if (!this.#isDue) return null;
     this.#isDue = false;
-    const { log, peers, hints, budget, limits, timers } = this.#parts;
-    // While hints are being delivered, an exchange would find the same keys at a higher cost.
-    const waitsForHints = (peer: MemberId): boolean =>
-      (hints.isCatchingUp(peer) || budget.waiting("hints") > 0) &&
-      timers.nowMs() - Math.max(lastBeganMs(peer), this.#startedMs) <
-        LOCAL_PATIENCE_TURNS * limits.exchangeEveryMs;
-    const able = [...log.partners].filter(([peer]) => peers.linked(peer) && !waitsForHints(peer));
+    const { log, peers, isCatchingUp } = this.#parts;
+    // A recovering peer is not reachable. It runs its own exchanges, and one from here would send it the same keys again.
+    const able = [...log.partners].filter(([peer]) => peers.reachable(peer) && !isCatchingUp(peer));
     const [next] = able.toSorted(([a], [b]) => lastBeganMs(a) - lastBeganMs(b));
-    return next === undefined ? null : { peer: next[0], partitions: next[1] };
+    return next === undefined ? null : { peer: next[0], partitions: next[1], purpose: "routine" };
   }
 }
 
@@ -97,8 +79,6 @@ export class LocalRoutine extends Timer implements Routine {
 export class RegionRoutine extends Timer implements Routine {
   readonly #parts: RoutineParts;
   readonly #onDue: () => void;
-  /** Turns in a row that each region was skipped because of its backlog. */
-  readonly #skipped = new Map<RegionId, number>();
   /** The turn in which this member last compared with each region. */
   readonly #turns = new Map<RegionId, number>();
   #planned: PlannedExchange[] = [];
@@ -126,24 +106,17 @@ export class RegionRoutine extends Timer implements Routine {
   }
 
   take(): PlannedExchange | null {
-    const { topology, peers, isRecovering } = this.#parts;
+    const { topology, peers, isRecovering, isCatchingUp } = this.#parts;
     if (this.#isDue && !isRecovering()) {
       // Of two regions, the one with the lower id starts the exchanges.
       const others = otherRegions(topology).filter(({ id }) => id > (topology.region ?? 0));
-      this.#planned = others.filter((region) => this.#takesTurn(region)).flatMap((each) => this.#plan(each));
+      this.#planned = others.flatMap((each) => this.#plan(each));
     }
     this.#isDue = false;
     let next = this.#planned.shift();
-    while (next !== undefined && !peers.reachable(next.peer)) next = this.#planned.shift();
+    while (next !== undefined && (!peers.reachable(next.peer) || isCatchingUp(next.peer)))
+      next = this.#planned.shift();
     return next ?? null;
-  }
-
-  /** While the backlog is being delivered, an exchange would find the same keys at a higher cost. */
-  #takesTurn({ id }: Region): boolean {
-    const skipped = this.#skipped.get(id) ?? 0;
-    const isDue = skipped >= REGION_PATIENCE_TURNS || !this.#parts.regions.isCatchingUp(id);
-    this.#skipped.set(id, isDue ? 0 : skipped + 1);
-    return isDue;
   }
 
   /**
@@ -166,6 +139,6 @@ export class RegionRoutine extends Timer implements Routine {
       partitions.push(partition);
       byPeer.set(peer, partitions);
     }
-    return [...byPeer].map(([peer, partitions]) => ({ peer, partitions }));
+    return [...byPeer].map(([peer, partitions]) => ({ peer, partitions, purpose: "routine" }));
   }
 }

@@ -1,10 +1,10 @@
 /** Copies ranges of stored rows from one peer, page by page. The next page is requested while the last one is being stored. */
-import { type Bytes, compareBytes } from "../base/bytes.ts";
+import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { CallResult } from "../calls/calls.ts";
-import type { Budget } from "../control/budget.ts";
+import type { Budget, WorkClass } from "../control/budget.ts";
 import type { KeySpace } from "../storage/keyspace.ts";
-import type { RowPage } from "./row-pages.ts";
+import { type RowPage, isPageOf } from "./row-pages.ts";
 
 /** A range of storage keys, and the call that fetches its page from `from` on. */
 export interface RowRange extends KeySpace {
@@ -14,14 +14,15 @@ export interface RowRange extends KeySpace {
 /** To be called once for each row. `OK`: the row is on disk or was not wanted. Any other code ends the fetch. */
 export type RowStored = (code: OutcomeCode) => void;
 
-/** Stores one row. Key and value may be kept. `deadline` is that of the call which brought the row. */
-export type RowSink = (key: Bytes, value: Bytes, deadline: number, stored: RowStored) => void;
+/** Stores one row. Key and value may be kept. */
+export type RowSink = (key: Bytes, value: Bytes, stored: RowStored) => void;
 
 /** Pages that are being stored at a time. This bounds memory, since a page may be one very large record. */
 const PAGES_MAX = 2;
 
 export class RowFetch {
   readonly #budget: Budget;
+  readonly #workClass: WorkClass;
   /** The ranges that are left. The first one begins at its next page. */
   readonly #ranges: RowRange[];
   readonly #store: RowSink;
@@ -34,11 +35,13 @@ export class RowFetch {
   /** `ended` runs once, with `OK` when all rows are on disk. */
   constructor(
     budget: Budget,
+    workClass: WorkClass,
     ranges: readonly RowRange[],
     store: RowSink,
     ended: (code: OutcomeCode) => void,
   ) {
     this.#budget = budget;
+    this.#workClass = workClass;
     this.#ranges = [...ranges];
     this.#store = store;
     this.#ended = ended;
@@ -56,21 +59,16 @@ export class RowFetch {
       if (!this.#isEnded) range.fetch(range.from, (result) => this.#onPage(range, result));
     };
     // Each page makes the peer read from disk, so it takes a turn of the background budget.
-    this.#budget.request("exchange", { onGranted });
+    this.#budget.request(this.#workClass, { onGranted });
   }
 
-  /** Ends the fetch without calling `ended`. */
-  stop(): void {
-    this.#isEnded = true;
-  }
-
-  #onPage(range: RowRange, { code, reply, bytes, deadline }: CallResult<RowPage>): void {
+  #onPage(range: RowRange, { code, reply, bytes }: CallResult<RowPage>): void {
     if (this.#isEnded) return;
     if (reply === null || !isPageOf(range, reply)) {
       this.#end(code === "OK" ? "CORRUPT" : code);
       return;
     }
-    this.#budget.charge("exchange", bytes);
+    this.#budget.charge(this.#workClass, bytes);
     this.#isFetching = false;
     if (reply.next.length === 0) this.#ranges.shift();
     else this.#ranges[0] = { ...range, from: reply.next };
@@ -84,21 +82,14 @@ export class RowFetch {
         this.start();
       }
     };
-    for (const { key, value } of reply.rows) this.#store(key, value, deadline, stored);
+    for (const { key, value } of reply.rows) this.#store(key, value, stored);
     stored("OK");
     this.start();
   }
 
   #end(code: OutcomeCode): void {
     if (this.#isEnded) return;
-    this.stop();
+    this.#isEnded = true;
     this.#ended(code);
   }
-}
-
-/** Whether a page stays within the range and makes progress. A faulty peer must not write elsewhere or keep the fetch going for ever. */
-function isPageOf({ from, to }: KeySpace, { rows, next }: RowPage): boolean {
-  const isInside = (key: Bytes): boolean => compareBytes(key, from) >= 0 && compareBytes(key, to) < 0;
-  const isForward = next.length === 0 || (isInside(next) && compareBytes(next, from) > 0);
-  return isForward && rows.every(({ key }) => isInside(key));
 }

@@ -1,23 +1,31 @@
 /** A page of stored rows: the reply of the calls that copy records and Paxos state. */
 import { type Bytes, EMPTY_BYTES, compareBytes } from "../base/bytes.ts";
 import type { Caller } from "../calls/call.ts";
-import { bytes, fields, list } from "../calls/codec.ts";
-import type { Storage, StorageHandler } from "../ports/storage.ts";
+import { bytes, fields } from "../calls/codec.ts";
+import { PAGE_BYTES_MAX, PAGE_ROWS_MAX, rows as rowList } from "../pages/record-page.ts";
+import type { Row, Storage, StorageHandler } from "../ports/storage.ts";
 import { type KeySpace, successorOf } from "../storage/keyspace.ts";
 
-const PAGE_ROWS_MAX = 512;
-const PAGE_BYTES_MAX = 256 * 1024;
-
 export interface RowPage {
-  readonly rows: readonly { readonly key: Bytes; readonly value: Bytes }[];
+  readonly rows: readonly Row[];
   /** The storage key at which the next page begins. Empty after the last page. */
   readonly next: Bytes;
 }
 
-export const rowPage = fields<RowPage>({
-  rows: list(fields({ key: bytes, value: bytes }), PAGE_ROWS_MAX),
-  next: bytes,
-});
+export const rowPage = fields<RowPage>({ rows: rowList, next: bytes });
+
+/**
+ * Whether a page is sorted, stays within the range and makes progress. A faulty peer must not write elsewhere or keep its caller
+ * going for ever.
+ */
+export function isPageOf({ from, to }: KeySpace, { rows, next }: RowPage): boolean {
+  const end = next.length === 0 ? to : next;
+  const isSorted = rows.every(
+    ({ key }, i) => compareBytes(rows[i - 1]?.key ?? from, key) < (i === 0 ? 1 : 0),
+  );
+  const isForward = next.length === 0 || (compareBytes(from, next) < 0 && compareBytes(next, to) < 0);
+  return isSorted && isForward && compareBytes(rows.at(-1)?.key ?? from, end) < 0;
+}
 
 /**
  * Reads the page of `range` that begins at `from`, and replies with it. `choose` returns the value to send for a stored row, or
@@ -35,7 +43,7 @@ export function replyWithPage(
     return;
   }
   const onRows: StorageHandler["onRows"] = (_tag, error, keys, values, more) => {
-    const rows: RowPage["rows"][number][] = [];
+    const rows: Row[] = [];
     for (const [i, key] of keys.entries()) {
       const value = choose(key, values[i] ?? EMPTY_BYTES);
       if (value !== null) rows.push({ key, value });

@@ -1,4 +1,8 @@
 /** Computes which partitions two members have in common, and which part of each they compare. */
+import { oneOf } from "../calls/codec.ts";
+import type { WorkClass } from "../control/budget.ts";
+import type { HashTrees } from "../hashtree/hash-trees.ts";
+import type { NamespaceId } from "../model/namespace.ts";
 import type { MemberId } from "../model/member.ts";
 import type { RegionId, Topology } from "../model/topology.ts";
 import { partitionOfSlot } from "../ring/placement.ts";
@@ -58,6 +62,20 @@ export interface SharingParts {
   readonly isOutdated: () => boolean;
   /** Partitions that this member has handed over and is deleting. Their missing records must not count as a difference. */
   readonly handedOver: ReadonlySet<number>;
+  readonly hashTrees: HashTrees;
+  /** Whether a large backlog of hints is on its way between this member's side and the peer's. */
+  readonly isCatchingUp: (peer: MemberId) => boolean;
+}
+
+/**
+ * Why an exchange runs. A `routine` one gives way to hints, which bring the same keys at a lower cost. A `goal` does not. A
+ * `recovery` is a goal that replaces a lost replica, and has a floor in the budgets of both members.
+ */
+export type Purpose = "routine" | "goal" | "recovery";
+export const purpose = oneOf<Purpose>(["routine", "goal", "recovery"]);
+
+export function workClassOf(why: Purpose): WorkClass {
+  return why === "recovery" ? "recovery" : "exchange";
 }
 
 /** Selects the namespaces of a partition that two members share: see `sharedPosition`. `region` is the peer's. */
@@ -65,22 +83,46 @@ export interface Share {
   readonly partition: number;
   readonly position: number;
   readonly region: RegionId;
+  /** The ranks of the hash trees that cover these namespaces. */
+  readonly ranks: readonly number[];
+  has(namespace: NamespaceId): boolean;
+}
+
+/** The part of a partition that this member shares with a peer now. The position is -1 if one of them does not have it. */
+export function shareOf(
+  { self, topology, hashTrees }: SharingParts,
+  partition: number,
+  peer: MemberId,
+  region = regionOf(topology, peer),
+): Share {
+  const { ranks } = hashTrees.trees;
+  const position = sharedPosition(topology, partition, self, peer);
+  const has = (namespace: NamespaceId): boolean => ranks.isShared(namespace, position, region);
+  return { partition, position, region, ranks: ranks.shared(position, region), has };
+}
+
+interface Refusable {
+  readonly peer: MemberId;
+  refuse(code: "LOADING" | "INVALID"): void;
 }
 
 /**
  * The check that every anti-entropy call begins with. Returns what this member shares with the caller of each partition. Refuses
- * the call and returns null if a partition is not shared, or if this member's data must not spread yet.
+ * the call and returns null if a partition is not shared, if this member's data must not spread yet, or if hints come first.
  */
 export function sharesWith(
-  { self, topology, isOutdated }: SharingParts,
-  caller: { readonly peer: MemberId; refuse(code: "LOADING" | "INVALID"): void },
+  parts: SharingParts,
+  caller: Refusable,
+  why: Purpose,
   partitions: readonly number[],
 ): readonly Share[] | null {
-  const region = regionOf(topology, caller.peer);
-  const shares = partitions.map((partition) => {
-    return { partition, position: sharedPosition(topology, partition, self, caller.peer), region };
-  });
-  if (isOutdated()) caller.refuse("LOADING");
+  const region = regionOf(parts.topology, caller.peer);
+  let last: Share | null = null;
+  const shares = partitions.map(
+    (partition) =>
+      (last = last?.partition === partition ? last : shareOf(parts, partition, caller.peer, region)),
+  );
+  if (parts.isOutdated() || (why === "routine" && parts.isCatchingUp(caller.peer))) caller.refuse("LOADING");
   else if (shares.length === 0 || shares.some(({ position }) => position < 0)) caller.refuse("INVALID");
   else return shares;
   return null;
@@ -89,11 +131,12 @@ export function sharesWith(
 /** Like `sharesWith`, for the partition of each slot. */
 export function slotSharesWith(
   parts: SharingParts,
-  caller: Parameters<typeof sharesWith>[1],
+  caller: Refusable,
+  why: Purpose,
   slots: readonly number[],
-): readonly (Share & { readonly slot: number })[] | null {
+): readonly { readonly slot: number; readonly share: Share }[] | null {
   const partitions = slots.map((slot) => (slot < SLOTS ? partitionOf(parts.topology, slot) : -1));
   return (
-    sharesWith(parts, caller, partitions)?.map((share, i) => ({ slot: slots[i] ?? 0, ...share })) ?? null
+    sharesWith(parts, caller, why, partitions)?.map((share, i) => ({ slot: slots[i] ?? 0, share })) ?? null
   );
 }

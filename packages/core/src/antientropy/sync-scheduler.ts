@@ -13,14 +13,10 @@ import { Timer } from "../base/timer-wheel.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Region } from "../model/topology.ts";
 import { regionOf } from "../ring/regions.ts";
-import type { ExchangeCounts, ExchangeResult } from "./exchange.ts";
-import {
-  LocalRoutine,
-  type PlannedExchange,
-  RegionRoutine,
-  type Routine,
-  type RoutineParts,
-} from "./routine-exchanges.ts";
+import { lostAmong } from "../topology/lost-replicas.ts";
+import type { ExchangeHandler, PlannedExchange } from "./exchange.ts";
+import type { ExchangeCounts } from "./range-sync.ts";
+import { LocalRoutine, RegionRoutine, type Routine, type RoutineParts } from "./routine-exchanges.ts";
 import { type PeersByPartition, peersIn } from "./sync-log.ts";
 
 export interface SyncGoal {
@@ -36,13 +32,9 @@ export interface SyncGoal {
 type Ended = (code: OutcomeCode) => void;
 
 export interface SyncSchedulerParts extends RoutineParts {
-  /** Whether no exchange may start: the hash trees are being rebuilt, or the directory may be an outdated copy. */
+  /** Whether no exchange may start, because the directory may be an outdated copy. */
   readonly isPaused: () => boolean;
-  readonly exchange: (
-    planned: PlannedExchange,
-    counts: ExchangeCounts,
-    ended: (result: ExchangeResult) => void,
-  ) => void;
+  readonly exchange: (planned: PlannedExchange, counts: ExchangeCounts, handler: ExchangeHandler) => void;
   readonly copyAcceptors: (peer: MemberId, ended: Ended) => void;
   readonly copyForgetHistory: (peer: MemberId, ended: Ended) => void;
 }
@@ -202,7 +194,18 @@ export class SyncScheduler extends Timer {
     const [next] = [...due]
       .filter(([peer]) => this.#parts.peers.linked(peer) && (this.#regionOf(peer) === undefined) === isLocal)
       .toSorted(([a, ofA], [b, ofB]) => lastBeganMs(a) - lastBeganMs(b) || ofB.size - ofA.size);
-    return next === undefined ? null : { peer: next[0], partitions: [...next[1]].toSorted((a, b) => a - b) };
+    if (next === undefined) return null;
+    const partitions = [...next[1]].toSorted((a, b) => a - b);
+    return { peer: next[0], partitions, purpose: this.#isRestoring(partitions) ? "recovery" : "goal" };
+  }
+
+  /** Whether one of these partitions lacks a replica until this member has it. */
+  #isRestoring(partitions: readonly number[]): boolean {
+    const { topology, isRecovering } = this.#parts;
+    const lost = lostAmong(topology.members);
+    const hasLost = (partition: number): boolean =>
+      topology.preferenceLists[partition]?.replicas.some((replica) => lost.has(replica)) ?? false;
+    return isRecovering() || (lost.size > 0 && partitions.some(hasLost));
   }
 
   #run(lane: Lane, planned: PlannedExchange): void {
@@ -212,8 +215,8 @@ export class SyncScheduler extends Timer {
     const partitionCount = topology.preferenceLists.length;
     const start = { beganMs: timers.nowMs(), partitionCount, peerWasIntact: peers.reachable(peer) };
     const totals = this.totalsOf(this.#regionOf(peer) ?? peer);
-    const ended = ({ code, inSync }: ExchangeResult): void => {
-      log.record(peer, inSync, start);
+    const onInSync = (partitions: readonly number[]): void => log.record(peer, partitions, start);
+    const onEnded = (code: OutcomeCode): void => {
       totals.lastCode = code;
       lane.isBusy = false;
       if (!lane.wasForGoal) lane.routine.schedule();
@@ -223,8 +226,8 @@ export class SyncScheduler extends Timer {
     totals.exchanges++;
     this.#lastBeganMs.set(peer, start.beganMs);
     this.#copyMetadata(lane, peer, (code) => {
-      if (code === "OK") exchange(planned, totals, ended);
-      else ended({ code, inSync: [] });
+      if (code === "OK") exchange(planned, totals, { onInSync, onEnded });
+      else onEnded(code);
     });
   }
 

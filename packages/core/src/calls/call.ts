@@ -27,6 +27,8 @@ export interface CallFormat<Request, Reply> {
   readonly name: string;
   /** A client waits for the call, so it travels on the foreground link instead of behind copies on the bulk link. */
   readonly isForClient?: boolean;
+  /** The reply only acknowledges the request, so it takes the foreground link even if the request does not. */
+  readonly hasShortReply?: boolean;
   readonly request: Codec<Request>;
   readonly reply: Codec<Reply>;
 }

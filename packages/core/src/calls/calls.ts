@@ -3,6 +3,7 @@
  * the timeout, the loss of a link, and the rule that a reply never reaches a later process of the caller.
  */
 import { assert } from "../base/assert.ts";
+import { ByteWriter } from "../base/byte-writer.ts";
 import { type Bytes, EMPTY_BYTES, copyBytes } from "../base/bytes.ts";
 import { OUTCOMES, type OutcomeCode } from "../base/outcome.ts";
 import type { Limits } from "../config/limits.ts";
@@ -43,7 +44,10 @@ type Sender = Pick<Caller<unknown>, "peer" | "epoch" | "deadline">;
 export class Calls {
   readonly #parts: CallsParts;
   readonly #handlers = new Map<number, (sender: Sender, body: Bytes, respond: Respond) => void>();
-  readonly #forClients = new Set<number>();
+  /** Reused for all replies, which are copied at once. A new buffer for each page would keep the garbage collector busy. */
+  readonly #reply = new ByteWriter();
+  /** The calls whose replies take the foreground link unless they are large. */
+  readonly #urgentReplies = new Set<number>();
 
   constructor(parts: CallsParts) {
     this.#parts = parts;
@@ -53,14 +57,16 @@ export class Calls {
   serve<Parts>(calls: readonly AnyCall<NoInfer<Parts>>[], parts: Parts): void {
     for (const call of calls) {
       assert(!this.#handlers.has(call.number), "each call has its own number");
-      if (call.isForClient === true) this.#forClients.add(call.number);
+      if (call.isForClient === true || call.hasShortReply === true) this.#urgentReplies.add(call.number);
       this.#handlers.set(call.number, (sender, body, respond) => {
         const request = decode(call.request, body);
         const refuse = (code: OutcomeCode): void => respond(code, EMPTY_BYTES);
         const reply = (value: unknown): number => {
-          const encoded = encode(call.reply, value);
-          respond("OK", encoded);
-          return encoded.length;
+          this.#reply.reset();
+          call.reply.write(this.#reply, value);
+          const { length } = this.#reply;
+          respond("OK", this.#reply.view());
+          return length;
         };
         // The cast is safe: the request comes from this call's own codec.
         if (request === null) refuse("INVALID");
@@ -89,7 +95,7 @@ export class Calls {
       this.#dispatch({ peer: self, epoch: topology.epoch, deadline }, call.number, body, respond);
       return;
     }
-    const writer = peers.writer(member, this.#laneOf(call.number, body));
+    const writer = peers.writer(member, this.#laneOf(call.isForClient === true, body));
     if (writer === null) pending.onPeerDown(member);
     else encodeCall(writer, pending.id, deadline, call.number, body);
   }
@@ -119,17 +125,17 @@ export class Calls {
       number,
       copyBytes(body),
       (code, replyBody) => {
-        const writer = path.writer(this.#laneOf(number, replyBody));
+        const writer = path.writer(this.#laneOf(this.#urgentReplies.has(number), replyBody));
         if (writer !== null) encodeCallReply(writer, id, OUTCOMES[code].wire, replyBody);
-        // A client should not wait for the timeout because a large reply found the bulk link full.
-        const spare = writer === null && this.#forClients.has(number) ? path.writer("foreground") : null;
+        // The caller should not wait for the timeout because a large reply found the bulk link full.
+        const spare = writer === null ? path.writer("foreground") : null;
         if (spare !== null) encodeCallReply(spare, id, OUTCOMES.OVERLOADED.wire, EMPTY_BYTES);
       },
     );
   }
 
-  #laneOf(number: number, body: Bytes): Lane {
-    return this.#forClients.has(number) ? laneFor(this.#parts.limits, body) : "bulk";
+  #laneOf(isUrgent: boolean, body: Bytes): Lane {
+    return isUrgent ? laneFor(this.#parts.limits, body) : "bulk";
   }
 
   #dispatch(sender: Sender, number: number, body: Bytes, respond: Respond): void {

@@ -16,10 +16,11 @@ export interface Codec<T> {
   read(reader: ByteReader): T;
 }
 
-function unsigned(layout: "u16" | "u32" | "u64"): Codec<number> {
+function unsigned(layout: "u8" | "u16" | "u32" | "u64"): Codec<number> {
   return { layout, write: (out, value) => out[layout](value), read: (reader) => reader[layout]() };
 }
 
+export const u8 = unsigned("u8");
 export const u16 = unsigned("u16");
 export const u32 = unsigned("u32");
 /** A safe integer, such as a hybrid clock. */
@@ -34,6 +35,19 @@ export const bool: Codec<boolean> = {
     return value === 1;
   },
 };
+
+/** One of a few words, as its index in a u8. */
+export function oneOf<T extends string>(words: readonly [T, ...T[]]): Codec<T> {
+  return {
+    layout: words.join("|"),
+    write: (out, value) => out.u8(words.indexOf(value)),
+    read: (reader) => {
+      const value = words[reader.u8()];
+      if (value === undefined) reader.fail();
+      return value ?? words[0];
+    },
+  };
+}
 
 /** A u32 length, then the bytes. Decoding returns a view of the input. */
 export const bytes: Codec<Bytes> = {

@@ -82,8 +82,10 @@ export interface Limits {
   /** A member whose disk has not answered a call for this long counts as absent until it does. */
   readonly diskStallMs: number;
 
-  /** Interval for saving the hash-tree sums of idle slots. Slots that changed since are read again after a crash. */
-  readonly treeWriteEveryMs: number;
+  /** A slot's hash tree is deepened when its leaves hold more keys than this on average. A leaf that differs is read whole. */
+  readonly leafKeysMax: number;
+  /** The log of changes to the hash trees grows at least to this size before a checkpoint. A start replays it. */
+  readonly treeLogBytes: number;
   /** Period in which a member compares its hash trees once with every peer that shares partitions with it. */
   readonly exchangeEveryMs: number;
 
@@ -95,8 +97,10 @@ export interface Limits {
   readonly backgroundOpsMin: number;
   readonly backgroundOpsMax: number;
   readonly backgroundBytesMax: number;
-  /** Floor of the background budget for hints, sent or received, per second. */
+  /** Floor of the background budget for hints, sent or received, in operations per second. An operation is eight hints. */
   readonly backgroundHintsMin: number;
+  /** Bytes per second at which a lost replica is copied, sent or received, however loaded the member is. */
+  readonly recoveryBytesMin: number;
   /**
    * The background budget halves while the p99 of requests exceeds `backgroundP99Ms`, or timers fire more than
    * `backgroundLateMs` late.
@@ -105,22 +109,20 @@ export interface Limits {
   readonly backgroundLateMs: number;
 
   /**
-   * Most hints, and bytes of hints, of each kind for one target member; a `hintsMax` of 0 turns hints off. Beyond the
-   * limits a replica drops the hint and counts the drop, and a fallback refuses the write.
+   * Most copies, and bytes of copies, that this member keeps as a fallback for one absent replica. Beyond the limits it refuses
+   * the write. A replica's references have no limit but the disk. A `hintsMax` of 0 turns both kinds of hints off.
    */
   readonly hintsMax: number;
   readonly hintBytesMax: number;
-  /** Most hints, and bytes of hints, over all targets and both kinds. Bounds their use of this member's memory and disk. */
+  /** Most copies, and bytes of copies, for all replicas together. */
   readonly hintsTotalMax: number;
   readonly hintBytesTotalMax: number;
-  /** Most keys queued for replication to one other region. Further keys are dropped and left to anti-entropy. */
-  readonly regionHintsMax: number;
-  /** Most records in flight to another region. Each acknowledgement takes a round trip between the regions. */
-  readonly regionHintsInFlightMax: number;
+  /** Most references for one member that are kept in memory. Further ones are only on disk until there is room. */
+  readonly hintWindowMax: number;
+  /** The same for one other region, where it also bounds the writes in flight. 0 leaves all writes to anti-entropy. */
+  readonly regionWindowMax: number;
   /** Period in which each partition is compared once with the same partition in each other region. */
   readonly regionExchangeEveryMs: number;
-  /** Most hints in flight to one member. */
-  readonly hintsInFlightMax: number;
   /** First and longest backoff before a failed hint delivery is retried. */
   readonly hintRetryMsMin: number;
   readonly hintRetryMsMax: number;
@@ -188,7 +190,8 @@ export const DEFAULT_LIMITS: Limits = {
   diskReserveBytes: 256 * 1024 * 1024,
   diskStallMs: 2_000,
 
-  treeWriteEveryMs: 60_000,
+  leafKeysMax: 4_096,
+  treeLogBytes: 8 * 1024 * 1024,
   exchangeEveryMs: 10_000,
 
   readRepairsMax: 64,
@@ -196,7 +199,8 @@ export const DEFAULT_LIMITS: Limits = {
   backgroundOpsMin: 200,
   backgroundOpsMax: 10_000,
   backgroundHintsMin: 1_000,
-  backgroundBytesMax: 64 * 1024 * 1024,
+  backgroundBytesMax: 256 * 1024 * 1024,
+  recoveryBytesMin: 20 * 1024 * 1024,
   backgroundP99Ms: 25,
   backgroundLateMs: 30,
 
@@ -204,10 +208,9 @@ export const DEFAULT_LIMITS: Limits = {
   hintBytesMax: 256 * 1024 * 1024,
   hintsTotalMax: 400_000,
   hintBytesTotalMax: 1024 * 1024 * 1024,
-  regionHintsMax: 400_000,
-  regionHintsInFlightMax: 1_024,
+  hintWindowMax: 16_384,
+  regionWindowMax: 32_768,
   regionExchangeEveryMs: 60_000,
-  hintsInFlightMax: 64,
   hintRetryMsMin: 100,
   hintRetryMsMax: 30_000,
   hintAgeMsMax: 3600 * 1000,
@@ -235,7 +238,7 @@ export function checkLimits(limits: Limits): Limits {
     limits.conflictBytesMax > 16 * (limits.conflictValueBytesMax + limits.keyBytesMax),
     "the conflict ledger holds a number of entries",
   );
-  assert(limits.hintsInFlightMax >= 1, "hints can be delivered");
+  assert(limits.hintWindowMax >= 1, "hints can be delivered");
   assert(
     limits.hintRetryMsMin >= 1 && limits.hintRetryMsMin <= limits.hintRetryMsMax,
     "retries are in order",
@@ -254,7 +257,8 @@ export function checkLimits(limits: Limits): Limits {
     limits.backgroundOpsMin >= 1 &&
       limits.backgroundOpsMax >= 1 &&
       limits.backgroundBytesMax >= 1 &&
-      limits.backgroundHintsMin >= 1,
+      limits.backgroundHintsMin >= 1 &&
+      limits.recoveryBytesMin >= 1,
     "background work always goes on",
   );
   assert(

@@ -9,13 +9,13 @@ const limits = {
   backgroundOpsMax: 4_000,
   backgroundBytesMax: 4_000_000,
   backgroundHintsMin: 500,
+  recoveryBytesMin: 2_000_000,
   backgroundP99Ms: 20,
   backgroundLateMs: 20,
 };
 
 let nowMs: number;
 let alarmMs: number;
-let isRecovering: boolean;
 let lateMs: number;
 let timers: Timers;
 let budget: Budget;
@@ -28,10 +28,9 @@ beforeEach(() => {
   nowMs = 1_000;
   alarmMs = Infinity;
   lateMs = 0;
-  isRecovering = false;
   granted = [];
   timers = new Timers({ monoMs: () => nowMs, wallMs: () => 0 }, { wakeAt: (at) => (alarmMs = at) });
-  budget = new Budget({ timers, limits, lateMs: () => lateMs, isRecovering: () => isRecovering });
+  budget = new Budget({ timers, limits, lateMs: () => lateMs });
 });
 
 /** Advances time by `forMs`. Each alarm fires `tooLateMs` after it was due. */
@@ -179,14 +178,26 @@ describe("a budget", () => {
     expect(rate()).toBe(4_000);
   });
 
-  test("is the floor of hints for everything while the member recovers lost data", () => {
-    isRecovering = true;
-    insatiable("exchange");
-    run(10);
-    granted.length = 0;
-    run(1_000);
-    expect(granted.length).toBeGreaterThan(380);
-  });
+  test.each([
+    ["recovery", 1_900_000, 2_400_000],
+    ["exchange", 50_000, 200_000],
+  ] as const)(
+    "at its floor, with late timers and slow requests, lets %s copy from %i to %i bytes a second",
+    (workClass, least, most) => {
+      const copier: BudgetWaiter = {
+        onGranted: () => {
+          budget.charge(workClass, 50_000, 5);
+          budget.request(workClass, copier);
+        },
+      };
+      lateMs = 50;
+      budget.request(workClass, copier);
+      serve(80, 40);
+      expect(rate()).toBe(100);
+      expect(budget.status().bytes[workClass] / 10).toBeGreaterThan(least);
+      expect(budget.status().bytes[workClass] / 10).toBeLessThan(most);
+    },
+  );
 
   test("is higher for hints alone", () => {
     for (const workClass of ["hints", "exchange"] as const) insatiable(workClass);
@@ -253,6 +264,16 @@ describe("a budget", () => {
     expect(budget.status().bytes.housekeeping).toBe(2_000_000);
   });
 
+  test("lets a waiter begin as soon as the page before it is paid for", () => {
+    budget = new Budget({ timers, limits: { ...limits, backgroundOpsMin: 4_000 }, lateMs: () => 0 });
+    want("regions", 1);
+    run(20);
+    budget.charge("regions", 0, 120);
+    want("regions", 1);
+    run(30);
+    expect(granted.filter((each) => each === "regions")).toHaveLength(2);
+  });
+
   test("is taken from at once or not at all by who cannot wait, and not before those who do", () => {
     expect(budget.tryTake("readRepair", 100)).toBe(true);
     expect(budget.tryTake("readRepair", 100)).toBe(false);
@@ -285,8 +306,8 @@ describe("a budget", () => {
       budget.request("hints", waiter);
       run(1);
     }
-    // Grants are batched: half a second at 500 hints a second, plus the saved-up burst, takes fewer than 20 steps.
-    expect(steps.size).toBeLessThan(20);
+    // Grants are batched: half a second at 500 hints a second, plus the saved-up burst, takes fewer than 25 steps.
+    expect(steps.size).toBeLessThan(25);
   });
 
   test("rests when there is nothing to do", () => {

@@ -11,9 +11,8 @@
  *
  * Waiters are queued, never refused, and served in the order of `WORK_CLASSES`. The least urgent waiting work class gets one of 16
  * turns, so that it never starves. Hints have a higher floor, since a replica that is behind is a missing copy; that
- * floor does not apply while timers are late. Fresh client writes are sent to other regions at the priority of hints,
- * so that those regions do not fall behind. A region's older backlog has no such floor, because the other regions hold
- * all its copies.
+ * floor does not apply while timers are late. A region's backlog has no such floor, because the other regions hold all its copies.
+ * Recovery has an allowance of bytes beside the budget, which no load reduces: until it ends, one more failure may lose a quorum.
  *
  * Waiters are released in batches, so that about twenty operations share frames and journal writes: one by one they
  * cost several times as much.
@@ -27,10 +26,17 @@ import { LatencyTracker } from "./latency-tracker.ts";
 import type { Timers } from "./timers.ts";
 
 /**
- * Kinds of background work, highest priority first. `exchange` includes the copying for moves and recovery. `housekeeping` is the
- * scrub, forgetting, and the removal of namespaces that have left the region.
+ * Kinds of background work, highest priority first. `recovery` replaces a lost replica. `exchange` includes the copying for other
+ * moves. `housekeeping` is the scrub, forgetting, and the removal of namespaces that have left the region.
  */
-export const WORK_CLASSES = ["hints", "readRepair", "exchange", "regions", "housekeeping"] as const;
+export const WORK_CLASSES = [
+  "hints",
+  "readRepair",
+  "recovery",
+  "exchange",
+  "regions",
+  "housekeeping",
+] as const;
 
 export type WorkClass = (typeof WORK_CLASSES)[number];
 
@@ -44,8 +50,6 @@ export interface BudgetParts {
   readonly limits: Limits;
   /** How long current input may have waited unread because this member stalled, in ms (see `StallWatch`). */
   readonly lateMs: () => number;
-  /** Whether the member is recovering lost data. During recovery all background work gets the higher floor of hints. */
-  readonly isRecovering: () => boolean;
 }
 
 /** Snapshot of the budget for status reports. Rates are per second. */
@@ -87,6 +91,10 @@ const STEPS = 160;
 const STEP_OPERATIONS = 20;
 const PACE_MS_MIN = 10;
 const PACE_MS_MAX = 50;
+/** A page of hints is at most this much of the rate, so that it delays a slow member's other work only briefly. */
+const PAGE_MS = 50;
+/** What a grant takes from recovery's allowance at once. The page's real size follows later, and until then this limits a burst. */
+const RECOVERY_GRANT_BYTES = 4_096;
 /** The lowest-priority waiting work class gets one grant out of this many, so that it never starves. */
 const TURNS = 16;
 
@@ -110,6 +118,7 @@ export class Budget extends Timer {
   readonly #accounts: Readonly<Record<WorkClass, Account>> = {
     hints: new Account("hints"),
     readRepair: new Account("readRepair"),
+    recovery: new Account("recovery"),
     exchange: new Account("exchange"),
     regions: new Account("regions"),
     housekeeping: new Account("housekeeping"),
@@ -120,6 +129,8 @@ export class Budget extends Timer {
   #bytesRateMax: number;
   #tokens = 1;
   #byteTokens = 1;
+  /** The bytes that are left of recovery's own allowance. */
+  #recoveryBytes = 1;
   #filledMs: number;
   #controlMs: number;
   /** When this member last coordinated a client request or served a part of one. */
@@ -180,7 +191,10 @@ export class Budget extends Timer {
     const isFirst = this.#awaited().length === 0;
     this.#accounts[workClass].waiting.push(waiter);
     this.#wake();
-    if (isFirst) this.#grant();
+    if (isFirst || workClass === "recovery") this.#grant();
+    // While nothing waits, the timer is set for the end of the control interval, which is too late for this waiter.
+    const paceAtMs = this.#parts.timers.nowMs() + this.#paceMs;
+    if (this.waiting(workClass) > 0 && this.dueMs > paceAtMs) this.#parts.timers.at(this, paceAtMs);
   }
 
   /** Number of waiters queued for `workClass`. */
@@ -200,10 +214,18 @@ export class Budget extends Timer {
     return true;
   }
 
-  /** Charges the bytes of an operation once their number is known. */
-  charge(workClass: WorkClass, bytes: number): void {
-    this.#accounts[workClass].bytes += bytes;
-    this.#byteTokens -= bytes;
+  /** Charges the bytes of an operation once their number is known, and further `operations` if it was a page of many rows. */
+  charge(workClass: WorkClass, bytes: number, operations = 0): void {
+    const account = this.#accounts[workClass];
+    account.bytes += bytes;
+    // Recovery draws on the budget only while its allowance is used up.
+    if (workClass === "recovery" && this.#recoveryBytes > -this.#recoveryBurst) this.#recoveryBytes -= bytes;
+    else this.#spend(account, operations, bytes);
+  }
+
+  /** How many operations a page of this class should amount to at the current rate; at least 1. */
+  operationsOfPage(workClass: WorkClass): number {
+    return Math.ceil((this.#rate * PAGE_MS) / 1000 / this.#costOf(this.#accounts[workClass]));
   }
 
   /** Sets the maximum rates per second, until the member restarts. Both must be at least 1. */
@@ -215,10 +237,11 @@ export class Budget extends Timer {
 
   status(): BudgetStatus {
     const of = (value: (account: Account) => number): Readonly<Record<WorkClass, number>> => {
-      const { hints, readRepair, exchange, regions, housekeeping } = this.#accounts;
+      const { hints, readRepair, recovery, exchange, regions, housekeeping } = this.#accounts;
       return {
         hints: value(hints),
         readRepair: value(readRepair),
+        recovery: value(recovery),
         exchange: value(exchange),
         regions: value(regions),
         housekeeping: value(housekeeping),
@@ -259,6 +282,15 @@ export class Budget extends Timer {
 
   get #bytesRate(): number {
     return (this.#bytesRateMax * this.#rate) / this.#rateMax;
+  }
+
+  /** Recovery's allowance in bytes per second. An operator's maximum limits it too. */
+  get #recoveryRate(): number {
+    return Math.min(this.#parts.limits.recoveryBytesMin, this.#bytesRateMax);
+  }
+
+  get #recoveryBurst(): number {
+    return (this.#recoveryRate * 2 * PACE_MS_MAX) / 1000;
   }
 
   get #paceMs(): number {
@@ -328,6 +360,13 @@ export class Budget extends Timer {
   #grant(): void {
     if (this.#isGranting) return;
     this.#isGranting = true;
+    const { recovery } = this.#accounts;
+    for (this.#refill(); this.#recoveryBytes > 0 && recovery.waiting.length > 0;) {
+      this.#recoveryBytes -= RECOVERY_GRANT_BYTES;
+      recovery.operations++;
+      this.#isUsed = true;
+      recovery.waiting.shift()?.onGranted("recovery");
+    }
     while (this.#hasRoom()) {
       const account = this.#next();
       const waiter = account?.waiting.shift();
@@ -345,6 +384,11 @@ export class Budget extends Timer {
   }
 
   #hasRoom(): boolean {
+    this.#refill();
+    return this.#tokens >= 1 && this.#byteTokens > 0;
+  }
+
+  #refill(): void {
     const nowMs = this.#parts.timers.nowMs();
     const seconds = (nowMs - this.#filledMs) / 1000;
     this.#filledMs = nowMs;
@@ -354,16 +398,24 @@ export class Budget extends Timer {
     const byteBurst = Math.max(1, this.#bytesRate * burstSeconds);
     this.#tokens = Math.min(burst, this.#tokens + seconds * this.#rate);
     this.#byteTokens = Math.min(byteBurst, this.#byteTokens + seconds * this.#bytesRate);
-    return this.#tokens >= 1 && this.#byteTokens > 0;
+    this.#recoveryBytes = Math.min(this.#recoveryBurst, this.#recoveryBytes + seconds * this.#recoveryRate);
   }
 
   #take(account: Account): void {
-    const isHint = account === this.#accounts.hints || this.#parts.isRecovering();
-    const cost = isHint ? this.#hintCost : 1;
-    this.#tokens -= cost;
-    this.#spent += cost;
-    if (!isHint && account === this.#accounts.regions) this.#spentOnRegions += cost;
+    this.#spend(account, 1, 0);
     account.operations++;
     this.#isUsed = true;
+  }
+
+  #costOf(account: Account): number {
+    return account === this.#accounts.hints ? this.#hintCost : 1;
+  }
+
+  #spend(account: Account, operations: number, bytes: number): void {
+    const cost = this.#costOf(account);
+    this.#tokens -= cost * operations;
+    this.#byteTokens -= cost * bytes;
+    this.#spent += cost * operations;
+    if (account === this.#accounts.regions) this.#spentOnRegions += operations;
   }
 }

@@ -13,7 +13,6 @@ import { SLOTS, slotOf } from "../ring/slot.ts";
 import { isRecordKey, isSoundRecordKey, recordKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import { encodeCounted } from "../wire/encode.ts";
 import type { Asking, ForwardedConditional } from "../wire/conditional.ts";
-import type { RegionPriority } from "../wire/messages.ts";
 import type { ConditionalRequest, ConditionalHandler } from "./request/conditional.ts";
 import { Conditionals } from "./cas/conditionals.ts";
 import type { ConflictsRequest, ConflictsHandler } from "./request/conflicts.ts";
@@ -25,7 +24,6 @@ import { EachRegion, NOT_CROSSED } from "./write/each-region.ts";
 import { EachRegionGet } from "./read/each-region-get.ts";
 import { SharedReads } from "./read/shared-reads.ts";
 import { type CoordinatorParts, countFailure } from "./operation/coordination.ts";
-import { PassOnOperation } from "./write/pass-on-operation.ts";
 import { Writes, refuse } from "./write/writes.ts";
 import type {
   CountHandler,
@@ -156,19 +154,6 @@ export class Coordinator {
     crossing.onWriteEnd({ code: "OK", text: "", existed: false, coordinator: self, written: null });
   }
 
-  /** See `MessageHandler.onRegionReplicate`. `key` and `record` are valid only during the call. */
-  onRegionReplicate(
-    peer: MemberId,
-    id: number,
-    deadline: number,
-    priority: RegionPriority,
-    key: Bytes,
-    record: Bytes,
-  ): void {
-    const workClass = priority === "client" ? null : priority === "recent" ? "hints" : "regions";
-    new PassOnOperation(this.#parts, peer, id, deadline, workClass, key, record).start();
-  }
-
   conditional(request: ConditionalRequest, handler: ConditionalHandler, tag: number): void {
     this.#conditionals.begin(request, handler, tag);
   }
@@ -240,7 +225,9 @@ export class Coordinator {
     const { limits, scanning, counters, placement } = this.#parts;
     const info = placement.namespace(request.namespace);
     const isBusy = scanning.count >= limits.scansMax || this.#checks.overload() !== null;
-    const isPlaced = request.from === null || isPlace(request.from, limits.keyBytesMax);
+    const { from, untilSlot } = request;
+    const isPlaced =
+      untilSlot > 0 && untilSlot <= SLOTS && (from === null || isPlace(from, untilSlot, limits.keyBytesMax));
     const isKnown = this.#checks.absence(request.namespace) === null && isPlaced;
     if (info !== null && isKnown && !isBusy) {
       new VerifyOperation(this.#parts, request, info.n, handler, tag).start();
@@ -281,8 +268,8 @@ const MAJORITY_DECIDES =
 const NOTHING_VERIFIED = { keys: 0, compared: 0, different: 0, differences: [], unasked: [] };
 
 /** Whether `from`, which a client supplied, is a valid storage key position at which to resume a verify request. */
-function isPlace(from: Bytes, keyBytesMax: number): boolean {
+function isPlace(from: Bytes, untilSlot: number, keyBytesMax: number): boolean {
   // A page resumes just after its last key, so the position can be one byte longer than the longest storage key.
   const longest = recordKey(0, 0, EMPTY_BYTES).length + keyBytesMax + 1;
-  return isRecordKey(from) && from.length <= longest && slotOfRecordKey(from) < SLOTS;
+  return isRecordKey(from) && from.length <= longest && slotOfRecordKey(from) < untilSlot;
 }

@@ -116,7 +116,7 @@ export class ExpiredValues extends Timer {
     const { self, clock } = this.#parts;
     const atMs = clock.nowMs();
     return this.#sweep.advance((slot) => {
-      const records = trees.records[slot] ?? 0;
+      const { records } = trees.of(slot);
       if (records === 0 || trees.exact[slot] !== 1 || nowMs < (this.#sweep.restsUntil[slot] ?? 0))
         return false;
       const dead = trees.deadBytes(slot, atMs);

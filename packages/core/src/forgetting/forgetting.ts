@@ -154,7 +154,7 @@ export class Forgetting extends Timer {
     const { trees } = this.#trees;
     const atMs = this.#parts.clock.nowMs();
     const due = this.#sweep.advance((slot) => {
-      const dead = trees.records[slot] !== 0 && this.#isOwn(slot) ? trees.deadRecords(slot, atMs) : 0;
+      const dead = trees.of(slot).records !== 0 && this.#isOwn(slot) ? trees.deadRecords(slot, atMs) : 0;
       if (dead === 0) return false;
       this.#counted.records += dead;
       this.#counted.bytes += trees.deadBytes(slot, atMs);
@@ -171,7 +171,7 @@ export class Forgetting extends Timer {
   /** Weighs the cost of reading a slot (its rows) against the gain (`missed`, its dead records that are not queued yet). */
   #isWorthReading(slot: number, missed: number, nowMs: number): boolean {
     const restsUntil = this.#sweep.restsUntil[slot] ?? 0;
-    const rows = this.#trees.trees.records[slot] ?? 0;
+    const rows = this.#trees.trees.of(slot).records;
     if (nowMs < restsUntil) return false;
     return rows <= Math.max(SLOT_PAGE_ROWS, missed * ROWS_OF_DEAD) || nowMs >= restsUntil + DAY_MS;
   }

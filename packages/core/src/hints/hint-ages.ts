@@ -1,4 +1,4 @@
-/** Tracks the oldest of millions of hint timestamps without visiting each, by counting them in buckets of one second. */
+/** Tracks the oldest of many hint timestamps without visiting each, by counting them in buckets of one second. */
 
 interface Second {
   count: number;

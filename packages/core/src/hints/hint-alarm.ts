@@ -6,13 +6,10 @@ import type { Timers } from "../control/timers.ts";
 import type { Limits } from "../config/limits.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Events } from "../ports/events.ts";
-import type { HybridClock } from "../version/hlc.ts";
-import type { HintIndex, TargetHints } from "./hint-index.ts";
-import type { HintTally } from "./hint-tally.ts";
+import type { TargetStatus } from "./hint-tally.ts";
 
 export interface AlarmParts {
   readonly timers: Timers;
-  readonly clock: HybridClock;
   readonly limits: Limits;
   readonly events: Events;
 }
@@ -22,8 +19,6 @@ const AGAIN_MS = 60_000;
 
 export class HintAlarm {
   readonly #parts: AlarmParts;
-  readonly #index: HintIndex;
-  readonly #tally: HintTally;
   /** When `hints-full` was last logged for each target, in monotonic ms. `#oldMs` does likewise for `hints-old`. */
   readonly #fullMs = new Map<MemberId, number>();
   readonly #oldMs = new Map<MemberId, number>();
@@ -31,14 +26,12 @@ export class HintAlarm {
   readonly #had = new Set<MemberId>();
   #fallbackWriteMs = -Infinity;
 
-  constructor(parts: AlarmParts, index: HintIndex, tally: HintTally) {
+  constructor(parts: AlarmParts) {
     this.#parts = parts;
-    this.#index = index;
-    this.#tally = tally;
   }
 
-  look(): void {
-    for (const hints of this.#index.targets) {
+  look(targets: readonly TargetStatus[]): void {
+    for (const hints of targets) {
       this.#reportFull(hints);
       this.#reportOld(hints);
       this.#reportDelivered(hints);
@@ -54,27 +47,25 @@ export class HintAlarm {
     this.#parts.events.event("warn", "fallback-write", text, {});
   }
 
-  #reportFull({ target }: TargetHints): void {
-    const { dropped, refused } = this.#tally.of(target);
-    if (dropped + refused === (this.#lacked.get(target) ?? 0) || !this.#mayTell(this.#fullMs, target)) return;
-    this.#lacked.set(target, dropped + refused);
+  #reportFull({ target, refused }: TargetStatus): void {
+    if (refused === (this.#lacked.get(target) ?? 0) || !this.#mayTell(this.#fullMs, target)) return;
+    this.#lacked.set(target, refused);
     const { hintsMax, hintBytesMax, hintsTotalMax, hintBytesTotalMax } = this.#parts.limits;
     const bounds = `hintsMax ${hintsMax}, hintBytesMax ${hintBytesMax}, hintsTotalMax ${hintsTotalMax}, hintBytesTotalMax ${hintBytesTotalMax}`;
-    const text = `there is no room for more hints for member ${target} (${bounds}): ${dropped} references were dropped, exchanges will find what they were for, and ${refused} writes were refused that this member was to keep in its place; bring the member back, or replace it`;
-    this.#parts.events.event("error", "hints-full", text, { target, dropped, refused });
+    const text = `there is no room for more copies for member ${target} (${bounds}): ${refused} writes were refused that this member was to keep in its place; bring the member back, or replace it`;
+    this.#parts.events.event("error", "hints-full", text, { target, refused });
   }
 
-  #reportOld({ target, size, oldestMs }: TargetHints): void {
-    const ageMs = Math.round(this.#parts.clock.readingMs() - oldestMs);
+  #reportOld({ target, references, copies, oldestMs }: TargetStatus): void {
+    const [size, ageMs] = [references + copies, Math.round(oldestMs)];
     if (size === 0 || ageMs < this.#parts.limits.hintAgeMsMax || !this.#mayTell(this.#oldMs, target)) return;
     const text = `the oldest of ${size} hints for member ${target} has waited for ${ageMs} ms (hintAgeMsMax ${this.#parts.limits.hintAgeMsMax}); bring the member back, or replace it`;
     this.#parts.events.event("warn", "hints-old", text, { target, hints: size, ageMs });
   }
 
-  #reportDelivered({ target, size }: TargetHints): void {
-    if (size > 0) this.#had.add(target);
+  #reportDelivered({ target, references, copies, delivered }: TargetStatus): void {
+    if (references + copies > 0) this.#had.add(target);
     else if (this.#had.delete(target)) {
-      const { delivered } = this.#tally.of(target);
       const text = `member ${target} has all that was kept for it`;
       this.#parts.events.event("info", "hints-delivered", text, { target, delivered });
     }

@@ -1,149 +1,96 @@
-/**
- * Sends one hint to its target as a HINT message. The target merges it like any write, when its own background budget
- * allows. A record that a client waits for may go to several replicas of a region at once; the first *firm* reply,
- * which confirms a durable majority there, ends the delivery.
- */
+/** The receiving side of hints: the call that delivers them to a member, and what it shares with the call for regions. */
 import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
+import { type Caller, defineCall } from "../calls/call.ts";
+import { bool, fields, u64 } from "../calls/codec.ts";
 import type { Budget, WorkClass } from "../control/budget.ts";
-import type { MemberId } from "../model/member.ts";
-import { Operation, type OperationParts } from "../replica/operation.ts";
-import type { Peers } from "../replica/peers.ts";
-import type { MergeParts } from "../replica/record-merge.ts";
-import type { KeyEntry, RecordHandler } from "../storage/records/key-entry.ts";
-import { encodeHint, encodeRegionReplicate } from "../wire/encode-hints.ts";
-import type { Hint } from "./hint-index.ts";
+import type { Timers } from "../control/timers.ts";
+import type { RegionId, Topology } from "../model/topology.ts";
+import { type StorePageParts, storePage } from "../pages/merge-page.ts";
+import { type RecordPage, bytesOfRows, outcomes, rows } from "../pages/record-page.ts";
+import { regionOf } from "../ring/regions.ts";
 
-export interface DeliveryParts extends OperationParts {
-  readonly peers: Peers;
+export interface HintPage extends RecordPage {
+  /** The page is background work, and waits for the receiver's budget. */
+  readonly isOld: boolean;
+  /** Many more pages follow. Routine exchanges would find the same keys, so they pause meanwhile. */
+  readonly isCatchingUp: boolean;
+}
+
+/** The outcome of each row of a page, and for a region whether a majority of its replicas has the row. */
+export interface Delivered {
+  readonly codes: readonly OutcomeCode[];
+  readonly atMajority: readonly boolean[];
+}
+
+export const hintPage = fields<HintPage>({ rows, deadline: u64, isOld: bool, isCatchingUp: bool });
+
+/** Hinted records that count as one operation of the background budget. Each takes a point read at both ends. */
+export const ROWS_OF_OPERATION = 8;
+/** Pages that may wait for the budget. More would time out at its floor. */
+const WAITING_PAGES_MAX = 16;
+/** A member counts as catching up for this long after a page that announced more. */
+const CATCHING_UP_MS = 3_000;
+
+/** Remembers from which regions this member is receiving a large backlog. Region 0 is the only region of a cluster with one. */
+export class Arrivals {
+  readonly #timers: Timers;
+  readonly #untilMs = new Map<RegionId, number>();
+
+  constructor(timers: Timers) {
+    this.#timers = timers;
+  }
+
+  note(region: RegionId): void {
+    this.#untilMs.set(region, this.#timers.nowMs() + CATCHING_UP_MS);
+  }
+
+  isCatchingUp(region: RegionId): boolean {
+    return this.#timers.nowMs() < (this.#untilMs.get(region) ?? 0);
+  }
+}
+
+export interface DeliveryParts extends StorePageParts {
+  readonly topology: Topology;
   readonly budget: Budget;
-  /** For each kind of hint, the store that holds its record, and the repairer to call if that record is corrupt. */
-  readonly sources: Readonly<Record<Hint["kind"], Pick<MergeParts, "store" | "repairer">>>;
+  readonly arrivals: Arrivals;
 }
 
-export interface DeliveryHandler {
-  /**
-   * Called when a delivery has ended. `OK` means that the target durably holds the hint's record as of `revision`, or
-   * that there was nothing to send. For a region, `atMajority` means that a majority of its replicas holds the record;
-   * otherwise their number is unknown.
-   */
-  onDelivered(hint: Hint, revision: number, receiver: MemberId, code: OutcomeCode, atMajority: boolean): void;
+/**
+ * Calls `store` when it is the page's turn. Old pages are not urgent and may come from many peers at once, so each waits for this
+ * member's own background budget, however fast the senders are.
+ */
+export function admitPage(
+  { topology, budget, clock, arrivals }: DeliveryParts,
+  page: HintPage,
+  caller: Pick<Caller<never>, "peer" | "deadline" | "refuse">,
+  workClass: WorkClass,
+  store: () => void,
+): void {
+  const onGranted = (): void => {
+    if (clock.reading() > caller.deadline) return;
+    budget.charge(workClass, bytesOfRows(page.rows), page.rows.length / ROWS_OF_OPERATION);
+    store();
+  };
+  if (page.isCatchingUp) arrivals.note(regionOf(topology, caller.peer));
+  if (!page.isOld) store();
+  else if (budget.waiting(workClass) >= WAITING_PAGES_MAX) caller.refuse("OVERLOADED");
+  else budget.request(workClass, { onGranted });
 }
 
-/** Timeout of a delivery, longer than any disk should take. A hint that times out is sent again later. */
-const DELIVERY_MS = 10_000;
-
-export class HintDelivery extends Operation<DeliveryParts> implements RecordHandler {
-  readonly #hint: Hint;
-  readonly #revision: number;
-  readonly #handler: DeliveryHandler;
-  readonly #workClass: WorkClass | null;
-  /** The receivers that have not replied yet. */
-  #receivers: readonly MemberId[];
-  /** A receiver that has confirmed the record, possibly without a majority of its region; 0 if none has. */
-  #holder: MemberId = 0;
-
-  /**
-   * `receivers` is the target member, or at least one replica in the target region. `workClass` is the class of background
-   * budget that admitted the delivery; null if a client waits for it.
-   */
-  constructor(
-    parts: DeliveryParts,
-    hint: Hint,
-    receivers: readonly MemberId[],
-    workClass: WorkClass | null,
-    handler: DeliveryHandler,
-  ) {
-    super(parts);
-    this.#hint = hint;
-    this.#revision = hint.revision;
-    this.#receivers = receivers;
-    this.#workClass = workClass;
-    this.#handler = handler;
-  }
-
-  /** True if the delivery began as background work, with no client waiting for it. */
-  get isBackground(): boolean {
-    return this.#workClass !== null;
-  }
-
-  start(): void {
-    this.register();
-    this.parts.timers.after(this, DELIVERY_MS);
-    const { kind, key, storageKey } = this.#hint;
-    const from = kind === "record" ? key : storageKey;
-    // Wait until versions dropped from the record are durable in the conflict ledger. The record must not be sent before that.
-    this.parts.sources[kind].store.withEntry(from, true, this, 0, true);
-  }
-
-  /** Cancels the delivery: further replies are ignored, and the handler is not called. */
-  abandon(): void {
-    this.retire();
-  }
-
-  onEntry(_tag: number, entry: KeyEntry): void {
-    if (this.id === 0) return;
-    if (entry.corrupt) {
-      this.parts.sources[this.#hint.kind].repairer.repair(entry, null);
-      this.#endAll("CORRUPT");
-    } else if (entry.latest === null) {
-      // This member has handed the key over, so there is nothing to send. End with `OK`, but not firm: nothing proves
-      // that the target has the record.
-      this.#endAll("OK");
-    } else for (const receiver of this.#receivers) this.#send(receiver, entry.latest);
-  }
-
-  onCommitted(): void {
-    // A delivery appends nothing here.
-  }
-
-  override onReplicated(peer: MemberId, code: OutcomeCode, fsynced: boolean): void {
-    this.#onAnswer(peer, code === "OK" && !fsynced ? "UNKNOWN" : code, fsynced);
-  }
-
-  override onRegionReplicated(peer: MemberId, code: OutcomeCode, atMajority: boolean): void {
-    this.#onAnswer(peer, code, atMajority);
-  }
-
-  override onPeerDown(peer: MemberId): void {
-    this.#onAnswer(peer, "QUORUM", false);
-  }
-
-  override onBulkDown(peer: MemberId): void {
-    this.onPeerDown(peer);
-  }
-
-  override onTimer(): void {
-    this.#endAll("TIMEOUT");
-  }
-
-  #send(receiver: MemberId, record: Bytes): void {
-    const writer = this.parts.peers.writer(receiver, "bulk");
-    if (writer === null) {
-      this.onPeerDown(receiver);
-      return;
-    }
-    const deadline = this.deadlineClock(DELIVERY_MS);
-    const { kind, storageKey } = this.#hint;
-    const workClass = this.#workClass;
-    const priority = workClass === null ? "client" : workClass === "regions" ? "backlog" : "recent";
-    if (kind === "region") encodeRegionReplicate(writer, this.id, deadline, priority, storageKey, record);
-    else encodeHint(writer, this.id, deadline, true, false, receiver, storageKey, record);
-    if (workClass !== null) this.parts.budget.charge(workClass, storageKey.length + record.length);
-  }
-
-  #endAll(code: OutcomeCode): void {
-    for (const receiver of this.#receivers) this.#onAnswer(receiver, code, false);
-  }
-
-  #onAnswer(receiver: MemberId, code: OutcomeCode, atMajority: boolean): void {
-    if (this.id === 0 || !this.#receivers.includes(receiver)) return;
-    this.#receivers = this.#receivers.filter((other) => other !== receiver);
-    if (code === "OK") this.#holder = receiver;
-    const isDone = code === "OK" && atMajority;
-    if (!isDone && this.#receivers.length > 0) return;
-    this.retire();
-    if (this.#holder === 0) this.#handler.onDelivered(this.#hint, this.#revision, receiver, code, false);
-    else this.#handler.onDelivered(this.#hint, this.#revision, this.#holder, "OK", isDone);
-  }
-}
+/** Delivers writes that this member has missed. */
+export const deliverHints = defineCall({
+  number: 13,
+  name: "DeliverHints",
+  hasShortReply: true,
+  request: hintPage,
+  reply: outcomes,
+  serve(parts: DeliveryParts, page, caller) {
+    // Only a current replica may accept a hint, because the sender deletes its copy afterwards. A departing replica may have
+    // handed over its data already and will remove the rest, so the hint must go to its successor.
+    const isReplica = (key: Bytes): boolean => parts.placement.replicasOfRecordKey(key).includes(parts.self);
+    admitPage(parts, page, caller, "hints", () =>
+      storePage(parts, page, { epoch: caller.epoch }, isReplica, (codes) => caller.reply(codes)),
+    );
+  },
+});

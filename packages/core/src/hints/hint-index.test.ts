@@ -10,15 +10,16 @@ test("what nothing takes is counted, and out of the way of the others", () => {
   const [one, two] = ["one", "two"].map((name) => index.note(keyOf(name), 10, 0));
   const target = index.targetOf(2);
   if (one === undefined || one === null) throw new Error("a key of a hint gives a hint");
-  target.queue.remove(one);
+  const { old } = target.queues;
+  target.dequeue(one);
   target.stranded.add(one);
-  expect([target.size, target.deliverable, target.queue.oldest]).toEqual([2, 1, two]);
+  expect([target.size, old.size, old.oldest]).toEqual([2, 1, two]);
   target.refloat();
-  expect([target.deliverable, target.queue.oldest]).toEqual([2, two]);
+  expect([old.size, old.oldest]).toEqual([2, two]);
+  target.dequeue(one);
   target.stranded.add(one);
-  target.queue.remove(one);
   index.forget(one.key);
-  expect([target.size, target.deliverable, one.isForgotten]).toEqual([1, 1, true]);
+  expect([target.size, target.stranded.size, one.isForgotten]).toEqual([1, 0, true]);
 });
 
 test("the oldest is known, whatever has gone", () => {

@@ -1,10 +1,17 @@
-/** In-memory index of hints by key and target, in order of delivery, without records. */
+/** Index of the hints that are in memory, by key and target, in order of delivery, without records. */
 import { type ByteKeyed, ByteMap, keyHash } from "../base/byte-map.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { LruList, type LruNode } from "../base/lru.ts";
 import type { MemberId } from "../model/member.ts";
 import { type HintKind, type HintPlace, placeOfHintKey } from "../storage/keyspace.ts";
 import { HintAges } from "./hint-ages.ts";
+
+/** See `HintSender`. */
+export type QueueName = "fresh" | "old";
+
+class HintQueue extends LruList<Hint> {
+  size = 0;
+}
 
 export class Hint implements ByteKeyed, LruNode<Hint> {
   newer: Hint | null = null;
@@ -21,6 +28,10 @@ export class Hint implements ByteKeyed, LruNode<Hint> {
   bytes: number;
   /** Incremented by every write that this hint covers, so that a delivery can tell whether it sent the latest. */
   revision = 0;
+  /** The queue that the hint waits in; null while it is in flight or stranded. */
+  queue: HintQueue | null = null;
+  /** Number of pages in flight that have this hint. */
+  flights = 0;
   /** See `HintKeeper.actorOf`. */
   actorStart = 0;
   /**
@@ -42,8 +53,8 @@ export class Hint implements ByteKeyed, LruNode<Hint> {
 /** The hints for one member, or for one region. */
 export class TargetHints {
   readonly target: MemberId;
-  /** Hints waiting to be sent, oldest first. Hints in flight are not in the queue. */
-  readonly queue = new LruList<Hint>();
+  /** Hints waiting to be sent, oldest first. Hints in flight are in no queue. */
+  readonly queues: Readonly<Record<QueueName, HintQueue>> = { fresh: new HintQueue(), old: new HintQueue() };
   /**
    * Hints set aside because no reachable replica can take them, or because their record was refused. They stay out of
    * the queue so that they block no other hints. The next write of the key, or `refloat`, queues them again.
@@ -77,21 +88,31 @@ export class TargetHints {
     this.#ages.remove(sinceMs);
   }
 
-  /** Number of hints that are queued or in flight, as opposed to stranded. */
-  get deliverable(): number {
-    return this.size - this.stranded.size;
+  enqueue(hint: Hint, name: QueueName): void {
+    this.dequeue(hint);
+    hint.queue = this.queues[name];
+    hint.queue.touch(hint);
+    hint.queue.size++;
+  }
+
+  dequeue(hint: Hint): void {
+    if (hint.queue === null) return;
+    hint.queue.remove(hint);
+    hint.queue.size--;
+    hint.queue = null;
   }
 
   /** Moves all stranded hints back into the queue, because a receiver may take them now. */
   refloat(): void {
-    for (const hint of this.stranded) this.queue.touch(hint);
+    for (const hint of this.stranded) this.enqueue(hint, "old");
     this.stranded.clear();
   }
 }
 
 export class HintIndex {
   readonly #hints = new ByteMap<Hint>();
-  #bytes = 0;
+  /** The number of copies for all targets, and their size on disk. */
+  readonly copies = { count: 0, bytes: 0 };
   readonly #targets = new Map<MemberId, TargetHints>();
 
   targetOf(member: MemberId): TargetHints {
@@ -103,13 +124,13 @@ export class HintIndex {
     return target;
   }
 
-  /** Number of hints for all targets together. */
-  get size(): number {
-    return this.#hints.size;
+  /** Number of references for all targets together. */
+  get references(): number {
+    return this.#hints.size - this.copies.count;
   }
 
-  get bytes(): number {
-    return this.#bytes;
+  get all(): Hint[] {
+    return [...this.#hints];
   }
 
   get targets(): Iterable<TargetHints> {
@@ -121,7 +142,7 @@ export class HintIndex {
   }
 
   /** Adds a hint, or updates the size and revision of an existing one. Returns null if `key` is not a hint key. */
-  note(key: Bytes, bytes: number, sinceMs: number): Hint | null {
+  note(key: Bytes, bytes: number, sinceMs: number, queue: QueueName = "old"): Hint | null {
     const place = placeOfHintKey(key);
     if (place === null) return null;
     let hint = this.get(key);
@@ -130,10 +151,11 @@ export class HintIndex {
       hint = new Hint(key, place, 0, sinceMs);
       this.#hints.set(hint);
       target.count(hint);
-      target.queue.touch(hint);
-    } else if (target.stranded.delete(hint)) target.queue.touch(hint);
+      target.enqueue(hint, queue);
+      if (hint.kind === "record") this.copies.count++;
+    } else if (target.stranded.delete(hint)) target.enqueue(hint, queue);
     target.bytes[hint.kind] += bytes - hint.bytes;
-    this.#bytes += bytes - hint.bytes;
+    if (hint.kind === "record") this.copies.bytes += bytes - hint.bytes;
     hint.bytes = bytes;
     hint.revision++;
     return hint;
@@ -144,13 +166,15 @@ export class HintIndex {
     if (hint === null) return;
     hint.isForgotten = true;
     const target = this.targetOf(hint.target);
-    if (!target.stranded.delete(hint)) target.queue.remove(hint);
+    if (!target.stranded.delete(hint)) target.dequeue(hint);
     target.discount(hint);
-    this.#bytes -= hint.bytes;
+    if (hint.kind !== "record") return;
+    this.copies.count--;
+    this.copies.bytes -= hint.bytes;
   }
 
   /** Returns all hints for one target, by scanning the whole index. */
   of(member: MemberId): Hint[] {
-    return [...this.#hints].filter(({ target }) => target === member);
+    return this.all.filter(({ target }) => target === member);
   }
 }

@@ -1,12 +1,15 @@
 /** Counters of hints for each target, since this process started. */
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { MemberId } from "../model/member.ts";
-import type { HintIndex } from "./hint-index.ts";
+import type { Backlog } from "./backlog.ts";
 
 /** Status of the hints for one member. The counters run since this process started. */
 export interface TargetStatus {
   readonly target: MemberId;
-  /** Number of reference hints: keys replicated here that the target may lack. `copies` counts whole records kept on its behalf. */
+  /**
+   * Number of reference hints: keys replicated here that the target may lack. Of a large backlog, a key that was written
+   * again may count twice. `copies` counts whole records kept on the target's behalf.
+   */
   readonly references: number;
   readonly copies: number;
   readonly bytes: number;
@@ -14,8 +17,6 @@ export interface TargetStatus {
   readonly oldestMs: number;
   readonly noted: number;
   readonly delivered: number;
-  /** Number of references dropped at the hint limits. Anti-entropy repairs their keys later. */
-  readonly dropped: number;
   /** Number of copies refused at the hint limits. This member did not acknowledge those writes. */
   readonly refused: number;
   /** Outcome of the last delivery; empty before the first. */
@@ -35,12 +36,11 @@ export function hintTotals(targets: readonly TargetStatus[]): HintTotals {
     oldestMs: Math.max(0, ...targets.map((status) => status.oldestMs)),
     noted: sum((status) => status.noted),
     delivered: sum((status) => status.delivered),
-    dropped: sum((status) => status.dropped),
     refused: sum((status) => status.refused),
   };
 }
 
-type Counts = Record<"noted" | "delivered" | "dropped" | "refused", number>;
+type Counts = Record<"noted" | "delivered" | "refused", number>;
 
 export class HintTally {
   readonly #counts = new Map<MemberId, Counts>();
@@ -48,22 +48,22 @@ export class HintTally {
   of(target: MemberId): Counts {
     let counts = this.#counts.get(target);
     if (counts === undefined) {
-      counts = { noted: 0, delivered: 0, dropped: 0, refused: 0 };
+      counts = { noted: 0, delivered: 0, refused: 0 };
       this.#counts.set(target, counts);
     }
     return counts;
   }
 
   /** The status of each target, sorted by member id. */
-  status(index: HintIndex, nowMs: number, codeOf: (target: MemberId) => OutcomeCode | ""): TargetStatus[] {
-    const all = [...index.targets].map((hints) => ({
+  status(backlogs: Iterable<Backlog>, nowMs: number): TargetStatus[] {
+    const all = [...backlogs].map(({ hints, debt, lastCode }) => ({
       target: hints.target,
-      references: hints.counts.reference,
+      references: debt.keys,
       copies: hints.counts.record,
-      bytes: hints.bytes.reference + hints.bytes.record,
-      oldestMs: hints.size === 0 ? 0 : Math.max(0, nowMs - hints.oldestMs),
+      bytes: debt.bytes + hints.bytes.record,
+      oldestMs: Math.max(0, nowMs - debt.sinceMs),
       ...this.of(hints.target),
-      lastCode: codeOf(hints.target),
+      lastCode,
     }));
     return all.toSorted((a, b) => a.target - b.target);
   }

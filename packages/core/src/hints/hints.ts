@@ -3,43 +3,38 @@
  * *copies* of records that it does not replicate. Both are on disk and are delivered until the target has them
  * durably.
  *
- * At the limit a reference is dropped, because anti-entropy finds the difference later. A copy is refused, because it
- * may be the only one.
+ * References are limited only by the disk (`backlog.ts`). Copies have limits, at which the write is refused.
  */
 import { assert } from "../base/assert.ts";
 import { Timer } from "../base/timer-wheel.ts";
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { MemberId } from "../model/member.ts";
-import type { Events } from "../ports/events.ts";
-import type { Storage, StorageError, StorageHandler } from "../ports/storage.ts";
 import type { HintKeeper } from "../replica/hint-keeper.ts";
 import type { RecordRepairer } from "../replica/record-merge.ts";
 import { SLOTS } from "../ring/slot.ts";
-import {
-  type HintKind,
-  type HintPlace,
-  hintKey,
-  hintSpace,
-  placeOfHintKey,
-  slotOfRecordKey,
-} from "../storage/keyspace.ts";
+import { hintKey, hintSpace, placeOfHintKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import { RowScan, type RowScanHandler } from "../storage/row-scan.ts";
 import { RecordStore } from "../storage/records/record-store.ts";
 import type { RecordWatcher } from "../storage/records/record-watcher.ts";
-import { type HintRoute, HintSender, type HintSenderParts } from "./hint-sender.ts";
+import { Backlog, type BacklogParts, UNREADABLE } from "./backlog.ts";
+import { deliverHints } from "./hint-delivery.ts";
+import { findTargets } from "./spilled-references.ts";
+import type { Calls } from "../calls/calls.ts";
+import { outcomesOf } from "../pages/record-page.ts";
+import type { Peers } from "../replica/peers.ts";
 import { CopyRemoval } from "./copy-removal.ts";
 import { HintCopyRepairer } from "./hint-copy-repairer.ts";
-import { type Hint, HintIndex, type TargetHints } from "./hint-index.ts";
-import { referenceRow, sinceOfRecord, sinceOfRow } from "./hint-row.ts";
+import { type Hint, HintIndex } from "./hint-index.ts";
+import { sinceOfRecord, sinceOfRow } from "./hint-row.ts";
 import { HintAlarm } from "./hint-alarm.ts";
 import { type ReaddressParts, moveHint } from "./readdressing.ts";
 import { isRecord } from "../version/record.ts";
 import { HintTally, type TargetStatus } from "./hint-tally.ts";
 
-export interface HintsParts extends Omit<HintSenderParts, "sources">, ReaddressParts {
-  readonly storage: Storage;
-  readonly events: Events;
+export interface HintsParts extends Omit<BacklogParts, "sources" | "index">, ReaddressParts {
+  readonly peers: Peers;
+  readonly calls: Calls;
   /**
    * True while this member recovers. No hints are delivered then, because they could bring back deleted data that other
    * members have forgotten.
@@ -49,16 +44,16 @@ export interface HintsParts extends Omit<HintSenderParts, "sources">, ReaddressP
 
 const LOOK_EVERY_MS = 10_000;
 
-export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHandler, RowScanHandler {
+export class Hints extends Timer implements HintKeeper, RecordWatcher, RowScanHandler {
   readonly copies: RecordStore;
   readonly repairer: RecordRepairer;
   readonly #parts: HintsParts;
-  readonly #hintSenderParts: HintSenderParts;
+  readonly #backlogParts: BacklogParts;
   readonly #index = new HintIndex();
-  readonly #hintSenders = new Map<MemberId, HintSender>();
+  readonly #backlogs = new Map<MemberId, Backlog>();
   readonly #tally = new HintTally();
   readonly #alarm: HintAlarm;
-  /** True once the hints on disk have been loaded into the index. */
+  /** True once the copies on disk are in the index, and it is known which members have references. */
   #isRead = false;
   /** True if moving a hint to a key's new replicas failed, for example on a full disk, and must be retried. */
   #mustMove = false;
@@ -70,45 +65,59 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
     this.#parts = parts;
     this.copies = new RecordStore(parts.storage, parts.limits, undefined, this);
     this.repairer = new HintCopyRepairer(this.copies, parts.events);
-    this.#hintSenderParts = {
+    this.#backlogParts = {
       ...parts,
+      index: this.#index,
       sources: {
         record: { store: this.copies, repairer: this.repairer },
         reference: parts.records,
         region: parts.records,
       },
     };
-    this.#alarm = new HintAlarm(parts, this.#index, this.#tally);
+    this.#alarm = new HintAlarm(parts);
   }
 
   /** Loads the hints on disk, then begins to deliver them. Skips loading if hints are disabled (`hintsMax` is 0). */
   start(): void {
     this.#parts.timers.after(this, LOOK_EVERY_MS);
-    if (this.#parts.limits.hintsMax === 0) this.#isRead = true;
-    else new RowScan(this.#parts.storage, [hintSpace("record"), hintSpace("reference")], this).start();
-  }
-
-  /** Moves hints whose target is no longer a replica of their key to the key's current replicas. */
-  readdress(): void {
-    const { limits, isRecovering } = this.#parts;
-    if (limits.hintsMax === 0 || this.#index.size === 0 || isRecovering()) return;
-    const onRow = (key: Bytes, row: Bytes): void => {
-      const place = placeOfHintKey(key);
-      const hint = place === null ? null : this.#index.get(key);
-      if (place === null || hint === null || (place.kind === "record" && !isRecord(row))) return;
-      this.#move(hint, place, row);
+    const { storage, limits } = this.#parts;
+    const onFound = (isWhole: boolean): void => {
+      if (!isWhole) this.#reportUnreadable();
+      new RowScan(storage, [hintSpace("record")], this).start();
     };
-    const handler = { onRow, onRowsRead: () => undefined };
-    new RowScan(this.#parts.storage, [hintSpace("record"), hintSpace("reference")], handler).start();
+    if (limits.hintsMax === 0) this.#isRead = true;
+    else
+      findTargets(
+        storage,
+        "reference",
+        (target, summary) => this.#backlogOf(target).restore(summary),
+        onFound,
+      );
   }
 
-  /** True once the hints on disk are loaded, so that the index is complete. */
+  /**
+   * Moves hints whose target is no longer a replica of their key to the key's current replicas. References that are only on disk
+   * are moved when they are read back.
+   */
+  readdress(): void {
+    const { storage, isRecovering } = this.#parts;
+    if (isRecovering()) return;
+    for (const hint of this.#index.all) if (hint.kind === "reference") this.#move(hint, EMPTY_BYTES);
+    const onRow = (key: Bytes, row: Bytes): void => {
+      const hint = this.#index.get(key);
+      if (hint !== null && isRecord(row)) this.#move(hint, row);
+    };
+    if (this.#index.copies.count > 0)
+      new RowScan(storage, [hintSpace("record")], { onRow, onRowsRead: () => undefined }).start();
+  }
+
+  /** True once the copies on disk are loaded, so that the index has all of them. */
   get isKnown(): boolean {
     return this.#isRead;
   }
 
   get isEmpty(): boolean {
-    return this.#isRead && this.#index.size === 0;
+    return this.#isRead && [...this.#backlogs.values()].every(({ isEmpty }) => isEmpty);
   }
 
   /** Whether this member keeps a hinted copy of the record for any replica. */
@@ -128,13 +137,11 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
 
   /** Storage keys of the records that this member keeps in place of a replica. */
   copiedKeys(): Bytes[] {
-    return this.#copyHints().map(storageKeyOf);
+    return this.#copyHints().map(({ storageKey }) => storageKey);
   }
 
   #copyHints(): Hint[] {
-    return [...this.#index.targets]
-      .flatMap(({ target }) => this.#index.of(target))
-      .filter(({ kind }) => kind === "record");
+    return this.#index.all.filter(({ kind }) => kind === "record");
   }
 
   /**
@@ -142,7 +149,7 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
    * Calls `ended` when done.
    */
   removeCopies(isKept: (storageKey: Bytes) => boolean, ended: () => void): void {
-    const copies = this.#copyHints().filter((copy) => !isKept(storageKeyOf(copy)));
+    const copies = this.#copyHints().filter((copy) => !isKept(copy.storageKey));
     const next = (): void => {
       const copy = copies.pop();
       if (copy === undefined) ended();
@@ -152,29 +159,17 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
   }
 
   onPeerUp(peer: MemberId): void {
-    this.#hintSenders.get(peer)?.hurry();
+    this.#backlogs.get(peer)?.hurry();
   }
 
   /** Whether `target` has a large backlog of hints that is being delivered. */
   isCatchingUp(target: MemberId): boolean {
-    return this.#hintSenders.get(target)?.isCatchingUp ?? false;
+    return this.#backlogs.get(target)?.isCatchingUp ?? false;
   }
 
   refer(target: MemberId, storageKey: Bytes): void {
-    const { storage, clock } = this.#parts;
-    const key = hintKey("reference", target, storageKey);
-    const hint = this.#index.get(key);
-    if (hint !== null) {
-      this.#index.note(key, hint.bytes, hint.sinceMs);
-      return;
-    }
-    if (!this.#hasRoom("reference", target, 1, key.length)) {
-      this.#tally.of(target).dropped++;
-      return;
-    }
-    const row = referenceRow(clock.reading());
-    this.#note(key, key.length + row.length, clock.readingMs());
-    storage.append(key, row, "os", this, 0);
+    if (this.#parts.limits.hintsMax === 0) return;
+    if ((this.#backlogOf(target).refer(storageKey)?.revision ?? 1) === 1) this.#tally.of(target).noted++;
   }
 
   tellOfFallbackWrite(): void {
@@ -185,7 +180,7 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
     if (!this.#isRead) return "LOADING";
     const key = hintKey("record", target, storageKey);
     const count = this.#index.get(key) === null ? 1 : 0;
-    if (this.#hasRoom("record", target, count, key.length + bytes)) return "OK";
+    if (this.#hasRoom(target, count, key.length + bytes)) return "OK";
     this.#tally.of(target).refused++;
     return "OVERLOADED";
   }
@@ -201,12 +196,11 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
   }
 
   status(): TargetStatus[] {
-    const nowMs = this.#parts.clock.readingMs();
-    return this.#tally.status(this.#index, nowMs, (target) => this.#hintSenders.get(target)?.lastCode ?? "");
+    return this.#tally.status(this.#backlogs.values(), this.#parts.clock.readingMs());
   }
 
   /** Updates the index when a hinted copy is appended or, if `record` is null, removed. */
-  onAppending(key: Bytes, record: Bytes | null): void {
+  onAppending(key: Bytes, _before: Bytes | null, record: Bytes | null): void {
     const place = placeOfHintKey(key);
     if (place !== null) this.#copiesChanged[slotOfRecordKey(place.storageKey)] = this.#parts.clock.reading();
     if (record === null) this.#index.forget(key);
@@ -221,37 +215,28 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
     // No action needed: the reader of a corrupt copy notices the corruption and drops it.
   }
 
-  onStored(_tag: number, error: StorageError | null): void {
-    assert(error === null, "a failed append stops the member before it is answered");
-  }
-
-  onRows(): void {
-    assert(false, "references are read by the scan alone");
-  }
-
+  /** Loads a copy at startup. */
   onRow(key: Bytes, row: Bytes): void {
-    const place = placeOfHintKey(key);
-    // Skip hints already in the index: they were written since startup, and are newer than this row.
-    if (place === null || this.#index.get(key) !== null) return;
-    const hint = this.#index.note(key, key.length + row.length, sinceOfRow(place.kind, row));
-    if (hint === null || (place.kind === "record" && !isRecord(row)) || this.#parts.isRecovering()) return;
-    this.#move(hint, place, row);
+    // Skip copies already in the index: they were written since startup, and are newer than this row.
+    if (this.#index.get(key) !== null) return;
+    const hint = this.#index.note(key, key.length + row.length, sinceOfRow("record", row));
+    if (hint !== null && isRecord(row) && !this.#parts.isRecovering()) this.#move(hint, row);
   }
 
   onRowsRead(isWhole: boolean): void {
-    if (!isWhole) {
-      const text =
-        "not all hints could be read; they are tried again at the next start, and exchanges find the rest";
-      this.#parts.events.event("error", "hints-unreadable", text, {});
-    }
+    if (!isWhole) this.#reportUnreadable();
     this.#isRead = true;
-    for (const { target } of this.#index.targets) this.#hintSenderOf(target).wake(false);
+    for (const { target } of this.#index.targets) this.#backlogOf(target).wake();
+  }
+
+  #reportUnreadable(): void {
+    this.#parts.events.event("error", "hints-unreadable", UNREADABLE, {});
   }
 
   override onTimer(): void {
     this.#parts.timers.after(this, LOOK_EVERY_MS);
-    this.#alarm.look();
-    for (const sender of this.#hintSenders.values()) sender.look();
+    this.#alarm.look(this.status());
+    for (const backlog of this.#backlogs.values()) backlog.look();
     if (!this.#mustMove && !this.#isAnyAstray()) return;
     this.#mustMove = false;
     this.readdress();
@@ -263,30 +248,32 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
    */
   #isAnyAstray(): boolean {
     const { placement } = this.#parts;
-    return [...this.#index.targets].some(({ target, queue: { oldest } }) => {
+    return [...this.#index.targets].some(({ target, queues }) => {
+      const { oldest } = queues.old;
       const replicas = oldest === null ? [] : placement.replicasOfRecordKey(oldest.storageKey);
       return replicas.length > 0 && !replicas.includes(target);
     });
   }
 
-  #move(hint: Hint, place: HintPlace, row: Bytes): void {
-    moveHint(this.#parts, this, place, row, (isMoved) => {
+  /** `row` is the record of a copy. */
+  #move(hint: Hint, row: Bytes): void {
+    if (hint.isForgotten) return;
+    moveHint(this.#parts, this, hint, row, (isMoved) => {
       if (isMoved) this.#remove(hint);
       else this.#mustMove = true;
     });
   }
 
-  /**
-   * Whether `count` more hints of `bytes` in total fit within the limits for this target and kind, and within the overall limits.
-   */
-  #hasRoom(kind: HintKind, target: MemberId, count: number, bytes: number): boolean {
+  /** Whether `count` more copies of `bytes` in total fit within the limits for this target, and within the overall limits. */
+  #hasRoom(target: MemberId, count: number, bytes: number): boolean {
     const { limits } = this.#parts;
-    const held = this.#index.targetOf(target);
+    const { hints } = this.#backlogOf(target);
+    const { copies } = this.#index;
     return (
-      held.counts[kind] + count <= limits.hintsMax &&
-      held.bytes[kind] + bytes <= limits.hintBytesMax &&
-      this.#index.size + count <= limits.hintsTotalMax &&
-      this.#index.bytes + bytes <= limits.hintBytesTotalMax
+      hints.counts.record + count <= limits.hintsMax &&
+      hints.bytes.record + bytes <= limits.hintBytesMax &&
+      copies.count + count <= limits.hintsTotalMax &&
+      copies.bytes + bytes <= limits.hintBytesTotalMax
     );
   }
 
@@ -294,46 +281,43 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, StorageHa
     const hint = this.#index.note(key, bytes, sinceMs);
     if (hint === null) return;
     if (hint.revision === 1) this.#tally.of(hint.target).noted++;
-    if (this.#isRead) this.#hintSenderOf(hint.target).wake(true);
+    if (this.#isRead) this.#backlogOf(hint.target).wake();
   }
 
-  #hintSenderOf(target: MemberId): HintSender {
-    let hintSender = this.#hintSenders.get(target);
-    if (hintSender === undefined) {
-      const hints: TargetHints = this.#index.targetOf(target);
-      const { peers, limits, isRecovering } = this.#parts;
-      const route: HintRoute = {
-        backlogClass: "hints",
-        inFlightMax: limits.hintsInFlightMax,
-        pauseMs: 0,
-        isOpen: () => !isRecovering() && peers.reachable(target),
-        isNeeded: () => true,
-        receiversOf: () => [target],
-        onArrived: () => undefined,
-        onRefused: () => undefined,
-      };
-      hintSender = new HintSender(this.#hintSenderParts, hints, route, (hint) => this.#onDelivered(hint));
-      this.#hintSenders.set(target, hintSender);
-    }
-    return hintSender;
-  }
-
-  #onDelivered(hint: Hint): void {
-    this.#tally.of(hint.target).delivered++;
-    this.#remove(hint);
+  #backlogOf(target: MemberId): Backlog {
+    const { peers, calls, limits, isRecovering } = this.#parts;
+    const known = this.#backlogs.get(target);
+    if (known !== undefined) return known;
+    const backlog = new Backlog(this.#backlogParts, {
+      kind: "reference",
+      target,
+      workClass: "hints",
+      windowMax: limits.hintWindowMax,
+      sendsFresh: false,
+      isOpen: () => !isRecovering() && peers.reachable(target),
+      isNeeded: () => true,
+      isAwaited: () => false,
+      receiversOf: () => [target],
+      send: (receiver, page, ended) =>
+        calls.call(receiver, deliverHints, page, ({ code, reply }) =>
+          ended({ codes: outcomesOf(page.rows.length, code, reply ?? undefined), atMajority: [] }),
+        ),
+      onArrived: () => undefined,
+      onDelivered: (hint) => {
+        this.#tally.of(target).delivered++;
+        this.#remove(hint);
+      },
+      onLoaded: (hint) => {
+        if (!isRecovering()) this.#move(hint, EMPTY_BYTES);
+      },
+    });
+    this.#backlogs.set(target, backlog);
+    return backlog;
   }
 
   #remove(hint: Hint): void {
-    if (hint.kind === "reference") this.#drop(hint);
-    else new CopyRemoval(this.copies, hint, this.#index.targetOf(hint.target), () => undefined).start();
+    const backlog = this.#backlogOf(hint.target);
+    if (hint.kind === "reference") backlog.drop(hint);
+    else new CopyRemoval(this.copies, hint, backlog.hints, () => backlog.wake()).start();
   }
-
-  #drop(hint: Hint): void {
-    this.#index.forget(hint.key);
-    this.#parts.storage.append(hint.key, null, "os", this, 0);
-  }
-}
-
-function storageKeyOf({ key }: Hint): Bytes {
-  return placeOfHintKey(key)?.storageKey ?? EMPTY_BYTES;
 }

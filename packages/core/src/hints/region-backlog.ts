@@ -3,39 +3,34 @@
  * other region, and the record is read only when it is sent: a key written a thousand times while a region is cut off
  * is sent once. One replica there receives it and passes it on to the others.
  *
- * References are stored on disk with the write. At the limit they are dropped, because anti-entropy between regions
- * finds the difference later.
+ * References are stored on disk with the write, and only the disk limits their number (`backlog.ts`).
  */
-import { assert } from "../base/assert.ts";
 import { Timer } from "../base/timer-wheel.ts";
 import type { Bytes } from "../base/bytes.ts";
 import type { Timers } from "../control/timers.ts";
 import type { MemberId } from "../model/member.ts";
 import { SYSTEM_NAMESPACE } from "../model/namespace.ts";
 import type { Epoch, Region, RegionId, Topology } from "../model/topology.ts";
-import type { Events } from "../ports/events.ts";
-import type { Storage, StorageError, StorageHandler } from "../ports/storage.ts";
+import type { Calls } from "../calls/calls.ts";
+import { outcomesOf } from "../pages/record-page.ts";
+import type { Peers } from "../replica/peers.ts";
 import type { MergeParts } from "../replica/record-merge.ts";
 import type { Crossing, RegionKeeper } from "../replica/region-keeper.ts";
 import { otherRegions } from "../ring/regions.ts";
-import {
-  hintKey,
-  hintSpace,
-  namespaceOfRecordKey,
-  placeOfHintKey,
-  slotOfRecordKey,
-} from "../storage/keyspace.ts";
-import { RowScan, type RowScanHandler } from "../storage/row-scan.ts";
+import { namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import type { KeyPlacement } from "../topology/key-placement.ts";
 import { type Hint, HintIndex } from "./hint-index.ts";
-import { referenceRow, sinceOfRow } from "./hint-row.ts";
-import { HintSender, type HintSenderParts } from "./hint-sender.ts";
+import { Backlog, type BacklogParts } from "./backlog.ts";
+import type { Delivered, HintPage } from "./hint-delivery.ts";
+import { REFUSALS } from "./hint-sender.ts";
+import { deliverToRegion } from "./region-delivery.ts";
+import { STORED, SpilledReferences, findTargets } from "./spilled-references.ts";
 
-export interface RegionBacklogParts extends Omit<HintSenderParts, "sources"> {
+export interface RegionBacklogParts extends Omit<BacklogParts, "sources" | "index"> {
   readonly topology: Topology;
   readonly placement: KeyPlacement;
-  readonly storage: Storage;
-  readonly events: Events;
+  readonly peers: Peers;
+  readonly calls: Calls;
   /** The store of this member's own records, and its repairer. */
   readonly records: Pick<MergeParts, "store" | "repairer">;
   /**
@@ -48,25 +43,21 @@ export interface RegionBacklogParts extends Omit<HintSenderParts, "sources"> {
 /** Status of this member's backlog for one other region. */
 export interface RegionBacklogStatus {
   readonly name: string;
+  /** Of a large backlog, a key that was written again may count twice. */
   readonly keys: number;
   /** Size of the queued references on disk. */
   readonly bytes: number;
   /** Age of the oldest reference, in ms; 0 if there is none. */
   readonly oldestMs: number;
   readonly delivered: number;
-  /** Number of references dropped at the limit. Anti-entropy repairs their keys later. */
-  readonly dropped: number;
   /** Outcome of the last delivery; empty before the first. */
   readonly lastCode: string;
 }
 
 interface Debt {
   readonly region: Region;
-  readonly sender: HintSender;
+  readonly backlog: Backlog;
   delivered: number;
-  dropped: number;
-  /** The value of `dropped` at the last `#report`. */
-  reported: number;
   isBehind: boolean;
 }
 
@@ -81,30 +72,30 @@ const REFUSED_MS = 10_000;
 /** Delivers the hints that clients wait for, after a delay of `PAUSE_MS` in which their records are appended. */
 class Urgent extends Timer {
   readonly #timers: Timers;
-  readonly #deliver: (hint: Hint) => void;
-  #hints: Hint[] = [];
+  readonly #deliver: (hints: readonly Hint[]) => void;
+  readonly #hints = new Set<Hint>();
 
-  constructor(timers: Timers, deliver: (hint: Hint) => void) {
+  constructor(timers: Timers, deliver: (hints: readonly Hint[]) => void) {
     super();
     this.#timers = timers;
     this.#deliver = deliver;
   }
 
   add(hint: Hint): void {
-    this.#hints.push(hint);
+    this.#hints.add(hint);
     if (!this.scheduled) this.#timers.after(this, PAUSE_MS);
   }
 
   override onTimer(): void {
-    const hints = this.#hints;
-    this.#hints = [];
-    for (const hint of hints) this.#deliver(hint);
+    const hints = [...this.#hints];
+    this.#hints.clear();
+    this.#deliver(hints);
   }
 }
 
-export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler, RowScanHandler {
+export class RegionBacklog extends Timer implements RegionKeeper {
   readonly #parts: RegionBacklogParts;
-  readonly #senderParts: HintSenderParts;
+  readonly #backlogParts: BacklogParts;
   readonly #index = new HintIndex();
   /** For each hint, the writes that wait for its delivery, and the hint revision that each needs. */
   readonly #awaited = new Map<Hint, readonly { readonly crossing: Crossing; readonly revision: number }[]>();
@@ -120,12 +111,15 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
     super();
     const { records } = parts;
     this.#parts = parts;
-    this.#urgent = new Urgent(parts.timers, (hint) => {
-      this.#owed()
-        .find(({ region }) => region.id === hint.target)
-        ?.sender.deliverNow(hint);
+    this.#urgent = new Urgent(parts.timers, (hints) => {
+      for (const { region, backlog } of this.#owed())
+        backlog.deliverNow(hints.filter(({ target }) => target === region.id));
     });
-    this.#senderParts = { ...parts, sources: { reference: records, region: records, record: records } };
+    this.#backlogParts = {
+      ...parts,
+      index: this.#index,
+      sources: { reference: records, region: records, record: records },
+    };
   }
 
   /**
@@ -137,7 +131,14 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
     if (this.#isStarted || debts.length === 0) return;
     this.#isStarted = true;
     this.#parts.timers.after(this, LOOK_EVERY_MS);
-    new RowScan(this.#parts.storage, [hintSpace("region")], this).start();
+    const { storage } = this.#parts;
+    const onTarget = (target: RegionId, summary: Bytes | null): void => {
+      const backlog = this.#debtOf(target)?.backlog;
+      if (backlog === undefined) new SpilledReferences(storage, "region", target).clear();
+      else backlog.restore(summary);
+    };
+    // References that cannot be read are left to anti-entropy.
+    findTargets(storage, "region", onTarget, () => undefined);
   }
 
   onPeerUp(peer: MemberId): void {
@@ -145,7 +146,7 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
     const name = members.find(({ id }) => id === peer)?.region;
     this.#owed()
       .find(({ region }) => region.name === name)
-      ?.sender.hurry();
+      ?.backlog.hurry();
     for (const [hint, awaited] of this.#awaited)
       if (awaited.some(({ crossing }) => !crossing.isOver)) this.#urgent.add(hint);
   }
@@ -161,28 +162,21 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
 
   /** Removes a reference from the index and from disk. `key` is the hint's key, not the record's. */
   drop(key: Bytes): void {
-    this.#index.forget(key);
-    this.#parts.storage.append(key, null, "os", this, 0);
+    const hint = this.#index.get(key);
+    if (hint === null) this.#parts.storage.append(key, null, "os", STORED, 0);
+    else this.#debtOf(hint.target)?.backlog.drop(hint);
   }
 
   /** Whether `region` has a large backlog that is being delivered. */
   isCatchingUp(region: RegionId): boolean {
-    return this.#owed().find((debt) => debt.region.id === region)?.sender.isCatchingUp ?? false;
+    return this.#debtOf(region)?.backlog.isCatchingUp ?? false;
   }
 
   status(): RegionBacklogStatus[] {
     const nowMs = this.#parts.clock.readingMs();
-    return this.#owed().map(({ region, sender, delivered, dropped }) => {
-      const { size: keys, bytes, oldestMs } = this.#index.targetOf(region.id);
-      return {
-        name: region.name,
-        keys,
-        bytes: bytes.region,
-        oldestMs: keys === 0 ? 0 : Math.max(0, nowMs - oldestMs),
-        delivered,
-        dropped,
-        lastCode: sender.lastCode,
-      };
+    return this.#owed().map(({ region: { name }, backlog: { debt, lastCode }, delivered }) => {
+      const { keys, bytes, sinceMs } = debt;
+      return { name, keys, bytes, oldestMs: Math.max(0, nowMs - sinceMs), delivered, lastCode };
     });
   }
 
@@ -190,75 +184,39 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
     this.#parts.timers.after(this, LOOK_EVERY_MS);
     for (const debt of this.#owed()) {
       this.#report(debt);
-      debt.sender.look();
+      debt.backlog.look();
     }
+    for (const hint of this.#awaited.keys()) this.#isAwaited(hint);
   }
 
   /** Logs one event when a region falls behind, and one when it has caught up. */
   #report(debt: Debt): void {
-    const { events, clock, limits } = this.#parts;
-    const { name, id } = debt.region;
-    const { size: keys, oldestMs } = this.#index.targetOf(id);
-    const ageMs = keys === 0 ? 0 : Math.round(clock.readingMs() - oldestMs);
-    if (!debt.isBehind && (ageMs >= BEHIND_MS || debt.dropped > debt.reported)) {
-      const full = debt.dropped > debt.reported ? `; more than ${limits.regionHintsMax} are not counted` : "";
-      const text = `region ${name} has waited for ${ageMs} ms for what this member wrote, ${keys} keys${full}: if this region were lost now, it would not have them`;
-      debt.isBehind = true;
+    const { events, clock } = this.#parts;
+    const { name } = debt.region;
+    const { keys, sinceMs } = debt.backlog.debt;
+    const ageMs = Math.max(0, Math.round(clock.readingMs() - sinceMs));
+    if (debt.isBehind === ageMs >= BEHIND_MS) return;
+    debt.isBehind = !debt.isBehind;
+    if (debt.isBehind) {
+      const text = `region ${name} has waited for ${ageMs} ms for what this member wrote, ${keys} keys: if this region were lost now, it would not have them`;
       events.event("warn", "region-behind", text, { region: name, keys, ageMs });
-    } else if (debt.isBehind && ageMs < BEHIND_MS && debt.dropped === debt.reported) {
-      debt.isBehind = false;
+    } else {
       const text = `region ${name} has what this member owed it`;
       events.event("info", "region-caught-up", text, { region: name, delivered: debt.delivered });
     }
-    debt.reported = debt.dropped;
   }
 
-  onRow(key: Bytes, row: Bytes): void {
-    // Skip references already in the index: they were written since startup, and are newer than this row.
-    if (placeOfHintKey(key) === null || this.#index.get(key) !== null) return;
-    this.#index.note(key, key.length + row.length, sinceOfRow("region", row));
-  }
-
-  /** Begins delivery even if some references could not be read: anti-entropy repairs their keys. */
-  onRowsRead(): void {
-    for (const { sender } of this.#owed()) sender.wake(false);
-  }
-
-  onStored(_tag: number, error: StorageError | null): void {
-    assert(error === null, "a failed append stops the member before it is answered");
-  }
-
-  onRows(): void {
-    assert(false, "references are read by the scan alone");
-  }
-
-  #oweTo(debt: Debt, storageKey: Bytes, crossing: Crossing | null): void {
-    const { storage, clock, limits } = this.#parts;
-    const { region, sender } = debt;
-    const key = hintKey("region", region.id, storageKey);
-    const known = this.#index.get(key);
-    if (known !== null) this.#index.note(key, known.bytes, known.sinceMs);
-    else if (this.#index.targetOf(region.id).size >= limits.regionHintsMax) debt.dropped++;
-    else {
-      const row = referenceRow(clock.reading());
-      this.#index.note(key, key.length + row.length, clock.readingMs());
-      storage.append(key, row, "os", this, 0);
-    }
-    if (crossing !== null) this.#follow(region, crossing, this.#index.get(key));
-    // A hint in flight must be sent again with this write, so it counts as a new delivery.
-    sender.wake(known === null || sender.isUnderWay(known));
-  }
-
-  /** Makes `crossing` wait for the delivery of `hint`. `hint` is null if the reference was dropped at the limit. */
-  #follow({ name }: Region, crossing: Crossing, hint: Hint | null): void {
-    crossing.onOwed(name);
+  #oweTo({ region, backlog }: Debt, storageKey: Bytes, crossing: Crossing | null): void {
+    const hint = this.#parts.limits.regionWindowMax > 0 ? backlog.refer(storageKey, crossing !== null) : null;
+    if (crossing === null) return;
+    crossing.onOwed(region.name);
     if (hint === null) {
-      crossing.onCrossed(name, false);
+      crossing.onCrossed(region.name, false);
       return;
     }
-    const others = (this.#awaited.get(hint) ?? []).filter((each) => {
-      return !each.crossing.isOver && each.crossing !== crossing;
-    });
+    const others = (this.#awaited.get(hint) ?? []).filter(
+      (each) => !each.crossing.isOver && each.crossing !== crossing,
+    );
     this.#awaited.set(hint, [...others, { crossing, revision: hint.revision }]);
     this.#urgent.add(hint);
   }
@@ -267,11 +225,20 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
     const awaited = this.#awaited.get(hint);
     if (awaited === undefined) return;
     const left = awaited.filter((each) => each.revision > revision);
-    if (left.length > 0) {
-      this.#awaited.set(hint, left);
-      this.#urgent.add(hint);
-    } else this.#awaited.delete(hint);
+    if (left.length > 0) this.#awaited.set(hint, left);
+    else this.#awaited.delete(hint);
     for (const each of awaited) if (each.revision <= revision) each.crossing.onCrossed(name, atMajority);
+  }
+
+  /** Whether a client still waits for the hint. Forgets those that have given up, so that a long outage does not collect them. */
+  #isAwaited(hint: Hint): boolean {
+    if (this.#awaited.get(hint)?.every(({ crossing }) => crossing.isOver) === true)
+      this.#awaited.delete(hint);
+    return this.#awaited.has(hint);
+  }
+
+  #debtOf(id: RegionId): Debt | undefined {
+    return this.#owed().find(({ region }) => region.id === id);
   }
 
   /** The backlog state of each other region, updated first if the topology has changed. */
@@ -279,46 +246,60 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
     const { topology } = this.#parts;
     if (this.#epoch === topology.epoch) return this.#debts;
     this.#epoch = topology.epoch;
-    for (const { region } of this.#debts)
-      if (!otherRegions(topology).some((other) => isSame(other, region))) this.#release(region);
+    for (const debt of this.#debts)
+      if (!otherRegions(topology).some((other) => isSame(other, debt.region))) this.#release(debt);
     this.#debts = otherRegions(topology).map((region) => {
       const known = this.#debts.find((debt) => isSame(debt.region, region));
       return known ?? this.#newDebt(region);
     });
     // Retry soon, including stranded hints: their keys may have other replicas now.
-    for (const { sender } of this.#debts) sender.hurry();
+    for (const { backlog } of this.#debts) backlog.hurry();
     return this.#debts;
   }
 
   /** Drops the backlog of a region that has left the topology, and releases the writes that wait for it. */
-  #release(region: Region): void {
-    for (const hint of this.#index.of(region.id)) {
-      this.#onArrived(region, hint, hint.revision, true);
-      this.drop(hint.key);
-    }
+  #release({ region, backlog }: Debt): void {
+    for (const hint of this.#index.of(region.id)) this.#onArrived(region, hint, hint.revision, true);
+    backlog.clear();
   }
 
   #newDebt(region: Region): Debt {
-    const { limits, isRecovering, topology, peers } = this.#parts;
+    const { limits, isRecovering, topology, peers, placement } = this.#parts;
     const isThere = ({ id, region: name }: { readonly id: MemberId; readonly region: string }): boolean =>
       name === region.name && peers.reachable(id);
-    const route = {
-      backlogClass: "regions" as const,
-      inFlightMax: limits.regionHintsInFlightMax,
-      pauseMs: PAUSE_MS,
+    const backlog: Backlog = new Backlog(this.#backlogParts, {
+      kind: "region",
+      target: region.id,
+      workClass: "regions",
+      windowMax: limits.regionWindowMax,
+      sendsFresh: true,
       isOpen: () => !isRecovering() && topology.members.some(isThere),
-      isNeeded: ({ storageKey }: Hint) => {
+      isNeeded: ({ storageKey }) => {
         const namespace = namespaceOfRecordKey(storageKey);
-        return [region.id, topology.region ?? 0].every((each) => this.#parts.placement.isIn(each, namespace));
+        return placement.isIn(region.id, namespace) && placement.isIn(topology.region ?? 0, namespace);
       },
-      receiversOf: ({ storageKey }: Hint) => this.#receiversOf(region.id, storageKey),
-      onArrived: (hint: Hint, revision: number, atMajority: boolean) =>
-        this.#onArrived(region, hint, revision, atMajority),
-      onRefused: (receiver: MemberId) => this.#refusedMs.set(receiver, this.#parts.timers.nowMs()),
-    };
-    const hints = this.#index.targetOf(region.id);
-    const sender = new HintSender(this.#senderParts, hints, route, (hint) => this.#onDelivered(hint));
-    return { region, sender, delivered: 0, dropped: 0, reported: 0, isBehind: false };
+      isAwaited: (hint) => this.#isAwaited(hint),
+      receiversOf: ({ storageKey }) => this.#receiversOf(region.id, storageKey),
+      send: (receiver, page, ended) => this.#send(receiver, page, ended),
+      onArrived: (hint, revision, atMajority) => this.#onArrived(region, hint, revision, atMajority),
+      onDelivered: (hint) => {
+        debt.delivered++;
+        backlog.drop(hint);
+      },
+      onLoaded: () => undefined,
+    });
+    const debt = { region, backlog, delivered: 0, isBehind: false };
+    return debt;
+  }
+
+  #send(receiver: MemberId, page: HintPage, ended: (delivered: Delivered) => void): void {
+    const { calls, timers } = this.#parts;
+    calls.call(receiver, deliverToRegion, page, ({ code, reply }) => {
+      const codes = outcomesOf(page.rows.length, code, reply?.codes);
+      if (!codes.some((each) => each === "OK" || REFUSALS.has(each)))
+        this.#refusedMs.set(receiver, timers.nowMs());
+      ended({ codes, atMajority: reply?.atMajority ?? [] });
+    });
   }
 
   #receiversOf(region: RegionId, storageKey: Bytes): MemberId[] {
@@ -330,12 +311,6 @@ export class RegionBacklog extends Timer implements RegionKeeper, StorageHandler
     const sinceMs = timers.nowMs() - REFUSED_MS;
     const hasRefused = (replica: MemberId): boolean => (this.#refusedMs.get(replica) ?? -Infinity) >= sinceMs;
     return [...able.filter((replica) => !hasRefused(replica)), ...able.filter(hasRefused)];
-  }
-
-  #onDelivered(hint: Hint): void {
-    const debt = this.#owed().find(({ region }) => region.id === hint.target);
-    if (debt !== undefined) debt.delivered++;
-    this.drop(hint.key);
   }
 }
 

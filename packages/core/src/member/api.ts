@@ -26,7 +26,7 @@ import type { Topology } from "../model/topology.ts";
 import type { StorageSizes } from "../ports/storage.ts";
 import type { ConflictStatus } from "../ledger/conflict-ledger.ts";
 import type { ForgettingStatus } from "../forgetting/forgetting.ts";
-import type { ScrubStatus } from "../replica/scrub.ts";
+import type { ScrubStatus } from "../hashtree/scrub.ts";
 import type { MovePlan } from "../topology/balance.ts";
 import type { TopologyRequest } from "../topology/topology-request.ts";
 import type { Advice } from "../moves/advice.ts";

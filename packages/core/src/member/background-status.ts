@@ -9,8 +9,10 @@ import { otherRegions } from "../ring/regions.ts";
 import type { Background } from "./background.ts";
 
 export interface MaintenanceStatus {
-  /** Slots whose sums are being rebuilt, after a start or after corruption was found. */
+  /** Slots whose sums are being rebuilt, because the directory may have lost records or one is corrupt. */
   readonly slotsUnknown: number;
+  /** Records that were read to build hash trees since the start. */
+  readonly treeRecordsRead: number;
   /** The period in which each peer of the region gets a routine exchange. */
   readonly exchangeEveryMs: number;
   /** The recovery, moves and handover that this member is verifying partitions for. */
@@ -80,6 +82,7 @@ export function maintenanceStatus(view: BackgroundView): MaintenanceStatus {
   });
   return {
     slotsUnknown: hashTrees.unknown,
+    treeRecordsRead: hashTrees.recordsRead,
     exchangeEveryMs,
     goals: sync.goals(),
     exchanges,

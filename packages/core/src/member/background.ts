@@ -14,6 +14,8 @@ import { ForgetServer } from "../forgetting/forget-server.ts";
 import { Forgetting } from "../forgetting/forgetting.ts";
 import { type RepairProofParts, isRepairedWithin } from "../forgetting/repair-proof.ts";
 import type { HashTrees } from "../hashtree/hash-trees.ts";
+import { Arrivals } from "../hints/hint-delivery.ts";
+import { regionOf } from "../ring/regions.ts";
 import type { MemberId } from "../model/member.ts";
 import { Clearing } from "../moves/clearing.ts";
 import { HandoverSync } from "../moves/handover-sync.ts";
@@ -22,7 +24,7 @@ import type { TopologyChanges } from "../moves/topology-changes.ts";
 import type { PeerLinks } from "../peers/links.ts";
 import { Recovery } from "../recovery/recovery.ts";
 import { RestoreCheck } from "../recovery/restore-check.ts";
-import { Scrub } from "../replica/scrub.ts";
+import { Scrub } from "../hashtree/scrub.ts";
 import { CALLS } from "./call-list.ts";
 import type { Coordination } from "./coordination-parts.ts";
 
@@ -40,7 +42,8 @@ export function backgroundOf(
   const common = { self, topology, limits, timers, clock, events };
   const stores = { storage, store, acceptors };
   // Anti-entropy depends on recovery and forgetting, which are built on it, only through these two callbacks.
-  const { log, sync, handedOver, sharing } = antiEntropyOf(coordination, hashTrees, {
+  const arrivals = new Arrivals(timers);
+  const { log, sync, handedOver, sharing } = antiEntropyOf(coordination, hashTrees, arrivals, {
     isOutdated: (): boolean => recovery.mayBeOutdated,
     copyForgetHistory: (peer, ended): void => copyForgetHistory(calls, forgetServer, peer, ended),
   });
@@ -48,8 +51,9 @@ export function backgroundOf(
     log,
     sync,
   });
-  const scrub = new Scrub({ ...common, ...stores, repairer, budget });
-  calls.serve(CALLS, { ...sharing, storage, ledger, placement, forgetServer, expiredServer });
+  const scrub = new Scrub({ ...common, ...stores, repairer, budget, builder: hashTrees.newBuilder() });
+  const delivering = { arrivals, calls, peers, hints, isRecovering, operations: coordination.operations };
+  calls.serve(CALLS, { ...sharing, ...delivering, ledger, placement, forgetServer, expiredServer });
 
   const checked = { hashTrees, hints, log, forgetServer };
   const restoreCheck = new RestoreCheck({ ...common, ...stores, ...checked, calls, peers });
@@ -86,21 +90,33 @@ export function backgroundOf(
 function antiEntropyOf(
   coordination: Coordination,
   hashTrees: HashTrees,
+  arrivals: Arrivals,
   above: Pick<SharingParts, "isOutdated"> & Pick<SyncSchedulerParts, "copyForgetHistory">,
 ) {
-  const { self, topology, limits, timers, clock, random, operations, calls, peers, budget } = coordination;
-  const { store, acceptors, scans, hints, regions, repairer, storable, isRecovering } = coordination;
+  const { self, topology, limits, timers, clock, random, calls, peers, budget } = coordination;
+  const { storage, store, acceptors, hints, regions, repairer, storable, isRecovering } = coordination;
   const handedOver = new Set<number>();
+  const isCatchingUp = (peer: MemberId): boolean => {
+    const region = regionOf(topology, peer);
+    return hints.isCatchingUp(peer) || regions.isCatchingUp(region) || arrivals.isCatchingUp(region);
+  };
   const common = { self, topology, limits, timers, clock, budget };
-  const sharing = { ...common, handedOver, isOutdated: above.isOutdated, hashTrees, store, scans };
-  const exchanging = { ...sharing, calls, operations, peers, repairer, storable };
+  const merging = { storage, store, repairer, storable };
+  const sharing = {
+    ...common,
+    ...merging,
+    handedOver,
+    isOutdated: above.isOutdated,
+    hashTrees,
+    isCatchingUp,
+  };
   const log = new SyncLog({ self, topology, timers, handedOver });
-  const routine = { ...common, random, peers, log, hints, regions, isRecovering };
+  const routine = { ...common, random, peers, log, isCatchingUp, isRecovering };
   const sync = new SyncScheduler({
     ...routine,
-    isPaused: () => above.isOutdated() || hashTrees.unknown > 0,
-    exchange: ({ peer, partitions }, counts, ended) =>
-      new Exchange(exchanging, peer, partitions, counts, ended).start(),
+    isPaused: above.isOutdated,
+    exchange: (planned, counts, handler) =>
+      new Exchange({ ...sharing, calls }, planned, counts, handler).start(),
     copyAcceptors: (peer, ended) => copyAcceptors({ ...common, calls, acceptors, isRecovering }, peer, ended),
     copyForgetHistory: above.copyForgetHistory,
   });

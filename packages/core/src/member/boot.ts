@@ -1,12 +1,12 @@
 /**
- * Creates a member from an opened storage: loads its clock memory and stored topology, increments the start counter,
+ * Creates a member from an opened storage: loads its clock memory, topology and hash trees, increments the start counter,
  * and gives a new or recovering directory a fresh id.
  */
 import { assert } from "../base/assert.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { utf8Decode } from "../base/utf8.ts";
 import type { Topology } from "../model/topology.ts";
-import type { StorageError, StorageHandler } from "../ports/storage.ts";
+import type { Row, StorageError, StorageHandler } from "../ports/storage.ts";
 import { describeDifference, topologyText } from "../ring/topology-text.ts";
 import {
   type DirectoryState,
@@ -19,6 +19,8 @@ import {
   saveDirectoryState,
   saveTopologyText,
 } from "../storage/metadata-store.ts";
+import { treeSpace } from "../storage/keyspace.ts";
+import { RowScan } from "../storage/row-scan.ts";
 import { LiveTopology } from "../topology/live-topology.ts";
 import { isGone, relationOf } from "../topology/succession.ts";
 import { drawNumber } from "../peers/draw-number.ts";
@@ -27,7 +29,10 @@ import { Member } from "./member.ts";
 import type { MemberParts } from "./parts.ts";
 import { REMOVED } from "../moves/topology-changes.ts";
 
-export interface BootParts extends Omit<MemberParts, "memory" | "startRound" | "topology" | "addresses"> {
+export interface BootParts extends Omit<
+  MemberParts,
+  "memory" | "startRound" | "topology" | "addresses" | "treeRows"
+> {
   /** The topology described by the configuration. */
   readonly topology: Topology;
 }
@@ -46,6 +51,7 @@ export interface BootHandler {
  */
 export function bootMember(parts: BootParts, handler: BootHandler): void {
   const boot = new Boot(parts, handler);
+  boot.loadTrees();
   loadDirectoryState(parts.storage, boot, CLOCKS);
   loadTopologyText(parts.storage, boot, TOPOLOGY);
   loadLatestTopologyText(parts.storage, boot, LATEST);
@@ -57,6 +63,7 @@ const TOPOLOGY = 1;
 const FLUSHED = 2;
 const LATEST = 3;
 const ADDRESSES = 4;
+const TREES = 5;
 
 class Boot implements StorageHandler {
   readonly #parts: BootParts;
@@ -73,6 +80,8 @@ class Boot implements StorageHandler {
   #topology: Topology | null = null;
   /** The stored address book. Null if it is missing or unreadable, undefined until it is read. */
   #addresses: Bytes | null | undefined;
+  /** The rows of the hash trees, once all are read. */
+  #treeRows: Row[] | null = null;
   /** True once the directory id and the start counter are on disk. Peers must not learn them earlier: a crash could undo them. */
   #isBorn = false;
 
@@ -80,6 +89,24 @@ class Boot implements StorageHandler {
     this.#parts = parts;
     this.#handler = handler;
     this.#startRound = parts.storage.syncedRound;
+  }
+
+  /** Loads the hash trees. If the directory may have lost records that they include, deletes them, so that they are rebuilt. */
+  loadTrees(): void {
+    const { storage, doubt } = this.#parts;
+    const { from, to } = treeSpace();
+    const rows: Row[] = [];
+    const onRowsRead = (isWhole: boolean): void => {
+      if (!isWhole) storage.deleteRange(from, to, this, TREES);
+      this.#treeRows = isWhole ? rows : [];
+      this.#finish();
+    };
+    if (doubt !== null && doubt.onlyIn === undefined) onRowsRead(false);
+    else
+      new RowScan(storage, [{ from, to }], {
+        onRow: (key, value) => rows.push({ key, value }),
+        onRowsRead,
+      }).start();
   }
 
   onRows(
@@ -117,9 +144,12 @@ class Boot implements StorageHandler {
     const isOpen = this.#memory.clusterId === 0 && this.#latest === null;
     if (!this.#isPlaced) this.#place(isOpen ? null : this.#placedBy, this.#latest);
     if (!this.#isBorn || this.#topology === null || this.#addresses === undefined) return;
+    const treeRows = this.#treeRows;
+    if (treeRows === null) return;
+    this.#treeRows = null;
     const topology = new LiveTopology(this.#topology, this.#parts.self);
     const startRound = this.#startRound;
-    const known = { topology, memory: this.#memory, addresses: this.#addresses, startRound };
+    const known = { topology, memory: this.#memory, addresses: this.#addresses, startRound, treeRows };
     this.#handler.onBooted(new Member({ ...this.#parts, ...known }));
   }
 

@@ -1,23 +1,27 @@
 /** Every background call that a member answers. A new call is added here; `npm run protocol` then raises the protocol number. */
 import { fetchAcceptors } from "../antientropy/acceptor-fetch.ts";
-import { leafHeads } from "../antientropy/leaf-comparison.ts";
-import { fetchRecords } from "../antientropy/record-copy.ts";
-import { leafSums, partitionSums, slotSums } from "../antientropy/sum-calls.ts";
+import { compareRecords } from "../antientropy/range-sync.ts";
+import { childSums, partitionSums, slotSums } from "../antientropy/sum-calls.ts";
 import { listConflicts } from "../coordinator/inspect/conflicts-call.ts";
 import { freeExpired } from "../forgetting/expired-server.ts";
 import { canForget, forget } from "../forgetting/forget-calls.ts";
 import { forgetHistory } from "../forgetting/forget-history.ts";
+import { deliverHints } from "../hints/hint-delivery.ts";
+import { deliverToRegion } from "../hints/region-delivery.ts";
+import { storeRecords } from "../pages/merge-page.ts";
 
 export const CALLS = [
   partitionSums,
   slotSums,
-  leafSums,
-  leafHeads,
-  fetchRecords,
+  childSums,
+  compareRecords,
   fetchAcceptors,
   canForget,
   forget,
   forgetHistory,
   freeExpired,
   listConflicts,
+  storeRecords,
+  deliverHints,
+  deliverToRegion,
 ] as const;

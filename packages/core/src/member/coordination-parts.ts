@@ -63,17 +63,16 @@ export interface Coordination extends CoordinatorParts {
 }
 
 export function hashTreesOf(
-  { topology, limits, storage, memory }: MemberParts,
-  timers: Timers,
-  clock: HybridClock,
+  { topology, limits, storage, events, treeRows }: MemberParts,
+  { timers, clock, budget }: Pick<SharedParts, "timers" | "clock" | "budget">,
   shared: () => Coordination,
   onCommitted: (storageKey: Bytes, record: Bytes) => void,
 ): HashTrees {
-  return new HashTrees({
+  const parts = {
     storage,
     timers,
-    startCount: memory.startCount,
-    isDoubted: memory.isRecovering,
+    budget,
+    events,
     limits,
     topology,
     seed: clusterHashOf(topology),
@@ -81,7 +80,9 @@ export function hashTreesOf(
     store: () => shared().store,
     repairer: () => shared().repairer,
     onCommitted,
-  });
+  };
+  // The rows may take as much memory as the trees, so they are not kept.
+  return new HashTrees(parts, treeRows.splice(0));
 }
 
 export function coordinationOf(shared: SharedParts): Coordination {
@@ -91,7 +92,8 @@ export function coordinationOf(shared: SharedParts): Coordination {
   const repairer = new CorruptRecordRepair(() => parts);
   const storable: Storable = (key, record, sender) =>
     disk.isStalled || !mayStore() ? "LOADING" : admission.storable(key, record, sender);
-  const shipping = { limits, random, timers, clock, storage, peers: links, operations, placement, budget };
+  const calls = new Calls({ self, topology, limits, timers, clock, operations, peers: links });
+  const shipping = { limits, random, timers, clock, storage, peers: links, calls, placement, budget };
   const records = { store, repairer };
   const hints = new Hints({ ...shipping, self, events, storable, records, isRecovering });
   const regions = new RegionBacklog({ ...shipping, events, topology, records, isRecovering });
@@ -123,7 +125,7 @@ export function coordinationOf(shared: SharedParts): Coordination {
     storage,
     store,
     peers: links,
-    calls: new Calls({ self, topology, limits, timers, clock, operations, peers: links }),
+    calls,
     probes: new Probes({ ...shared, peers: links, isServing: () => !isRecovering() && !disk.isStalled }),
     repairer,
     repairs: new ReadRepairs(() => parts),
@@ -153,7 +155,7 @@ export function coordinationOf(shared: SharedParts): Coordination {
 }
 
 /** Hash of the cluster's name. It identifies the cluster in context tokens and seeds the record digests. */
-function clusterHashOf({ cluster }: Topology): number {
+export function clusterHashOf({ cluster }: Topology): number {
   const name = latin1Encode(cluster);
   return hash32(name, 0, name.length, 0);
 }

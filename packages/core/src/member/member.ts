@@ -1,5 +1,5 @@
 /** Composition root of a member. Routes input to its parts and makes no decisions. */
-import type { HashTrees } from "../hashtree/hash-trees.ts";
+import type { SlotCounts } from "../hashtree/slot-counts.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { SlotTable } from "../base/slot-table.ts";
 import type { Limits } from "../config/limits.ts";
@@ -87,11 +87,8 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   readonly #recovery: Recovery;
   readonly #changes: TopologyChanges;
   readonly #budget: Budget;
-  /**
-   * Exposed so that the host can save the sums before an orderly stop, and compare the size of the records with that of
-   * their files.
-   */
-  readonly hashTrees: Pick<HashTrees, "save" | "counts">;
+  /** Exposed so that the host can compare the size of the records with that of their files. */
+  readonly slotCounts: SlotCounts;
   readonly #counters: Counters = newCounters();
   #state: MemberState = "starting";
 
@@ -120,8 +117,9 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#ledger = this.#newLedger();
     const onCommitted = (key: Bytes, record: Bytes): void =>
       this.#background.forgetting.onCommitted(key, record);
-    const hashTrees = hashTreesOf(parts, this.#timers, this.#clock, () => coordination, onCommitted);
-    this.hashTrees = hashTrees;
+    const pacing = { timers: this.#timers, clock: this.#clock, budget: this.#budget };
+    const hashTrees = hashTreesOf(parts, pacing, () => coordination, onCommitted);
+    this.slotCounts = hashTrees.counts;
     this.#store = new RecordStore(storage, limits, this.#ledger, hashTrees, (record) =>
       this.#minter.cover(record),
     );
@@ -129,12 +127,10 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#minter = new Minter(self, this.#clock, storage, this.#timers, limits, () => this.#remembered());
     const coordination = coordinationOf({
       parts,
-      timers: this.#timers,
-      clock: this.#clock,
+      ...pacing,
       links: this.#links,
       operations: this.#operations,
       placement: this.#placement,
-      budget: this.#budget,
       store: this.#store,
       minter: this.#minter,
       ledger: this.#ledger,
@@ -180,12 +176,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   }
 
   #newBudget(): Budget {
-    return new Budget({
-      timers: this.#timers,
-      limits: this.limits,
-      lateMs: () => this.#lateMs(),
-      isRecovering: () => this.#recovery.isActive,
-    });
+    return new Budget({ timers: this.#timers, limits: this.limits, lateMs: () => this.#lateMs() });
   }
 
   #newLinks(): PeerLinks {
@@ -204,6 +195,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   /** Starts dialling peers and serving. Writes wait until the first clock ceiling is on disk. */
   start(): void {
     this.#recovery.start(this.#parts.doubt?.text);
+    for (const slots of this.#parts.doubt?.onlyIn ?? []) this.#background.hashTrees.distrust(slots);
     this.#links.start();
     this.#ledger.start();
     this.#background.start();

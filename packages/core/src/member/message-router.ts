@@ -30,9 +30,6 @@ export function routeMessages(operations: SlotTable<AnyOperation>, parts: () => 
     // this one will need it too.
     onReplicate: (...message) => parts().replica.onReplicate(...message),
     onHint: (...message) => parts().replica.onHint(...message),
-    onRegionReplicate: (...message) => parts().coordinator.onRegionReplicate(...message),
-    onRegionReplicated: (peer, id, code, atMajority) =>
-      operations.get(id)?.onRegionReplicated(peer, code, atMajority),
     onReplicated: (peer, id, code, fsynced, isSibling, claims) =>
       operations.get(id)?.onReplicated(peer, code, fsynced, isSibling, claims),
     onKeepHint: (_peer, target, key) => parts().coordinator.onKeepHint(target, key),

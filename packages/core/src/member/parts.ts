@@ -5,8 +5,9 @@ import type { MemberId } from "../model/member.ts";
 import type { Alarm, Clock } from "../ports/clock.ts";
 import type { Events } from "../ports/events.ts";
 import type { Random } from "../ports/random.ts";
-import type { Storage } from "../ports/storage.ts";
+import type { Row, Storage } from "../ports/storage.ts";
 import type { Transport } from "../ports/transport.ts";
+import type { SlotRange } from "../ring/placement.ts";
 import type { LiveTopology } from "../topology/live-topology.ts";
 import type { DirectoryState } from "../storage/metadata-store.ts";
 
@@ -24,6 +25,8 @@ export interface MemberParts {
   readonly memory: DirectoryState;
   /** The last known addresses of the members, as loaded from storage (`loadAddresses`). Null if none are stored. */
   readonly addresses: Bytes | null;
+  /** The stored hash trees: all rows of `treeSpace`. The member takes them out of this array. */
+  readonly treeRows: Row[];
   /** The last journal round that the storage held when it was opened. */
   readonly startRound: number;
   /** A reason to suspect that the directory lacks acknowledged data, or null if the environment sees none. */
@@ -36,6 +39,8 @@ export interface MemberParts {
 export interface Doubt {
   /** The reason, worded as a clause for the recovery's status text. */
   readonly text: string;
+  /** If present, the directory is known to lack only records of these slots, so the hash trees of all others are still right. */
+  readonly onlyIn?: readonly SlotRange[];
   /** Called when the member has recovered its data. */
   resolve(): void;
 }

@@ -1,31 +1,41 @@
 /**
- * The sums that make up the hash trees. A *leaf* is one sixteenth of a slot, chosen by the hash of the key; its records are one
- * contiguous key range of the engine, whatever the number of partitions. A leaf's sum is the sum of its records' digests, in four
- * 32-bit lanes that are added independently. So it does not depend on the order in which records arrive, and a change costs one
- * subtraction and one addition. A slot's sum is the sum of its leaves, and a partition's is the sum of its slots, so inner nodes
- * need not be stored. After Merkle, "A Digital Signature Based on a Conventional Encryption Function", 1987, with sums of hashes
- * instead of hashes of hashes (Bellare and Micciancio, "A New Paradigm for Collision-free Hashing", 1997).
+ * The sums that make up the hash trees. Each slot is the root of a tree that divides its keys by their 16-bit hash, so the records
+ * of every node are one contiguous key range of the engine, whatever the number of partitions. A node's sum is the sum of its
+ * records' digests, in four 32-bit lanes that are added independently. So it does not depend on the order in which records arrive,
+ * a change costs one subtraction and one addition, and inner nodes need not be stored. After Merkle, "A Digital Signature Based on
+ * a Conventional Encryption Function", 1987, with sums of hashes instead of hashes of hashes (Bellare and Micciancio, "A New
+ * Paradigm for Collision-free Hashing", 1997).
  */
-export const LEAVES_PER_SLOT = 16;
 export const LANES = 4;
-/** Low bits of a key's 16-bit hash. The four bits above them select the key's leaf. */
-const BITS_IN_LEAF = 12;
+export const HASH_BITS = 16;
 
-/** The hash sum of a leaf, slot or partition: `LANES` 32-bit integers. */
+/** The bits of the hash that select a node, by level. Level 0 is the slot. A tree's *depth* is the level of its leaves. */
+const LEVEL_BITS = [0, 4, 7, 10, 13, HASH_BITS];
+export const DEPTH_MIN = 1;
+export const DEPTH_MAX = LEVEL_BITS.length - 1;
+export const CHILDREN_MAX = 16;
+
+/** The hash sum of a node or partition: `LANES` 32-bit integers. */
 export type Sum = Int32Array;
 
 export function newSum(): Sum {
   return new Int32Array(LANES);
 }
 
-/** Returns the leaf (0 .. 15) within its slot of a key with this 16-bit hash. */
-export function leafOfHash(hash: number): number {
-  return hash >>> BITS_IN_LEAF;
+export function bitsAt(level: number): number {
+  return LEVEL_BITS[level] ?? HASH_BITS;
 }
 
-/** Returns the lowest key hash in `leaf`. Leaf 16 gives the exclusive end of the slot. */
-export function firstHashOfLeaf(leaf: number): number {
-  return leaf << BITS_IN_LEAF;
+/** The number of nodes that one slot has at `level`. */
+export function nodesAt(level: number): number {
+  return 1 << bitsAt(level);
+}
+
+/** The least depth at which the leaves of a slot hold at most `leafKeysMax` of its `records` on average. */
+export function depthFor(records: number, leafKeysMax: number): number {
+  let depth = DEPTH_MIN;
+  while (depth < DEPTH_MAX && records > leafKeysMax * nodesAt(depth)) depth++;
+  return depth;
 }
 
 /** Adds a digest to a sum, lane by lane: `sums[at..] += digest[from..]`. */
@@ -40,7 +50,12 @@ export function takeFrom(sums: Sum, at: number, digest: Sum): void {
     sums[at + lane] = ((sums[at + lane] ?? 0) - (digest[lane] ?? 0)) | 0;
 }
 
-/** Whether sum `a` equals the sum that starts at index `at` of `b`. */
-export function sameSum(a: Sum, b: Sum, at: number): boolean {
-  return a[0] === b[at] && a[1] === b[at + 1] && a[2] === b[at + 2] && a[3] === b[at + 3];
+/** Whether the first sums of two arrays are equal. */
+export function sameSum(a: Sum, b: Sum): boolean {
+  return a[0] === b[0] && a[1] === b[1] && a[2] === b[2] && a[3] === b[3];
+}
+
+/** Whether a sum is that of no records. */
+export function isZero(sum: Sum): boolean {
+  return sum[0] === 0 && sum[1] === 0 && sum[2] === 0 && sum[3] === 0;
 }

@@ -53,46 +53,6 @@ test("with a few keys it is right to about a second", () => {
   expect([60_000 - 1, 60_000 + 1_024].map((nowMs) => keys.at(nowMs))).toEqual([10, 9]);
 });
 
-test("changes made before the row was read are of what it says", () => {
-  const loaded = new LiveKeys();
-  for (let i = 1; i <= 100; i++) loaded.add(i * 5_000, 1, BYTES);
-  loaded.compact(250_000);
-  const changes = new LiveKeys();
-  // Remove two keys: one that had expired before the counts were compacted, and one that is still counted.
-  changes.add(5_000, -1, -BYTES);
-  changes.add(500_000, -1, -BYTES);
-  const before = loaded.at(250_000);
-  loaded.merge(changes);
-  expect(loaded.at(250_000)).toBe(before - 1);
-});
-
-test("however many keys change before the row is read, what it says stays right and can be written again", () => {
-  const ends = (most: number, maxLength: number) =>
-    fc.array(fc.integer({ min: 1, max: most }), { minLength: maxLength / 2, maxLength });
-  fc.assert(
-    fc.property(
-      ends(60_000, 10),
-      ends(DAY_MS, 100),
-      fc.integer({ min: 0, max: 60_000 }),
-      (old, recent, nowMs) => {
-        let keys = new LiveKeys();
-        for (const end of old) keys.add(end, 1, BYTES);
-        keys.compact(nowMs);
-        keys = stored(keys);
-        const changes = new LiveKeys();
-        for (const end of recent) changes.add(end, 1, BYTES);
-        for (const end of old) changes.add(end, -1, -BYTES);
-        keys.merge(changes);
-        expect(keys.at(nowMs)).toBeGreaterThanOrEqual(recent.filter((end) => end > nowMs).length);
-        keys.bound();
-        for (const end of recent) keys.add(end, -1, -BYTES);
-        expect(keys.at(0)).toBe(0);
-        expect(stored(keys).at(0)).toBe(0);
-      },
-    ),
-  );
-});
-
 function stored(keys: LiveKeys): LiveKeys {
   const out = new ByteWriter();
   keys.write(out);

@@ -43,10 +43,7 @@ export class LiveKeys {
     }
   }
 
-  /**
-   * Widens the buckets until there are few enough. Do not call it on changes that are still to be passed to `merge`: a
-   * removal in a widened bucket would be subtracted from a later bucket than the one that counts the key on disk.
-   */
+  /** Widens the buckets until there are few enough. */
   bound(): void {
     while (this.#expiring.size > 2 * BUCKETS_MAX) this.#widen();
   }
@@ -72,12 +69,6 @@ export class LiveKeys {
     let { bytes } = this.#lasting;
     for (const [end, count] of this.#expiring) if (end > nowMs) bytes += count.bytes;
     return bytes;
-  }
-
-  /** Adds the changes that were counted before this object was loaded from disk. `changes` must have the narrowest buckets. */
-  merge(changes: LiveKeys): void {
-    this.add(Infinity, changes.#lasting.keys, changes.#lasting.bytes);
-    for (const [end, { keys, bytes }] of changes.#expiring) this.add(end, keys, bytes);
   }
 
   /** Drops the expired buckets, and widens the rest until at most `BUCKETS_MAX` are left. */

@@ -18,6 +18,17 @@ export interface StorageError {
   readonly text: string;
 }
 
+export interface Row {
+  readonly key: Bytes;
+  readonly value: Bytes;
+}
+
+/** Supplies a row that describes the latest appends, such as what they do to the hash trees. See `Storage.setTrailer`. */
+export interface Trailer {
+  /** Returns the row for the appends since the last call, or null if they need none. Must not call the storage. */
+  takeRow(): Row | null;
+}
+
 export interface StorageHandler {
   /** Completion callback of `append`, `deleteRange` and `flush`. */
   onStored(tag: number, error: StorageError | null): void;
@@ -62,6 +73,11 @@ export interface Storage {
   readonly syncedRound: number;
   /** Puts `value`, or deletes the key if `value` is null. Key and value belong to the storage until the callback. */
   append(key: Bytes, value: Bytes | null, durability: Durability, handler: StorageHandler, tag: number): void;
+  /**
+   * The storage writes appends in batches, and a crash keeps or loses a batch as a whole. From now on it asks `trailer` for one more
+   * row at the end of each batch. A batch never ends between `append` and the next call of the storage. Read these rows by `range`.
+   */
+  setTrailer(trailer: Trailer): void;
   /** Reads one key. The reads of one event-loop turn are sent to the engine as a batch at `onTurnEnd`. */
   get(key: Bytes, handler: StorageHandler, tag: number): void;
   /** Reads one page of `from <= key < to`, ascending. */

@@ -94,10 +94,6 @@ export abstract class Operation<Parts extends OperationParts> extends Timer {
     // Ignored unless the operation is a background call.
   }
 
-  onRegionReplicated(_peer: MemberId, _code: OutcomeCode, _atMajority: boolean): void {
-    // Ignored unless the operation delivers a record to another region.
-  }
-
   onPrepared(_peer: MemberId, _code: OutcomeCode, _reply: PreparedReply): void {
     // Ignored unless the operation sends PREPARE.
   }

@@ -11,6 +11,7 @@ import type { Limits } from "../config/limits.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Durability } from "../ports/storage.ts";
 import type { KeyEntry, RecordHandler } from "../storage/records/key-entry.ts";
+import type { RangeWatch } from "../storage/records/range-watch.ts";
 import type { RecordStore } from "../storage/records/record-store.ts";
 import { HLC_TICKS, type HybridClock } from "../version/hlc.ts";
 import { displacedIn, mergeIntoHead, mergeRecords, supersedes } from "../version/reconcile.ts";
@@ -79,6 +80,11 @@ export abstract class RecordMerge implements RecordHandler, Resumable {
 
   start(): void {
     this.#parts.store.withEntry(this.key, false, this, HEADS_SUFFICE);
+  }
+
+  /** Like `start`, for a key that a range read has just covered. See `RecordStore.withStored`. */
+  startFrom(stored: Bytes | null, watch: RangeWatch): void {
+    this.#parts.store.withStored(this.key, stored, watch, this, HEADS_SUFFICE);
   }
 
   onEntry(tag: number, entry: KeyEntry): void {

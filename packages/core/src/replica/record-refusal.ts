@@ -3,30 +3,30 @@ import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { Limits } from "../config/limits.ts";
 import type { MemberId } from "../model/member.ts";
+import type { Epoch } from "../model/topology.ts";
 import { isSoundRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import type { KeyPlacement } from "../topology/key-placement.ts";
 import type { HybridClock } from "../version/hlc.ts";
 import { latestClock, isRecord } from "../version/record.ts";
 import { contextCount, versionCount } from "../version/record-layout.ts";
-import type { Peers } from "./peers.ts";
 import type { Storable } from "./record-merge.ts";
 
 export interface RefusalParts {
   readonly limits: Limits;
   readonly clock: HybridClock;
-  readonly peers: Peers;
   readonly placement: KeyPlacement;
   readonly storable: Storable;
 }
 
 /**
- * Returns `OK`, or the code with which the record is refused. `belongsHere` tells whether this member stores the key.
- * For `sender` see `Storable`.
+ * Returns `OK`, or the code with which the record is refused. The sender routed it by the topology of `epoch`.
+ * `belongsHere` tells whether this member stores the key. For `sender` see `Storable`.
  */
 export function refusalOfRecord(
   parts: RefusalParts,
   key: Bytes,
   record: Bytes,
+  epoch: Epoch,
   belongsHere: () => boolean,
   sender?: MemberId,
 ): OutcomeCode {
@@ -37,16 +37,8 @@ export function refusalOfRecord(
   const isTooLong =
     contextCount(record) > 8 * limits.contextEntriesMax || versionCount(record) > 8 * limits.siblingsMax;
   if (isTooLong) return "INVALID";
-  if (!belongsHere() || isOutdated(parts, key)) return "EPOCH";
+  if (!belongsHere() || epoch < parts.placement.sinceOf(slotOfRecordKey(key))) return "EPOCH";
   const code = storable(key, record, sender);
   if (code !== "OK") return code;
   return clock.observe(latestClock(record)) ? "OK" : "CLOCK";
-}
-
-/** Whether the current frame's sender routed its request by an epoch in which the key had other replicas. */
-export function isOutdated(
-  { peers, placement }: Pick<RefusalParts, "peers" | "placement">,
-  key: Bytes,
-): boolean {
-  return peers.frameEpoch < placement.sinceOf(slotOfRecordKey(key));
 }

@@ -6,7 +6,7 @@ import { type Bytes, EMPTY_BYTES, copyBytes } from "../base/bytes.ts";
 import { OUTCOMES, type OutcomeCode } from "../base/outcome.ts";
 import { transientCopy } from "../base/transient-bytes.ts";
 import type { Limits } from "../config/limits.ts";
-import type { Budget, BudgetWaiter } from "../control/budget.ts";
+import type { Budget } from "../control/budget.ts";
 import type { MemberId } from "../model/member.ts";
 import { type NamespaceId, SYSTEM_NAMESPACE } from "../model/namespace.ts";
 import type { Epoch } from "../model/topology.ts";
@@ -31,7 +31,7 @@ import type { ConflictLedger } from "../ledger/conflict-ledger.ts";
 import type { HintKeeper } from "./hint-keeper.ts";
 import { type Peers, laneFor } from "./peers.ts";
 import { type MergeParts, RecordMerge } from "./record-merge.ts";
-import { isOutdated, refusalOfRecord } from "./record-refusal.ts";
+import { refusalOfRecord } from "./record-refusal.ts";
 import { corruptBytes } from "./corrupt-bytes.ts";
 import type { ScanPageHandler, ScanServer } from "./scan-server.ts";
 
@@ -47,22 +47,10 @@ export interface ReplicaParts extends MergeParts {
   readonly placement: KeyPlacement;
 }
 
-/**
- * Whether this member is a current replica of `key`. Only then may it accept a hint, because the sender deletes its
- * copy afterwards. A departing replica may have handed over its data already and will remove the rest, so the hint must
- * go to its successor.
- */
-function countsAsReplica({ self, placement }: ReplicaParts, key: Bytes): boolean {
-  return placement.replicasOfRecordKey(key).includes(self);
-}
-
 /** The store and key into which a replicated record is merged: this replica's own record, or a hinted copy. */
 interface Berth extends MergeParts {
   readonly key: Bytes;
 }
-
-/** Limit on delivered hints that wait for the background budget, as a multiple of `hintsInFlightMax`. */
-const WAITING_DELIVERIES = 8;
 
 export class Replica {
   readonly parts: ReplicaParts;
@@ -82,15 +70,19 @@ export class Replica {
     record: Bytes,
   ): void {
     this.#notePart(key);
-    const refusal = refusalOfRecord(this.parts, key, record, () => this.#holds(key), peer);
+    const refusal = refusalOfRecord(
+      this.parts,
+      key,
+      record,
+      this.parts.peers.frameEpoch,
+      () => this.#holds(key),
+      peer,
+    );
     if (refusal !== "OK") this.#refuse(peer, request, refusal);
     else this.#job(peer, request, deadline, fsync, overwrite, key, record).start();
   }
 
-  /**
-   * Handles a HINT message like `onReplicate`, but keeps the record as a copy for the absent replica `target`. If
-   * `target` is this member, the message delivers a write that it missed.
-   */
+  /** Handles a HINT message like `onReplicate`, but keeps the record as a copy for the absent replica `target`. */
   onHint(
     peer: MemberId,
     request: number,
@@ -101,12 +93,9 @@ export class Replica {
     key: Bytes,
     record: Bytes,
   ): void {
-    const { self, hints, placement } = this.parts;
-    if (target === self) {
-      this.#onDelivery(peer, request, deadline, fsync, overwrite, key, record);
-      return;
-    }
-    const known = refusalOfRecord(this.parts, key, record, () => placement.standsInFor(self, target, key));
+    const { self, hints, placement, peers } = this.parts;
+    const standsIn = (): boolean => target !== self && placement.standsInFor(self, target, key);
+    const known = refusalOfRecord(this.parts, key, record, peers.frameEpoch, standsIn);
     const refusal = known === "OK" ? hints.admits(target, key, record.length) : known;
     if (refusal !== "OK") {
       this.#refuse(peer, request, refusal);
@@ -125,11 +114,11 @@ export class Replica {
     latest: boolean,
     key: Bytes,
   ): void {
-    const { limits, clock, store } = this.parts;
+    const { limits, clock, store, peers, placement } = this.parts;
     if (!isSoundRecordKey(key) || clock.reading() > deadline) return;
     this.#notePart(key);
     const job = new ReadJob(this.parts, peer, request, headOnly, latest);
-    if (isOutdated(this.parts, key)) {
+    if (peers.frameEpoch < placement.sinceOf(slotOfRecordKey(key))) {
       job.refuse("EPOCH");
       return;
     }
@@ -161,31 +150,6 @@ export class Replica {
     const page = { namespace, from: copyBytes(from), to: slotStart(Math.min(slotEnd, SLOTS)), rows };
     const code = isRange ? scans.read(page, job, 0) : "INVALID";
     if (code !== "OK") job.onScanPage(0, code, EMPTY_BYTES, EMPTY_BYTES);
-  }
-
-  /**
-   * Handles a hint for a write that this member missed. Hints are not urgent and may come in bulk from all peers at
-   * once, so each waits for this member's own background budget, however fast the senders are.
-   */
-  #onDelivery(
-    peer: MemberId,
-    request: number,
-    deadline: number,
-    fsync: boolean,
-    overwrite: boolean,
-    key: Bytes,
-    record: Bytes,
-  ): void {
-    const { budget, limits } = this.parts;
-    const isFull = budget.waiting("hints") >= WAITING_DELIVERIES * limits.hintsInFlightMax;
-    const known = refusalOfRecord(this.parts, key, record, () => countsAsReplica(this.parts, key));
-    const refusal = known === "OK" && isFull ? "OVERLOADED" : known;
-    if (refusal !== "OK") {
-      this.#refuse(peer, request, refusal);
-      return;
-    }
-    budget.request("hints", this.#job(peer, request, deadline, fsync, overwrite, key, record));
-    budget.charge("hints", key.length + record.length);
   }
 
   /**
@@ -231,7 +195,7 @@ export class Replica {
 const NOTHING_UNCOVERED: Uncovered = { claims: EMPTY_BYTES, isSibling: false };
 
 /** Handles one REPLICATE or HINT message, until its record is committed and acknowledged. */
-class ReplicateJob extends RecordMerge implements BudgetWaiter {
+class ReplicateJob extends RecordMerge {
   readonly #parts: ReplicaParts;
   readonly #peer: MemberId;
   readonly #request: number;
@@ -240,7 +204,6 @@ class ReplicateJob extends RecordMerge implements BudgetWaiter {
   readonly #storageKey: Bytes;
   /** The topology epoch by which the sender routed this record. */
   readonly #epoch: Epoch;
-  #isDelivery = false;
   #uncovered = NOTHING_UNCOVERED;
 
   constructor(
@@ -265,12 +228,6 @@ class ReplicateJob extends RecordMerge implements BudgetWaiter {
     this.#epoch = parts.peers.frameEpoch;
   }
 
-  /** Starts a delivered hint when the budget allows. `resume` checks the disk again, which may have filled up during the wait. */
-  onGranted(): void {
-    this.#isDelivery = true;
-    this.resume();
-  }
-
   /**
    * Logs the siblings that an overwrite replaces in the conflict ledger. Each replica does this, because the
    * coordinator may not know of them.
@@ -291,9 +248,7 @@ class ReplicateJob extends RecordMerge implements BudgetWaiter {
 
   protected override onMerged(code: OutcomeCode, durability: Durability): void {
     // Do not acknowledge if the partition moved meanwhile: a new replica may already have synced from this one without this record.
-    const isLate =
-      this.#epoch < this.#parts.placement.sinceOf(slotOfRecordKey(this.#storageKey)) ||
-      (this.#isDelivery && !countsAsReplica(this.#parts, this.#storageKey));
+    const isLate = this.#epoch < this.#parts.placement.sinceOf(slotOfRecordKey(this.#storageKey));
     const said = code === "OK" && isLate ? "EPOCH" : code;
     this.#answer(said, said === "OK" && durability === "fsync");
   }

@@ -15,7 +15,7 @@ test("every call is answered, whatever its body, and harms no data", () => {
   const cluster = new TestCluster(3);
   cluster.set(1, "key", "value", { w: 3 });
   fc.assert(
-    fc.property(fc.nat(CALLS.length + 1), bodies, (number, bytes) => {
+    fc.property(fc.nat(Math.max(...CALLS.map(({ number }) => number)) + 1), bodies, (number, bytes) => {
       const body = Uint8Array.from(bytes);
       const call: CallFormat<unknown, unknown> | undefined = CALLS.find((each) => each.number === number);
       const { code } = callFrom2(cluster, number, body);
@@ -32,6 +32,6 @@ test.each([
   [16, [16], "INVALID"],
   [16, [], "INVALID"],
 ])("sums of %d partitions, asked for %j: %s", (partitionCount, partitions, code) => {
-  const body = encode(partitionSums.request, { partitionCount, partitions });
+  const body = encode(partitionSums.request, { purpose: "routine", partitionCount, partitions });
   expect(callFrom2(new TestCluster(3), partitionSums.number, body).code).toBe(code);
 });

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import { DEFAULT_LIMITS, type Limits } from "../config/limits.ts";
-import { isRecordKey } from "../storage/keyspace.ts";
+import { isRecordKey, treeSpace } from "../storage/keyspace.ts";
 import { TestCluster, keyAt } from "./cluster.fixture.ts";
 
 function exchanging(limits: Partial<Limits> = {}, members = 3): TestCluster {
@@ -125,7 +125,7 @@ describe("an exchange", () => {
     cluster.at(1).crash();
     cluster.at(1).corrupt(key);
     // Delete member 1's saved hash sums too, so that it must read the slot and finds the corruption.
-    cluster.at(1).storage.rows.delete("\u0001trees");
+    cluster.at(1).storage.rows.delete(latin1Decode(treeSpace().from));
     cluster.at(1).boot();
     cluster.run(5_000);
     expect(cluster.at(1).notices).toContain("record-repaired");
@@ -149,35 +149,21 @@ describe("an exchange", () => {
   });
 });
 
-test("trees know after a restart what they knew before", () => {
-  const cluster = exchanging({ treeWriteEveryMs: 1_000 });
-  for (let i = 0; i < 50; i++) cluster.set(1 + (i % 2), `key-${i}`, "v", { w: 3 });
-  cluster.run(3_000);
-  cluster.at(1).crash();
-  cluster.at(1).boot();
-  const { storage } = cluster.at(1);
-  const before = storage.rangesRead;
-  cluster.run(50);
-  expect(cluster.at(1).member?.status().maintenance.slotsUnknown).toBe(0);
-  // The start reads two ranges, the hash sums and the conflict ledger, and no records.
-  expect(storage.rangesRead - before).toBe(2);
-});
-
 describe("while hints bring a member what it has missed", () => {
   /**
    * Builds a cluster whose member 3 is back after missing `writes` writes. Background work is limited to 20 operations a second.
    */
-  function returned(limits: Partial<Limits> = {}, writes = 200): TestCluster {
+  function returned(limits: Partial<Limits> = {}, writes = 3_000): TestCluster {
     const cluster = exchanging({
       hintsMax: DEFAULT_LIMITS.hintsMax,
-      hintsInFlightMax: 8,
       backgroundOpsMin: 20,
       backgroundOpsMax: 20,
       ...limits,
     });
     cluster.at(3).kill();
     cluster.run(700);
-    for (let i = 0; i < writes; i++) cluster.set(1 + (i % 2), `key-${i}`, "v");
+    for (let i = 0; i < writes; i++) cluster.put(1 + (i % 2), `key-${i}`, "v", { wantReceipt: false });
+    cluster.run(200);
     cluster.at(3).boot();
     return cluster;
   }
@@ -197,15 +183,15 @@ describe("while hints bring a member what it has missed", () => {
     const cluster = returned({ exchangeEveryMs: 2_000 });
     const before = partner(cluster, 1, 3)?.exchanges;
     cluster.run(5_000);
-    expect(hintsFor3(cluster)).toBeGreaterThan(2 * 8);
+    expect(hintsFor3(cluster)).toBeGreaterThan(2 * 512);
     expect(partner(cluster, 1, 3)?.exchanges).toBe(before);
     expect(partner(cluster, 3, 1)?.exchanges).toBe(0);
     expect(partner(cluster, 1, 2)).toMatchObject({ inSync: 16, different: 0 });
-    cluster.run(20_000);
+    cluster.run(40_000);
     expect(hintsFor3(cluster)).toBe(0);
     expect(partner(cluster, 1, 3)).toMatchObject({ inSync: 16 });
-    // Exchanges resume when the last hints are in flight, so they may overtake those 8 of the 200 writes.
-    expect(partner(cluster, 1, 3)?.repaired).toBeLessThanOrEqual(8);
+    // Exchanges resume when each member has 512 hints left, and may overtake those.
+    expect(partner(cluster, 1, 3)?.repaired).toBeLessThanOrEqual(2 * 512);
     expectLevel(cluster);
   });
 
@@ -215,16 +201,6 @@ describe("while hints bring a member what it has missed", () => {
     const before = partner(cluster, 1, 3)?.exchanges ?? 0;
     cluster.run(10_000);
     expect(hintsFor3(cluster)).toBeGreaterThan(100);
-    expect(partner(cluster, 1, 3)?.exchanges).toBeGreaterThan(before);
-  });
-
-  test("but no longer than 360 turns", () => {
-    const cluster = returned({ backgroundOpsMin: 1, backgroundOpsMax: 1, hintsInFlightMax: 2 }, 300);
-    const before = partner(cluster, 1, 3)?.exchanges ?? 0;
-    cluster.run(170_000);
-    expect(partner(cluster, 1, 3)?.exchanges).toBe(before);
-    cluster.run(30_000);
-    expect(hintsFor3(cluster)).toBeGreaterThan(2 * 2);
     expect(partner(cluster, 1, 3)?.exchanges).toBeGreaterThan(before);
   });
 });

@@ -42,7 +42,7 @@ test("a move that waits for an absent replica says so, and does not compare with
 });
 
 test("what a handover copies counts among the exchanges with the other region", () => {
-  const cluster = new TestCluster(6, { regionHintsMax: 0 }, "siblings", 2);
+  const cluster = new TestCluster(6, { regionWindowMax: 0 }, "siblings", 2);
   cluster.set(1, "key", "value", { w: 3 });
   expect(cluster.change(1, { kind: "decide", namespace: 1, region: "region-2" })).toBe("OK ");
   cluster.run(100);
@@ -56,15 +56,15 @@ test("what a handover copies counts among the exchanges with the other region", 
 });
 
 test("a slow copy shows the keys that have arrived before any partition is verified", () => {
-  const cluster = new TestCluster(3, { backgroundOpsMin: 10, backgroundOpsMax: 10 });
-  for (let i = 0; i < 100; i++) cluster.set(1, `key-${i}`, "value", { w: 3 });
+  const cluster = new TestCluster(3, { backgroundBytesMax: 100_000 });
+  for (let i = 0; i < 100; i++) cluster.set(1, `key-${i}`, "v".repeat(1_000), { w: 3 });
   cluster.at(3).kill();
   cluster.at(3).storage.rows.clear();
   cluster.at(3).boot();
   const goal = () => maintenanceOf(cluster, 3)?.goals[0];
   for (let ms = 0; ms < 20_000 && !(goal()?.keys ?? 0); ms += 100) cluster.run(100);
   expect(goal()).toMatchObject({ verified: 0, absent: [] });
-  expect(goal()?.keys).toBeLessThan(10);
+  expect(goal()?.keys).toBeLessThan(100);
 });
 
 test("partitions that two members have just begun to share do not count as unverified since the start", () => {

@@ -42,7 +42,7 @@ describe("a replica keeps references for another", () => {
   });
 
   it("no faster than the one that was away has room for, however much the others have", () => {
-    const cluster = hinting(3, { backgroundOpsMin: 20, backgroundOpsMax: 20 });
+    const cluster = hinting(3, { backgroundOpsMin: 4, backgroundOpsMax: 4 });
     cluster.isolate(3);
     for (let i = 0; i < 200; i++) cluster.set(1, `key-${i}`, "v");
     const left = (): number =>
@@ -52,8 +52,9 @@ describe("a replica keeps references for another", () => {
     const before = left();
     expect(before).toBeLessThan(200);
     cluster.run(2_000);
-    expect(before - left()).toBeGreaterThan(30);
-    expect(before - left()).toBeLessThan(50);
+    // Four operations of eight hints a second. Both holders together could send twice as many.
+    expect(before - left()).toBeGreaterThanOrEqual(32);
+    expect(before - left()).toBeLessThanOrEqual(72);
     expect(cluster.at(3).member?.status().budget.bytes.hints).toBeGreaterThan(0);
   });
 
@@ -106,30 +107,17 @@ describe("a replica keeps references for another", () => {
     expect(cluster.at(1).member?.status().maintenance.hints).toEqual([]);
   });
 
-  it("up to the cap, and says what it dropped", () => {
-    const cluster = hinting(3, { hintsMax: 5 });
+  it("however many there are, with only a window of them in memory, also after a restart", () => {
+    const cluster = hinting(3, { hintsMax: 5, hintWindowMax: 4 });
+    const keys = Array.from({ length: 40 }, (_, i) => `key-${i}`);
     cluster.isolate(3);
-    for (let i = 0; i < 40; i++) expect(cluster.set(1 + (i % 2), `key-${i}`, "v").code).toBe("OK");
-    const [one, two] = [hintsAt(cluster, 1, 3), hintsAt(cluster, 2, 3)];
-    expect([one?.references, two?.references]).toEqual([5, 5]);
-    expect((one?.dropped ?? 0) + (two?.dropped ?? 0)).toBe(30);
-    cluster.run(11_000);
-    expect(cluster.at(1).notices.filter((name) => name === "hints-full")).toHaveLength(1);
-  });
-
-  it.each([
-    [5, 5],
-    [6, 6],
-    [7, 6],
-  ])("for all members together up to the total of %i, and no further: %i of 6", (hintsTotalMax, kept) => {
-    const cluster = hinting(3, { hintsTotalMax });
-    const keys = Array.from({ length: 60 }, (_, i) => `key-${i}`);
-    const own = keys.filter((key) => cluster.explain(1, key).replicas[0] === 1);
-    cluster.isolate(2, 3);
-    for (const key of own.slice(0, 3)) expect(cluster.set(1, key, "v", { w: 1 }).code).toBe("OK");
-    cluster.run(3_000);
-    const [two, three] = [hintsAt(cluster, 1, 2), hintsAt(cluster, 1, 3)];
-    expect((two?.references ?? 0) + (three?.references ?? 0)).toBe(kept);
+    for (const [i, key] of keys.entries()) expect(cluster.set(1 + (i % 2), key, "v").code).toBe("OK");
+    expect((hintsAt(cluster, 1, 3)?.references ?? 0) + (hintsAt(cluster, 2, 3)?.references ?? 0)).toBe(40);
+    cluster.restart(1);
+    cluster.heal(5_000);
+    cluster.isolate(3);
+    expect(keys.flatMap((key) => cluster.values(3, key, 1))).toHaveLength(40);
+    expect([hintsAt(cluster, 1, 3)?.references, hintsAt(cluster, 2, 3)?.references]).toEqual([0, 0]);
   });
 
   it("and a write that comes while it is under way is not lost with it", () => {

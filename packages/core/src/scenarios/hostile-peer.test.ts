@@ -5,7 +5,10 @@ import { OUTCOMES } from "../base/outcome.ts";
 import { encodeReplicated } from "../wire/encode.ts";
 import { ALL } from "../quorum/needed.ts";
 import { NO_BALLOT } from "../paxos/ballot.ts";
-import { encodeHint } from "../wire/encode-hints.ts";
+import { encode } from "../calls/codec.ts";
+import { deliverHints } from "../hints/hint-delivery.ts";
+import { HLC_TICKS } from "../version/hlc.ts";
+import { encodeCall } from "../wire/encode-calls.ts";
 import { encodeAccept } from "../wire/encode-paxos.ts";
 import { slotOf } from "../ring/slot.ts";
 import { recordKey } from "../storage/keyspace.ts";
@@ -71,7 +74,7 @@ it("what is proposed without a ballot is not accepted", () => {
 });
 
 it("what is delivered beyond the turns that may be waited for is refused", () => {
-  const cluster = new TestCluster(3, { hintsInFlightMax: 4 });
+  const cluster = new TestCluster(3, { backgroundOpsMin: 100, backgroundHintsMin: 100 });
   cluster.set(1, "known", "v");
   cluster.run(100);
   const [[, record] = ["", new Uint8Array()]] = [...cluster.at(1).storage.rows].filter(([row]) =>
@@ -80,15 +83,19 @@ it("what is delivered beyond the turns that may be waited for is refused", () =>
   expect(record.length).toBeGreaterThan(0);
   const keys = Array.from({ length: 100 }, (_, i) => latin1Encode(`hinted-${i}`));
   forge(cluster, (writer, clock) => {
-    for (const [i, key] of keys.entries())
-      encodeHint(writer, i, clock, true, false, 1, recordKey(slotOf(key), 1, key), record);
+    const deadline = clock + 2_000 * HLC_TICKS;
+    for (const [i, key] of keys.entries()) {
+      const rows = [{ key: recordKey(slotOf(key), 1, key), value: record }];
+      const body = encode(deliverHints.request, { rows, deadline, isOld: true, isCatchingUp: false });
+      encodeCall(writer, i + 1, deadline, deliverHints.number, body);
+    }
   });
   cluster.pump();
   const budget = cluster.at(1).member?.status().budget;
   const begun = budget?.operations.hints ?? 0;
   expect(begun).toBeGreaterThan(0);
-  expect(budget?.waiting.hints).toBe(8 * 4);
+  expect(budget?.waiting.hints).toBe(16);
   cluster.run(1_000);
   const merged = [...cluster.at(1).storage.rows.keys()].filter((row) => row.includes("hinted-"));
-  expect(merged.length).toBe(begun + 8 * 4);
+  expect(merged.length).toBe(begun + 16);
 });

@@ -18,7 +18,7 @@ import { readScanRows } from "../wire/scan-rows.ts";
 
 const FRAME_BYTES_MAX = 2 ** 24;
 /** Fields of calls that only position a page or guard against splits. */
-const UNTOLD_FIELDS = ["from", "next", "partitionCount", "liveKeys"];
+const UNTOLD_FIELDS = ["from", "to", "next", "deadline", "partitionCount", "liveKeys"];
 
 /**
  * Formats a record: `a | b` for siblings, `(deleted)` for a tombstone, `(nothing)` for no record, `(head)` if values were left out.
@@ -84,7 +84,7 @@ export class MessageText {
     }
     if (value instanceof ForgetClocks) return value.latestOrder(0) === 0 ? "no orders" : "orders";
     if (value instanceof Uint8Array) {
-      if (name === "heads") return rowsText(value);
+      if (name === "digests") return `[${value.length / 8}x]`;
       return isSoundRecordKey(value) || isAcceptorKey(value) ? keyText(value) : `${value.length} bytes`;
     }
     if (Array.isArray(value))
@@ -92,6 +92,13 @@ export class MessageText {
         ? `[${value.length}x]`
         : `[${value.map((each) => this.#fields(each)).join(", ")}]`;
     if (typeof value !== "object" || value === null) return String(value);
+    if (
+      "key" in value &&
+      "value" in value &&
+      value.key instanceof Uint8Array &&
+      value.value instanceof Uint8Array
+    )
+      if (isSoundRecordKey(value.key)) return `${keyText(value.key)} = ${recordText(value.value)}`;
     const shown = Object.entries(value).filter(([field]) => !UNTOLD_FIELDS.includes(field));
     const text = shown.map(([field, each]) => `${field}=${this.#fields(each, field)}`).join(" ");
     return name === "" ? text : `{${text}}`;
@@ -126,11 +133,7 @@ export class MessageText {
     onReplicate: (_peer, _id, _deadline, _fsync, overwrite, key, record) =>
       `REPLICATE ${keyText(key)} = ${recordText(record)}${overwrite ? ", overwrite" : ""}`,
     onHint: (_peer, _id, _deadline, _fsync, _overwrite, target, key, record) =>
-      `HINT ${target === this.#to ? "that you missed" : `for ${target}`}: ${keyText(key)} = ${recordText(record)}`,
-    onRegionReplicate: (_peer, _id, _deadline, priority, key, record) =>
-      `REGION_REPLICATE ${keyText(key)} = ${recordText(record)}, ${priority}`,
-    onRegionReplicated: (_peer, _id, code, atMajority) =>
-      `REGION_REPLICATED ${code}${atMajority ? ", at a majority" : ""}`,
+      `HINT for ${target}: ${keyText(key)} = ${recordText(record)}`,
     onReplicated: (_peer, _id, code, fsynced, isSibling, claims) => {
       const rest = isSibling
         ? ", holds what the write does not cover"

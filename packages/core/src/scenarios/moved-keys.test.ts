@@ -253,7 +253,7 @@ test("with two replicas, one recovers beside a member that has handed a partitio
 });
 
 test("what a member has handed over counts in no other region as there", () => {
-  const cluster = new TestCluster(8, { regionHintsMax: DEFAULT_LIMITS.regionHintsMax }, "siblings", 2);
+  const cluster = new TestCluster(8, { regionWindowMax: DEFAULT_LIMITS.regionWindowMax }, "siblings", 2);
   const elsewhere = [5, 6, 7, 8];
   const [first = 0, ...others] = cluster.explain(1, "key").replicas;
   const newcomer = [1, 2, 3, 4].find((id) => ![first, ...others].includes(id)) ?? 0;

@@ -117,7 +117,7 @@ test("each_quorum means its own regions, and one of them decides", () => {
 });
 
 test("exchanges repair what regions share, beside what they do not, also after a restart", () => {
-  const cluster = withOwn({ ...FAST, regionHintsMax: 0, treeWriteEveryMs: 100 });
+  const cluster = withOwn({ ...FAST, regionWindowMax: 0 });
   expect(create(cluster, 1, "theirs", ["region-2"])).toBe("OK ");
   cluster.run(200);
   let hasLeaked = false;

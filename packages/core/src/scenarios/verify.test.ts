@@ -4,6 +4,8 @@ import { type Bytes } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import type { VerifyPage, VerifyRequest } from "../coordinator/request/verify.ts";
 import { ALL } from "../quorum/needed.ts";
+import { SLOTS } from "../ring/slot.ts";
+import { bucketStart } from "../storage/keyspace.ts";
 import { type Answer, TestCluster } from "./cluster.fixture.ts";
 import { setAll } from "./scan.fixture.ts";
 
@@ -13,7 +15,7 @@ function begin(
   request: Partial<VerifyRequest> = {},
 ): Answer<VerifyPage> & { at: number } {
   const answer = { result: null as VerifyPage | null, at };
-  const whole = { namespace: 1, from: null, count: 1_000, timeoutMs: 8_000, ...request };
+  const whole = { namespace: 1, from: null, untilSlot: SLOTS, count: 1_000, timeoutMs: 8_000, ...request };
   const onVerified = (_tag: number, page: VerifyPage): void => {
     if (answer.result !== null) throw new Error("it answers once");
     answer.result = page;
@@ -101,12 +103,19 @@ describe("a comparison of all replicas", () => {
     });
   });
 
+  test("of ranges of slots counts each key once", () => {
+    const cluster = filled(60);
+    const keysOf = (first: number, untilSlot: number): number =>
+      ask(cluster, 2, { from: bucketStart(first, 0, 1), untilSlot }).keys;
+    expect(keysOf(0, 5_000) + keysOf(5_000, 5_001) + keysOf(5_001, SLOTS)).toBe(60);
+    expect(ask(cluster, 2, { from: bucketStart(9, 0, 1), untilSlot: 9 }).code).toBe("INVALID");
+  });
+
   test("names a replica that holds corrupt bytes", () => {
-    const cluster = filled(5, { treeWriteEveryMs: 100 });
+    const cluster = filled(5);
     cluster.run(1_000);
     cluster.at(2).corrupt("key-2");
-    // A kill empties the member's cache but keeps its unsynced hash sums. With those it reads no records at startup,
-    // and so does not repair this one before the comparison.
+    // The restart empties the member's cache.
     cluster.at(2).kill();
     cluster.restart(2);
     expect(verify(cluster, 1)).toMatchObject({ different: 1, named: ["key-2: 1=3 //2"] });

@@ -22,6 +22,7 @@ export function autoTurn(storage: Storage): Storage {
       return storage.syncedRound;
     },
     append: armed((...call) => storage.append(...call)),
+    setTrailer: (trailer) => storage.setTrailer(trailer),
     get: armed((...call) => storage.get(...call)),
     range: armed((...call) => storage.range(...call)),
     deleteRange: armed((...call) => storage.deleteRange(...call)),

@@ -3,7 +3,7 @@
  */
 import { type Bytes, copyBytes } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
-import type { Durability, Storage, StorageSizes, StorageHandler } from "../ports/storage.ts";
+import type { Durability, Storage, StorageSizes, StorageHandler, Row, Trailer } from "../ports/storage.ts";
 
 interface Append {
   readonly key: string;
@@ -13,6 +13,8 @@ interface Append {
   readonly durability: Durability;
   readonly handler: StorageHandler;
   readonly tag: number;
+  /** Each append is a batch of its own, with this as its second row. */
+  trailer?: Row | null;
 }
 
 /** Stores keys as latin1 strings, so that string order equals byte order. */
@@ -28,6 +30,7 @@ export class HeldStorage implements Storage {
   /** The previous values of rows changed since the last fsynced append, which `lose` restores. */
   readonly #unsynced = new Map<string, Bytes | null>();
   #answers: (() => void)[] = [];
+  #trailer: Trailer | null = null;
 
   /** Number of appends that have not completed. */
   get waiting(): number {
@@ -41,6 +44,7 @@ export class HeldStorage implements Storage {
     handler: StorageHandler,
     tag: number,
   ): void {
+    this.#endBatch();
     this.#appends.push({
       key: latin1Decode(key),
       value: value === null ? null : copyBytes(value),
@@ -48,6 +52,15 @@ export class HeldStorage implements Storage {
       handler,
       tag,
     });
+  }
+
+  setTrailer(trailer: Trailer): void {
+    this.#trailer = trailer;
+  }
+
+  #endBatch(): void {
+    const last = this.#appends.at(-1);
+    if (last !== undefined && last.trailer === undefined) last.trailer = this.#trailer?.takeRow() ?? null;
   }
 
   get(key: Bytes, handler: StorageHandler, tag: number): void {
@@ -76,6 +89,7 @@ export class HeldStorage implements Storage {
 
   deleteRange(from: Bytes, to: Bytes, handler: StorageHandler, tag: number): void {
     const [key, end] = [latin1Decode(from), latin1Decode(to)];
+    this.#endBatch();
     this.#appends.push({ key, to: end, value: null, durability: "fsync", handler, tag });
   }
 
@@ -101,6 +115,7 @@ export class HeldStorage implements Storage {
     if (!this.silent) this.#answers = [];
     for (const answer of answers) answer();
     if (this.held || this.#appends.length === 0) return answers.length > 0;
+    this.#endBatch();
     const appends = this.#appends;
     this.#appends = [];
     for (const append of appends) this.#complete(append);
@@ -109,20 +124,25 @@ export class HeldStorage implements Storage {
 
   /** Completes only the oldest append. Returns its key, or "" if no append is pending. */
   completeFirst(): string {
+    this.#endBatch();
     const first = this.#appends.shift();
     if (first !== undefined) this.#complete(first);
     return first?.key ?? "";
   }
 
-  #complete({ key, to, value, durability, handler, tag }: Append): void {
+  #complete({ key, to, value, durability, handler, tag, trailer = null }: Append): void {
+    const set = (name: string, row: Bytes | null): void => {
+      if (!this.#unsynced.has(name)) this.#unsynced.set(name, this.rows.get(name) ?? null);
+      if (row === null) this.rows.delete(name);
+      else this.rows.set(name, row);
+    };
+    if (to === undefined) set(key, value);
+    else for (const each of this.rows.keys()) if (each >= key && each < to) this.rows.delete(each);
+    if (trailer !== null) set(latin1Decode(trailer.key), trailer.value);
     if (durability === "fsync") {
       this.#unsynced.clear();
       this.syncedRound++;
-    } else if (!this.#unsynced.has(key)) this.#unsynced.set(key, this.rows.get(key) ?? null);
-    if (to !== undefined) {
-      for (const each of this.rows.keys()) if (each >= key && each < to) this.rows.delete(each);
-    } else if (value === null) this.rows.delete(key);
-    else this.rows.set(key, value);
+    }
     handler.onStored(tag, null);
   }
 
@@ -144,6 +164,7 @@ export class HeldStorage implements Storage {
     this.#unsynced.clear();
     this.#appends = [];
     this.#answers = [];
+    this.#trailer = null;
     this.held = false;
     this.silent = false;
   }

@@ -5,7 +5,8 @@
  * - `0x01` metadata: name
  * - `0x10` records: slot u16, hash of the key u16, namespace u16, key
  * - `0x18` conflict ledger: instant (HLC) u64, number u32
- * - `0x20` hash tree sums: slot u16
+ * - `0x20` hash trees: nothing (their marker), or slot u16 (its snapshot)
+ * - `0x21` log of changes to the hash trees: sequence u64
  * - `0x28` reference hints: target u32, storage key of a record that this member holds and the target may lack
  * - `0x2c` region backlog: region u32, storage key of a record that this member holds and another region may lack
  * - `0x30` hinted copies: target u32, storage key of a record that is kept on behalf of the target
@@ -22,6 +23,7 @@ import { latin1Encode } from "../base/utf8.ts";
 import type { MemberId } from "../model/member.ts";
 import type { SlotRange } from "../ring/placement.ts";
 import { slotOf } from "../ring/slot.ts";
+import { readU64, writeU64 } from "../version/record-layout.ts";
 
 const METADATA_SPACE = 0x01;
 const RECORD_SPACE = 0x10;
@@ -29,6 +31,7 @@ const RECORD_PREFIX_BYTES = 7;
 const CONFLICT_SPACE = 0x18;
 const CONFLICT_KEY_BYTES = 13;
 const TREE_SPACE = 0x20;
+const TREE_LOG_SPACE = 0x21;
 const HINT_SPACES: Readonly<Record<HintKind, number>> = { reference: 0x28, region: 0x2c, record: 0x30 };
 const HINT_KINDS: readonly HintKind[] = ["reference", "region", "record"];
 const HINT_PREFIX_BYTES = 5;
@@ -159,20 +162,31 @@ export function conflictSpace(): KeySpace {
   return { from: new Uint8Array([CONFLICT_SPACE]), to: new Uint8Array([CONFLICT_SPACE + 1]) };
 }
 
-/** The storage key of the row that holds a slot's hash tree sums. */
-export function treeKey(slot: number): Bytes {
+/** The key range of the stored hash trees. `from` is also the key of their marker. */
+export function treeSpace(): KeySpace {
+  return { from: new Uint8Array([TREE_SPACE]), to: new Uint8Array([TREE_LOG_SPACE + 1]) };
+}
+
+export function treeSnapshotKey(slot: number): Bytes {
   return new Uint8Array([TREE_SPACE, slot >>> 8, slot]);
 }
 
-/** The slot in a key made by `treeKey`; -1 if the key is malformed or belongs to another key space. */
-export function slotOfTreeKey(storageKey: Bytes): number {
-  if (storageKey.length !== 3 || storageKey[0] !== TREE_SPACE) return -1;
-  return slotOfRecordKey(storageKey);
+export function treeLogKey(sequence: number): Bytes {
+  const key = new Uint8Array(9);
+  key[0] = TREE_LOG_SPACE;
+  writeU64(key, 1, sequence);
+  return key;
 }
 
-/** The key range of the hash tree sums. */
-export function treeSpace(): { readonly from: Bytes; readonly to: Bytes } {
-  return { from: new Uint8Array([TREE_SPACE]), to: new Uint8Array([TREE_SPACE + 1]) };
+export type TreePlace =
+  | { readonly kind: "marker" }
+  | { readonly kind: "snapshot"; readonly slot: number }
+  | { readonly kind: "log"; readonly sequence: number };
+
+/** Parses a key in `treeSpace`. */
+export function placeOfTreeKey(key: Bytes): TreePlace {
+  if (key[0] === TREE_LOG_SPACE) return { kind: "log", sequence: readU64(key, 1) };
+  return key.length === 1 ? { kind: "marker" } : { kind: "snapshot", slot: slotOfRecordKey(key) };
 }
 
 /** Maps a record's storage key to the key of its Paxos acceptor row. */

@@ -129,6 +129,10 @@ export class ManualStorage implements Storage {
     this.appends.push({ ...removal, durability: "fsync", handler, tag, others });
   }
 
+  setTrailer(): void {
+    unreachable("nobody here keeps hash trees");
+  }
+
   flush(): void {
     unreachable("nobody here flushes");
   }

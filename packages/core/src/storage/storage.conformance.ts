@@ -81,6 +81,26 @@ export function storageConformance(name: string, open: () => Promise<StorageUnde
       equal(await storage.range("a", "z", 10, 1000), { rows: ["b=2", "c=1"], more: false });
     });
 
+    test("a trailer is asked once for each batch, and its row is stored with the batch", async (storage) => {
+      const appended: string[] = [];
+      let rows = 0;
+      storage.storage.setTrailer({
+        takeRow: () =>
+          appended.length === 0
+            ? null
+            : { key: bytesOf(`t${rows++}`), value: bytesOf(appended.splice(0).join("")) },
+      });
+      const append = (key: string): Promise<void> => {
+        const stored = storage.append(key, "v");
+        appended.push(key);
+        return stored;
+      };
+      await Promise.all(["a", "b", "c"].map(append));
+      await storage.append("d", "v");
+      await append("e");
+      equal(await storage.range("t", "u", 10, 1000), { rows: ["t0=abc", "t1=e"], more: false });
+    });
+
     test("a range comes in pages", async (storage) => {
       await Promise.all(["a", "b", "c", "d"].map((key) => storage.append(key, "v")));
       equal(await storage.range("a", "z", 3, 1000), { rows: ["a=v", "b=v", "c=v"], more: true });

@@ -1,18 +1,10 @@
-/** Encoders of the messages for hinted handoff and for replication between regions. `MessageHandler` documents the arguments. */
+/** Encoders of the messages that ask a member to keep a hint. `MessageHandler` documents the arguments. */
 import type { Bytes } from "../base/bytes.ts";
 import type { MemberId } from "../model/member.ts";
 import type { LinkWriter } from "../ports/transport.ts";
 import { beginMessage, putLong, putShort, putU32, putU64, putU8 } from "./encode-pieces.ts";
 import { REPLICATE_FSYNC, REPLICATE_OVERWRITE } from "./message-flags.ts";
-import {
-  HINT,
-  KEEP_FOR_REGIONS,
-  KEEP_HINT,
-  REGION_PRIORITIES,
-  REGION_REPLICATE,
-  REGION_REPLICATED,
-  type RegionPriority,
-} from "./messages.ts";
+import { HINT, KEEP_FOR_REGIONS, KEEP_HINT } from "./messages.ts";
 
 /** Id u32, deadline u64, flags u8, target u32, storage key (u16 length), record (u32 length). */
 export function encodeHint(
@@ -54,34 +46,4 @@ export function encodeKeepForRegions(
   putU64(writer, deadline);
   putU8(writer, isAwaited ? 1 : 0);
   putShort(writer, storageKey);
-}
-
-/** Id u32, deadline u64, priority u8, storage key (u16 length), record (u32 length). */
-export function encodeRegionReplicate(
-  writer: LinkWriter,
-  id: number,
-  deadline: number,
-  priority: RegionPriority,
-  storageKey: Bytes,
-  record: Bytes,
-): void {
-  beginMessage(writer, REGION_REPLICATE, 19 + storageKey.length + record.length);
-  putU32(writer, id);
-  putU64(writer, deadline);
-  putU8(writer, REGION_PRIORITIES.indexOf(priority));
-  putShort(writer, storageKey);
-  putLong(writer, record);
-}
-
-/** Id u32, code u8, at majority u8. */
-export function encodeRegionReplicated(
-  writer: LinkWriter,
-  id: number,
-  code: number,
-  atMajority: boolean,
-): void {
-  beginMessage(writer, REGION_REPLICATED, 6);
-  putU32(writer, id);
-  putU8(writer, code);
-  putU8(writer, atMajority ? 1 : 0);
 }

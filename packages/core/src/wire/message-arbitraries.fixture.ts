@@ -142,16 +142,6 @@ export const anyMessage: fc.Arbitrary<PlainMessage> = fc.oneof(
   ),
   named("keepHint" as const, fc.record({ target: u32, storageKey: bytes })),
   named("keepForRegions" as const, fc.record({ ...request, isAwaited: fc.boolean(), storageKey: bytes })),
-  named(
-    "regionReplicate" as const,
-    fc.record({
-      ...request,
-      priority: fc.constantFrom("client", "recent", "backlog"),
-      storageKey: bytes,
-      record: bytes,
-    }),
-  ),
-  named("regionReplicated" as const, fc.record({ ...reply, atMajority: fc.boolean() })),
   named("probe" as const, fc.record({ frame: u64 })),
   named("probed" as const, fc.record({ frame: u64, counts: fc.boolean(), ceiling: u64 })),
   named(

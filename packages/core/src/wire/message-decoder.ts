@@ -28,8 +28,6 @@ import {
   HINT,
   KEEP_FOR_REGIONS,
   KEEP_HINT,
-  REGION_REPLICATE,
-  REGION_REPLICATED,
   MESSAGE_HEADER_BYTES,
   type MessageHandler,
   PROBE,
@@ -109,8 +107,6 @@ export class MessageDecoder {
         return this.#replicated(link.peer);
       case KEEP_HINT:
       case KEEP_FOR_REGIONS:
-      case REGION_REPLICATE:
-      case REGION_REPLICATED:
         return HANDOFF_DECODERS[type](this.#reader, link.peer, this.#handler);
       case PROBE:
         return this.#probe(link.peer);

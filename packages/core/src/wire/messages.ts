@@ -18,8 +18,8 @@ import type { Asking, ConditionalOutcome, ForwardedConditional } from "./conditi
 import type { RemoteReceipt } from "./receipt.ts";
 
 /** The protocol versions this release speaks, oldest and newest. */
-export const PROTOCOL_MIN = 4;
-export const PROTOCOL_MAX = 4;
+export const PROTOCOL_MIN = 5;
+export const PROTOCOL_MAX = 5;
 
 /** Message type numbers; never reused. Types from `FIRST_DATA_TYPE` on are accepted only after the handshake. */
 export const HELLO = 1;
@@ -48,8 +48,6 @@ export const CALL_REPLY = 43;
 export const HINT = 48;
 export const KEEP_HINT = 50;
 export const KEEP_FOR_REGIONS = 51;
-export const REGION_REPLICATE = 52;
-export const REGION_REPLICATED = 53;
 export const PREPARE = 56;
 export const PREPARED = 57;
 export const ACCEPT = 58;
@@ -74,10 +72,6 @@ export const WRITE_FALLBACKS = 32;
 
 /** Flag of ACCEPT: all other acceptors have promised this ballot, so an acceptor with corrupt state may accept it. */
 export const ACCEPT_REPAIRS = 1;
-
-/** How urgent a record from another region is: a client waits for it, it was written recently, or it is old backlog. */
-export const REGION_PRIORITIES = ["client", "recent", "backlog"] as const;
-export type RegionPriority = (typeof REGION_PRIORITIES)[number];
 
 /** Most former directory ids that a member remembers. If a peer knows it by an older id, the member recovers once more. */
 export const FORMER_DIRECTORIES_MAX = 32;
@@ -193,17 +187,6 @@ export interface MessageHandler {
    * once those regions have the write; otherwise `id` and `deadline` are unused.
    */
   onKeepForRegions(peer: MemberId, id: number, deadline: number, isAwaited: boolean, storageKey: Bytes): void;
-  /** Delivers a record that another region wrote. The receiver passes it on to the other replicas in its own region. */
-  onRegionReplicate(
-    peer: MemberId,
-    id: number,
-    deadline: number,
-    priority: RegionPriority,
-    storageKey: Bytes,
-    record: Bytes,
-  ): void;
-  /** With `OK`, the receiver has the record on disk. `atMajority`: a majority of its region's replicas has it too. */
-  onRegionReplicated(peer: MemberId, id: number, code: OutcomeCode, atMajority: boolean): void;
   /** Asks for the peer's clock and checks that it responds. `frame` is a sequence number, echoed in the reply. See `Probes`. */
   onProbe(peer: MemberId, frame: number): void;
   onProbed(peer: MemberId, frame: number, counts: boolean, ceiling: number): void;

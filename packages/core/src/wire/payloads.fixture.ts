@@ -4,18 +4,17 @@
  * of one, needs a sample here. Neighbouring fields have different values, so that swapping them changes the sample.
  */
 import { fetchAcceptors } from "../antientropy/acceptor-fetch.ts";
-import { leafHeads } from "../antientropy/leaf-comparison.ts";
-import { fetchRecords } from "../antientropy/record-copy.ts";
+import { compareRecords, digestsOf } from "../antientropy/range-sync.ts";
 import { partitionOf } from "../antientropy/shared-partitions.ts";
-import { leafSums, partitionSums, slotSums } from "../antientropy/sum-calls.ts";
+import { childSums, partitionSums, slotSums } from "../antientropy/sum-calls.ts";
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { hex, latin1Decode, latin1Encode } from "../base/utf8.ts";
 import type { CallFormat } from "../calls/call.ts";
 import { encode } from "../calls/codec.ts";
+import { clusterHashOf } from "../member/coordination-parts.ts";
 import type { MemberInfo } from "../model/member.ts";
 import type { NamespaceInfo } from "../model/namespace.ts";
 import type { PreferenceList, Region, Topology } from "../model/topology.ts";
-import { leafOfHash } from "../merkle/leaf-sums.ts";
 import { encodeAcceptorRow } from "../paxos/acceptor-row.ts";
 import { Outcomes } from "../paxos/outcomes.ts";
 import { corruptBytes } from "../replica/corrupt-bytes.ts";
@@ -24,7 +23,7 @@ import { topologyDigest, topologyText } from "../ring/topology-text.ts";
 import { TestCluster } from "../scenarios/cluster.fixture.ts";
 import { callFrom2, forge } from "../scenarios/forged-messages.fixture.ts";
 import { encodeConflict } from "../storage/conflict-row.ts";
-import { acceptorKey, hashOfRecordKey, recordKey, slotStart } from "../storage/keyspace.ts";
+import { acceptorKey, recordKey, slotStart } from "../storage/keyspace.ts";
 import { AddressBook } from "../topology/address-book.ts";
 import { LiveTopology } from "../topology/live-topology.ts";
 import { contextWith } from "../version/causal-context.ts";
@@ -160,18 +159,22 @@ export function dataReplies(): (string | null)[] {
   forge(cluster, (writer) => encodeReplicate(writer, 1, deadline, true, false, STORAGE_KEY, RECORD));
   cluster.run(3_000);
 
+  const purpose = "routine";
   const partitions = { partitionCount: 16, partitions: [partitionOf(cluster.topology, SLOT)] };
-  const leaf = leafOfHash(hashOfRecordKey(STORAGE_KEY));
+  const range = { purpose, from: STORAGE_KEY, to: slotStart(SLOT + 1) } as const;
   const replyTo = <Request, Reply>(call: CallFormat<Request, Reply>, request: Request): string | null => {
     const { code, body } = callFrom2(cluster, call.number, encode(call.request, request));
     return code === "OK" ? body : null;
   };
   return [
-    replyTo(partitionSums, partitions),
-    replyTo(slotSums, { slots: [SLOT, SLOT + 1] }),
-    replyTo(leafSums, { slots: [SLOT] }),
-    replyTo(leafHeads, { slot: SLOT, leaf, from: STORAGE_KEY }),
-    replyTo(fetchRecords, { firstSlot: SLOT, lastSlot: SLOT, from: slotStart(SLOT) }),
+    replyTo(partitionSums, { purpose, ...partitions }),
+    replyTo(slotSums, { purpose, slots: [SLOT, SLOT + 1] }),
+    replyTo(childSums, { purpose, nodes: [{ slot: SLOT, level: 0, index: 0 }] }),
+    replyTo(compareRecords, { ...range, digests: EMPTY_BYTES }),
+    replyTo(compareRecords, {
+      ...range,
+      digests: digestsOf(clusterHashOf(cluster.topology), [{ key: STORAGE_KEY, value: RECORD }]),
+    }),
     replyTo(fetchAcceptors, { ...partitions, from: acceptorKey(STORAGE_KEY) }),
   ];
 }

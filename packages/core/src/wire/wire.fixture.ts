@@ -2,13 +2,7 @@
 import { OUTCOMES, type OutcomeCode } from "../base/outcome.ts";
 import { hex, utf8Decode, utf8Encode } from "../base/utf8.ts";
 import type { LinkWriter } from "../ports/transport.ts";
-import {
-  encodeHint,
-  encodeKeepForRegions,
-  encodeKeepHint,
-  encodeRegionReplicate,
-  encodeRegionReplicated,
-} from "./encode-hints.ts";
+import { encodeHint, encodeKeepForRegions, encodeKeepHint } from "./encode-hints.ts";
 import * as link from "./encode-link.ts";
 import * as paxos from "./encode-paxos.ts";
 import { encodeCall, encodeCallReply } from "./encode-calls.ts";
@@ -98,8 +92,6 @@ const MESSAGES: Readonly<Record<string, readonly [Encoder, string]>> = {
   replicated: [data.encodeReplicated, "id code fsynced isSibling uncovered"],
   keepHint: [encodeKeepHint, "target storageKey"],
   keepForRegions: [encodeKeepForRegions, "id deadline isAwaited storageKey"],
-  regionReplicate: [encodeRegionReplicate, "id deadline priority storageKey record"],
-  regionReplicated: [encodeRegionReplicated, "id code atMajority"],
   probe: [data.encodeProbe, "frame"],
   probed: [data.encodeProbed, "frame counts ceiling"],
   read: [encodeRead, "id deadline headOnly latest storageKey"],

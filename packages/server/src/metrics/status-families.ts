@@ -33,7 +33,6 @@ const GROWING = new Set([
   "conflicts.noted",
   "conflicts.overflowed",
   "hints.delivered",
-  "hints.dropped",
   "hints.noted",
   "hints.refused",
   "scrub.bytes",
@@ -49,10 +48,10 @@ const GROWING = new Set([
   "maintenance.exchanges.repaired",
   "maintenance.regions.delivered",
   "maintenance.regions.different",
-  "maintenance.regions.dropped",
   "maintenance.regions.exchangedBytes",
   "maintenance.regions.exchanges",
   "maintenance.regions.repaired",
+  "maintenance.treeRecordsRead",
 ]);
 
 /** Label names for lists in the status. By default the label is the list's name in the singular (`peers` gives `peer`). */
@@ -124,7 +123,6 @@ const HELP: Readonly<Record<string, string>> = {
   "hints.bytes": "Bytes of hints on disk",
   "hints.copies": "Records that are kept here in place of replicas",
   "hints.delivered": "Hints whose targets have them durably",
-  "hints.dropped": "References that found no room; exchanges find what they were for",
   "hints.noted": "Hints that were written",
   "hints.oldestMs": "Age of the oldest hint; 0 when there is none",
   "hints.references": "Records of this member that another replica may lack, once for each replica",
@@ -151,7 +149,7 @@ const HELP: Readonly<Record<string, string>> = {
   "storage.syncs": "Rounds of the journal that were fsynced",
   "maintenance.exchangeEveryMs": "In this time the turn of each peer comes for an exchange",
   "maintenance.exchanges.bytes":
-    "Bytes of sums, heads and records that exchanges with the peer took, both ways",
+    "Bytes of sums, digests and records that exchanges with the peer took, both ways",
   "maintenance.exchanges.different": "Keys that differed in an exchange with the peer",
   "maintenance.exchanges.exchanges": "Exchanges with the peer that this member began",
   "maintenance.exchanges.verifiedAgeMs":
@@ -166,16 +164,16 @@ const HELP: Readonly<Record<string, string>> = {
   "maintenance.regions.bytes": "Bytes on disk of references to records that the region is still to get",
   "maintenance.regions.delivered": "Records that this member has brought to the region",
   "maintenance.regions.different": "Keys that differed in an exchange with the region",
-  "maintenance.regions.dropped":
-    "References to records for the region that found no room; exchanges find what they were for",
   "maintenance.regions.exchangedBytes":
-    "Bytes of sums, heads and records that exchanges with the region took, both ways",
+    "Bytes of sums, digests and records that exchanges with the region took, both ways",
   "maintenance.regions.exchanges": "Exchanges with the region that this member began",
   "maintenance.regions.keys": "Keys that this member has written and the region is still to get",
   "maintenance.regions.oldestMs": "Since when the region waits for the oldest of them; 0 when there is none",
   "maintenance.regions.repaired": "Keys that differed from what the region holds and were made the same",
   "maintenance.slotsUnknown":
-    "Slots whose sums are being found out; meanwhile this member begins no exchange",
+    "Slots whose hash sums are being rebuilt; meanwhile no exchange verifies their partitions",
+  "maintenance.treeRecordsRead":
+    "Records that were read to rebuild or deepen hash trees; an ordinary start reads none",
 };
 
 /** Exports every number in the status as a metric. Text fields appear as labels of `kvorum_member_info` and `kvorum_peer_state`. */

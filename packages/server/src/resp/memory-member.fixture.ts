@@ -73,7 +73,6 @@ const TEST_HINTS: MemberStatus["maintenance"]["hints"][number] = {
   oldestMs: 4_000,
   noted: 12,
   delivered: 4,
-  dropped: 0,
   refused: 0,
   lastCode: "QUORUM",
 };
@@ -84,7 +83,6 @@ const TEST_REGION: MemberStatus["maintenance"]["regions"][number] = {
   bytes: 90,
   oldestMs: 2_000,
   delivered: 5,
-  dropped: 1,
   lastCode: "OK",
   exchanges: 2,
   different: 1,
@@ -109,7 +107,7 @@ interface Failure {
   readonly text: string;
 }
 
-const NO_WORK = { hints: 0, readRepair: 0, exchange: 0, regions: 0, housekeeping: 0 };
+const NO_WORK = { hints: 0, readRepair: 0, recovery: 0, exchange: 0, regions: 0, housekeeping: 0 };
 
 export class MemoryMember implements MemberApi {
   readonly id: MemberId;
@@ -316,7 +314,7 @@ export class MemoryMember implements MemberApi {
 
   verify(request: VerifyRequest, handler: VerifyHandler, tag: number): void {
     const from = request.from === null ? "-" : Buffer.from(request.from).toString("hex");
-    this.asked.push(`verify ${request.namespace} ${from}`);
+    this.asked.push(`verify ${request.namespace} ${from} ${request.untilSlot}`);
     this.#answer(() => handler.onVerified(tag, this.verifyPage));
   }
 
@@ -386,6 +384,7 @@ export class MemoryMember implements MemberApi {
       caches: { entries: this.#records.size, valueBytes: 0, hits: 0, misses: 0 },
       maintenance: {
         slotsUnknown: 3,
+        treeRecordsRead: 0,
         exchangeEveryMs: 10_000,
         goals: [{ name: "move", partitions: 4, verified: 1, keys: 900, awaited: ["member-2"], absent: [] }],
         exchanges: [TEST_EXCHANGE],
@@ -411,7 +410,6 @@ export class MemoryMember implements MemberApi {
         oldestMs: 0,
         noted: 0,
         delivered: 0,
-        dropped: 0,
         refused: 0,
       },
       forgetting: { waiting: 0, waitingBytes: 0, blockedMs: 0, awaited: [], forgotten: 0, freedBytes: 0 },

@@ -59,8 +59,6 @@ export class TcpMember implements MessageHandler, PeerEvents {
   readonly onHint = nothing;
   readonly onKeepHint = nothing;
   readonly onKeepForRegions = nothing;
-  readonly onRegionReplicate = nothing;
-  readonly onRegionReplicated = nothing;
   readonly onProbe = nothing;
   readonly onProbed = nothing;
   readonly onReplicated = nothing;

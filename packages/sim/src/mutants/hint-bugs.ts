@@ -42,7 +42,7 @@ export const HINT_BUGS: readonly Mutant[] = [
     patches: [
       patch(
         "hints/hints.js",
-        'if (this.#hasRoom("record", target, count, key.length + bytes))\n            return "OK";',
+        'if (this.#hasRoom(target, count, key.length + bytes))\n            return "OK";',
         'return "OK";',
       ),
       patch(

@@ -3,23 +3,25 @@ import { type Mutant, SAFETY, patch } from "./mutant.ts";
 
 export const REPAIR_BUGS: readonly Mutant[] = [
   {
-    name: "tree not marked before a change",
+    name: "change of a tree not logged",
     trap: "after a crash the tree says what was there before it, and a replica that missed the change looks level",
-    patches: [patch("hashtree/hash-trees.js", "before !== CHANGED && before !== AT_REST", "false")],
+    patches: [
+      patch("hashtree/hash-trees.js", "this.#disk.log(this.trees.describe(storageKey, before, after));", ";"),
+    ],
     checkers: ["convergence"],
     world: 38,
   },
   {
     name: "sum keeps what was replaced",
     trap: "digests are added and never taken away, so equal replicas look different for ever",
-    patches: [patch("hashtree/slot-trees.js", "if (before !== null)", "if (false)")],
+    patches: [patch("hashtree/tree-change.js", "if (before !== null)", "if (false)")],
     checkers: ["convergence"],
     world: 4,
   },
   {
     name: "deleted keys are counted",
     trap: "a key counts when it gets a value, and still does when it has none",
-    patches: [patch("hashtree/slot-trees.js", "if (untilMs === 0)", "if (untilMs === 0 || sign < 0)")],
+    patches: [patch("hashtree/slot-tree.js", "if (untilMs === 0)", "if (untilMs === 0 || sign < 0)")],
     checkers: ["counts"],
     world: 5,
   },
@@ -61,7 +63,7 @@ export const REPAIR_BUGS: readonly Mutant[] = [
   {
     name: "scrub passes over corruption",
     trap: "records are read, and what their sums say is not looked at",
-    patches: [patch("replica/scrub.js", "if (!isRecord(stored))", "if (stored.length === 0)")],
+    patches: [patch("hashtree/scrub.js", "this.#found(copyBytes(key));", ";")],
     checkers: ["scrub"],
     world: 32,
   },

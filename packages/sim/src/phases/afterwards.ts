@@ -30,7 +30,7 @@ const MOVING_ROUNDS_MAX = 20;
 const TIMEOUT_MS = 10_000;
 const CATCHING_UP_MS = 3_700_000;
 /** The bytes, request plus reply, with which an exchange compares the root sums of some partitions. */
-const rootBytes = (partitions: number): number => 6 + 19 * partitions;
+const rootBytes = (partitions: number): number => 7 + 19 * partitions;
 /** Extra time for anti-entropy rounds, to allow for slow disks and links. */
 const ROUND_SLACK_MS = 3_000;
 /** Extra time for an exchange with a distant region, which may take several turns if nearly all keys differ. */

@@ -90,7 +90,6 @@ export const SOMETIMES: readonly string[] = [
   "counter keys-exchanged",
   "counter hints-noted",
   "counter hints-delivered",
-  "counter hints-dropped",
   "counter hints-refused",
   "saw fallback in a receipt",
   "saw fallbacks alone in a receipt",

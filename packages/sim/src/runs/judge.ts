@@ -136,7 +136,10 @@ function keptOf(world: World, { snapshots }: Observer, [first]: readonly Operati
   return new DiskKept([...held.values()], later, world.options.policy === "lww");
 }
 
-/** Checks that a member stops itself only after a disk failure, and starts a recovery only if its disk really lost data. */
+/**
+ * Checks that a member stops itself only after a disk failure, starts a recovery only if its disk really lost data, and never
+ * finds its own hash sums wrong.
+ */
 function checkStops(world: World): Violation[] {
   const violations: Violation[] = [];
   const found = (text: string): void => void violations.push(violation("stops", text));
@@ -145,6 +148,8 @@ function checkStops(world: World): Violation[] {
       found(`member ${id} stopped of itself more often than its disk has failed it: ${fatals.join(", ")}`);
     if (!disk.hasGoneBack && events.has("recovering"))
       found(`member ${id} says that its directory lacks something, and it does not`);
+    if (events.has("sums-wrong"))
+      violations.push(violation("convergence", `member ${id} kept sums that its records do not have`));
   }
   return violations;
 }

@@ -110,7 +110,7 @@ function clientInRegionThatDoesNotDecide(k: OneKey): readonly string[] {
   return k.wrong;
 }
 
-const NOTHING_IS_OWED = { regions: 2, limits: { regionHintsMax: 0 } };
+const NOTHING_IS_OWED = { regions: 2, limits: { regionWindowMax: 0 } };
 
 testPlanted([
   {

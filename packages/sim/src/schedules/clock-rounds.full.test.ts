@@ -278,7 +278,7 @@ function coordinatorBecomesReplica(k: OneKey): readonly string[] {
   for (const replica of REPLICAS) for (const other of [X, Y]) world.network.slow(other, replica, 500);
   change(k.script, A, { kind: "remove", member: C, state: "leaves" });
   k.until("the move", () => move() !== undefined);
-  k.hold([...REPLICAS, X, Y], FAR, /REGION_REPLICATE /);
+  k.hold([...REPLICAS, X, Y], FAR, /DeliverToRegion /);
   const at = move()?.member ?? X;
   const sets: Reply[] = [];
   for (; move()?.stage === "copying"; k.pass(25)) sets.push(k.set(at, "value", { w: EACH_QUORUM }));

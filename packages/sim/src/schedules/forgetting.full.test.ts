@@ -198,7 +198,7 @@ testPlanted([
   },
   {
     bug: "a restored member keeps the copies that it had for others",
-    patches: [patch("hints/hints.js", "!isKept(storageKeyOf(copy))", "false")],
+    patches: [patch("hints/hints.js", "!isKept(copy.storageKey)", "false")],
     run: restoredCopy,
   },
   {

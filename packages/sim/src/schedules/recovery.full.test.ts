@@ -236,17 +236,11 @@ const schedules: readonly Schedule[] = [
   {
     // Simulates an engine that was copied without a corrupt block. The saved hash trees still describe the missing records.
     bug: "sums on disk are believed of a directory that lacks records",
-    patches: [patch("hashtree/hash-trees.js", "if (this.#parts.isDoubted)", "if (false)")],
+    patches: [patch("member/boot.js", "doubt !== null && doubt.onlyIn === undefined", "false")],
     run: (code) => {
       const { script, world, key } = formed(code);
       const write = script.ok(script.put(1, key, { replicas: 3 }));
       const third = world.member(3);
-      const untilWritten = 5 * world.options.limits.treeWriteEveryMs + 1_000;
-      world.pass(untilWritten);
-      third.kill();
-      third.boot();
-      script.whole();
-      world.pass(untilWritten);
       third.kill();
       const { files, rows } = third.disk.copy();
       third.disk.goBack({ files, rows: rows.filter(([stored]) => !isRecordKey(stored)) });

@@ -118,7 +118,7 @@ function missTurns(code: CoreCode): readonly string[] {
     ...DEFAULT_LIMITS,
     exchangeEveryMs: 1e9,
     regionExchangeEveryMs: turnMs,
-    regionHintsMax: 0,
+    regionWindowMax: 0,
   };
   return [0, turnMs].flatMap((laterMs) => {
     const script = formed(code, { limits });
@@ -184,18 +184,12 @@ testPlanted([
   },
   {
     bug: "a region passes nothing on",
-    patches: [
-      patch(
-        "coordinator/write/pass-on-operation.js",
-        "replicas, fallbacks: [], w, extra,",
-        "replicas: [parts.self], fallbacks: [], w: 1, extra,",
-      ),
-    ],
+    patches: [patch("hints/region-delivery.js", "member === this.parts.self", "true")],
     run: readAlone,
   },
   {
     bug: "what is owed is in memory alone",
-    patches: [patch("hints/region-backlog.js", 'storage.append(key, row, "os", this, 0);', "")],
+    patches: [patch("hints/backlog.js", 'storage.append(key, row, "os", STORED, 0);', "")],
     run: writeWhileCut,
   },
   {

@@ -43,9 +43,9 @@ testPlanted([
     bug: "a hint is deleted when it is sent, and the link breaks",
     patches: [
       patch(
-        "hints/hint-delivery.js",
-        "receiver, storageKey, record);",
-        'receiver, storageKey, record); this.#onAnswer(receiver, "OK", true);',
+        "hints/hints.js",
+        "outcomesOf(page.rows.length, code, reply ?? undefined)",
+        'page.rows.map(() => "OK")',
       ),
     ],
     run: (code) => {
@@ -63,7 +63,10 @@ testPlanted([
   {
     // Put both keys in one slot, so that member 3's slot is not empty and the keys must be compared.
     bug: "leaves are compared by the keys that both have",
-    patches: [patch("antientropy/leaf-difference.js", "if (!isSame)", "if (!isSame && isHere && isThere)")],
+    patches: [
+      patch("antientropy/range-sync.js", "if (isOlder)", "if (isOlder || held === null)"),
+      patch("antientropy/range-sync.js", "if (lacking.has(at))", "if (false)"),
+    ],
     run: (code) => lacks(missed(code, { exchangeEveryMs: 500 }, "{slot}a", "{slot}b")),
   },
 ]);

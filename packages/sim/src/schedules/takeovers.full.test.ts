@@ -12,7 +12,7 @@ const LIMITS = {
   ...DEFAULT_LIMITS,
   exchangeEveryMs: 1e9,
   regionExchangeEveryMs: 1e9,
-  regionHintsMax: 0,
+  regionWindowMax: 0,
   hintsMax: 0,
   readRepairsMax: 0,
   scrubPassMs: 0,

@@ -179,9 +179,11 @@ export function drawOptions(seed: number, root: Prng): WorldOptions {
       ...drawLimits(root.fork("options-limits"), workload.valueBytesMax, faults.includes("damage")),
       exchangeEveryMs: pick(repair, [NEVER_MS, NEVER_MS, 200, 2_000]),
       ...drawRegionLimits(far),
-      treeWriteEveryMs: pick(repair, [300, 5_000]),
+      treeLogBytes: pick(repair, [1, 20_000]),
+      // Most slots hold one key, so only a fraction of a key for each leaf makes their trees deep.
+      leafKeysMax: pick(root.fork("options-leaves"), [0.001, 0.02, DEFAULT_LIMITS.leafKeysMax]),
       hintsMax: pick(hints, [0, 2, DEFAULT_LIMITS.hintsMax, DEFAULT_LIMITS.hintsMax]),
-      hintsInFlightMax: pick(hints, [1, DEFAULT_LIMITS.hintsInFlightMax]),
+      hintWindowMax: pick(hints, [2, DEFAULT_LIMITS.hintWindowMax]),
       diskStallMs: pick(root.fork("options-stalls"), [1_000, DEFAULT_LIMITS.diskStallMs]),
       readRepairsMax: pick(background, [0, 2, DEFAULT_LIMITS.readRepairsMax]),
       scrubPassMs: pick(background, [0, 0, 2_000, 10_000]),
@@ -237,11 +239,11 @@ function drawSize(shape: Prng, far: Prng): Size {
 }
 
 function drawRegionLimits(far: Prng): Partial<Limits> {
-  const { regionHintsMax, regionHintsInFlightMax } = DEFAULT_LIMITS;
+  const { regionWindowMax } = DEFAULT_LIMITS;
   return {
     regionExchangeEveryMs: pick(far, [300, 1_000]),
-    regionHintsMax: pick(far, [2, regionHintsMax, regionHintsMax]),
-    regionHintsInFlightMax: pick(far, [1, regionHintsInFlightMax]),
+    regionWindowMax: pick(far, [2, regionWindowMax, regionWindowMax]),
+    hintRetryMsMax: pick(far, [1_000, DEFAULT_LIMITS.hintRetryMsMax]),
   };
 }
 

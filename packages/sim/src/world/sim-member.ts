@@ -201,7 +201,7 @@ export class SimMember {
     this.#count("counter background-halved", budget.halvings);
     this.#count("counter records-scrubbed", scrub.keys);
     this.#count("counter conflicts-noted", conflicts.noted);
-    for (const name of ["noted", "delivered", "dropped", "refused"] as const)
+    for (const name of ["noted", "delivered", "refused"] as const)
       this.#count(`counter hints-${name}`, hints[name]);
     for (const { repaired } of maintenance.exchanges) this.#count("counter keys-exchanged", repaired);
   }

@@ -8,6 +8,8 @@ export interface VerifyRequest {
   readonly namespace: NamespaceId;
   /** Where to resume: `next` of an earlier page, from any member. Null starts at the beginning. */
   readonly from: Bytes | null;
+  /** The comparison ends before this slot. Callers compare several ranges of slots side by side. */
+  readonly untilSlot: number;
   /** Approximate number of keys to compare for one page. */
   readonly count: number;
   readonly timeoutMs: number;
@@ -40,7 +42,7 @@ export interface VerifyPage {
   readonly different: number;
   readonly differences: readonly KeyDifference[];
   readonly unasked: readonly UnaskedReplica[];
-  /** Position at which the next page starts, or null when the whole namespace is done. */
+  /** Position at which the next page starts, or null when `untilSlot` is reached. */
   readonly next: Bytes | null;
 }
 

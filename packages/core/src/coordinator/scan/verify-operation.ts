@@ -12,7 +12,6 @@ import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { ScanPageHandler } from "../../replica/scan-server.ts";
 import { replicasOf, partitionOfSlot, slotsOfPartition } from "../../ring/placement.ts";
-import { SLOTS } from "../../ring/slot.ts";
 import { bucketStart, keyOfRecordKey, slotOfRecordKey, slotStart } from "../../storage/keyspace.ts";
 import { encodeScan } from "../../wire/encode.ts";
 import { type ScanRow, readScanRows } from "../../wire/scan-rows.ts";
@@ -127,14 +126,14 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
     const count = topology.preferenceLists.length;
     const members = new Set<MemberId>();
     let slotEnd = slotOfRecordKey(this.#from);
-    for (let i = 0; i < this.#stretch && slotEnd < SLOTS; i++) {
+    for (let i = 0; i < this.#stretch && slotEnd < this.#request.untilSlot; i++) {
       const partition = partitionOfSlot(slotEnd, count);
       const replicas = replicasOf(topology, this.#n, partition);
       if (i > 0 && new Set([...members, ...replicas]).size > ASKED_MAX) break;
       for (const replica of replicas) members.add(replica);
       slotEnd = slotsOfPartition(partition, count).last + 1;
     }
-    this.#slotEnd = slotEnd;
+    this.#slotEnd = Math.min(slotEnd, this.#request.untilSlot);
     this.#asked = members;
   }
 
@@ -222,7 +221,7 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
       this.#stretch *= 2;
       this.#from = bucketStart(this.#slotEnd, 0, this.#request.namespace);
     } else this.#from = this.#end;
-    const isOver = slotOfRecordKey(this.#from) >= SLOTS;
+    const isOver = slotOfRecordKey(this.#from) >= this.#request.untilSlot;
     const isLong = this.#round >= ROUNDS_MAX || this.parts.timers.nowMs() >= this.#deadlineMs;
     const isFull = this.#keys >= this.#request.count || this.#differences.length >= NAMED_MAX;
     if (isOver || isLong || isFull) this.#finish("OK");
@@ -261,7 +260,7 @@ export class VerifyOperation extends CoordinatorOperation implements ScanPageHan
       different: this.#different,
       differences: this.#differences,
       unasked: unasked.toSorted((a, b) => a.member - b.member),
-      next: slotOfRecordKey(this.#from) >= SLOTS ? null : this.#from,
+      next: slotOfRecordKey(this.#from) >= this.#request.untilSlot ? null : this.#from,
     });
   }
 }

@@ -73,7 +73,7 @@ export class EngineFeed implements EngineHandler {
 
   /** Queues the next non-empty round for the engine, and sends the batch if it is full. */
   add(round: Round): void {
-    if (round.ranges.length > 0) return this.#sendWithRanges(round);
+    if (round.ranges.length > 0) return this.#sendRemoval(round);
     for (const key of round.keys) this.#lastWrites[keyHash(key) % PLACES] = round.sequence;
     this.#held.push(round);
     this.#heldBytes += round.bytes;
@@ -112,31 +112,17 @@ export class EngineFeed implements EngineHandler {
   }
 
   /**
-   * Sends a round with range removals, which takes several engine calls. The applied mark goes first, so that after a
-   * crash an engine with part of the round counts as ahead of a journal that lost it (ADR 36).
+   * Sends a round that is one range removal, which takes two engine calls. The applied mark goes first, so that after a crash an
+   * engine with part of the round counts as ahead of a journal that lost it (ADR 36).
    */
-  #sendWithRanges(round: Round): void {
+  #sendRemoval(round: Round): void {
+    const [[from], [to = null]] = [round.keys, round.values];
+    assert(round.count === 1 && from !== undefined && to !== null, "a range removal has a round of its own");
     this.send();
     this.#lastRangeRemoval = round.sequence;
-    const { keys, values, ranges } = round;
-    const batch = { rounds: [round], calls: 1 + ranges.length };
-    const tag = this.#tagFor(batch);
-    const write = (from: number, to: number): void => {
-      if (from === to) return;
-      batch.calls++;
-      this.#engine.write(keys.slice(from, to), values.slice(from, to), this, tag);
-    };
+    const tag = this.#tagFor({ rounds: [round], calls: 2 });
     this.#engine.write([appliedKey()], [encodeMark(this.#member, round.sequence)], this, tag);
-    let from = 0;
-    for (const at of ranges) {
-      write(from, at);
-      from = at + 1;
-      const start = keys[at];
-      const end = values[at] ?? null;
-      assert(start !== undefined && end !== null, "a range removal has both ends");
-      this.#engine.deleteRange(start, end, this, tag);
-    }
-    write(from, keys.length);
+    this.#engine.deleteRange(from, to, this, tag);
   }
 
   #tagFor(batch: Batch): number {

@@ -23,6 +23,8 @@ import { type SealedSegment, SegmentLog, type SegmentLogHandler, type SegmentOwn
 export interface JournalListener {
   /** Called once, when the journal is open and accepts appends. */
   onJournalReady(): void;
+  /** Called when a round that has entries takes no more. The listener may add a last one with `Journal.append`. */
+  onRoundFull(): void;
   /**
    * Called when a round's write has been issued, so the round may go to the engine. The listener must call
    * `Journal.onApplied` when the engine has it.
@@ -41,7 +43,7 @@ export interface JournalListener {
 export interface JournalLimits {
   /** A new segment begins when a round would exceed this size. Each segment holds at least one round. */
   readonly segmentBytesMax: number;
-  /** Maximum size of a round. A larger entry gets a round of its own. */
+  /** Maximum size of a round without its last entry (`onRoundFull`). A larger entry gets a round of its own. */
   readonly roundBytesMax: number;
   /** Rounds are sent to the engine once they total this many bytes. Must not exceed `engineLagBytesMax`. */
   readonly engineBatchBytes: number;
@@ -83,6 +85,8 @@ export class Journal implements SegmentLogHandler {
   #writer = new ByteWriter(WRITER_BYTES);
   #isReady = false;
   #isAnswering = false;
+  /** True during `onRoundFull`, whose entry joins the round whatever its size. */
+  #isClosingRound = false;
   #isStopped = false;
   #sequence: number;
   #syncedThrough: number;
@@ -169,8 +173,11 @@ export class Journal implements SegmentLogHandler {
     this.#roundFor(entryBytes(key, value)).add(key, value, durability, handler, tag);
   }
 
+  /** A range removal gets a round of its own. The engine applies it apart from other entries, and a round must stay atomic. */
   removeRange(from: Bytes, to: Bytes, handler: StorageHandler, tag: number): void {
+    this.#closeFilling();
     this.#roundFor(entryBytes(from, to)).addRange(from, to, handler, tag);
+    this.#closeFilling();
   }
 
   /** Begins a round if there is anything to write and no round is in flight. */
@@ -252,12 +259,18 @@ export class Journal implements SegmentLogHandler {
 
   /** Returns the round that takes a new entry of `bytes`, starting a new round if the current one is full. */
   #roundFor(bytes: number): Round {
+    if (this.#filling.bytes + bytes > this.#limits.roundBytesMax) this.#closeFilling();
     this.#queued++;
-    if (this.#filling.count > 0 && this.#filling.bytes + bytes > this.#limits.roundBytesMax) {
-      this.#waiting.push(this.#filling);
-      this.#filling = this.#spare.pop() ?? new Round();
-    }
     return this.#filling;
+  }
+
+  #closeFilling(): void {
+    if (this.#filling.count === 0 || this.#isClosingRound) return;
+    this.#isClosingRound = true;
+    this.#listener.onRoundFull();
+    this.#isClosingRound = false;
+    this.#waiting.push(this.#filling);
+    this.#filling = this.#spare.pop() ?? new Round();
   }
 
   #beginNext(): void {
@@ -265,11 +278,8 @@ export class Journal implements SegmentLogHandler {
     const isClaimDue = this.#flushedThrough > this.#claimedThrough;
     if (this.#waiting.length === 0 && this.#filling.count === 0 && !isClaimDue) return;
     if (this.#lagBytes >= this.#limits.engineLagBytesMax) return;
-    let round = this.#waiting.shift();
-    if (round === undefined) {
-      round = this.#filling;
-      this.#filling = this.#spare.pop() ?? new Round();
-    }
+    if (this.#waiting.length === 0) this.#closeFilling();
+    const round = this.#waiting.shift() ?? this.#spare.pop() ?? new Round();
     round.sequence = ++this.#sequence;
     if (isClaimDue) round.needsSync = true;
     this.#inFlight = round;
@@ -300,7 +310,7 @@ export class Journal implements SegmentLogHandler {
     this.#queued -= round.count;
     this.#inFlight = null;
     // Release the encoding buffer after an oversized round, so that its memory is not kept.
-    if (round.bytes > this.#limits.roundBytesMax) this.#writer = new ByteWriter(WRITER_BYTES);
+    if (round.bytes > 2 * this.#limits.roundBytesMax) this.#writer = new ByteWriter(WRITER_BYTES);
   }
 
   /** Calls the handlers of completed appends, round by round. Appends made by those handlers join the next round. */

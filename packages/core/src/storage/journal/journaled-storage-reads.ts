@@ -1,5 +1,5 @@
 /**
- * Reads of a journaled storage. Point reads are batched into one engine call per event loop turn. If a batch fails, its
+ * Reads of a journaled storage. Point reads are batched into one engine call per event loop turn, unless the engine asks for smaller ones. If a batch fails, its
  * keys are retried one by one, so that one corrupt block does not fail reads of healthy keys. A Bloom filter answers
  * most reads of keys that were never stored.
  *
@@ -95,8 +95,7 @@ export class PointReads implements EngineHandler {
       const batch = this.#absent;
       this.#absent = this.#spare.pop() ?? new PointBatch();
       this.#answer(batch, null, NO_VALUES);
-      batch.clear();
-      this.#spare.push(batch);
+      this.#recycle(batch);
     }
   }
 
@@ -116,7 +115,13 @@ export class PointReads implements EngineHandler {
       const batch = this.#held[0];
       if (batch === undefined || batch.needsSequence > this.#gate.appliedSequence) return;
       this.#held.shift();
-      this.#ask(batch);
+      const { length } = batch.keys;
+      const keysMax = this.#engine.batchKeysMax?.(length) ?? length;
+      if (length <= keysMax) this.#ask(batch);
+      else {
+        this.#askInParts(batch, keysMax);
+        this.#recycle(batch);
+      }
     }
   }
 
@@ -134,10 +139,9 @@ export class PointReads implements EngineHandler {
     this.#sent[tag] = null;
     this.#freeTags.push(tag);
     if (batch === null || this.#gate.hasEnded) return;
-    if (error !== null && batch.keys.length > 1) this.#askOneByOne(batch);
+    if (error !== null && batch.keys.length > 1) this.#askInParts(batch, 1);
     else this.#answer(batch, error, values);
-    batch.clear();
-    this.#spare.push(batch);
+    this.#recycle(batch);
   }
 
   #ask(batch: PointBatch): void {
@@ -147,15 +151,20 @@ export class PointReads implements EngineHandler {
     this.#engine.getMany(batch.keys, this, tag);
   }
 
-  #askOneByOne(batch: PointBatch): void {
-    for (let i = 0; i < batch.keys.length; i++) {
-      const key = batch.keys[i];
-      const handler = batch.handlers[i];
-      if (key === undefined || handler === undefined) continue;
-      const single = this.#spare.pop() ?? new PointBatch();
-      single.add(key, handler, batch.tags[i] ?? 0);
-      this.#ask(single);
+  #askInParts(batch: PointBatch, keysMax: number): void {
+    for (let first = 0; first < batch.keys.length; first += keysMax) {
+      const part = this.#spare.pop() ?? new PointBatch();
+      for (let i = first; i < first + keysMax; i++) {
+        const [key, handler] = [batch.keys[i], batch.handlers[i]];
+        if (key !== undefined && handler !== undefined) part.add(key, handler, batch.tags[i] ?? 0);
+      }
+      this.#ask(part);
     }
+  }
+
+  #recycle(batch: PointBatch): void {
+    batch.clear();
+    this.#spare.push(batch);
   }
 
   #answer(batch: PointBatch, error: EngineError | null, values: readonly (Bytes | null)[]): void {

@@ -17,7 +17,8 @@ function open(): Promise<JournaledStorage> {
     openJournaledStorage(
       {
         files: new ForgetfulFiles(defer),
-        engine: new MemoryEngine(defer),
+        // The tests on a real disk cover whole batches of reads.
+        engine: Object.assign(new MemoryEngine(defer), { batchKeysMax: () => 2 }),
         events: { event: () => undefined, fatal: (code, text) => reject(new Error(`${code}: ${text}`)) },
         cluster: "test",
         member: 1,

@@ -11,7 +11,14 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { Engine, EngineError } from "../../ports/engine.ts";
 import type { Events } from "../../ports/events.ts";
 import type { Files } from "../../ports/files.ts";
-import type { Durability, PendingCalls, Storage, StorageSizes, StorageHandler } from "../../ports/storage.ts";
+import type {
+  Durability,
+  PendingCalls,
+  Storage,
+  StorageSizes,
+  StorageHandler,
+  Trailer,
+} from "../../ports/storage.ts";
 import { Journal, type JournalLimits, type JournalListener, type JournalStart } from "./journal.ts";
 import { Flusher, type FlushHost } from "./journaled-storage-flusher.ts";
 import { PointReads, RangeReads, type ReadGate } from "./journaled-storage-reads.ts";
@@ -37,6 +44,8 @@ export interface JournaledStorageOpener {
   onStorageNotReady(text: string): void;
 }
 
+const NOBODY: StorageHandler = { onStored: () => undefined, onRows: () => undefined };
+
 export class JournaledStorage implements Storage, FeedHost, JournalListener, FlushHost, ReadGate {
   readonly #events: Events;
   readonly #feed: EngineFeed;
@@ -48,6 +57,7 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
   readonly #flusher: Flusher;
   /** Notified when opening succeeds or fails; null afterwards. */
   #opener: JournaledStorageOpener | null;
+  #trailer: Trailer | null = null;
   #appended = 0;
   #hasFailed = false;
   #closer: StorageHandler | null = null;
@@ -118,6 +128,17 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
     this.#appended++;
     if (value !== null) this.#stored?.add(key);
     this.#journal.append(key, value, durability, handler, tag);
+  }
+
+  setTrailer(trailer: Trailer): void {
+    this.#trailer = trailer;
+  }
+
+  onRoundFull(): void {
+    const row = this.#trailer?.takeRow() ?? null;
+    if (row === null) return;
+    this.#appended++;
+    this.#journal.append(row.key, row.value, "os", NOBODY, 0);
   }
 
   deleteRange(from: Bytes, to: Bytes, handler: StorageHandler, tag: number): void {

@@ -55,7 +55,7 @@ export class KeyEntry implements ByteKeyed {
   waiters: Waiter[] | null = null;
   /** True if `committed` must be written to the cache when the entry is no longer in use. */
   changed = false;
-  /** True if the committed record was copied from another member and no request has read it. Only its head is cached then. */
+  /** True if the entry was made to copy a record from another member. It is not cached, so that a copy evicts no client's keys. */
   isUnasked = false;
 
   constructor(key: Bytes, hash: number) {

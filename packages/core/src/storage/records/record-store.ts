@@ -11,9 +11,10 @@ import type { Durability, Storage, StorageError, StorageHandler } from "../../po
 import type { SlotRange } from "../../ring/placement.ts";
 import { sameRecord } from "../../version/reconcile.ts";
 import { isHeadOnly, isRecord } from "../../version/record.ts";
-import { isWithin, slotStart } from "../keyspace.ts";
+import { type KeySpace, isWithin, slotStart } from "../keyspace.ts";
 import { KeyEntry, type RecordHandler } from "./key-entry.ts";
 import { PendingAppend } from "./pending-append.ts";
+import { RangeReaders, type RangeWatch } from "./range-watch.ts";
 import { NO_WATCHER, type RecordWatcher } from "./record-watcher.ts";
 import { KEEPS_ALL, type Reducer } from "./reducer.ts";
 import { type RecordCacheLimits, SettledRecords } from "./settled-records.ts";
@@ -36,6 +37,7 @@ export class RecordStore implements StorageHandler {
    * Slot ranges whose removal is in flight. Reads of their keys must wait, because the storage may still return the old records.
    */
   readonly #removals = new Set<SlotRange>();
+  readonly #readers = new RangeReaders();
   readonly #appends: PendingAppend[] = [];
   readonly #freeTags: number[] = [];
   #sequence = 0;
@@ -149,6 +151,50 @@ export class RecordStore implements StorageHandler {
     return settled.loaded ? settled : null;
   }
 
+  /** Like `peek`, but null for a key that is only cached, whose record is the same as the storage's. */
+  inUse(key: Bytes): KeyEntry | null {
+    return this.#entries.get(key, keyHash(key));
+  }
+
+  /** The entries of a slot that have appends in flight. */
+  appendingIn(slot: number): readonly KeyEntry[] {
+    return this.#entriesOf({ first: slot, last: slot }).filter(({ pendingAppends }) => pendingAppends > 0);
+  }
+
+  /** Calls `ended` when all appends that are in flight now have completed. Any row that was read before is committed by then. */
+  afterAppends(ended: () => void): void {
+    this.#readers.after(this.#sequence, this.#pending, ended);
+  }
+
+  /** Begins to watch a range that is about to be read, for `withStored`. Each call needs a matching `unwatch`. */
+  watch(range: KeySpace): RangeWatch {
+    return this.#readers.watch(range, this.#removals.size > 0);
+  }
+
+  unwatch(watch: RangeWatch): void {
+    this.#readers.unwatch(watch);
+  }
+
+  /**
+   * Like `withEntry`, for a key that a read under `watch` has returned with the sound record `stored`, or has not returned (null).
+   * Saves the read of the key unless it has changed since. No client has asked for the key, so it is not cached afterwards.
+   */
+  withStored(key: Bytes, stored: Bytes | null, watch: RangeWatch, handler: RecordHandler, tag: number): void {
+    const hash = keyHash(key);
+    if (this.#entries.get(key, hash) !== null || !watch.isUnchanged(key)) {
+      this.withEntry(key, false, handler, tag);
+      return;
+    }
+    const entry = new KeyEntry(key, hash);
+    entry.loaded = true;
+    entry.isUnasked = true;
+    entry.latest = stored;
+    entry.committed = stored;
+    this.#entries.set(entry);
+    this.#show(entry, handler, tag);
+    this.#settle(entry);
+  }
+
   #begin(key: Bytes, hash: number, whole: boolean): KeyEntry {
     const entry = new KeyEntry(key, hash);
     this.#entries.set(entry);
@@ -194,7 +240,8 @@ export class RecordStore implements StorageHandler {
 
   /** Removes all records of `slots`, including those with reads or appends in flight. Calls `ended` when the removal is durable. */
   removeSlots(slots: SlotRange, ended: () => void): void {
-    this.#watcher.onRemoving?.(slots);
+    const onRemoved = this.#watcher.onRemoving?.(slots);
+    this.#readers.invalidate();
     this.#settled.forgetSlots(slots);
     for (const entry of this.#entriesOf(slots)) {
       // Callers waiting for this entry will see a key without a record.
@@ -205,7 +252,7 @@ export class RecordStore implements StorageHandler {
     this.#removals.add(slots);
     const onStored = (): void => {
       this.#removals.delete(slots);
-      this.#watcher.onRemoved?.(slots);
+      onRemoved?.();
       for (const entry of this.#entriesOf(slots)) if (entry.waiters !== null) this.#read(entry);
       ended();
     };
@@ -242,11 +289,13 @@ export class RecordStore implements StorageHandler {
       entry.corruption = 0;
     }
     this.#watcher.onAppended(entry.key, before, entry.committed);
+    this.#readers.onAppended(entry.key, sequence);
     // Pin the entry until the handler and all waiters have been served.
     entry.shown++;
     handler.onCommitted(userTag, durability);
     this.#serveWaiters(entry);
     this.release(entry);
+    this.#readers.release();
   }
 
   onRows(
@@ -294,20 +343,26 @@ export class RecordStore implements StorageHandler {
 
   #append(entry: KeyEntry, given: Bytes, asked: Durability, handler: RecordHandler, tag: number): void {
     const record = this.reducer.reduce(entry.key, given);
-    this.#watcher.onAppending(entry.key, record);
     const drops = record !== given;
     const isAboveCeiling = this.#coverClocks(record);
     const durability = drops || isAboveCeiling ? "fsync" : asked;
-    entry.latest = record;
-    const ticket = this.#ticket(entry, record, durability, handler, tag, drops);
-    this.#storage.append(entry.key, record, durability, this, ticket);
+    this.#appendRow(entry, record, durability, this.#ticket(entry, record, durability, handler, tag, drops));
   }
 
   #appendRemoval(entry: KeyEntry, durability: Durability, handler: RecordHandler, tag: number): void {
-    this.#watcher.onAppending(entry.key, null);
-    entry.latest = null;
-    const ticket = this.#ticket(entry, EMPTY_BYTES, durability, handler, tag, false);
-    this.#storage.append(entry.key, null, durability, this, ticket);
+    this.#appendRow(
+      entry,
+      null,
+      durability,
+      this.#ticket(entry, EMPTY_BYTES, durability, handler, tag, false),
+    );
+  }
+
+  #appendRow(entry: KeyEntry, record: Bytes | null, durability: Durability, ticket: number): void {
+    const before = entry.latest;
+    entry.latest = record;
+    this.#storage.append(entry.key, record, durability, this, ticket);
+    this.#watcher.onAppending(entry.key, before, record);
   }
 
   #ticket(

@@ -4,10 +4,10 @@ import type { SlotRange } from "../../ring/placement.ts";
 
 export interface RecordWatcher {
   /**
-   * Called right before `record` (null for a removal) is appended, in the same turn. Rows that the watcher appends here
-   * precede the record in the journal.
+   * Called right after a record was appended, before any other call of the storage. `before` is the key's previous latest record
+   * (whole or only a head), and `after` the appended one. Null stands for none.
    */
-  onAppending(storageKey: Bytes, record: Bytes | null): void;
+  onAppending(storageKey: Bytes, before: Bytes | null, after: Bytes | null): void;
   /**
    * Called when an append has completed. `before` and `after` are the previous and the new committed record: whole,
    * only a head, or null if absent. They are the same object if a newer append completed first.
@@ -18,10 +18,11 @@ export interface RecordWatcher {
    * record is then unknown.
    */
   onCorrupt(storageKey: Bytes): void;
-  /** Called right before all records of `slots` are removed, in the same turn. */
-  onRemoving?(slots: SlotRange): void;
-  /** Called when the removal of `slots` has completed. Records appended since `onRemoving` remain. */
-  onRemoved?(slots: SlotRange): void;
+  /**
+   * Called right before all records of `slots` are removed, in the same turn. The result is called when the removal has completed.
+   * Records appended meanwhile remain.
+   */
+  onRemoving?(slots: SlotRange): () => void;
 }
 
 export const NO_WATCHER: RecordWatcher = {

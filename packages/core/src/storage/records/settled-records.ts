@@ -81,7 +81,8 @@ export class SettledRecords implements EvictionHandler {
       return;
     }
     this.#values.remove(key, hash);
-    this.#heads.put(key, hash, committed === null ? EMPTY_BYTES : headOf(committed));
+    if (isUnasked) this.#heads.remove(key, hash);
+    else this.#heads.put(key, hash, committed === null ? EMPTY_BYTES : headOf(committed));
   }
 
   /** Evicts a key whose cached record can no longer be trusted. */

@@ -1,6 +1,7 @@
 /** KV.ADMIN EXCHANGES, HINTS, PARTITIONS and VERIFY, which report how consistent the replicas are. */
 import {
   SLOTS,
+  bucketStart,
   slotOfRecordKey,
   type Bytes,
   type MemberApi,
@@ -59,21 +60,29 @@ export function replyPartitions(
   replyAnswer(slot, "PARTITIONS", page);
 }
 
+/** The words are `[FIRST LAST] [CURSOR]`: a range of slots, and where in it to continue. */
 export function replyVerified(
   { frontend: { member }, namespace }: Session,
   slot: ReplySlot,
-  word: Bytes | null,
+  _word: Bytes | null,
+  words: readonly Bytes[],
 ): void {
-  const from = word === null ? null : bytesOfCursor(word);
-  if (word !== null && from === null) {
-    slot.error("ERR the cursor must be that of an earlier answer");
-    return;
+  const [first = 0, last = SLOTS - 1] =
+    words.length < 2 ? [] : words.slice(0, 2).map((word) => wholeNumber(word, 0, SLOTS - 1));
+  const cursor = words.length % 2 === 1 ? words.at(-1) : undefined;
+  const from = cursor === undefined ? bucketStart(first, 0, namespace) : bytesOfCursor(cursor);
+  if (words.length > 3 || !(first <= last))
+    slot.error(`ERR give a first and a last slot from 0 to ${SLOTS - 1}, a cursor, or both`);
+  else if (from === null) slot.error("ERR the cursor must be that of an earlier answer");
+  else {
+    const request = { namespace, from, untilSlot: last + 1, count: KEYS_OF_STRETCH, timeoutMs: STRETCH_MS };
+    slot.verify(member, request, (waiting, page) =>
+      replyAnswer(waiting, "VERIFY", verifiedOf(page, last + 1)),
+    );
   }
-  const request = { namespace, from, count: KEYS_OF_STRETCH, timeoutMs: STRETCH_MS };
-  slot.verify(member, request, (waiting, page) => replyAnswer(waiting, "VERIFY", verifiedOf(page)));
 }
 
-function verifiedOf({ differences, next, ...page }: VerifyPage): AdminAnswers["VERIFY"] {
+function verifiedOf({ differences, next, ...page }: VerifyPage, untilSlot: number): AdminAnswers["VERIFY"] {
   const { keys, compared, different, unasked } = page;
   return {
     keys,
@@ -83,7 +92,7 @@ function verifiedOf({ differences, next, ...page }: VerifyPage): AdminAnswers["V
       return { keyBase64: Buffer.from(key).toString("base64"), groups, missing, corrupt };
     }),
     unasked,
-    slots: next === null ? SLOTS : slotOfRecordKey(next),
+    slots: next === null ? untilSlot : slotOfRecordKey(next),
     cursor: next === null ? null : Buffer.from(next).toString("base64url"),
   };
 }

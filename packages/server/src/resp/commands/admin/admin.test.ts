@@ -285,8 +285,19 @@ test("a comparison goes on where an answer ended, and names keys byte for byte",
   expect(first).toEqual({ ...counts, differences: [told], unasked, slots: 0x2001, cursor });
   frontend.member.verifyPage = { ...frontend.member.verifyPage, differences: [], next: null };
   expect(await json(frontend, "VERIFY", cursor)).toMatchObject({ slots: 16_384, cursor: null });
-  expect(frontend.member.asked).toEqual(["verify 1 -", "verify 1 102001ff"]);
+  expect(await json(frontend, "VERIFY", "16", "31")).toMatchObject({ slots: 32, cursor: null });
+  await json(frontend, "VERIFY", "8192", "8200", cursor);
+  expect(frontend.member.asked).toEqual([
+    "verify 1 10000000000001 16384",
+    "verify 1 102001ff 16384",
+    "verify 1 10001000000001 32",
+    "verify 1 102001ff 8201",
+  ]);
   await expectConversation(frontend, [
+    [
+      ["kv.admin", "verify", "5", "4"],
+      "-ERR give a first and a last slot from 0 to 16383, a cursor, or both\r\n",
+    ],
     [["kv.admin", "verify", "!"], "-ERR the cursor must be that of an earlier answer\r\n"],
     [["kv.admin", "verify", "A".repeat(8_193)], "-ERR the cursor must be that of an earlier answer\r\n"],
   ]);

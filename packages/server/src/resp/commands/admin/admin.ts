@@ -159,7 +159,7 @@ const VERBS: ReadonlyMap<string, Verb> = new Map<string, Verb>([
   ],
   ["RESTART-SAFE", { word: "always", run: restartSafe }],
   ["PARTITIONS", { word: "maybe", run: replyPartitions }],
-  ["VERIFY", { word: "maybe", run: replyVerified }],
+  ["VERIFY", { word: "many", run: replyVerified }],
   [
     "BUDGET",
     { word: "many", run: ({ frontend }, slot, _word, words) => budget(frontend.member, slot, words) },

@@ -133,11 +133,11 @@ const region = z.object({
   bytes: number,
   oldestMs: number,
   delivered: number,
-  dropped: number,
 });
 
 const maintenance = z.object({
   slotsUnknown: number,
+  treeRecordsRead: number,
   exchangeEveryMs: number,
   /** The recovery, moves and handover that the member verifies partitions for, and the members that each waits for. */
   goals: list(
@@ -164,7 +164,6 @@ const hint = z.object({
   oldestMs: number,
   noted: number,
   delivered: number,
-  dropped: number,
   refused: number,
   /** Outcome of the latest delivery of hints. Empty until the first has ended. */
   lastCode: text,
@@ -358,7 +357,7 @@ export const ADMIN_ANSWERS = {
     differences: list(difference),
     /** Replicas that could not be asked, and why. */
     unasked: list(z.object({ member: number, code: text })),
-    /** Progress: the number of slots completed, out of 16,384. */
+    /** Progress: the first slot that is not completed. */
     slots: number,
     /** Cursor for the next call, valid at any member. Null when the comparison is complete. */
     cursor: text.nullable(),

@@ -1,6 +1,7 @@
 /**
  * The scrub reads all records slowly, in engine order, to find corruption while other replicas still hold good copies.
- * Corrupt records are rewritten from memory or fetched from other replicas.
+ * Corrupt records are rewritten from memory or fetched from other replicas. It also builds each slot's hash tree anew, because
+ * nothing else would notice stored sums that no longer match the records.
  *
  * It pauses after each page, so that a pass over all slots takes `scrubPassMs`. Its position is stored, so a member
  * that restarts every day still completes a pass.
@@ -14,24 +15,19 @@ import type { Timers } from "../control/timers.ts";
 import type { Events } from "../ports/events.ts";
 import type { Storage, StorageError, StorageHandler } from "../ports/storage.ts";
 import { SLOTS } from "../ring/slot.ts";
-import type { KeyEntry, RecordHandler } from "../storage/records/key-entry.ts";
-import {
-  hashOfRecordKey,
-  isRecordKey,
-  slotOfRecordKey,
-  slotStart,
-  successorOf,
-} from "../storage/keyspace.ts";
+import { hashOfRecordKey, slotOfRecordKey, slotStart } from "../storage/keyspace.ts";
 import type { RecordStore } from "../storage/records/record-store.ts";
 import type { HybridClock } from "../version/hlc.ts";
-import { isRecord } from "../version/record.ts";
-import type { RecordRepairer, Resumable } from "./record-merge.ts";
+import type { RecordRepairer } from "../replica/record-merge.ts";
+import { type HealHandler, healRecord } from "./heal-record.ts";
 import { SCRUB_KEY, decodeScrubPlace, encodeScrubPlace } from "./scrub-place.ts";
+import type { BuiltPage, TreeBuilder } from "./tree-builder.ts";
 
 export interface ScrubParts {
   readonly storage: Storage;
   readonly store: RecordStore;
   readonly repairer: RecordRepairer;
+  readonly builder: TreeBuilder;
   readonly timers: Timers;
   readonly clock: HybridClock;
   readonly limits: Limits;
@@ -54,8 +50,6 @@ export interface ScrubStatus {
   readonly unreadable: number;
 }
 
-const PAGE_ROWS = 256;
-const PAGE_BYTES = 1024 * 1024;
 /** Maximum delay before the first page, so that the scrub does not compete with the member's startup. */
 const START_MS = 60_000;
 /** Delay before retrying a page that could not be read. A page gets `TRIES` attempts. */
@@ -65,9 +59,6 @@ const TRIES = 3;
 const HEAL_AGAIN_MS = 10_000;
 /** The scrub pauses while this many corrupt records await repair. */
 const OPEN_MAX = 16;
-
-const PLACE_TAG = 0;
-const PAGE_TAG = 1;
 
 export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
   readonly #parts: ScrubParts;
@@ -90,7 +81,7 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
 
   /** Starts the scrub by loading its stored position. Does nothing if `scrubPassMs` is 0. */
   start(): void {
-    if (this.#parts.limits.scrubPassMs > 0) this.#parts.storage.get(SCRUB_KEY, this, PLACE_TAG);
+    if (this.#parts.limits.scrubPassMs > 0) this.#parts.storage.get(SCRUB_KEY, this, 0);
   }
 
   status(): ScrubStatus {
@@ -112,19 +103,12 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
   }
 
   onGranted(): void {
-    this.#parts.storage.range(this.#from, slotStart(SLOTS), PAGE_ROWS, PAGE_BYTES, this, PAGE_TAG);
+    this.#parts.builder.read(SLOTS, (page) => (page === null ? this.#onUnreadable() : this.#onPage(page)));
   }
 
-  onRows(
-    tag: number,
-    error: StorageError | null,
-    keys: readonly Bytes[],
-    values: readonly (Bytes | null)[],
-    more: boolean,
-  ): void {
-    if (tag === PLACE_TAG) this.#onPlace(error === null ? (values[0] ?? null) : null);
-    else if (error !== null) this.#onUnreadable();
-    else this.#onPage(keys, values, more);
+  /** Receives the stored position. */
+  onRows(_tag: number, error: StorageError | null, _keys: unknown, values: readonly (Bytes | null)[]): void {
+    this.#onPlace(error === null ? (values[0] ?? null) : null);
   }
 
   onStored(_tag: number, error: StorageError | null): void {
@@ -141,6 +125,7 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
     const place = stored === null ? null : decodeScrubPlace(stored);
     if (place !== null) {
       this.#from = place.from;
+      this.#parts.builder.seek(place.from);
       this.#endedMs = place.endedMs;
     }
     const { timers, limits } = this.#parts;
@@ -162,22 +147,16 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
     events.event("error", "scrub-unreadable", "the scrub cannot read some of a slot, and goes on behind it", {
       slot,
     });
-    this.#reach(slotStart(slot + 1));
+    this.#parts.builder.seek(slotStart(slot + 1));
+    this.#advance();
   }
 
-  #onPage(keys: readonly Bytes[], values: readonly (Bytes | null)[], more: boolean): void {
-    let bytes = 0;
-    for (const [i, key] of keys.entries()) {
-      const stored = values[i] ?? null;
-      if (stored === null || !isRecordKey(key)) continue;
-      this.#keys++;
-      bytes += stored.length;
-      if (!isRecord(stored)) this.#found(copyBytes(key));
-    }
+  #onPage({ rows, bytes, corrupt }: BuiltPage): void {
+    this.#keys += rows;
     this.#bytes += bytes;
     this.#parts.budget.charge("housekeeping", bytes);
-    const last = keys.at(-1);
-    this.#reach(more && last !== undefined ? successorOf(last) : slotStart(SLOTS));
+    for (const key of corrupt) this.#found(copyBytes(key));
+    this.#advance();
   }
 
   #found(key: Bytes): void {
@@ -189,14 +168,16 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
     new Finding(this.#parts, key, this).look();
   }
 
-  /** Advances the position to `next`, stores it, and schedules the next page. */
-  #reach(next: Bytes): void {
-    const { storage, timers, limits, clock } = this.#parts;
+  /** Stores the position that the builder has reached, and schedules the next page. */
+  #advance(): void {
+    const { storage, timers, limits, clock, builder } = this.#parts;
+    const next = builder.from;
     const share = (placeOf(next) - placeOf(this.#from)) / SLOTS;
     this.#tries = 0;
     this.#from = next;
     if (slotOfRecordKey(next) >= SLOTS) {
       this.#from = slotStart(0);
+      builder.seek(this.#from);
       this.#endedMs = Math.floor(clock.nowMs());
       this.#passes++;
     }
@@ -206,11 +187,10 @@ export class Scrub extends Timer implements StorageHandler, BudgetWaiter {
 }
 
 /** Tracks a record that failed its checksum, until it is repaired or lost for good. */
-class Finding extends Timer implements RecordHandler, Resumable {
+class Finding extends Timer implements HealHandler {
   readonly #parts: ScrubParts;
   readonly #key: Bytes;
   readonly #scrub: Scrub;
-  #isRepairing = false;
 
   constructor(parts: ScrubParts, key: Bytes, scrub: Scrub) {
     super();
@@ -220,22 +200,10 @@ class Finding extends Timer implements RecordHandler, Resumable {
   }
 
   look(): void {
-    this.#parts.store.withEntry(this.#key, true, this, 0, true);
+    healRecord(this.#parts, this.#key, this);
   }
 
-  /**
-   * Repairs the record from peers, or rewrites it if memory still has a sound copy. A rewrite forgets no dot, so the
-   * actor id stays.
-   */
-  onEntry(_tag: number, entry: KeyEntry): void {
-    if (entry.corrupt) {
-      this.#isRepairing = true;
-      this.#parts.repairer.repair(entry, this);
-    } else if (this.#isRepairing || entry.latest === null || entry.pendingAppends > 0) this.#scrub.closed();
-    else this.#parts.store.put(entry, entry.latest, "fsync", this, 0);
-  }
-
-  onCommitted(): void {
+  onHealed(): void {
     this.#scrub.closed();
   }
 

@@ -1,0 +1,26 @@
+import { expect, test } from "vitest";
+import { recordKey, slotStart } from "../keyspace.ts";
+import { RangeReaders } from "./range-watch.ts";
+
+const keyAt = (slot: number, name = 0) => recordKey(slot, 1, Uint8Array.of(name >> 8, name));
+
+test("a read waits for the appends that were in flight, in any order, and for no later one", () => {
+  const readers = new RangeReaders();
+  let ended = 0;
+  readers.after(2, 2, () => ended++);
+  const seen = [2, 3, 1].map((sequence) => {
+    readers.onAppended(keyAt(1), sequence);
+    readers.release();
+    return ended;
+  });
+  expect(seen).toEqual([0, 0, 1]);
+});
+
+test("a watch vouches only for unchanged keys of its range, and for none when too many have changed", () => {
+  const readers = new RangeReaders();
+  const watch = readers.watch({ from: slotStart(5), to: slotStart(7) });
+  readers.onAppended(keyAt(5), 1);
+  expect([4, 5, 6, 7].map((slot) => watch.isUnchanged(keyAt(slot)))).toEqual([false, false, true, false]);
+  for (let name = 1; name <= 4_096; name++) readers.onAppended(keyAt(5, name), 1);
+  expect(watch.isUnchanged(keyAt(6))).toBe(false);
+});

@@ -1,0 +1,304 @@
+/**
+ * Tests that restarts, repairs, copies and backlogs cost what has changed and not what is stored (ADRs 63 to 65). The limits are the
+ * defaults, and all costs are counts, bytes or virtual time. A hash tag puts many keys into one slot, as in a large cluster.
+ */
+import { DEFAULT_LIMITS, type Limits, type MemberStatus } from "@kvorum/core";
+import { checkConvergence } from "../checkers/convergence.ts";
+import { patch } from "../mutants/mutant.ts";
+import { replicasOfSlot } from "../phases/keys.ts";
+import { CALM_NETWORK, type Manner, Script } from "../storms/script.ts";
+import type { CoreCode } from "../world/core-code.ts";
+import type { WorldOptions } from "../world/options.ts";
+import { testPlanted } from "./planted.fixture.ts";
+
+/** With this limit every request counts as slow, so the background budget stays at its floor. */
+const BUSY = { backgroundP99Ms: 0.01 };
+const NEVER_MS = 1e9;
+
+class Bench {
+  readonly script: Script;
+  /** Descriptions of the bounds that were broken. */
+  readonly problems: string[] = [];
+
+  constructor(code: CoreCode, limits: Partial<Limits> = {}, change: Partial<WorldOptions> = {}) {
+    const options = {
+      replicas: 3,
+      partitions: 16,
+      segmentBytes: 4_000_000,
+      limits: { ...DEFAULT_LIMITS, ...limits },
+      ...change,
+    };
+    this.script = new Script({ members: change.members ?? 3, code, change: options });
+    this.script.form();
+  }
+
+  get world() {
+    return this.script.world;
+  }
+
+  /** Writes the keys with the numbers from 0 to `count` through member 1, `perMs` in each millisecond, without waiting for answers. */
+  write(count: number, nameOf: (i: number) => string, perMs = 50, manner: Manner = {}): void {
+    for (let i = 0; i < count; i++) {
+      this.script.put(1, nameOf(i), { valueBytes: 256, ...manner });
+      if ((i + 1) % Math.ceil(perMs) === 0) this.world.pass(Math.ceil(perMs) / perMs);
+    }
+  }
+
+  status(member: number): MemberStatus | undefined {
+    return this.world.member(member).process?.api?.status();
+  }
+
+  /** The total of a counter of exchanges, over all members that run. */
+  exchanged(counter: "bytes" | "repaired" | "different"): number {
+    const all = this.world.ids.flatMap((id) => this.status(id)?.maintenance.exchanges ?? []);
+    return all.reduce((sum, each) => sum + each[counter], 0);
+  }
+
+  /** Returns the ms until `isSo`, or Infinity after 20 s. */
+  time(isSo: () => boolean): number {
+    const { scheduler } = this.world;
+    const startUs = scheduler.nowUs;
+    return this.world.passUntil(20_000, isSo) ? (scheduler.nowUs - startUs) / 1000 : Infinity;
+  }
+
+  loseDisk(member: number): void {
+    const machine = this.world.member(member);
+    machine.kill();
+    machine.disk.lose();
+    machine.bootWhatIsThere();
+  }
+
+  atMost(what: string, found: number, most: number): void {
+    if (!(found <= most)) this.problems.push(`${what}: ${found}, and at most ${most} are allowed`);
+  }
+
+  /** Waits for `ms`, and returns all problems, including replicas that differ and sums that the scrub has found wrong. */
+  end(ms = 0): string[] {
+    const { world } = this;
+    world.pass(ms);
+    this.atMost("slots with wrong sums", this.script.reported("sums-wrong"), 0);
+    const disks = new Map(world.ids.map((id) => [id, world.member(id).disk.rows()]));
+    return [
+      ...this.problems,
+      ...checkConvergence(disks, replicasOfSlot(world))
+        .map(({ text }) => text)
+        .slice(0, 3),
+    ];
+  }
+}
+
+/** Member 1 is killed or loses its power in the middle of writes and checkpoints. */
+function restart(code: CoreCode): string[] {
+  const bench = new Bench(code, { treeLogBytes: 1, scrubPassMs: 1_000, exchangeEveryMs: 500 });
+  const first = bench.world.member(1);
+  for (let round = 0; round < 6; round++) {
+    bench.write(300 + 7 * round, (i) => `{tag-${i % 2}}${i}`, 10, {
+      durability: round % 3 === 0 ? "os" : "fsync",
+    });
+    if (round % 2 === 0) first.kill();
+    else first.powerCut();
+    first.boot();
+    bench.script.whole();
+    bench.atMost("records read at a start", bench.status(1)?.maintenance.treeRecordsRead ?? NaN, 0);
+    bench.world.pass(2_500);
+  }
+  return bench.end();
+}
+
+/** One key is missing from a slot whose leaves would be as full as those of 2.5 million keys, if it had not been deepened. */
+function oneDifference(code: CoreCode): string[] {
+  const bench = new Bench(code, { leafKeysMax: 16, hintsMax: 0, exchangeEveryMs: 1_000 });
+  bench.write(10_000, (i) => `{tag}${i}`, 50, { valueBytes: 16, replicas: 3 });
+  bench.world.pass(5_000);
+  bench.world.member(3).kill();
+  bench.script.ok(bench.script.put(1, "{tag}missing"));
+  const [bytes, repaired] = [bench.exchanged("bytes"), bench.exchanged("repaired")];
+  bench.world.member(3).boot();
+  bench.time(() => bench.exchanged("repaired") > repaired);
+  // The sums of a partition's 1,024 slots take 24 kB. One leaf of an undeepened tree takes 5 kB more.
+  bench.atMost("bytes to find one key", bench.exchanged("bytes") - bytes, 27_500);
+  return bench.end(100);
+}
+
+/** Member 3 gets each write some milliseconds after the others, and no write is lost. */
+function writesInFlight(code: CoreCode): string[] {
+  const bench = new Bench(code, { leafKeysMax: 4, exchangeEveryMs: 100 });
+  bench.write(4_000, (i) => `{tag}${i}`, 50, { replicas: 3 });
+  bench.world.pass(3_000);
+  bench.world.network.slow(1, 3, 100);
+  bench.write(3_000, (i) => `{tag}${i}`, 1);
+  bench.atMost("keys that seemed to differ", bench.exchanged("different"), 60);
+  return bench.end(1_000);
+}
+
+/** Member 3 recovers while clients overwrite the keys that it copies, and keep the budget at its floor. */
+function lostDisk(code: CoreCode): string[] {
+  const bench = new Bench(code, { ...BUSY, scrubPassMs: 8_000 });
+  const nameOf = (i: number): string => `{tag-${i % 4}}${(7 * i) % 12_000}`;
+  bench.write(12_000, nameOf, 20, { valueBytes: 1_000 });
+  bench.world.pass(1_000);
+  bench.loseDisk(3);
+  let ms = 0;
+  for (; ms < 10_000 && !bench.world.isWhole(bench.world.ids); ms += 20)
+    bench.write(40, (i) => nameOf(2 * ms + i), 2);
+  bench.atMost("ms to recover 13 MB", ms, 1_500);
+  return bench.end(25_000);
+}
+
+/** The copy is interrupted by a crash of `crashing`, and goes on with what is still missing. */
+function interruptedCopy(code: CoreCode, crashing: readonly number[]): string[] {
+  const bench = new Bench(code, { backgroundBytesMax: 1_000_000, exchangeEveryMs: NEVER_MS });
+  const goal = () => bench.status(3)?.maintenance.goals[0];
+  bench.write(8_000, (i) => `key-${i}`, 50, { replicas: 3 });
+  bench.world.pass(1_000);
+  bench.loseDisk(3);
+  bench.time(() => (goal()?.keys ?? 0) > 6_000);
+  const inSync = (): number =>
+    Math.max(...(bench.status(3)?.maintenance.exchanges ?? []).map((each) => each.inSync));
+  const before = crashing.includes(3) ? 0 : bench.exchanged("bytes");
+  for (const id of crashing) bench.world.member(id).kill();
+  bench.world.pass(1_000);
+  if (!crashing.includes(3)) bench.atMost("partitions without a proof after the failure", 16 - inSync(), 6);
+  for (const id of crashing) bench.world.member(id).boot();
+  bench.script.whole();
+  bench.atMost(
+    "bytes of the 2.7 MB that are sent after the crash",
+    bench.exchanged("bytes") - before,
+    1_100_000,
+  );
+  return bench.end();
+}
+
+/** Member 3 has missed far more keys than the others keep in memory. */
+function catchUp(code: CoreCode): string[] {
+  const bench = new Bench(code, { hintWindowMax: 2_048, exchangeEveryMs: 200 });
+  const hinted = (counter: "references" | "delivered"): number =>
+    [1, 2].reduce((sum, id) => sum + (bench.status(id)?.hints[counter] ?? 0), 0);
+  bench.world.member(3).kill();
+  bench.write(12_000, (i) => `key-${i}`, 50, { valueBytes: 16 });
+  bench.world.pass(6_000);
+  const repaired = bench.exchanged("repaired");
+  bench.world.member(3).boot();
+  bench.atMost(
+    "ms to deliver 12,000 keys",
+    bench.time(() => hinted("references") === 0),
+    4_000,
+  );
+  bench.atMost(
+    "times that a key was sent",
+    (hinted("delivered") + bench.exchanged("repaired") - repaired) / 12_000,
+    1.05,
+  );
+  return bench.end(1_000);
+}
+
+function regions(code: CoreCode, limits: Partial<Limits>): { bench: Bench; owed: () => number } {
+  const change = { members: 6, regions: 2, network: { ...CALM_NETWORK, farUs: 40_000 } };
+  const bench = new Bench(code, { ...limits, regionExchangeEveryMs: NEVER_MS }, change);
+  return {
+    bench,
+    owed: () => [1, 2, 3].reduce((sum, id) => sum + (bench.status(id)?.maintenance.regions[0]?.keys ?? 0), 0),
+  };
+}
+
+function busyRegion(code: CoreCode): string[] {
+  const { bench, owed } = regions(code, BUSY);
+  bench.write(10_000, (i) => `key-${i}`, 15);
+  bench.atMost("keys owed at 15,000 writes a second", owed(), 3_000);
+  return bench.end(2_000);
+}
+
+function regionOutage(code: CoreCode): string[] {
+  const { bench, owed } = regions(code, { regionWindowMax: 16_384 });
+  const { world } = bench;
+  for (const a of [1, 2, 3]) for (const b of [4, 5, 6]) world.cut(a, b);
+  bench.write(30_000, (i) => `key-${i}`, 50, { valueBytes: 16 });
+  world.pass(6_000);
+  world.healWays(world.ids);
+  bench.time(() => owed() < 20_000);
+  bench.atMost(
+    "ms to deliver 20,000 keys",
+    bench.time(() => owed() === 0),
+    1_000,
+  );
+  return bench.end(1_000);
+}
+
+testPlanted([
+  {
+    bug: "stored trees are not loaded",
+    patches: [
+      patch("hashtree/hash-trees.js", "this.#disk.load(stored);", "this.#disk.load(stored.slice(1));"),
+    ],
+    run: restart,
+  },
+  {
+    bug: "a snapshot hides the changes that are in flight",
+    patches: [patch("hashtree/tree-store.js", "trees.pending[slot] !== 0", "false")],
+    run: restart,
+  },
+  {
+    bug: "leaves do not grow with the data",
+    patches: [patch("hashtree/hash-trees.js", "depth < DEPTH_MAX &&", "false &&")],
+    run: oneDifference,
+  },
+  {
+    bug: "a leaf is read at the first sight of a difference",
+    patches: [patch("antientropy/exchange.js", "differing.length > 0 &&", "false &&")],
+    run: writesInFlight,
+  },
+  {
+    bug: "a page is merged into what was read before a client's write",
+    patches: [patch("storage/records/record-store.js", " || !watch.isUnchanged(key)", "")],
+    run: lostDisk,
+  },
+  {
+    bug: "recovery has no floor",
+    patches: [patch("antientropy/shared-partitions.js", '? "recovery"', '? "exchange"')],
+    run: lostDisk,
+  },
+  {
+    bug: "partitions are reported when the whole exchange has ended",
+    patches: [
+      patch(
+        "antientropy/exchange.js",
+        "if (this.#inSync.length > 0)",
+        'if (this.#inSync.length > 0 && this.#open.size === 0 && this.#code === "OK")',
+      ),
+    ],
+    run: (code) => interruptedCopy(code, [1, 2]),
+  },
+  {
+    bug: "a copy starts over",
+    patches: [
+      patch(
+        "antientropy/exchange.js",
+        "return !sameSum(own, theirs);",
+        "return !sameSum(own, theirs) || !isZero(own);",
+      ),
+      patch("antientropy/exchange.js", "isZero(own) || isZero(theirs.sum)", "true"),
+      patch("antientropy/range-sync.js", "theirs.size === 0 ||", "true ||"),
+    ],
+    run: (code) => interruptedCopy(code, [3]),
+  },
+  {
+    bug: "references on disk are not read back",
+    patches: [patch("hints/backlog.js", "if (this.#isReading ||", "if (true ||")],
+    run: catchUp,
+  },
+  {
+    bug: "exchanges go on while a member catches up",
+    patches: [patch("hints/backlog.js", "> CATCHING_UP_KEYS", "> Infinity")],
+    run: catchUp,
+  },
+  {
+    bug: "new writes wait for the budget to cross",
+    patches: [patch("hints/region-backlog.js", "sendsFresh: true", "sendsFresh: false")],
+    run: busyRegion,
+  },
+  {
+    bug: "one page at a time crosses",
+    patches: [patch("hints/hint-sender.js", "old: 8", "old: 1")],
+    run: regionOutage,
+  },
+]);
