@@ -25,7 +25,8 @@ import { refusals } from "./observability/refusals.ts";
 import { RELEASE } from "./release.ts";
 import { StartRefusal } from "./start-refusal.ts";
 import { openStorage, type OpenedStorage } from "./storage/open-storage.ts";
-import { engineFilesMax } from "./storage/open-files.ts";
+import { engineSizesOf, memoryWarning } from "./config/memory.ts";
+import { engineFilesMax, openFilesWarning } from "./storage/open-files.ts";
 import { SpaceReclaimer } from "./storage/space-reclaimer.ts";
 import { NameLookup } from "./transport/name-lookup.ts";
 import { TcpTransport } from "./transport/tcp-transport.ts";
@@ -86,6 +87,7 @@ async function open(config: MemberConfig, log: Log, turn: Turn): Promise<OpenedS
     memberId: config.self,
     createdBy: `kvorum ${RELEASE}`,
     events: log,
+    sizes: engineSizesOf(config.memoryBytes),
     onInput: () => turn.arm(),
   });
   if (opened.kind === "refused") throw new StartRefusal(opened.code, opened.text);
@@ -144,7 +146,7 @@ async function assemble(parts: StartParts): Promise<RunningMember> {
   });
   member = booted;
   transport.attach(booted);
-  const space = reclaimerOf(booted, opened, log);
+  const space = reclaimerOf(booted, opened, log, config);
   const shared = { config, credentials, log, turn, disk, space, engine: opened.engine };
   const frontends = new Frontends({ ...shared, member: booted, carried: () => transport.carried() });
   const leave = (): Promise<void> =>
@@ -159,7 +161,6 @@ async function assemble(parts: StartParts): Promise<RunningMember> {
   const missing = (): string[] => readiness(booted, "traffic").missing.map(({ text }) => text);
   const stop = async (): Promise<void> => {
     await leave();
-    booted.hashTrees.save();
     await opened.close();
   };
   try {
@@ -179,12 +180,20 @@ async function assemble(parts: StartParts): Promise<RunningMember> {
   return { missing, stop, callAt: (peer, address) => transport.callAt(peer, address) };
 }
 
-function reclaimerOf(member: Member, { engine }: OpenedStorage, events: Log): SpaceReclaimer {
+function reclaimerOf(
+  member: Member,
+  { engine }: OpenedStorage,
+  events: Log,
+  { memoryBytes }: MemberConfig,
+): SpaceReclaimer {
   return new SpaceReclaimer({
     engine,
     events,
-    filesMax: engineFilesMax(),
-    recordBytes: (slots) => member.hashTrees.counts.bytesOf(slots),
+    warnings: async (engineBytes) => ({
+      "open-files-low": openFilesWarning(engineBytes, engineFilesMax()),
+      "memory-low": memoryWarning(await engine.indexBytes(), engineSizesOf(memoryBytes).indexBytesMax),
+    }),
+    recordBytes: (slots) => member.slotCounts.bytesOf(slots),
     otherBytes: () => {
       const { hints, conflicts, maintenance } = member.status();
       return maintenance.regions.reduce((sum, { bytes }) => sum + bytes, hints.bytes + conflicts.bytes);

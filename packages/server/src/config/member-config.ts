@@ -9,6 +9,8 @@ export interface MemberConfig {
   readonly self: MemberId;
   readonly topology: Topology;
   readonly limits: Limits;
+  /** The memory that the member may use, including the page cache. The caches in `limits` follow from it. */
+  readonly memoryBytes: number;
   readonly clients: ClientLimits;
   /** Whether `FLUSHALL` and `FLUSHDB`, which delete every key, are allowed. */
   readonly allowFlush: boolean;

@@ -308,8 +308,6 @@ describe("every limit holds at its bounds and not beyond", () => {
     ["maxClockDriftMs", DEFAULT_LIMITS.clockReserveMs + 1, 3_600_000],
     ["diskStallMs", 500, 3_600_000],
     ["diskReserveBytes", 0, 2 ** 50],
-    ["valueCacheBytesMax", 1024 * 1024, 64 * 1024 * 1024 * 1024],
-    ["contextCacheEntriesMax", 1000, 10_000_000],
     ["hintsTotalMax", 1_000, 100_000_000],
   ];
 
@@ -323,6 +321,11 @@ describe("every limit holds at its bounds and not beyond", () => {
       `kvorum.yaml:7: limits.${name}: must be at most ${max}, not ${max + 1}`,
     ]);
     expect(mistakes(given(min + 0.5))[0]).toContain("must be a whole number");
+  });
+
+  test("the caches follow from memoryBytes", () => {
+    expect(parse(`${whole}memoryBytes: ${2 ** 34}\n`).limits.valueCacheBytesMax).toBe(2 ** 30);
+    expect(mistakes(`${whole}memoryBytes: 16\n`)[0]).toContain("memoryBytes: must be at least 536870912");
   });
 
   test("FLUSHALL is allowed by a plain yes only", () => {

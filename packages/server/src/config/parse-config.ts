@@ -8,6 +8,7 @@ import {
   type Address,
   type Topology,
 } from "@kvorum/core";
+import { cacheLimitsOf } from "./memory.ts";
 import { limitProblems, respLimits } from "./limits.ts";
 import { shapeProblems } from "./issue-text.ts";
 import { listenersOf, uncallable } from "./listeners.ts";
@@ -167,7 +168,12 @@ function compose(
   const dir = input.dir ?? (shape.dir === undefined ? null : resolve(input.baseDir, shape.dir));
   if (dir === null)
     problems.push({ path: "dir", line: null, text: "is missing; give it here or as --dir DIR" });
-  const limits = checkLimits({ ...DEFAULT_LIMITS, fallbacksMax: shape.fallbacksMax, ...shape.limits });
+  const limits = checkLimits({
+    ...DEFAULT_LIMITS,
+    ...cacheLimitsOf(shape.memoryBytes),
+    fallbacksMax: shape.fallbacksMax,
+    ...shape.limits,
+  });
   const { clients, allowFlush, compressRegions } = shape;
   if (shape.join !== undefined && shape.members.length > 1)
     problems.push(problemAt(["join"], LISTS_ITSELF_ALONE, lineOf));
@@ -183,6 +189,7 @@ function compose(
     self: self.id,
     topology,
     limits,
+    memoryBytes: shape.memoryBytes,
     clients,
     allowFlush,
     compressRegions,

@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { CONFLICT_POLICIES, DEFAULT_LIMITS, VALUE_BYTES_CEILING, type Limits } from "@kvorum/core";
 import { DEFAULT_CLIENT_LIMITS, type ClientLimits } from "./limits.ts";
+import { MEMORY_BYTES } from "./memory.ts";
 import { parseAddress } from "./address.ts";
 
 const mebibyte = 1024 * 1024;
@@ -46,13 +47,11 @@ const limits = z.strictObject({
   maxClockDriftMs: limit("maxClockDriftMs", DEFAULT_LIMITS.clockReserveMs + 1, 3_600_000),
   diskStallMs: limit("diskStallMs", 500, 3_600_000),
   diskReserveBytes: limit("diskReserveBytes", 0, 2 ** 50),
-  valueCacheBytesMax: limit("valueCacheBytesMax", mebibyte, 65_536 * mebibyte),
-  contextCacheEntriesMax: limit("contextCacheEntriesMax", 1000, 10_000_000),
   backgroundOpsMax: limit("backgroundOpsMax", 1, 1_000_000),
   backgroundBytesMax: limit("backgroundBytesMax", 65_536, 65_536 * mebibyte),
   backgroundP99Ms: limit("backgroundP99Ms", 1, DEFAULT_LIMITS.timeoutMsMax),
   backgroundLateMs: limit("backgroundLateMs", 1, DEFAULT_LIMITS.timeoutMsMax),
-  treeWriteEveryMs: limit("treeWriteEveryMs", 1_000, 86_400_000),
+  recoveryBytesMin: limit("recoveryBytesMin", 65_536, 65_536 * mebibyte),
   exchangeEveryMs: limit("exchangeEveryMs", 1_000, 86_400_000),
   regionExchangeEveryMs: limit("regionExchangeEveryMs", 1_000, 86_400_000),
   scrubPassMs: limit("scrubPassMs", 0, 366 * 24 * 3600 * 1000),
@@ -108,6 +107,7 @@ export const configSchema = z.strictObject({
       key: z.string().min(1).optional(),
     })
     .optional(),
+  memoryBytes: z.int().min(MEMORY_BYTES.min).max(MEMORY_BYTES.max).default(MEMORY_BYTES.default),
   limits: limits.prefault({}),
   clients: clients.prefault({}),
   allowFlush: z.boolean().default(false),

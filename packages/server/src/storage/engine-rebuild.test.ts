@@ -1,14 +1,23 @@
-import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  readdirSync,
+  renameSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { corruptBlock } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import type { Bytes, EngineError } from "@kvorum/core";
+import { appendRecord, filesNamedIn } from "./engine-files.ts";
 import { noteCorruption, rebuildIfCorrupt } from "./engine-rebuild.ts";
 import { doubtAbout } from "./own-place.ts";
 import { RocksEngine, openRocksEngine } from "./rocks-engine.ts";
 import { temporaryDirectory } from "./temporary-directory.fixture.ts";
 
-const ROWS = 20_000;
+const ROWS = 16_384;
 const events = { event: () => undefined, fatal: () => undefined };
 
 async function openEngine(dir: string): Promise<RocksEngine> {
@@ -41,6 +50,25 @@ function countRows(engine: RocksEngine): Promise<Found> {
   });
 }
 
+function readRows(engine: RocksEngine): Promise<(readonly [Bytes, Bytes])[]> {
+  return new Promise((resolve) => {
+    const onRows = (
+      _tag: number,
+      _error: unknown,
+      keys: readonly Bytes[],
+      values: readonly (Bytes | null)[],
+    ): void => resolve(keys.map((key, i) => [key, values[i] ?? new Uint8Array()]));
+    engine.range(
+      Uint8Array.of(0),
+      Uint8Array.of(0xff),
+      2 * ROWS,
+      2 ** 30,
+      { onEngine: () => undefined, onRows },
+      0,
+    );
+  });
+}
+
 /** Creates a data directory whose engine has hit a corrupt block and is marked for a rebuild. */
 async function corrupt(): Promise<string> {
   const dir = temporaryDirectory();
@@ -67,9 +95,80 @@ test("a corrupt block leaves the engine at the next start, with the few rows aro
   expect(rows).toBeGreaterThan(ROWS - 200);
   expect(rows).toBeLessThan(ROWS);
   await engine.close();
-  expect(doubtAbout(dir)?.text).toBe("its storage engine had corrupt blocks");
+  const { text, onlyIn = [] } = doubtAbout(dir) ?? {};
+  expect(text).toBe("its storage engine had corrupt blocks");
+  // Each row is in a slot of its own.
+  expect(onlyIn.map(({ first, last }) => last - first + 1 - (ROWS - rows) <= 2)).toEqual([true]);
   expect(readdirSync(dir).toSorted()).toEqual(["engine", "place"]);
 });
+
+test("only the corrupt files are rewritten, and nothing that they had replaced or deleted comes back", async () => {
+  const dir = temporaryDirectory();
+  const path = join(dir, "engine");
+  const write = async (rows: readonly number[], valueOf: (row: number) => Bytes | null): Promise<void> => {
+    const engine = await openEngine(dir);
+    await ended((handler) => engine.write(rows.map(keyOf), rows.map(valueOf), handler, 0));
+    await ended((handler) => engine.flush(handler, 0));
+    await engine.close();
+  };
+  const tables = () =>
+    readdirSync(path).flatMap((name) => (name.endsWith(".sst") ? [statSync(join(path, name))] : []));
+  const all = Array.from({ length: ROWS }, (_, row) => row);
+  await write(all, () => Uint8Array.of(1));
+  const [sound] = tables();
+  // Two more files are corrupt, and only one of them has been noticed. They overlap each other and the sound one.
+  await write(all.slice(2_000, 12_000), (row) => (row % 2 === 0 ? null : new Uint8Array(200).fill(2)));
+  corruptBlock(path, 0.2);
+  await write(all.slice(10_000, 16_000), () => new Uint8Array(300).fill(3));
+  corruptBlock(path, 0.25);
+  const failing = await openEngine(dir);
+  await readRows(failing);
+  await failing.close();
+  expect(await rebuildIfCorrupt(dir, events)).toBeNull();
+  expect(tables().map(({ ino }) => ino)).toContain(sound?.ino);
+  const engine = await openEngine(dir);
+  const found = new Map(
+    (await readRows(engine)).map(([key, value]) => [256 * (key[1] ?? 0) + (key[2] ?? 0), value[0]]),
+  );
+  await engine.close();
+  const expected = (row: number) =>
+    row < 2_000 || row >= 16_000 ? 1 : row >= 10_000 ? 3 : row % 2 === 0 ? undefined : 2;
+  const lost = all.filter((row) => found.get(row) !== expected(row));
+  const { onlyIn = [] } = doubtAbout(dir) ?? {};
+  expect(onlyIn).toHaveLength(2);
+  expect(lost.length).toBeLessThan(200);
+  expect(
+    lost.filter((row) => found.has(row) || !onlyIn.some(({ first, last }) => first <= row && row <= last)),
+  ).toEqual([]);
+});
+
+test("a corrupt file that no message names is found", async () => {
+  const dir = await corrupt();
+  writeFileSync(join(dir, "engine-corrupt"), "bad block contents");
+  expect(await rebuildIfCorrupt(dir, events)).toBeNull();
+  const engine = await openEngine(dir);
+  expect((await countRows(engine)).rows).toBeGreaterThan(ROWS - 200);
+  await engine.close();
+});
+
+test.each([3, 7, 8, 10])(
+  "the edit of a MANIFEST with %d bytes left in its block is read by RocksDB",
+  async (room) => {
+    const dir = await corrupt();
+    const manifest = join(dir, "engine", readFileSync(join(dir, "engine", "CURRENT"), "latin1").trim());
+    const left = (): number => 32_768 - statSync(manifest).size;
+    // Fill the block with edits that RocksDB ignores: a tag with bit 13 set, and a string.
+    const fill = (length: number): void =>
+      appendRecord(manifest, [0xe4, 0x40, length, ...new Array<number>(length).fill(0)]);
+    while (left() > room + 120) fill(50);
+    fill(left() - room - 10);
+    // The edit that deletes the only file, which is in level 0.
+    appendRecord(manifest, [6, 0, ...filesNamedIn(readdirSync(join(dir, "engine")).join())]);
+    const engine = await openEngine(dir);
+    expect(await countRows(engine)).toEqual({ error: null, rows: 0 });
+    await engine.close();
+  },
+);
 
 test("a rebuild that was cut short is begun anew, or goes on when the copy is whole", async () => {
   const dir = await corrupt();

@@ -1,21 +1,34 @@
 /**
- * Rebuilds an engine with corrupt blocks. RocksDB refuses all writes once a compaction meets such a block, also after
- * a restart. So the next start copies all readable rows into a new database. The member recovers the rest from other
- * replicas.
+ * Removes corrupt blocks from an engine. RocksDB refuses all writes once a compaction meets such a block, also after a restart. So
+ * the next start makes a new database of hard links to the sound files, and writes into it what is readable of the corrupt ones.
+ * That takes the space of those files, and a read of their key ranges. The member recovers the rest from other replicas.
  *
- *   DIR/engine-corrupt    a corrupt block was found; RocksDB's message
- *   DIR/engine.new        the copy, until it is complete
- *   DIR/engine.old        the corrupt engine, after the copy took its place
+ *   DIR/engine-corrupt    a corrupt block was found; RocksDB's message for each file
+ *   DIR/engine.new        the new database, until it is complete
+ *   DIR/engine.old        the corrupt engine, after the new one took its place
  *
- * An interrupted rebuild starts over, or continues when only the copy is left.
+ * An interrupted rebuild starts over, or continues when only the new database is left.
  */
-import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { appendFileSync, existsSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { type Bytes, type Events, freshStart } from "@kvorum/core";
+import {
+  type Bytes,
+  type Events,
+  SLOTS,
+  type SlotRange,
+  bytesEqual,
+  compareBytes,
+  freshStart,
+  slotOfRecordKey,
+  slotStart,
+  successorOf,
+  treeSpace,
+} from "@kvorum/core";
 import type RocksDB from "rocksdb-native";
+import { type KeyRange, filesNamedIn, linkWithout } from "./engine-files.ts";
 import { type EngineRefusal, openRefusal } from "./engine-refusal.ts";
 import { noteLoss, syncDirectory } from "./own-place.ts";
-import { errorOf } from "./rocks-engine.ts";
+import { errorOf, isCorruption } from "./rocks-engine.ts";
 import { loadRocksLibrary } from "./rocks-library.ts";
 import { readPage } from "./rocks-page.ts";
 
@@ -25,6 +38,7 @@ const BYTES_MAX = 4 * 1024 * 1024;
 /** Length of the key prefix (key space, slot and hash) that is searched to find the next readable key after a corrupt block. */
 const PREFIX_BYTES = 5;
 const END = 256 ** PREFIX_BYTES;
+const ALL_KEYS: KeyRange = { from: Uint8Array.of(0), to: new Uint8Array(PREFIX_BYTES + 1).fill(0xff) };
 
 /** Names of the files and directories that a rebuild creates in the data directory. */
 export const REBUILD_FILES: readonly string[] = [CORRUPTION_FILE, "engine.new", "engine.old"];
@@ -32,7 +46,9 @@ export const REBUILD_FILES: readonly string[] = [CORRUPTION_FILE, "engine.new", 
 /** Records that a corrupt block was found, so that the next start rebuilds the engine. */
 export function noteCorruption(dir: string, text: string): void {
   const path = join(dir, CORRUPTION_FILE);
-  if (!existsSync(path)) writeFileSync(path, `${text}\n`, { mode: 0o600 });
+  const known = existsSync(path) ? filesNamedIn(readFileSync(path, "utf8")) : null;
+  if (known === null || filesNamedIn(text).some((number) => !known.includes(number)))
+    appendFileSync(path, `${text}\n`, { mode: 0o600 });
 }
 
 /**
@@ -57,22 +73,32 @@ export async function rebuildIfCorrupt(dir: string, events: Events): Promise<Eng
       return openRefusal(current, errorOf(error).text);
     }
     // Leftovers are removed only under the lock, because they may belong to a rebuild that another process is still running.
-    for (const leftover of [fresh, old]) rmSync(leftover, { recursive: true, force: true });
+    rmSync(old, { recursive: true, force: true });
     const said = readFileSync(mark, "utf8").trim();
-    events.event("warn", "engine-rebuilding", `the engine has a corrupt block and is copied without it`, {
-      reason: said,
-    });
-    const copied = await copyReadable(source, Library, fresh).catch(reasonOf);
+    events.event(
+      "warn",
+      "engine-rebuilding",
+      "the engine has a corrupt block, whose file is rewritten without it",
+      {
+        reason: said,
+      },
+    );
+    const copied = await salvage(source, Library, current, fresh, said).catch(
+      (error: unknown) => errorOf(error).text,
+    );
     await source.close();
     if (typeof copied === "string") {
       return {
         code: "ENGINE_CORRUPT",
-        text: `the storage engine has corrupt blocks and cannot be copied without them (${copied}); free as much space as ${current} takes and start again, or ${freshStart(dir)}`,
+        text: `the storage engine has corrupt blocks and cannot be rebuilt without them (${copied}); make sure that 1 GB of the disk is free and start again, or ${freshStart(dir)}`,
       };
     }
     const { rows, gaps } = copied;
-    noteLoss(dir, "its storage engine had corrupt blocks");
-    events.event("info", "engine-rebuilt", `the engine holds no corrupt block any more`, { rows, gaps });
+    noteLoss(dir, "its storage engine had corrupt blocks", slotsOf(gaps));
+    events.event("info", "engine-rebuilt", "the engine holds no corrupt block any more", {
+      rows,
+      gaps: gaps.length,
+    });
     renameSync(current, old);
   }
   renameSync(fresh, current);
@@ -82,61 +108,144 @@ export async function rebuildIfCorrupt(dir: string, events: Events): Promise<Eng
   return null;
 }
 
-function reasonOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+/** The slots whose records lie in `gaps`. Undefined if hash trees may have been lost too. */
+function slotsOf(gaps: readonly KeyRange[]): SlotRange[] | undefined {
+  if (gaps.some((gap) => overlap(gap, treeSpace()) !== null)) return undefined;
+  return gaps.flatMap((gap) => {
+    const lost = overlap(gap, { from: slotStart(0), to: slotStart(SLOTS) });
+    return lost === null
+      ? []
+      : [{ first: slotOfRecordKey(lost.from), last: Math.min(SLOTS - 1, slotOfRecordKey(lost.to)) }];
+  });
 }
 
-interface Copied {
-  readonly rows: number;
-  /** Number of unreadable key ranges that were skipped. */
-  readonly gaps: number;
+function overlap(a: KeyRange, b: KeyRange): KeyRange | null {
+  const from = compareBytes(a.from, b.from) > 0 ? a.from : b.from;
+  const to = compareBytes(a.to, b.to) < 0 ? a.to : b.to;
+  return compareBytes(from, to) < 0 ? { from, to } : null;
 }
 
-async function copyReadable(source: RocksDB, Library: typeof RocksDB, to: string): Promise<Copied> {
-  const target = new Library(to, { createIfMissing: true, maxBackgroundJobs: 2, maxOpenFiles: 512 });
+/** The same keys, in ranges that do not overlap. */
+function disjoint(ranges: readonly KeyRange[]): KeyRange[] {
+  const parts: KeyRange[] = [];
+  for (const range of ranges.toSorted((a, b) => compareBytes(a.from, b.from))) {
+    const rest = overlap(range, { from: parts.at(-1)?.to ?? range.from, to: range.to });
+    if (rest !== null) parts.push(rest);
+  }
+  return parts;
+}
+
+interface Salvaged {
+  /** Number of rows that were written into the new database. */
+  rows: number;
+  /** The key ranges that were unreadable, and are empty now. */
+  readonly gaps: KeyRange[];
+}
+
+/** Builds the database `to`. `said` has RocksDB's messages about the corrupt blocks of `source`, which is open at `from`. */
+async function salvage(
+  source: RocksDB,
+  Library: typeof RocksDB,
+  from: string,
+  to: string,
+  said: string,
+): Promise<Salvaged> {
+  const corrupt = new Set(filesNamedIn(said));
+  for (;;) {
+    rmSync(to, { recursive: true, force: true });
+    const ranges = await linkWithout(Library, from, to, corrupt);
+    const target = new Library(to, {
+      createIfMissing: false,
+      maxBackgroundJobs: 2,
+      maxOpenFiles: 512,
+      writeBufferSize: 4 * BYTES_MAX,
+    });
+    const salvaged = { rows: 0, gaps: [] };
+    try {
+      // If no message names a file of the engine, a read of all keys finds it.
+      for (const range of ranges.length > 0 ? disjoint(ranges) : [ALL_KEYS])
+        await makeEqual(source, target, range, salvaged);
+      await target.flush();
+      return salvaged;
+    } catch (error) {
+      // Another file is corrupt too. Start over without it.
+      const found = filesNamedIn(errorOf(error).text).filter((number) => !corrupt.has(number));
+      if (found.length === 0 || !isCorruption(errorOf(error))) throw error;
+      for (const number of found) corrupt.add(number);
+    } finally {
+      await target.close();
+    }
+  }
+}
+
+/** Gives `target` exactly the rows of a range that are readable in `source`. Throws if `target` cannot be read. */
+async function makeEqual(
+  source: RocksDB,
+  target: RocksDB,
+  { from, to }: KeyRange,
+  salvaged: Salvaged,
+): Promise<void> {
   await target.ready();
-  const writer = target.write({ capacity: ROWS_MAX });
-  let rows = 0;
-  let gaps = 0;
-  let at: Bytes | null = new Uint8Array([0]);
   // Halve the page size after each failed read, so that as few rows as possible are lost around a corrupt block.
-  let rowsMax = ROWS_MAX;
-  while (at !== null) {
-    const page = await pageFrom(source, at, rowsMax);
-    if (page === null) {
-      rowsMax = rowsMax >> 1;
-      if (rowsMax > 0) continue;
-      rowsMax = 1;
-      gaps++;
-      at = await readableAfter(source, at);
+  for (let at = from, rowsMax = ROWS_MAX; compareBytes(at, to) < 0;) {
+    const page = await pageOf(source, { from: at, to }, rowsMax).catch(() => null);
+    if (page === null && rowsMax > 1) {
+      rowsMax >>= 1;
       continue;
     }
-    rowsMax = Math.min(ROWS_MAX, 2 * rowsMax);
-    for (const [i, key] of page.keys.entries()) writer.tryPut(key, page.values[i] ?? new Uint8Array());
-    await writer.flush();
-    rows += page.keys.length;
-    const last = page.keys.at(-1);
-    at = page.more && last !== undefined ? new Uint8Array([...last, 0]) : null;
+    const end =
+      page?.end ??
+      overlap({ from: at, to }, { from: at, to: (await readableAfter(source, at)) ?? to })?.to ??
+      to;
+    if (page === null) salvaged.gaps.push({ from: at, to: end });
+    salvaged.rows += await replaceRows(target, { from: at, to: end }, page?.rows ?? []);
+    rowsMax = page === null ? 1 : Math.min(ROWS_MAX, 2 * rowsMax);
+    at = end;
   }
-  writer.destroy();
-  await target.flush();
-  await target.close();
-  return { rows, gaps };
+}
+
+/** Writes only the rows that differ, and returns their number. Most rows in the range of a file belong to other files. */
+async function replaceRows(
+  target: RocksDB,
+  { from, to }: KeyRange,
+  rows: readonly RocksDB.Row[],
+): Promise<number> {
+  const wanted = new Map(rows.map((row) => [Buffer.from(row.key).toString("latin1"), row]));
+  const writer = target.write({ capacity: ROWS_MAX });
+  try {
+    for (let at = from; compareBytes(at, to) < 0;) {
+      const page = await pageOf(target, { from: at, to }, ROWS_MAX);
+      for (const { key, value } of page.rows) {
+        const name = Buffer.from(key).toString("latin1");
+        const row = wanted.get(name);
+        if (row === undefined) writer.tryDelete(key);
+        else if (bytesEqual(row.value, value)) wanted.delete(name);
+      }
+      at = page.end;
+    }
+    for (const { key, value } of wanted.values()) writer.tryPut(key, value);
+    await writer.flush();
+    return wanted.size;
+  } finally {
+    writer.destroy();
+  }
 }
 
 /** Finds the smallest key prefix after `key` at which a read succeeds, even with no rows. Null if nothing further is readable. */
 async function readableAfter(source: RocksDB, key: Bytes): Promise<Bytes | null> {
+  const fails = async (number: number): Promise<boolean> =>
+    (await pageOf(source, { ...ALL_KEYS, from: prefixOf(number) }, 1).catch(() => null)) === null;
   let bad = numberOf(key);
   let good = 0;
   for (let step = 1; good === 0; step *= 2) {
     const next = bad + step;
     if (next >= END) return null;
-    if ((await pageFrom(source, prefixOf(next), 1)) === null) bad = next;
+    if (await fails(next)) bad = next;
     else good = next;
   }
   while (good - bad > 1) {
     const middle = bad + Math.floor((good - bad) / 2);
-    if ((await pageFrom(source, prefixOf(middle), 1)) === null) bad = middle;
+    if (await fails(middle)) bad = middle;
     else good = middle;
   }
   return prefixOf(good);
@@ -154,18 +263,14 @@ function prefixOf(number: number): Bytes {
   return prefix;
 }
 
-interface ReadPage {
-  readonly keys: readonly Bytes[];
-  readonly values: readonly Bytes[];
-  readonly more: boolean;
-}
-
-/** Reads up to `rowsMax` rows, starting at `from`. Null if the read fails. */
-function pageFrom(source: RocksDB, from: Bytes, rowsMax: number): Promise<ReadPage | null> {
-  const to = new Uint8Array([0xff, 0xff, 0xff, 0xff, 0xff, 0xff]);
-  return new Promise((resolve) => {
-    readPage(source, { from, to, rowsMax, bytesMax: BYTES_MAX }, (error, keys, values, more) =>
-      resolve(error === null ? { keys, values, more } : null),
-    );
+/** Reads the first rows of a range. `end` is where the next page begins. */
+function pageOf(db: RocksDB, range: KeyRange, rowsMax: number): Promise<{ rows: RocksDB.Row[]; end: Bytes }> {
+  return new Promise((resolve, reject) => {
+    readPage(db, { ...range, rowsMax, bytesMax: BYTES_MAX }, (error, keys, values, more) => {
+      const last = keys.at(-1);
+      const rows = keys.map((key, i) => ({ key, value: values[i] ?? new Uint8Array() }));
+      if (error !== null) reject(error);
+      else resolve({ rows, end: more && last !== undefined ? successorOf(last) : range.to });
+    });
   });
 }

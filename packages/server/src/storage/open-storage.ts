@@ -23,6 +23,7 @@ import {
   type RecoveryReport,
   type StorageRefusal,
 } from "@kvorum/core";
+import type { EngineSizes } from "../config/memory.ts";
 import { REBUILD_FILES, noteCorruption, rebuildIfCorrupt } from "./engine-rebuild.ts";
 import type { EngineRefusal } from "./engine-refusal.ts";
 import { NodeFiles } from "./node-files.ts";
@@ -67,6 +68,7 @@ export interface OpenStorageOptions {
   /** Called after core has handled a disk completion. The caller should schedule the end of the turn (`Turn.arm`). */
   readonly onInput: () => void;
   readonly limits?: JournalLimits;
+  readonly sizes?: EngineSizes;
   /** Wraps the journal's file access, so that tests can simulate power cuts. */
   readonly wrapFiles?: (files: Files) => Files;
 }
@@ -107,7 +109,7 @@ function refusedIfCorrupt(
 async function tryOpen(options: OpenStorageOptions): Promise<OpenedStorage | RefusedStorage | "corrupt"> {
   const place = prepareDirectory(options.dir);
   if (typeof place !== "string") return place;
-  const { onInput, wrapFiles = sameFiles } = options;
+  const { onInput, sizes, wrapFiles = sameFiles } = options;
   const path = join(place, "engine");
   const createIfMissing = !existsSync(join(place, IDENTITY_FILE));
   const mayHaveGaps = noteGaps(place, path);
@@ -122,7 +124,14 @@ async function tryOpen(options: OpenStorageOptions): Promise<OpenedStorage | Ref
     noteCorruption(place, text);
   };
   const stagger = staggerOf(options.memberId);
-  const engine = await openRocksEngine({ path, createIfMissing, stagger, onAnswered: onInput, onCorruption });
+  const engine = await openRocksEngine({
+    path,
+    createIfMissing,
+    sizes,
+    stagger,
+    onAnswered: onInput,
+    onCorruption,
+  });
   if ("code" in engine) return { kind: "refused", ...engine };
   await removeOldLogs(path);
   const files = new NodeFiles(place, onInput);

@@ -20,7 +20,7 @@ import {
 } from "node:fs";
 import { type FileHandle, open, readFile, rename, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import type { Doubt } from "@kvorum/core";
+import type { Doubt, SlotRange } from "@kvorum/core";
 
 export const PLACE_FILE = "place";
 /** File with the cluster's reply to this member's join request; see `joined.ts`. */
@@ -28,8 +28,9 @@ export const JOINED_FILE = "joined.json";
 /** File with the local copy of the cluster's users. */
 export const USERS_FILE = "users.json";
 
-/** Prefix of the mark when the directory is known to have lost data. The reason follows. */
+/** Prefix of the mark when the directory is known to have lost data. The reason follows, and perhaps a line with the slots concerned. */
 const LACKS = "lacks something: ";
+const ONLY_IN = "\nonly in slots:";
 
 /**
  * How often the mark is replaced. A copy made within this time before a crash, and restored over the directory, goes undetected.
@@ -45,17 +46,32 @@ export function doubtAbout(dir: string): Doubt | null {
   const found = readMark(path);
   if (found === null) writeDurably(path, markOf);
   if (found === null || found.text === found.own) return null;
-  const text = found.text.startsWith(LACKS)
-    ? found.text.slice(LACKS.length).trim()
-    : `${dir} is a copy of this member's data directory, and may lack what was written since it was made`;
-  return { text, resolve: () => writeDurably(path, markOf) };
+  const resolve = (): void => writeDurably(path, markOf);
+  if (!found.text.startsWith(LACKS))
+    return {
+      text: `${dir} is a copy of this member's data directory, and may lack what was written since it was made`,
+      resolve,
+    };
+  const [text = "", slots] = found.text.slice(LACKS.length).trim().split(ONLY_IN);
+  if (slots === undefined) return { text, resolve };
+  const onlyIn = [...slots.matchAll(/(\d+)-(\d+)/g)].map(([, first, last]) => ({
+    first: Number(first),
+    last: Number(last),
+  }));
+  return { text, onlyIn, resolve };
 }
 
 /**
  * Records that the directory has lost acknowledged data, for `doubtAbout` to report at startup. `why` is a clause for the message.
+ * For `onlyIn`, see `Doubt`. An earlier loss that is not resolved yet stays included.
  */
-export function noteLoss(dir: string, why: string): void {
-  writeDurably(join(dir, PLACE_FILE), () => `${LACKS}${why}\n`);
+export function noteLoss(dir: string, why: string, onlyIn?: readonly SlotRange[]): void {
+  const earlier = onlyIn === undefined ? undefined : (doubtAbout(dir) ?? { onlyIn: [] }).onlyIn;
+  const slots = earlier?.concat(onlyIn ?? []).map(({ first, last }) => ` ${first}-${last}`);
+  writeDurably(
+    join(dir, PLACE_FILE),
+    () => `${LACKS}${why}${slots === undefined ? "" : ONLY_IN + slots.join("")}\n`,
+  );
 }
 
 /**

@@ -4,15 +4,15 @@
  */
 import { type Bytes, type Engine, type EngineError, type EngineHandler, transientCopy } from "@kvorum/core";
 import type RocksDB from "rocksdb-native";
+import { type EngineSizes, MEMORY_BYTES, engineSizesOf } from "../config/memory.ts";
 import { lowerCompactionPriority } from "./compaction-priority.ts";
 import { DeletionCompaction } from "./deletion-compaction.ts";
 import { type EngineRefusal, openRefusal } from "./engine-refusal.ts";
 import { engineFilesMax } from "./open-files.ts";
+import { ReadLanes } from "./read-lanes.ts";
 import { readPage } from "./rocks-page.ts";
 import { loadRocksLibrary } from "./rocks-library.ts";
 
-/** Size of a RocksDB memtable; there are at most two. Larger ones lengthen flushes and raise the member's memory use. */
-const WRITE_BUFFER_BYTES = 16 * 1024 * 1024;
 /** Size limits of one native write batch. Further queued writes go into the next batch. */
 const BATCH_OPERATIONS_MAX = 8192;
 const BATCH_BYTES_MAX = 16 * 1024 * 1024;
@@ -20,14 +20,12 @@ const BATCH_BYTES_MAX = 16 * 1024 * 1024;
 const WRITE_CAPACITY = 4096;
 const READ_CAPACITY = 256;
 
-/** Matches RocksDB's error messages for a corrupt block or file. */
-const CORRUPT = /corrupt|checksum mismatch|truncated block/i;
-
 export interface RocksOptions {
   /** Path of RocksDB's own directory. */
   readonly path: string;
   /** If false, a missing database is refused instead of created. */
   readonly createIfMissing: boolean;
+  readonly sizes?: EngineSizes | undefined;
   /** Factor for the write buffer size (see `staggerOf`); 1 by default. */
   readonly stagger?: number;
   /** Called after results have been delivered to their handlers. */
@@ -55,14 +53,15 @@ interface QueuedFlush {
 export async function openRocksEngine(options: RocksOptions): Promise<RocksEngine | EngineRefusal> {
   const Library = await loadRocksLibrary();
   if ("code" in Library) return Library;
+  const { backgroundJobs, writeBufferBytes } = options.sizes ?? engineSizesOf(MEMORY_BYTES.default);
   const db = new Library(options.path, {
     createIfMissing: options.createIfMissing,
-    maxBackgroundJobs: 2,
+    maxBackgroundJobs: backgroundJobs,
     maxOpenFiles: engineFilesMax(),
     // Keep indexes and filters out of the library's 32 MB block cache, which they would fill at 16 million keys.
     tableCacheIndexAndFilterBlocks: false,
     skipStatsUpdateOnOpen: true,
-    writeBufferSize: Math.round((options.stagger ?? 1) * WRITE_BUFFER_BYTES),
+    writeBufferSize: Math.round((options.stagger ?? 1) * writeBufferBytes),
     maxWriteBufferNumber: 2,
   });
   try {
@@ -81,6 +80,7 @@ export class RocksEngine implements Engine {
   readonly #writer: RocksDB.WriteBatch;
   readonly #deletions: DeletionCompaction;
   readonly #readers: RocksDB.ReadBatch[] = [];
+  readonly #lanes = new ReadLanes();
   #queue: (QueuedWrite | QueuedFlush)[] = [];
   #isWriting = false;
   /** Whether a block has failed its checksum. Its rows stay unreadable until the next start rebuilds the engine. */
@@ -111,19 +111,26 @@ export class RocksEngine implements Engine {
     this.#enqueue({ flushes: true, handler, tag });
   }
 
+  batchKeysMax(keys: number): number {
+    return this.#lanes.batchKeysMax(keys);
+  }
+
   getMany(keys: readonly Bytes[], handler: EngineHandler, tag: number): void {
     if (keys.length === 0) {
       setImmediate(() => {
         handler.onRows(tag, null, keys, [], false);
         this.#onAnswered();
       });
-      return;
-    }
+    } else this.#lanes.begin(() => this.#read(keys, handler, tag));
+  }
+
+  #read(keys: readonly Bytes[], handler: EngineHandler, tag: number): void {
     const reader = this.#readers.pop() ?? this.#db.read({ capacity: READ_CAPACITY });
     const values = Promise.all(keys.map((key) => reader.get(key)));
     reader.tryFlush();
     const answer = (error: EngineError | null, rows: readonly (Bytes | null)[]) => {
       this.#readers.push(reader);
+      this.#lanes.end();
       handler.onRows(tag, error, keys, rows, false);
       this.#onAnswered();
     };
@@ -152,6 +159,11 @@ export class RocksEngine implements Engine {
     return this.#db.approximateSize(from, to);
   }
 
+  /** The memory that the indexes and filters of the open files take. */
+  async indexBytes(): Promise<number> {
+    return Number(await this.#db.getProperty("rocksdb.estimate-table-readers-mem"));
+  }
+
   /** Compacts a key range, dropping overwritten and deleted rows. Reads and writes continue meanwhile. */
   compact(from: Bytes, to: Bytes): Promise<void> {
     return this.#db.compactRange(from, to);
@@ -167,7 +179,7 @@ export class RocksEngine implements Engine {
 
   #failure(error: unknown): EngineError {
     const failure = errorOf(error);
-    if (CORRUPT.test(failure.text)) {
+    if (isCorruption(failure)) {
       this.hasCorruptBlock = true;
       this.#onCorruption(failure.text);
     }
@@ -247,6 +259,11 @@ export class RocksEngine implements Engine {
       (error: unknown) => answer(this.#failure(error)),
     );
   }
+}
+
+/** Whether RocksDB has found a corrupt block or file. */
+export function isCorruption({ text }: EngineError): boolean {
+  return /corrupt|checksum mismatch|truncated block/i.test(text);
 }
 
 /** Converts a library error to an `EngineError`. RocksDB's own message is in the innermost `cause`. */

@@ -14,6 +14,7 @@ declare module "rocksdb-native" {
     approximateSize(from: Uint8Array, to: Uint8Array): Promise<number>;
     /** Compacts a key range, or the whole database unless both ends are given. */
     compactRange(from?: Uint8Array, to?: Uint8Array): Promise<void>;
+    getProperty(name: string): Promise<string | undefined>;
     close(): Promise<void>;
   }
 
@@ -47,6 +48,7 @@ declare module "rocksdb-native" {
     }
 
     interface Options {
+      readonly readOnly?: boolean;
       readonly createIfMissing?: boolean;
       readonly maxBackgroundJobs?: number;
       readonly bytesPerSync?: number;

@@ -52,7 +52,7 @@ async function afterLooks(
     },
     recordBytes: ({ first, last }) => (isLive(first) ? ((last - first + 1) * ROWS * VALUE_BYTES) / SLOTS : 0),
     otherBytes: () => 0,
-    filesMax: 512,
+    warnings: () => Promise.resolve({}),
     events: { event: () => undefined, fatal: () => undefined },
   });
   onTestFinished(() => reclaimer.stop());
@@ -99,7 +99,7 @@ test("of a terabyte, only the ranges that are dead are rewritten, each in a step
     },
     recordBytes: ({ first }) => (first === 640 || first === 704 ? 0 : first === 64 ? null : 0.9 * rangeBytes),
     otherBytes: () => 0,
-    filesMax: 32_768,
+    warnings: () => Promise.resolve({}),
     events: { event: () => undefined, fatal: () => undefined },
   });
   onTestFinished(() => reclaimer.stop());

@@ -8,7 +8,6 @@
  * works for any size of value or engine, and after a restart.
  */
 import { type Bytes, type Events, SLOTS, type SlotRange, slotStart } from "@kvorum/core";
-import { openFilesWarning } from "./open-files.ts";
 import { type RocksEngine, errorOf } from "./rocks-engine.ts";
 
 export interface ReclaimerParts {
@@ -17,8 +16,8 @@ export interface ReclaimerParts {
   readonly recordBytes: (slots: SlotRange) => number | null;
   /** Returns the bytes of live rows other than records: hints, the backlog for other regions, and the conflict ledger. */
   readonly otherBytes: () => number;
-  /** How many files the engine may keep open. */
-  readonly filesMax: number;
+  /** Returns, by event name, a warning for each resource that an engine of this size is short of. Each is logged once. */
+  readonly warnings: (engineBytes: number) => Promise<Readonly<Record<string, string | null>>>;
   readonly events: Events;
 }
 
@@ -69,7 +68,7 @@ export class SpaceReclaimer {
   #work: Promise<void> = Promise.resolve();
   #isLooking = false;
   #isStopped = false;
-  #hasWarned = false;
+  readonly #warned = new Set<string>();
   #lastBytes = 0;
   #status: CompactionStatus = { state: "none", bytesBefore: 0, bytesAfter: 0, error: "" };
 
@@ -137,7 +136,7 @@ export class SpaceReclaimer {
     const bytes = await this.#engineBytes();
     const worthBytes = bytes === this.#lastBytes ? DEAD_BYTES_AT_REST : DEAD_BYTES_BUSY;
     this.#lastBytes = bytes;
-    this.#warnOfFiles(bytes);
+    await this.#warn(bytes);
     if (bytes < worthBytes) return;
     await this.#measure(this.#ranges);
     const wasteful = this.#ranges.filter((range) => deadBytesOf(range) > 0);
@@ -166,11 +165,12 @@ export class SpaceReclaimer {
     return this.#parts.engine.fileBytes(FIRST_KEY, LAST_KEY);
   }
 
-  #warnOfFiles(engineBytes: number): void {
-    const text = this.#hasWarned ? null : openFilesWarning(engineBytes, this.#parts.filesMax);
-    if (text === null) return;
-    this.#hasWarned = true;
-    this.#parts.events.event("warn", "open-files-low", text, {});
+  async #warn(engineBytes: number): Promise<void> {
+    for (const [name, text] of Object.entries(await this.#parts.warnings(engineBytes))) {
+      if (text === null || this.#warned.has(name)) continue;
+      this.#warned.add(name);
+      this.#parts.events.event("warn", name, text, {});
+    }
   }
 }
 

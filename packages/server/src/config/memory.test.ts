@@ -1,0 +1,31 @@
+import { DEFAULT_LIMITS } from "@kvorum/core";
+import { expect, test } from "vitest";
+import { MEMORY_BYTES, cacheLimitsOf, engineSizesOf, memoryWarning } from "./memory.ts";
+
+const GIB = 2 ** 30;
+
+test("the default gives core's default caches", () => {
+  expect(DEFAULT_LIMITS).toMatchObject(cacheLimitsOf(MEMORY_BYTES.default));
+});
+
+test.each([
+  [0.5, 8, 8, 2],
+  [1, 1, 16, 2],
+  [16, 32, 64, 6],
+  [64, 4, 64, 4],
+  [1_024, 64, 64, 8],
+])(
+  "%d GiB and %d cores give write buffers of %d MiB and %d threads",
+  (gib, cores, bufferMib, backgroundJobs) => {
+    expect(engineSizesOf(gib * GIB, cores)).toMatchObject({
+      writeBufferBytes: bufferMib * 2 ** 20,
+      backgroundJobs,
+    });
+  },
+);
+
+test("the memory that a warning asks for ends it", () => {
+  const warningAt = (memoryBytes: number) => memoryWarning(6e9, engineSizesOf(memoryBytes).indexBytesMax);
+  const advised = Number(/set memoryBytes to (\d+)/.exec(warningAt(GIB) ?? "")?.[1]);
+  expect([advised / GIB, warningAt(advised)]).toEqual([23, null]);
+});

@@ -1,0 +1,45 @@
+/**
+ * Divides the setting `memoryBytes` among a member's caches and buffers. Most of it is left to the operating system's page cache,
+ * which holds the engine's blocks: the engine's library fixes the size of its own block cache at 32 MB.
+ */
+import { availableParallelism } from "node:os";
+import type { Limits } from "@kvorum/core";
+
+const MIB = 1024 * 1024;
+const GIB = 1024 * MIB;
+
+export const MEMORY_BYTES = { min: 512 * MIB, default: GIB, max: 1024 * GIB };
+
+export interface EngineSizes {
+  /** Size of a memtable; there are at most two. */
+  readonly writeBufferBytes: number;
+  /** Threads for flushes and compactions. */
+  readonly backgroundJobs: number;
+  /** What the indexes and filters of all files may take. They grow with the number of keys, so this only decides a warning. */
+  readonly indexBytesMax: number;
+}
+
+export function cacheLimitsOf(
+  memoryBytes: number,
+): Pick<Limits, "valueCacheBytesMax" | "contextCacheEntriesMax"> {
+  return {
+    valueCacheBytesMax: Math.floor(memoryBytes / 16),
+    contextCacheEntriesMax: Math.min(10_000_000, Math.floor((200_000 * memoryBytes) / GIB)),
+  };
+}
+
+export function engineSizesOf(memoryBytes: number, cores = availableParallelism()): EngineSizes {
+  return {
+    // Four memtables of 64 MiB fill RocksDB's first level. Larger ones would save no compaction.
+    writeBufferBytes: Math.min(64 * MIB, Math.floor(memoryBytes / 64)),
+    backgroundJobs: Math.max(2, Math.min(8, cores, 2 + Math.floor(memoryBytes / (4 * GIB)))),
+    indexBytesMax: memoryBytes / 3,
+  };
+}
+
+/** Returns a warning for the operator if the engine's indexes and filters have outgrown the member's memory, otherwise null. */
+export function memoryWarning(indexBytes: number, indexBytesMax: number): string | null {
+  if (indexBytes <= indexBytesMax) return null;
+  const needed = Math.ceil((4 * indexBytes) / GIB) * GIB;
+  return `the storage engine's indexes and filters take ${Math.round(indexBytes / MIB)} MiB, over a third of memoryBytes, and grow with the number of keys; give this member ${needed / GIB} GiB of memory, set memoryBytes to ${needed} and restart it`;
+}

@@ -1,0 +1,119 @@
+/**
+ * Makes a second RocksDB database that shares the table files of the first through hard links, and leaves some of them out. The
+ * library offers neither checkpoints nor the deletion of files, so this appends to the copy's MANIFEST, whose format is stable:
+ * https://github.com/facebook/rocksdb/wiki/MANIFEST and .../wiki/Write-Ahead-Log-File-Format.
+ */
+import {
+  appendFileSync,
+  copyFileSync,
+  existsSync,
+  linkSync,
+  mkdirSync,
+  readFileSync,
+  readdirSync,
+  statSync,
+} from "node:fs";
+import { join } from "node:path";
+import { type Bytes, crc32c, successorOf } from "@kvorum/core";
+import type RocksDB from "rocksdb-native";
+
+export interface KeyRange {
+  readonly from: Bytes;
+  /** Exclusive. */
+  readonly to: Bytes;
+}
+
+interface TableFile extends KeyRange {
+  readonly number: number;
+  readonly level: number;
+}
+
+/** The tag of a version edit that deletes a file. Its level and number follow, as varints. */
+const DELETED_FILE = 6;
+const BLOCK_BYTES = 32_768;
+const HEADER_BYTES = 7;
+const [FULL, FIRST, MIDDLE, LAST] = [1, 2, 3, 4];
+const CRC_MASK = 0xa282ead8;
+
+/** The numbers of the table files that RocksDB's error messages name. */
+export function filesNamedIn(text: string): number[] {
+  return [...text.matchAll(/(\d+)\.sst/g)].map(([, number]) => Number(number));
+}
+
+/**
+ * Creates the database `to` from the open and flushed database `from`, without the files with these numbers. Returns the key ranges
+ * of the files that were left out. In these ranges the new database lacks rows, and shows older ones that they had replaced.
+ */
+export async function linkWithout(
+  Library: typeof RocksDB,
+  from: string,
+  to: string,
+  numbers: ReadonlySet<number>,
+): Promise<KeyRange[]> {
+  mkdirSync(to);
+  const manifest = readFileSync(join(from, "CURRENT"), "latin1").trim();
+  // A compaction may replace files meanwhile. Those that the copied MANIFEST names exist just before or just after the copy.
+  linkTables(from, to);
+  for (const name of ["CURRENT", manifest]) copyFileSync(join(from, name), join(to, name));
+  linkTables(from, to);
+  const copy = new Library(to, { readOnly: true, maxOpenFiles: 64, skipStatsUpdateOnOpen: true });
+  const listed = await copy.getProperty("rocksdb.sstables");
+  await copy.close();
+  const files = tableFilesOf(listed ?? "").filter(({ number }) => numbers.has(number));
+  for (const { level, number } of files)
+    appendRecord(join(to, manifest), [DELETED_FILE, level, number].flatMap(varint));
+  return files;
+}
+
+function linkTables(from: string, to: string): void {
+  for (const name of readdirSync(from).filter(
+    (each) => each.endsWith(".sst") && !existsSync(join(to, each)),
+  )) {
+    try {
+      linkSync(join(from, name), join(to, name));
+    } catch (error) {
+      if (existsSync(join(from, name))) throw error;
+    }
+  }
+}
+
+/** Parses the property `rocksdb.sstables`, which has a heading for each level and a line for each file. */
+function tableFilesOf(text: string): TableFile[] {
+  let level = 0;
+  return text.split("\n").flatMap((line) => {
+    level = Number(/^--- level (\d+)/.exec(line)?.[1] ?? level);
+    const [, number, first = "", last = ""] = /^ *(\d+):\d+\[.*?\]\['(\w*)'.*? \.\. '(\w*)'/.exec(line) ?? [];
+    if (number === undefined) return [];
+    return [
+      {
+        number: Number(number),
+        level,
+        from: Buffer.from(first, "hex"),
+        to: successorOf(Buffer.from(last, "hex")),
+      },
+    ];
+  });
+}
+
+function varint(number: number): number[] {
+  return number < 128 ? [number] : [128 + (number % 128), ...varint(Math.floor(number / 128))];
+}
+
+/** Appends a record to a file in RocksDB's log format, in which no fragment crosses a block. */
+export function appendRecord(path: string, record: readonly number[]): void {
+  for (let at = 0, isFirst = true; at < record.length;) {
+    const room = BLOCK_BYTES - (statSync(path).size % BLOCK_BYTES);
+    if (room < HEADER_BYTES) {
+      appendFileSync(path, Buffer.alloc(room));
+      continue;
+    }
+    const payload = record.slice(at, at + room - HEADER_BYTES);
+    at += payload.length;
+    const type = at === record.length ? (isFirst ? FULL : LAST) : isFirst ? FIRST : MIDDLE;
+    const fragment = Buffer.from([0, 0, 0, 0, payload.length, 0, type, ...payload]);
+    const crc = crc32c(fragment, HEADER_BYTES - 1, fragment.length);
+    fragment.writeUInt32LE((((crc >>> 15) | (crc << 17)) + CRC_MASK) >>> 0);
+    appendFileSync(path, fragment);
+    isFirst = false;
+  }
+}
