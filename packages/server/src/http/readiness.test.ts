@@ -17,7 +17,8 @@ function member(unreachable: readonly number[], size = 3, change: Partial<Member
     clockOffsetMs: 0,
   }));
   const status = made.status();
-  made.status = () => ({ ...status, peers, ...change });
+  const maintenance = { ...status.maintenance, slotsUnknown: 0, hints: [] };
+  made.status = () => ({ ...status, peers, maintenance, ...change });
   return made;
 }
 
@@ -29,6 +30,23 @@ test.each([
 ])("of three members without %j: traffic %j, restart %j", (gone, traffic, restart) => {
   expect(readiness(member(gone), "traffic").ready).toBe(traffic);
   expect(readiness(member(gone), "restart").ready).toBe(restart);
+});
+
+test("a restart waits for members that rebuild their trees or lack writes, unless it is their own", () => {
+  const { maintenance } = new MemoryMember().status();
+  const reasons = (change: Partial<typeof maintenance>, stopping: number): string[] =>
+    readiness(
+      member([], 3, { maintenance: { ...maintenance, ...change } }),
+      "restart",
+      null,
+      stopping,
+    ).missing.map(({ text }) => text);
+  expect(reasons({ hints: [] }, 2)).toEqual(["member-1 is rebuilding the hash trees of 3 slots"]);
+  expect(reasons({ hints: [] }, 1)).toEqual([]);
+  expect(reasons({ slotsUnknown: 0 }, 3)).toEqual([
+    "member-2 has yet to get 8 writes that it missed from member-1; see: kvorum hints --watch",
+  ]);
+  expect(reasons({ slotsUnknown: 0 }, 2)).toEqual([]);
 });
 
 test("what is missing is named", () => {

@@ -2,7 +2,15 @@
  * Decides whether a member should receive traffic, and whether a restart is safe. Every partition that the member
  * replicates must have a quorum: now for traffic, and without the stopping member for a restart.
  */
-import { isIn, regionOf, replicasOf, type MemberApi, type MemberId, type MemberState } from "@kvorum/core";
+import {
+  isIn,
+  regionOf,
+  replicasOf,
+  type MemberApi,
+  type MemberId,
+  type MemberState,
+  type MemberStatus,
+} from "@kvorum/core";
 import type { CertificateStatus } from "../tls/certificates.ts";
 
 /**
@@ -18,7 +26,7 @@ export interface Readiness {
   readonly state: MemberState;
   /** Reasons why the member is not ready; empty when it is. `code` is stable, so programs may rely on it. */
   readonly missing: readonly {
-    readonly code: "state" | "disk" | "quorum" | "certificate";
+    readonly code: "state" | "disk" | "quorum" | "certificate" | "behind";
     readonly text: string;
   }[];
   /** Peers that this member cannot reach, whether or not a quorum depends on them. */
@@ -42,7 +50,7 @@ export function readiness(
   certificate: CertificateStatus | null = null,
   stopping: MemberId = member.id,
 ): Readiness {
-  const { name, state, peers, recovery, disk } = member.status();
+  const { name, state, peers, recovery, disk, maintenance } = member.status();
   const missing: Readiness["missing"][number][] = [];
   // A stalled disk does not block a restart: the member is effectively absent already, and the quorum check below counts it so.
   if (state === "stalled") {
@@ -61,6 +69,10 @@ export function readiness(
   const gone = wanted === "restart" ? stopping : null;
   if (gone === member.id && certificate !== null) missing.push(...certificateObstacles(name, certificate));
   missing.push(...shortNamespaces(member, gone).map((text) => ({ code: "quorum" as const, text })));
+  if (gone !== null)
+    missing.push(
+      ...arrears(member, name, maintenance, gone).map((text) => ({ code: "behind" as const, text })),
+    );
   const unreachable = peers
     .filter(({ id }) => !member.reachable(id))
     .map(({ id, name: peer, state: link, reason }) => ({ id, name: peer, state: link, reason }));
@@ -81,6 +93,30 @@ function certificateObstacles(
   return [
     { code: "certificate", text: `${name} could not come back with its certificate files: ${problem}` },
   ];
+}
+
+/**
+ * Describes the members that run but are not ready to do without `gone`: this one while it rebuilds its hash trees, because it cannot
+ * repair or be repaired then, and those that still lack writes from an earlier absence.
+ */
+function arrears(
+  member: MemberApi,
+  name: string,
+  { slotsUnknown, hints }: MemberStatus["maintenance"],
+  gone: MemberId,
+): string[] {
+  const isRebuilding = slotsUnknown > 0 && gone !== member.id;
+  const texts = isRebuilding ? [`${name} is rebuilding the hash trees of ${slotsUnknown} slots`] : [];
+  for (const { target, references, copies, lastCode } of hints) {
+    // Records that the target refuses for their content may never arrive, and must not hold up every restart.
+    const isRefused = lastCode === "INVALID" || lastCode === "CLOCK";
+    if (references + copies === 0 || target === gone || isRefused || !member.reachable(target)) continue;
+    const behind = member.topology.members.find(({ id }) => id === target)?.name;
+    texts.push(
+      `${behind} has yet to get ${references + copies} writes that it missed from ${name}; see: kvorum hints --watch`,
+    );
+  }
+  return texts;
 }
 
 /** Whether the member holds no partitions and reaches no peer. Such a member cannot serve any request. */
