@@ -1,4 +1,4 @@
-/** `kvorum verify`: compares all replicas of all keys. */
+/** `kvorum verify`: compares all replicas of all keys. Ranges of slots are compared side by side, each at one of its replicas. */
 import type { Command } from "commander";
 import { SLOTS } from "@kvorum/core/terms";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
@@ -6,7 +6,8 @@ import { askAdmin, type AdminReply } from "../client/ask.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
 import { EXIT, type ExitCode } from "../shell/failure.ts";
 import { withCommonOptions, type KeyOptions } from "../shell/options.ts";
-import { progressOf, type Progress } from "../output/progress.ts";
+import { progressOf } from "../output/progress.ts";
+import { ALL_SLOTS, type Run, runsOf } from "./verify-runs.ts";
 import { serversToAsk } from "./servers.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
 import { isWhole, verdictJson, verdictText, type Verdict } from "../output/verdict.ts";
@@ -34,9 +35,9 @@ export function addVerify(program: Command, terminal: Terminal, done: (code: Exi
     });
 }
 
-interface Walk {
+interface Walk extends Run {
   readonly namespace: string;
-  /** Addresses of members in the regions that hold the namespace. */
+  /** Addresses of members in the regions that hold the namespace, that of `member` first. */
   readonly servers: readonly string[];
 }
 
@@ -49,48 +50,83 @@ async function walksOf(
   const asked = value.filter(({ name, regions }) =>
     wanted === undefined ? regions?.length !== 0 : name === wanted,
   );
-  if (wanted !== undefined && asked.length === 0) return [{ namespace: wanted, servers }];
-  return asked.map(({ name, regions }) => {
+  if (wanted !== undefined && asked.length === 0) return [{ namespace: wanted, servers, ...ALL_SLOTS }];
+  const walks: Walk[] = [];
+  for (const { name, n, regions } of asked) {
     const own = members.filter(({ region, reachable }) => reachable && regions?.includes(region) === true);
-    return { namespace: name, servers: own.length === 0 ? servers : own.map(({ resp }) => resp) };
-  });
+    const others = own.length === 0 ? servers : own.map(({ resp }) => resp);
+    const ring = (await askAdmin(others, ADMIN_MS, "RING")).value;
+    const able = members.filter(({ reachable }) => reachable);
+    for (const run of runsOf(ring, n, new Set(able.map(({ id }) => id)))) {
+      // The member that answered is asked at the address that is known to work.
+      const chosen = able.filter(({ id, self }) => id === run.member && !(self && others === servers));
+      walks.push({ ...run, namespace: name, servers: [...chosen.map(({ resp }) => resp), ...others] });
+    }
+  }
+  return walks;
 }
 
 async function verify(walks: readonly Walk[], terminal: Terminal): Promise<Verdict> {
-  const namespaces = walks.map(({ namespace }) => namespace);
+  const namespaces = [...new Set(walks.map(({ namespace }) => namespace))];
   const counts = { keys: 0, compared: 0, different: 0 };
   const verdict: Verdict = { namespaces, ...counts, differences: [], unasked: new Map() };
   const progress = await progressOf(terminal, SLOTS * namespaces.length);
+  /** The keys to name, by walk, so that their order does not depend on which member is faster. */
+  const named = new Map(walks.map((each) => [each, new Array<Verdict["differences"][number]>()]));
+  const stop = new AbortController();
+  let slotsDone = 0;
+  const walkAt = async (member: number): Promise<void> => {
+    for (const each of walks.filter((one) => one.member === member))
+      for await (const { page, slots } of pagesOf(each)) {
+        if (stop.signal.aborted) return;
+        add(verdict, named.get(each) ?? [], each.namespace, page);
+        progress.show((slotsDone += slots), `${verdict.keys} keys, ${verdict.different} differ`);
+      }
+  };
   try {
-    for (const [i, each] of walks.entries())
-      await walk(each, verdict, {
-        ...progress,
-        show: (slots, text) => progress.show(SLOTS * i + slots, text),
-      });
+    await Promise.all([...new Set(walks.map(({ member }) => member))].map(walkAt));
   } finally {
+    stop.abort();
     progress.end();
   }
+  verdict.differences.push(...[...named.values()].flat().slice(0, NAMED_MAX));
   return verdict;
 }
 
-/** Verifies one namespace page by page, adding the results to `verdict`. Any member can continue from another's cursor. */
-async function walk({ servers, namespace }: Walk, verdict: Verdict, progress: Progress): Promise<void> {
-  for (let words: string[] | null = []; words !== null;) {
-    const page: AdminReply<"VERIFY"> = await askAdmin(servers, STRETCH_MS, "VERIFY", words, namespace);
-    const { keys, compared, different, differences, unasked, slots }: AdminAnswers["VERIFY"] = page.value;
-    verdict.keys += keys;
-    verdict.compared += compared;
-    verdict.different += different;
-    const named = differences.slice(0, NAMED_MAX - verdict.differences.length);
-    verdict.differences.push(
-      ...named.map(({ keyBase64, ...each }) => ({
-        namespace,
-        key: Buffer.from(keyBase64, "base64"),
-        ...each,
-      })),
+/** Yields each page of a walk with the number of slots that it completes. Any member can continue from another's cursor. */
+async function* pagesOf({
+  servers,
+  namespace,
+  first,
+  last,
+}: Walk): AsyncGenerator<{ page: AdminAnswers["VERIFY"]; slots: number }> {
+  let asked = servers;
+  for (let cursor: string[] | null = [], slot = first; cursor !== null;) {
+    const words: string[] = [String(first), String(last), ...cursor];
+    const { server, value: page }: AdminReply<"VERIFY"> = await askAdmin(
+      asked,
+      STRETCH_MS,
+      "VERIFY",
+      words,
+      namespace,
     );
-    for (const { member, code } of unasked) verdict.unasked.set(member, code);
-    progress.show(slots, `${verdict.keys} keys, ${verdict.different} differ`);
-    words = page.value.cursor === null ? null : [page.value.cursor];
+    yield { page, slots: page.slots - slot };
+    asked = [...new Set([server, ...servers])];
+    slot = page.slots;
+    cursor = page.cursor === null ? null : [page.cursor];
   }
+}
+
+function add(
+  verdict: Verdict,
+  named: Verdict["differences"],
+  namespace: string,
+  page: AdminAnswers["VERIFY"],
+): void {
+  verdict.keys += page.keys;
+  verdict.compared += page.compared;
+  verdict.different += page.different;
+  for (const { keyBase64, ...each } of page.differences.slice(0, NAMED_MAX - named.length))
+    named.push({ namespace, key: Buffer.from(keyBase64, "base64"), ...each });
+  for (const { member, code } of page.unasked) verdict.unasked.set(member, code);
 }
