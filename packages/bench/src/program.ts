@@ -3,7 +3,7 @@ import { Command, CommanderError } from "commander";
 import { addBackground } from "./commands/background.ts";
 import { addCompare } from "./commands/compare.ts";
 import { progress, seconds, wholeNumber } from "./commands/common-flags.ts";
-import { addCopying } from "./commands/copying.ts";
+import { addScale } from "./commands/scale.ts";
 import { addDeletes } from "./commands/deletes.ts";
 import { addFaults } from "./commands/faults.ts";
 import { addMicro } from "./commands/micro.ts";
@@ -56,7 +56,7 @@ function build(done: (code: ExitCode) => void): Command {
   addOpenLoop(program, done);
   addFaults(program, done);
   addBackground(program, done);
-  addCopying(program, done);
+  addScale(program, done);
   addDeletes(program, done);
   addMicro(program, done);
   addRegions(program, done);

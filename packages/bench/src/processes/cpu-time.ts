@@ -58,7 +58,13 @@ export function residentBytesOf(pid: number): number {
   return parseResidentBytes(read(pid, "status"));
 }
 
-function read(pid: number, file: "stat" | "status"): string {
+/** Bytes that the processes have read from or written to disks. Reads from the page cache do not count. */
+export function diskBytesOf(pids: readonly number[], way: "read" | "write"): number {
+  const pattern = new RegExp(`^${way}_bytes: ([0-9]+)$`, "m");
+  return pids.reduce((sum, pid) => sum + Number(pattern.exec(read(pid, "io"))?.[1]), 0);
+}
+
+function read(pid: number, file: "stat" | "status" | "io"): string {
   try {
     return readFileSync(`/proc/${pid}/${file}`, "utf8");
   } catch (error) {

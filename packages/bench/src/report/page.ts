@@ -14,7 +14,7 @@ export type TableName =
   | "faults"
   | "slow-member"
   | "background"
-  | "copying"
+  | "scale"
   | "deletes"
   | "micro"
   | "regions"

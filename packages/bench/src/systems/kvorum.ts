@@ -31,6 +31,8 @@ export interface KvorumOptions extends ClusterShape {
   readonly isSecure?: boolean;
   /** Path of another built checkout, whose code the members run instead. */
   readonly checkout?: string | undefined;
+  /** Called with each member's process as soon as it is spawned. */
+  readonly onSpawned?: (index: number, pid: number) => void;
 }
 
 /** A kvorum cluster whose members can be stopped and restarted individually. */
@@ -45,6 +47,7 @@ export class KvorumCluster implements Cluster {
   readonly #entry: string;
   readonly #flags: readonly string[];
   readonly #environmentOf: ClusterShape["environmentOf"];
+  readonly #onSpawned: KvorumOptions["onSpawned"];
   readonly #processes: ServerProcess[];
   /** Number of `join` calls so far, which gives each new member an unused index. */
   #joined = 0;
@@ -68,7 +71,7 @@ export class KvorumCluster implements Cluster {
   private constructor(
     ground: Ground,
     ports: readonly number[],
-    { flags = [], isSecure = false, checkout, environmentOf }: KvorumOptions,
+    { flags = [], isSecure = false, checkout, environmentOf, onSpawned }: KvorumOptions,
   ) {
     this.name = isSecure ? "kvorum-tls" : "kvorum";
     this.version = `Node ${process.versions.node}`;
@@ -85,6 +88,7 @@ export class KvorumCluster implements Cluster {
     this.#ground = ground;
     this.#environmentOf = environmentOf;
     this.#flags = flags;
+    this.#onSpawned = onSpawned;
     this.#processes = this.ports.map((_, index) => this.#begin(index));
   }
 
@@ -109,8 +113,13 @@ export class KvorumCluster implements Cluster {
   }
 
   async startAgain(index: number): Promise<void> {
-    this.#processes[index] = this.#begin(index);
+    this.spawnAgain(index);
     await this.isWhole();
+  }
+
+  /** Like `startAgain`, but does not wait. */
+  spawnAgain(index: number): void {
+    this.#processes[index] = this.#begin(index);
   }
 
   async isWhole(): Promise<void> {
@@ -166,7 +175,15 @@ export class KvorumCluster implements Cluster {
 
   #begin(index: number): ServerProcess {
     const words = [this.#entry, "--config", configFile(this.#ground, index)];
-    return nodeProcess(this.#ground.work, nameOf(index), words, this.#flags, this.#environmentOf?.(index));
+    const server = nodeProcess(
+      this.#ground.work,
+      nameOf(index),
+      words,
+      this.#flags,
+      this.#environmentOf?.(index),
+    );
+    this.#onSpawned?.(index, server.pid);
+    return server;
   }
 }
 

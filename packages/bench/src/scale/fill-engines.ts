@@ -1,0 +1,95 @@
+/** Writes records straight into the engines of stopped members, in key order. That is far faster than through clients. */
+import { spawnSync } from "node:child_process";
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+import { type Bytes, type EngineError, type EngineHandler, SLOTS, treeSpace } from "@kvorum/core";
+import { type RocksEngine, openRocksEngine } from "@kvorum/server/parts";
+import { filledRow, keyName, keyOfName } from "../trees/filled-rows.ts";
+
+export interface Fill {
+  readonly keys: number;
+  readonly valueBytes: number;
+  /** How many of the keys have the hash tag `TAG`, and thus one slot. The others have the names that the load driver uses. */
+  readonly tagged?: number;
+}
+
+export const TAG = "{large}";
+const BATCH_ROWS = 4_096;
+
+/** Opens the engines in these directories for the time of `use`. */
+export async function withEngines(
+  dirs: readonly string[],
+  use: (engines: RocksEngine[]) => Promise<unknown>,
+): Promise<void> {
+  const quiet = { createIfMissing: false, onAnswered: () => undefined, onCorruption: () => undefined };
+  const engines: RocksEngine[] = [];
+  for (const path of dirs) {
+    const engine = await openRocksEngine({
+      path,
+      ...quiet,
+      sizes: { writeBufferBytes: 64 * 2 ** 20, backgroundJobs: 2, indexBytesMax: Infinity },
+    });
+    if ("code" in engine) throw new Error(engine.text);
+    engines.push(engine);
+  }
+  await use(engines);
+  await atAll(engines, (engine, handler) => engine.flush(handler, 0));
+  for (const engine of engines) await engine.close();
+}
+
+export function atAll(
+  engines: readonly RocksEngine[],
+  call: (engine: RocksEngine, handler: EngineHandler) => void,
+): Promise<unknown> {
+  const callOne = (engine: RocksEngine): Promise<void> =>
+    new Promise((resolve, reject) => {
+      const onEngine = (_tag: number, error: EngineError | null) =>
+        error === null ? resolve() : reject(new Error(error.text));
+      call(engine, { onEngine, onRows: () => undefined });
+    });
+  return Promise.all(engines.map(callOne));
+}
+
+/** Deletes the members' hash trees too, so that their next start builds them from the records. */
+export function fillEngines(dirs: readonly string[], { keys, valueBytes, tagged = 0 }: Fill): Promise<void> {
+  const nameOf = (index: number): Bytes =>
+    index < keys - tagged ? keyName(index) : Buffer.from(`${TAG}${index}`);
+  const value = new Uint8Array(valueBytes).fill(120);
+  return withEngines(dirs, async (engines) => {
+    const { from, to } = treeSpace();
+    await atAll(engines, (engine, handler) => engine.deleteRange(from, to, handler, 0));
+    await atAll(engines, (engine, handler) => engine.flush(handler, 0));
+    let writing: Promise<unknown> = Promise.resolve();
+    for (const batch of batchesOf(keys, nameOf)) {
+      const rows = Array.from(batch, (index) => filledRow(nameOf(index), index, value));
+      const [names, records] = [rows.map(({ key }) => key), rows.map(({ record }) => record)];
+      await writing;
+      writing = atAll(engines, (engine, handler) => engine.write(names, records, handler, 0));
+    }
+    await writing;
+  });
+}
+
+/** Yields the numbers of the keys in batches whose key ranges do not overlap, so that the engine has nothing to compact. */
+function* batchesOf(keys: number, nameOf: (index: number) => Bytes): Generator<Uint32Array> {
+  // A counting sort by the slot and the first byte of the hash.
+  const buckets = Uint32Array.from({ length: keys }, (_, index) =>
+    Buffer.from(keyOfName(nameOf(index))).readUIntBE(1, 3),
+  );
+  const places = new Uint32Array(256 * SLOTS + 1);
+  for (const bucket of buckets) places[bucket + 1] = (places[bucket + 1] ?? 0) + 1;
+  for (let bucket = 1; bucket < places.length; bucket++)
+    places[bucket] = (places[bucket] ?? 0) + (places[bucket - 1] ?? 0);
+  const order = new Uint32Array(keys);
+  for (const [index, bucket] of buckets.entries())
+    order[(places[bucket] = (places[bucket] ?? 0) + 1) - 1] = index;
+  let first = 0;
+  for (const end of places)
+    if (end - first >= BATCH_ROWS || (end === keys && first < keys))
+      yield order.subarray(first, (first = end));
+}
+
+/** Removes an engine's files from the page cache, where they would not count towards the member's memory. Needs GNU dd. */
+export function dropFromCache(dir: string): void {
+  for (const name of readdirSync(dir)) spawnSync("dd", [`if=${join(dir, name)}`, "iflag=nocache", "count=0"]);
+}

@@ -1,0 +1,121 @@
+/** A filled cluster with a load driver, on which one part of `npm run bench -- scale` runs. */
+import { rmSync } from "node:fs";
+import { dirname } from "node:path";
+import { ADMIN_ANSWERS, type AdminAnswers } from "@kvorum/server/admin-answers";
+import { DriverProcess } from "../open-loop/driver-process.ts";
+import type { DriverTarget } from "../open-loop/plan.ts";
+import { cpuUsOf } from "../processes/cpu-time.ts";
+import { BenchFailure } from "../processes/failure.ts";
+import { pause } from "../processes/pause.ts";
+import { untilAtRest } from "../processes/rest.ts";
+import { askJson } from "../systems/ask.ts";
+import { KvorumCluster, type KvorumOptions } from "../systems/kvorum.ts";
+import { type Ground, pidsOf } from "../systems/system.ts";
+import { type Fill, dropFromCache, fillEngines } from "./fill-engines.ts";
+
+/** One line of the table. `perTerabyte` is the cost for a member with that many terabytes; null if the size does not matter. */
+export interface Cost {
+  readonly what: string;
+  readonly size: string;
+  readonly measured: string;
+  readonly perTerabyte: ((terabytes: number) => string) | null;
+}
+
+type Status = AdminAnswers["STATUS"];
+
+const WAIT_MS_MAX = 7_200_000;
+const LOOK_EVERY_MS = 250;
+
+export class Stage {
+  readonly cluster: KvorumCluster;
+  readonly driver: DriverProcess;
+
+  /** Runs `use` on a new cluster, and stops it afterwards. */
+  static async run<T>(ground: Ground, options: KvorumOptions, use: (stage: Stage) => Promise<T>): Promise<T> {
+    const stage = new Stage(
+      await KvorumCluster.start(ground, options),
+      await DriverProcess.start(ground.work),
+    );
+    try {
+      return await use(stage);
+    } finally {
+      await Promise.all([stage.driver.stop(), stage.cluster.stop()]);
+    }
+  }
+
+  private constructor(cluster: KvorumCluster, driver: DriverProcess) {
+    this.cluster = cluster;
+    this.driver = driver;
+  }
+
+  get indexes(): number[] {
+    return this.cluster.ports.map((_, index) => index);
+  }
+
+  /** Requests go to these members only. */
+  target(...indexes: readonly number[]): DriverTarget {
+    return {
+      ports: indexes.map((index) => this.cluster.ports[index] ?? 0),
+      slots: [],
+      connectionsOfEach: 20,
+    };
+  }
+
+  /** Gives all members the records. Returns the CPU time that each then took to build its hash trees, in µs. */
+  async populate(fill: Fill, isCold = false): Promise<number> {
+    const dirs = this.indexes.map((index) => this.cluster.engineDir(index));
+    await this.cluster.stop();
+    await fillEngines(dirs, fill);
+    if (isCold) dirs.forEach(dropFromCache);
+    for (const index of this.indexes) this.cluster.spawnAgain(index);
+    for (const index of this.indexes) await this.untilReady(index);
+    await this.rest();
+    return this.cpuUs(...this.indexes) / dirs.length;
+  }
+
+  async status(index: number): Promise<Status | undefined> {
+    return ADMIN_ANSWERS.STATUS.safeParse(await askJson(this.cluster.ports[index] ?? 0, "KV.ADMIN", "STATUS"))
+      .data;
+  }
+
+  /** Waits until the member serves and can exchange. */
+  untilReady(index: number): Promise<Status> {
+    return this.until(
+      index,
+      ({ state, maintenance }) => state === "serving" && maintenance.slotsUnknown === 0,
+    );
+  }
+
+  async until(index: number, isDone: (status: Status) => boolean): Promise<Status> {
+    for (
+      const endMs = performance.now() + WAIT_MS_MAX;
+      performance.now() < endMs;
+      await pause(LOOK_EVERY_MS)
+    ) {
+      const status = await this.status(index);
+      if (status !== undefined && isDone(status)) return status;
+      // Throws if the member has ended.
+      this.cpuUs(index);
+    }
+    throw new BenchFailure("WAIT", `member ${index + 1} has not finished after ${WAIT_MS_MAX / 1000} s`);
+  }
+
+  /** Starts a member with an empty directory. Resolves to the seconds until it has recovered. */
+  async loseDisk(index: number): Promise<number> {
+    await this.cluster.member(index).kill();
+    rmSync(dirname(this.cluster.engineDir(index)), { recursive: true });
+    const startMs = performance.now();
+    this.cluster.spawnAgain(index);
+    await this.until(index, ({ recovery }) => recovery !== "");
+    await this.untilReady(index);
+    return (performance.now() - startMs) / 1000;
+  }
+
+  cpuUs(...indexes: readonly number[]): number {
+    return cpuUsOf(indexes.map((index) => this.cluster.member(index).pid));
+  }
+
+  rest(): Promise<void> {
+    return untilAtRest(() => cpuUsOf(pidsOf(this.cluster)) / this.indexes.length, { mostMs: 600_000 });
+  }
+}
