@@ -72,7 +72,7 @@ groups:
       - alert: KvorumHintsGrow
         expr: >-
           predict_linear(kvorum_hints_copies[30m], 4 * 3600) > 100000
-          or predict_linear(kvorum_hints_bytes[30m], 4 * 3600) > 268435456
+          or (predict_linear(kvorum_hints_bytes[30m], 4 * 3600) > 268435456 and kvorum_hints_copies > 0)
         for: 10m
         annotations:
           summary: "at this rate {{ $labels.instance }} has no room for hints in 4 hours: start the absent member"
