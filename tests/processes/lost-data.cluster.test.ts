@@ -86,13 +86,13 @@ async function write(client: Redis, name: string, value: string): Promise<void> 
   }
 }
 
-test("with a corrupt block in its engine it starts again and again, and misses nothing", async () => {
+test("with corrupt blocks in its engine it starts again and again, and misses nothing", async () => {
   const many = Array.from({ length: 400 }, (_, index) => `block-${index}`);
   const value = "v".repeat(2_000);
   const client = await cluster.connected(1);
   await Promise.all(many.map((name) => client.set(name, value)));
   await cluster.do("stop", 3);
-  corruptBlock(join(cluster.dataOf(3), "engine"));
+  for (const place of [0.25, 0.5]) corruptBlock(join(cluster.dataOf(3), "engine"), place);
   for (const round of [1, 2, 3, 4, 5]) {
     await startThird();
     expect(await own(3, many)).toEqual(many.map(() => value));
@@ -101,5 +101,6 @@ test("with a corrupt block in its engine it starts again and again, and misses n
     await cluster.do("stop", 3);
   }
   expect(cluster.logOf(3, 10_000).match(/"event":"engine-rebuilding"/g)).toHaveLength(1);
+  expect(cluster.logOf(3, 10_000)).not.toContain("sums-wrong");
   await startThird();
 });

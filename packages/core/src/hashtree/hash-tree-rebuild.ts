@@ -52,6 +52,7 @@ export class HashTreeRebuild extends Timer implements BudgetWaiter {
   }
 
   override onTimer(): void {
+    if (this.#isBusy) return;
     const { unknown } = this.#trees;
     this.#isBusy = unknown > 0 || this.wanted.size > 0;
     if (this.#isBusy) this.#parts.budget.request(unknown > 0 ? "recovery" : "housekeeping", this);

@@ -41,6 +41,7 @@ export interface PartitionSize {
 /** Once a minute, each slot's counts of expiring keys are compacted, and a slot that omits a corrupt record is read again. */
 const TIDY_SLOTS = 2_048;
 const TIDY_EVERY_MS = (60_000 * TIDY_SLOTS) / SLOTS;
+const TELL_EVERY_MS = 1_000;
 
 export class HashTrees extends Timer implements RecordWatcher {
   readonly trees: SlotTrees;
@@ -56,6 +57,8 @@ export class HashTrees extends Timer implements RecordWatcher {
   /** Slots in which an append completed during a range removal. */
   readonly #written = new Set<number>();
   #tidied = 0;
+  /** When wrong sums were last logged. */
+  #toldMs = -Infinity;
 
   /** `stored` has the rows of `treeSpace`. */
   constructor(parts: HashTreesParts, stored: readonly Row[]) {
@@ -226,7 +229,8 @@ export class HashTrees extends Timer implements RecordWatcher {
     this.#rebuild.wanted.delete(slot);
     if (this.#disk.removals[slot] !== 0) return;
     const isSame = tree?.equals(old) ?? old.records === 0;
-    if (wasReliable && !isFlawed && !isSame) {
+    if (wasReliable && !isFlawed && !isSame && this.#parts.timers.nowMs() >= this.#toldMs + TELL_EVERY_MS) {
+      this.#toldMs = this.#parts.timers.nowMs();
       const text =
         "the stored hash sums of a slot did not match its records and were replaced; check this member's disk";
       this.#parts.events.event("error", "sums-wrong", text, { slot });

@@ -7,6 +7,7 @@
  *
  * The slot's old tree stays in use until the new one is complete.
  */
+import { assert } from "../base/assert.ts";
 import { type Bytes, compareBytes } from "../base/bytes.ts";
 import { latin1Decode } from "../base/utf8.ts";
 import { DEPTH_MAX, DEPTH_MIN } from "../merkle/leaf-sums.ts";
@@ -73,6 +74,8 @@ export class TreeBuilder {
 
   /** Moves the read position, between two pages. If `from` is inside a slot, that slot gets no tree. */
   seek(from: Bytes): void {
+    // Otherwise the page that is being read would count for other slots, and those in between would seem to be empty.
+    assert(this.#meanwhile === null, "a builder does not move while it reads");
     const slot = slotOfRecordKey(from);
     this.#from = from;
     this.#trees.clear();
@@ -83,6 +86,7 @@ export class TreeBuilder {
 
   /** Reads the next page before slot `until`, and reports the slots that it completes. `ended` gets null if the read failed. */
   read(until: number, ended: (page: BuiltPage | null) => void): void {
+    assert(this.#meanwhile === null, "a builder reads one page at a time");
     this.#meanwhile = new Map();
     this.#until = until;
     const onRows: StorageHandler["onRows"] = (_tag, error, keys, values, more) => {

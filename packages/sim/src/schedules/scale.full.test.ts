@@ -2,7 +2,14 @@
  * Tests that restarts, repairs, copies and backlogs cost what has changed and not what is stored (ADRs 63 to 65). The limits are the
  * defaults, and all costs are counts, bytes or virtual time. A hash tag puts many keys into one slot, as in a large cluster.
  */
-import { DEFAULT_LIMITS, type Limits, type MemberStatus } from "@kvorum/core";
+import {
+  type Bytes,
+  DEFAULT_LIMITS,
+  type Limits,
+  type MemberStatus,
+  isRecordKey,
+  slotOfRecordKey,
+} from "@kvorum/core";
 import { checkConvergence } from "../checkers/convergence.ts";
 import { patch } from "../mutants/mutant.ts";
 import { replicasOfSlot } from "../phases/keys.ts";
@@ -102,6 +109,40 @@ function restart(code: CoreCode): string[] {
     bench.atMost("records read at a start", bench.status(1)?.maintenance.treeRecordsRead ?? NaN, 0);
     bench.world.pass(2_500);
   }
+  return bench.end();
+}
+
+/** Member 3 has lost the records of two ranges of slots to corrupt blocks. Its disk is slow, so timers fire while it reads them. */
+function corruptBlocks(code: CoreCode): string[] {
+  const bench = new Bench(code, {}, { disk: { writeUs: 20, syncUs: 200, readUs: 150_000 } });
+  const third = bench.world.member(3);
+  const onlyIn = [4_000, 8_000].map((first) => ({ first, last: first + 99 }));
+  const isLost = (key: Bytes): boolean =>
+    isRecordKey(key) &&
+    onlyIn.some(({ first, last }) => first <= slotOfRecordKey(key) && slotOfRecordKey(key) <= last);
+  const keysAt = (id: number) =>
+    bench.world
+      .member(id)
+      .process?.api?.partitions(0, 16)
+      .reduce((sum, { keys }) => sum + keys, 0) ?? NaN;
+  bench.write(1_000, (i) => `key-${i}`, 1, { timeoutMs: 10_000 });
+  bench.world.pass(10_000);
+  // A restart empties the journal, which would bring the records back.
+  third.kill();
+  third.boot();
+  bench.script.whole();
+  third.kill();
+  const { files, rows } = third.disk.copy();
+  third.disk.goBack({ files, rows: rows.filter(([key]) => !isLost(key)) });
+  third.disk.doubt = { text: "corrupt blocks", onlyIn, resolve: () => void (third.disk.doubt = null) };
+  third.boot();
+  try {
+    bench.script.whole();
+  } catch (error) {
+    return [String(error)];
+  }
+  bench.atMost("records read", bench.status(3)?.maintenance.treeRecordsRead ?? NaN, 0);
+  bench.atMost("keys that its trees lack or have too many", Math.abs(keysAt(3) - keysAt(1)), 0);
   return bench.end();
 }
 
@@ -236,6 +277,16 @@ testPlanted([
     bug: "a snapshot hides the changes that are in flight",
     patches: [patch("hashtree/tree-store.js", "trees.pending[slot] !== 0", "false")],
     run: restart,
+  },
+  {
+    bug: "two rebuilds share one read position",
+    patches: [patch("hashtree/hash-tree-rebuild.js", "if (this.#isBusy)\n            return;", "")],
+    run: corruptBlocks,
+  },
+  {
+    bug: "the trees of slots that lost records are believed",
+    patches: [patch("member/member.js", "this.#background.hashTrees.distrust(slots);", ";")],
+    run: corruptBlocks,
   },
   {
     bug: "leaves do not grow with the data",

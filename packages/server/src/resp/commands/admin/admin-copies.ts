@@ -2,6 +2,7 @@
 import {
   SLOTS,
   bucketStart,
+  isRecordKey,
   slotOfRecordKey,
   type Bytes,
   type MemberApi,
@@ -73,7 +74,8 @@ export function replyVerified(
   const from = cursor === undefined ? bucketStart(first, 0, namespace) : bytesOfCursor(cursor);
   if (words.length > 3 || !(first <= last))
     slot.error(`ERR give a first and a last slot from 0 to ${SLOTS - 1}, a cursor, or both`);
-  else if (from === null) slot.error("ERR the cursor must be that of an earlier answer");
+  else if (from === null || !isRecordKey(from) || slotOfRecordKey(from) > last)
+    slot.error("ERR the cursor must be that of an earlier answer");
   else {
     const request = { namespace, from, untilSlot: last + 1, count: KEYS_OF_STRETCH, timeoutMs: STRETCH_MS };
     slot.verify(member, request, (waiting, page) =>

@@ -274,13 +274,13 @@ test("partitions come a page at a time", async () => {
 
 test("a comparison goes on where an answer ended, and names keys byte for byte", async () => {
   const frontend = await startFrontend();
-  const next = new Uint8Array([0x10, 0x20, 0x01, 0xff]);
+  const next = new Uint8Array([0x10, 0x20, 0x01, 0xff, 0, 0, 0]);
   const difference = { key: new Uint8Array([0xff, 0x00]), groups: [[1, 2]], missing: [3], corrupt: [] };
   const counts = { keys: 7, compared: 6, different: 1 };
   const unasked = [{ member: 3, code: "QUORUM" as const }];
   frontend.member.verifyPage = { code: "OK", ...counts, differences: [difference], unasked, next };
   const first = await json(frontend, "VERIFY");
-  const cursor = "ECAB_w";
+  const cursor = "ECAB_wAAAA";
   const told = { keyBase64: "/wA=", groups: [[1, 2]], missing: [3], corrupt: [] };
   expect(first).toEqual({ ...counts, differences: [told], unasked, slots: 0x2001, cursor });
   frontend.member.verifyPage = { ...frontend.member.verifyPage, differences: [], next: null };
@@ -289,15 +289,16 @@ test("a comparison goes on where an answer ended, and names keys byte for byte",
   await json(frontend, "VERIFY", "8192", "8200", cursor);
   expect(frontend.member.asked).toEqual([
     "verify 1 10000000000001 16384",
-    "verify 1 102001ff 16384",
+    "verify 1 102001ff000000 16384",
     "verify 1 10001000000001 32",
-    "verify 1 102001ff 8201",
+    "verify 1 102001ff000000 8201",
   ]);
   await expectConversation(frontend, [
     [
       ["kv.admin", "verify", "5", "4"],
       "-ERR give a first and a last slot from 0 to 16383, a cursor, or both\r\n",
     ],
+    [["kv.admin", "verify", "0", "10", cursor], "-ERR the cursor must be that of an earlier answer\r\n"],
     [["kv.admin", "verify", "!"], "-ERR the cursor must be that of an earlier answer\r\n"],
     [["kv.admin", "verify", "A".repeat(8_193)], "-ERR the cursor must be that of an earlier answer\r\n"],
   ]);
