@@ -9,7 +9,7 @@ import { ask, field, hintsFor } from "./requests.fixture.ts";
 
 const AWAY = 3;
 const OTHERS = [1, 2, 4];
-/** The smallest allowed `limits.hintsMax`. The limit applies per target member, to copies and references separately. */
+/** The smallest allowed `limits.hintsMax`. The limit applies per target member, and only to copies. */
 const HINTS_MAX = 1000;
 const WRITES = 6 * HINTS_MAX;
 const AT_ONCE = 100;
@@ -46,7 +46,7 @@ async function writeAll(clients: readonly Redis[]): Promise<string[]> {
 }
 
 test(
-  "hints are bounded, an alarm says so, and a full disk keeps those that were acknowledged",
+  "copies are bounded, an alarm says so, and a full disk keeps those that were acknowledged",
   { timeout: 300_000 },
   async () => {
     for (const member of OTHERS) await limit(member, `hintsMax: ${HINTS_MAX}`);
@@ -58,11 +58,8 @@ test(
     await cluster.serves(OTHERS);
     const acknowledged = await writeAll(clients);
     const before = await hintsFor(AWAY, clients);
-    for (const { copies, references } of before) {
-      // The limit may be exceeded by the writes that were in flight when it was reached.
-      expect(copies).toBeLessThanOrEqual(HINTS_MAX + AT_ONCE);
-      expect(references).toBeLessThanOrEqual(HINTS_MAX + AT_ONCE);
-    }
+    // The limit may be exceeded by the writes that were in flight when it was reached.
+    for (const { copies } of before) expect(copies).toBeLessThanOrEqual(HINTS_MAX + AT_ONCE);
     expect(Math.max(...before.map(({ copies }) => copies))).toBeGreaterThanOrEqual(HINTS_MAX);
     expect(Math.max(...before.map(({ refused }) => refused))).toBeGreaterThan(0);
     expect(acknowledged.length).toBeGreaterThan(HINTS_MAX);

@@ -21,7 +21,8 @@ function planted(name: string): ReturnType<typeof loadPatchedCore> {
 }
 
 test("a failing seed gets small, and still fails in the same way", async () => {
-  const bug = "fsync tried again";
+  // This bug needs no fault, so whichever seed finds it can be made smaller.
+  const bug = "context ignored";
   const code = await planted(bug);
   const mutant = bugNamed(bug) ?? expect.unreachable();
   const { seed } = (await findCatch(mutant, runsFrom(mutant.world))) ?? expect.unreachable();

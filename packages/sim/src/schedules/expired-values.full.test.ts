@@ -39,12 +39,17 @@ function bytesAt({ world }: Formed, member: MemberId, wanted: string): number {
 function freed(code: CoreCode): readonly string[] {
   const at = cluster(code, 4);
   const { script, world, key } = at;
-  script.ok(script.put(1, key, { replicas: 3, ttlMs: 1_000, valueBytes: BYTES }));
+  // Member 1 misses the write and gets it from member 2, so member 3 still has a hint to deliver when it returns.
+  world.member(1).kill();
+  world.pass(1_000);
+  script.ok(script.put(3, key, { ttlMs: 6_000, valueBytes: BYTES }));
+  world.member(3).kill();
+  world.member(1).boot();
+  world.passUntil(AGE_MS, () => bytesAt(at, 1, key) > 0);
   const found = [1, 2, 3]
     .filter((member) => bytesAt(at, member, key) < BYTES)
     .map((member) => `not at ${member}`);
-  world.member(3).kill();
-  world.pass(FREED_MS);
+  world.pass(AGE_MS + FREED_MS);
   for (const member of [1, 2]) if (bytesAt(at, member, key) > 0) found.push(`still at member ${member}`);
   world.member(4).kill();
   world.member(3).boot();

@@ -19,6 +19,19 @@ function copied({ disk }: SimMember): void {
   disk.doubt = { text: "a copy", resolve: () => void (disk.doubt = null) };
 }
 
+/**
+ * Returns a function that stops the member and takes away what it has stored since now. With an empty disk it would have to copy
+ * records, and a peer sends none while its own appends are held back.
+ */
+function lossFromNow(member: SimMember): () => void {
+  const copy = member.disk.copy();
+  return () => {
+    member.kill();
+    member.disk.goBack(copy);
+    copied(member);
+  };
+}
+
 /** Reports a problem if both operations succeeded and `read` did not return `write`. */
 function missing(read: Operation, write: Operation): string[] {
   if (write.ending !== "ok" || read.ending !== "ok" || read.values.includes(write.id)) return [];
@@ -98,11 +111,12 @@ const schedules: readonly Schedule[] = [
       const { script, world, key } = formed(code);
       const [first, third] = [world.member(1), world.member(3)];
       script.ok(script.put(1, script.keyAt(1, 3, 2), { replicas: 3 }));
+      const loseLater = lossFromNow(third);
       world.cut(1, 2);
       first.disk.holdSyncs(true);
       const write = script.put(1, key, { timeoutMs: 5_000 });
       world.pass(20);
-      third.loseDisk();
+      loseLater();
       third.bootWhatIsThere();
       world.passUntil(4_000, () => third.events.get("recovered") === 1);
       first.disk.holdSyncs(false);
@@ -122,7 +136,9 @@ const schedules: readonly Schedule[] = [
       const [first, second, third] = [world.member(1), world.member(2), world.member(3)];
       script.ok(script.put(1, script.keyAt(1, 3, 2), { replicas: 3 }));
       world.pass(100);
-      for (const { disk } of [first, second]) disk.holdSyncs(true);
+      first.disk.holdSyncs(true);
+      // Hold the record back on its way to member 2, but not the clock round before it.
+      world.network.hold(1, 2, (chunk) => Buffer.from(chunk).includes(key));
       const write = script.put(1, key, { timeoutMs: 20_000 });
       world.pass(20);
       third.loseDisk();
@@ -131,7 +147,7 @@ const schedules: readonly Schedule[] = [
       // Wait until member 3 has compared its data with member 2.
       world.pass(2_000);
       world.cut(2, 3);
-      second.disk.holdSyncs(false);
+      world.network.hold(1, 2, null);
       script.ok(write);
       for (const [a, b] of [
         [1, 3],
@@ -234,13 +250,17 @@ const schedules: readonly Schedule[] = [
     },
   },
   {
-    // Simulates an engine that was copied without a corrupt block. The saved hash trees still describe the missing records.
+    // Simulates a copy of a directory that lacks a file. The saved hash trees still describe the missing records.
     bug: "sums on disk are believed of a directory that lacks records",
     patches: [patch("member/boot.js", "doubt !== null && doubt.onlyIn === undefined", "false")],
     run: (code) => {
       const { script, world, key } = formed(code);
       const write = script.ok(script.put(1, key, { replicas: 3 }));
       const third = world.member(3);
+      // A restart empties the journal, which would bring the record back.
+      third.kill();
+      third.boot();
+      script.whole();
       third.kill();
       const { files, rows } = third.disk.copy();
       third.disk.goBack({ files, rows: rows.filter(([stored]) => !isRecordKey(stored)) });
