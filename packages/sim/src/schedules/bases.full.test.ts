@@ -52,6 +52,8 @@ function lockOnHalfForgottenKey(k: OneKey): readonly string[] {
   if (!k.world.passUntil(120_000, () => k.stored(A).length + k.stored(B).length === 0))
     throw new Error("A and B forget nothing");
   k.expect("versions at C", k.stored(C).length, 1);
+  // The lock must be decided without C's tombstone.
+  k.hold(C, A);
   k.ok(k.conditional(A, "lock", { condition: "absent" }));
   k.lose(A, C);
   return k.endsWith("lock");
