@@ -106,7 +106,7 @@ export async function runRegions(ground: Ground, options: RegionsOptions): Promi
   }
 }
 
-function targetOf({ ports }: FarRegions): DriverTarget {
+export function targetOf({ ports }: FarRegions): DriverTarget {
   return { ports, slots: [], connectionsOfEach: CONNECTIONS_OF_EACH };
 }
 

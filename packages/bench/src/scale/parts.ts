@@ -6,6 +6,7 @@ import { diskBytesOf, residentBytesOf } from "../processes/cpu-time.ts";
 import { pause } from "../processes/pause.ts";
 import { grouped } from "../report/markdown.ts";
 import { ask, askJson } from "../systems/ask.ts";
+import { targetOf } from "../runs/run-regions.ts";
 import { FarRegions } from "../systems/far-regions.ts";
 import { type Ground, pidsOf } from "../systems/system.ts";
 import { filledRow, keyName } from "../trees/filled-rows.ts";
@@ -174,8 +175,7 @@ const region: Part = async (ground, share, report) => {
   ];
   try {
     await regions.cut();
-    const target = { ports: regions.ports, slots: [], connectionsOfEach: 20 };
-    await driver.fill(target, loadOf(keys, 256));
+    await driver.fill(targetOf(regions), loadOf(keys, 256));
     await pause(5_000);
     await regions.heal();
     const startMs = performance.now();

@@ -204,6 +204,11 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.tuple(fc.constant("crash" as const), fc.constant(0)) },
 );
 
+/** Each start sets up 16,384 slots, so these properties get fewer cases than others. */
+function check(property: fc.IProperty<[Step[]]>): void {
+  fc.assert(property, { numRuns: Math.ceil((fc.readConfigureGlobal().numRuns ?? 100) / 5) });
+}
+
 function stepsWithout(...excluded: Step[0][]): fc.Arbitrary<Step[]> {
   return fc.array(
     step.filter(([what]) => !excluded.includes(what)),
@@ -218,7 +223,7 @@ function corrupt({ storage }: Life, key: Uint8Array): void {
 
 function run(
   steps: readonly Step[],
-  check: (life: Life) => void = () => undefined,
+  after: (life: Life) => void = () => undefined,
   first = new Life(),
 ): Life {
   let life = first;
@@ -231,7 +236,7 @@ function run(
     else if (what === "remove") life.remove(slot);
     else if (what === "corruption") corrupt(life, KEYS[n] ?? FIRST_KEY);
     else life = life.next();
-    check(life);
+    after(life);
   }
   return life;
 }
@@ -247,7 +252,7 @@ function settled(keys: readonly Uint8Array[] = [FIRST_KEY]): Life {
 }
 
 test("whatever happens, once all is calm the sums are those of the records, also after a crash", () => {
-  fc.assert(
+  check(
     fc.property(stepsWithout(), (steps) => {
       const life = run(steps);
       // Write every key, because a corrupt record is only detected when it is next read.
@@ -264,7 +269,7 @@ test("whatever happens, once all is calm the sums are those of the records, also
 });
 
 test("where it says that they are exact, they are, at any time", () => {
-  fc.assert(
+  check(
     fc.property(stepsWithout("corruption"), (steps) => {
       expect(run(steps, expectRight).events).toEqual([]);
     }),
@@ -272,13 +277,11 @@ test("where it says that they are exact, they are, at any time", () => {
 });
 
 test("a crash at any moment leaves all sums known", () => {
-  const check = (life: Life): void => {
+  const isKnown = (life: Life): void => {
     expect(life.hashTrees.unknown).toBe(0);
     expectRight(life);
   };
-  fc.assert(
-    fc.property(stepsWithout("corruption", "remove"), (steps) => void run(steps, check, settled([]))),
-  );
+  check(fc.property(stepsWithout("corruption", "remove"), (steps) => void run(steps, isKnown, settled([]))));
 });
 
 test("a slot that outgrows its leaves is deepened, and stays so after a restart", () => {

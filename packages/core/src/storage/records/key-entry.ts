@@ -2,6 +2,7 @@
 import type { ByteKeyed } from "../../base/byte-map.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Durability } from "../../ports/storage.ts";
+import { isHeadOnly } from "../../version/record.ts";
 
 export interface RecordHandler {
   /**
@@ -66,4 +67,18 @@ export class KeyEntry implements ByteKeyed {
   get corrupt(): boolean {
     return this.corruption !== 0;
   }
+}
+
+export function isInUse({ pendingAppends, waiters, reading, shown }: KeyEntry): boolean {
+  return pendingAppends > 0 || waiters !== null || reading || shown > 0;
+}
+
+export function isReady(entry: KeyEntry, whole: boolean, settled: boolean): boolean {
+  if (!entry.loaded || entry.replacing || (settled && entry.pendingDrops > 0)) return false;
+  if (entry.corrupt || !whole) return true;
+  return isWhole(entry.latest) && isWhole(entry.committed);
+}
+
+export function isWhole(record: Bytes | null): boolean {
+  return record === null || !isHeadOnly(record);
 }

@@ -10,9 +10,9 @@ import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { Durability, Storage, StorageError, StorageHandler } from "../../ports/storage.ts";
 import type { SlotRange } from "../../ring/placement.ts";
 import { sameRecord } from "../../version/reconcile.ts";
-import { isHeadOnly, isRecord } from "../../version/record.ts";
+import { isRecord } from "../../version/record.ts";
 import { type KeySpace, isWithin, slotStart } from "../keyspace.ts";
-import { KeyEntry, type RecordHandler } from "./key-entry.ts";
+import { KeyEntry, type RecordHandler, isInUse, isReady, isWhole } from "./key-entry.ts";
 import { PendingAppend } from "./pending-append.ts";
 import { RangeReaders, type RangeWatch } from "./range-watch.ts";
 import { NO_WATCHER, type RecordWatcher } from "./record-watcher.ts";
@@ -445,18 +445,4 @@ export class RecordStore implements StorageHandler {
       return;
     }
   }
-}
-
-function isInUse({ pendingAppends, waiters, reading, shown }: KeyEntry): boolean {
-  return pendingAppends > 0 || waiters !== null || reading || shown > 0;
-}
-
-function isReady(entry: KeyEntry, whole: boolean, settled: boolean): boolean {
-  if (!entry.loaded || entry.replacing || (settled && entry.pendingDrops > 0)) return false;
-  if (entry.corrupt || !whole) return true;
-  return isWhole(entry.latest) && isWhole(entry.committed);
-}
-
-function isWhole(record: Bytes | null): boolean {
-  return record === null || !isHeadOnly(record);
 }
