@@ -13,7 +13,7 @@ import { KvorumCluster, type KvorumOptions } from "../systems/kvorum.ts";
 import { type Ground, pidsOf } from "../systems/system.ts";
 import { type Fill, dropFromCache, fillEngines } from "./fill-engines.ts";
 
-/** One line of the table. `perTerabyte` is the cost for a member with that many terabytes; null if the size does not matter. */
+/** A measured cost, which is a line of the table. `perTerabyte` is the cost for a member with that many terabytes; null if the size does not matter. */
 export interface Cost {
   readonly what: string;
   readonly size: string;

@@ -239,7 +239,7 @@ export class Exchange extends Timer implements RangeSyncHost {
       for (const [i, suspect] of suspects.entries()) {
         const [own, theirs = null] = [sumsOfChildren(this.#parts, suspect, suspect.share), sums[i]];
         if (own === null || theirs === null) this.onFlawed(suspect.share);
-        // One of the trees has become shallower since its slot was compared.
+        // The node has no children at one member: that tree has become shallower since its slot was compared.
         else if (own.length === 0 || own.length !== theirs.length) this.#descend(suspect, true, deeper);
         else this.#compareChildren(suspect, own, theirs, deeper);
         this.#count(suspect.share, -1);

@@ -36,7 +36,7 @@ export const bool: Codec<boolean> = {
   },
 };
 
-/** One of a few words, as its index in a u8. */
+/** Encodes a word from a fixed list as its index in a u8. */
 export function oneOf<T extends string>(words: readonly [T, ...T[]]): Codec<T> {
   return {
     layout: words.join("|"),

@@ -93,7 +93,7 @@ const PACE_MS_MIN = 10;
 const PACE_MS_MAX = 50;
 /** A page of hints is at most this much of the rate, so that it delays a slow member's other work only briefly. */
 const PAGE_MS = 50;
-/** What a grant takes from recovery's allowance at once. The page's real size follows later, and until then this limits a burst. */
+/** Bytes that a grant takes from recovery's allowance in advance. They limit a burst until the page's real size is known. */
 const RECOVERY_GRANT_BYTES = 4_096;
 /** The lowest-priority waiting work class gets one grant out of this many, so that it never starves. */
 const TURNS = 16;

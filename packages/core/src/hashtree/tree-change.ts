@@ -18,7 +18,7 @@ import { headLength, recordLength } from "../version/record-layout.ts";
 
 const [ABSENT, DELETED, LASTING, EXPIRING] = [0, 1, 2, 3];
 
-/** What a record adds to the counts of its slot. */
+/** A record's contribution to the counts of its slot. */
 export class Weight {
   /** Size of the record and its storage key; 0 if there is no record. */
   bytes = 0;

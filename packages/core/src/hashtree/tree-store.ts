@@ -42,7 +42,7 @@ const FORMAT = 5;
 /** Set in the slot number of a log entry that stands for a snapshot and has no further fields. */
 const SNAPSHOT = 0x8000;
 const CRC_BYTES = 4;
-/** What a row costs beyond its bytes, when it is written or read. Idle members write a log row for every change. */
+/** Overhead of writing or reading a row, in bytes. Idle members write a log row for every change. */
 const ROW_BYTES = 96;
 /** A checkpoint writes this much at a time, and then pauses so that clients come first. */
 const STEP_BYTES = 128 * 1024;

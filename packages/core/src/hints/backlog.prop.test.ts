@@ -22,7 +22,7 @@ import { findTargets } from "./spilled-references.ts";
 const TARGET = 2;
 const WINDOW = 4;
 
-/** One process run of a member that keeps references for one target. */
+/** A member that keeps references for one target, from its start until it crashes. */
 class Bench {
   readonly index = new HintIndex();
   readonly backlog: Backlog;

@@ -43,7 +43,7 @@ export interface RegionBacklogParts extends Omit<BacklogParts, "sources" | "inde
 /** Status of this member's backlog for one other region. */
 export interface RegionBacklogStatus {
   readonly name: string;
-  /** Of a large backlog, a key that was written again may count twice. */
+  /** Number of keys to deliver. In a large backlog, a key that was written again may count twice. */
   readonly keys: number;
   /** Size of the queued references on disk. */
   readonly bytes: number;

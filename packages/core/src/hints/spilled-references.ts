@@ -35,7 +35,7 @@ export class SpilledReferences {
   readonly #storage: Storage;
   /** The target's rows. `from` is also the key of their *summary*, from which a restarted member knows their number and age. */
   readonly #space: KeySpace;
-  /** What the running pass has yet to read, and what the next one has to. Null if there is no such pass. */
+  /** The unread references of the running pass, and those of the next one. Null if there is no such pass. */
   #pass: (Debt & { from: Bytes }) | null = null;
   #next: Debt | null = null;
   #hasSummary = false;

@@ -15,7 +15,7 @@ export interface EngineSizes {
   readonly writeBufferBytes: number;
   /** Threads for flushes and compactions. */
   readonly backgroundJobs: number;
-  /** What the indexes and filters of all files may take. They grow with the number of keys, so this only decides a warning. */
+  /** Memory for the indexes and filters of all files. They grow with the number of keys, so this only decides a warning. */
   readonly indexBytesMax: number;
 }
 

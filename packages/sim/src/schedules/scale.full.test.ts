@@ -146,7 +146,7 @@ function corruptBlocks(code: CoreCode): string[] {
   return bench.end();
 }
 
-/** One key is missing from a slot whose leaves would be as full as those of 2.5 million keys, if it had not been deepened. */
+/** Member 3 lacks one key of a large slot. With 16 keys to a leaf, that slot is as deep as one of 2.5 million keys. */
 function oneDifference(code: CoreCode): string[] {
   const bench = new Bench(code, { leafKeysMax: 16, hintsMax: 0, exchangeEveryMs: 1_000 });
   bench.write(10_000, (i) => `{tag}${i}`, 50, { valueBytes: 16, replicas: 3 });

@@ -43,7 +43,7 @@ export class RangeWatch {
   }
 }
 
-/** What range reads need to know of the appends of a `RecordStore`. */
+/** Tracks the appends of a `RecordStore` for the range reads that depend on them. */
 export class RangeReaders {
   #watches: RangeWatch[] = [];
   /** Calls of `after`, oldest first. Each waits for `left` more appends of those up to `sequence`. */
