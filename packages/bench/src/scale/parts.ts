@@ -226,7 +226,11 @@ async function runLarge(stage: Stage, share: number, report: (cost: Cost) => voi
     driver.finish();
     const [phase] = (await running).phases;
     const { p99Ms, errors, count, seconds } = phase ?? { p99Ms: NaN, errors: NaN, count: NaN, seconds: NaN };
-    tell(`p99 ${what}`, `${p99Ms.toFixed(1)} ms, ${grouped(errors)} of ${grouped(count)} failed`);
+    tell(
+      `p99 ${what}`,
+      `${p99Ms.toFixed(1)} ms, ${grouped(errors)} of ${grouped(count)} failed`,
+      () => "unknown",
+    );
     return { count, seconds };
   };
   await stage.populate({ keys, valueBytes }, true);
