@@ -12,6 +12,7 @@ import {
 } from "@kvorum/core";
 import type { MemberConfig } from "./config/member-config.ts";
 import { credentialsOf, type Credentials } from "./credentials.ts";
+import { bufferCollector } from "./environment/buffer-collector.ts";
 import { FreeDisk } from "./environment/free-disk.ts";
 import { loadNativeSums } from "./environment/native-sums.ts";
 import { systemClock } from "./environment/system-clock.ts";
@@ -131,6 +132,7 @@ async function assemble(parts: StartParts): Promise<RunningMember> {
   });
   turn.add(() => (member === null ? storage.onTurnEnd() : member.onTurnEnd()));
   turn.add(() => transport.flush());
+  turn.add(bufferCollector());
   const booted = await boot(turn, {
     self: config.self,
     topology: config.topology,

@@ -7,8 +7,8 @@ import { crc32c } from "../base/crc32c.ts";
 import { FRAME_HEADER_BYTES, FrameHeader } from "./frame.ts";
 
 const HELD_BYTES_MIN = 4 * 1024;
-/** Largest reassembly buffer that is kept for the next frame. A larger buffer is released after use. */
-const HELD_BYTES_KEPT = 256 * 1024;
+/** Largest reassembly buffer that is kept for the next frame. It holds a full frame that ends with a page of records. */
+const HELD_BYTES_KEPT = 640 * 1024;
 
 export interface FrameHandler {
   /**
