@@ -191,7 +191,7 @@ export const DEFAULT_LIMITS: Limits = {
   diskStallMs: 2_000,
 
   leafKeysMax: 4_096,
-  treeLogBytes: 8 * 1024 * 1024,
+  treeLogBytes: 32 * 1024 * 1024,
   exchangeEveryMs: 10_000,
 
   readRepairsMax: 64,

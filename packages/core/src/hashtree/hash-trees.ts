@@ -200,7 +200,7 @@ export class HashTrees extends Timer implements RecordWatcher {
     const atMs = nowMs();
     timers.after(this, TIDY_EVERY_MS);
     for (let slot = this.#tidied; slot < this.#tidied + TIDY_SLOTS; slot++) {
-      if (this.#disk.changed.has(slot))
+      if (this.#disk.changed[slot] === 1)
         for (const keys of this.trees.of(slot).live.values()) keys.compact(atMs);
       if (this.trees.flawed[slot] === 1) this.#readAgain(slot);
     }

@@ -63,8 +63,9 @@ export class TreeStore extends Timer implements Trailer {
   #sequence = 0;
   /** Per slot: 1 if a snapshot or a log entry may exist. */
   readonly #isStored = new Uint8Array(SLOTS);
-  /** The slots with log entries since the last checkpoint began, the cost of their snapshots, and the cost of those entries. */
-  #changed = new Set<number>();
+  /** Per slot: 1 if it has log entries since the last checkpoint began. */
+  readonly changed = new Uint8Array(SLOTS);
+  /** The cost of the snapshots of the changed slots, and the cost of their log entries. */
   #changedBytes = 0;
   #logBytes = 0;
   /** The running checkpoint: the slots that it has yet to write, and the first log row that it keeps. */
@@ -79,11 +80,6 @@ export class TreeStore extends Timer implements Trailer {
     this.#parts = parts;
     this.#trees = trees;
     parts.storage.setTrailer(this);
-  }
-
-  /** The slots that have changed since the last checkpoint began. */
-  get changed(): ReadonlySet<number> {
-    return this.#changed;
   }
 
   /** Restores the trees from all rows of `treeSpace`, in key order. Slots that cannot be restored stay unknown. */
@@ -194,8 +190,8 @@ export class TreeStore extends Timer implements Trailer {
   }
 
   #beginCheckpoint(): { readonly slots: number[]; readonly sequence: number } {
-    const slots = [...this.#changed];
-    this.#changed = new Set();
+    const slots = [...this.changed.keys()].filter((slot) => this.changed[slot] === 1);
+    this.changed.fill(0);
     this.#changedBytes = 0;
     this.#logBytes = 0;
     return { slots, sequence: this.#sequence };
@@ -219,8 +215,8 @@ export class TreeStore extends Timer implements Trailer {
   }
 
   #noteChanged(slot: number): void {
-    if (this.#changed.has(slot)) return;
-    this.#changed.add(slot);
+    if (this.changed[slot] === 1) return;
+    this.changed[slot] = 1;
     this.#isStored[slot] = 1;
     this.#changedBytes += this.#snapshotBytes(slot);
   }
