@@ -126,9 +126,9 @@ describe("other bytes", () => {
     for (const name of ["", "clock", "heard", "\u00ff".repeat(40)]) {
       const stored = metadataKey(name);
       expect(isRecordKey(stored)).toBe(false);
-      expect(compareBytes(stored, slotStart(0))).toBeLessThan(0);
+      expect(compareBytes(stored, slotStart(16_384))).toBeGreaterThan(0);
     }
-    expect([...metadataKey("clock")]).toEqual([1, ...latin1Encode("clock")]);
+    expect([...metadataKey("clock")]).toEqual([0x40, ...latin1Encode("clock")]);
   });
 });
 

@@ -1,8 +1,6 @@
 /**
  * Layout of the storage engine's keys. The first byte of a key selects one of these key spaces:
  *
- * - `0x00` journal marks: the last journal rounds that the engine has applied and flushed
- * - `0x01` metadata: name
  * - `0x10` records: slot u16, hash of the key u16, namespace u16, key
  * - `0x18` conflict ledger: instant (HLC) u64, number u32
  * - `0x20` hash trees: nothing (their marker), or slot u16 (its snapshot)
@@ -11,9 +9,12 @@
  * - `0x2c` region backlog: region u32, storage key of a record that this member holds and another region may lack
  * - `0x30` hinted copies: target u32, storage key of a record that is kept on behalf of the target
  * - `0x38` acceptor state of conditional writes: same layout as records
+ * - `0x40` metadata: name
+ * - `0x48` journal marks: the last journal rounds that the engine has applied and flushed
  *
  * Records sort by slot and then by key hash, so each partition (a run of slots) and each hash tree leaf is one
- * contiguous key range.
+ * contiguous key range. Nothing sorts before them: every file that the engine flushes has a mark and a row of the log, and while a
+ * copy arrives in key order, a file that spanned the records copied so far would have them compacted again.
  */
 import { ByteReader } from "../base/byte-reader.ts";
 import { ByteWriter } from "../base/byte-writer.ts";
@@ -25,7 +26,6 @@ import type { SlotRange } from "../ring/placement.ts";
 import { slotOf } from "../ring/slot.ts";
 import { readU64, writeU64 } from "../version/record-layout.ts";
 
-const METADATA_SPACE = 0x01;
 const RECORD_SPACE = 0x10;
 const RECORD_PREFIX_BYTES = 7;
 const CONFLICT_SPACE = 0x18;
@@ -36,6 +36,7 @@ const HINT_SPACES: Readonly<Record<HintKind, number>> = { reference: 0x28, regio
 const HINT_KINDS: readonly HintKind[] = ["reference", "region", "record"];
 const HINT_PREFIX_BYTES = 5;
 const ACCEPTOR_SPACE = 0x38;
+const METADATA_SPACE = 0x40;
 const KEY_HASH_SEED = 0x6b76;
 
 /**

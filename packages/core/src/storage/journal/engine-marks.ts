@@ -13,8 +13,8 @@ import { crc32c } from "../../base/crc32c.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
 
-/** First byte of the marker keys; sorts before all key spaces of `keyspace.ts`. */
-const MARK_SPACE = 0x00;
+/** First byte of the marker keys; see `keyspace.ts`. */
+const MARK_SPACE = 0x48;
 
 export function flushedKey(): Bytes {
   return new Uint8Array([MARK_SPACE]);
