@@ -60,7 +60,7 @@ export function gatherPage(
     const next = sources.slice(at, Math.min(count, at + Math.min(fitting, STEP_MAX)));
     waiting = next.length;
     // Wait for settled entries: a record must not be sent before the versions that it dropped are durable in the conflict ledger.
-    for (const [i, { store, key }] of next.entries()) store.withEntry(key, true, reader, at + i, true);
+    for (const [i, { store, key }] of next.entries()) store.withUnasked(key, true, reader, at + i, true);
   };
   step();
 }

@@ -58,18 +58,23 @@ export interface StorePageParts extends MergeParts, RefusalParts {
   readonly self: MemberId;
 }
 
-/** Stores a page that a peer has sent, with the checks of a replicated write. `belongsHere` selects the keys that are accepted. */
+/**
+ * Stores a page that a peer has sent, with the checks of a replicated write. `belongsHere` selects the keys that are accepted. The
+ * records of an old page are not cached.
+ */
 export function storePage(
   parts: StorePageParts,
-  page: RecordPage,
+  page: RecordPage & { readonly isOld?: boolean },
   { epoch, sender }: Pick<Caller<unknown>, "epoch"> & { readonly sender?: MemberId },
   belongsHere: (storageKey: Bytes) => boolean,
   ended: (codes: readonly OutcomeCode[]) => void,
 ): void {
   const begin = (merge: RecordMerge, { key, value }: Row): OutcomeCode => {
     const code = refusalOfRecord(parts, key, value, epoch, () => belongsHere(key), sender);
-    if (code === "OK") merge.start();
-    return code;
+    if (code !== "OK") return code;
+    if (page.isOld === true) merge.startUnasked();
+    else merge.start();
+    return "OK";
   };
   // Do not acknowledge if the partition moved meanwhile: a new replica may already have synced from this one without the record.
   const isLate = ({ key }: Row): boolean =>

@@ -82,6 +82,11 @@ export abstract class RecordMerge implements RecordHandler, Resumable {
     this.#parts.store.withEntry(this.key, false, this, HEADS_SUFFICE);
   }
 
+  /** Like `start`, for background work. See `RecordStore.withUnasked`. */
+  startUnasked(): void {
+    this.#parts.store.withUnasked(this.key, false, this, HEADS_SUFFICE);
+  }
+
   /** Like `start`, for a key that a range read has just covered. See `RecordStore.withStored`. */
   startFrom(stored: Bytes | null, watch: RangeWatch): void {
     this.#parts.store.withStored(this.key, stored, watch, this, HEADS_SUFFICE);

@@ -70,6 +70,14 @@ describe("loading", () => {
     expect(store.valueBytes).toBe(ONE.length);
   });
 
+  it("caches no key for background work, and keeps those of clients", () => {
+    for (const name of ["asked", "unasked"]) storage.seed(keyOf(name), ONE);
+    isKeptWhole("asked");
+    for (const name of ["asked", "unasked"]) store.withUnasked(keyOf(name), true, new Caller(), 0);
+    storage.answer();
+    expect([isKeptWhole("asked"), isKeptWhole("unasked")]).toEqual([true, false]);
+  });
+
   it("remembers that a key is absent", () => {
     const first = look(store, "k", true);
     storage.answer();

@@ -126,6 +126,14 @@ export class RecordStore implements StorageHandler {
     this.#read(entry);
   }
 
+  /** Like `withEntry`, for background work. A key that was not cached stays so, or a backlog would evict the keys of clients. */
+  withUnasked(key: Bytes, whole: boolean, handler: RecordHandler, tag: number, settled = false): void {
+    const hash = keyHash(key);
+    const entry = this.#entries.get(key, hash) === null ? this.#begin(key, hash, whole) : null;
+    if (entry !== null) entry.isUnasked = !entry.loaded;
+    this.withEntry(key, whole, handler, tag, settled);
+  }
+
   /**
    * Makes `record` the key's latest record and appends it. The caller must have built `record` on `entry.latest` within
    * the same callback.
@@ -350,12 +358,8 @@ export class RecordStore implements StorageHandler {
   }
 
   #appendRemoval(entry: KeyEntry, durability: Durability, handler: RecordHandler, tag: number): void {
-    this.#appendRow(
-      entry,
-      null,
-      durability,
-      this.#ticket(entry, EMPTY_BYTES, durability, handler, tag, false),
-    );
+    const ticket = this.#ticket(entry, EMPTY_BYTES, durability, handler, tag, false);
+    this.#appendRow(entry, null, durability, ticket);
   }
 
   #appendRow(entry: KeyEntry, record: Bytes | null, durability: Durability, ticket: number): void {
