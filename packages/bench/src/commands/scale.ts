@@ -3,8 +3,8 @@ import type { Command } from "commander";
 import { BenchFailure, EXIT, type ExitCode } from "../processes/failure.ts";
 import { markdownTable } from "../report/markdown.ts";
 import { describeMachine, machineLine } from "../rounds/machine.ts";
+import type { Cost } from "../scale/cost.ts";
 import { PARTS } from "../scale/parts.ts";
-import type { Cost } from "../scale/stage.ts";
 import { another, deliver, onGround, progress, type CommonFlags } from "./common-flags.ts";
 
 const QUICK_SHARE = 0.02;

@@ -36,13 +36,17 @@ export class DriverProcess {
     return this.#process.pid;
   }
 
-  /** Runs an open loop at a constant request rate. `mode` names the first phase; call `mark` to begin further ones. */
+  /**
+   * Runs an open loop at a constant request rate. `mode` names the first phase; call `mark` to begin further ones. Runs with the same
+   * `seed` ask for the same keys, which caches then have.
+   */
   open(
     target: DriverTarget,
     load: DriverLoad,
     mode: Extract<DriverMode, { kind: "open" }>,
+    seed = SEED,
   ): Promise<DriverReport> {
-    return this.#run({ target, load, mode }, isDriverReport);
+    return this.#run({ target, load, mode, seed }, isDriverReport);
   }
 
   /** Measures the store's capacity in requests per second, with a closed loop of `outstanding` requests in flight. */
@@ -95,14 +99,14 @@ export class DriverProcess {
   }
 
   async #run<Report>(
-    parts: Pick<DriverPlan, "target" | "load" | "mode">,
+    parts: Pick<DriverPlan, "target" | "load" | "mode"> & { readonly seed?: number },
     isReport: (report: unknown) => report is Report,
   ): Promise<Report> {
     const plan: DriverPlan = {
       kind: "run",
+      seed: SEED,
       ...parts,
       timeoutMs: REQUEST_MS_MAX[parts.mode.kind],
-      seed: SEED,
     };
     const answer = await this.#process.tell(plan, "ran");
     if ("report" in answer && isReport(answer.report)) return answer.report;

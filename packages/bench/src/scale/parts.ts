@@ -1,42 +1,19 @@
 /** The parts of `npm run bench -- scale`. Each measures costs that could grow with the data that a member stores. */
 import { ADMIN_ANSWERS } from "@kvorum/server/admin-answers";
 import { DriverProcess } from "../open-loop/driver-process.ts";
-import type { DriverLoad } from "../open-loop/plan.ts";
-import { diskBytesOf, residentBytesOf } from "../processes/cpu-time.ts";
+import { residentBytesOf } from "../processes/cpu-time.ts";
 import { pause } from "../processes/pause.ts";
 import { grouped } from "../report/markdown.ts";
 import { ask, askJson } from "../systems/ask.ts";
 import { targetOf } from "../runs/run-regions.ts";
 import { FarRegions } from "../systems/far-regions.ts";
-import { type Ground, pidsOf } from "../systems/system.ts";
-import { filledRow, keyName } from "../trees/filled-rows.ts";
+import { KB, MB, PER_SECOND, type Part, hoursFrom, loadOf, rowBytes } from "./cost.ts";
 import { TAG, atAll, withEngines } from "./fill-engines.ts";
-import { MemoryLimit } from "./memory-limit.ts";
-import { type Cost, Stage } from "./stage.ts";
+import { large } from "./large.ts";
+import { Stage } from "./stage.ts";
 
-/** `share` scales the number of keys down, for a quick run. `report` gets each cost as soon as it is known. */
-export type Part = (ground: Ground, share: number, report: (cost: Cost) => void) => Promise<void>;
-
-const [KB, MB, GB, TB] = [1e3, 1e6, 1e9, 1e12];
-const PER_SECOND = 500;
-/** A member's memory in the part `large`: the default of `memoryBytes`. */
-const MEMORY_BYTES = 2 ** 30;
 /** The first and the last key of the hints that a replica keeps. */
 const REFERENCES = [Uint8Array.of(0x28), Uint8Array.of(0x29)] as const;
-
-function rowBytes(valueBytes: number): number {
-  const { key, record } = filledRow(keyName(0), 0, new Uint8Array(valueBytes));
-  return key.length + record.length;
-}
-
-function loadOf(keys: number, valueBytes: number, mix: DriverLoad["mix"] = "50/50"): DriverLoad {
-  return { keys, valueBytes, distribution: "uniform", mix };
-}
-
-/** Extrapolates the time for `bytes` in proportion. */
-function hoursFrom(seconds: number, bytes: number): Cost["perTerabyte"] {
-  return (terabytes) => `${((seconds * terabytes * TB) / bytes / 3600).toFixed(1)} h`;
-}
 
 /** The start after `kill -9`, and the exchange that finds one missing key in a large slot. */
 function start(allKeys: number, allTagged: number): Part {
@@ -191,85 +168,6 @@ const region: Part = async (ground, share, report) => {
     await Promise.all([driver.stop(), regions.stop()]);
   }
 };
-
-/** Three members with ten times as much data as memory, under a steady load. */
-const large: Part = async (ground, share, report) => {
-  const limit = new MemoryLimit(MEMORY_BYTES);
-  const onSpawned = (index: number, pid: number): void => limit.add(index, pid);
-  await Stage.run(ground, { onSpawned }, (stage) => runLarge(stage, share, report)).finally(() =>
-    limit.remove(),
-  );
-};
-
-async function runLarge(stage: Stage, share: number, report: (cost: Cost) => void): Promise<void> {
-  const { cluster, driver } = stage;
-  const [keys, valueBytes] = [Math.ceil(share * 2.6e6), 4_000];
-  const bytes = keys * rowBytes(valueBytes);
-  const size = `${(bytes / GB).toFixed(1)} GB, 1 GiB of memory`;
-  const tell = (what: string, measured: string, perTerabyte: Cost["perTerabyte"] = null): void =>
-    report({ what, size, measured, perTerabyte });
-  const diskBytes = (way: "read" | "write"): number => diskBytesOf(pidsOf(cluster), way);
-  /** Runs the load through members 1 and 2 until `during` has ended. */
-  const under = async (
-    what: string,
-    mix: DriverLoad["mix"],
-    during: () => Promise<unknown>,
-  ): Promise<{ count: number; seconds: number }> => {
-    const running = driver.open(stage.target(0, 1), loadOf(keys, valueBytes, mix), {
-      kind: "open",
-      perSecond: PER_SECOND,
-      seconds: 7_200,
-      phase: what,
-    });
-    await driver.hasBegun();
-    await during();
-    driver.finish();
-    const [phase] = (await running).phases;
-    const { p99Ms, errors, count, seconds } = phase ?? { p99Ms: NaN, errors: NaN, count: NaN, seconds: NaN };
-    tell(
-      `p99 ${what}`,
-      `${p99Ms.toFixed(1)} ms, ${grouped(errors)} of ${grouped(count)} failed`,
-      () => "unknown",
-    );
-    return { count, seconds };
-  };
-  await stage.populate({ keys, valueBytes }, true);
-  const [overwritten, writtenBefore] = [Math.ceil(keys / 8), diskBytes("write")];
-  await driver.load(stage.target(0, 1, 2), loadOf(overwritten, valueBytes));
-  await stage.rest();
-  const amplification = (diskBytes("write") - writtenBefore) / 3 / (overwritten * valueBytes);
-  // Each further level of the engine, one for every tenfold growth, rewrites a byte about as often as the last one did.
-  tell("bytes written for a byte of values", amplification.toFixed(1), (terabytes) =>
-    grouped(amplification + 6 * Math.log10((terabytes * TB) / bytes)),
-  );
-  const readBefore = diskBytes("read");
-  const { count } = await under("of GET", "reads", () => pause(share * 30_000));
-  tell(
-    "bytes read for a GET, at all replicas",
-    `${((diskBytes("read") - readBefore) / count / KB).toFixed(1)} kB`,
-  );
-  await under("of GET and SET", "50/50", () => pause(share * 30_000));
-  const resident = Math.max(...pidsOf(cluster).map(residentBytesOf));
-  tell(
-    "memory without page cache",
-    `${grouped(resident / MB)} MB`,
-    (terabytes) => `${((resident + (2 * terabytes * TB) / rowBytes(valueBytes)) / GB).toFixed(1)} GB`,
-  );
-  await under("through a restart", "50/50", async () => {
-    await cluster.member(2).kill();
-    await pause(5_000);
-    await cluster.startAgain(2);
-    await pause(share * 15_000);
-  });
-  const { seconds } = await under("through a lost disk", "50/50", () => stage.loseDisk(2));
-  tell("lost disk, under load", `${grouped(bytes / seconds / MB)} MB/s`, hoursFrom(seconds, bytes));
-  const joining = await under("while a fourth member joins", "50/50", () => cluster.join());
-  tell(
-    "fourth member, under load",
-    `${grouped((0.75 * bytes) / joining.seconds / MB)} MB/s`,
-    hoursFrom(joining.seconds, 0.75 * bytes),
-  );
-}
 
 export const PARTS: Readonly<Record<string, Part>> = {
   "start-small": start(1e6, 1_000),

@@ -13,14 +13,6 @@ import { KvorumCluster, type KvorumOptions } from "../systems/kvorum.ts";
 import { type Ground, pidsOf } from "../systems/system.ts";
 import { type Fill, dropFromCache, fillEngines } from "./fill-engines.ts";
 
-/** A measured cost, which is a line of the table. `perTerabyte` is the cost for a member with that many terabytes; null if the size does not matter. */
-export interface Cost {
-  readonly what: string;
-  readonly size: string;
-  readonly measured: string;
-  readonly perTerabyte: ((terabytes: number) => string) | null;
-}
-
 type Status = AdminAnswers["STATUS"];
 
 const WAIT_MS_MAX = 7_200_000;
