@@ -357,6 +357,7 @@ export class PeerLinks
     if (peer !== undefined) peer.metDirectoryId = this.#memory.directoryId;
     if (peer === undefined || link.lane !== "foreground" || roundTripMs < 0) return;
     peer.roundTripMs.add(roundTripMs);
+    peer.fastestMs = Math.min(peer.fastestMs, roundTripMs);
     this.#clocks.onAnswer(link, roundTripMs);
     // A long-delayed pong does not clear the suspicion: the peer may have died since sending it.
     if (!peer.suspect || roundTripMs > this.#parts.limits.suspectAfterMs) return;

@@ -45,6 +45,12 @@ export class PeerTable {
     return this.peers.get(peer)?.roundTripMs.value ?? 0;
   }
 
+  /** The shortest round-trip time to a peer since this member started, in ms; 0 when unknown. */
+  fastestMs(peer: MemberId): number {
+    const fastestMs = this.peers.get(peer)?.fastestMs ?? Infinity;
+    return fastestMs === Infinity ? 0 : fastestMs;
+  }
+
   /** Random id of the peer's current process; 0 when unknown. */
   session(peer: MemberId): number {
     return this.peers.get(peer)?.session ?? 0;

@@ -49,6 +49,8 @@ export class Peer {
    */
   told: { readonly session: number; round: number } = { session: 0, round: 0 };
   readonly roundTripMs = new Ewma(ROUND_TRIP_HALF_LIFE);
+  /** The shortest round trip on any link to this peer; Infinity before the first. */
+  fastestMs = Infinity;
 
   constructor(id: MemberId, name: string) {
     this.id = id;

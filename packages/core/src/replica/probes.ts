@@ -32,7 +32,7 @@ export interface ProbeParts {
   readonly minter: Pick<Minter, "coverClock">;
   readonly counters: { slowdowns: number };
   readonly operations: SlotTable<AnyOperation>;
-  readonly peers: Peers & { openFrame(peer: MemberId): number };
+  readonly peers: Peers & { openFrame(peer: MemberId): number; fastestMs(peer: MemberId): number };
   /** False while this member recovers, or its disk hangs. */
   readonly isServing: () => boolean;
 }
@@ -99,11 +99,6 @@ export class Probes {
    * Until when each peer counts as slow because of `passOver`: it has just started, or other replicas answered a read before it.
    */
   readonly #passedOverUntilMs = new Map<MemberId, number>();
-  /**
-   * Each peer's smoothed round trip before its link was lost. Kept because the link's own estimate includes the pauses
-   * of a freshly started process.
-   */
-  readonly #earlierMs = new Map<MemberId, number>();
 
   constructor(parts: ProbeParts) {
     this.#parts = parts;
@@ -175,10 +170,7 @@ export class Probes {
 
   onPeerDown(id: MemberId): void {
     const peer = this.#peers.get(id);
-    if (peer !== undefined) {
-      this.#parts.timers.cancel(peer);
-      this.#earlierMs.set(id, peer.smoothedMs);
-    }
+    if (peer !== undefined) this.#parts.timers.cancel(peer);
     this.#peers.delete(id);
     this.#passedOverUntilMs.delete(id);
   }
@@ -238,7 +230,8 @@ export class Probes {
     if (writer === null) return null;
     let peer = this.#peers.get(id);
     if (peer === undefined) {
-      peer = new ProbedPeer(this, id, Math.min(peers.roundTripMs(id), this.#earlierMs.get(id) ?? Infinity));
+      // The estimate starts from the fastest round trip, because the link's average includes the peer's pauses.
+      peer = new ProbedPeer(this, id, peers.fastestMs(id));
       this.#peers.set(id, peer);
     }
     const frame = peers.openFrame(id);
