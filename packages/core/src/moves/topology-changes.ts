@@ -9,6 +9,7 @@ import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { latin1Encode, utf8Decode, utf8Encode } from "../base/utf8.ts";
 import type { Limits } from "../config/limits.ts";
 import type { Timers } from "../control/timers.ts";
+import { REFUSAL_LOST } from "../coordinator/cas/plan.ts";
 import type { Coordinator } from "../coordinator/coordinator.ts";
 import type {
   ConditionalHandler,
@@ -351,11 +352,12 @@ class Proposal extends Timer implements ConditionalHandler {
 
   onConditional(_tag: number, { code, text, bytes }: ConditionalResult): void {
     const { timers, topology } = this.#changes.parts;
+    const isAnswerLost = code === "UNKNOWN" || text === REFUSAL_LOST;
     this.#isDecided = code === "OK";
     if (this.#isDecided) this.#changes.hear(topologyText(this.#proposed));
     else if (code === "CONDITION" && bytes !== null) this.#changes.hear(utf8Decode(bytes));
-    else if (code === "UNKNOWN" && timers.nowMs() + LOOK_EVERY_MS < this.#deadlineMs) {
-      // The proposer failed, so the outcome is unknown. Retrying is safe: the next attempt finds the epoch either decided or open.
+    else if (isAnswerLost && timers.nowMs() + LOOK_EVERY_MS < this.#deadlineMs) {
+      // The proposer failed. Retrying is safe: the next attempt finds the epoch either decided or open.
       this.#proposed = topology.current;
       timers.after(this, LOOK_EVERY_MS);
       return;

@@ -3,12 +3,15 @@
  * topologies, and in the end every member must have each acknowledged namespace, with the id that was returned.
  */
 import { type OutcomeCode, Prng } from "@kvorum/core";
+import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
+import { loadPatchedCore } from "../mutants/patched-core.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import { testPlanted } from "./planted.fixture.ts";
 import { Script } from "../storms/script.ts";
 
 const SEEDS = 40;
+const FILE = "moves/topology-changes.js";
 
 class Storm {
   readonly #random: Prng;
@@ -104,10 +107,39 @@ function search(code: CoreCode): readonly string[] {
   return [];
 }
 
+/** Returns the outcomes of three members that propose a change at once. */
+function race(code: CoreCode): readonly string[] {
+  const script = new Script({ members: 3, code });
+  const outcomes: string[] = [];
+  const onNamespaceCreated = (_tag: number, outcome: OutcomeCode): void => void outcomes.push(outcome);
+  script.form();
+  for (const { id, process } of script.world.members) {
+    const request = { name: `space-${id}`, policy: "siblings", n: 3, timeoutMs: 2_000 };
+    if (process?.admits({ onDue: () => undefined }, 0) === true)
+      process.api?.createNamespace(request, { onNamespaceCreated }, 0);
+  }
+  script.world.pass(2_100);
+  return outcomes;
+}
+
+// A topology is too large to be recorded as the answer to a failed condition, so a change of proposers can lose that answer.
+test("a change that comes second is proposed again, also if the answer that says so is lost", async () => {
+  const head = "onConditional(_tag, { code, text, bytes }) {";
+  const loses = patch(
+    FILE,
+    head,
+    `${head} if (code === "CONDITION") [code, text] = ["QUORUM", REFUSAL_LOST];`,
+  );
+  expect(race(await loadPatchedCore([loses]))).toEqual(["OK", "OK", "OK"]);
+  expect(race(await loadPatchedCore([loses, patch(FILE, " || text === REFUSAL_LOST", "")]))).toContain(
+    "QUORUM",
+  );
+});
+
 testPlanted([
   {
     bug: "an epoch that is decided twice",
-    patches: [patch("moves/topology-changes.js", '"absent", text', '"none", text')],
+    patches: [patch(FILE, '"absent", text', '"none", text')],
     run: search,
   },
   {

@@ -82,14 +82,17 @@ function knownVerdict(job: ConditionalJob, outcomes: Outcomes, rules: BatchRules
   return after === 0 || outcomes.isOver(asker, after) || outcomes.find(asker, after) !== null ? null : EARLY;
 }
 
+const ANSWER_LOST = "its answer, too large to be recorded, was lost with the member that decided it";
+/** The text of a `QUORUM` after which a retry succeeds at once. */
+export const REFUSAL_LOST = `the condition did not hold, and ${ANSWER_LOST}; nothing was written; retry`;
+
 function repeated(job: ConditionalJob, outcome: Outcome): Verdict {
   const own = job.proposed.find(({ clock }) => clock !== 0 && clock === outcome.clock);
   if (own !== undefined) return own;
   if (!outcome.isLeftOut) return { ...outcome, written: null };
-  const lost = "its answer, too large to be recorded, was lost with the member that decided it";
   return outcome.clock === 0
-    ? unwritten("QUORUM", `the condition did not hold, and ${lost}; nothing was written; retry`)
-    : unwritten("UNKNOWN", `the write took effect, and ${lost}; read the key`);
+    ? unwritten("QUORUM", REFUSAL_LOST)
+    : unwritten("UNKNOWN", `the write took effect, and ${ANSWER_LOST}; read the key`);
 }
 
 function unwritten(code: OutcomeCode, text: string): Verdict {
