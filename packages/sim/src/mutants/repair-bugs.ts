@@ -29,7 +29,7 @@ export const REPAIR_BUGS: readonly Mutant[] = [
     name: "digest of more than the record",
     trap: "equal records have other digests elsewhere: here they are keyed by the member",
     patches: [
-      patch("member/coordination-parts.js", "seed: clusterHashOf(topology)", "seed: memory.directoryId"),
+      patch("member/coordination-parts.js", "seed: clusterHashOf(topology)", "seed: arguments[0].self"),
     ],
     checkers: ["convergence"],
     world: 3,
