@@ -22,6 +22,7 @@ import {
 } from "../storage/keyspace.ts";
 import type { KeyEntry, RecordHandler } from "../storage/records/key-entry.ts";
 import type { KeyPlacement } from "../topology/key-placement.ts";
+import { sameDot } from "../version/dot.ts";
 import type { HybridClock } from "../version/hlc.ts";
 import { versionCount } from "../version/record-layout.ts";
 import { headOf, isLiveVersion, versionsOf } from "../version/record.ts";
@@ -237,7 +238,8 @@ class ReplicateJob extends RecordMerge {
     const [written] = versionsOf(this.record);
     if (written === undefined) return;
     this.#uncovered = uncovered(held, this.record, written.dot);
-    if (versionCount(held) < 2) return;
+    // If the write is here already, this is a later round of it, and the first has logged them.
+    if (versionCount(held) < 2 || versionsOf(held).some(({ dot }) => sameDot(dot, written.dot))) return;
     const nowMs = clock.nowMs();
     const replaced = versionsOf(held).filter(
       (version) => isLiveVersion(version, nowMs) && version.dot.clock < written.dot.clock,

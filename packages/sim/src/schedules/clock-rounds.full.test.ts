@@ -349,7 +349,7 @@ testPlanted([
   },
   {
     bug: "no second round covers other runs",
-    patches: [patch(PUT, "if (!this.#needsCover || this.#isCovering)", "if (true)")],
+    patches: [patch(PUT, "if (!this.#needsCover)", "if (true)")],
     run: onOneKey(setOverAnotherRun),
   },
   {

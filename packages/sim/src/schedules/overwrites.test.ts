@@ -95,11 +95,11 @@ test("an overwrite supersedes the siblings that its replicas took while each was
   for (const id of world.ids) expect(script.valuesAt(id, key)).toEqual([last.id]);
 });
 
-// The first round ends before the third replica has answered, and the third replica's answer ends the second round. There is no
-// third round, so a write that only this replica holds stays as a sibling.
-test("an overwrite keeps what a replica holds that answers in its second round only", () => {
+// The first round ends before the third replica has answered, and the third replica's answer ends the second round. It is one of
+// the acknowledging replicas then, so a third round has to cover the write that only it holds.
+test("an overwrite supersedes what a replica holds that answers in its second round only", () => {
   const { script, world, key } = formed(core);
-  const unseen = putAlone(script, 3, key);
+  putAlone(script, 3, key);
   putAlone(script, 2, key);
   world.network.slow(1, 3, 20);
   const last = script.put(1, key);
@@ -110,7 +110,7 @@ test("an overwrite keeps what a replica holds that answers in its second round o
   world.healAll();
   script.ok(last);
   script.whole();
-  for (const id of world.ids) expect(script.valuesAt(id, key)).toEqual([unseen.id, last.id]);
+  for (const id of world.ids) expect(script.valuesAt(id, key)).toEqual([last.id]);
 });
 
 // No reachable replica holds the write that the token names, so no member can supersede exactly that write.

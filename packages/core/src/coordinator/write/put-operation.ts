@@ -9,7 +9,8 @@
  *
  * Replicas reply to an overwrite with their older claims from other runs. If such a version would survive as a sibling,
  * a second round resends the same dot with those claims added. That way a replica that was away does not turn a plain
- * SET into siblings.
+ * SET into siblings. Other replicas may acknowledge the second round than the first, so they report again, and rarely a
+ * third round follows.
  */
 import { type Bytes, EMPTY_BYTES, bytesEqual, copyBytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
@@ -276,27 +277,29 @@ export class PutOperation
     // The peer's bytes will be copied into our record, so ignore them unless they are a valid context that claims only
     // older writes.
     if (claims.length > 0 && !(isContext(claims) && contextMaxClock(claims) < clock)) return;
-    if (isSibling || (this.#reported !== null && !bytesEqual(this.#reported, claims)))
+    const known = this.#reported ?? EMPTY_BYTES;
+    const all = contextUnion(known, claims.length === 0 ? claims : copyBytes(claims));
+    // Each further round must add a claim, so that the rounds end.
+    if (this.#isCovering) this.#needsCover ||= isSibling && !bytesEqual(known, all);
+    else if (isSibling || (this.#reported !== null && !bytesEqual(this.#reported, claims)))
       this.#needsCover = true;
-    this.#reported = contextUnion(
-      this.#reported ?? EMPTY_BYTES,
-      claims.length === 0 ? claims : copyBytes(claims),
-    );
+    this.#reported = all;
   }
 
   protected override onReached(): void {
     const written = this.#written;
     if (written === null || !(this.#isCovering || this.#isClockKnown())) return;
-    if (!this.#needsCover || this.#isCovering) {
+    if (!this.#needsCover) {
       this.finish("OK", "");
       return;
     }
     this.#isCovering = true;
+    this.#needsCover = false;
     this.parts.counters.secondRounds++;
     this.#written = coverAlso(written, this.#reported ?? EMPTY_BYTES);
     // Queue the key for the other regions again. The first round's record may be there already, and would leave siblings there too.
     this.isOwed = false;
-    this.send(this.#written.record, false);
+    this.send(this.#written.record, true);
   }
 
   get #majority(): number {
