@@ -224,7 +224,8 @@ export class Coordinator {
   verify(request: VerifyRequest, handler: VerifyHandler, tag: number): void {
     const { limits, scanning, counters, placement } = this.#parts;
     const info = placement.namespace(request.namespace);
-    const isBusy = scanning.count >= limits.scansMax || this.#checks.overload() !== null;
+    const refusal = this.#checks.overload();
+    const isBusy = scanning.count >= limits.scansMax || refusal !== null;
     const { from, untilSlot } = request;
     const isPlaced =
       untilSlot > 0 && untilSlot <= SLOTS && (from === null || isPlace(from, untilSlot, limits.keyBytesMax));
@@ -233,7 +234,7 @@ export class Coordinator {
       new VerifyOperation(this.#parts, request, info.n, handler, tag).start();
       return;
     }
-    const code: OutcomeCode = isKnown ? "OVERLOADED" : "INVALID";
+    const code: OutcomeCode = isKnown ? (refusal?.code ?? "OVERLOADED") : "INVALID";
     countFailure(counters, code);
     handler.onVerified(tag, { ...NOTHING_VERIFIED, code, next: request.from });
   }
