@@ -83,7 +83,7 @@ function wrongWith({ member, status, error }: Seen, seen: readonly Seen[]): stri
   if (status.process.hasCorruptBlock)
     found.push(
       `the storage engine of ${member.name} has a corrupt block, so some of its records cannot be read or compared; restart ` +
-        `${member.name} while all other members run: it rebuilds the engine and fetches what is missing`,
+        `${member.name} while all other members run: it drops these records, and fetches those that other replicas have`,
     );
   const problem = status.process.certificate?.problem ?? "";
   if (problem !== "") found.push(`${member.name} cannot use its certificate files: ${problem}`);

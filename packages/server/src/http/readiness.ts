@@ -42,13 +42,14 @@ const NAMES_SHOWN = 5;
 
 /**
  * Computes the answer of `/readyz`. `certificate` is this member's certificate status, null without TLS. `stopping` is
- * the member whose restart is in question.
+ * the member whose restart is in question. `hasCorruptBlock` is about this member's engine.
  */
 export function readiness(
   member: MemberApi,
   wanted: ReadyFor,
   certificate: CertificateStatus | null = null,
   stopping: MemberId = member.id,
+  hasCorruptBlock = false,
 ): Readiness {
   const { name, state, peers, recovery, disk, maintenance } = member.status();
   const missing: Readiness["missing"][number][] = [];
@@ -73,6 +74,8 @@ export function readiness(
     missing.push(
       ...arrears(member, name, maintenance, gone).map((text) => ({ code: "behind" as const, text })),
     );
+  if (gone !== null && gone !== member.id && hasCorruptBlock)
+    missing.push({ code: "disk", text: `${name} cannot read a corrupt block; restart ${name} first` });
   const unreachable = peers
     .filter(({ id }) => !member.reachable(id))
     .map(({ id, name: peer, state: link, reason }) => ({ id, name: peer, state: link, reason }));

@@ -95,10 +95,9 @@ export async function rebuildIfCorrupt(dir: string, events: Events): Promise<Eng
     }
     const { rows, gaps } = copied;
     noteLoss(dir, "its storage engine had corrupt blocks", slotsOf(gaps));
-    events.event("info", "engine-rebuilt", "the engine holds no corrupt block any more", {
-      rows,
-      gaps: gaps.length,
-    });
+    const text =
+      "the records of the corrupt blocks were dropped; they are fetched from other replicas, and lost if none has them";
+    events.event("warn", "engine-rebuilt", text, { rows, gaps: gaps.length });
     renameSync(current, old);
   }
   renameSync(fresh, current);

@@ -230,7 +230,8 @@ function restartSafe({ frontend: { member, host } }: Session, slot: ReplySlot, w
   const stopping = member.topology.members.find((info) => info.name === name);
   if (stopping === undefined) slot.error("ERR there is no member of this name; KV.ADMIN MEMBERS lists them");
   else {
-    const { missing } = readiness(member, "restart", host().certificate, stopping.id);
+    const { certificate, hasCorruptBlock } = host();
+    const { missing } = readiness(member, "restart", certificate, stopping.id, hasCorruptBlock);
     replyAnswer(slot, "RESTART-SAFE", { missing: missing.map(({ text }) => text) });
   }
 }
