@@ -238,7 +238,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   #serve(): void {
     if (this.#state === "leaving") return;
     this.#state = "serving";
-    this.#parts.events.event("info", "serving", "the member serves requests", { member: this.id });
+    this.#parts.events.event("info", "serving", "the member serves requests", { id: this.id });
   }
 
   get(request: GetRequest, handler: GetHandler, tag: number): void {
