@@ -16,14 +16,19 @@ function spoil(script: Script, member: number, key: string): void {
   const row = disk.rows().find(([stored]) => core.bytesEqual(stored.subarray(-name.length), name));
   if (row === undefined) throw new Error(`member ${member} holds no record of ${key}`);
   disk.spoil(row[0], 20);
-  const other = script.keyAt(member, ...script.world.ids.filter((id) => id !== member));
+  const other = script.keyAt(member, ...[1, 2, 3].filter((id) => id !== member));
   for (let i = 0; i < 12; i++) script.ok(script.get(member, `{${other}}other-${i}`, { replicas: 1 }));
 }
 
 /** Starts a cluster and writes one key. The caches are minimal, so that reads go to the disk. */
-function written(): { script: Script; key: string; value: number } {
-  const limits = { ...core.DEFAULT_LIMITS, valueCacheBytesMax: 0, contextCacheEntriesMax: 1 };
-  const { script, key } = formed(core, { limits: core.checkLimits(limits) });
+function written(members = 3): { script: Script; key: string; value: number } {
+  const limits = {
+    ...core.DEFAULT_LIMITS,
+    valueCacheBytesMax: 0,
+    contextCacheEntriesMax: 1,
+    fallbacksMax: 1,
+  };
+  const { script, key } = formed(core, { members, limits: core.checkLimits(limits) });
   const value = script.ok(script.put(1, key, { replicas: 3 })).id;
   return { script, key, value };
 }
@@ -44,6 +49,16 @@ test("a write that needs all replicas waits for the one that has to replace its 
   spoil(script, 2, key);
   const next = script.ok(script.put(1, key, { replicas: 3 }));
   for (const id of script.world.ids) expect(script.valuesAt(id, key)).toEqual([next.id]);
+});
+
+test("a write that is forwarded past corrupt replicas to a fallback names the corruption", () => {
+  const { script, key } = written(5);
+  script.world.member(3).kill();
+  script.world.pass(SUSPICION_MS);
+  for (const id of [1, 2]) spoil(script, id, key);
+  const writes = [4, 5].map((id) => script.ended(script.put(id, key, { replicas: 3, fallbacks: "allow" })));
+  // One of the two is the fallback itself, and stores the write.
+  expect(writes.map(({ code }) => code).toSorted()).toEqual(["CORRUPT", "UNKNOWN"]);
 });
 
 test("with another replica away a read of the corrupt copy alone says so at once, and a write goes elsewhere", () => {

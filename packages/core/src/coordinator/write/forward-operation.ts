@@ -61,8 +61,9 @@ export class ForwardWrite extends CoordinatorOperation {
   ): void {
     if (peer !== this.#coordinator) return;
     if (mayTryElsewhere(code)) {
-      this.#refusal = code;
-      this.#refusalText = text;
+      // A fallback finds no quorum if the replicas before it have a corrupt record. The client is told that cause.
+      const isConsequence = code === "QUORUM" && this.#refusal === "CORRUPT";
+      if (!isConsequence) [this.#refusal, this.#refusalText] = [code, text];
       this.#tryNext();
     } else this.#finish(code, text, existed, written);
   }
