@@ -1,4 +1,4 @@
-/** What the parts of `npm run bench -- scale` report, and the sizes and loads that they share. */
+/** The costs that the parts of `npm run bench -- scale` report, and their shared sizes and loads. */
 import type { DriverLoad } from "../open-loop/plan.ts";
 import type { Ground } from "../systems/system.ts";
 import { filledRow, keyName } from "../trees/filled-rows.ts";

@@ -57,7 +57,7 @@ test("a write that is forwarded past corrupt replicas to a fallback names the co
   script.world.pass(SUSPICION_MS);
   for (const id of [1, 2]) spoil(script, id, key);
   const writes = [4, 5].map((id) => script.ended(script.put(id, key, { replicas: 3, fallbacks: "allow" })));
-  // One of the two is the fallback itself, and stores the write.
+  // Member 4 or 5 is the fallback. Its own write is stored there, and so ends in UNKNOWN.
   expect(writes.map(({ code }) => code).toSorted()).toEqual(["CORRUPT", "UNKNOWN"]);
 });
 
