@@ -1,4 +1,5 @@
 /** `kvorum restart-safe`: would every key stay readable and writable while a member is restarted? */
+import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import type { Command } from "commander";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS, type MemberRow } from "../client/each-member.ts";
@@ -73,16 +74,30 @@ async function judge(members: readonly MemberRow[], member: string): Promise<Ver
   const told = await Promise.all(
     members.map(async ({ name, resp, reachable }) => {
       try {
-        const { value } = await askAdmin([resp], ADMIN_MS, "RESTART-SAFE", [member]);
-        return value.missing;
+        return { name, ...(await askAdmin([resp], ADMIN_MS, "RESTART-SAFE", [member])).value };
       } catch (error) {
-        if (!reachable) return [];
-        return [`${name} does not say whether it can do without ${member} (${wordsOf(error)})`];
+        const silence = `${name} does not say whether it can do without ${member} (${wordsOf(error)})`;
+        return { name, missing: reachable ? [silence] : [], hasCorruptBlock: false };
       }
     }),
   );
-  const reasons = told.flat();
-  return { member, safe: reasons.length === 0, reasons: [...new Set(reasons)] };
+  const reasons = reasonsAgainst(member, told);
+  return { member, safe: reasons.length === 0, reasons };
+}
+
+/**
+ * Collects the members' reasons against a restart of `member`. A corrupt block is a reason, unless `member` has one too: only a
+ * restart removes such a block, so two such members would wait for each other for ever.
+ */
+export function reasonsAgainst(
+  member: string,
+  told: readonly (AdminAnswers["RESTART-SAFE"] & { readonly name: string })[],
+): string[] {
+  const corrupt = told.filter(({ hasCorruptBlock }) => hasCorruptBlock).map(({ name }) => name);
+  const blocks = (corrupt.includes(member) ? [] : corrupt).map(
+    (name) => `${name} cannot read a corrupt block; restart ${name} first`,
+  );
+  return [...new Set([...told.flatMap(({ missing }) => missing), ...blocks])];
 }
 
 function textOf(verdicts: readonly Verdict[]): string {

@@ -32,11 +32,6 @@ test.each([
   expect(readiness(member(gone), "restart").ready).toBe(restart);
 });
 
-test("while a member has a corrupt block, only its own restart is safe", () => {
-  const isSafe = (stopping: number): boolean => readiness(member([]), "restart", null, stopping, true).ready;
-  expect([1, 2].map(isSafe)).toEqual([true, false]);
-});
-
 test("a restart waits for members that rebuild their trees or lack writes, unless it is their own", () => {
   const { maintenance } = new MemoryMember().status();
   const reasons = (change: Partial<typeof maintenance>, stopping: number): string[] =>

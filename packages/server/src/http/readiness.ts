@@ -42,14 +42,13 @@ const NAMES_SHOWN = 5;
 
 /**
  * Computes the answer of `/readyz`. `certificate` is this member's certificate status, null without TLS. `stopping` is
- * the member whose restart is in question. `hasCorruptBlock` is about this member's engine.
+ * the member whose restart is in question.
  */
 export function readiness(
   member: MemberApi,
   wanted: ReadyFor,
   certificate: CertificateStatus | null = null,
   stopping: MemberId = member.id,
-  hasCorruptBlock = false,
 ): Readiness {
   const { name, state, peers, recovery, disk, maintenance } = member.status();
   const missing: Readiness["missing"][number][] = [];
@@ -74,8 +73,6 @@ export function readiness(
     missing.push(
       ...arrears(member, name, maintenance, gone).map((text) => ({ code: "behind" as const, text })),
     );
-  if (gone !== null && gone !== member.id && hasCorruptBlock)
-    missing.push({ code: "disk", text: `${name} cannot read a corrupt block; restart ${name} first` });
   const unreachable = peers
     .filter(({ id }) => !member.reachable(id))
     .map(({ id, name: peer, state: link, reason }) => ({ id, name: peer, state: link, reason }));

@@ -231,8 +231,8 @@ function restartSafe({ frontend: { member, host } }: Session, slot: ReplySlot, w
   if (stopping === undefined) slot.error("ERR there is no member of this name; KV.ADMIN MEMBERS lists them");
   else {
     const { certificate, hasCorruptBlock } = host();
-    const { missing } = readiness(member, "restart", certificate, stopping.id, hasCorruptBlock);
-    replyAnswer(slot, "RESTART-SAFE", { missing: missing.map(({ text }) => text) });
+    const { missing } = readiness(member, "restart", certificate, stopping.id);
+    replyAnswer(slot, "RESTART-SAFE", { missing: missing.map(({ text }) => text), hasCorruptBlock });
   }
 }
 

@@ -332,9 +332,9 @@ export const ADMIN_ANSWERS = {
   "PLACE-NAMESPACE": decided,
   /**
    * Reasons why keys would lose their quorum if the named member stopped, as far as the replying member can see. Empty
-   * if a restart is safe.
+   * if a restart is safe. `hasCorruptBlock` is about the replying member's engine.
    */
-  "RESTART-SAFE": z.object({ missing: list(text) }),
+  "RESTART-SAFE": z.object({ missing: list(text), hasCorruptBlock: z.boolean() }),
   /** Actions that an operator has to take, as far as the replying member can see. */
   ADVICE: list(advice),
   "ADD-REGION": list(regionState),

@@ -1,0 +1,15 @@
+import { expect, test } from "vitest";
+import { reasonsAgainst } from "./restart-safe.ts";
+
+test.each([
+  [[], ["apple", "mango", "pear"]],
+  [["apple"], ["apple"]],
+  [
+    ["apple", "pear"],
+    ["apple", "pear"],
+  ],
+])("with corrupt blocks at %j, %j can be restarted", (corrupt: string[], safe) => {
+  const names = ["apple", "mango", "pear"];
+  const told = names.map((name) => ({ name, missing: [], hasCorruptBlock: corrupt.includes(name) }));
+  expect(names.filter((name) => reasonsAgainst(name, told).length === 0)).toEqual(safe);
+});
