@@ -13,7 +13,7 @@ const NAMES = Object.keys(PARTS).join(", ");
 export function addScale(program: Command, done: (code: ExitCode) => void): void {
   program
     .command("scale")
-    .description("start, repair, copying and reads with much data; takes half an hour and 50 GB of disk")
+    .description("start, repair, copying and reads with much data; takes an hour and 50 GB of disk")
     .option("--only <name>", `only parts whose name begins with this: ${NAMES}`, another)
     .action(async (_own: unknown, command: Command) => done(await scale(command.optsWithGlobals())));
 }
