@@ -72,7 +72,7 @@ export class Prng {
 }
 
 /** The finaliser of MurmurHash3: a bijection in which every bit depends on every other. */
-function mix(value: number): number {
+export function mix(value: number): number {
   let h = value | 0;
   h = Math.imul(h ^ (h >>> 16), 0x85ebca6b);
   h = Math.imul(h ^ (h >>> 13), 0xc2b2ae35);

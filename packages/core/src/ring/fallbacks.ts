@@ -4,6 +4,7 @@
  * weight, both overall and for each replica, so that a dead member's writes go to all other members alike.
  */
 import type { Prng } from "../base/prng.ts";
+import { type Steps, mapped } from "../base/steps.ts";
 import type { Domains } from "./domains.ts";
 import type { Replicas } from "./replica-layout.ts";
 
@@ -12,23 +13,40 @@ const NO_MEMBER = -1;
 /** Candidates compared for each choice in a large cluster. The least used of this many is nearly the least used of all. */
 const ENOUGH = 64;
 
-/** Returns each partition's fallbacks in order, as member indexes. All partitions get the same number. */
-export function chooseFallbacks(
+/** A member stays a fallback while it has at most this many times its share of that role. */
+const KEPT_SHARE_MAX = 1.25;
+
+/**
+ * Returns each partition's fallbacks in order, as member indexes. All partitions get the same number. The `current` ones stay where
+ * the rules allow, because a member that stops being a fallback has to be asked about the partition for minutes more (ADR 68).
+ * With `mayEven`, members that are fallbacks too often are replaced as well.
+ */
+export function* choosingFallbacks(
   domains: Domains,
   replicas: Replicas,
   copies: number,
   fallbacksMax: number,
   prng: Prng,
-): number[][] {
+  current: (partition: number) => readonly number[] = () => [],
+  mayEven = true,
+): Steps<number[][]> {
   const partitions = replicas.length / copies;
   const count = Math.min(fallbacksMax, domains.hosts.length - copies);
   const lists = Array.from({ length: partitions }, (): number[] => []);
+  const replicasOf = (partition: number) => replicas.subarray(partition * copies, (partition + 1) * copies);
   const chooser = new FallbackChooser(domains);
+  const weight = domains.zones.reduce((sum, zone) => sum + zone.weight, 0);
+  const levelMax = mayEven ? (KEPT_SHARE_MAX * partitions) / weight : Infinity;
   for (let position = 0; position < count; position++) {
     chooser.nextPosition();
-    lists.forEach((list, partition) => {
-      const front = partition * copies;
-      list.push(chooser.choose(replicas.subarray(front, front + copies), list, prng));
+    yield* mapped(lists, (list, partition) => {
+      const member = current(partition)[position] ?? NO_MEMBER;
+      if (member !== NO_MEMBER && chooser.keeps(replicasOf(partition), list, member, levelMax))
+        list.push(member);
+    });
+    yield* mapped(lists, (list, partition) => {
+      const member = current(partition)[position] ?? NO_MEMBER;
+      if (list.length === position) list.push(chooser.choose(replicasOf(partition), list, prng, member));
     });
   }
   return lists;
@@ -70,16 +88,38 @@ class FallbackChooser {
     this.#levels[member] = ((this.#chosen[member] ?? 0) + 0.5) / (this.#domains.members[member]?.weight ?? 1);
   }
 
-  choose(replicas: Int32Array, fallbacks: readonly number[], prng: Prng): number {
+  /** Makes `member` the next fallback of a partition, if it obeys the rules and its level is below `levelMax`. */
+  keeps(replicas: Int32Array, fallbacks: readonly number[], member: number, levelMax: number): boolean {
+    const weight = this.#domains.members[member]?.weight ?? 1;
+    if ((this.#chosen[member] ?? 0) / weight >= levelMax) return false;
+    this.#beginRound(replicas, fallbacks);
+    if (this.#stands(member)) this.#note(replicas, member);
+    return this.#stands(member);
+  }
+
+  #beginRound(replicas: Int32Array, fallbacks: readonly number[]): void {
+    this.#round++;
+    this.#zonesLeft = this.#zoneTaken.length;
+    for (const replica of replicas) this.#take(replica);
+    for (const fallback of fallbacks) this.#take(fallback);
+  }
+
+  /** Whether `member` is on a host of its own in this round, and in an unused zone as long as one exists. */
+  #stands(member: number): boolean {
+    const { hostOf, zoneOf } = this.#domains;
+    const isZoneFree = this.#zonesLeft === 0 || this.#zoneTaken[zoneOf[member] ?? 0] !== this.#round;
+    return isZoneFree && this.#hostTaken[hostOf[member] ?? 0] !== this.#round;
+  }
+
+  /** Picks the next fallback of a partition. `current` is replaced only by a member that is clearly less used. */
+  choose(replicas: Int32Array, fallbacks: readonly number[], prng: Prng, current: number): number {
     const { hostOf, zoneOf } = this.#domains;
     const hostTaken = this.#hostTaken;
     const zoneTakenIn = this.#zoneTaken;
     const levels = this.#levels;
     const members = levels.length;
-    const round = ++this.#round;
-    this.#zonesLeft = zoneTakenIn.length;
-    replicas.forEach((replica) => this.#take(replica));
-    fallbacks.forEach((fallback) => this.#take(fallback));
+    this.#beginRound(replicas, fallbacks);
+    const round = this.#round;
     let best = NO_MEMBER;
     let bestZoneTaken = true;
     let bestLevel = Infinity;
@@ -103,6 +143,12 @@ class FallbackChooser {
       bestLevel = level;
       bestBehind = behind;
     }
+    if (
+      current !== NO_MEMBER &&
+      this.#stands(current) &&
+      (levels[current] ?? 0) <= KEPT_SHARE_MAX * bestLevel
+    )
+      best = current;
     this.#note(replicas, best);
     return best;
   }

@@ -3,6 +3,7 @@
  * distance from its fair share. A *place* is an index into `replicas`; the places of partition p start at `p * copies`.
  */
 import { assert } from "../base/assert.ts";
+import { mix } from "../base/prng.ts";
 import type { Domains } from "./domains.ts";
 import { fairShares } from "./fair-share.ts";
 import { nearWhole } from "./quota.ts";
@@ -30,8 +31,10 @@ export class PlacedReplicas {
   readonly #places: number[][];
   /** Number of partitions that members a and b share, at both `a * members + b` and `b * members + a`. */
   readonly #meetings: Int32Array;
+  /** The results of `copysetsOf`, until one of the member's partitions changes. */
+  readonly #copysets: (number[][] | undefined)[] = [];
 
-  /** `before` is the current placement, with `NO_MEMBER` in the places of members that have left. */
+  /** `before` is the current placement, with `NO_MEMBER` in the places of members that have left. All places begin vacant. */
   constructor(domains: Domains, before: Replicas, copies: number) {
     const members = domains.members.length;
     this.members = members;
@@ -44,6 +47,7 @@ export class PlacedReplicas {
     this.firstSurplus = this.#excess.subarray(0, members);
     this.#places = Array.from(this.#excess, (): number[] => []);
     this.#meetings = new Int32Array(members * members);
+    this.#copysets.length = members;
     let shares = new Float64Array(members);
     for (let position = 0; position < copies; position++) {
       const longer = fairShares(domains, before.length / copies, position + 1).map(nearWhole);
@@ -53,7 +57,6 @@ export class PlacedReplicas {
     }
     this.#shares = shares;
     this.surplus = shares.map((share) => -share);
-    before.forEach((member, place) => this.put(place, member));
   }
 
   at(place: number): number {
@@ -72,9 +75,55 @@ export class PlacedReplicas {
   /** Returns the places at list position `position` that `member` occupies. */
   placesOf(member: number, position: number): number[] {
     const index = position * this.members + member;
-    const places = (this.#places[index] ?? []).filter((place) => this.replicas[place] === member);
+    const places = [...new Set(this.#places[index])].filter((place) => this.replicas[place] === member);
     this.#places[index] = places;
     return places;
+  }
+
+  /** The places of `member`, grouped by copyset. */
+  copysetsOf(member: number): readonly (readonly number[])[] {
+    const positions = Array.from({ length: this.copies }, (_, position) => position);
+    return (this.#copysets[member] ??= this.byCopyset(positions.flatMap((at) => this.placesOf(member, at))));
+  }
+
+  /** Groups places by the replicas of their partitions, in whatever order these are. */
+  byCopyset(places: readonly number[]): number[][] {
+    const groups = new Map<number, number[]>();
+    for (const place of places) {
+      // A sum of hashes stands for the set. A collision only makes a batch less uniform.
+      let key = 0;
+      for (let at = this.front(place); at < this.front(place) + this.copies; at++)
+        key = (key + mix(this.at(at) + 1)) | 0;
+      const group = groups.get(key) ?? [];
+      if (group.push(place) === 1) groups.set(key, group);
+    }
+    return [...groups.values()];
+  }
+
+  /** The member's fair number of replicas, as a fraction. */
+  shareOf(member: number): number {
+    return this.#shares[member] ?? 0;
+  }
+
+  /** Counts the other replicas of the partition of `place` with which `member` shares no partition yet. */
+  strangers(place: number, member: number): number {
+    return this.#othersMeeting(place, member, 0);
+  }
+
+  /** Counts the partners that the replica at `place` would lose by giving away `count` partitions of this copyset. */
+  partings(place: number, count: number): number {
+    return this.#othersMeeting(place, this.at(place), count);
+  }
+
+  #othersMeeting(place: number, member: number, times: number): number {
+    const front = this.front(place);
+    let count = 0;
+    for (let at = front; at < front + this.copies; at++) {
+      const other = this.at(at);
+      if (at !== place && other !== NO_MEMBER && this.#meetings[member * this.members + other] === times)
+        count++;
+    }
+    return count;
   }
 
   /** Whether `member` was a replica of the partition of `place` before the rebalancing began. */
@@ -173,6 +222,7 @@ export class PlacedReplicas {
 
   #count(place: number, member: number, by: 1 | -1): void {
     if (member === NO_MEMBER) return;
+    this.#copysets[member] = undefined;
     const index = (place % this.copies) * this.members + member;
     this.surplus[member] = (this.surplus[member] ?? 0) + by;
     this.#excess[index] = (this.#excess[index] ?? 0) + by;
@@ -180,6 +230,7 @@ export class PlacedReplicas {
     for (let at = front; at < front + this.copies; at++) {
       const other = this.at(at);
       if (at === place || other === NO_MEMBER) continue;
+      this.#copysets[other] = undefined;
       const pair = member * this.members + other;
       const meetings = (this.#meetings[pair] ?? 0) + by;
       this.#meetings[pair] = meetings;

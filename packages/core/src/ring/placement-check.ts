@@ -1,6 +1,7 @@
 /** Checks a topology against the placement rules, independently of the allocator. For the simulator and tests. */
 import type { MemberId, MemberInfo } from "../model/member.ts";
 import type { PreferenceList, Topology } from "../model/topology.ts";
+import { hasCopysets, toleranceOf } from "./copysets.ts";
 import { candidatesOf, domainsOf } from "./domains.ts";
 import { fairShares } from "./fair-share.ts";
 import { fromAll, localMembers } from "./regions.ts";
@@ -110,7 +111,7 @@ class ListChecker {
   }
 }
 
-/** Checks that each member's counts of first replicas and of all replicas are within 1 of its fair shares. */
+/** Checks that each member's counts of first replicas and of all replicas are within 1, or the tolerance, of its fair shares. */
 function checkBalance(topology: Topology, problems: string[]): void {
   const lists = topology.preferenceLists;
   const domains = domainsOf(candidatesOf(localMembers(topology)));
@@ -126,7 +127,8 @@ function checkBalance(topology: Topology, problems: string[]): void {
     domains.members.forEach(({ id }, at) => {
       const count = counts.get(id) ?? 0;
       const share = shares[at] ?? 0;
-      if (Math.abs(count - share) <= 1 + SLACK) return;
+      const isLoose = length > 1 && hasCopysets(domains.members.length, lists.length, length);
+      if (Math.abs(count - share) <= (isLoose ? toleranceOf(share) : 1) + SLACK) return;
       problems.push(`member ${id} is ${what} of ${count} partitions, its fair share is ${share.toFixed(2)}`);
     });
   }

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import type { MemberInfo } from "../model/member.ts";
-import { clusters, topologyOf, topologyWith } from "./cluster.fixture.ts";
+import { clusters, memberAt, topologyOf, topologyWith } from "./cluster.fixture.ts";
 import { candidatesOf } from "./domains.ts";
 import { checkPlacement } from "./placement-check.ts";
 import { rebalance } from "./rebalance.ts";
@@ -52,5 +52,24 @@ test("so does any change at once, of hosts and zones too", () => {
       check([before, after], 1 << bit, n);
     }),
     { numRuns: Math.ceil(runs / 5) },
+  );
+});
+
+test("so does any change in a region that is placed in copysets", () => {
+  const member = fc.record({ host: fc.nat(24), weight: fc.integer({ min: 0, max: 4 }) });
+  const members = fc.array(member, { minLength: 60, maxLength: 60 });
+  fc.assert(
+    fc.property(members, members, fc.integer({ min: 1, max: 5 }), copies, (first, second, zones, n) => {
+      // The second stage changes the first third of the members. A weight of 0 stands for a member that is not in the cluster.
+      const stages = [first, [...second.slice(0, 20), ...first.slice(20)]].map((stage) =>
+        stage
+          .map(({ host, weight }, at) =>
+            memberAt(at + 1, { host: `host-${host}`, zone: `zone-${host % zones}`, weight }),
+          )
+          .filter(({ weight }) => weight > 0),
+      );
+      check(stages, 512, n);
+    }),
+    { numRuns: Math.ceil(runs / 20) },
   );
 });

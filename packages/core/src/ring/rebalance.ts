@@ -2,8 +2,8 @@
  * Computes new preference lists after members or weights have changed: as fair as the allocator's, with little data
  * moved.
  *
- * Guarantees: the allocator's rules for hosts and zones, then replica counts within 1 of each member's fair share.
- * Counts of first replicas are within 1 of their shares too, in every cluster tested. A new replica takes the position
+ * Guarantees: the allocator's rules for hosts and zones, then replica counts within 1 of each member's fair share, or in a large
+ * region within a tolerance (copysets.ts). Counts of first replicas are within 1 of their shares too, in every cluster tested. A new replica takes the position
  * of the replica that it replaces. The other replicas keep their positions, unless zones or the shares of first
  * replicas require another order.
  *
@@ -16,10 +16,12 @@
  */
 import { assert } from "../base/assert.ts";
 import { Prng } from "../base/prng.ts";
+import { type Steps, finished, mapped } from "../base/steps.ts";
 import type { PreferenceList } from "../model/topology.ts";
 import { type ChainSearch, type MemberTest, shortestChain } from "./chain.ts";
-import { type Candidate, type Domains, domainsOf } from "./domains.ts";
-import { chooseFallbacks } from "./fallbacks.ts";
+import { evenCopysets, fillCopysets, hasCopysets, levelOf } from "./copysets.ts";
+import { type Candidate, domainsOf } from "./domains.ts";
+import { choosingFallbacks } from "./fallbacks.ts";
 import { NO_MEMBER, NO_PLACE, PlacedReplicas } from "./placed-replicas.ts";
 
 /** Weight of `crowding` (sharing partitions with the same members) relative to a member's surplus at a list position. */
@@ -37,50 +39,51 @@ export interface RebalanceInput {
 
 /** Returns the target preference lists. Pure and deterministic, so every member computes the same result. */
 export function rebalance(input: RebalanceInput): readonly PreferenceList[] {
+  return finished(rebalancing(input));
+}
+
+/** Like `rebalance`, in steps of about a millisecond, so that a member can serve between them. */
+export function* rebalancing(input: RebalanceInput): Steps<readonly PreferenceList[]> {
   const { lists, copies, fallbacksMax } = input;
   const domains = domainsOf(input.members);
   assert(copies > 0 && copies <= domains.hosts.length, "each replica of a partition has a host");
   const indexes = new Map(domains.members.map(({ id }, at) => [id, at]));
+  const indexOf = (id: number): number => indexes.get(id) ?? NO_MEMBER;
   const before = new Int32Array(lists.length * copies).fill(NO_MEMBER);
   lists.forEach((list, partition) => {
-    list.replicas.forEach((id, at) => (before[partition * copies + at] = indexes.get(id) ?? NO_MEMBER));
+    list.replicas.forEach((id, at) => (before[partition * copies + at] = indexOf(id)));
   });
+  yield;
   const placed = new PlacedReplicas(domains, before, copies);
+  yield* mapped([...before], (member, place) => placed.put(place, member));
   vacate(placed);
-  fillVacant(placed);
-  takeFromOthers(placed);
-  evenFirsts(placed);
-  const { replicas } = placed;
-  if (replicas.every((member, place) => member === before[place])) {
-    const count = Math.min(fallbacksMax, domains.hosts.length - copies);
-    if (lists.every((list) => list.fallbacks.length === count && fallbacksStand(domains, indexes, list)))
-      return lists;
+  yield;
+  if (hasCopysets(placed.members, lists.length, copies)) {
+    yield* fillCopysets(placed);
+    yield* evenCopysets(placed);
+    yield* settle(placed, "any", (member) => levelOf(placed, member));
+  } else {
+    yield* fillVacant(placed);
+    yield* takeFromOthers(placed);
   }
-  const fallbacks = chooseFallbacks(domains, replicas, copies, fallbacksMax, new Prng(0));
+  yield* evenFirsts(placed);
+  const { replicas } = placed;
+  const isChanged = replicas.some((member, place) => member !== before[place]);
+  const current = (partition: number) => lists[partition]?.fallbacks.map(indexOf) ?? [];
+  const fallbacks = yield* choosingFallbacks(
+    domains,
+    replicas,
+    copies,
+    fallbacksMax,
+    new Prng(0),
+    current,
+    isChanged,
+  );
   const idOf = (at: number) => domains.members[at]?.id ?? 0;
-  return fallbacks.map((list, partition) => ({
+  return yield* mapped(fallbacks, (list, partition) => ({
     replicas: Array.from(replicas.subarray(partition * copies, (partition + 1) * copies), idOf),
     fallbacks: list.map(idOf),
   }));
-}
-
-/** Whether a list's fallbacks are still valid: each on its own host, and in an unused zone as long as one exists. */
-function fallbacksStand(
-  { hostOf, zoneOf, zones }: Domains,
-  indexes: ReadonlyMap<number, number>,
-  list: PreferenceList,
-): boolean {
-  const indexOf = (id: number) => indexes.get(id) ?? NO_MEMBER;
-  const hosts = new Set(list.replicas.map((id) => hostOf[indexOf(id)]));
-  const used = new Set(list.replicas.map((id) => zoneOf[indexOf(id)]));
-  return list.fallbacks.every((id) => {
-    const at = indexOf(id);
-    const stands =
-      at !== NO_MEMBER && !hosts.has(hostOf[at]) && (!used.has(zoneOf[at]) || used.size === zones.length);
-    hosts.add(hostOf[at]);
-    used.add(zoneOf[at]);
-    return stands;
-  });
 }
 
 /** Removes replicas that violate the host or zone rule, which happens after hosts or zones have changed. */
@@ -95,16 +98,17 @@ function vacate(placed: PlacedReplicas): void {
   }
 }
 
-function fillVacant(placed: PlacedReplicas): void {
+function* fillVacant(placed: PlacedReplicas): Steps {
   let missing = false;
   for (let place = 0; place < placed.replicas.length; place++) {
     // Loop, because `enter` may put a returning member into its original place and leave this place vacant.
     while (placed.at(place) === NO_MEMBER) {
       placed.enter(place, bestFor(placed, place));
       missing = true;
+      yield;
     }
   }
-  if (missing) settle(placed, "free");
+  if (missing) yield* settle(placed, "free");
 }
 
 /**
@@ -134,7 +138,7 @@ function bestFor(placed: PlacedReplicas, place: number): number {
 }
 
 /** Moves replicas from members above their share to members below it, starting with the member furthest below. */
-function takeFromOthers(placed: PlacedReplicas): void {
+function* takeFromOthers(placed: PlacedReplicas): Steps {
   const { surplus, members } = placed;
   /** Encoded (position, giver, taker) triples for which no transfer is possible. */
   const barred = new Set<number>();
@@ -152,9 +156,10 @@ function takeFromOthers(placed: PlacedReplicas): void {
     const place = placeToTake(placed, taker, barred);
     if (place === NO_PLACE) stuck.add(taker);
     else placed.put(place, taker);
+    yield;
   }
-  settle(placed, "once");
-  settle(placed, "any");
+  yield* settle(placed, "once");
+  yield* settle(placed, "any");
 }
 
 /**
@@ -207,9 +212,12 @@ function leastCrowded(placed: PlacedReplicas, places: readonly number[], taker: 
 /** Limits which steps of a chain may copy extra data: none (`free`), only the last (`once`), or all (`any`). */
 type Cost = "free" | "once" | "any";
 
-function settle(placed: PlacedReplicas, cost: Cost): void {
-  const { members, surplus } = placed;
-  evenOut(surplus, (gives, takes) => {
+/** A member's distance from its share, in units of the distance that is allowed. */
+type Level = (member: number) => number;
+
+function settle(placed: PlacedReplicas, cost: Cost, level: Level = (at) => placed.surplus[at] ?? 0): Steps {
+  const { members } = placed;
+  return evenOut(level, (gives, takes) => {
     const steps = shortestChain(members, gives, takes, (from, search) => {
       // A chain must not visit a partition twice. With "any" no check is needed: if two steps conflicted, a shorter
       // chain would exist.
@@ -249,9 +257,10 @@ function findTakers(
  * Balances the first replicas by promoting other replicas of the same partition: by direct swaps first, then by moves
  * that also shift a third replica.
  */
-function evenFirsts(placed: PlacedReplicas): void {
+function* evenFirsts(placed: PlacedReplicas): Steps {
+  const level: Level = (member) => placed.firstSurplus[member] ?? 0;
   for (const onlySwaps of [true, false]) {
-    evenOut(placed.firstSurplus, (gives, takes) => {
+    yield* evenOut(level, (gives, takes) => {
       const places = shortestChain(placed.members, gives, takes, (from, search) => {
         findSeconds(placed, from, search, onlySwaps);
       });
@@ -266,13 +275,13 @@ function evenFirsts(placed: PlacedReplicas): void {
  * becomes its first. This is needed when a zone has a single member, which is then in every partition.
  */
 function replaceSecond(placed: PlacedReplicas, gives: MemberTest, takes: MemberTest): boolean {
-  const { members, copies, surplus } = placed;
+  const { copies, surplus } = placed;
+  const takers = [...surplus.keys()].filter((member) => takes(member) && (surplus[member] ?? 0) < 0);
   for (let front = 0; front < placed.replicas.length; front += copies) {
     if (!gives(placed.at(front))) continue;
     for (let place = front + 1; place < front + copies; place++) {
       if ((surplus[placed.at(place)] ?? 0) <= 0) continue;
-      for (let member = 0; member < members; member++) {
-        if (!takes(member) || (surplus[member] ?? 0) >= 0) continue;
+      for (const member of takers) {
         const way = placed.wayIn(place, member);
         if (way === NO_PLACE) continue;
         placed.enter(place, member);
@@ -296,23 +305,22 @@ function findSeconds(placed: PlacedReplicas, from: number, search: ChainSearch, 
 }
 
 /**
- * Calls `passOn` until all `levels` (surpluses) are within 1 of 0, or no transfer is possible. First moves replicas
+ * Calls `passOn` until all levels are within 1 of 0, or no transfer is possible. First moves replicas
  * from members at +1 or more to any below 0, then to members at -1 or less from any above 0.
  */
-function evenOut(levels: Float64Array, passOn: (gives: MemberTest, takes: MemberTest) => boolean): void {
-  const level = (member: number) => levels[member] ?? 0;
+function* evenOut(level: Level, passOn: (gives: MemberTest, takes: MemberTest) => boolean): Steps {
   while (
     passOn(
       (member) => level(member) >= 1,
       (member) => level(member) < 0,
     )
   )
-    continue;
+    yield;
   while (
     passOn(
       (member) => level(member) > 0,
       (member) => level(member) <= -1,
     )
   )
-    continue;
+    yield;
 }

@@ -32,7 +32,7 @@ export const HINT_BUGS: readonly Mutant[] = [
   {
     name: "two fallbacks on one host",
     trap: "the host of a fallback is not taken for the next one",
-    patches: [patch("ring/fallbacks.js", "fallbacks.forEach((fallback) => this.#take(fallback));", "")],
+    patches: [patch("ring/fallbacks.js", "for (const fallback of fallbacks)", "for (const fallback of [])")],
     checkers: ["placement"],
     world: 11,
   },

@@ -1,0 +1,20 @@
+/** A long computation as a generator that yields wherever it may be interrupted, so that it need not block the event loop. */
+export type Steps<Result = void> = Generator<void, Result, void>;
+
+/** Cheap items, such as partitions, that make up one step. */
+const ITEMS_OF_STEP = 256;
+
+/** Runs all steps at once. */
+export function finished<Result>(steps: Steps<Result>): Result {
+  for (;;) {
+    const next = steps.next();
+    if (next.done === true) return next.value;
+  }
+}
+
+/** Like `Array.prototype.map`, in steps. */
+export function* mapped<T, U>(items: readonly T[], map: (item: T, at: number) => U): Steps<U[]> {
+  const results: U[] = [];
+  for (const [at, item] of items.entries()) if (results.push(map(item, at)) % ITEMS_OF_STEP === 0) yield;
+  return results;
+}
