@@ -65,6 +65,8 @@ export interface Limits {
   /** The longest delay before a slow read may ask the other replicas too (`ReadHedges`). */
   readonly readHedgeMs: number;
   readonly pingEveryMs: number;
+  /** Most peers that share no partition with this member and are pinged in one heartbeat. They take turns. */
+  readonly distantPingsMax: number;
   /** A peer that has answered nothing for this long is passed over until it answers again. */
   readonly suspectAfterMs: number;
   readonly handshakeMsMax: number;
@@ -177,6 +179,7 @@ export const DEFAULT_LIMITS: Limits = {
   expiredAgeMsMax: 3600 * 1000,
   readHedgeMs: 25,
   pingEveryMs: 100,
+  distantPingsMax: 20,
   suspectAfterMs: 600,
   handshakeMsMax: 5_000,
   redialMsMin: 50,
@@ -244,6 +247,7 @@ export function checkLimits(limits: Limits): Limits {
     "retries are in order",
   );
   assert(limits.suspectAfterMs >= 3 * limits.pingEveryMs, "a peer is suspected after several missed pings");
+  assert(limits.distantPingsMax >= 1, "every peer is pinged at some time");
   assert(limits.redialMsMin <= limits.redialMsMax, "redial bounds are in order");
   assert(limits.clockReserveMs < limits.maxClockDriftMs, "a restart may not look like clock drift");
   assert(limits.scanPageRowsMax <= 65_535, "the rows of a page travel as a u16");

@@ -201,7 +201,7 @@ export class Coordinator {
     partitions: readonly number[],
   ): void {
     const { topology, clock, keyCounts, peers } = this.#parts;
-    const writer = clock.reading() > deadline ? null : peers.writer(peer, "foreground");
+    const writer = clock.reading() > deadline ? null : peers.replyWriter(peer, "foreground");
     if (writer === null) return;
     const known = partitions.filter((partition) => partition < topology.preferenceLists.length);
     const { code, keys } = countKeys(keyCounts, namespace, known);

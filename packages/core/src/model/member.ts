@@ -58,3 +58,17 @@ export interface MemberInfo extends MemberAddresses {
    */
   readonly state?: MemberFuture;
 }
+
+/** Finds a member by bisection, because requests do this too, in lists of a thousand. `members` are sorted by id. */
+export function memberOf(
+  { members }: { readonly members: readonly MemberInfo[] },
+  id: MemberId,
+): MemberInfo | undefined {
+  let [low, high] = [0, members.length];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if ((members[middle]?.id ?? 0) < id) low = middle + 1;
+    else high = middle;
+  }
+  return members[low]?.id === id ? members[low] : undefined;
+}

@@ -33,6 +33,11 @@ export interface PreferenceList {
   readonly since?: Epoch;
   /** The member that is moving in or out. Absent if the partition is not moving. */
   readonly move?: Move;
+  /**
+   * Members that the list has named before, and that have not said yet that they hold nothing of the partition. They are still asked
+   * before its tombstones are removed (ADR 68). Absent if there are none.
+   */
+  readonly formers?: readonly MemberId[];
 }
 
 /** Regions are numbered in order of name when the cluster forms. */

@@ -7,15 +7,11 @@ import type { MemberId } from "../model/member.ts";
 /** How long a sample of a peer's clock stays valid: longer than any redial backoff, shorter than it takes to fix a clock. */
 const KNOWN_MS = 60_000;
 
-interface Sighting {
-  readonly offsetMs: number;
-  readonly atMs: number;
-}
-
 export class ClockWatch {
   readonly #peers: () => number;
   readonly #maxClockDriftMs: number;
-  readonly #sightings = new Map<MemberId, Sighting>();
+  /** The peers whose clock was far behind ours in their last sample, with the time of that sample. */
+  readonly #behindMs = new Map<MemberId, number>();
 
   /** `peers` returns the number of other members. */
   constructor(peers: () => number, maxClockDriftMs: number) {
@@ -25,15 +21,14 @@ export class ClockWatch {
 
   /** Records a sample of a peer's clock. `offsetMs` is the peer's clock minus ours. */
   note(peer: MemberId, offsetMs: number, nowMs: number): void {
-    this.#sightings.set(peer, { offsetMs, atMs: nowMs });
+    if (-offsetMs > this.#maxClockDriftMs) this.#behindMs.set(peer, nowMs);
+    else this.#behindMs.delete(peer);
   }
 
   /** Whether our clock is more than `maxClockDriftMs` ahead of a majority of the other members. */
   ahead(nowMs: number): boolean {
     let behind = 0;
-    for (const { offsetMs, atMs } of this.#sightings.values()) {
-      if (nowMs - atMs <= KNOWN_MS && -offsetMs > this.#maxClockDriftMs) behind++;
-    }
+    for (const atMs of this.#behindMs.values()) if (nowMs - atMs <= KNOWN_MS) behind++;
     return behind * 2 > this.#peers();
   }
 }

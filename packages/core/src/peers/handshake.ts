@@ -7,7 +7,7 @@
  * it may have moved to another address.
  */
 import type { Bytes } from "../base/bytes.ts";
-import { utf8Decode, utf8Encode } from "../base/utf8.ts";
+import { utf8Decode } from "../base/utf8.ts";
 import type { Limits } from "../config/limits.ts";
 import type { Timers } from "../control/timers.ts";
 import type { MemberId } from "../model/member.ts";
@@ -42,6 +42,8 @@ export interface HandshakeHandler {
   attach(link: PeerLink): void;
   /** Called when a peer with a higher id has dialled us to be called back at `addresses`. */
   callBack(link: PeerLink, addresses: Bytes): void;
+  /** The encoded text of the current topology. */
+  topologyBytes(): Bytes;
   drop(link: PeerLink, reason: string): void;
   violation(link: PeerLink, reason: string): void;
 }
@@ -232,7 +234,7 @@ export class Handshake implements LinkGreeter {
     link.phase = "naming";
     if (!link.dialled) this.#sendHello(link);
     const writer = link.writer();
-    if (writer !== null) encodeTopology(writer, utf8Encode(topologyText(this.#parts.topology)));
+    if (writer !== null) encodeTopology(writer, this.#parts.handler.topologyBytes());
     if (!link.dialled && !this.#mayName(link)) this.refuse(link, "TOPOLOGY", "the topologies differ");
     else link.believe(TOPOLOGY_FRAME_BYTES_MAX);
   }

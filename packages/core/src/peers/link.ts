@@ -93,6 +93,12 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
    * When the peer last answered a ping, or the link came up. Separate from `heardMs`, because a peer that we hear may not hear us.
    */
   answeredMs: number;
+  /** The last heartbeat at which the link owed no answer. Silence counts only from then on. */
+  restedMs = -Infinity;
+  /** True from a ping to the next pong. */
+  isPinged = false;
+  /** Heartbeats since a request was written and nothing has arrived; -1 if something arrived after the last request. */
+  askedBeats = -1;
   /** The sender's hybrid clock in the frame being processed. */
   frameClock = 0;
   /** The sender's last synced journal round, from the frame being processed. */
@@ -140,6 +146,7 @@ export class PeerLink extends Timer implements FrameHandler, LinkHandler {
 
   receive(chunk: Bytes, nowMs: number): void {
     this.heardMs = nowMs;
+    this.askedBeats = -1;
     if (!this.#parser.push(chunk) && this.open) {
       this.#parts.owner.violation(this, this.#parser.failure);
     }

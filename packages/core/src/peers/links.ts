@@ -5,11 +5,12 @@
  */
 import type { Bytes } from "../base/bytes.ts";
 import { utf8Encode } from "../base/utf8.ts";
-import { type MemberId, type MemberInfo, addressText } from "../model/member.ts";
+import { type MemberId, type MemberInfo, addressText, memberOf } from "../model/member.ts";
 import type { Epoch } from "../model/topology.ts";
 import type { EventLevel } from "../ports/events.ts";
 import type { Lane, LinkId, LinkInputs } from "../ports/transport.ts";
 import { HLC_TICKS } from "../version/hlc.ts";
+import { partnersOf } from "../ring/placement.ts";
 import { lastIdOf, topologyText } from "../ring/topology-text.ts";
 import { lostAmong } from "../topology/lost-replicas.ts";
 import {
@@ -43,7 +44,16 @@ import { spread } from "./spread.ts";
 const LEAVING_MS = 10_000;
 
 /** Maximum number of peers to which one `announceTopology` call sends the topology. */
-const TOLD_MAX = 4;
+const TOLD_MAX = 3;
+
+/**
+ * Peers that a starting member dials at once; the others follow in groups of this size. If its topology is outdated, every peer
+ * that it reaches before it has adopted the new one sends the whole text.
+ */
+const DIALLED_AT_ONCE = 32;
+
+/** Addresses are passed on to this many members on each side in the order of ids. Each member also tells its own to all. */
+const NEIGHBOURS = 8;
 
 export class PeerLinks
   extends PeerTable
@@ -59,6 +69,11 @@ export class PeerLinks
   readonly #clocks: PeerClocks;
   /** Links with a frame that was opened in this turn. */
   readonly #written: PeerLink[] = [];
+  /** The current topology's text, encoded; null until it is needed. */
+  #text: Bytes | null = null;
+  /** When this process adopted the current topology, in monotonic ms. */
+  #adoptedMs = -Infinity;
+  #neighbours: ReadonlySet<MemberId> = new Set();
   #frames = 0;
   #started = false;
   #stopped = false;
@@ -69,8 +84,7 @@ export class PeerLinks
     const { self, topology, limits, hlc, timers, transport, events, memory, handler, random } = parts;
     this.#parts = parts;
     this.#memory = new PeerMemory(memory);
-    for (const { id, name } of topology.members) if (id !== self) this.peers.set(id, new Peer(id, name));
-    this.lost = lostAmong(topology.members);
+    this.#matchPeers();
     this.#notices = new Notices(events);
     this.#clocks = new PeerClocks(parts, () => this.peers.size);
     this.#heartbeat = new Heartbeat(limits, timers, { [Symbol.iterator]: () => this.peers.values() }, this);
@@ -108,11 +122,14 @@ export class PeerLinks
   start(): void {
     this.#heartbeat.start();
     this.#started = true;
-    for (const peer of this.peers.values()) this.#meet(peer);
+    const { self, limits } = this.#parts;
+    let dialled = 0;
+    for (const peer of this.peers.values())
+      this.#meet(peer, peer.id < self ? 0 : Math.floor(dialled++ / DIALLED_AT_ONCE) * limits.redialMsMin);
   }
 
-  #meet({ id, dialers }: Peer): void {
-    const { self, limits } = this.#parts;
+  #meet({ id, dialers }: Peer, delayMs = 0): void {
+    const { self, limits, timers } = this.#parts;
     if (id < self) {
       dialers.foreground = new Dialer(this.#parts, id, "foreground", limits.redialMsMax);
       dialers.foreground.retry(this.#nowMs());
@@ -120,7 +137,8 @@ export class PeerLinks
     }
     dialers.foreground = new Dialer(this.#parts, id, "foreground");
     dialers.bulk = new Dialer(this.#parts, id, "bulk");
-    this.#call(id);
+    if (delayMs === 0) this.#call(id);
+    else for (const dialer of [dialers.foreground, dialers.bulk]) timers.after(dialer, delayMs);
   }
 
   /**
@@ -206,23 +224,28 @@ export class PeerLinks
     return this.#clocks.isSuspended;
   }
 
-  /** Links to peers that have not adopted our topology yet. */
+  /** Links to peers that are not known to have adopted our topology yet. */
   behindTopology(): PeerLink[] {
     const { epoch } = this.#parts.topology;
-    return [...this.peers.values()].flatMap(({ id, links: { foreground } }) =>
-      foreground !== null && foreground.epoch < epoch && this.linked(id) ? [foreground] : [],
-    );
+    const behind: PeerLink[] = [];
+    for (const { id, links } of this.peers.values())
+      if (links.foreground !== null && links.foreground.epoch < epoch && this.linked(id))
+        behind.push(links.foreground);
+    return behind;
   }
 
   /**
    * Sends our topology to up to `TOLD_MAX` peers that are behind, once per link; they pass it on. If every member told
-   * all its peers at once, a large cluster would send the long text between nearly every pair.
+   * all its peers at once, a large cluster would send the long text between nearly every pair. Peers last heard before
+   * `heardSinceMs` are left out, because they have probably adopted it meanwhile.
    */
-  announceTopology(): void {
+  announceTopology(heardSinceMs = -Infinity): void {
     const { self, topology } = this.#parts;
-    const untold = this.behindTopology().filter(({ toldEpoch }) => toldEpoch < topology.epoch);
+    const untold = this.behindTopology().filter(
+      ({ toldEpoch, heardMs }) => toldEpoch < topology.epoch && heardMs > heardSinceMs,
+    );
     if (untold.length === 0) return;
-    const text = utf8Encode(topologyText(topology));
+    const text = this.topologyBytes();
     let told = 0;
     for (const link of spread(untold, self, TOLD_MAX)) {
       const writer = link.writer();
@@ -233,15 +256,21 @@ export class PeerLinks
     }
   }
 
+  topologyBytes(): Bytes {
+    return (this.#text ??= utf8Encode(topologyText(this.#parts.topology)));
+  }
+
   /**
-   * Must be called when a new topology is adopted. Sends it to peers that are behind, and pings all peers so that they
-   * see the new epoch in a frame header.
+   * Must be called when a new topology is adopted, with its encoded text if that is at hand. Sends it to peers that are behind, and
+   * pings the closest peers so that they see the new epoch in a frame header.
    */
-  onAdopted(): void {
+  onAdopted(text: Bytes | null = null): void {
+    this.#text = text;
+    this.#adoptedMs = this.#nowMs();
     // Announce before dropping links: a removed member must get the topology too, because that makes it stop.
     this.announceTopology();
     this.#matchPeers();
-    this.pingAll();
+    this.#heartbeat.pingClosest();
   }
 
   /** Pings all peers now, without waiting for the next heartbeat. */
@@ -268,6 +297,12 @@ export class PeerLinks
       this.peers.set(id, peer);
       if (this.#started && !this.#stopped) this.#meet(peer);
     }
+    const partners = partnersOf(topology, self);
+    for (const peer of this.peers.values()) peer.isPartner = partners.has(peer.id);
+    const all = [...ids];
+    const own = all.indexOf(self);
+    const distanceOf = (at: number): number => Math.min(Math.abs(at - own), all.length - Math.abs(at - own));
+    this.#neighbours = new Set(all.filter((_, at) => distanceOf(at) <= NEIGHBOURS));
   }
 
   /** The state that must be persisted across restarts. */
@@ -353,6 +388,7 @@ export class PeerLinks
     const peer = this.peers.get(link.peer);
     const roundTripMs = this.#nowMs() - echo / 1000;
     link.answeredMs = this.#nowMs();
+    link.isPinged = false;
     // A pong proves that the peer has attached this link, and so has learnt our directory id.
     if (peer !== undefined) peer.metDirectoryId = this.#memory.directoryId;
     if (peer === undefined || link.lane !== "foreground" || roundTripMs < 0) return;
@@ -389,9 +425,15 @@ export class PeerLinks
     const { peer } = link;
     this.#learnAddresses(link, addresses);
     const writer = link.writer();
-    if (writer !== null) encodeAddresses(writer, this.#parts.addresses.all());
+    if (writer !== null) encodeAddresses(writer, this.#addressesFor(peer));
     this.drop(link, "it is called back");
     this.#call(peer);
+  }
+
+  /** A peer's own addresses are included, because it may have lost the directory in which it had numbered them. */
+  #addressesFor(peer: MemberId): Bytes {
+    const { self, addresses } = this.#parts;
+    return this.#neighbours.has(peer) ? addresses.all() : addresses.of([self, peer]);
   }
 
   onFrameOpened(link: PeerLink): void {
@@ -463,7 +505,7 @@ export class PeerLinks
     peer.refusal = "";
     this.#tell("info", "peer-up", peer, `${peer.title} is up`);
     const writer = link.writer();
-    if (writer !== null) encodeAddresses(writer, this.#parts.addresses.all());
+    if (writer !== null) encodeAddresses(writer, this.#addressesFor(peer.id));
     this.#parts.peerEvents.onPeerUp(peer.id);
   }
 
@@ -476,6 +518,7 @@ export class PeerLinks
   ping(link: PeerLink): void {
     const writer = link.writer();
     const { hlc, disk } = this.#parts;
+    link.isPinged = true;
     if (writer !== null) encodePing(writer, Math.floor(this.#nowMs() * 1000), hlc.minted, disk.isStalled);
   }
 
@@ -493,7 +536,8 @@ export class PeerLinks
         this.drop(foreground, "it said that it stops, and has not");
     }
     this.#clocks.onBeat(this.peers.values());
-    this.announceTopology();
+    this.#parts.addresses.saveNews();
+    this.announceTopology(Math.max(this.#adoptedMs, nowMs - 2 * this.#parts.limits.pingEveryMs));
   }
 
   /** Records the peer's directory id. Returns false, after closing the link, if the id in this link's HELLO is out of date. */
@@ -505,7 +549,7 @@ export class PeerLinks
   }
 
   /**
-   * Merges received addresses into the address book, forwards the new ones to other peers, and dials their members at
+   * Merges received addresses into the address book, forwards the new ones to the neighbours, and dials their members at
    * once if they are not linked.
    */
   #learnAddresses(link: PeerLink, rows: Bytes): void {
@@ -517,9 +561,11 @@ export class PeerLinks
       return;
     }
     if (news.length === 0) return;
-    for (const { links } of this.peers.values()) {
-      const writer = links.foreground === link ? null : (links.foreground?.writer() ?? null);
-      if (writer !== null) encodeAddresses(writer, addresses.of(news));
+    const forwarded = addresses.of(news);
+    for (const id of this.#neighbours) {
+      const { foreground = null } = this.peers.get(id)?.links ?? {};
+      const writer = foreground === link ? null : (foreground?.writer() ?? null);
+      if (writer !== null) encodeAddresses(writer, forwarded);
     }
     for (const id of news) {
       this.#tellMove(id, before);
@@ -529,8 +575,8 @@ export class PeerLinks
 
   #tellMove(id: MemberId, before: readonly MemberInfo[]): void {
     const peer = this.peers.get(id);
-    const from = before.find((member) => member.id === id);
-    const to = this.#parts.topology.members.find((member) => member.id === id);
+    const from = memberOf({ members: before }, id);
+    const to = memberOf(this.#parts.topology, id);
     if (peer === undefined || from === undefined || to === undefined) return;
     const [was, is] = [from, to].map((member) => addressText(member.peer));
     if (was !== is)

@@ -26,13 +26,26 @@ export class PeerTable {
   }
 
   /**
-   * Returns the writer for a message to `peer`; null if the message cannot be sent. Written messages go out at the end
+   * Returns the writer for a request to `peer`; null if the message cannot be sent. Written messages go out at the end
    * of the turn. Without a bulk link, the foreground link serves both lanes.
    */
   writer(peer: MemberId, lane: Lane): LinkWriter | null {
-    const links = this.peers.get(peer)?.links;
-    if (links === undefined || this.lost.has(peer)) return null;
-    return ((lane === "bulk" ? links.bulk : null) ?? links.foreground)?.writer() ?? null;
+    const links = this.#linksOf(peer);
+    if (links === null) return null;
+    const link = (lane === "bulk" ? links.bulk : null) ?? links.foreground;
+    if (links.foreground?.askedBeats === -1) links.foreground.askedBeats = 0;
+    if (link?.askedBeats === -1) link.askedBeats = 0;
+    return link?.writer() ?? null;
+  }
+
+  /** Like `writer`, for a message that awaits no answer, so the heartbeat need not check on the peer. */
+  replyWriter(peer: MemberId, lane: Lane): LinkWriter | null {
+    const links = this.#linksOf(peer);
+    return ((lane === "bulk" ? links?.bulk : null) ?? links?.foreground)?.writer() ?? null;
+  }
+
+  #linksOf(peer: MemberId): Peer["links"] | null {
+    return this.lost.has(peer) ? null : (this.peers.get(peer)?.links ?? null);
   }
 
   /** Serial number of the foreground link's open frame; call `writer` first. Later frames have higher numbers. */

@@ -32,6 +32,10 @@ export class Peer {
    * which it uses to ask for a call back.
    */
   readonly dialers: Record<Lane, Dialer | null> = { foreground: null, bulk: null };
+  /** Whether the peer has a partition in common with this member, as a replica or as its moving member. */
+  isPartner = false;
+  /** The number of heartbeats in which it was the peer's turn to be pinged. */
+  turns = 0;
   suspect = false;
   isRecovering = false;
   /** True if the peer's last ping reported a stalled disk. */

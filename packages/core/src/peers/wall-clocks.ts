@@ -17,6 +17,9 @@ const APART_MS = 1_000;
 /** Allowance for clock drift: an estimate is widened by this much when a new reading contradicts it. */
 const DRIFT_MS = 100;
 
+/** With more peers than this, the median follows at the next heartbeat: one reading hardly moves it, and sorting takes long. */
+const FEW_PEERS = 32;
+
 /** Bounds on the peer's wall clock minus our monotonic clock, in ms. */
 interface Sighting {
   lowMs: number;
@@ -31,6 +34,7 @@ export class WallClocks {
   readonly #expiry: ExpiryClock;
   readonly #events: Events;
   readonly #sightings = new Map<MemberId, Sighting>();
+  #isMedianStale = false;
 
   constructor(clock: Clock, expiry: ExpiryClock, events: Events) {
     this.#clock = clock;
@@ -60,7 +64,8 @@ export class WallClocks {
       known.lowMs = Math.max(known.lowMs, lowMs);
       known.highMs = Math.min(known.highMs, highMs);
     } else return;
-    this.#keepExpiryWithin();
+    this.#isMedianStale = true;
+    if (this.#sightings.size <= FEW_PEERS) this.#keepExpiryWithin();
   }
 
   /** Best estimate of the peer's wall clock minus ours, in ms; 0 when unknown. */
@@ -71,10 +76,12 @@ export class WallClocks {
     return (highMs === Infinity ? lowMs : (lowMs + highMs) / 2) - this.#ownMs();
   }
 
-  /** Logs an event for each peer whose wall clock has diverged from ours, or agrees again. */
+  /** Called at each heartbeat. Logs an event for each peer whose wall clock has diverged from ours, or agrees again. */
   compare(peers: Iterable<Peer>): void {
+    if (this.#isMedianStale) this.#keepExpiryWithin();
     const ownMs = this.#ownMs();
-    for (const { id, name, title } of peers) {
+    for (const peer of peers) {
+      const { id, name } = peer;
       const known = this.#sightings.get(id);
       if (known === undefined) continue;
       // Use the smallest offset that the bounds allow, so that uncertainty alone raises no warning.
@@ -88,10 +95,16 @@ export class WallClocks {
         this.#events.event(
           "warn",
           "clocks-apart",
-          `the clock of ${title} is ${how}: check time synchronisation on both machines`,
+          `the clock of ${peer.title} is ${how}: check time synchronisation on both machines`,
           fields,
         );
-      else this.#events.event("info", "clocks-agree", `the clock of ${title} agrees with ours again`, fields);
+      else
+        this.#events.event(
+          "info",
+          "clocks-agree",
+          `the clock of ${peer.title} agrees with ours again`,
+          fields,
+        );
     }
   }
 
@@ -100,6 +113,7 @@ export class WallClocks {
    * is used: a value that lives too long does less harm than a lock that two clients hold.
    */
   #keepExpiryWithin(): void {
+    this.#isMedianStale = false;
     const sightings = [...this.#sightings.values()].filter(({ highMs }) => highMs < Infinity);
     const lows = sightings.map(({ lowMs }) => lowMs).toSorted((a, b) => a - b);
     const highs = sightings.map(({ highMs }) => highMs).toSorted((a, b) => a - b);

@@ -11,8 +11,10 @@ export interface Peers {
   reachable(peer: MemberId): boolean;
   /** Like `reachable`, but also true for a recovering peer. Used for comparing replicas. */
   linked(peer: MemberId): boolean;
-  /** The writer for a message to `peer`; null if the message cannot be sent. Written messages go out at the end of the turn. */
+  /** The writer for a request to `peer`; null if the message cannot be sent. Written messages go out at the end of the turn. */
   writer(peer: MemberId, lane: Lane): LinkWriter | null;
+  /** Like `writer`, for a message that awaits no answer. */
+  replyWriter(peer: MemberId, lane: Lane): LinkWriter | null;
   /** Smoothed round-trip time to a peer, in ms; 0 when unknown. */
   roundTripMs(peer: MemberId): number;
   /**

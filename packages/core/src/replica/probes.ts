@@ -153,7 +153,7 @@ export class Probes {
   onProbe(id: MemberId, frame: number): void {
     const { peers, clock, minter, isServing } = this.#parts;
     if (isServing()) minter.coverClock(clock.reading());
-    const writer = peers.writer(id, "foreground");
+    const writer = peers.replyWriter(id, "foreground");
     if (writer !== null) encodeProbed(writer, frame, isServing(), clock.ceiling);
   }
 

@@ -188,7 +188,7 @@ export class Replica {
   }
 
   #refuse(peer: MemberId, request: number, code: OutcomeCode): void {
-    const writer = this.parts.peers.writer(peer, "foreground");
+    const writer = this.parts.peers.replyWriter(peer, "foreground");
     if (writer !== null) encodeReplicated(writer, request, OUTCOMES[code].wire, false, false, EMPTY_BYTES);
   }
 }
@@ -258,7 +258,7 @@ class ReplicateJob extends RecordMerge {
   #answer(code: OutcomeCode, fsynced: boolean): void {
     // Do not reply if the peer has restarted: the request id may now belong to another request.
     if (this.#parts.peers.session(this.#peer) !== this.#session) return;
-    const writer = this.#parts.peers.writer(this.#peer, "foreground");
+    const writer = this.#parts.peers.replyWriter(this.#peer, "foreground");
     if (writer === null) return;
     const { isSibling, claims } = this.#uncovered;
     encodeReplicated(writer, this.#request, OUTCOMES[code].wire, fsynced, isSibling, claims);
@@ -293,14 +293,14 @@ class ReadJob implements RecordHandler {
     const shown = entry.corrupt ? null : this.#latest ? entry.latest : entry.committed;
     const whole = entry.corrupt ? corruptBytes(entry.corruption) : (shown ?? EMPTY_BYTES);
     const bytes = shown !== null && this.#headOnly ? headOf(shown) : whole;
-    const writer = peers.writer(this.#peer, laneFor(limits, bytes));
+    const writer = peers.replyWriter(this.#peer, laneFor(limits, bytes));
     if (writer === null) this.refuse("OVERLOADED");
     else encodeReadReply(writer, this.#request, OUTCOMES[code].wire, this.#headOnly, bytes);
   }
 
   /** Tells the peer to retry. Uses the foreground link, which may have room when the bulk link is full. */
   refuse(code: "OVERLOADED" | "EPOCH"): void {
-    const writer = this.#parts.peers.writer(this.#peer, "foreground");
+    const writer = this.#parts.peers.replyWriter(this.#peer, "foreground");
     if (writer !== null)
       encodeReadReply(writer, this.#request, OUTCOMES[code].wire, this.#headOnly, EMPTY_BYTES);
   }
@@ -327,7 +327,7 @@ class ScanJob implements ScanPageHandler {
   onScanPage(_tag: number, code: OutcomeCode, next: Bytes, rows: Bytes): void {
     const { peers } = this.#parts;
     if (peers.session(this.#peer) !== this.#session) return;
-    const writer = peers.writer(this.#peer, "foreground");
+    const writer = peers.replyWriter(this.#peer, "foreground");
     if (writer !== null) encodeScanned(writer, this.#request, OUTCOMES[code].wire, next, rows);
   }
 }

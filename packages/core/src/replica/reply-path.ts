@@ -23,6 +23,6 @@ export class ReplyPath {
    */
   writer(lane: Lane): LinkWriter | null {
     if (this.#peers.session(this.#peer) !== this.#session) return null;
-    return this.#peers.writer(this.#peer, lane);
+    return this.#peers.replyWriter(this.#peer, lane);
   }
 }

@@ -1,6 +1,6 @@
 /** Maps a slot to its partition, and a partition to its replicas. */
 import { assert } from "../base/assert.ts";
-import type { MemberId } from "../model/member.ts";
+import { type MemberId, memberOf } from "../model/member.ts";
 import type { Move, PreferenceList, Topology } from "../model/topology.ts";
 import { SLOTS } from "./slot.ts";
 
@@ -50,7 +50,7 @@ export function electorateOf(topology: Topology, n: number, partition: number): 
   const members = replicasOf(topology, n, partition);
   const { move } = listOf(topology, partition);
   if (move === undefined || move.stage !== "joint" || move.position >= n) return { members, extra: 0 };
-  const replaced = topology.members.find(({ id }) => id === members[move.position]);
+  const replaced = memberOf(topology, members[move.position] ?? 0);
   if (replaced?.state === "lost") return { members, extra: 0 };
   return { members: [...members, move.member], extra: 1 };
 }
@@ -62,6 +62,47 @@ export function electorateOf(topology: Topology, n: number, partition: number): 
 export function votersOf(topology: Topology, partition: number, lost: ReadonlySet<MemberId>): Electorate {
   const { members, extra } = electorateOf(topology, topology.replicas, partition);
   return { members: members.filter((member) => !lost.has(member)), extra };
+}
+
+/** The members that have a partition in common with `member`, as replicas or moving members. Includes `member` if it has any. */
+export function partnersOf({ preferenceLists }: Topology, member: MemberId): ReadonlySet<MemberId> {
+  const partners = new Set<MemberId>();
+  for (const { replicas, move } of preferenceLists) {
+    if (!replicas.includes(member) && move?.member !== member) continue;
+    for (const replica of replicas) partners.add(replica);
+    if (move !== undefined) partners.add(move.member);
+  }
+  return partners;
+}
+
+/** Every member that may hold data of a partition: replicas, fallbacks, the moving member and former members. */
+export function holdersOf({ replicas, fallbacks, move, formers = [] }: PreferenceList): MemberId[] {
+  return [...replicas, ...fallbacks, ...(move === undefined ? [] : [move.member]), ...formers];
+}
+
+/** Whether `holdersOf` includes `member`. Allocates nothing, because each epoch asks this for every partition. */
+export function isHolder({ replicas, fallbacks, move, formers }: PreferenceList, member: MemberId): boolean {
+  return (
+    replicas.includes(member) ||
+    fallbacks.includes(member) ||
+    move?.member === member ||
+    formers?.includes(member) === true
+  );
+}
+
+/** Returns `after` as the successor of `before`: whoever drops out of the list becomes a former member. */
+export function succeeding(before: PreferenceList, after: PreferenceList): PreferenceList {
+  if (after === before) return before;
+  const named = withFormers(after, []);
+  return withFormers(
+    named,
+    holdersOf(before).filter((member) => !isHolder(named, member)),
+  );
+}
+
+export function withFormers(list: PreferenceList, formers: readonly MemberId[]): PreferenceList {
+  const { formers: _, ...rest } = list;
+  return formers.length === 0 ? rest : { ...rest, formers };
 }
 
 /** Returns the replicas after a move is complete: the moving member replaces the replica at its position, or is appended. */

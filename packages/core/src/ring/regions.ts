@@ -3,7 +3,7 @@
  * sees only the preference lists of its own region, as if there were no other. A `Topology` is thus *seen from* one
  * region; its canonical text is the same from every region.
  */
-import type { MemberId, MemberInfo } from "../model/member.ts";
+import { type MemberId, type MemberInfo, memberOf } from "../model/member.ts";
 import type { Decision, NamespaceInfo } from "../model/namespace.ts";
 import type { Epoch, PreferenceList, Region, RegionId, Topology } from "../model/topology.ts";
 
@@ -42,7 +42,7 @@ export function seenFrom(topology: Topology, name: string): Topology {
 
 /** Returns the topology as seen from the region of `member`. */
 export function seenBy(topology: Topology, member: MemberId): Topology {
-  return seenFrom(topology, topology.members.find(({ id }) => id === member)?.region ?? "");
+  return seenFrom(topology, memberOf(topology, member)?.region ?? "");
 }
 
 /** Replaces the preference lists of the region that the topology is seen from. */
@@ -111,7 +111,7 @@ export function holdsForMost(
 
 /** Returns the id of a member's region: 0 in a single-region cluster, -1 if its region has no partitions yet, or no longer. */
 export function regionOf({ regions = [], members }: Topology, member: MemberId): RegionId {
-  const name = members.find(({ id }) => id === member)?.region;
+  const name = memberOf({ members }, member)?.region;
   if (regions.length === 0) return name === regionNames({ members })[0] ? 0 : -1;
   return regions.find((region) => region.name === name)?.id ?? -1;
 }
@@ -137,7 +137,7 @@ export function regionsWith(topology: Topology, info: NamespaceInfo, isServed = 
 /** Returns the error text for a request at a member whose region does not serve the namespace: the reason, and what to do. */
 export function elsewhereText(topology: Topology, info: NamespaceInfo, member: MemberId): string {
   const names = regionsWith(topology, info, true);
-  const here = topology.members.find(({ id }) => id === member)?.region ?? "";
+  const here = memberOf(topology, member)?.region ?? "";
   if (names.length === 0)
     return `namespace ${info.name} was lost with its regions; nothing was done; create it anew with: kvorum namespace create ${info.name}`;
   const { kind } = info.change?.region === regionOf(topology, member) ? info.change : {};

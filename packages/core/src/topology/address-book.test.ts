@@ -27,6 +27,7 @@ function gossip(...books: readonly { book: AddressBook }[]): void {
       for (const other of books)
         if (other.book !== book && (other.book.learn(book.all()) ?? []).length > 0) isNews = true;
   }
+  for (const { book } of books) book.saveNews();
 }
 
 test("a member that has moved is found by members that it never met, through a third one", () => {

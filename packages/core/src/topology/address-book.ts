@@ -8,7 +8,7 @@ import { ByteReader } from "../base/byte-reader.ts";
 import { ByteWriter } from "../base/byte-writer.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
-import { type Address, type MemberAddresses, type MemberId, addressText } from "../model/member.ts";
+import { type Address, type MemberAddresses, type MemberId, addressText, memberOf } from "../model/member.ts";
 import { isAddress } from "../ring/topology-problems.ts";
 import type { LiveTopology } from "./live-topology.ts";
 
@@ -34,6 +34,7 @@ export class AddressBook {
   /** The members' peer addresses according to this member's configuration. */
   readonly #configured: ReadonlyMap<MemberId, Address>;
   readonly #located = new Map<MemberId, Located>();
+  #hasNews = false;
 
   constructor(parts: AddressBookParts) {
     const { self, topology, stored } = parts;
@@ -55,7 +56,7 @@ export class AddressBook {
   }
 
   of(members: readonly MemberId[]): Bytes {
-    return encoded([...this.#located.values()].filter(({ member }) => members.includes(member)));
+    return encoded(members.flatMap((member) => this.#located.get(member) ?? []));
   }
 
   /** Merges a peer's address rows. Returns the members whose addresses changed, to be passed on, or null if `rows` is malformed. */
@@ -63,8 +64,23 @@ export class AddressBook {
     const heard = decoded(rows);
     if (heard === null) return null;
     const news = heard.filter((each) => this.#isNews(each)).map(({ member }) => member);
-    if (news.length > 0) this.#save();
+    this.#hasNews ||= news.length > 0;
+    if (news.some((member) => !this.#isAsConfigured(member))) this.saveNews();
     return news;
+  }
+
+  #isAsConfigured(member: MemberId): boolean {
+    const [known, configured] = [this.#located.get(member)?.peer, this.#configured.get(member)];
+    return known !== undefined && configured !== undefined && addressText(known) === addressText(configured);
+  }
+
+  /**
+   * Saves what was learnt since the last call. `learn` saves at once only what a restart could not find in the configuration,
+   * because a new member hears of each of its peers separately.
+   */
+  saveNews(): void {
+    if (this.#hasNews) this.#save();
+    this.#hasNews = false;
   }
 
   /**
@@ -80,7 +96,7 @@ export class AddressBook {
 
   #isTakenOver(peer: MemberId, address: Address): boolean {
     const { members } = this.#parts.topology;
-    if (members.find(({ id }) => id === peer)?.state !== "lost") return false;
+    if (memberOf({ members }, peer)?.state !== "lost") return false;
     return members.some((each) => each.state !== "lost" && addressText(each.peer) === addressText(address));
   }
 
@@ -94,7 +110,7 @@ export class AddressBook {
       this.#keep({ ...known, version: heard.version + 1 });
       return true;
     }
-    if (heard.version <= (known?.version ?? 0) || !topology.members.some(({ id }) => id === heard.member))
+    if (heard.version <= (known?.version ?? 0) || memberOf(topology, heard.member) === undefined)
       return false;
     this.#keep(heard);
     return true;

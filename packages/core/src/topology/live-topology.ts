@@ -90,11 +90,14 @@ export class LiveTopology implements Topology {
   /** Sets a member's addresses. They override the addresses in this topology and in all later ones. */
   relocate(member: MemberId, { peer, resp, http }: MemberAddresses): void {
     this.#addresses.set(member, { peer, resp, http });
-    this.#locate();
+    this.#locate(member);
   }
 
-  #locate(): void {
-    const members = this.#current.members.map((member) => ({ ...member, ...this.#addresses.get(member.id) }));
+  /** Applies the known addresses, to all members or `only` to one. */
+  #locate(only?: MemberId): void {
+    const members = this.#current.members.map((member) =>
+      (only ?? member.id) === member.id ? { ...member, ...this.#addresses.get(member.id) } : member,
+    );
     this.#current = { ...this.#current, members };
   }
 }
