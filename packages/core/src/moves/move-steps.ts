@@ -2,8 +2,8 @@
 import { assert } from "../base/assert.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Epoch, Move, PreferenceList, Topology } from "../model/topology.ts";
-import { withArrived } from "../ring/placement.ts";
-import { followedBy } from "../topology/succession.ts";
+import { succeeding, withArrived, withFormers } from "../ring/placement.ts";
+import { followedBy, isGone } from "../topology/succession.ts";
 
 /**
  * Returns the next topology, with `member` as a draining replica of those `partitions` that are not already moving. Null
@@ -19,35 +19,42 @@ export function withDraining(
     if (!partitions.has(partition) || list.move !== undefined || list.replicas.includes(member)) return list;
     const fallbacks = list.fallbacks.filter((id) => id !== member);
     // Use position 0, which holds every namespace, so that all stray records are handed over.
-    return { ...list, fallbacks, move: { member, position: 0, stage: "draining" } };
+    return succeeding(list, { ...list, fallbacks, move: { member, position: 0, stage: "draining" } });
   });
   const isChanged = lists.length === count && lists.some((list, at) => list !== topology.preferenceLists[at]);
   return isChanged ? followedBy(topology, { preferenceLists: lists }) : null;
 }
 
 /**
- * Returns the preference lists with the moves in `moves` advanced by one stage. Skips moves that have changed
- * meanwhile, and returns null if all have.
+ * Returns the next topology after members have reported, by partition, that they are ready. A moving member's move advances by one
+ * stage, and a former member leaves the list. Null if no report applies.
  */
 export function advanced(
   topology: Topology,
-  moves: ReadonlyMap<number, Move>,
-): readonly PreferenceList[] | null {
-  let isChanged = false;
-  const lists = topology.preferenceLists.map((list, partition) => {
-    const move = moves.get(partition);
-    const { stage, member, position } = list.move ?? {};
-    if (move === undefined || move.stage !== stage || move.member !== member || move.position !== position)
-      return list;
-    isChanged = true;
-    const next = afterStep(list, move, topology.epoch + 1);
-    assertStep(list, next, topology.epoch + 1);
-    const leaver = topology.members.find(({ id }) => id === next.move?.member);
-    // A lost member has nothing to hand over, so skip its `draining` stage.
-    if (next.move?.stage !== "draining" || leaver?.state !== "lost") return next;
-    return afterStep(next, next.move, topology.epoch + 1);
-  });
-  return isChanged ? lists : null;
+  ready: ReadonlyMap<number, ReadonlySet<MemberId>>,
+): Topology | null {
+  const lists = [...topology.preferenceLists];
+  for (const [partition, members] of ready) {
+    let list = lists[partition];
+    if (list === undefined) continue;
+    const { move, formers = [] } = list;
+    const staying = formers.filter((member) => !members.has(member));
+    if (staying.length < formers.length) list = withFormers(list, staying);
+    if (move !== undefined && members.has(move.member))
+      list = succeeding(list, afterMove(topology, list, move));
+    lists[partition] = list;
+  }
+  const isSame = lists.every((list, partition) => list === topology.preferenceLists[partition]);
+  return isSame ? null : followedBy(topology, { preferenceLists: lists });
+}
+
+function afterMove(topology: Topology, list: PreferenceList, move: Move): PreferenceList {
+  const epoch = topology.epoch + 1;
+  const next = afterStep(list, move, epoch);
+  assertStep(list, next, epoch);
+  // A lost member has nothing to hand over, so skip its `draining` stage.
+  const isSkipped = next.move?.stage === "draining" && isGone(topology, next.move.member);
+  return isSkipped ? afterStep(next, next.move, epoch) : next;
 }
 
 /** The rules of ADR 26, on which the overlap of quorums before and after a move rests. */

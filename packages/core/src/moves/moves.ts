@@ -10,27 +10,30 @@
  * 3. `draining`: the newcomer has verified that it is in sync with each replica, after all of them began to refuse such
  *    requests, and has taken the old replica's place. The old replica hands over any data that only it may hold, takes
  *    no more hints, and deletes the partition.
+ *
+ * The moving member does the work of each stage, and then reports to the region's planner (`planner.ts`), which decides the next.
  */
 import type { PeersByPartition, SyncLog } from "../antientropy/sync-log.ts";
 import type { SyncGoal, SyncScheduler } from "../antientropy/sync-scheduler.ts";
 import { assert } from "../base/assert.ts";
 import { Timer } from "../base/timer-wheel.ts";
+import type { Calls } from "../calls/calls.ts";
 import type { Limits } from "../config/limits.ts";
 import type { Timers } from "../control/timers.ts";
 import type { ForgetServer } from "../forgetting/forget-server.ts";
+import type { Holdings } from "../forgetting/holdings.ts";
 import type { HashTrees } from "../hashtree/hash-trees.ts";
 import type { Hints } from "../hints/hints.ts";
-import type { MemberId, MemberInfo } from "../model/member.ts";
-import type { Epoch, Move, RegionId, Topology } from "../model/topology.ts";
+import { type MemberId, type MemberInfo, memberOf } from "../model/member.ts";
+import type { Epoch, Move, Topology } from "../model/topology.ts";
 import type { PeerLinks } from "../peers/links.ts";
 import type { Events } from "../ports/events.ts";
 import { localMembers } from "../ring/regions.ts";
 import { type SlotRange, partitionOfSlot, slotsOfPartition } from "../ring/placement.ts";
 import { RangeRemoval, type RangeRemovalParts } from "../replica/range-removal.ts";
-import { Goals, type MovePlan, balanced, movePlan } from "../topology/balance.ts";
-import { type TopologyRequest, afterChange } from "../topology/topology-request.ts";
-import { afterLeaving, followedBy, isGone } from "../topology/succession.ts";
-import { advanced, withDraining } from "./move-steps.ts";
+import { afterLeaving, isGone } from "../topology/succession.ts";
+import { withDraining } from "./move-steps.ts";
+import { type Planner, reportReady } from "./planner.ts";
 import { REMOVED, StepProposer, type TopologyChanges } from "./topology-changes.ts";
 
 export interface MovesParts extends RangeRemovalParts {
@@ -39,7 +42,10 @@ export interface MovesParts extends RangeRemovalParts {
   readonly limits: Limits;
   readonly timers: Timers;
   readonly events: Events;
-  readonly links: Pick<PeerLinks, "linked" | "reachable" | "epochOf">;
+  readonly links: Pick<PeerLinks, "linked" | "epochOf">;
+  readonly calls: Calls;
+  readonly planner: Pick<Planner, "current">;
+  readonly holdings: Pick<Holdings, "vacated">;
   readonly changes: TopologyChanges;
   readonly hints: Pick<Hints, "isEmpty">;
   readonly hashTrees: HashTrees;
@@ -52,14 +58,7 @@ export interface MovesParts extends RangeRemovalParts {
 }
 
 const POLL_MS = 100;
-/** Interval between planning attempts. One member plans for its whole region, and another takes over while it is unreachable. */
-const PLAN_EVERY_MS = 1_000;
-
-/**
- * Approximate bytes that a newcomer copies before it starts to count for them. Bounded because it misses all writes to
- * those partitions while it copies.
- */
-const ROUND_BYTES = 1024 ** 3;
+const IDLE_POLL_MS = 1_000;
 
 /** Delay before sweeping a partition that this member has left. By then no write that was in flight can still arrive. */
 const SWEEP_MS = 5_000;
@@ -67,9 +66,16 @@ const SWEEP_MS = 5_000;
 /** Maximum number of partitions deleted at a time. Each deletion marks the sums of all its slots, and requests come first. */
 const REMOVALS_MAX = 8;
 
+/** The epoch in which this member first saw a change, and the time (monotonic ms) at which it did. */
+interface Seen {
+  readonly epoch: Epoch;
+  readonly atMs: number;
+}
+
 /** This member's progress through the current stage of one partition's move. */
 interface Step {
   readonly move: Move;
+  readonly seen: Seen;
   /** Exchanges that began earlier do not count. */
   sinceMs: number;
   /**
@@ -83,14 +89,14 @@ interface Step {
 
 export class Moves extends Timer implements SyncGoal {
   readonly name = "move";
-  readonly #goals: Goals;
-  readonly #goalsElsewhere = new Map<RegionId, Goals>();
   readonly #parts: MovesParts;
   readonly #proposer: StepProposer;
   /** The moves in which this member is the moving member, by partition. */
   readonly #steps = new Map<number, Step>();
   #hasLeft = false;
-  #planMs = 0;
+  /** When this member first saw that it is leaving and that no partition needs it any more. */
+  #unneeded: Seen | null = null;
+  #isReporting = false;
   /** The partitions of which this member was a replica or a moving member in the last topology that it saw. */
   readonly #held = new Set<number>();
   /** The partitions that this member no longer holds, each with the time (monotonic ms) at which to delete leftover records. */
@@ -100,20 +106,19 @@ export class Moves extends Timer implements SyncGoal {
   #removing = 0;
   /** Number of partitions in the last topology seen, to detect a split. */
   #count = 0;
-  /** The last epoch for which planning found nothing to move, so that it need not be planned again. */
-  #plannedEpoch: Epoch = 0;
 
   constructor(parts: MovesParts) {
     super();
     this.#parts = parts;
     this.#proposer = new StepProposer(parts.changes);
-    this.#goals = new Goals(parts.limits.fallbacksMax);
   }
 
   /** Called at startup and after every topology change. */
   onTopology(): void {
     const { self, topology, timers, sync, handedOver } = this.#parts;
     if (this.#count !== topology.preferenceLists.length) this.#begin();
+    const seen = { epoch: topology.epoch, atMs: timers.nowMs() };
+    this.#unneeded = afterLeaving(topology, self) === null ? null : (this.#unneeded ?? seen);
     for (const [partition, { replicas, move }] of topology.preferenceLists.entries()) {
       const known = this.#steps.get(partition)?.move;
       if (replicas.includes(self) || move?.member === self) {
@@ -125,6 +130,7 @@ export class Moves extends Timer implements SyncGoal {
       else if (known?.stage !== move.stage || known.position !== move.position)
         this.#steps.set(partition, {
           move,
+          seen,
           sinceMs: timers.nowMs(),
           isFenced: false,
           isRemoving: false,
@@ -156,23 +162,19 @@ export class Moves extends Timer implements SyncGoal {
   }
 
   override onTimer(nowMs: number): void {
-    this.#parts.timers.after(this, this.#steps.size > 0 ? POLL_MS : PLAN_EVERY_MS);
-    if (nowMs >= this.#planMs) {
-      this.#planMs = nowMs + PLAN_EVERY_MS;
-      this.#plan();
-    }
+    this.#parts.timers.after(this, this.#steps.size > 0 ? POLL_MS : IDLE_POLL_MS);
+    this.#leave();
     this.#sweep(nowMs);
-    if (this.#steps.size === 0) return;
-    const lagging = this.#laggingBehind(this.#parts.topology.epoch);
-    const ready = [...this.#steps].filter(([partition, step]) =>
-      this.#isReady(partition, step, lagging, nowMs),
-    );
-    if (ready.length === 0) return;
-    const partitions = new Map(ready.map(([partition, { move }]) => [partition, move]));
-    this.#proposer.propose((topology) => {
-      const lists = advanced(topology, partitions);
-      return lists === null ? null : followedBy(topology, { preferenceLists: lists });
-    });
+    const ready = [...this.#steps].filter(([partition, step]) => this.#isReady(partition, step, nowMs));
+    this.#report([...ready.map(([partition]) => partition), ...this.#parts.holdings.vacated()]);
+  }
+
+  /** Reports are repeated until the topology shows the next stage, because the planner keeps them only for one attempt. */
+  #report(partitions: readonly number[]): void {
+    const { calls, planner } = this.#parts;
+    if (partitions.length === 0 || this.#isReporting) return;
+    this.#isReporting = true;
+    calls.call(planner.current, reportReady, { partitions }, () => (this.#isReporting = false));
   }
 
   /**
@@ -201,98 +203,58 @@ export class Moves extends Timer implements SyncGoal {
     }
   }
 
-  /** The placement goals of a region. Each region plans its own moves; the goals of other regions are only used for reporting. */
-  #goalsOf(region: RegionId): Goals {
-    const { topology, limits } = this.#parts;
-    if (region === (topology.region ?? 0)) return this.#goals;
-    const known = this.#goalsElsewhere.get(region) ?? new Goals(limits.fallbacksMax);
-    this.#goalsElsewhere.set(region, known);
-    return known;
-  }
-
-  /** Returns the outstanding moves, or those that `change` would cause. Returns an error text if `change` is not possible. */
-  planned(change: TopologyRequest | null): MovePlan | string {
-    const { self, topology, links, limits, hashTrees, changes } = this.#parts;
-    const bytes = hashTrees.averageBytes();
-    const isReachable = (member: MemberId): boolean => member === self || links.reachable(member);
-    const next = change === null ? null : afterChange(changes.parts.topology.current, change, limits);
-    if (next === null) return movePlan(topology, (region) => this.#goalsOf(region), isReachable, bytes);
-    if (!next.ok) return next.text;
-    return movePlan(next.topology, () => new Goals(limits.fallbacksMax), isReachable, bytes);
-  }
-
-  /**
-   * Proposes the next moves if this member is the region's planner: the first reachable member that is not leaving. A
-   * member that is leaving proposes its own removal here, and stops once that is known.
-   */
-  #plan(): void {
-    const { self, topology, links } = this.#parts;
+  /** A member that is leaving proposes its own removal once no partition needs it, and stops once that is known. */
+  #leave(): void {
+    const { self, topology, links, hints, forgetServer, events } = this.#parts;
     if (this.#proposer.isBusy || this.#hasLeft) return;
-    if (topology.members.find(({ id }) => id === self)?.state === "left") {
+    if (memberOf(topology, self)?.state === "left") {
       // Stop only when a remaining member has this topology too, so that it can tell the others.
       this.#hasLeft = topology.members.some(
         ({ id, state }) => state === undefined && links.epochOf(id) >= topology.epoch,
       );
-      if (this.#hasLeft) this.#parts.events.fatal("removed", REMOVED);
+      if (this.#hasLeft) events.fatal("removed", REMOVED);
       return;
     }
-    if (afterLeaving(topology, self) !== null) {
-      // Leave only with no hints or strays, which would be deleted with this directory, and only when all members have
-      // this topology, because one with an older topology may still send hints.
-      const { clocks } = this.#parts.forgetServer;
-      const isLast =
-        this.#parts.hints.isEmpty && !clocks.hasStrays && this.#laggingBehind(topology.epoch).length === 0;
-      if (isLast) this.#proposer.propose((current) => afterLeaving(current, self));
-      return;
-    }
-    const first = localMembers(topology).find(
-      ({ id, state }) => state === undefined && (id === self || links.reachable(id)),
-    );
-    if (first?.id !== self || this.#plannedEpoch === topology.epoch) return;
-    // A removed member that is stopping still answers its last clients. Dropping it from the topology while it is
-    // connected would close the links that those requests need.
-    const isReachable = (member: MemberId): boolean => links.linked(member);
-    const atOnce = Math.max(1, Math.floor(ROUND_BYTES / Math.max(1, this.#parts.hashTrees.averageBytes())));
-    const next = (current: Topology) => balanced(current, { goals: this.#goals, atOnce, isReachable });
-    if (next(topology) !== null) this.#proposer.propose(next);
-    else if (!localMembers(topology).some(isAway)) this.#plannedEpoch = topology.epoch;
+    // Leave only with no hints or strays, which would be deleted with this directory, and only when the others have seen that
+    // this member is not needed, because until then they may still send hints.
+    if (this.#unneeded === null || !hints.isEmpty || forgetServer.clocks.hasStrays) return;
+    if (this.#laggingBehind(this.#unneeded).length === 0)
+      this.#proposer.propose((current) => afterLeaving(current, self));
   }
 
   /**
-   * The members of this region that are not known to use `epoch` yet, without those that have left or are lost. Other regions
-   * need not be waited for: they send only to replicas, and writes sent by an older topology are refused.
+   * The members of this region that may not have seen a change yet. One that is not connected counts only for `timeoutMsMax`: by
+   * then its requests from before have ended, and a new link tells it the topology first. Other regions need not be waited for:
+   * they send only to replicas, and writes sent by an older topology are refused.
    */
-  #laggingBehind(epoch: Epoch): MemberId[] {
-    const { self, topology, links } = this.#parts;
+  #laggingBehind({ epoch, atMs }: Seen): MemberId[] {
+    const { self, topology, links, timers, limits } = this.#parts;
+    const awaitsAbsent = timers.nowMs() - atMs <= limits.timeoutMsMax;
     return localMembers(topology)
       .filter((member) => member.id !== self && !isAway(member) && links.epochOf(member.id) < epoch)
-      .map(({ id }) => id);
+      .map(({ id }) => id)
+      .filter((id) => awaitsAbsent || links.linked(id));
   }
 
   awaited(): PeersByPartition {
-    const { epoch } = this.#parts.topology;
-    const lagging = this.#laggingBehind(epoch);
     return new Map(
       [...this.#steps].map(([partition, step]) => {
         const unverified = this.#otherReplicas(partition).filter((peer) => this.isDue(peer, partition));
-        return [
-          partition,
-          step.isFenced ? unverified : [...unverified, ...this.#unfenced(partition, step, lagging)],
-        ];
+        return [partition, step.isFenced ? unverified : [...unverified, ...this.#unfenced(partition, step)]];
       }),
     );
   }
 
   /**
-   * The members that may still act on an older topology. A newcomer waits for the replicas. A draining replica waits for all
-   * `lagging` members, because a coordinator with an older topology may still send it writes.
+   * The members that may still act on an older topology. A newcomer waits for the replicas. A draining replica waits for them to
+   * see this stage, and for the other members too, because a coordinator with an older topology may still send it writes.
    */
-  #unfenced(partition: number, { move }: Step, lagging: readonly MemberId[]): readonly MemberId[] {
+  #unfenced(partition: number, { move, seen }: Step): readonly MemberId[] {
     const { topology, links } = this.#parts;
-    const { since = 1 } = topology.preferenceLists[partition] ?? {};
-    return move.stage === "draining"
-      ? lagging
-      : this.#otherReplicas(partition).filter((replica) => links.epochOf(replica) < since);
+    const isDraining = move.stage === "draining";
+    const epoch = isDraining ? seen.epoch : (topology.preferenceLists[partition]?.since ?? 1);
+    const replicas = this.#otherReplicas(partition).filter((replica) => links.epochOf(replica) < epoch);
+    return isDraining && replicas.length === 0 ? this.#laggingBehind(seen) : replicas;
   }
 
   isDue(peer: MemberId, partition: number): boolean {
@@ -308,13 +270,13 @@ export class Moves extends Timer implements SyncGoal {
   }
 
   /** Advances the work of one stage, and returns whether the partition may enter the next. */
-  #isReady(partition: number, step: Step, lagging: readonly MemberId[], nowMs: number): boolean {
+  #isReady(partition: number, step: Step, nowMs: number): boolean {
     const { self, topology, sync, handedOver } = this.#parts;
     const { replicas = [] } = topology.preferenceLists[partition] ?? {};
     const others = this.#otherReplicas(partition);
     const isDraining = step.move.stage === "draining";
     if (!step.isFenced) {
-      step.isFenced = this.#unfenced(partition, step, lagging).length === 0;
+      step.isFenced = this.#unfenced(partition, step).length === 0;
       if (!step.isFenced) return false;
       step.sinceMs = nowMs;
       if (!isDraining) sync.copyMetadataFrom(others);

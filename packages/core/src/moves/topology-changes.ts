@@ -265,14 +265,15 @@ export class TopologyChanges {
     if (next.epoch <= this.#savedEpoch) return;
     this.#savedEpoch = next.epoch;
     this.#savedText = text;
+    const bytes = utf8Encode(text);
     const onStored = (): void => {
       if (isGone(next, self)) events.fatal("removed", REMOVED);
-      else if (next.epoch > topology.epoch) this.#use(next);
+      else if (next.epoch > topology.epoch) this.#use(next, bytes);
     };
-    saveLatestTopologyText(storage, text, { onStored, onRows: () => undefined });
+    saveLatestTopologyText(storage, bytes, { onStored, onRows: () => undefined });
   }
 
-  #use(next: Topology): void {
+  #use(next: Topology, bytes: Bytes): void {
     const { topology, events, links, onAdopted } = this.parts;
     // Finish open frames before switching, because a frame's epoch must name the topology that routed its requests.
     links.onTurnEnd();
@@ -280,7 +281,7 @@ export class TopologyChanges {
     if (next.epoch === this.#savedEpoch) this.#savedText = null;
     const text = `this member uses the topology of epoch ${next.epoch}`;
     events.event("info", "topology-adopted", text, { epoch: next.epoch });
-    links.onAdopted();
+    links.onAdopted(bytes);
     onAdopted();
   }
 }
@@ -418,6 +419,7 @@ function writeOf(
 
 /** The members that `change` declares lost. */
 function givenUpBy(change: TopologyRequest): readonly MemberId[] {
+  if (change.kind === "several") return change.changes.flatMap(givenUpBy);
   if (change.kind === "abandon") return change.members;
   if (change.kind === "remove" && change.state === "lost") return [change.member];
   return change.kind === "add" && change.replaces !== null ? [change.replaces] : [];

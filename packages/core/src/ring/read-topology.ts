@@ -82,7 +82,7 @@ function readLists(
       continue;
     }
     const known = before[count++];
-    const list = known !== undefined && listLine(known) === line ? known : readList(line.split(" ", 6));
+    const list = known !== undefined && listLine(known) === line ? known : readList(line.split(" ", 7));
     if (list !== known && listLine(list) !== line) return null;
     preferenceLists.push(list);
   }
@@ -156,13 +156,21 @@ function readNamespaceRegionChange(text: string): Pick<NamespaceInfo, "change"> 
   };
 }
 
-function readList([, replicas = "", fallbacks = "", since, text = ""]: readonly string[]): PreferenceList {
+function readList([
+  ,
+  replicas = "",
+  fallbacks = "",
+  since,
+  text = "",
+  formers,
+]: readonly string[]): PreferenceList {
   const move = readMove(text);
   return {
     replicas: replicas.split(",").map(Number),
     fallbacks: fallbacks === "-" ? [] : fallbacks.split(",").map(Number),
     ...(since === undefined || since === "1" ? {} : { since: Number(since) }),
     ...(move === null ? {} : { move }),
+    ...(formers === undefined ? {} : { formers: formers.split(",").map(Number) }),
   };
 }
 

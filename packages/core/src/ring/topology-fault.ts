@@ -8,14 +8,18 @@ import type { Limits } from "../config/limits.ts";
 import { SHARED_MEMBER, type MemberId, unknownAddresses } from "../model/member.ts";
 import { type NamespaceInfo, SYSTEM_NAMESPACE } from "../model/namespace.ts";
 import type { PreferenceList, Region, Topology } from "../model/topology.ts";
+import { holdersOf } from "./placement.ts";
 import { fromAll, localMembers } from "./regions.ts";
 import { isWhole, topologyProblems } from "./topology-problems.ts";
 import { lastIdOf, printable } from "./topology-text.ts";
 
 const REGION_ID_MAX = 0xffff;
 
-/** Returns a description of the first rule that the topology breaks, or null if it is sound. */
-export function topologyFault(topology: Topology, limits: Limits): string | null {
+/**
+ * Returns a description of the first rule that the topology breaks, or null if it is sound. `before` is a sound topology of an
+ * earlier epoch; the lists that are taken over from it need no second check.
+ */
+export function topologyFault(topology: Topology, limits: Limits, before?: Topology): string | null {
   const { cluster, namespaces, replicas, preferenceLists, regions = [], epoch, decidesSince = 0 } = topology;
   // Check with placeholder addresses: addresses are not part of the agreed topology, and a new member may reuse a removed member's.
   const members = topology.members.map((member) => ({ ...member, ...unknownAddresses(member.id) }));
@@ -35,7 +39,7 @@ export function topologyFault(topology: Topology, limits: Limits): string | null
   return (
     firstOf(regions, (region) => regionFault(topology, region)) ??
     firstOf(namespaces, (namespace) => namespaceFault(topology, namespace)) ??
-    firstOf(fromAll(topology), listsFault)
+    firstOf(fromAll(topology), (seen, at) => listsFault(seen, before && fromAll(before)[at]))
   );
 }
 
@@ -63,19 +67,25 @@ function namespaceFault({ epoch, regions: all = [] }: Topology, info: NamespaceI
 }
 
 /** Returns the first fault in the preference lists of the region that the topology is seen from, or null. */
-function listsFault(topology: Topology): string | null {
+function listsFault(topology: Topology, before: Topology | undefined): string | null {
   const known = new Set(localMembers(topology).map(({ id }) => id));
+  const isAlike =
+    before !== undefined &&
+    before.epoch < topology.epoch &&
+    before.replicas <= topology.replicas &&
+    localMembers(before).every(({ id }) => known.has(id));
+  const sound = isAlike ? before.preferenceLists : [];
   return firstOf(topology.preferenceLists, (list, partition) => {
-    const fault = listFault(topology, known, list);
+    const fault = list === sound[partition] ? null : listFault(topology, known, list);
     return fault === null ? null : `partition ${partition} ${fault}`;
   });
 }
 
 function listFault(topology: Topology, known: ReadonlySet<MemberId>, list: PreferenceList): string | null {
-  const { replicas, fallbacks, move, since = 1 } = list;
+  const { replicas, move, since = 1 } = list;
   if (!isWhole(replicas.length, 1, topology.replicas))
     return `has ${replicas.length} replicas; it must have 1 to ${topology.replicas}`;
-  const all = move === undefined ? [...replicas, ...fallbacks] : [...replicas, ...fallbacks, move.member];
+  const all = holdersOf(list);
   const stranger = all.find((id) => !known.has(id));
   if (stranger !== undefined) return `names ${stranger}, which is no member of its region`;
   if (all.length > known.size || all.some((id, at) => all.indexOf(id) !== at)) return "names a member twice";

@@ -74,12 +74,12 @@ function placeChangeText(change: NamespaceRegionChange | undefined): string {
   return ` ${kind}:${region}:${other}:${since}:${ready.join()}`;
 }
 
-export function listLine({ replicas, fallbacks, since = 1, move }: PreferenceList): string {
+export function listLine({ replicas, fallbacks, since = 1, move, formers }: PreferenceList): string {
   const list = `list ${replicas.join()} ${fallbacks.join() || "-"}`;
-  // A partition that is unchanged since the cluster formed omits the `since` and move fields.
-  if (since === 1 && move === undefined) return list;
+  // A partition that is unchanged since the cluster formed omits the other fields.
+  if (since === 1 && move === undefined && formers === undefined) return list;
   const moving = move === undefined ? "-" : `${move.member}:${move.position}:${move.stage}`;
-  return `${list} ${since} ${moving}`;
+  return `${list} ${since} ${moving}${formers === undefined ? "" : ` ${formers.join()}`}`;
 }
 
 /** Returns the 16-byte digest of a topology's text. */
@@ -155,7 +155,7 @@ function parse(text: string): Parsed | null {
     } else if (kind === "namespace" && [0, 1, 2, 3].includes(NAMESPACE_FIELDS.length - rest.length)) {
       namespaces.set(second, { title: second, values: rest });
       namespaceIds.push(`${first} ${second}`);
-    } else if (kind === "list" && second !== "" && [0, 2].includes(rest.length)) {
+    } else if (kind === "list" && second !== "" && [0, 2, 3].includes(rest.length)) {
       const move = rest.length === 0 || rest[1] === "-" ? "" : `, move ${rest[1]}`;
       lists.push(`replicas ${first}, fallbacks ${second}${move}${where}`);
     } else if (kind === "region" && second !== "" && rest.length <= 1) {

@@ -1,9 +1,10 @@
 /** Decides which partitions move next, until every member has its fair share and leaving members hold no data. */
+import { type Steps, finished, mapped } from "../base/steps.ts";
 import type { MemberId } from "../model/member.ts";
 import type { PreferenceList, RegionId, Topology } from "../model/topology.ts";
 import { candidatesOf, hostCount } from "../ring/domains.ts";
-import { withArrived } from "../ring/placement.ts";
-import { rebalance } from "../ring/rebalance.ts";
+import { succeeding, withArrived, withFormers } from "../ring/placement.ts";
+import { rebalancing } from "../ring/rebalance.ts";
 import { fromAll, localMembers, otherRegions } from "../ring/regions.ts";
 import { awaitedHere, takenOver } from "./handovers.ts";
 import { lostAmong, withLostReplaced } from "./lost-replicas.ts";
@@ -25,7 +26,7 @@ export class Goals {
   }
 
   /** Returns the target preference lists. `lists` are the current lists, or those after the moves in progress have completed. */
-  of(topology: Topology, lists: readonly PreferenceList[]): readonly PreferenceList[] {
+  *of(topology: Topology, lists: readonly PreferenceList[]): Steps<readonly PreferenceList[]> {
     const members = localMembers(topology);
     const staying = members.filter(({ state }) => state === undefined);
     if (hostCount(staying) < topology.replicas) {
@@ -36,9 +37,9 @@ export class Goals {
     const candidates = candidatesOf(staying);
     const key = JSON.stringify([lists.length, topology.replicas, candidates]);
     if (this.#members !== key || !this.#isFollowedBy(lists)) {
-      this.#members = key;
       const [copies, fallbacksMax] = [topology.replicas, this.#fallbacksMax];
-      this.#lists = rebalance({ members: candidates, lists, copies, fallbacksMax });
+      this.#lists = yield* rebalancing({ members: candidates, lists, copies, fallbacksMax });
+      this.#members = key;
     }
     this.#from = lists;
     return this.#lists;
@@ -49,10 +50,10 @@ export class Goals {
    * which case this plan would move them a second time.
    */
   #isFollowedBy(lists: readonly PreferenceList[]): boolean {
-    const known = [this.#from, this.#lists];
-    return lists.every(({ replicas }, partition) =>
-      replicas.every((id) => known.some((each) => each[partition]?.replicas.includes(id) === true)),
-    );
+    return lists.every(({ replicas }, partition) => {
+      const [from = [], goal = []] = [this.#from[partition]?.replicas, this.#lists[partition]?.replicas];
+      return replicas === from || replicas.every((id) => from.includes(id) || goal.includes(id));
+    });
   }
 }
 
@@ -63,32 +64,51 @@ export interface BalanceOptions {
    * must catch up on.
    */
   readonly atOnce: number;
+  /** Whether a member is connected. */
   readonly isReachable: (member: MemberId) => boolean;
 }
 
 /**
  * Returns the next topology on the way to a balanced placement of the region that `topology` is seen from. Returns null
- * if there is nothing to do or a move is in progress. Each step starts at most one move per partition; call again when
- * these have finished. Also drops members that have left or are lost, once no partition lists them.
+ * if nothing can begin now. A partition has one move at a time, and waits for no other partition; call again when the topology or
+ * the reachable members have changed. Also drops members that have left or are lost, once no partition needs them.
  */
-export function balanced(topology: Topology, options: BalanceOptions): Topology | null {
+export function* balancing(topology: Topology, options: BalanceOptions): Steps<Topology | null> {
   const { members, preferenceLists: lists } = topology;
-  if (lists.some(({ move }) => move !== undefined)) return null;
   // Start no moves while paused or during a handover between regions, whose `ready` list refers to the current replicas.
   const isStill = topology.isPaused === true || awaitedHere(topology).length > 0;
   const copies = isStill ? topology.replicas : replicasPossible(topology);
-  if (copies > topology.replicas) return followedBy(topology, { replicas: copies });
-  const next = isStill ? lists : nextMoves(topology, options);
+  if (copies > topology.replicas)
+    return lists.some(({ move }) => move !== undefined) ? null : followedBy(topology, { replicas: copies });
+  const moving = isStill ? lists : yield* nextMoves(topology, options);
   const isListed = (id: MemberId) =>
-    next.some(({ replicas, fallbacks }) => replicas.includes(id) || fallbacks.includes(id));
+    moving.some(
+      ({ replicas, fallbacks, move }) =>
+        replicas.includes(id) || fallbacks.includes(id) || move?.member === id,
+    );
   const others = new Set(otherRegions(topology).map(({ name }) => name));
-  const needed = members.filter(({ id, state, region }) => {
-    const mayStay = state === undefined || state === "leaves" || others.has(region);
-    return mayStay || isListed(id) || options.isReachable(id);
-  });
-  const isSame = next.every((list, partition) => list === lists[partition]);
-  if (isSame && needed.length === members.length) return null;
-  return followedBy(topology, { members: needed, preferenceLists: next });
+  const dropped = new Set<MemberId>();
+  for (const { id, state, region } of members) {
+    if (state === undefined || state === "leaves" || others.has(region) || options.isReachable(id)) continue;
+    if (!isListed(id)) dropped.add(id);
+    yield;
+  }
+  if (dropped.size === 0 && moving.every((list, partition) => list === lists[partition])) return null;
+  const preferenceLists = moving.map((list) =>
+    list.formers?.some((id) => dropped.has(id)) === true
+      ? withFormers(
+          list,
+          list.formers.filter((id) => !dropped.has(id)),
+        )
+      : list,
+  );
+  yield;
+  return followedBy(topology, { members: members.filter(({ id }) => !dropped.has(id)), preferenceLists });
+}
+
+/** Like `balancing`, at once. */
+export function balanced(topology: Topology, options: BalanceOptions): Topology | null {
+  return finished(balancing(topology, options));
 }
 
 /**
@@ -105,22 +125,58 @@ function replicasPossible(topology: Topology): number {
   return Math.max(replicas, Math.min(wanted, ...hosts));
 }
 
-function nextMoves(topology: Topology, { goals: known, atOnce }: BalanceOptions): readonly PreferenceList[] {
+/** The replicas that each partition has once its move is complete. */
+function settledLists({ preferenceLists }: Topology): readonly PreferenceList[] {
+  return preferenceLists.map((list) => {
+    const { replicas, move } = list;
+    return move === undefined || move.stage === "draining"
+      ? list
+      : { ...list, replicas: withArrived(replicas, move) };
+  });
+}
+
+/**
+ * Starts the moves that can run now. A move needs all replicas of its partition to finish, so one that waits for an absent member
+ * does not count against `atOnce`, and none starts like that except a repair, which at least makes one more copy. Repairs come
+ * first, and do not wait for other moves.
+ */
+function* nextMoves(topology: Topology, options: BalanceOptions): Steps<readonly PreferenceList[]> {
+  const { atOnce, isReachable } = options;
   const lists = topology.preferenceLists;
-  const goals = known.of(topology, lists);
+  const goals = yield* options.goals.of(topology, settledLists(topology));
   // A namespace with a smaller n uses only the first replicas, so reordering a list would move its data.
   const mayReorder = topology.namespaces.every(({ n }) => n >= topology.replicas);
   const lost = lostAmong(topology.members);
-  const arriving = new Map<MemberId, number>();
-  return lists.map((list, partition) => {
-    const next = towards(list, goals[partition] ?? list, mayReorder, lost);
-    if (next.move === undefined) return next;
-    const before = arriving.get(next.move.member) ?? 0;
-    if (before >= atOnce) return list;
-    arriving.set(next.move.member, before + 1);
-    return next;
+  const next = yield* mapped(lists, (list, partition) =>
+    list.move === undefined
+      ? succeeding(list, towards(list, goals[partition] ?? list, mayReorder, lost))
+      : list,
+  );
+  const moves = [...next.entries()].flatMap(([partition, { replicas, move }]) => {
+    if (move === undefined || move.stage === "draining") return [];
+    const canRun = [move.member, ...replicas].every((id) => lost.has(id) || isReachable(id));
+    const isNew = lists[partition]?.move === undefined;
+    const isRepair = replicas.some((id) => lost.has(id));
+    const mayStart = isRepair ? isReachable(move.member) : canRun;
+    return {
+      partition,
+      member: move.member,
+      canRun,
+      mayStart,
+      isNew,
+      rank: (isRepair ? 0 : 2) + (isNew ? 1 : 0),
+    };
   });
+  const arriving = new Map<MemberId, number>();
+  for (const { partition, member, canRun, mayStart, isNew } of moves.toSorted((a, b) => a.rank - b.rank)) {
+    const count = arriving.get(member) ?? 0;
+    if (isNew && (!mayStart || count >= atOnce)) next[partition] = lists[partition] ?? EMPTY_LIST;
+    else if (canRun) arriving.set(member, count + 1);
+  }
+  return next;
 }
+
+const EMPTY_LIST: PreferenceList = { replicas: [], fallbacks: [] };
 
 function towards(
   list: PreferenceList,
@@ -192,29 +248,31 @@ function planOf(
   partitionBytes: number,
 ): MovePlan {
   const awaited = new Set<MemberId>();
+  const need = (members: readonly MemberId[]): void => {
+    for (const id of members) if (!isReachable(id) && !isGone(topology, id)) awaited.add(id);
+  };
   let replicas = 0;
   let moving = 0;
-  const settled = topology.preferenceLists.map((list) => {
-    const { move } = list;
-    if (move === undefined) return list;
+  for (const { replicas: members, move } of topology.preferenceLists) {
+    if (move === undefined) continue;
     moving++;
-    for (const id of [...list.replicas, move.member])
-      if (!isReachable(id) && !isGone(topology, id)) awaited.add(id);
-    if (move.stage === "draining") return list;
-    replicas++;
-    return { ...list, replicas: withArrived(list.replicas, move) };
-  });
+    if (move.stage !== "draining") replicas++;
+    need([...members, move.member]);
+  }
   // No move starts during a handover from another region, so that region's unreachable members hold up the moves too.
   for (const { from } of takenOver(topology)) {
     const there = topology.regions?.find(({ id }) => id === from)?.name;
-    for (const { id, region } of topology.members)
-      if (region === there && !isReachable(id) && !isGone(topology, id)) awaited.add(id);
+    need(topology.members.filter(({ region }) => region === there).map(({ id }) => id));
   }
   const goals = new Map(localMembers(topology).map(({ id }) => [id, 0]));
-  for (const [partition, goal] of known.of(topology, settled).entries()) {
+  const settled = settledLists(topology);
+  for (const [partition, goal] of finished(known.of(topology, settled)).entries()) {
+    const present = settled[partition]?.replicas ?? [];
     for (const id of goal.replicas) {
       goals.set(id, (goals.get(id) ?? 0) + 1);
-      if (settled[partition]?.replicas.includes(id) === false) replicas++;
+      if (present.includes(id)) continue;
+      replicas++;
+      need([...present, id]);
     }
   }
   return { replicas, moving, awaited: [...awaited], goals, partitionBytes };

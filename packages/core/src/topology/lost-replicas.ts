@@ -2,7 +2,7 @@
 import type { MemberId, MemberInfo } from "../model/member.ts";
 import type { Epoch, PreferenceList, Topology } from "../model/topology.ts";
 import { candidatesOf, hostCount } from "../ring/domains.ts";
-import { withArrived } from "../ring/placement.ts";
+import { succeeding, withArrived } from "../ring/placement.ts";
 import { rebalance } from "../ring/rebalance.ts";
 
 /**
@@ -26,7 +26,7 @@ export function listsAfterLoss(
     const hasMove = move !== undefined && !lost.has(move.member);
     if (isGone(list)) {
       const next = hasMove ? { replicas: withArrived(replicas, move), fallbacks } : (anew[partition] ?? list);
-      return { ...withoutMove(next), since: epoch };
+      return succeeding(list, { ...withoutMove(next), since: epoch });
     }
     if (move === undefined) return list;
     // Cancel a move that is still copying unless it replaces a lost replica: it would enlarge quorums that have no
@@ -88,6 +88,7 @@ export function lostAmong(members: readonly MemberInfo[]): ReadonlySet<MemberId>
 /**
  * Cancels the move of a partition. This is safe at any stage, because each quorum during a move includes a quorum of `replicas`.
  */
-export function withoutMove({ replicas, fallbacks, since = 1 }: PreferenceList): PreferenceList {
-  return { replicas, fallbacks, since };
+export function withoutMove(list: PreferenceList): PreferenceList {
+  const { replicas, fallbacks, since = 1 } = list;
+  return succeeding(list, { replicas, fallbacks, since });
 }

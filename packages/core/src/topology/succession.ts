@@ -7,6 +7,7 @@ import {
   type MemberId,
   type MemberInfo,
   addressText,
+  memberOf,
   unknownAddresses,
 } from "../model/member.ts";
 import type { NamespaceInfo } from "../model/namespace.ts";
@@ -24,9 +25,9 @@ export type NextTopology =
   | { readonly ok: false; readonly text: string };
 
 /** Whether `member` is lost or no longer listed in the topology. Such a member stops. */
-export function isGone({ members }: Topology, member: MemberId): boolean {
-  const state = members.find(({ id }) => id === member)?.state ?? null;
-  return state === "lost" || !members.some(({ id }) => id === member);
+export function isGone(topology: Topology, member: MemberId): boolean {
+  const info = memberOf(topology, member);
+  return info === undefined || info.state === "lost";
 }
 
 type Changed =
@@ -181,12 +182,19 @@ export type Relation =
   | { readonly kind: "other"; readonly fault?: string }
   | { readonly kind: "newer"; readonly topology: Topology };
 
+/** The line with the epoch is within this many characters of a topology's text. */
+const EPOCH_WITHIN = 200;
+
 /** Compares a peer's topology text with `topology`. `text` is untrusted and may be any string. */
 export function relationOf(topology: Topology, text: string): Relation {
-  if (bytesEqual(topologyDigest(text), topology.digest)) return { kind: "same" };
+  // Most texts that arrive are of the current epoch, which a digest shows sooner than parsing does.
+  const mayBeSame = text.slice(0, EPOCH_WITHIN).includes(`\nepoch ${topology.epoch}\n`);
+  if (mayBeSame && bytesEqual(topologyDigest(text), topology.digest)) return { kind: "same" };
   const addressesOf = (member: MemberId): MemberAddresses =>
-    topology.members.find(({ id }) => id === member) ?? unknownAddresses(member);
-  const before = fromAll(topology).flatMap(({ preferenceLists }) => preferenceLists);
+    memberOf(topology, member) ?? unknownAddresses(member);
+  const before = ([] as PreferenceList[]).concat(
+    ...fromAll(topology).map(({ preferenceLists }) => preferenceLists),
+  );
   const theirs = readTopology(text, addressesOf, before);
   if (theirs === null || originOf(theirs) !== originOf(topology) || theirs.epoch === topology.epoch)
     return { kind: "other" };
@@ -200,7 +208,7 @@ export function relationOf(topology: Topology, text: string): Relation {
  * the configured ones, so that all members reach the same verdict.
  */
 export function successorFault(topology: Topology, next: Topology): string | null {
-  const fault = topologyFault(next, DEFAULT_LIMITS);
+  const fault = topologyFault(next, DEFAULT_LIMITS, topology);
   if (fault !== null) return fault;
   if (next.cluster !== topology.cluster) return `it is of the cluster ${next.cluster}`;
   // Hash trees have sums only for the numbers of replicas that the cluster was formed with.

@@ -242,7 +242,9 @@ test("a step that is refused for long is reported, until it is not refused any m
   site.until(() => world.latestTopology.preferenceLists.some((list) => STAGES.copying(list, 4)));
   for (const id of [1, 2, 3]) world.member(id).disk.isFull = true;
   world.pass(10_000);
-  expect(site.adviceAt(4)).toMatchObject([{ kind: "step-refused", member: "member-4", code: "DISKFULL" }]);
+  expect(site.adviceAt(1)).toContainEqual(
+    expect.objectContaining({ kind: "step-refused", member: "member-1", code: "DISKFULL" }),
+  );
   expect(script.reported("step-refused")).toBe(1);
   for (const id of [1, 2, 3]) world.member(id).disk.isFull = false;
   expect(followAdvice(world, false)).toEqual([]);

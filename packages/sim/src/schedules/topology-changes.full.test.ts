@@ -147,7 +147,7 @@ testPlanted([
     patches: [
       patch(
         "storage/metadata-store.js",
-        'storage.append(LATEST_TOPOLOGY_KEY, utf8Encode(text), "fsync", handler, 0);',
+        'storage.append(LATEST_TOPOLOGY_KEY, text, "fsync", handler, 0);',
         "handler.onStored(0, null);",
       ),
     ],
