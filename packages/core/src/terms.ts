@@ -4,3 +4,4 @@ export { DEFAULT_LIMITS, VALUE_BYTES_CEILING } from "./config/limits.ts";
 export { CONFLICT_POLICIES, type ConflictPolicy } from "./model/namespace.ts";
 export { SLOTS } from "./ring/slot.ts";
 export { WEIGHT_MAX } from "./ring/topology-problems.ts";
+export { PROCESSES_MAX, entryOf, membersNamed, processName } from "./model/processes.ts";

@@ -8,6 +8,7 @@ import { assert } from "../base/assert.ts";
 import type { Timers } from "../control/timers.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Epoch, Topology } from "../model/topology.ts";
+import { partnersOf } from "../ring/placement.ts";
 import { localMembers } from "../ring/regions.ts";
 import { isCompared, sharedPartitions } from "./shared-partitions.ts";
 
@@ -75,7 +76,10 @@ export class SyncLog {
     // Only this member's partitions are searched: all of them for each peer would stall a large cluster for seconds at each epoch.
     const own = sharedPartitions(topology, self, self);
     // A lost member keeps its place in the lists until it is replaced, but will never answer.
-    const peers = localMembers(topology).filter(({ id, state }) => id !== self && state !== "lost");
+    const near = partnersOf(topology, self);
+    const peers = localMembers(topology).filter(
+      ({ id, state }) => near.has(id) && id !== self && state !== "lost",
+    );
     const shared = peers.map(
       ({ id }) => [id, own.filter((each) => isCompared(topology, each, self, id))] as const,
     );

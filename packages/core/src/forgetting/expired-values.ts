@@ -1,5 +1,5 @@
 /**
- * Frees the bytes of expired values while a member is away (ADR 39). Until that member returns, no record can be
+ * Frees the bytes of expired values while a member is away (ADR 39). Until that member returns, no record of its partitions can be
  * forgotten (`forgetting.ts`), so a session store would keep every session that has ended since. Values that expired
  * long ago therefore become tombstones with the same dots. A replica that still has such a value, or a copy in flight,
  * cannot bring it back.
@@ -14,11 +14,8 @@
 import { type Bytes, copyBytes } from "../base/bytes.ts";
 import { Timer } from "../base/timer-wheel.ts";
 import type { Calls } from "../calls/calls.ts";
-import type { Limits } from "../config/limits.ts";
 import type { Timers } from "../control/timers.ts";
 import type { MemberId } from "../model/member.ts";
-import type { Topology } from "../model/topology.ts";
-import type { Peers } from "../replica/peers.ts";
 import { partitionOfSlot } from "../ring/placement.ts";
 import { regionOf } from "../ring/regions.ts";
 import { SLOTS } from "../ring/slot.ts";
@@ -30,17 +27,13 @@ import { recordLength } from "../version/record-layout.ts";
 import { freeExpired } from "./expired-server.ts";
 import { RECORDS_MAX } from "./forget-calls.ts";
 import type { HashTrees } from "../hashtree/hash-trees.ts";
+import { HoldUps, type HoldUpsParts } from "./hold-ups.ts";
 import { SWEEP_EVERY_MS, type SlotReader, SlotSweep, type SlotSweepParts } from "./slot-sweep.ts";
 
-export interface ExpiredValuesParts extends SlotSweepParts {
-  readonly self: MemberId;
+export interface ExpiredValuesParts extends SlotSweepParts, HoldUpsParts {
   readonly timers: Timers;
   readonly clock: HybridClock;
-  readonly peers: Pick<Peers, "reachable">;
   readonly calls: Calls;
-  readonly topology: Topology;
-  readonly limits: Limits;
-  readonly isRecovering: () => boolean;
 }
 
 /** A slot is read only if that can free at least this many bytes per row read. */
@@ -55,23 +48,18 @@ export class ExpiredValues extends Timer {
   readonly #sweep: SlotSweep;
   /** Per slot: bytes of dead records that cannot be freed here (keys, heads, small values), as of the last read. */
   readonly #kept = new Float64Array(SLOTS);
-  /**
-   * When a member was last unreachable (monotonic ms). `#completeMs` is the last time at which all members had been
-   * reachable long enough for a forgetting round.
-   */
-  #awayMs = -Infinity;
-  #completeMs = 0;
+  readonly #holdUps: HoldUps;
 
   constructor(parts: ExpiredValuesParts, trees: HashTrees) {
     super();
     this.#parts = parts;
     this.#trees = trees;
     this.#sweep = new SlotSweep(parts);
+    this.#holdUps = new HoldUps(parts, () => true);
     this.#longAgo = new LongAgo(parts.limits.expiredAgeMsMax);
   }
 
   start(): void {
-    this.#completeMs = this.#parts.timers.nowMs();
     this.#parts.timers.after(this, SWEEP_EVERY_MS);
   }
 
@@ -79,8 +67,9 @@ export class ExpiredValues extends Timer {
     const { timers, clock, isRecovering } = this.#parts;
     timers.after(this, SWEEP_EVERY_MS);
     this.#longAgo.note(this.#knowsMostClocks() ? clock.nowMs() : 0, nowMs);
-    const isNeeded = this.#isForgettingHeldUp(nowMs);
-    if (this.#sweep.isReading || this.#longAgo.instantMs === 0 || isRecovering() || !isNeeded) return;
+    this.#holdUps.onTick(nowMs);
+    if (this.#sweep.isReading || this.#longAgo.instantMs === 0 || isRecovering()) return;
+    if (this.#holdUps.longest().sinceMs === 0) return;
     this.#sweep.read(this.#findDueSlots(nowMs), (slot) => this.#readerOf(slot));
   }
 
@@ -92,15 +81,11 @@ export class ExpiredValues extends Timer {
     return clock.expiry.clocks * 2 > near.length;
   }
 
-  /** Whether members have been unreachable so often that no forgetting round can have finished recently. */
-  #isForgettingHeldUp(nowMs: number): boolean {
-    const { self, topology, peers, limits } = this.#parts;
-    const isAnyoneAway = topology.members.some(
-      ({ id, state }) => id !== self && state !== "left" && state !== "lost" && !peers.reachable(id),
-    );
-    if (isAnyoneAway) this.#awayMs = nowMs;
-    else if (nowMs - this.#awayMs > limits.recordAgeMsMax) this.#completeMs = nowMs;
-    return nowMs - this.#completeMs > limits.recordAgeMsMax;
+  /** Whether members have been unreachable so often that no round of forgetting can have finished in the slot recently. */
+  #isForgettingHeldUp(slot: number, nowMs: number): boolean {
+    const { recordAgeMsMax } = this.#parts.limits;
+    const { sinceMs = 0, blockedMs = 0 } = this.#holdUps.of(slot) ?? {};
+    return sinceMs > 0 && nowMs - sinceMs > recordAgeMsMax && nowMs - blockedMs <= recordAgeMsMax;
   }
 
   /** The reachable replicas of a slot, including this member. Empty while the slot's partition is moving. */
@@ -119,6 +104,7 @@ export class ExpiredValues extends Timer {
       const { records } = trees.of(slot);
       if (records === 0 || trees.exact[slot] !== 1 || nowMs < (this.#sweep.restsUntil[slot] ?? 0))
         return false;
+      if (!this.#isForgettingHeldUp(slot, nowMs)) return false;
       const dead = trees.deadBytes(slot, atMs);
       const kept = Math.min(this.#kept[slot] ?? 0, dead);
       this.#kept[slot] = kept;

@@ -1,8 +1,7 @@
 /** The two calls of a round of forgetting: the question, which is asked twice, and the order. See `forgetting.ts`. */
 import { type Caller, defineCall } from "../calls/call.ts";
-import { bool, bytes, checked, fields, list, nullable, u32, u64 } from "../calls/codec.ts";
+import { bool, bytes, checked, fields, list, nullable, u16, u32, u64 } from "../calls/codec.ts";
 import { isSoundRecordKey } from "../storage/keyspace.ts";
-import type { KeyPlacement } from "../topology/key-placement.ts";
 import { isContext } from "../version/causal-context.ts";
 import type { HybridClock } from "../version/hlc.ts";
 import { type ForgetServer, type Forgettable, NOT_REPAIRED } from "./forget-server.ts";
@@ -17,9 +16,11 @@ export const forgettables = list(
   RECORDS_MAX,
 );
 
+/** The number of partitions in the asker's topology, and all members that it asks. */
+const scope = { count: u16, members: list(u32, 0xffff) };
+
 export interface ForgetCallParts {
   readonly clock: HybridClock;
-  readonly placement: KeyPlacement;
   readonly forgetServer: ForgetServer;
 }
 
@@ -28,6 +29,7 @@ export const canForget = defineCall({
   number: 7,
   name: "CanForget",
   request: fields({
+    ...scope,
     records: forgettables,
     clock: u64,
     // Only in the second question: the clock of the first, and the time since all members had answered it.
@@ -35,8 +37,14 @@ export const canForget = defineCall({
   }),
   // Not `isRepaired`: the member's data has not reached all replicas since the first question. It has no answers yet.
   reply: fields({ isRepaired: bool, answers: list(bool, RECORDS_MAX) }),
-  serve(parts: ForgetCallParts, { records, clock, first }, caller) {
-    const question = { asker: caller.peer, clock, since: first?.clock ?? 0, waitedMs: first?.waitedMs ?? 0 };
+  serve(parts: ForgetCallParts, { records, clock, first, ...asked }, caller) {
+    const question = {
+      ...asked,
+      epoch: caller.epoch,
+      clock,
+      since: first?.clock ?? 0,
+      waitedMs: first?.waitedMs ?? 0,
+    };
     if (question.since > clock) caller.refuse("INVALID");
     else if (isAdmitted(parts, caller, clock))
       parts.forgetServer.ask(records, question, (code, answers) => {
@@ -50,26 +58,24 @@ export const canForget = defineCall({
 export const forget = defineCall({
   number: 8,
   name: "Forget",
-  request: fields({ records: forgettables, firstClock: u64 }),
+  request: fields({ ...scope, records: forgettables, firstClock: u64 }),
   reply: fields({ forgotten: list(bool, RECORDS_MAX) }),
-  serve(parts: ForgetCallParts, { records, firstClock }, caller) {
+  serve(parts: ForgetCallParts, { records, firstClock, ...asked }, caller) {
     if (!isAdmitted(parts, caller, firstClock)) return;
-    parts.forgetServer.forget(records, { asker: caller.peer, clock: firstClock }, (code, forgotten) => {
-      if (code === "OK") caller.reply({ forgotten });
-      else caller.refuse(code);
-    });
+    parts.forgetServer.forget(
+      records,
+      { ...asked, epoch: caller.epoch, clock: firstClock },
+      (code, forgotten) => {
+        if (code === "OK") caller.reply({ forgotten });
+        else caller.refuse(code);
+      },
+    );
   },
 });
 
 /** Returns false after refusing the call. */
-function isAdmitted(
-  { clock, placement }: ForgetCallParts,
-  caller: Caller<never>,
-  askedClock: number,
-): boolean {
-  // A move has begun since the caller's epoch, so a member that was not asked as a replica may be copying these records.
-  if (caller.epoch < placement.lastMove) caller.refuse("EPOCH");
-  else if (!clock.observe(askedClock)) caller.refuse("CLOCK");
-  else return true;
+function isAdmitted({ clock }: ForgetCallParts, caller: Caller<never>, askedClock: number): boolean {
+  if (clock.observe(askedClock)) return true;
+  caller.refuse("CLOCK");
   return false;
 }

@@ -4,43 +4,59 @@ import { ForgetClocks } from "./forget-clocks.ts";
 
 const HERE = 1;
 
-/** Builds `ForgetClocks` from answered questions and orders for region `HERE`, each given as `[member, clock]`. */
-function clocks(answered: readonly [number, number][], orders: readonly [number, number][]): ForgetClocks {
-  const made = new ForgetClocks();
-  for (const [member, clock] of answered) made.noteAnswered(member, clock);
-  for (const [member, clock] of orders) made.noteOrder(HERE, member, clock);
+/** Builds `ForgetClocks` of 16 partitions from answered questions and orders for region `HERE`, each given by partition. */
+function clocks(answered: Record<number, number>, orders: Record<number, number>): ForgetClocks {
+  const made = new ForgetClocks().splitInto(16);
+  for (const [partition, clock] of Object.entries(answered)) made.noteAnswered(Number(partition), clock);
+  for (const [partition, clock] of Object.entries(orders)) made.noteOrder(Number(partition), HERE, clock);
   return made;
 }
 
-test("a directory that has answered the question of an order need not have received the order", () => {
-  const peer = clocks([], [[1, 10], [2, 20]]); // prettier-ignore
-  expect(clocks([[1, 10], [2, 25]], []).isOutdatedBy(peer, HERE)).toBe(false); // prettier-ignore
-  // Answering member 2 at clock 25 does not make up for missing member 1's question at clock 10.
-  expect(clocks([[1, 9], [2, 25]], []).isOutdatedBy(peer, HERE)).toBe(true); // prettier-ignore
-  expect(clocks([[1, 10]], []).isOutdatedBy(peer, HERE)).toBe(true);
+function outdated(own: ForgetClocks, other: ForgetClocks, region = HERE): number[] {
+  return other.ordered().filter((partition) => own.isOutdatedBy(other, region, partition));
+}
+
+test("a directory is outdated only in the partitions where it has missed the question of an order", () => {
+  const peer = clocks({}, { 1: 10, 2: 20 });
+  expect(outdated(clocks({ 1: 10, 2: 25 }, {}), peer)).toEqual([]);
+  expect(outdated(clocks({ 1: 9, 2: 25 }, {}), peer)).toEqual([1]);
+  expect(outdated(clocks({ 1: 10 }, {}), peer)).toEqual([2]);
 });
 
 test("a directory that was empty or recovered holds nothing that was forgotten before", () => {
-  const own = new ForgetClocks();
+  const own = clocks({}, {});
   own.noteCurrent(15);
-  expect([15, 16].map((clock) => own.isOutdatedBy(clocks([], [[1, clock]]), HERE))).toEqual([false, true]);
+  expect(outdated(own, clocks({}, { 1: 15, 2: 16 }))).toEqual([2]);
 });
 
 test("orders outdate only directories of the regions that were asked", () => {
-  expect(new ForgetClocks().isOutdatedBy(clocks([], [[1, 10]]), HERE + 1)).toBe(false);
+  expect(outdated(clocks({}, {}), clocks({}, { 1: 10 }), HERE + 1)).toEqual([]);
 });
 
-test("a newcomer learns orders and losses, but not what another directory has answered", () => {
-  const [own, other] = [new ForgetClocks(), Object.assign(clocks([[3, 7]], [[2, 20]]), { lastLoss: 4 })];
-  own.learn(other);
-  expect([own.latestOrder(HERE), own.lastLoss, own.answeredTo(3)]).toEqual([20, 4, 0]);
+test("a newcomer learns the orders and restored members of its partitions, but not what another directory has answered", () => {
+  const [own, other] = [clocks({}, {}), Object.assign(clocks({ 2: 7 }, { 2: 20, 3: 30 }), { lastLoss: 4 })];
+  other.noteRestored(2, 9);
+  own.learn(other, (partition) => partition === 2);
+  expect([own.latestOrder(HERE), own.lastLoss, own.answeredAbout(2)]).toEqual([20, 4, 0]);
+  expect([...own.restoredMembers()]).toEqual([9]);
 });
 
-test("what is stored is read again, and bytes that are cut short are refused", () => {
-  const facts = { intactEpoch: 3, lastLoss: 4, hasStrays: true };
-  const bytes = encode(ForgetClocks.codec, Object.assign(clocks([[3, 7]], [[2, 20]]), facts));
-  const read = decode(ForgetClocks.codec, bytes);
+test("only changed partitions are stored, and rows from before and after a split fit together", () => {
+  const facts = { intactEpoch: 3, lastLoss: 4, lastUse: 5, hasStrays: true };
+  const own = clocks({ 3: 7, 4: 8 }, { 3: 6 });
+  own.noteFallback(3, true);
+  const disk = new Map(own.takeChanges());
+  Object.assign(own.splitInto(32), facts).noteFallback(7, false);
+  const changes = own.takeChanges();
+  expect(changes.map(([name]) => name)).toEqual([" 32 7", ""]);
+  const rows = [...new Map([...disk, ...changes]).values()]
+    .toReversed()
+    .map((row) => encode(ForgetClocks.codec, row));
+  const read = ForgetClocks.fromRows(rows.flatMap((row) => decode(ForgetClocks.codec, row) ?? []));
   expect(read).toMatchObject(facts);
-  expect([read?.latestOrder(HERE), read?.answeredTo(3)]).toEqual([20, 7]);
-  expect(decode(ForgetClocks.codec, bytes.subarray(0, -1))).toBeNull();
+  expect([6, 7, 8].map((partition) => read.of(partition))).toEqual(
+    [6, 7, 8].map((partition) => own.of(partition)),
+  );
+  expect([read.of(6).isFallback, read.of(7).isFallback, read.ordered()]).toEqual([true, false, [6, 7]]);
+  expect(decode(ForgetClocks.codec, rows[0]?.subarray(0, -1) ?? new Uint8Array())).toBeNull();
 });

@@ -1,35 +1,59 @@
 /**
- * A data directory's persistent record of forgetting (the removal of tombstones, see `forgetting.ts`): which questions
- * it has answered, and which orders to forget have been given in the cluster.
+ * A data directory's persistent record of forgetting (the removal of tombstones, see `forgetting.ts`): for each partition, which
+ * questions it has answered, and which orders to forget have been given.
  *
- * An order is identified by the clock of its round's first question, and each member asks its questions in clock order.
- * A directory that answered that question already had the tombstones, so it cannot bring back the keys that the order
- * removed. A directory that did not answer it is *outdated*. Members pass orders on to each other, so that members that
- * join later can recognise an outdated copy too (ADR 46).
+ * An order is identified by the clock of its round's first question, and a member answers the first questions about a partition
+ * only in clock order. A directory that answered that question already had the tombstones, so it cannot bring back the keys that
+ * the order removed. A directory that did not answer it is *outdated* in that partition. Members pass orders on with the
+ * partition, so that its later replicas can recognise an outdated copy too (ADRs 46 and 68).
  */
-import { type Codec, bool, fields, list, u32, u64 } from "../calls/codec.ts";
+import { type Codec, bool, checked, fields, list, u16, u32, u64 } from "../calls/codec.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Epoch, RegionId } from "../model/topology.ts";
+import { SLOTS } from "../ring/slot.ts";
 
-/** Maps the id of the asking member to the hybrid clock of its latest question or order. */
-type Clocks = Map<MemberId, number>;
+/** What a directory knows about one partition. */
+interface Entry {
+  /** The clock of the latest first question that the directory has answered. */
+  readonly answered: number;
+  /** The latest known order, by the region whose members were asked. An order does not outdate directories in other regions. */
+  readonly orders: readonly { readonly region: RegionId; readonly clock: number }[];
+  /** Restored members that have data of the partition and may not be in its list. Nothing is forgotten until they release it. */
+  readonly restored: readonly MemberId[];
+  /** Whether a replica is known to have seen this member listed as a fallback. Only then does the member take copies. */
+  readonly isFallback: boolean;
+}
 
-/** Pseudo member id whose entry in `#answered` applies to the questions of every member. */
-const ANYONE: MemberId = 0;
+const NO_ENTRY: Entry = { answered: 0, orders: [], restored: [], isFallback: false };
 
-const entries = list(fields({ member: u32, clock: u64 }), 0xffff);
-const stored = fields({
-  intactEpoch: u32,
-  lastLoss: u64,
-  hasStrays: bool,
-  answered: entries,
-  orders: list(fields({ region: u32, given: entries }), 0xffff),
+const entry = fields<Entry>({
+  answered: u64,
+  orders: list(fields({ region: u32, clock: u64 }), 0xffff),
+  restored: list(u32, 0xffff),
+  isFallback: bool,
 });
 
+const stored = checked(
+  fields({
+    intactEpoch: u32,
+    lastLoss: u64,
+    lastUse: u64,
+    current: u64,
+    hasStrays: bool,
+    count: checked(u16, (count) => count > 0 && count <= SLOTS && (count & (count - 1)) === 0),
+    entries: list(fields({ partition: u16, entry }), SLOTS),
+  }),
+  ({ count, entries }) => entries.every(({ partition }) => partition < count),
+);
+
 export class ForgetClocks {
-  readonly #answered: Clocks = new Map();
-  /** Known orders, by the region whose members were asked. An order does not outdate directories in other regions. */
-  readonly #orders = new Map<RegionId, Clocks>();
+  /** The number of partitions that the entries refer to. */
+  #count = 1;
+  #entries = new Map<number, Entry>();
+  /** The partitions whose entries have changed since `takeChanges`. */
+  #changed = new Set<number>();
+  /** The directory holds no key of any partition that was forgotten before this clock. */
+  #current = 0;
   /** The last epoch in which the directory was known to hold all of its partitions. 0 means that it may hold none. */
   intactEpoch: Epoch = 0;
   /**
@@ -37,51 +61,140 @@ export class ForgetClocks {
    * never happened. Since then the cluster may lack keys that older copies of directories still have.
    */
   lastLoss = 0;
+  /** The latest clock at which the directory is known to have been in use: that of the last question it answered. */
+  lastUse = 0;
   /** True if the directory has records of partitions that it no longer owns, and their current replicas may lack them. */
   hasStrays = false;
 
-  /** The latest clock at which the directory is known to have been in use: that of the last question it answered. */
-  get lastUse(): number {
-    return Math.max(0, ...this.#answered.values());
+  get count(): number {
+    return this.#count;
+  }
+
+  get hasChanges(): boolean {
+    return this.#changed.size > 0;
+  }
+
+  /** Follows a split of the ring into `count` partitions. Each part inherits the entry of the whole. */
+  splitInto(count: number): this {
+    if (count <= this.#count) return this;
+    const parts = count / this.#count;
+    const partsOf = (whole: number): number[] => Array.from({ length: parts }, (_, at) => whole * parts + at);
+    this.#entries = new Map(
+      [...this.#entries].flatMap(([whole, known]) => partsOf(whole).map((part) => [part, known])),
+    );
+    this.#changed = new Set([...this.#changed].flatMap(partsOf));
+    this.#count = count;
+    return this;
+  }
+
+  of(partition: number): Entry {
+    return this.#entries.get(partition) ?? NO_ENTRY;
   }
 
   /** The clock of the latest known order for which members of `region` were asked, or 0 if there is none. */
   latestOrder(region: RegionId): number {
-    return Math.max(0, ...(this.#orders.get(region)?.values() ?? []));
+    return [...this.#entries.keys()].reduce(
+      (latest, each) => Math.max(latest, this.orderOf(each, region)),
+      0,
+    );
   }
 
-  answeredTo(member: MemberId): number {
-    return this.#answered.get(member) ?? 0;
+  answeredAbout(partition: number): number {
+    return Math.max(this.#current, this.of(partition).answered);
   }
 
-  noteAnswered(member: MemberId, clock: number): void {
-    raise(this.#answered, member, clock);
+  /** Records that the directory holds no key of the partition that a question up to `clock` was about. */
+  noteAnswered(partition: number, clock: number): void {
+    if (clock > this.of(partition).answered) this.#change(partition, { answered: clock });
   }
 
   /** Records that the directory holds no key forgotten before `clock`, as if it had answered every question until then. */
   noteCurrent(clock: number): void {
-    this.noteAnswered(ANYONE, clock);
+    this.#current = Math.max(this.#current, clock);
+    this.lastUse = Math.max(this.lastUse, clock);
   }
 
-  noteOrder(region: RegionId, member: MemberId, clock: number): void {
-    const orders = this.#orders.get(region) ?? new Map<MemberId, number>();
-    this.#orders.set(region, orders);
-    raise(orders, member, clock);
+  noteOrder(partition: number, region: RegionId, clock: number): void {
+    if (clock <= this.orderOf(partition, region)) return;
+    const others = this.of(partition).orders.filter((order) => order.region !== region);
+    this.#change(partition, { orders: [...others, { region, clock }] });
   }
 
-  /** Merges in another directory's orders and `lastLoss`. The questions that it answered are not copied. */
-  learn(other: ForgetClocks): void {
+  noteFallback(partition: number, isFallback: boolean): void {
+    if (isFallback !== this.of(partition).isFallback) this.#change(partition, { isFallback });
+  }
+
+  noteRestored(partition: number, member: MemberId): void {
+    const { restored } = this.of(partition);
+    if (!restored.includes(member)) this.#change(partition, { restored: [...restored, member] });
+  }
+
+  /** The restored members that hold up any partition. */
+  restoredMembers(): ReadonlySet<MemberId> {
+    const members = new Set<MemberId>();
+    for (const { restored } of this.#entries.values()) for (const member of restored) members.add(member);
+    return members;
+  }
+
+  release(member: MemberId): void {
+    for (const [partition, { restored }] of this.#entries)
+      if (restored.includes(member))
+        this.#change(partition, { restored: restored.filter((id) => id !== member) });
+  }
+
+  /**
+   * Merges in another directory's `lastLoss`, and its orders and restored members for the partitions that pass `isWanted`. The
+   * questions that it answered are not copied. `other` must not have more partitions than this.
+   */
+  learn(other: ForgetClocks, isWanted: (partition: number) => boolean): void {
     this.lastLoss = Math.max(this.lastLoss, other.lastLoss);
-    for (const [region, orders] of other.#orders)
-      for (const [member, clock] of orders) this.noteOrder(region, member, clock);
+    for (const [partition, { orders, restored }] of other.splitInto(this.#count).#entries) {
+      if (!isWanted(partition)) continue;
+      for (const { region, clock } of orders) this.noteOrder(partition, region, clock);
+      for (const member of restored) this.noteRestored(partition, member);
+    }
   }
 
-  /** Whether `other` knows an order whose first question this directory has not answered. `region` is this directory's region. */
-  isOutdatedBy(other: ForgetClocks, region: RegionId): boolean {
-    const always = this.answeredTo(ANYONE);
-    return [...(other.#orders.get(region) ?? [])].some(
-      ([member, clock]) => clock > Math.max(always, this.answeredTo(member)),
+  /**
+   * Whether `other` knows an order about the partition whose first question this directory has not answered. `region` is this
+   * directory's region. Both must have the same number of partitions.
+   */
+  isOutdatedBy(other: ForgetClocks, region: RegionId, partition: number): boolean {
+    return other.orderOf(partition, region) > this.answeredAbout(partition);
+  }
+
+  /** The partitions of which an order is known. */
+  ordered(): number[] {
+    return [...this.#entries].filter(([, { orders }]) => orders.length > 0).map(([partition]) => partition);
+  }
+
+  /**
+   * Returns the rows to store, by name: one for each changed partition, so that a question costs the same however many partitions
+   * there are, and one for the facts about the whole directory.
+   */
+  takeChanges(): (readonly [name: string, row: ForgetClocks])[] {
+    const rowOf = (partitions: readonly number[]): ForgetClocks => {
+      const row = new ForgetClocks();
+      row.#count = this.#count;
+      for (const partition of partitions) row.#entries.set(partition, this.of(partition));
+      return row;
+    };
+    const rows = [...this.#changed].map(
+      (partition) => [` ${this.#count} ${partition}`, rowOf([partition])] as const,
     );
+    this.#changed.clear();
+    return [...rows, ["", rowOf([]).#withFactsOf(this)]];
+  }
+
+  /** Puts the rows of `takeChanges` together again. A row from after a split overrides that of the whole partition. */
+  static fromRows(rows: readonly ForgetClocks[]): ForgetClocks {
+    const clocks = new ForgetClocks();
+    for (const row of rows.toSorted((a, b) => a.#count - b.#count)) {
+      clocks.splitInto(row.#count);
+      if (row.#entries.size === 0) clocks.#withFactsOf(row);
+      for (const [partition, known] of row.#entries) clocks.#entries.set(partition, known);
+    }
+    return clocks;
   }
 
   /** The format in which the history is stored and sent. */
@@ -89,32 +202,42 @@ export class ForgetClocks {
     return {
       layout: stored.layout,
       write: (out, clocks) => {
-        const { intactEpoch, lastLoss, hasStrays } = clocks;
-        const orders = [...clocks.#orders].map(([region, given]) => ({ region, given: entriesOf(given) }));
+        const { intactEpoch, lastLoss, lastUse, hasStrays, count } = clocks;
+        const entries = [...clocks.#entries].map(([partition, known]) => ({ partition, entry: known }));
         stored.write(out, {
           intactEpoch,
           lastLoss,
+          lastUse,
+          current: clocks.#current,
           hasStrays,
-          answered: entriesOf(clocks.#answered),
-          orders,
+          count,
+          entries,
         });
       },
       read: (reader) => {
-        const { answered, orders, ...state } = stored.read(reader);
-        const clocks = Object.assign(new ForgetClocks(), state);
-        for (const { member, clock } of answered) clocks.noteAnswered(member, clock);
-        for (const { region, given } of orders)
-          for (const { member, clock } of given) clocks.noteOrder(region, member, clock);
+        const { current, count, entries, ...facts } = stored.read(reader);
+        const clocks = Object.assign(new ForgetClocks(), facts);
+        clocks.#current = current;
+        clocks.#count = count;
+        clocks.#entries = new Map(entries.map(({ partition, entry: known }) => [partition, known]));
         return clocks;
       },
     };
   }
-}
 
-function raise(clocks: Clocks, member: MemberId, clock: number): void {
-  clocks.set(member, Math.max(clocks.get(member) ?? 0, clock));
-}
+  #withFactsOf(other: ForgetClocks): this {
+    const { intactEpoch, lastLoss, lastUse, hasStrays } = other;
+    this.#current = other.#current;
+    return Object.assign(this, { intactEpoch, lastLoss, lastUse, hasStrays });
+  }
 
-function entriesOf(clocks: Clocks) {
-  return [...clocks].map(([member, clock]) => ({ member, clock }));
+  /** The clock of the partition's latest known order for `region`, or 0 if there is none. */
+  orderOf(partition: number, region: RegionId): number {
+    return this.of(partition).orders.find((order) => order.region === region)?.clock ?? 0;
+  }
+
+  #change(partition: number, change: Partial<Entry>): void {
+    this.#entries.set(partition, { ...this.of(partition), ...change });
+    this.#changed.add(partition);
+  }
 }

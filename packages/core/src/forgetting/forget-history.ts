@@ -2,22 +2,49 @@
 import type { OutcomeCode } from "../base/outcome.ts";
 import { defineCall } from "../calls/call.ts";
 import type { Calls } from "../calls/calls.ts";
-import { fields } from "../calls/codec.ts";
+import { fields, list, u16 } from "../calls/codec.ts";
 import type { MemberId } from "../model/member.ts";
+import { SLOTS } from "../ring/slot.ts";
 import { ForgetClocks } from "./forget-clocks.ts";
 import type { ForgetServer } from "./forget-server.ts";
 
-/** Asks a member what its directory knows about forgetting. A member answers also while it recovers. */
+/**
+ * Asks a member what its directory knows about forgetting. A member answers also while it recovers.
+ *
+ * A restored caller names in `kept` the partitions that it has data of. It may be in none of their lists, so no round would ask
+ * it, and an order that followed this answer would make the answer wrong. The member therefore forgets nothing of these partitions
+ * until the caller has handed its data over (`holdings.ts`).
+ */
 export const forgetHistory = defineCall({
   number: 9,
   name: "ForgetHistory",
-  request: fields({}),
+  request: fields({ count: u16, kept: list(u16, SLOTS) }),
   reply: ForgetClocks.codec,
-  serve({ forgetServer }: { readonly forgetServer: ForgetServer }, _request, caller) {
-    if (forgetServer.isLoaded) caller.reply(forgetServer.clocks);
-    else caller.refuse("LOADING");
+  serve({ forgetServer }: { readonly forgetServer: ForgetServer }, { count, kept }, caller) {
+    const { clocks } = forgetServer;
+    if (!forgetServer.isLoaded) caller.refuse("LOADING");
+    else if (count !== clocks.count) caller.refuse("EPOCH");
+    else if (kept.some((partition) => partition >= count)) caller.refuse("INVALID");
+    else if (kept.length === 0) caller.reply(clocks);
+    else {
+      for (const partition of kept) clocks.noteRestored(partition, caller.peer);
+      forgetServer.save(() => caller.reply(clocks));
+    }
   },
 });
+
+/** Asks `peer` for its history. `ended` gets null with the reason, or a history with no more partitions than this member's. */
+export function fetchForgetHistory(
+  { calls, forgetServer }: { readonly calls: Calls; readonly forgetServer: ForgetServer },
+  peer: MemberId,
+  kept: readonly number[],
+  ended: (code: OutcomeCode, clocks: ForgetClocks | null) => void,
+): void {
+  calls.call(peer, forgetHistory, { count: forgetServer.clocks.count, kept }, ({ code, reply }) => {
+    if (reply !== null && reply.count > forgetServer.clocks.count) ended("EPOCH", null);
+    else ended(code, reply);
+  });
+}
 
 /**
  * A member that takes over a peer's data adopts the peer's history first. Otherwise no member would recognise an outdated copy
@@ -29,11 +56,11 @@ export function copyForgetHistory(
   peer: MemberId,
   ended: (code: OutcomeCode) => void,
 ): void {
-  calls.call(peer, forgetHistory, {}, ({ code, reply: clocks }) => {
+  fetchForgetHistory({ calls, forgetServer: server }, peer, [], (code, clocks) => {
     if (clocks === null) ended(code);
     else if (!server.isLoaded) ended("LOADING");
     else {
-      server.clocks.learn(clocks);
+      server.learn(clocks);
       server.save(() => ended("OK"));
     }
   });

@@ -1,11 +1,13 @@
 /**
- * Batches records that may be forgotten into rounds (`ForgetRound`). A record is in at most one round, and only one
- * round at a time has a question in flight.
+ * Batches records that may be forgotten into rounds (`ForgetRound`). A record is in at most one round. The records of a
+ * round have the same members to ask, and of the rounds with the same members, only one at a time has a question in flight.
  */
 import { keyHash } from "../base/byte-map.ts";
 import { type Bytes, copyBytes } from "../base/bytes.ts";
 import type { Budget } from "../control/budget.ts";
+import type { MemberId } from "../model/member.ts";
 import { type NamespaceInfo, SYSTEM_NAMESPACE } from "../model/namespace.ts";
+import { partitionOfSlot } from "../ring/placement.ts";
 import { SLOTS } from "../ring/slot.ts";
 import { namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import type { KeyPlacement } from "../topology/key-placement.ts";
@@ -13,8 +15,8 @@ import { needlessClaims } from "../version/forgetting.ts";
 import { hasLive } from "../version/record.ts";
 import { ENTRY_BYTES, contextCount } from "../version/record-layout.ts";
 import { RECORDS_MAX } from "./forget-calls.ts";
-import { ForgetRound, type ForgetRoundParts, type TakeTurn } from "./forget-round.ts";
-import { isForgottenHere } from "./forget-scope.ts";
+import { ForgetRound, type ForgetRoundParts } from "./forget-round.ts";
+import { askedAbout, isForgottenHere } from "./forget-scope.ts";
 import type { Forgettable } from "./forget-server.ts";
 
 export interface ForgetQueueParts extends ForgetRoundParts {
@@ -22,9 +24,15 @@ export interface ForgetQueueParts extends ForgetRoundParts {
   readonly placement: KeyPlacement;
 }
 
-/** The batch being collected for the next round. Its records belong to namespaces that are stored in the same regions. */
+/** The members that are asked about a record. `name` lists them, and is the same for records that can share a round. */
+interface Circle {
+  readonly name: string;
+  readonly members: readonly MemberId[];
+}
+
+/** The batch being collected for the next round. */
 interface Gathering {
-  readonly namespace: NamespaceInfo;
+  readonly circle: Circle;
   readonly items: Forgettable[];
   readonly sinceMs: number;
   bytes: number;
@@ -42,19 +50,24 @@ export const CLAIMS_ENOUGH = 8;
 const CLAIMS_MAX = 1_000;
 /** Limit on the total bytes of running rounds, which stay in memory for minutes. */
 const BYTES_MAX = 32 * 1024 * 1024;
+/** Most rounds with a call in flight. One at a time would be too few where each call crosses to another region. */
+const ASKING_MAX = 8;
 
 export class ForgetQueue {
   readonly #parts: ForgetQueueParts;
-  /** Open batches, keyed by the comma-separated region list of their namespaces. */
+  /** Open batches, by the name of their circle. */
   readonly #gathered = new Map<string, Gathering>();
+  /** The circles of this epoch, by namespace and partition. */
+  #circles = { epoch: 0, known: new Map<number, Circle>() };
   /** Key hashes of the records in a batch or a running round. On a collision, the second key is left for a later round. */
   readonly #hashes = new Set<number>();
   /** Per slot: the number of records in a batch or a running round. */
   readonly #counts = new Uint32Array(SLOTS);
   #bytes = 0;
   /** Rounds waiting for their turn to ask. They take turns because each question makes every member read its disk. */
-  readonly #turns: (() => void)[] = [];
-  #isAsking = false;
+  readonly #turns: { readonly name: string; readonly begin: () => void }[] = [];
+  /** The names of the circles that are being asked. */
+  readonly #asking = new Set<string>();
   /** Number of records forgotten, or stripped of claims, since the process started. */
   forgotten = 0;
 
@@ -85,7 +98,7 @@ export class ForgetQueue {
     if (claims.length === 0) return;
     const item = { storageKey: copyBytes(storageKey), claims };
     const bytes = storageKey.length + claims.length;
-    const gathering = this.#gatheringFor(info, bytes);
+    const gathering = this.#gatheringFor(this.#circleOf(info, storageKey), bytes);
     gathering.items.push(item);
     gathering.bytes += bytes;
     this.#hashes.add(hash);
@@ -94,48 +107,65 @@ export class ForgetQueue {
 
   /** Starts a round for each batch that has waited `GATHER_MS` without filling up. */
   onTick(nowMs: number): void {
-    for (const [regions, gathering] of this.#gathered)
-      if (nowMs - gathering.sinceMs >= GATHER_MS) this.#begin(regions, gathering);
+    for (const gathering of this.#gathered.values())
+      if (nowMs - gathering.sinceMs >= GATHER_MS) this.#begin(gathering);
+  }
+
+  #circleOf(info: NamespaceInfo, storageKey: Bytes): Circle {
+    const { topology } = this.#parts;
+    if (this.#circles.epoch !== topology.epoch) this.#circles = { epoch: topology.epoch, known: new Map() };
+    const partition = partitionOfSlot(slotOfRecordKey(storageKey), topology.preferenceLists.length);
+    const known = this.#circles.known.get(info.id * SLOTS + partition);
+    if (known !== undefined) return known;
+    const members = askedAbout(topology, [info], partition);
+    const circle = { name: members.join(), members };
+    this.#circles.known.set(info.id * SLOTS + partition, circle);
+    return circle;
   }
 
   /** A turn also waits for the background budget. */
-  readonly #takeTurn: TakeTurn = (bytes, call) => {
+  #takeTurn(name: string, bytes: number, call: (release: () => void) => void): void {
     const { budget } = this.#parts;
     const onGranted = (): void => {
       budget.charge("housekeeping", bytes);
-      call(() => this.#nextTurn());
+      call(() => {
+        this.#asking.delete(name);
+        this.#nextTurn();
+      });
     };
-    this.#turns.push(() => budget.request("housekeeping", { onGranted }));
-    if (!this.#isAsking) this.#nextTurn();
-  };
-
-  #nextTurn(): void {
-    const next = this.#turns.shift();
-    this.#isAsking = next !== undefined;
-    next?.();
+    this.#turns.push({ name, begin: () => budget.request("housekeeping", { onGranted }) });
+    this.#nextTurn();
   }
 
-  /** Returns the namespace's open batch, with room for `bytes` more. A full batch is started as a round and replaced. */
-  #gatheringFor(namespace: NamespaceInfo, bytes: number): Gathering {
-    const regions = namespace.regions?.join() ?? "";
-    const known = this.#gathered.get(regions);
+  #nextTurn(): void {
+    const at =
+      this.#asking.size < ASKING_MAX ? this.#turns.findIndex(({ name }) => !this.#asking.has(name)) : -1;
+    const [turn] = at < 0 ? [] : this.#turns.splice(at, 1);
+    if (turn === undefined) return;
+    this.#asking.add(turn.name);
+    turn.begin();
+  }
+
+  /** Returns the circle's open batch, with room for `bytes` more. A full batch is started as a round and replaced. */
+  #gatheringFor(circle: Circle, bytes: number): Gathering {
+    const known = this.#gathered.get(circle.name);
     if (known !== undefined && known.items.length < RECORDS_MAX && known.bytes + bytes <= ROUND_BYTES)
       return known;
-    if (known !== undefined) this.#begin(regions, known);
-    const begun = { namespace, items: [], sinceMs: this.#parts.timers.nowMs(), bytes: 0 };
-    this.#gathered.set(regions, begun);
+    if (known !== undefined) this.#begin(known);
+    const begun = { circle, items: [], sinceMs: this.#parts.timers.nowMs(), bytes: 0 };
+    this.#gathered.set(circle.name, begun);
     return begun;
   }
 
-  #begin(regions: string, { namespace, items, bytes }: Gathering): void {
-    this.#gathered.delete(regions);
-    // A namespace's regions may have changed while the batch was collected. Keep only the records whose namespaces are
-    // still in the same regions as the round's.
+  #begin({ circle: { name, members }, items, bytes }: Gathering): void {
+    this.#gathered.delete(name);
+    // The topology may have changed while the batch was collected. Keep only the records that still have this circle.
     const { placement, topology } = this.#parts;
-    const info = placement.namespace(namespace.id) ?? namespace;
     const isAlike = ({ storageKey }: Forgettable): boolean => {
-      const own = placement.namespace(namespaceOfRecordKey(storageKey));
-      return own !== null && own.regions?.join() === info.regions?.join() && isForgottenHere(topology, own);
+      const info = placement.namespace(namespaceOfRecordKey(storageKey));
+      return (
+        info !== null && isForgottenHere(topology, info) && this.#circleOf(info, storageKey).name === name
+      );
     };
     this.#bytes += bytes;
     const hashes = Int32Array.from(items, ({ storageKey }) => keyHash(storageKey));
@@ -146,7 +176,13 @@ export class ForgetQueue {
       for (const hash of hashes) this.#hashes.delete(hash);
       for (const slot of slots) this.#count(slot, -1);
     };
-    new ForgetRound(this.#parts, items.filter(isAlike), info, this.#takeTurn, ended).start();
+    new ForgetRound(
+      this.#parts,
+      items.filter(isAlike),
+      members,
+      (...turn) => this.#takeTurn(name, ...turn),
+      ended,
+    ).start();
   }
 
   #count(slot: number, more: 1 | -1): void {

@@ -7,12 +7,13 @@ import { decode, encode } from "../calls/codec.ts";
 import type { Limits } from "../config/limits.ts";
 import type { Timers } from "../control/timers.ts";
 import type { MemberId } from "../model/member.ts";
-import type { NamespaceInfo } from "../model/namespace.ts";
-import type { Epoch, Topology } from "../model/topology.ts";
+import type { PreferenceList, Topology } from "../model/topology.ts";
 import type { Peers } from "../replica/peers.ts";
+import { partitionOfSlot } from "../ring/placement.ts";
+import { fromAll } from "../ring/regions.ts";
+import { slotOfRecordKey } from "../storage/keyspace.ts";
 import { HLC_TICKS, type HybridClock } from "../version/hlc.ts";
 import { canForget, forget, forgettables } from "./forget-calls.ts";
-import { othersWith } from "./forget-scope.ts";
 import type { ForgetServer, Forgettable } from "./forget-server.ts";
 
 export interface ForgetRoundParts {
@@ -26,7 +27,7 @@ export interface ForgetRoundParts {
   readonly forgetServer: ForgetServer;
 }
 
-/** Runs `call` when no other round is calling. `call` must run `release` when its calls have ended. */
+/** Runs `call` when no other round with the same members is calling. `call` must run `release` when its calls have ended. */
 export type TakeTurn = (bytes: number, call: (release: () => void) => void) => void;
 
 /** The delay before the first question, in which a delete that was just written reaches all replicas. */
@@ -38,10 +39,11 @@ const QUESTIONS = 2;
 
 export class ForgetRound extends Timer {
   readonly #parts: ForgetRoundParts;
-  readonly #namespace: NamespaceInfo;
+  readonly #members: readonly MemberId[];
   readonly #takeTurn: TakeTurn;
   readonly #ended: (forgotten: number) => void;
-  readonly #epoch: Epoch;
+  /** The lists of each region when the round began. */
+  readonly #lists: readonly (readonly PreferenceList[])[];
   /** The records that all members have agreed to so far. They are kept encoded, because many rounds wait for minutes. */
   #records: Bytes;
   /** Questions that all members have answered. */
@@ -50,21 +52,21 @@ export class ForgetRound extends Timer {
   #first: { readonly clock: number; readonly answeredClock: number; readonly answeredMs: number } | null =
     null;
 
-  /** All records belong to `namespace`, or to namespaces in the same regions. `ended` runs once, with the number forgotten. */
+  /** `members` are those that may hold the records, this one included. `ended` runs once, with the number forgotten. */
   constructor(
     parts: ForgetRoundParts,
     records: readonly Forgettable[],
-    namespace: NamespaceInfo,
+    members: readonly MemberId[],
     takeTurn: TakeTurn,
     ended: (forgotten: number) => void,
   ) {
     super();
     this.#parts = parts;
     this.#records = copyBytes(encode(forgettables, records));
-    this.#namespace = namespace;
+    this.#members = members;
     this.#takeTurn = takeTurn;
     this.#ended = ended;
-    this.#epoch = parts.topology.epoch;
+    this.#lists = listsOf(parts.topology);
   }
 
   start(): void {
@@ -74,7 +76,7 @@ export class ForgetRound extends Timer {
   override onTimer(): void {
     const leftMs = this.#waitLeftMs();
     if (leftMs >= 0) this.#parts.timers.after(this, leftMs + 1);
-    else this.#inTurn((members, records, release) => this.#ask(members, records, release));
+    else this.#inTurn((...turn) => this.#ask(...turn));
   }
 
   /** The wait between the questions is measured by the hybrid clock, because replicas judge the age of a record by that one. */
@@ -86,17 +88,13 @@ export class ForgetRound extends Timer {
   }
 
   /** Runs one step when its turn has come, or ends the round if the step is no longer possible. */
-  #inTurn(
-    step: (members: readonly MemberId[], records: readonly Forgettable[], release: () => void) => void,
-  ): void {
+  #inTurn(step: (records: readonly Forgettable[], release: () => void) => void): void {
     this.#takeTurn(this.#records.length, (release) => {
-      const { self, topology, peers } = this.#parts;
-      const records = decode(forgettables, this.#records) ?? [];
-      const others = othersWith(topology, self, this.#namespace).map(({ id }) => id);
+      const { self, peers } = this.#parts;
+      const records = this.#unmoved(decode(forgettables, this.#records) ?? []);
       // Every member must be reachable for the order too: a recovering one may have collected the history of orders already.
-      // After a new epoch, a member that was asked as a fallback may be a replica.
-      if (records.length > 0 && topology.epoch === this.#epoch && others.every((id) => peers.reachable(id)))
-        step([...others, self], records, release);
+      if (records.length > 0 && this.#members.every((id) => id === self || peers.reachable(id)))
+        step(records, release);
       else {
         release();
         this.#ended(0);
@@ -104,7 +102,22 @@ export class ForgetRound extends Timer {
     });
   }
 
-  #ask(members: readonly MemberId[], records: readonly Forgettable[], release: () => void): void {
+  /** The records whose lists have not changed. In a new list, a member that was asked as a fallback may be a replica. */
+  #unmoved(records: readonly Forgettable[]): readonly Forgettable[] {
+    const now = listsOf(this.#parts.topology);
+    const { count } = this.#scope;
+    if (now.length !== this.#lists.length || now[0]?.length !== count) return [];
+    return records.filter(({ storageKey }) => {
+      const partition = partitionOfSlot(slotOfRecordKey(storageKey), count);
+      return now.every((lists, region) => lists[partition] === this.#lists[region]?.[partition]);
+    });
+  }
+
+  get #scope(): { readonly count: number; readonly members: readonly MemberId[] } {
+    return { count: this.#lists[0]?.length ?? 0, members: this.#members };
+  }
+
+  #ask(records: readonly Forgettable[], release: () => void): void {
     const { calls, timers, clock, limits, forgetServer } = this.#parts;
     assert(
       this.#waitLeftMs() < 0,
@@ -113,7 +126,7 @@ export class ForgetRound extends Timer {
     const asked = forgetServer.nextQuestion();
     const waitedMs = Math.min(Math.floor(timers.nowMs() - (this.#first?.answeredMs ?? 0)), 0xffff_ffff);
     const first = this.#first === null ? null : { clock: this.#first.clock, waitedMs };
-    calls.callAll(members, canForget, { records, clock: asked, first }, (results) => {
+    calls.callAll(this.#members, canForget, { ...this.#scope, records, clock: asked, first }, (results) => {
       release();
       // The first question stays valid. Starting over would never finish where repairs take longer than the wait.
       if (
@@ -132,16 +145,26 @@ export class ForgetRound extends Timer {
     });
   }
 
-  #order(members: readonly MemberId[], records: readonly Forgettable[], release: () => void): void {
+  #order(records: readonly Forgettable[], release: () => void): void {
     assert(
       this.#answered === QUESTIONS && this.#first !== null,
       "the order follows two questions that all members agreed to",
     );
-    this.#parts.calls.callAll(members, forget, { records, firstClock: this.#first.clock }, (results) => {
-      release();
-      this.#ended(
-        records.filter((_, i) => results.every(({ reply }) => reply?.forgotten[i] === true)).length,
-      );
-    });
+    this.#parts.calls.callAll(
+      this.#members,
+      forget,
+      { ...this.#scope, records, firstClock: this.#first.clock },
+      (results) => {
+        release();
+        this.#ended(
+          records.filter((_, i) => results.every(({ reply }) => reply?.forgotten[i] === true)).length,
+        );
+      },
+    );
   }
+}
+
+/** A list that is the same in two epochs is the same object (`readTopology`). */
+function listsOf(topology: Topology): readonly (readonly PreferenceList[])[] {
+  return fromAll(topology).map(({ preferenceLists }) => preferenceLists);
 }

@@ -3,10 +3,11 @@
  * that stores the namespace forgets for all of them. Members of other regions hold none of its keys and must not be
  * told any. A region that is still clearing the namespace may hold keys, so it is asked too (ADR 38).
  */
-import type { MemberId, MemberInfo } from "../model/member.ts";
+import { type MemberId, memberOf } from "../model/member.ts";
 import type { NamespaceInfo } from "../model/namespace.ts";
 import type { RegionId, Topology } from "../model/topology.ts";
-import { isIn, regionOf } from "../ring/regions.ts";
+import { holdersOf } from "../ring/placement.ts";
+import { isIn } from "../ring/regions.ts";
 
 /** Whether the local region is responsible for forgetting the keys of this namespace. */
 export function isForgottenHere({ regions = [], region }: Topology, info: NamespaceInfo): boolean {
@@ -19,28 +20,24 @@ export function isAskedIn(info: NamespaceInfo, region: RegionId): boolean {
   return isIn(info, region) || info.change?.region === region;
 }
 
-/** Other members that may hold keys of a namespace. */
-export function othersWith(topology: Topology, self: MemberId, info: NamespaceInfo): readonly MemberInfo[] {
-  return othersWithAny(topology, self, [info]);
-}
-
-/** Other members that may hold keys of any namespace that the local region is responsible for forgetting. */
-export function othersAsked(topology: Topology, self: MemberId): readonly MemberInfo[] {
-  const own = topology.namespaces.filter((info) => isForgottenHere(topology, info));
-  return othersWithAny(topology, self, own);
-}
-
-function othersWithAny(
+/**
+ * The members that may hold keys of a partition in any of these namespaces, sorted by id: those that its lists name, in each region
+ * that is asked (ADR 68). Members that are lost or have left will never deliver anything.
+ */
+export function askedAbout(
   topology: Topology,
-  self: MemberId,
   namespaces: readonly NamespaceInfo[],
-): readonly MemberInfo[] {
-  const others = topology.members.filter(
-    ({ id, state }) => id !== self && state !== "left" && state !== "lost",
+  partition: number,
+): MemberId[] {
+  const { regions = [], preferenceLists } = topology;
+  const asked = (regions.length === 0 ? [{ id: 0, preferenceLists }] : regions).filter(({ id }) =>
+    namespaces.some((info) => isAskedIn(info, id)),
   );
-  if (namespaces.some(({ regions }) => regions === undefined)) return others;
-  return others.filter(({ id }) => {
-    const region = regionOf(topology, id);
-    return namespaces.some((info) => isAskedIn(info, region));
-  });
+  const lists = asked.flatMap((region) => region.preferenceLists[partition] ?? []);
+  const isPresent = (id: MemberId): boolean =>
+    !["left", "lost"].includes(memberOf(topology, id)?.state ?? "");
+  return lists
+    .flatMap(holdersOf)
+    .filter(isPresent)
+    .toSorted((a, b) => a - b);
 }

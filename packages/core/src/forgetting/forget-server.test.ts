@@ -4,7 +4,9 @@ import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import { DEFAULT_LIMITS } from "../config/limits.ts";
 import { type AcceptorState, decodeAcceptorRow } from "../paxos/acceptor-row.ts";
 import { LocalMerge } from "../replica/local-merge.ts";
-import { acceptorKey } from "../storage/keyspace.ts";
+import { topologyOf } from "../peers/topology.fixture.ts";
+import { partitionOfSlot } from "../ring/placement.ts";
+import { acceptorKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import type { KeyEntry } from "../storage/records/key-entry.ts";
 import { contextWith } from "../version/causal-context.ts";
 import { HLC_TICKS, hlcOfMs } from "../version/hlc.ts";
@@ -26,8 +28,14 @@ const VALUE = version(null, 10, false);
 const TOMBSTONE = version(VALUE, 20, true);
 const ITEM: Forgettable = { storageKey: KEY, claims: contextOf(TOMBSTONE) };
 
+const COUNT = topologyOf([1]).preferenceLists.length;
+const PARTITION = partitionOfSlot(slotOfRecordKey(KEY), COUNT);
+const SCOPE = { epoch: 1, count: COUNT, members: [1] };
+
 class World extends OneReplica {
   readonly server = new ForgetServer(this.parts);
+  /** The clock of the next question. */
+  next = 9;
 
   constructor(record: Bytes | null, accepted: Partial<AcceptorState> = {}) {
     super(record, accepted);
@@ -35,11 +43,11 @@ class World extends OneReplica {
     this.storage.pump();
   }
 
-  ask(since = 0): string {
+  ask(since = 0, scope = SCOPE): string {
     let answer = "none";
     this.server.ask(
       [ITEM],
-      { asker: 1, clock: 9, since, waitedMs: 0 },
+      { ...scope, clock: this.next++, since, waitedMs: 0 },
       (code, answers) => (answer = `${code} ${answers.map(Number).join()}`),
     );
     while (this.storage.pump());
@@ -50,7 +58,7 @@ class World extends OneReplica {
     let answer = "none";
     this.server.forget(
       [ITEM],
-      { asker: 1, clock: 5 },
+      { ...SCOPE, clock: 5 },
       (code, answers) => (answer = `${code} ${answers.map(Number).join()}`),
     );
     while (this.storage.pump());
@@ -84,13 +92,13 @@ test("a replica can do without what a key had before, however often it is writte
 
 test("what a member was told to forget last is not undone by a question that comes before it is known again", () => {
   const { parts, server, storage } = new World(TOMBSTONE);
-  server.forget([], { asker: 1, clock: 5 }, () => undefined);
+  server.forget([ITEM], { ...SCOPE, clock: 5 }, () => undefined);
   while (storage.pump());
   const next = new ForgetServer(parts);
   next.start();
   const codes: string[] = [];
   // An empty question needs no record reads, so only the check that the clocks are loaded can stop an early answer.
-  next.ask([], { asker: 1, clock: 9, since: 0, waitedMs: 0 }, (code) => codes.push(code));
+  next.ask([], { ...SCOPE, clock: 9, since: 0, waitedMs: 0 }, (code) => codes.push(code));
   while (storage.pump());
   const last = new ForgetServer(parts);
   last.start();
@@ -100,13 +108,13 @@ test("what a member was told to forget last is not undone by a question that com
 
 test("a directory that was new after an order has nothing to remove because of it, also after a restart", () => {
   const { parts, storage, clock } = new World(null);
-  const early = new ForgetClocks();
-  early.noteOrder(0, 2, clock.reading());
+  const early = new ForgetClocks().splitInto(COUNT);
+  early.noteOrder(PARTITION, 0, clock.reading());
   const isAsLate = [true, false].map((isNewDirectory) => {
     const server = new ForgetServer({ ...parts, isNewDirectory });
     server.start();
     while (storage.pump());
-    return !server.clocks.isOutdatedBy(early, 0);
+    return !server.clocks.isOutdatedBy(early, 0, PARTITION);
   });
   expect(isAsLate).toEqual([true, true]);
 });
@@ -161,11 +169,32 @@ test("a member that has started since the first question says nothing to the sec
   while (world.storage.pump());
   const codes = [9, 10].map((since) => {
     let said = "";
-    next.ask([], { asker: 1, clock: 11, since, waitedMs: 0 }, (code) => (said = code));
+    next.ask([ITEM], { ...SCOPE, clock: 11, since, waitedMs: 0 }, (code) => (said = code));
     while (world.storage.pump());
     return said;
   });
   expect(codes).toEqual(["CONFLICT", "OK"]);
+});
+
+test("a member refuses a round that leaves out a member of the list, or counts other partitions", () => {
+  const scopes = [SCOPE, { ...SCOPE, members: [2] }, { ...SCOPE, count: 2 * COUNT }];
+  expect(scopes.map((scope) => new World(TOMBSTONE).ask(0, scope))).toEqual(["OK 1", "EPOCH ", "EPOCH "]);
+});
+
+test("a first question is refused after a later one, because one clock stands for all that were answered", () => {
+  const world = new World(TOMBSTONE);
+  expect(world.ask()).toBe("OK 1");
+  world.next -= 2;
+  expect(world.ask()).toBe("CONFLICT ");
+});
+
+test("a restored member holds up its partitions, and voids the rounds that began before its release", () => {
+  const world = new World(TOMBSTONE);
+  world.server.clocks.noteRestored(PARTITION, 7);
+  expect([world.ask(), world.forget()]).toEqual(["LOADING ", "LOADING "]);
+  world.server.release(7);
+  world.next = world.server.nextQuestion();
+  expect([world.ask(), world.ask(8), world.forget()]).toEqual(["OK 1", "CONFLICT ", "CONFLICT "]);
 });
 
 test("what was written since stays, without what it had replaced", () => {

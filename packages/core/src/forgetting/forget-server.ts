@@ -8,15 +8,17 @@ import type { OutcomeCode } from "../base/outcome.ts";
 import { decode, encode } from "../calls/codec.ts";
 import type { Limits } from "../config/limits.ts";
 import type { MemberId } from "../model/member.ts";
-import type { Topology } from "../model/topology.ts";
+import type { Epoch, Topology } from "../model/topology.ts";
 import { type AcceptorState, NEW_ACCEPTOR } from "../paxos/acceptor-row.ts";
 import { isBallot } from "../paxos/ballot.ts";
 import type { Storage } from "../ports/storage.ts";
+import { isHolder, partitionOfSlot } from "../ring/placement.ts";
 import { otherRegions } from "../ring/regions.ts";
 import type { AcceptorHandler, AcceptorStore } from "../storage/acceptor-store.ts";
-import { acceptorKey, metadataKey, namespaceOfRecordKey } from "../storage/keyspace.ts";
+import { acceptorKey, metadataKey, namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import type { KeyEntry, RecordHandler } from "../storage/records/key-entry.ts";
 import type { RecordStore } from "../storage/records/record-store.ts";
+import { RowScan } from "../storage/row-scan.ts";
 import type { KeyPlacement } from "../topology/key-placement.ts";
 import { contextDominates } from "../version/causal-context.ts";
 import { canForget, withoutClaims } from "../version/forgetting.ts";
@@ -24,7 +26,7 @@ import { HLC_TICKS, type HybridClock } from "../version/hlc.ts";
 import { contextOf, hasLive, isHeadOnly } from "../version/record.ts";
 import { versionCount } from "../version/record-layout.ts";
 import { ForgetClocks } from "./forget-clocks.ts";
-import { isAskedIn } from "./forget-scope.ts";
+import { askedAbout, isAskedIn } from "./forget-scope.ts";
 
 /** A record's key, and the claims (entries of its causal context) to drop because they cover no live value. */
 export interface Forgettable {
@@ -48,20 +50,31 @@ export interface ForgetServerParts {
   };
   readonly storable: () => OutcomeCode;
   readonly isRecovering: () => boolean;
-  /** Whether everything that this member held `ms` milliseconds ago has since reached all replicas. */
-  readonly isRepairedWithin: (ms: number) => boolean;
+  /** Whether everything that this member held of `partitions`, `ms` milliseconds ago, has since reached all their replicas. */
+  readonly isRepairedWithin: (
+    ms: number,
+    partitions: readonly number[],
+    asked: readonly MemberId[],
+  ) => boolean;
   /** True if the data directory was empty when this member started. */
   readonly isNewDirectory: boolean;
 }
 
-/** An order to forget, given by `asker`. `clock` is the clock of the round's first question. */
-export interface Order {
-  readonly asker: MemberId;
+/** The asker's view of the topology. */
+export interface Scope {
+  readonly epoch: Epoch;
+  /** The number of partitions. */
+  readonly count: number;
+  /** All members that the round asks. */
+  readonly members: readonly MemberId[];
+}
+
+/** An order to forget. `clock` is the clock of the round's first question. */
+export interface Order extends Scope {
   readonly clock: number;
 }
 
-export interface Question {
-  readonly asker: MemberId;
+export interface Question extends Scope {
   readonly clock: number;
   /** The clock of the round's first question, or 0 if this is the first question. */
   readonly since: number;
@@ -80,15 +93,16 @@ type Step = "ask" | "ask again" | "forget";
 
 const HEADS_SUFFICE = 0;
 const WHOLE = 1;
-/** Storage key of the encoded `ForgetClocks`. */
-const FORGOTTEN_KEY = metadataKey("forgotten");
+/** The rows of `ForgetClocks` have names that begin with this, followed by nothing or by a space. */
+const FORGOTTEN = "forgotten";
 
 export class ForgetServer {
   readonly #parts: ForgetServerParts;
-  /** The directory's record of forgetting, valid once `isLoaded` is true. Call `save` after changing it. */
-  clocks = new ForgetClocks();
+  #clocks = new ForgetClocks();
   /** Snapshot of `clocks` as loaded at startup, to recognise questions that were answered before the restart. */
   #before = new ForgetClocks();
+  /** The clock at which a restored member was last released. It may have sent records after an earlier first question. */
+  #releasedClock = 0;
   /** The clock of the latest known order to forget for this region, or 0 if there is none. */
   forgotten = 0;
   isLoaded = false;
@@ -97,36 +111,49 @@ export class ForgetServer {
     this.#parts = parts;
   }
 
-  start(): void {
-    const { self, topology, storage, clock, isNewDirectory } = this.#parts;
-    const region = topology.region ?? 0;
-    const onRows = (_: number, error: unknown, __: unknown, [row]: readonly (Bytes | null)[]): void => {
-      const stored = row ? decode(ForgetClocks.codec, row) : null;
-      this.clocks = stored ?? this.clocks;
-      this.#before = (row ? decode(ForgetClocks.codec, row) : null) ?? this.#before;
-      const isUnreadable = error !== null || (Boolean(row) && stored === null);
-      // An unreadable row may have held an order as late as now, so assume one: restored members then count as
-      // outdated. The assumed order proves no repair, so also record a loss. That makes those members ask the operator
-      // instead of removing their data.
-      if (isUnreadable) {
-        this.clocks.lastLoss = clock.reading();
-        this.clocks.noteOrder(region, self, clock.reading());
-        // The row may also have said that stray records wait for their handover. `Moves` finds out whether there are any.
-        this.clocks.hasStrays = true;
-      }
-      this.isLoaded = true;
-      this.forgotten = this.clocks.latestOrder(region);
-      if (isUnreadable || row || !isNewDirectory) return;
-      this.clocks.noteCurrent(clock.reading());
-      this.save(() => undefined);
-    };
-    storage.get(FORGOTTEN_KEY, { onStored: () => undefined, onRows }, 0);
+  /** The directory's record of forgetting, valid once `isLoaded` is true. Call `save` after changing it. */
+  get clocks(): ForgetClocks {
+    return this.#clocks.splitInto(this.#parts.topology.preferenceLists.length);
   }
 
-  /** Returns the clock for this member's next question, later than that of any earlier question. */
+  start(): void {
+    const rows: (ForgetClocks | null)[] = [];
+    const onRow = (_: Bytes, row: Bytes): void => void rows.push(decode(ForgetClocks.codec, row));
+    const space = { from: metadataKey(FORGOTTEN), to: metadataKey(`${FORGOTTEN}!`) };
+    new RowScan(this.#parts.storage, [space], {
+      onRow,
+      onRowsRead: (isWhole) => this.#load(rows, isWhole),
+    }).start();
+  }
+
+  #load(rows: readonly (ForgetClocks | null)[], isWhole: boolean): void {
+    const { topology, clock, isNewDirectory } = this.#parts;
+    const region = topology.region ?? 0;
+    const readable = rows.filter((row) => row !== null);
+    [this.#clocks, this.#before] = [ForgetClocks.fromRows(readable), ForgetClocks.fromRows(readable)];
+    const { clocks } = this;
+    const isUnreadable = !isWhole || readable.length < rows.length;
+    // An unreadable row may have held an order as late as now, so assume one: restored members then count as
+    // outdated. The assumed order proves no repair, so also record a loss. That makes those members ask the operator
+    // instead of removing their data.
+    if (isUnreadable) {
+      clocks.lastLoss = clock.reading();
+      for (let partition = 0; partition < clocks.count; partition++)
+        clocks.noteOrder(partition, region, clocks.lastLoss);
+      // The row may also have said that stray records wait for their handover. `Moves` finds out whether there are any.
+      clocks.hasStrays = true;
+    }
+    this.isLoaded = true;
+    this.forgotten = clocks.latestOrder(region);
+    if (isUnreadable || rows.length > 0 || !isNewDirectory) return;
+    clocks.noteCurrent(clock.reading());
+    this.save(() => undefined);
+  }
+
+  /** Returns the clock for this member's next question, later than that of any question that it has asked or answered. */
   nextQuestion(): number {
-    const { self, clock } = this.#parts;
-    const next = Math.max(clock.reading(), this.clocks.answeredTo(self) + 1);
+    const { clock } = this.#parts;
+    const next = Math.max(clock.reading(), this.clocks.lastUse) + 1;
     // Advance the hybrid clock, so that no later local event appears to precede the question.
     clock.observe(next);
     return next;
@@ -142,14 +169,32 @@ export class ForgetServer {
     const { regions = [], region = 0, epoch } = topology;
     if (isIntact && regions.find(({ id }) => id === region)?.change?.kind !== "fills")
       this.clocks.intactEpoch = epoch;
-    this.forgotten = this.clocks.latestOrder(region);
-    storage.append(
-      FORGOTTEN_KEY,
-      encode(ForgetClocks.codec, this.clocks),
-      "fsync",
-      { onStored: ended, onRows: () => undefined },
-      0,
-    );
+    for (const [name, row] of this.clocks.takeChanges()) {
+      const handler = { onStored: name === "" ? ended : () => undefined, onRows: () => undefined };
+      storage.append(metadataKey(FORGOTTEN + name), encode(ForgetClocks.codec, row), "fsync", handler, 0);
+    }
+  }
+
+  /** Saves `clocks` if a partition's entry has changed. */
+  saveChanges(): void {
+    if (this.clocks.hasChanges) this.save(() => undefined, false);
+  }
+
+  /** Adopts a peer's history of the partitions whose lists name this member. Call `save` afterwards. */
+  learn(other: ForgetClocks): void {
+    const { self, topology } = this.#parts;
+    this.clocks.learn(other, (partition) => {
+      const list = topology.preferenceLists[partition];
+      return list !== undefined && isHolder(list, self);
+    });
+    this.forgotten = this.clocks.latestOrder(topology.region ?? 0);
+  }
+
+  /** Lets rounds go on that a restored member has held up. */
+  release(member: MemberId): void {
+    this.#releasedClock = this.#parts.clock.reading();
+    this.clocks.release(member);
+    this.saveChanges();
   }
 
   /**
@@ -157,37 +202,74 @@ export class ForgetServer {
    * cover no live value, and this member keeps no copy of the key as a fallback. For the second question it must also have kept no
    * such copy since the first. The reply is sent after an fsync, so a crash cannot invalidate it.
    */
-  ask(items: readonly Forgettable[], { asker, clock, since, waitedMs }: Question, ended: ForgetAnswer): void {
-    const code = this.#parts.hints.isKnown ? this.#able(items) : "LOADING";
-    // Refuse the second question if this member has restarted since the first: it no longer knows which fallback copies
-    // it kept in between.
-    if (code !== "OK" || (since > 0 && this.#before.answeredTo(asker) >= since)) {
-      ended(code === "OK" ? "CONFLICT" : code, []);
-      return;
-    }
-    if (since > 0 && !this.#parts.isRepairedWithin(waitedMs)) {
+  ask(items: readonly Forgettable[], question: Question, ended: ForgetAnswer): void {
+    const { clock, since, waitedMs, members } = question;
+    const partitions = this.#partitionsOf(items);
+    const code = this.#parts.hints.isKnown ? this.#admit(items, question, since || clock) : "LOADING";
+    if (code !== "OK") ended(code, []);
+    else if (since > 0 && !this.#parts.isRepairedWithin(waitedMs, partitions, members))
       ended(NOT_REPAIRED, []);
-      return;
-    }
-    this.#each(items, since > 0 ? "ask again" : "ask", since, (answers) => {
-      this.clocks.noteAnswered(asker, clock);
-      this.save(() => ended("OK", answers));
-    });
+    else
+      this.#each(items, since > 0 ? "ask again" : "ask", since, (answers) => {
+        const { clocks } = this;
+        const stamped = since > 0 ? [] : partitions;
+        // One clock stands for all questions up to it, so a question that a later one has overtaken cannot be answered.
+        if (clocks.count !== question.count || stamped.some((each) => clocks.answeredAbout(each) >= clock))
+          return ended("CONFLICT", []);
+        for (const partition of stamped) clocks.noteAnswered(partition, clock);
+        clocks.lastUse = Math.max(clocks.lastUse, clock);
+        this.save(() => ended("OK", answers));
+      });
   }
 
   /**
    * Executes an order: drops the claims that all members agreed to, with the tombstones and expired values under them.
    * Each record is checked again, so versions written since the questions stay.
    */
-  forget(items: readonly Forgettable[], { asker, clock }: Order, ended: ForgetAnswer): void {
-    const code = this.#able(items);
+  forget(items: readonly Forgettable[], order: Order, ended: ForgetAnswer): void {
+    const code = this.#admit(items, order, order.clock);
     if (code !== "OK") {
       ended(code, []);
       return;
     }
-    for (const region of this.#regionsAsked(items)) this.clocks.noteOrder(region, asker, clock);
+    const regions = this.#regionsAsked(items);
+    for (const partition of this.#partitionsOf(items))
+      for (const region of regions) this.clocks.noteOrder(partition, region, order.clock);
+    this.forgotten = Math.max(this.forgotten, order.clock);
     this.save(() => undefined);
     this.#each(items, "forget", 0, (answers) => ended("OK", answers));
+  }
+
+  /** Returns `OK` if this member can take part in the round whose first question has the clock `first`. */
+  #admit(items: readonly Forgettable[], scope: Scope, first: number): OutcomeCode {
+    const code = this.#able(items);
+    if (code !== "OK") return code;
+    const { clocks } = this;
+    if (scope.count !== clocks.count || !this.#asksAll(items, scope)) return "EPOCH";
+    const partitions = this.#partitionsOf(items);
+    if (partitions.some((partition) => clocks.of(partition).restored.length > 0)) return "LOADING";
+    // After a restart this member no longer knows which fallback copies it kept since the first question.
+    const before = this.#before.splitInto(clocks.count);
+    const isVoid =
+      first <= this.#releasedClock || partitions.some((each) => before.of(each).answered >= first);
+    return isVoid ? "CONFLICT" : "OK";
+  }
+
+  /** Whether the round asks every member that may hold the keys by this member's topology, which may be newer than the asker's. */
+  #asksAll(items: readonly Forgettable[], { epoch, members }: Scope): boolean {
+    const { topology, placement } = this.#parts;
+    const ids = new Set(items.map(({ storageKey }) => namespaceOfRecordKey(storageKey)));
+    const namespaces = [...ids].flatMap((id) => placement.namespace(id) ?? []);
+    return this.#partitionsOf(items).every(
+      (partition) =>
+        (topology.preferenceLists[partition]?.since ?? 1) <= epoch &&
+        askedAbout(topology, namespaces, partition).every((member) => members.includes(member)),
+    );
+  }
+
+  #partitionsOf(items: readonly Forgettable[]): number[] {
+    const { length } = this.#parts.topology.preferenceLists;
+    return [...new Set(items.map(({ storageKey }) => partitionOfSlot(slotOfRecordKey(storageKey), length)))];
   }
 
   /** The regions whose members were asked about an order. The first item decides, as all items are in the same regions. */

@@ -6,7 +6,7 @@
  * A record's first replica queues it when it is committed. It finds expired and missed records by reading slots that
  * have dead records. Then it runs a round:
  *
- * 1. It asks every member whose region has the namespace: does your record have all these claims and no live value
+ * 1. It asks the members of the partition's lists (`holdings.ts`), in each region that has the namespace: does your record have all these claims and no live value
  *    under them, has your acceptor accepted nothing beyond the record, and do you keep no copy of the key as a
  *    fallback? If all say yes, no store has the deleted value.
  * 2. It waits for `recordAgeMsMax`. After that, replicas refuse any record that was read from a store before the
@@ -17,7 +17,7 @@
  *    directory from after the order exists (`last-copy.ts`).
  * 4. It orders the replicas to drop the claims, with the tombstones and expired values under them.
  *
- * No round proceeds while a member is unreachable. Rounds are idempotent: a replica that misses the order returns the
+ * No round proceeds while one of its members is unreachable. Rounds are idempotent: a replica that misses the order returns the
  * tombstone to the others, and a later round removes it. ADR 27 lists the failure that each of these rules prevents.
  */
 import type { Bytes } from "../base/bytes.ts";
@@ -28,7 +28,8 @@ import { lastExpiryMs } from "../version/record.ts";
 import { contextCount } from "../version/record-layout.ts";
 import type { ExpiredServer } from "./expired-server.ts";
 import { CLAIMS_ENOUGH, ForgetQueue, type ForgetQueueParts } from "./forget-queue.ts";
-import { isForgottenHere, othersAsked } from "./forget-scope.ts";
+import { isForgottenHere } from "./forget-scope.ts";
+import { HoldUps } from "./hold-ups.ts";
 import type { HashTrees } from "../hashtree/hash-trees.ts";
 import {
   SLOT_PAGE_ROWS,
@@ -65,8 +66,6 @@ export interface ForgettingStatus {
  */
 const ROWS_OF_DEAD = 32;
 const DAY_MS = 24 * 3600 * 1000;
-/** A round that is not held up finishes within this many times `recordAgeMsMax`. */
-const ROUND_AGES = 2;
 
 export class Forgetting extends Timer {
   readonly #parts: ForgettingParts;
@@ -76,11 +75,7 @@ export class Forgetting extends Timer {
   /** Dead records and their bytes: `#waiting` from the last complete pass over the slots, `#counted` from the current pass. */
   #waiting = { records: 0, bytes: 0 };
   #counted = { records: 0, bytes: 0 };
-  #isBlocked = false;
-  /** Since when (monotonic ms) members have been unreachable too often for a round to finish. 0 if rounds can finish. */
-  #heldUpSinceMs = 0;
-  /** When forgetting was last blocked, and the names of the members that were unreachable then. */
-  #missing: { atMs: number; names: readonly string[] } = { atMs: 0, names: [] };
+  readonly #holdUps: HoldUps;
 
   constructor(parts: ForgettingParts, trees: HashTrees) {
     super();
@@ -88,6 +83,7 @@ export class Forgetting extends Timer {
     this.#trees = trees;
     this.#sweep = new SlotSweep(parts);
     this.#queue = new ForgetQueue(parts);
+    this.#holdUps = new HoldUps(parts, (info) => isForgottenHere(parts.topology, info));
   }
 
   start(): void {
@@ -96,16 +92,10 @@ export class Forgetting extends Timer {
 
   override onTimer(nowMs: number): void {
     this.#parts.timers.after(this, SWEEP_EVERY_MS);
-    const names = this.#awaited();
-    const isBlocked = names.length > 0 || this.#parts.isRecovering();
-    this.#isBlocked = isBlocked;
-    if (isBlocked) this.#missing = { atMs: nowMs, names };
-    if (isBlocked && this.#heldUpSinceMs === 0) this.#heldUpSinceMs = nowMs;
-    else if (nowMs - this.#missing.atMs > ROUND_AGES * this.#parts.limits.recordAgeMsMax)
-      this.#heldUpSinceMs = 0;
+    this.#holdUps.onTick(nowMs);
     this.#queue.onTick(nowMs);
     const due = this.#findDueSlots(nowMs);
-    if (!isBlocked && !this.#sweep.isReading) this.#sweep.read(due, (slot) => this.#readerOf(slot));
+    if (!this.#sweep.isReading) this.#sweep.read(due, (slot) => this.#readerOf(slot));
   }
 
   /**
@@ -114,27 +104,25 @@ export class Forgetting extends Timer {
    */
   onCommitted(storageKey: Bytes, record: Bytes): void {
     if (lastExpiryMs(record) > 0 && contextCount(record) <= CLAIMS_ENOUGH) return;
-    if (!this.#isBlocked && this.#isOwn(slotOfRecordKey(storageKey))) this.#queue.add(storageKey, record);
+    const slot = slotOfRecordKey(storageKey);
+    if (!this.#isBlocked(slot) && this.#isOwn(slot)) this.#queue.add(storageKey, record);
   }
 
   status(): ForgettingStatus {
     const { records, bytes } = this.#waiting;
-    const isHeldUp = records > 0 && this.#heldUpSinceMs > 0;
+    const { sinceMs, names } = this.#holdUps.longest();
     return {
       waiting: records,
       waitingBytes: bytes,
-      blockedMs: isHeldUp ? this.#parts.timers.nowMs() - this.#heldUpSinceMs : 0,
-      awaited: this.#heldUpSinceMs > 0 ? this.#missing.names : [],
+      blockedMs: records > 0 && sinceMs > 0 ? this.#parts.timers.nowMs() - sinceMs : 0,
+      awaited: names,
       forgotten: this.#queue.forgotten,
       freedBytes: this.#parts.expiredServer.freedBytes,
     };
   }
 
-  #awaited(): readonly string[] {
-    const { self, topology, peers } = this.#parts;
-    return othersAsked(topology, self)
-      .filter(({ id }) => !peers.reachable(id))
-      .map(({ name }) => name);
+  #isBlocked(slot: number): boolean {
+    return this.#holdUps.of(slot)?.isBlocked === true;
   }
 
   /**
@@ -159,7 +147,12 @@ export class Forgetting extends Timer {
       this.#counted.records += dead;
       this.#counted.bytes += trees.deadBytes(slot, atMs);
       const missed = dead - this.#queue.countOf(slot);
-      return missed > 0 && trees.exact[slot] === 1 && this.#isWorthReading(slot, missed, nowMs);
+      return (
+        missed > 0 &&
+        !this.#isBlocked(slot) &&
+        trees.exact[slot] === 1 &&
+        this.#isWorthReading(slot, missed, nowMs)
+      );
     });
     if (this.#sweep.slot === 0) {
       this.#waiting = this.#counted;

@@ -40,6 +40,8 @@ export interface HintsParts extends Omit<BacklogParts, "sources" | "index">, Rea
    * members have forgotten.
    */
   readonly isRecovering: () => boolean;
+  /** See `Holdings.mayKeep`. */
+  readonly mayKeep: (storageKey: Bytes) => boolean;
 }
 
 const LOOK_EVERY_MS = 10_000;
@@ -177,7 +179,7 @@ export class Hints extends Timer implements HintKeeper, RecordWatcher, RowScanHa
   }
 
   admits(target: MemberId, storageKey: Bytes, bytes: number): OutcomeCode {
-    if (!this.#isRead) return "LOADING";
+    if (!this.#isRead || !this.#parts.mayKeep(storageKey)) return "LOADING";
     const key = hintKey("record", target, storageKey);
     const count = this.#index.get(key) === null ? 1 : 0;
     if (this.#hasRoom(target, count, key.length + bytes)) return "OK";

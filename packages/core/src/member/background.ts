@@ -12,6 +12,7 @@ import { ExpiredValues } from "../forgetting/expired-values.ts";
 import { copyForgetHistory } from "../forgetting/forget-history.ts";
 import { ForgetServer } from "../forgetting/forget-server.ts";
 import { Forgetting } from "../forgetting/forgetting.ts";
+import { Holdings } from "../forgetting/holdings.ts";
 import { type RepairProofParts, isRepairedWithin } from "../forgetting/repair-proof.ts";
 import type { HashTrees } from "../hashtree/hash-trees.ts";
 import { Arrivals } from "../hints/hint-delivery.ts";
@@ -20,6 +21,7 @@ import type { MemberId } from "../model/member.ts";
 import { Clearing } from "../moves/clearing.ts";
 import { HandoverSync } from "../moves/handover-sync.ts";
 import { Moves } from "../moves/moves.ts";
+import { Planner } from "../moves/planner.ts";
 import type { TopologyChanges } from "../moves/topology-changes.ts";
 import type { PeerLinks } from "../peers/links.ts";
 import { Recovery } from "../recovery/recovery.ts";
@@ -53,23 +55,27 @@ export function backgroundOf(
   });
   const scrub = new Scrub({ ...common, ...stores, repairer, budget, builder: hashTrees.newBuilder() });
   const delivering = { arrivals, calls, peers, hints, isRecovering, operations: coordination.operations };
-  calls.serve(CALLS, { ...sharing, ...delivering, ledger, placement, forgetServer, expiredServer });
+  const holdings = new Holdings({ ...common, calls, links, hashTrees, hints, forgetServer, isRecovering });
+  const planner = new Planner({ ...common, topology: changes.parts.topology, links, changes, hashTrees });
+  const servers = { forgetServer, expiredServer, holdings, planner };
+  calls.serve(CALLS, { ...sharing, ...delivering, ledger, placement, ...servers });
 
-  const checked = { hashTrees, hints, log, forgetServer };
+  const checked = { hashTrees, hints, log, forgetServer, holdings };
   const restoreCheck = new RestoreCheck({ ...common, ...stores, ...checked, calls, peers });
   const recovering = { links, minter, acceptors, log, sync, restoreCheck, onRecovered };
   const recovery: Recovery = new Recovery({ ...common, ...recovering });
 
   const stepping = { ...common, links, changes, hints, log, sync, isRecovering };
-  const moves = new Moves({ ...stepping, ...stores, hashTrees, forgetServer, handedOver });
+  const moves = new Moves({ ...stepping, ...stores, ...servers, calls, hashTrees, handedOver });
   const clearing = new Clearing({ ...common, ...stores, changes, budget, ledger, hints, regions });
-  const steppers = [moves, new HandoverSync(stepping), clearing];
+  const steppers = [holdings, planner, moves, new HandoverSync(stepping), clearing];
 
   const exposed = { log, sync, hashTrees, hints, regions, scrub, forgetServer, forgetting };
   return {
     ...exposed,
     recovery,
-    moves,
+    planner,
+    holdings,
     start(): void {
       for (const part of steppers) part.onTopology();
       for (const part of [hashTrees, forgetServer, sync, hints, regions, scrub, forgetting, expiredValues])
@@ -132,11 +138,11 @@ function forgettingOf(
     coordination;
   const { storage, store, acceptors, storable, isRecovering, isNewDirectory } = coordination;
   const common = { self, topology, limits, timers, clock, placement, isRecovering };
-  const isRepaired = (ms: number): boolean => isRepairedWithin({ timers, log, sync, hints, regions }, ms);
+  const isRepaired = isRepairedWithin.bind(null, { timers, peers, log, sync, hints, regions });
   const stores = { storage, store, acceptors, hints, storable, isNewDirectory };
   const forgetServer = new ForgetServer({ ...common, ...stores, isRepairedWithin: isRepaired });
   const expiredServer = new ExpiredServer({ ...common, store, acceptors });
-  const sweeping = { ...common, calls, peers, budget, scans };
-  const forgetting = new Forgetting({ ...sweeping, forgetServer, expiredServer }, hashTrees);
+  const sweeping = { ...common, calls, peers, budget, scans, forgetServer };
+  const forgetting = new Forgetting({ ...sweeping, expiredServer }, hashTrees);
   return { forgetServer, expiredServer, forgetting, expiredValues: new ExpiredValues(sweeping, hashTrees) };
 }

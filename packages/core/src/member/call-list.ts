@@ -6,8 +6,10 @@ import { listConflicts } from "../coordinator/inspect/conflicts-call.ts";
 import { freeExpired } from "../forgetting/expired-server.ts";
 import { canForget, forget } from "../forgetting/forget-calls.ts";
 import { forgetHistory } from "../forgetting/forget-history.ts";
+import { hasNoStrays } from "../forgetting/holdings.ts";
 import { deliverHints } from "../hints/hint-delivery.ts";
 import { deliverToRegion } from "../hints/region-delivery.ts";
+import { reportReady } from "../moves/planner.ts";
 import { storeRecords } from "../pages/merge-page.ts";
 
 export const CALLS = [
@@ -24,4 +26,6 @@ export const CALLS = [
   storeRecords,
   deliverHints,
   deliverToRegion,
+  reportReady,
+  hasNoStrays,
 ] as const;

@@ -51,6 +51,8 @@ export interface SharedParts {
   readonly isRecovering: () => boolean;
   /** See `Recovery.mayStore`. */
   readonly mayStore: () => boolean;
+  /** See `Holdings.mayKeep`. */
+  readonly mayKeep: (storageKey: Bytes) => boolean;
   readonly forgotten: CoordinatorParts["forgotten"];
 }
 
@@ -88,14 +90,14 @@ export function hashTreesOf(
 export function coordinationOf(shared: SharedParts): Coordination {
   const { self, topology, limits, storage, random, events, memory } = shared.parts;
   const { timers, clock, links, operations, placement, budget, store, minter, ledger, counters } = shared;
-  const { admission, disk, keyCounts, lateMs, isRecovering, mayStore, forgotten } = shared;
+  const { admission, disk, keyCounts, lateMs, isRecovering, mayStore, mayKeep, forgotten } = shared;
   const repairer = new CorruptRecordRepair(() => parts);
   const storable: Storable = (key, record, sender) =>
     disk.isStalled || !mayStore() ? "LOADING" : admission.storable(key, record, sender);
   const calls = new Calls({ self, topology, limits, timers, clock, operations, peers: links });
   const shipping = { limits, random, timers, clock, storage, peers: links, calls, placement, budget };
   const records = { store, repairer };
-  const hints = new Hints({ ...shipping, self, events, storable, records, isRecovering });
+  const hints = new Hints({ ...shipping, self, events, storable, records, isRecovering, mayKeep });
   const regions = new RegionBacklog({ ...shipping, events, topology, records, isRecovering });
   const { acceptorCacheBytesMax } = limits;
   const epochs = {

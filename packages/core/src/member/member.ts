@@ -141,6 +141,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       lateMs: () => this.#lateMs(),
       isRecovering: () => this.#recovery.isActive,
       mayStore: () => this.#recovery.mayStore,
+      mayKeep: (storageKey) => this.#background.holdings.mayKeep(storageKey),
       forgotten: () => this.#background.forgetServer.forgotten,
     });
     this.hotRequests = coordination.hotRequests;
@@ -291,7 +292,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   }
 
   planMoves(change: TopologyRequest | null): MovePlan | string {
-    return this.#background.moves.planned(change);
+    return this.#background.planner.planned(change);
   }
 
   advice(): Advice[] {

@@ -15,7 +15,7 @@ export interface Testimony {
 /**
  * Whether other members have all the data that the outdated directory (`own`) holds of `partition`.
  *
- * An order to forget proves that everything stored anywhere before its first question had reached all replicas (see
+ * An order to forget proves that everything stored of its partition before its first question had reached all replicas (see
  * `forgetting.ts`). So a replica whose directory is from after an order that `own` missed has each key of `own`, or a
  * newer version, or has rightly forgotten it. Every namespace needs one such replica (or an intact one) in this region,
  * or a majority of them in another region.
@@ -33,7 +33,8 @@ export function isKeptElsewhere(
       const { clocks, isIntact } = testimonyOf(member) ?? {};
       if (clocks === undefined) return false;
       if (isIntact === true) return true;
-      const isNewer = own.isOutdatedBy(clocks, here) && !clocks.isOutdatedBy(own, region);
+      const isNewer =
+        own.isOutdatedBy(clocks, here, partition) && !clocks.isOutdatedBy(own, region, partition);
       // A copy from before the partition's last move may not contain the partition.
       return isNewer && since <= clocks.intactEpoch;
     }).length;

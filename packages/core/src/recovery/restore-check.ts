@@ -3,8 +3,8 @@
  * anything.
  *
  * 1. The member asks the others which orders to forget they know. If its directory missed none, it keeps everything.
- * 2. Otherwise the directory is outdated: it may hold keys that were deleted and whose tombstones are gone. The member
- *    removes each partition that a newer replica has (`last-copy.ts`), and copies it back as after a lost disk.
+ * 2. Otherwise the directory is outdated in the partitions of those orders: it may hold keys that were deleted and whose tombstones
+ *    are gone. The member removes each such partition that a newer replica has (`last-copy.ts`), and copies it back as after a lost disk.
  * 3. A partition that no newer replica has may be the last copy of its keys. Then the member *holds*: it removes
  *    nothing, serves nothing, and waits until such a replica appears or the operator says to keep the data, at the risk
  *    that deleted keys return.
@@ -18,7 +18,7 @@ import { Timer } from "../base/timer-wheel.ts";
 import type { Calls } from "../calls/calls.ts";
 import type { Timers } from "../control/timers.ts";
 import type { MemberId } from "../model/member.ts";
-import type { Topology } from "../model/topology.ts";
+import type { Epoch, Topology } from "../model/topology.ts";
 import type { Events } from "../ports/events.ts";
 import type { Peers } from "../replica/peers.ts";
 import { RangeRemoval, type RangeRemovalParts } from "../replica/range-removal.ts";
@@ -28,7 +28,9 @@ import type { HybridClock } from "../version/hlc.ts";
 import type { ForgetServer } from "../forgetting/forget-server.ts";
 import type { HashTrees } from "../hashtree/hash-trees.ts";
 import { type Testimony, isKeptElsewhere } from "./last-copy.ts";
-import { forgetHistory } from "../forgetting/forget-history.ts";
+import { fetchForgetHistory } from "../forgetting/forget-history.ts";
+import type { Holdings } from "../forgetting/holdings.ts";
+import { isGone } from "../topology/succession.ts";
 
 export interface RestoreCheckParts extends RangeRemovalParts {
   readonly self: MemberId;
@@ -41,9 +43,9 @@ export interface RestoreCheckParts extends RangeRemovalParts {
   readonly log: Pick<SyncLog, "partners">;
   readonly hashTrees: HashTrees;
   readonly forgetServer: ForgetServer;
+  readonly holdings: Pick<Holdings, "holds">;
   readonly hints: {
     readonly isKnown: boolean;
-    copiedKeys(): readonly Bytes[];
     removeCopies(isKept: (storageKey: Bytes) => boolean, ended: () => void): void;
   };
 }
@@ -58,11 +60,21 @@ const POLL_MS = 50;
 /** Interval at which peers are asked again while partitions are held. A peer may have restarted with a newer directory. */
 const ASK_AGAIN_MS = 1_000;
 
+/** A peer's answer, with the `session` of the process that gave it: after a restart the peer may have another directory. */
+interface Heard extends Testimony {
+  readonly session: number;
+  readonly atMs: number;
+  /** The partitions of which the peer forgets nothing until this member releases them. */
+  readonly kept: ReadonlySet<number>;
+}
+
 export class RestoreCheck extends Timer {
   readonly #parts: RestoreCheckParts;
   #phase: Phase = "idle";
-  /** Each peer's answer, with the `session` of the process that gave it: after a restart the peer may have another directory. */
-  readonly #heard = new Map<MemberId, Testimony & { readonly session: number; readonly atMs: number }>();
+  readonly #heard = new Map<MemberId, Heard>();
+  /** The other replicas of the partitions that this directory has data of, with those partitions. They know the orders that count. */
+  #witnesses: { readonly epoch: Epoch; readonly kept: ReadonlyMap<MemberId, readonly number[]> } | null =
+    null;
   readonly #asking = new Set<MemberId>();
   /** True if the directory was empty when the recovery began. Data that is copied from peers since cannot be outdated. */
   #isFresh = false;
@@ -100,6 +112,7 @@ export class RestoreCheck extends Timer {
     this.#awaitsAll = true;
     this.#phase = "checking";
     this.#heard.clear();
+    this.#witnesses = null;
     this.#beganClock = this.#parts.clock.reading();
     this.#parts.timers.after(this, POLL_MS);
   }
@@ -114,7 +127,34 @@ export class RestoreCheck extends Timer {
     const { peers, log } = this.#parts;
     const isAwaited = (id: MemberId): boolean =>
       log.partners.has(id) || (!this.#isFresh && (this.#awaitsAll || peers.linked(id)));
-    return this.#others().filter((id) => !this.#heard.has(id) && isAwaited(id));
+    return this.#others()
+      .filter((id) => this.#witnesses?.kept.has(id) === true || (!this.#heard.has(id) && isAwaited(id)))
+      .filter((id) => !this.#hasAnswered(id));
+  }
+
+  /** Whether the peer has answered, and holds up forgetting in all partitions of which it is a witness. */
+  #hasAnswered(peer: MemberId): boolean {
+    const heard = this.#heard.get(peer);
+    return (
+      heard !== undefined &&
+      (this.#witnesses?.kept.get(peer) ?? []).every((partition) => heard.kept.has(partition))
+    );
+  }
+
+  /** Finds the witnesses for the current topology. Returns false while it is not known yet what the directory holds. */
+  #findWitnesses(): boolean {
+    const { self, topology, forgetServer, hints, hashTrees, holdings } = this.#parts;
+    if (!forgetServer.isLoaded || !hints.isKnown || hashTrees.unknown > 0) return false;
+    if (this.#witnesses?.epoch === topology.epoch) return true;
+    const [holds, kept] = [holdings.holds(), new Map<MemberId, number[]>()];
+    for (const [partition, { replicas }] of topology.preferenceLists.entries())
+      for (const id of holds(partition) ? replicas : []) {
+        const partitions = kept.get(id) ?? [];
+        if (partitions.push(partition) === 1 && id !== self && !isGone(topology, id))
+          kept.set(id, partitions);
+      }
+    this.#witnesses = { epoch: topology.epoch, kept };
+    return true;
   }
 
   /** Keeps the held partitions on the operator's command, and removes the others. Returns how many were held. */
@@ -124,7 +164,11 @@ export class RestoreCheck extends Timer {
     if (length === 0) return 0;
     const text = `${length} partitions of an outdated copy are kept as the operator asked; keys that were deleted since the copy was made may return`;
     this.#parts.events.event("warn", "copy-kept", text, { partitions: length });
-    this.#removeAllBut(this.#held);
+    const [outdated, held] = [this.#outdated(), new Set(this.#held)];
+    this.#remove(
+      outdated.filter((partition) => !held.has(partition)),
+      outdated,
+    );
     return length;
   }
 
@@ -136,7 +180,7 @@ export class RestoreCheck extends Timer {
     const { self, topology, forgetServer, clock, timers, hashTrees } = this.#parts;
     assert(!this.isPending, "a recovery ends only when it is known that nothing forgotten returns");
     const { clocks } = forgetServer;
-    for (const heard of this.#heard.values()) clocks.learn(heard.clocks);
+    for (const heard of this.#heard.values()) forgetServer.learn(heard.clocks);
     if (isLossy) clocks.lastLoss = Math.max(clocks.lastLoss, this.#beganClock);
     clocks.noteCurrent(clock.reading());
     clocks.hasStrays = topology.preferenceLists.some(
@@ -151,9 +195,10 @@ export class RestoreCheck extends Timer {
   override onTimer(nowMs: number): void {
     const { timers, peers } = this.#parts;
     timers.after(this, POLL_MS);
+    if (this.#phase === "checking" && !this.#isFresh) this.#findWitnesses();
     for (const id of this.#others()) {
-      const heardMs = this.#heard.get(id)?.atMs;
-      const isDue = heardMs === undefined || (this.held > 0 && nowMs - heardMs >= ASK_AGAIN_MS);
+      const heardMs = this.#heard.get(id)?.atMs ?? 0;
+      const isDue = !this.#hasAnswered(id) || (this.held > 0 && nowMs - heardMs >= ASK_AGAIN_MS);
       if (isDue && peers.linked(id) && !this.#asking.has(id)) this.#ask(id);
     }
     if (this.held === 0) this.#decide();
@@ -167,10 +212,11 @@ export class RestoreCheck extends Timer {
   }
 
   #ask(peer: MemberId): void {
-    const { peers, timers, calls } = this.#parts;
-    const asked = { isIntact: peers.reachable(peer), session: peers.session(peer) };
+    const { peers, timers, topology } = this.#parts;
+    const kept = this.#witnesses?.epoch === topology.epoch ? (this.#witnesses.kept.get(peer) ?? []) : [];
+    const asked = { isIntact: peers.reachable(peer), session: peers.session(peer), kept: new Set(kept) };
     this.#asking.add(peer);
-    calls.call(peer, forgetHistory, {}, ({ reply: clocks }) => {
+    fetchForgetHistory(this.#parts, peer, kept, (_code, clocks) => {
       this.#asking.delete(peer);
       if (clocks === null || this.#phase === "idle") return;
       this.#heard.set(peer, { ...asked, clocks, atMs: timers.nowMs() });
@@ -180,29 +226,55 @@ export class RestoreCheck extends Timer {
   }
 
   #decide(): void {
-    const { topology, forgetServer, hints, hashTrees, events } = this.#parts;
     const wasHeld = this.held > 0;
     this.#held = [];
-    if (this.#phase !== "checking" || this.#isFresh) return;
-    if (!forgetServer.isLoaded || !hints.isKnown || hashTrees.unknown > 0) return;
+    if (this.#phase !== "checking" || this.#isFresh || !this.#findWitnesses()) return;
     if (this.unasked().length > 0) return;
-    const isOutdated = [...this.#heard.values()].some(({ clocks }) =>
-      forgetServer.clocks.isOutdatedBy(clocks, topology.region ?? 0),
-    );
-    if (!isOutdated) {
+    const outdated = this.#outdated();
+    if (outdated.length === 0) {
       this.#phase = "current";
       return;
     }
-    this.#held = this.#lastCopies();
-    if (this.held === 0) this.#removeAllBut([]);
-    else if (!wasHeld) events.event("error", "copy-held", heldText(this.held), { partitions: this.held });
+    this.#held = this.#lastCopies(outdated);
+    if (this.held === 0) this.#remove(outdated);
+    else if (!wasHeld)
+      this.#parts.events.event("error", "copy-held", heldText(this.held), { partitions: this.held });
   }
 
-  /** The partitions in which this directory has data (or fallback copies) that no newer replica is known to have. */
-  #lastCopies(): number[] {
-    const { topology, peers, hints, hashTrees, forgetServer } = this.#parts;
-    const { length } = topology.preferenceLists;
-    const copied = new Set(hints.copiedKeys().map((key) => partitionOfSlot(slotOfRecordKey(key), length)));
+  /**
+   * The partitions in which this directory has data (or fallback copies), and has missed an order. An empty one is marked as
+   * current, or the data that the recovery is about to copy into it would count as outdated.
+   */
+  #outdated(): number[] {
+    const { topology, forgetServer, holdings } = this.#parts;
+    const { clocks: own } = forgetServer;
+    const missed = [...this.#heard.values()].flatMap(({ clocks }) =>
+      clocks
+        .splitInto(own.count)
+        .ordered()
+        .filter((each) => own.isOutdatedBy(clocks, topology.region ?? 0, each)),
+    );
+    const holds = holdings.holds();
+    this.#markCurrent(missed.filter((partition) => !holds(partition)));
+    forgetServer.saveChanges();
+    return [...new Set(missed)].filter(holds).toSorted((a, b) => a - b);
+  }
+
+  /**
+   * Marks partitions as current up to the orders heard so far, and no further. All peers met so far may be restored too, and what is
+   * copied from them is outdated by a later order that only another member knows.
+   */
+  #markCurrent(partitions: readonly number[]): void {
+    const { topology, forgetServer } = this.#parts;
+    const { clocks: own } = forgetServer;
+    for (const { clocks } of this.#heard.values())
+      for (const partition of partitions)
+        own.noteAnswered(partition, clocks.splitInto(own.count).orderOf(partition, topology.region ?? 0));
+  }
+
+  /** Those of the `outdated` partitions that no newer replica is known to have. */
+  #lastCopies(outdated: readonly number[]): number[] {
+    const { topology, peers, forgetServer } = this.#parts;
     const testimonyOf = (id: MemberId): Testimony | null => {
       const heard = this.#heard.get(id);
       return heard !== undefined && peers.linked(id) && heard.session === peers.session(id) ? heard : null;
@@ -213,34 +285,31 @@ export class RestoreCheck extends Timer {
     const isBeforeLoss = [own, ...[...this.#heard.values()].map(({ clocks }) => clocks)].some(
       ({ lastLoss }) => lastLoss > own.lastUse,
     );
-    return [...topology.preferenceLists.keys()].filter(
-      (partition) =>
-        (hashTrees.mayHold(partition) || copied.has(partition)) &&
-        (isBeforeLoss || !isKeptElsewhere(topology, partition, own, testimonyOf)),
+    return outdated.filter(
+      (partition) => isBeforeLoss || !isKeptElsewhere(topology, partition, own, testimonyOf),
     );
   }
 
-  #removeAllBut(kept: readonly number[]): void {
-    const { topology, forgetServer, hints, clock, events } = this.#parts;
+  /** Removes `partitions`. They are among the `settled` ones, of which the others are kept as they are. */
+  #remove(partitions: readonly number[], settled = partitions): void {
+    const { topology, forgetServer, hints, events } = this.#parts;
     const { length } = topology.preferenceLists;
-    const isKept = new Set(kept);
-    assert(
-      this.#lastCopies().every((each) => isKept.has(each)),
-      "what may be the last copy of a key is never removed",
-    );
-    const ranges = rangesWithout(isKept, length);
-    const text = `this member's data directory is older than deletions that the others have forgotten; it removes ${length - kept.length} of ${length} partitions, whose data newer replicas have, and copies its share back`;
-    if (ranges.length > 0) events.event("warn", "copy-outdated", text, { partitions: length - kept.length });
+    const isRemoved = new Set(partitions);
+    assert(this.#lastCopies(partitions).length === 0, "what may be the last copy of a key is never removed");
+    const ranges = rangesOf(partitions, length);
+    const text = `this member's data directory is older than deletions that the others have forgotten; it removes ${partitions.length} of ${length} partitions, whose data newer replicas have, and copies its share back`;
+    if (ranges.length > 0) events.event("warn", "copy-outdated", text, { partitions: partitions.length });
     this.#phase = "removing";
     this.#held = [];
     const removed = (): void => {
-      forgetServer.clocks.noteCurrent(clock.reading());
-      forgetServer.save(() => (this.#phase = "current"));
+      if (forgetServer.clocks.count === length) this.#markCurrent(settled);
+      forgetServer.save(() => (this.#phase = "checking"));
     };
     const next = (): void => {
       const slots = ranges.pop();
       if (slots !== undefined) new RangeRemoval(this.#parts, slots, () => false, next).start();
-      else hints.removeCopies((key) => isKept.has(partitionOfSlot(slotOfRecordKey(key), length)), removed);
+      else
+        hints.removeCopies((key) => !isRemoved.has(partitionOfSlot(slotOfRecordKey(key), length)), removed);
     };
     // Save `intactEpoch = 0` before removing anything. Otherwise another outdated member could remove its own data
     // because this directory still seems to have it.
@@ -254,12 +323,11 @@ export function heldText(partitions: number): string {
   return `its data directory is older than deletions that the cluster has forgotten, and no newer replica of ${partitions} of its partitions answers, so it may have the last copy of their keys and has removed nothing; start any member that has newer data, or see: kvorum recovery keep`;
 }
 
-/** The slots of all partitions that are not in `kept`, merged into as few ranges as possible. */
-function rangesWithout(kept: ReadonlySet<number>, partitions: number): SlotRange[] {
+/** The slots of `partitions`, which ascend, merged into as few ranges as possible. */
+function rangesOf(partitions: readonly number[], count: number): SlotRange[] {
   const ranges: SlotRange[] = [];
-  for (let partition = 0; partition < partitions; partition++) {
-    if (kept.has(partition)) continue;
-    const { first, last } = slotsOfPartition(partition, partitions);
+  for (const partition of partitions) {
+    const { first, last } = slotsOfPartition(partition, count);
     const before = ranges.at(-1)?.last === first - 1 ? ranges.pop() : undefined;
     ranges.push({ first: before?.first ?? first, last });
   }

@@ -5,7 +5,7 @@
 import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import { Prng } from "../base/prng.ts";
-import { latin1Decode, latin1Encode } from "../base/utf8.ts";
+import { latin1Decode, latin1Encode, utf8Encode } from "../base/utf8.ts";
 import { DEFAULT_LIMITS, type Limits } from "../config/limits.ts";
 import type { ConflictsPage, ConflictsRequest } from "../coordinator/request/conflicts.ts";
 import type {
@@ -178,7 +178,10 @@ export class TestCluster {
     this.members.push(member);
     const answer = this.change(1, { kind: "add", wish, replaces: null });
     const text = topologyText(this.at(1).member?.topology.current ?? this.topology);
-    saveLatestTopologyText(member.storage, text, { onStored: () => member.boot(), onRows: () => undefined });
+    saveLatestTopologyText(member.storage, utf8Encode(text), {
+      onStored: () => member.boot(),
+      onRows: () => undefined,
+    });
     this.pump();
     return answer;
   }

@@ -4,17 +4,23 @@ import { encode } from "../calls/codec.ts";
 import { ForgetClocks } from "../forgetting/forget-clocks.ts";
 import { latin1Decode } from "../base/utf8.ts";
 import { metadataKey } from "../storage/keyspace.ts";
-import { TestCluster, keyAt } from "./cluster.fixture.ts";
+import { TestCluster, type TestMember, keyAt } from "./cluster.fixture.ts";
 
 const FORGOTTEN = latin1Decode(metadataKey("forgotten"));
+
+/** Stores an old order about every partition in the member's directory, and with `isAnswered` the answer to its question. */
+function plantOrder({ storage }: TestMember, isAnswered: boolean): void {
+  const clocks = new ForgetClocks();
+  clocks.noteOrder(0, 0, 1_000_000);
+  if (isAnswered) clocks.noteAnswered(0, 1_000_000);
+  for (const [name, row] of clocks.takeChanges())
+    storage.rows.set(FORGOTTEN + name, encode(ForgetClocks.codec, row));
+}
 
 test("a member that recovers keeps what it has until it knows what it was told to forget last", () => {
   const cluster = new TestCluster(3);
   const key = keyAt(cluster, 3);
-  const clocks = new ForgetClocks();
-  clocks.noteAnswered(1, 1_000_000);
-  clocks.noteOrder(0, 1, 1_000_000);
-  for (const { storage } of cluster.members) storage.rows.set(FORGOTTEN, encode(ForgetClocks.codec, clocks));
+  for (const member of cluster.members) plantOrder(member, true);
   cluster.restart(1, 2);
   cluster.isolate(3);
   expect(cluster.set(3, key, "only here", { w: 1 }).code).toBe("OK");
@@ -23,9 +29,9 @@ test("a member that recovers keeps what it has until it knows what it was told t
   third.doubt = "it was copied";
   // Delay member 3's read of the row that records what it was told to forget.
   const { storage } = third;
-  const read = storage.get.bind(storage);
+  const read = storage.range.bind(storage);
   const late: (() => void)[] = [];
-  storage.get = (...asked) => {
+  storage.range = (...asked) => {
     if (latin1Decode(asked[0]) === FORGOTTEN) late.push(() => read(...asked));
     else read(...asked);
   };
@@ -43,9 +49,7 @@ test.each([1, 3])(
   (id) => {
     const cluster = new TestCluster(3);
     const key = keyAt(cluster, 3);
-    const order = new ForgetClocks();
-    order.noteOrder(0, 1, 1_000_000);
-    cluster.at(2).storage.rows.set(FORGOTTEN, encode(ForgetClocks.codec, order));
+    plantOrder(cluster.at(2), false);
     cluster.at(id).storage.rows.set(FORGOTTEN, new Uint8Array(3));
     cluster.restart(1, 2);
     cluster.isolate(3);

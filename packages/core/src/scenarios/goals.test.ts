@@ -27,9 +27,9 @@ test("a recovery names the replica that it waits for, and is gone when it has en
 
 test("a move that waits for an absent replica says so, and does not compare with the others over and over", () => {
   const cluster = new TestCluster(4);
-  cluster.at(3).kill();
-  cluster.run(1_000);
   expect(cluster.change(1, { kind: "remove", member: 4, state: "leaves" })).toBe("OK ");
+  while (maintenanceOf(cluster, 1)?.goals.length === 0) cluster.run(10);
+  cluster.at(3).kill();
   cluster.run(4_000);
   const waiting = maintenanceOf(cluster, 1);
   expect(waiting?.goals).toMatchObject([{ name: "move", awaited: ["member-3"], absent: ["member-3"] }]);

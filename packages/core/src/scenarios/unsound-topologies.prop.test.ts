@@ -1,6 +1,7 @@
 /** Tests invalid topologies that a buggy member or a damaged disk might present as the next one. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { utf8Encode } from "../base/utf8.ts";
 import { DEFAULT_LIMITS } from "../config/limits.ts";
 import type { Topology } from "../model/topology.ts";
 import { topologyText } from "../ring/topology-text.ts";
@@ -54,7 +55,10 @@ test.each(DAMAGES)("a topology from a peer is refused and harms nothing: %s", (f
 test("a member does not start with an unsound topology from its disk", () => {
   const cluster = new TestCluster(3);
   const text = firstList("list 1,1,1 -")(topologyText(followedBy(cluster.topology, {})));
-  saveLatestTopologyText(cluster.at(1).storage, text, { onStored: () => undefined, onRows: () => undefined });
+  saveLatestTopologyText(cluster.at(1).storage, utf8Encode(text), {
+    onStored: () => undefined,
+    onRows: () => undefined,
+  });
   cluster.run(100);
   cluster.restart(1);
   cluster.run(100);

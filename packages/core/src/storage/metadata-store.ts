@@ -157,8 +157,8 @@ export function loadLatestTopologyText(storage: Storage, handler: StorageHandler
   storage.get(LATEST_TOPOLOGY_KEY, handler, tag);
 }
 
-export function saveLatestTopologyText(storage: Storage, text: string, handler: StorageHandler): void {
-  storage.append(LATEST_TOPOLOGY_KEY, utf8Encode(text), "fsync", handler, 0);
+export function saveLatestTopologyText(storage: Storage, text: Bytes, handler: StorageHandler): void {
+  storage.append(LATEST_TOPOLOGY_KEY, text, "fsync", handler, 0);
 }
 
 /** Reads the members' addresses as last stored by `saveAddresses`. The row may be absent. */

@@ -110,6 +110,7 @@ function fullTopology(plain: Topology): Required<Topology> {
     replicas: [3, 1],
     fallbacks: [4, 5],
     since: 6,
+    formers: [7, 8],
     move: { member: 2, position: 1, stage: "joint" },
   };
   const region: Required<Region> = {

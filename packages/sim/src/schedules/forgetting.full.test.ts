@@ -51,15 +51,15 @@ test.each([
     shapes: [TWO_REGIONS],
     patches: [
       patch(
-        "forgetting/forget-round.js",
-        "othersWith(topology, self, this.#namespace)",
-        "othersWith(topology, self, this.#namespace).filter(({ region }) => region === topology.members.find(({ id }) => id === self).region)",
+        "forgetting/forget-scope.js",
+        "isAskedIn(info, id))",
+        "isAskedIn(info, id) && id === regions[0].id)",
       ),
     ],
   },
   {
     bug: "a restored member shares what others have forgotten",
-    patches: [patch("recovery/restore-check.js", "if (!isOutdated)", "if (true)")],
+    patches: [patch("recovery/restore-check.js", "if (outdated.length === 0)", "if (true)")],
   },
   {
     bug: "a restored member keeps partitions that others took over",
@@ -185,7 +185,11 @@ testPlanted([
       patch("forgetting/forget-server.js", "if (hints.keepsCopy(storageKey))", "if (false)"),
       // Also disable the check for recent repair: members 3 and 4 cannot repair each other, which blocks forgetting too
       // and would hide this bug.
-      patch("forgetting/forget-server.js", "!this.#parts.isRepairedWithin(waitedMs)", "false"),
+      patch(
+        "forgetting/forget-server.js",
+        "!this.#parts.isRepairedWithin(waitedMs, partitions, members)",
+        "false",
+      ),
     ],
     run: lateCopy,
   },

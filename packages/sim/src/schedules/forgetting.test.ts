@@ -176,9 +176,11 @@ test("a restored member acknowledges nothing that it removes with what others ha
  * machines. The write must survive.
  */
 function moveAll(code: CoreCode): readonly string[] {
-  const { script, world, key } = formed(code, { limits: FORGETS_SOON });
+  const { script, world } = formed(code, { limits: FORGETS_SOON });
   const third = world.member(3);
   const deleted = script.keyAt(3, 1, 2);
+  // An order outdates a directory only in its own partition, so the write must be in the same.
+  const key = `{${deleted}}-next`;
   script.ok(script.put(3, deleted, { replicas: 3 }));
   script.ok(script.remove(3, deleted, { replicas: 3 }));
   for (const other of [1, 2]) world.network.slow(3, other, 400);
@@ -202,7 +204,7 @@ function moveAll(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "members that an order to forget has not reached remove all that they have",
-    patches: [patch("forgetting/forget-server.js", "this.clocks.noteAnswered(asker, clock);", "")],
+    patches: [patch("forgetting/forget-server.js", "clocks.noteAnswered(partition, clock);", ";")],
     run: moveAll,
   },
 ]);

@@ -110,8 +110,9 @@ const schedules: readonly Schedule[] = [
     run: (code) => {
       const { script, world, key } = formed(code);
       const [first, third] = [world.member(1), world.member(3)];
-      script.ok(script.put(1, script.keyAt(1, 3, 2), { replicas: 3 }));
+      // The disk comes back without data: a copy with data would wait for member 1 to sync before it recovers.
       const loseLater = lossFromNow(third);
+      script.ok(script.put(1, script.keyAt(1, 3, 2), { replicas: 3 }));
       world.cut(1, 2);
       first.disk.holdSyncs(true);
       const write = script.put(1, key, { timeoutMs: 5_000 });

@@ -89,14 +89,16 @@ function replicaBehind(code: CoreCode): readonly string[] {
   const { script, world } = restores;
   restores.write();
   world.member(3).kill();
-  const { id } = script.ok(script.put(1, "missed"));
+  // An order concerns only its own partition, so the write is in that of a key that will be deleted.
+  const missed = "{deleted-0}-missed";
+  const { id } = script.ok(script.put(1, missed));
   world.member(3).boot();
   restores.settle();
   const copies = [1, 2].map((member) => restores.copy(member));
   restores.forget();
   restores.restore(copies);
   const problems = restores.judge();
-  return script.valuesAt(1, "missed").includes(id) ? problems : ["a write that two replicas had is lost"];
+  return script.valuesAt(1, missed).includes(id) ? problems : ["a write that two replicas had is lost"];
 }
 
 testPlanted([
@@ -107,7 +109,7 @@ testPlanted([
   },
   {
     bug: "members that join do not learn what was forgotten before",
-    patches: [patch("forgetting/forget-history.js", "server.clocks.learn(clocks);", "")],
+    patches: [patch("forgetting/forget-history.js", "server.learn(clocks);", "")],
     run: othersExchanged,
   },
   {
@@ -122,7 +124,13 @@ testPlanted([
   },
   {
     bug: "keys are forgotten while a replica is behind",
-    patches: [patch("forgetting/forget-server.js", "!this.#parts.isRepairedWithin(waitedMs)", "false")],
+    patches: [
+      patch(
+        "forgetting/forget-server.js",
+        "!this.#parts.isRepairedWithin(waitedMs, partitions, members)",
+        "false",
+      ),
+    ],
     run: replicaBehind,
   },
 ]);
@@ -158,6 +166,7 @@ test("the copy of a cluster's first member, from when it was alone, answers noth
   expect(script.valuesAt(1, "key")).toEqual([id]);
 });
 
-test.each([1, 2, 3, 4, 5, 6, 7, 8])("storm of restores, seed %i", (seed) => {
+// In the last seed, restored members copy from each other before they meet the only member that knows the last order.
+test.each([1, 2, 3, 4, 5, 6, 7, 8, 1_798_305_646_016])("storm of restores, seed %i", (seed) => {
   expect(restoreStorm(seed, core)).toEqual([]);
 });

@@ -102,7 +102,11 @@ testPlanted([
         "this.#lookedAt === 0 ||",
       ),
       // Forgetting repairs the old write first, which would hide this bug. Without the bug the write is safe either way.
-      patch("forgetting/forget-server.js", "!this.#parts.isRepairedWithin(waitedMs)", "false"),
+      patch(
+        "forgetting/forget-server.js",
+        "!this.#parts.isRepairedWithin(waitedMs, partitions, members)",
+        "false",
+      ),
     ],
     run: replaceUnknown,
   },

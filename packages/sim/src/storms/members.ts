@@ -29,8 +29,8 @@ const DEATHS = [0, 1, 1, 2, 3];
 /** Tombstones are forgotten after half a minute. */
 const FORGETS_SOON = { timeoutMsMax: 10_000, recordAgeMsMax: 30_000 };
 /**
- * The step at which faults pause so that tombstones are forgotten. Members are lost only later, because nothing is
- * forgotten while one is missing.
+ * The step at which faults pause so that tombstones are forgotten. Members are lost only later, because nothing of a
+ * partition is forgotten while one of its members is missing.
  */
 const LULL_STEP = 15;
 

@@ -2,6 +2,7 @@
 import {
   type ConditionalRequest,
   type ConditionalResult,
+  DEFAULT_LIMITS,
   type Durability,
   type FallbackUse,
   type Limits,
@@ -202,6 +203,7 @@ function calm(drawn: WorldOptions, members: number): WorldOptions {
       ...drawn.limits,
       exchangeEveryMs: 1e9,
       regionExchangeEveryMs: 1e9,
+      distantPingsMax: DEFAULT_LIMITS.distantPingsMax,
       hintsMax: 0,
       readRepairsMax: 0,
       scrubPassMs: 0,

@@ -64,6 +64,10 @@ export class Network implements Route {
   readonly #listeners: (Listener | null)[];
   readonly #holds = new Map<number, (chunk: Bytes) => boolean>();
   #pipes: Pipe[] = [];
+  /** The number of pipes at which the finished ones are next removed. */
+  #pipesMax = 256;
+  /** If set, sees every chunk that a member sends. */
+  onChunk: ((from: MemberId, to: MemberId, chunk: Bytes) => void) | null = null;
   /** For each pair, the outbound pipe of the latest connection that `from` dialled to `to`. `ghost` replays its handshake. */
   readonly #calls: (Pipe | null)[];
 
@@ -99,6 +103,7 @@ export class Network implements Route {
   }
 
   isHeld(from: LinkEnd, to: LinkEnd, chunk: Bytes): boolean {
+    this.onChunk?.(from.host.member, to.host.member, chunk);
     return this.#holds.get(this.#place(from.host.member, to.host.member))?.(chunk) ?? false;
   }
 
@@ -257,7 +262,10 @@ export class Network implements Route {
 
   #pipe(from: LinkEnd, to: LinkEnd, notBeforeUs: number): Pipe {
     const pipe = new Pipe(from, to, notBeforeUs, this.#scheduler, this.#random, this, this.#options);
-    if (this.#pipes.length > 256) this.#pipes = this.#pipes.filter((old) => !old.isFinished);
+    if (this.#pipes.length > this.#pipesMax) {
+      this.#pipes = this.#pipes.filter((old) => !old.isFinished);
+      this.#pipesMax = Math.max(256, 2 * this.#pipes.length);
+    }
     this.#pipes.push(pipe);
     return pipe;
   }

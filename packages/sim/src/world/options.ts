@@ -127,6 +127,8 @@ export interface WorldOptions {
   readonly machines: readonly MachineOptions[];
   /** Number of machines, at the end of `machines`, that start outside the cluster and can join later. */
   readonly spares?: number;
+  /** If set, each host runs this many members, and the hosts are dealt out to the regions and zones in turn, spares too. */
+  readonly processes?: number;
   /** Whether the last two members share a host. */
   readonly sharedHost: boolean;
   readonly network: NetworkOptions;
@@ -244,6 +246,8 @@ function drawRegionLimits(far: Prng): Partial<Limits> {
     regionExchangeEveryMs: pick(far, [300, 1_000]),
     regionWindowMax: pick(far, [2, regionWindowMax, regionWindowMax]),
     hintRetryMsMax: pick(far, [1_000, DEFAULT_LIMITS.hintRetryMsMax]),
+    // Most members that share no partition are in different regions.
+    distantPingsMax: pick(far.fork("pings"), [1, DEFAULT_LIMITS.distantPingsMax]),
   };
 }
 

@@ -27,26 +27,30 @@ export function topologyOf(code: Pick<CoreCode, "formTopology">, options: WorldO
 
 /** The configured name, location and addresses of member `id`. */
 export function infoOf(options: WorldOptions, id: MemberId): MemberInfo {
-  const { machines, sharedHost, regions = 1 } = options;
+  const { machines, sharedHost, processes, regions = 1 } = options;
   const index = id - 1;
   const last = machines.length - 1;
   return {
     id,
     name: `member-${id}`,
-    ...siteOf(sharedHost && index === last ? last - 1 : index),
+    ...(processes === undefined
+      ? siteOf(sharedHost && index === last ? last - 1 : index, 1)
+      : siteOf(Math.floor(index / processes), regions)),
     region: regions === 1 ? "local" : `region-${regionOf(options, id)}`,
     weight: 1,
     peer: peerAddress(id, 0),
     resp: { host: "127.0.0.1", port: 7401 + index },
-    http: { host: "127.0.0.1", port: 7501 + index },
+    http: { host: "127.0.0.1", port: 9501 + index },
   };
 }
 
 /** The number of the region of member `id`, counted from 1. */
-export function regionOf({ members, regions = 1 }: WorldOptions, id: MemberId): number {
+export function regionOf({ members, processes, regions = 1 }: WorldOptions, id: MemberId): number {
+  if (processes !== undefined) return 1 + (Math.floor((id - 1) / processes) % regions);
   return 1 + Math.floor(((id - 1) * regions) / members);
 }
 
-function siteOf(index: number): { readonly host: string; readonly zone: string } {
-  return { host: `host-${index + 1}`, zone: `zone-${(index % 3) + 1}` };
+/** The zone changes after every `hostsInRow` hosts. */
+function siteOf(index: number, hostsInRow: number): { readonly host: string; readonly zone: string } {
+  return { host: `host-${index + 1}`, zone: `zone-${(Math.floor(index / hostsInRow) % 3) + 1}` };
 }

@@ -1,0 +1,313 @@
+/** Tests that nothing waits for a member that has no part in it, and that what such a member may still hold does no harm. */
+import * as core from "@kvorum/core";
+import {
+  type MemberId,
+  type PreferenceList,
+  type TopologyRequest,
+  partitionOfSlot,
+  slotOf,
+} from "@kvorum/core";
+import { expect, test } from "vitest";
+import { patch } from "../mutants/mutant.ts";
+import { Fleet } from "../storms/fleet.ts";
+import { CATCHING_UP_MS, FORGETS_SOON } from "../storms/forgetting.ts";
+import { Restores, keysOnDisks } from "../storms/restores.ts";
+import { Script } from "../storms/script.ts";
+import { keyBytes } from "../workloads/key-bytes.ts";
+import type { CoreCode } from "../world/core-code.ts";
+import type { WorldOptions } from "../world/options.ts";
+import type { World } from "../world/world.ts";
+import { testPlanted } from "./planted.fixture.ts";
+
+const ROUND_MS = 3 * FORGETS_SOON.recordAgeMsMax;
+
+function clusterOf(
+  code: CoreCode,
+  members: number,
+  change: Partial<WorldOptions> = {},
+  limits: Partial<core.Limits> = {},
+): Script {
+  const script = new Script({
+    members,
+    code,
+    change: { regions: 1, replicas: 3, partitions: 16, limits: FORGETS_SOON, ...change },
+    limits,
+  });
+  script.form();
+  return script;
+}
+
+function command(world: World, change: TopologyRequest): void {
+  world.member(1).process?.api?.changeMembers(change, 3_000, () => undefined);
+  world.pass(1_000);
+}
+
+function listOf(world: World, key: string): PreferenceList {
+  const lists = world.latestTopology.preferenceLists;
+  return lists[partitionOfSlot(slotOf(keyBytes(key)), lists.length)] ?? { replicas: [], fallbacks: [] };
+}
+
+function membersOf({ replicas, fallbacks }: PreferenceList): MemberId[] {
+  return [...replicas, ...fallbacks];
+}
+
+/** A key whose list does not name any of `strangers`. */
+function keyWithout(world: World, ...strangers: readonly MemberId[]): string {
+  const keys = Array.from({ length: 200 }, (_, i) => `key-${i}`);
+  const found = keys.find((key) => !membersOf(listOf(world, key)).some((id) => strangers.includes(id)));
+  if (found === undefined) throw new Error(`every list names one of ${strangers.join()}`);
+  return found;
+}
+
+/** Member 8 goes down just as moves begin, and then member 7 is lost. Only what member 8 is a replica of may wait for it. */
+function repairBesideAbsence(code: CoreCode): readonly string[] {
+  const { world } = clusterOf(code, 8);
+  const lists = (): readonly PreferenceList[] => world.latestTopology.preferenceLists;
+  world
+    .member(1)
+    .process?.api?.changeMembers({ kind: "weigh", member: 2, weight: 4 }, 3_000, () => undefined);
+  world.passUntil(5_000, () => lists().some(({ move }) => move !== undefined));
+  world.member(8).kill();
+  world.member(7).loseDisk();
+  world.pass(2_000);
+  // A command fails while its epoch's key is in a partition that lacks both members.
+  for (let i = 0; i < 3; i++) command(world, { kind: "remove", member: 7, state: "lost" });
+  world.pass(40_000);
+  const goal = world.member(1).process?.api?.planMoves(null);
+  expect(lists().some(({ replicas, move }) => replicas.includes(8) && move !== undefined)).toBe(true);
+  expect(goal).toMatchObject({ awaited: [8] });
+  return lists().flatMap(({ replicas, move }, partition) => {
+    const isWaiting = move !== undefined && ![...replicas, move.member].includes(8);
+    // Partitions of member 7's zone may be meant for member 8, which is in another.
+    const isUnrepaired = replicas.includes(7) && !replicas.includes(8);
+    return isWaiting || isUnrepaired
+      ? [`partition ${partition} at ${replicas.join()} waits: ${JSON.stringify(move)}`]
+      : [];
+  });
+}
+
+/**
+ * The planner's disk is slow, so a newcomer repeats that it has copied while that step is being decided. Then it is cut off from the
+ * planner, which is a replica, and so cannot verify the next stage.
+ */
+function repeatedReport(code: CoreCode): readonly string[] {
+  const { world } = clusterOf(code, 5, { disk: { writeUs: 20, syncUs: 60_000, readUs: 20 } });
+  const joint = () =>
+    world.latestTopology.preferenceLists.findIndex(
+      ({ replicas, move }) => move?.stage === "joint" && replicas.includes(1),
+    );
+  command(world, { kind: "weigh", member: 5, weight: 4 });
+  expect(world.passUntil(20_000, () => joint() >= 0)).toBe(true);
+  const partition = joint();
+  world.cut(world.latestTopology.preferenceLists[partition]?.move?.member ?? 0, 1);
+  world.pass(10_000);
+  const stage = world.latestTopology.preferenceLists[partition]?.move?.stage;
+  return stage === "joint" ? [] : [`partition ${partition} has gone on without a comparison`];
+}
+
+/** Member 1 is cut off from the replicas of a key with which it shares nothing, and then writes that key. */
+function silentStrangers(code: CoreCode): readonly string[] {
+  const script = clusterOf(code, 24, {}, { distantPingsMax: 1 });
+  const { world } = script;
+  const lists = world.latestTopology.preferenceLists;
+  const key = keyWithout(world, ...lists.flatMap(({ replicas }) => (replicas.includes(1) ? replicas : [])));
+  const { replicas } = listOf(world, key);
+  for (const replica of replicas) world.cut(1, replica);
+  script.put(1, key);
+  world.pass(FORGETS_SOON.suspectAfterMs + 4 * FORGETS_SOON.pingEveryMs);
+  return replicas
+    .filter((id) => world.member(1).process?.api?.reachable(id))
+    .map((id) => `${id} is not suspected`);
+}
+
+/** A key is deleted while a member that is not in its list is down. */
+function forgetBesideAbsence(code: CoreCode): readonly string[] {
+  const script = clusterOf(code, 9);
+  const key = keyWithout(script.world, 9);
+  script.world.member(9).kill();
+  script.ok(script.put(1, key));
+  script.ok(script.remove(1, key));
+  script.world.pass(ROUND_MS);
+  return [...keysOnDisks(script.world)].filter((each) => each === key).map(() => "the tombstone stays");
+}
+
+/** A fallback keeps a copy that it cannot deliver, and then stops being a fallback. The key is deleted meanwhile. */
+function formerFallback(code: CoreCode): readonly string[] {
+  const script = clusterOf(code, 9);
+  const { world } = script;
+  const key = keyWithout(world, 1);
+  const {
+    replicas: [first = 0, , absent = 0],
+    fallbacks: [fallback = 0],
+  } = listOf(world, key);
+  world.member(absent).kill();
+  world.pass(1_000);
+  script.ok(script.put(first, key, { replicas: 3, fallbacks: "allow" }));
+  world.cut(absent, fallback);
+  world.member(absent).boot();
+  world.pass(3_000);
+  command(world, { kind: "remove", member: fallback, state: "leaves" });
+  world.pass(5_000);
+  expect(membersOf(listOf(world, key))).not.toContain(fallback);
+  script.ok(script.remove(first, key, { replicas: 3 }));
+  world.pass(2 * ROUND_MS);
+  world.healWays(world.ids);
+  world.pass(CATCHING_UP_MS);
+  return script.valuesAt(first, key).map((id) => `write ${id} is back`);
+}
+
+/**
+ * All members of a key's list are cut off from the rest, which gives the key another fallback and writes it there. Later, the members
+ * that were cut off write and delete the key. The last writer wins, so the earlier write must not appear.
+ */
+function unknownFallback(code: CoreCode): readonly string[] {
+  const script = clusterOf(code, 18, { policy: "lww" }, { fallbacksMax: 1 });
+  const { world } = script;
+  const key = keyWithout(world, 1);
+  const island = membersOf(listOf(world, key));
+  const [first = 0, , , fallback = 0] = island;
+  for (const a of island) for (const b of world.ids) if (!island.includes(b)) world.cut(a, b);
+  world.pass(3_000);
+  command(world, { kind: "remove", member: fallback, state: "leaves" });
+  world.pass(5_000);
+  expect(listOf(world, key).fallbacks).not.toContain(fallback);
+  script.ended(script.put(1, key, { replicas: 1, fallbacks: "allow" }));
+  world.pass(1_000);
+  script.ok(script.put(first, key));
+  script.ok(script.remove(first, key));
+  world.pass(ROUND_MS);
+  expect(keysOnDisks(world, island)).not.toContain(key);
+  world.healWays(world.ids);
+  world.pass(CATCHING_UP_MS);
+  return script.valuesAt(first, key).map((id) => `write ${id} is back`);
+}
+
+/** Member 1 is restored with partitions that have moved away since, and is paused before it hands them over. Keys are deleted then. */
+function pausedStrays(code: CoreCode): readonly string[] {
+  const restores = new Restores(code, 9, { regions: 1, partitions: 16 });
+  const { script, world } = restores;
+  restores.write();
+  const copy = restores.copy(1);
+  for (const member of [4, 7]) command(world, { kind: "weigh", member, weight: 20 });
+  restores.settle();
+  world.pass(2 * FORGETS_SOON.recordAgeMsMax);
+  const strays = [...keysOnDisks(world)].filter(
+    (key) => key.startsWith("deleted-") && !membersOf(listOf(world, key)).includes(1),
+  );
+  restores.restore([copy]);
+  while (world.member(1).events.get("recovered") === undefined) world.pass(1);
+  world.member(1).pause();
+  expect(strays.some((key) => keysOnDisks(world, [1]).has(key))).toBe(true);
+  for (const key of strays) script.ok(script.remove(2, key, { replicas: 3 }));
+  world.pass(ROUND_MS);
+  world.member(1).resume();
+  restores.settle();
+  world.pass(ROUND_MS + FORGETS_SOON.recordAgeMsMax);
+  const left = keysOnDisks(world);
+  return strays.filter((key) => left.has(key)).map((key) => `${key} is back, or was never forgotten`);
+}
+
+testPlanted([
+  {
+    bug: "nothing is planned while any partition moves",
+    patches: [
+      patch("topology/balance.js", "const isStill = ", "const isStill = lists.some(({ move }) => move) || "),
+    ],
+    run: repairBesideAbsence,
+  },
+  {
+    bug: "a draining replica waits for every absent member",
+    patches: [patch("moves/moves.js", "awaitsAbsent || links.linked(id)", "true")],
+    run: repairBesideAbsence,
+  },
+  {
+    bug: "a report of one stage counts for the next",
+    patches: [patch("moves/planner.js", "current.epoch === epoch ? advanced(", "true ? advanced(")],
+    run: repeatedReport,
+  },
+  {
+    bug: "a link rests while a request waits for it",
+    patches: [patch("peers/heartbeat.js", "waitedMs > peer.roundTripMs.value", "false")],
+    run: silentStrangers,
+  },
+  {
+    bug: "every member is asked",
+    patches: [
+      patch(
+        "forgetting/forget-scope.js",
+        ".flatMap(holdersOf)",
+        ".flatMap(() => topology.members.map(({ id }) => id))",
+      ),
+    ],
+    run: forgetBesideAbsence,
+  },
+  {
+    bug: "former members are not asked",
+    patches: [patch("ring/placement.js", "if (after === before)", "return after;\nif (after === before)")],
+    run: formerFallback,
+  },
+  {
+    bug: "a former member leaves the list with a copy",
+    patches: [patch("forgetting/holdings.js", "due.filter(([partition]) => !holds(partition))", "due")],
+    run: formerFallback,
+  },
+  {
+    bug: "a fallback takes copies before a replica knows of it",
+    patches: [patch("forgetting/holdings.js", "return topology.epoch === 1 ||", "return true ||")],
+    run: unknownFallback,
+  },
+  {
+    bug: "forgetting goes on while a restored member has strays",
+    patches: [patch("forgetting/forget-history.js", "kept.length === 0", "true")],
+    run: pausedStrays,
+  },
+]);
+
+const SLOW_PINGS = { pingEveryMs: 500, suspectAfterMs: 1_500, distantPingsMax: 2 };
+
+test("with members down in turns, a cluster in three regions grows, repairs and forgets, and no request fails", () => {
+  const shape = { members: 36, spares: 6, processes: 2, regions: 3, partitions: 32, requestsPerSecond: 20 };
+  const fleet = new Fleet(core, { ...shape, limits: { ...SLOW_PINGS, fallbacksMax: 1 } });
+  fleet.form();
+  const endTurns = fleet.takeTurns(1, 20);
+  fleet.grow();
+  const lost = fleet
+    .at({ zone: "zone-2" })
+    .filter((id) => fleet.open.includes(id))
+    .slice(0, 1);
+  fleet.stop(lost, true);
+  fleet.run(3);
+  fleet.giveUp(lost);
+  fleet.runUntil("it is balanced", () => fleet.isBalanced());
+  expect([fleet.replicasOn((id) => id > 36) > 0, fleet.replicasOn((id) => lost.includes(id))]).toEqual([
+    true,
+    0,
+  ]);
+  const removal = fleet.remove(5);
+  fleet.runUntil("the tombstones are gone", () => removal().left === 0, 240);
+  endTurns();
+  fleet.run(5);
+  expect([fleet.requests().failed, fleet.lostWrites()]).toEqual([[], []]);
+});
+
+test("a delete and an idle second cost as many messages with 48 members as with 24", () => {
+  const [few, many] = [24, 48].map((members) => {
+    const shape = {
+      members,
+      spares: 0,
+      processes: 1,
+      regions: 1,
+      partitions: (2 * members) / 3,
+      requestsPerSecond: 1,
+    };
+    const fleet = new Fleet(core, { ...shape, limits: SLOW_PINGS });
+    fleet.form();
+    const idle = fleet.idleFrames(10);
+    const removal = fleet.remove(20);
+    fleet.runUntil("the tombstones are gone", () => removal().left === 0);
+    return { idle, named: removal().named };
+  });
+  // Each of the three calls goes to two other replicas and three fallbacks.
+  expect([few?.named, many?.named]).toEqual([20 * 15, 20 * 15]);
+  expect((many?.idle ?? NaN) / (few?.idle ?? NaN)).toBeLessThan(1.3);
+});
