@@ -255,7 +255,8 @@ describe("a member that may not start ends with 4 and clear words", () => {
     "because another process has its %s port, and its data is free again",
     async (frontend, offset, use) => {
       const port = base + offset;
-      const holder = createServer();
+      // Hang up on callers: closing the server would wait for a connection that stays open.
+      const holder = createServer((socket) => socket.destroy());
       await new Promise<void>((resolve) => holder.listen(port, "127.0.0.1", resolve));
       const path = config(`${frontend}.yaml`, { self: 1 });
       const { code, err } = await shop.run("start", "--config", path, "--dir", shop.path(`${frontend}-port`));

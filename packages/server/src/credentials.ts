@@ -1,5 +1,6 @@
 /** Loads a member's credentials: the cluster secret, TLS certificates and the initial password. */
 import { readFileSync } from "node:fs";
+import { entryOf } from "@kvorum/core";
 import { readClusterSecret } from "./config/cluster-secret.ts";
 import type { MemberConfig } from "./config/member-config.ts";
 import { unreadableFile } from "./config/unreadable-file.ts";
@@ -19,7 +20,7 @@ export interface Credentials {
 export async function credentialsOf(config: MemberConfig): Promise<Credentials> {
   const { secretFile, tls, topology, self, firstPassword } = config;
   const { cluster, members } = topology;
-  const member = members.find(({ id }) => id === self)?.name ?? "";
+  const member = entryOf(members.find(({ id }) => id === self)?.name ?? "");
   return {
     secret: tls?.mode === "require" ? null : await orRefuse("SECRET", () => readClusterSecret(secretFile)),
     firstPassword:

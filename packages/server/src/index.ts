@@ -21,6 +21,25 @@ export async function runMember(choice: ConfigChoice): Promise<number> {
   return run(choice);
 }
 
+/** The processes that the chosen member of a configuration runs, counted from 1. Rejects with `ConfigError`. */
+export async function processesOf(choice: ConfigChoice): Promise<HostPlan> {
+  const { loadConfig } = await import("./config/load-config.ts");
+  const { topology, self, processes, processesWanted } = loadConfig(choice);
+  return {
+    name: topology.members.find(({ id }) => id === self)?.name ?? "",
+    processes,
+    wanted: processesWanted,
+  };
+}
+
+export interface HostPlan {
+  /** The name of the entry under `members`. */
+  readonly name: string;
+  readonly processes: readonly number[];
+  /** The number that the file asks for. Later processes run only because they have a directory. */
+  readonly wanted: number;
+}
+
 /** Prepares a member to join a running cluster. Null if neither `servers` nor the configuration's `join` names a cluster. */
 export async function joiningMember(
   choice: ConfigChoice,

@@ -1,10 +1,19 @@
-/** The script of a member process: `node main.js --config FILE [--dir DIR]`. */
+/** The script of a member process: `node main.js --config FILE [--dir DIR] [--self NAME] [--process NUMBER]`. */
 import { parseArgs } from "node:util";
 import { runMember } from "./run-member.ts";
 
-const { values } = parseArgs({ options: { config: { type: "string" }, dir: { type: "string" } } });
+const text = { type: "string" } as const;
+const { values } = parseArgs({ options: { config: text, dir: text, self: text, process: text } });
 if (values.config === undefined) {
   process.stderr.write("kvorum: --config FILE is missing\n");
   process.exit(2);
 }
-process.exit(await runMember({ config: values.config, dir: values.dir ?? null, self: null }));
+const self = values.self === undefined ? null : { member: values.self, source: "--self" };
+process.exit(
+  await runMember({
+    config: values.config,
+    dir: values.dir ?? null,
+    self,
+    process: Number(values.process ?? 1),
+  }),
+);

@@ -1,6 +1,6 @@
 /** `kvorum member weigh | remove | keep | abandon`: changes the members' shares of the data. */
 import type { Command } from "commander";
-import { WEIGHT_MAX } from "@kvorum/core/terms";
+import { WEIGHT_MAX, membersNamed } from "@kvorum/core/terms";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS, tellEach } from "../client/each-member.ts";
 import { lossOf, lossText } from "../output/loss.ts";
@@ -54,7 +54,11 @@ export function addMember(program: Command, terminal: Terminal): void {
       if (options.yes === true) return changeMembers(terminal, options, "ABANDON-MEMBERS", names);
       const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
       const known = (await askAdmin(servers, ADMIN_MS, "MEMBERS")).value;
-      const loss = lossOf((await askAdmin(servers, ADMIN_MS, "RING")).value, known, names);
+      const lost = names.flatMap((name) => {
+        const all = membersNamed(known, name);
+        return all.length === 0 ? [name] : all.map((each) => each.name);
+      });
+      const loss = lossOf((await askAdmin(servers, ADMIN_MS, "RING")).value, known, lost);
       if (options.json === true) printJson(terminal, loss);
       else terminal.out(`${await recoveringText(servers)}${lossText(loss)}`);
     });

@@ -11,5 +11,5 @@ test.each([
 ])("with corrupt blocks at %j, %j can be restarted", (corrupt: string[], safe) => {
   const names = ["apple", "mango", "pear"];
   const told = names.map((name) => ({ name, missing: [], hasCorruptBlock: corrupt.includes(name) }));
-  expect(names.filter((name) => reasonsAgainst(name, told).length === 0)).toEqual(safe);
+  expect(names.filter((name) => reasonsAgainst([name], told).length === 0)).toEqual(safe);
 });

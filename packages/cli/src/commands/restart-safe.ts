@@ -1,5 +1,6 @@
 /** `kvorum restart-safe`: would every key stay readable and writable while a member is restarted? */
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
+import { entryOf, membersNamed } from "@kvorum/core/terms";
 import type { Command } from "commander";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS, type MemberRow } from "../client/each-member.ts";
@@ -23,7 +24,7 @@ const ASK_AGAIN_MS = 500;
 
 export function addRestartSafe(program: Command, terminal: Terminal, done: (code: ExitCode) => void): void {
   withCommonOptions(program.command("restart-safe"))
-    .argument("[member]", "name or id; all members, one at a time, if there is none")
+    .argument("[member]", "name, id or host; all members, one at a time, if there is none")
     .option("--wait", "until it is safe")
     .description("would every key stay readable and writable while a member is restarted?")
     .action(async (wanted: string | undefined, options: SafeOptions) => {
@@ -31,9 +32,7 @@ export function addRestartSafe(program: Command, terminal: Terminal, done: (code
       let told = "";
       for (;;) {
         const members = await membersOf(servers, options.wait === true);
-        const names = members
-          .filter(({ id, name }) => wanted === undefined || wanted === name || wanted === String(id))
-          .map(({ name }) => name);
+        const names = namesOf(members, wanted);
         if (names.length === 0)
           throw usage(
             `there is no member ${wanted}; there are ${members.map(({ name }) => name).join(", ")}`,
@@ -52,6 +51,13 @@ export function addRestartSafe(program: Command, terminal: Terminal, done: (code
         await new Promise((resolve) => setTimeout(resolve, ASK_AGAIN_MS));
       }
     });
+}
+
+/** The names to judge. All processes of a member restart together, so they count as one. */
+function namesOf(members: readonly MemberRow[], wanted: string | undefined): string[] {
+  if (wanted === undefined) return [...new Set(members.map(({ name }) => entryOf(name)))];
+  if (membersNamed(members, wanted).length > 0) return [wanted];
+  return members.filter(({ id }) => String(id) === wanted).map(({ name }) => name);
 }
 
 /** Fetches the member list. With `isPatient`, retries while no server answers: the only one given may just be restarting. */
@@ -81,20 +87,23 @@ async function judge(members: readonly MemberRow[], member: string): Promise<Ver
       }
     }),
   );
-  const reasons = reasonsAgainst(member, told);
+  const reasons = reasonsAgainst(
+    membersNamed(members, member).map(({ name }) => name),
+    told,
+  );
   return { member, safe: reasons.length === 0, reasons };
 }
 
 /**
- * Collects the members' reasons against a restart of `member`. A corrupt block is a reason, unless `member` has one too: only a
+ * Collects the members' reasons against a restart of `stopping`. A corrupt block is a reason, unless they have one too: only a
  * restart removes such a block, so two such members would wait for each other for ever.
  */
 export function reasonsAgainst(
-  member: string,
+  stopping: readonly string[],
   told: readonly (AdminAnswers["RESTART-SAFE"] & { readonly name: string })[],
 ): string[] {
   const corrupt = told.filter(({ hasCorruptBlock }) => hasCorruptBlock).map(({ name }) => name);
-  const blocks = (corrupt.includes(member) ? [] : corrupt).map(
+  const blocks = (corrupt.some((name) => stopping.includes(name)) ? [] : corrupt).map(
     (name) => `${name} cannot read a corrupt block; restart ${name} first`,
   );
   return [...new Set([...told.flatMap(({ missing }) => missing), ...blocks])];

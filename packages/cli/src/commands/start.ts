@@ -1,8 +1,9 @@
-/** `kvorum start`: runs one member in this process. */
+/** `kvorum start`: runs one member in this process, or supervises its several processes. */
 import type { Command } from "commander";
 import { joinCluster, joinTrial } from "../client/join.ts";
+import { runHost } from "../host/run-host.ts";
 import { movesText } from "../output/moves.ts";
-import { EXIT, Failure, type ExitCode } from "../shell/failure.ts";
+import { EXIT, Failure, type ExitCode, withConfigErrors } from "../shell/failure.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
 import { choiceOf, withMemberOptions, type MemberOptions } from "./member-choice.ts";
 
@@ -35,6 +36,7 @@ export function addStart(program: Command, terminal: Terminal, done: (code: Exit
         "  members:",
         "    - { id: 1, name: apple, host: rack-1, zone: north, peer: 127.0.0.1:7601, resp: 127.0.0.1:7401, http: 127.0.0.1:7501 }",
         "  namespaces: [{ name: carts, policy: siblings, n: 3 }]",
+        "A member uses one core. With processes: 8 or auto in its entry, this command runs several, on consecutive ports.",
         "Check it with: kvorum config check kvorum.yaml",
         "When all members of a new cluster run, found it once with: kvorum init",
         "",
@@ -58,9 +60,11 @@ export function addStart(program: Command, terminal: Terminal, done: (code: Exit
       }
       await joinCluster(choice, way);
       // Import lazily: the other commands do not need the storage engine, and start faster without it.
-      const { runMember } = await import("@kvorum/server");
-      const code = await runMember(choice);
-      done(codeOf(code));
+      const { processesOf, runMember } = await import("@kvorum/server");
+      // A configuration with errors is left to the member, which reports them as it does under a supervisor.
+      const plan = await withConfigErrors(() => processesOf(choice)).catch(() => null);
+      if (plan !== null && plan.processes.length > 1) done(await runHost(choice, plan, terminal));
+      else done(codeOf(await runMember(choice)));
     });
 }
 

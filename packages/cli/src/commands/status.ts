@@ -1,4 +1,4 @@
-/** `kvorum status`: prints the cluster's problems, then one line for each member. */
+/** `kvorum status`: prints the cluster's problems, then one line for each member, host or zone. */
 import type { Command } from "commander";
 import { adviceOfEach, missedIn } from "../client/advice.ts";
 import { askAdmin } from "../client/ask.ts";
@@ -8,12 +8,13 @@ import { adviceText } from "../output/advice.ts";
 import { healthOf, serves, type Health, type Seen, type StatusRow } from "../output/health.ts";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { serversToAsk } from "./servers.ts";
+import { type Level, groupedBy, levelOf } from "../output/places.ts";
 import { regionWaits } from "../output/region-waits.ts";
 import { repeat } from "../output/repeat.ts";
 import { sharedHosts } from "../output/shared-hosts.ts";
 import { indent, table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
-import { bytesText, durationText, rateText, shortText } from "../output/units.ts";
+import { bytesText, durationText, shortText } from "../output/units.ts";
 import { wrapped } from "../output/wrap.ts";
 
 /** A member's status, together with the raw JSON that it sent. */
@@ -24,6 +25,7 @@ interface Answered extends Seen {
 interface StatusOptions extends CommonOptions {
   readonly watch?: true;
   readonly wide?: true;
+  readonly members?: true;
 }
 
 interface Look {
@@ -36,15 +38,17 @@ const WATCH_MS = 2_000;
 export function addStatus(program: Command, terminal: Terminal, done: (code: ExitCode) => void): void {
   withCommonOptions(program.command("status"))
     .summary("whether all is well, and a line for each member")
-    .description("problems first, then a line for each member; exits 1 unless all serve and agree")
+    .description(
+      "problems first, then a line for each member, host or zone; exits 1 unless all serve and agree",
+    )
     .option("--watch", "look again every two seconds, until Ctrl-C; with --json a line each time")
     .option("--wide", "all columns, wider than 80 characters")
+    .option("--members", "every problem and a line for each member, however many they are")
     .action(async (options: StatusOptions) => {
-      const wide = options.wide === true;
-      if (options.watch === true) return watch(options, wide, terminal);
+      if (options.watch === true) return watch(options, terminal);
       const { seen, health } = await look(options, terminal);
       if (options.json === true) printJson(terminal, jsonOf(seen, health));
-      else terminal.out(statusText(seen, health, { wide }));
+      else terminal.out(statusText(seen, health, options));
       done(health.wrong.length === 0 ? EXIT.yes : EXIT.no);
     });
 }
@@ -103,7 +107,7 @@ async function placementOf(servers: readonly string[], members: readonly MemberR
   }
 }
 
-async function watch(options: StatusOptions, wide: boolean, terminal: Terminal): Promise<void> {
+async function watch(options: StatusOptions, terminal: Terminal): Promise<void> {
   let before: readonly Seen[] = [];
   await repeat(terminal, WATCH_MS, async () => {
     const at = new Date().toISOString();
@@ -112,7 +116,7 @@ async function watch(options: StatusOptions, wide: boolean, terminal: Terminal):
       const text =
         options.json === true
           ? `${JSON.stringify({ at, ...jsonOf(seen, health) })}\n`
-          : `${at}  ${statusText(seen, health, { wide, before })}\n`;
+          : `${at}  ${statusText(seen, health, { ...options, before })}\n`;
       before = seen;
       return text;
     } catch (error) {
@@ -143,6 +147,8 @@ function jsonOf(seen: readonly Answered[], { wrong, look: toLookAt, next = [] }:
 
 interface TextOptions {
   readonly wide?: boolean;
+  /** Whether to show every member and every finding of a large cluster. */
+  readonly members?: boolean;
   /** The previous poll of `--watch`, from which rates are computed. Without it, rates are averages since each member's start. */
   readonly before?: readonly Seen[];
 }
@@ -151,21 +157,71 @@ interface TextOptions {
 export function statusText(
   seen: readonly Seen[],
   { wrong, look: toLookAt, next = [] }: Health,
-  { wide = false, before = [] }: TextOptions = {},
+  { wide = false, members = false, before = [] }: TextOptions = {},
 ): string {
+  const level = members ? null : levelOf(seen.map(({ member }) => member));
+  const findings = Object.entries({ wrong, next, look: toLookAt })
+    .flatMap(([kind, texts]) =>
+      (level === null ? texts : shortened(texts)).map((text) => `${wrapped(`  ${kind}: `, text)}\n`),
+    )
+    .join("");
+  const earlier = new Map(before.map(({ member, status }) => [member.id, status]));
+  const rowOf = ({ member, status }: Seen): Row[] =>
+    status === null ? [] : [{ member, status, rates: ratesOf(status, earlier.get(member.id) ?? null) }];
+  const lines = level === null ? memberTable(seen, rowOf, wide) : placeTable(seen, rowOf, level);
+  return `${title(seen)}\n\n${findings === "" ? "" : `${findings}\n`}${indent(lines)}`;
+}
+
+/** Most findings of one kind, and most characters of one finding, in the status of a large cluster. */
+const FINDINGS_MAX = 8;
+const FINDING_CHARS_MAX = 400;
+
+function shortened(texts: readonly string[]): string[] {
+  const shown = texts
+    .slice(0, FINDINGS_MAX)
+    .map((text) =>
+      text.length > FINDING_CHARS_MAX
+        ? `${text.slice(0, FINDING_CHARS_MAX).replace(/\S*$/, "")}... (in full with --members)`
+        : text,
+    );
+  return texts.length > FINDINGS_MAX
+    ? [...shown, `and ${texts.length - FINDINGS_MAX} more (all with --members)`]
+    : shown;
+}
+
+function memberTable(seen: readonly Seen[], rowOf: (one: Seen) => Row[], wide: boolean): string {
   const columns = COLUMNS.filter((column) => wide || !column.wide);
-  const rows = seen.map(({ member, status, error }) => {
-    if (status === null) return [member.name, member.resp, noAnswer({ error })];
-    const rates = ratesOf(status, before.find((one) => one.member.id === member.id)?.status ?? null);
-    return columns.map(({ cell }) => cell({ member, status, rates }));
+  const rows = seen.map((one) => {
+    const [row] = rowOf(one);
+    return row === undefined
+      ? [one.member.name, one.member.resp, noAnswer(one)]
+      : columns.map(({ cell }) => cell(row));
   });
-  const findings = [
-    ...wrong.map((text) => `${wrapped("  wrong: ", text)}\n`),
-    ...next.map((text) => `${wrapped("  next: ", text)}\n`),
-    ...toLookAt.map((text) => `${wrapped("  look: ", text)}\n`),
-  ].join("");
-  const heads = columns.map(({ head }) => head);
-  return `${title(seen)}\n\n${findings === "" ? "" : `${findings}\n`}${indent(table(heads, rows))}`;
+  return table(
+    columns.map(({ head }) => head),
+    rows,
+  );
+}
+
+function placeTable(seen: readonly Seen[], rowOf: (one: Seen) => Row[], level: Level): string {
+  const rows = [...groupedBy(seen, level)].map(([name, group]) => {
+    const answers = group.flatMap(rowOf);
+    const serving = `${group.filter(serves).length} of ${group.length}`;
+    const sum = (of: (row: Row) => number): number => answers.reduce((total, row) => total + of(row), 0);
+    if (answers.length === 0) return [name, serving, "no answer"];
+    const agesMs = answers.flatMap(({ status }) =>
+      status.maintenance.exchanges.map(({ verifiedAgeMs }) => verifiedAgeMs),
+    );
+    return [
+      name,
+      serving,
+      agesMs.length === 0 ? "" : durationText(Math.max(...agesMs)),
+      shortText(sum(({ rates }) => rates.gets)),
+      shortText(sum(({ rates }) => rates.puts)),
+      bytesText(sum(({ status }) => status.process.dataBytes ?? 0)),
+    ];
+  });
+  return table([level, "serving", "verified", "gets/s", "puts/s", "data"], rows);
 }
 
 function title(seen: readonly Seen[]): string {
@@ -177,9 +233,10 @@ function title(seen: readonly Seen[]): string {
   return `${first.cluster}, epoch ${first.epoch}: ${text}`;
 }
 
+/** Requests a second. */
 interface Rates {
-  readonly gets: string;
-  readonly puts: string;
+  readonly gets: number;
+  readonly puts: number;
 }
 
 interface Row {
@@ -210,9 +267,9 @@ const COLUMNS: readonly Column[] = [
   { head: "up for", wide: false, cell: ({ status }) => durationText(status.process.uptimeMs) },
   { head: "release", wide: true, cell: ({ status }) => status.release },
   { head: "gets", wide: true, cell: ({ status }) => String(status.counters.gets) },
-  { head: "gets/s", wide: false, cell: ({ rates }) => rates.gets },
+  { head: "gets/s", wide: false, cell: ({ rates }) => shortText(rates.gets) },
   { head: "puts", wide: true, cell: ({ status }) => String(putsOf(status)) },
-  { head: "puts/s", wide: false, cell: ({ rates }) => rates.puts },
+  { head: "puts/s", wide: false, cell: ({ rates }) => shortText(rates.puts) },
   { head: "failed", wide: true, cell: ({ status }) => String(failuresOf(status)) },
   { head: "journal", wide: true, cell: ({ status }) => bytesText(status.storage.journalBytes) },
   {
@@ -235,10 +292,10 @@ function failuresOf({ counters }: StatusRow): number {
 function ratesOf(status: StatusRow, before: StatusRow | null): Rates {
   // If the member has restarted since the previous poll, its counters were reset, so measure from its start.
   const since = before !== null && before.process.uptimeMs < status.process.uptimeMs ? before : null;
-  const overMs = status.process.uptimeMs - (since?.process.uptimeMs ?? 0);
+  const seconds = Math.max(1, status.process.uptimeMs - (since?.process.uptimeMs ?? 0)) / 1_000;
   return {
-    gets: rateText(status.counters.gets - (since?.counters.gets ?? 0), overMs),
-    puts: rateText(putsOf(status) - (since === null ? 0 : putsOf(since)), overMs),
+    gets: (status.counters.gets - (since?.counters.gets ?? 0)) / seconds,
+    puts: (putsOf(status) - (since === null ? 0 : putsOf(since))) / seconds,
   };
 }
 

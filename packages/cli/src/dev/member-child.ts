@@ -1,7 +1,8 @@
 /** A member process of a local cluster, which the supervisor starts, signals and watches. */
-import { spawn, type ChildProcess } from "node:child_process";
+import type { ChildProcess } from "node:child_process";
 import { closeSync, openSync } from "node:fs";
-import { memberEntry, type CallAt } from "@kvorum/server";
+import type { CallAt } from "@kvorum/server";
+import { spawnMember } from "../host/spawn-member.ts";
 import { EXIT, systemCodeOf, wordsOf } from "../shell/failure.ts";
 import type { DevDirectory } from "./dev-directory.ts";
 import type { DevMemberState } from "./dev-file.ts";
@@ -148,15 +149,7 @@ export class MemberChild {
   #spawn(): ChildProcess {
     const log = openSync(this.#directory.logFile(this.plan.name), "a", 0o600);
     try {
-      // The sizes of V8's young generation, the thread pool and the malloc arenas can only be set before a process starts.
-      return spawn(
-        process.execPath,
-        ["--max-semi-space-size=32", memberEntry, "--config", this.#directory.configFile(this.plan.name)],
-        {
-          stdio: ["ignore", log, log, "ipc"],
-          env: { UV_THREADPOOL_SIZE: "8", MALLOC_ARENA_MAX: "2", ...process.env },
-        },
-      );
+      return spawnMember(["--config", this.#directory.configFile(this.plan.name)], log);
     } finally {
       closeSync(log);
     }

@@ -1,11 +1,14 @@
 /** Renders the members' advice as text and commands for the operator. `core/src/moves/advice.ts` decides what to advise. */
+import { entryOf } from "@kvorum/core/terms";
 import type { Advice } from "../client/advice.ts";
 
 /** Returns a paragraph that names the problem and the next step. */
 export function adviceText(advice: Advice): string {
   switch (advice.kind) {
     case "remove-lost": {
-      const { members } = advice;
+      // A member's name stands for all its processes, so they need not be listed beside it.
+      const all = new Set(advice.members);
+      const members = advice.members.filter((each) => entryOf(each) === each || !all.has(entryOf(each)));
       const name = members.length === 1 ? members.join() : "NAME";
       const each = members.length === 1 ? "If it is lost for ever" : "For each that is lost for ever";
       return `Start ${members.join(", ")}. ${each}, start a new member with --replace ${name}, or go on without it: kvorum member remove ${name} --lost`;

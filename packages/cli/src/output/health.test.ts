@@ -294,3 +294,26 @@ test("a goal shows its progress and whom it waits for", () => {
     "move at m2: 12 partitions wait for it to answer",
   ]);
 });
+
+test("a thousand members are shown by zone, and a silent zone or host is one finding", () => {
+  const all = Array.from({ length: 1_000 }, (_, at): Seen => {
+    const host = at >> 3;
+    const isSilent = host % 3 === 1 || host === 0;
+    const member = memberRow(at + 1, { host: `h${host}`, zone: `z${host % 3}`, reachable: !isSilent });
+    return { member, status: isSilent ? null : { ...whole, conflicts: { overflowed: 1 } }, error: "" };
+  });
+  const health = healthOf(all);
+  expect(health.wrong).toEqual([
+    "zone z1 does not answer (336 members)",
+    "host h0 does not answer (8 members)",
+  ]);
+  const lines = statusText(all, health).trimEnd().split("\n");
+  expect(lines.length).toBeLessThan(30);
+  expect(lines.slice(-4).map((line) => line.trim().split(/ {2,}/).slice(0, 3))).toEqual([
+    ["zone", "serving", "verified"],
+    ["z0", "328 of 336", "1640"],
+    ["z1", "0 of 336", "no answer"],
+    ["z2", "328 of 328", "1640"],
+  ]);
+  expect(statusText(all, health, { members: true }).split("\n").length).toBeGreaterThan(1_000);
+});

@@ -1,6 +1,7 @@
 /** Finds problems in the status of all members, the most urgent first. */
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import type { MemberRow } from "../client/each-member.ts";
+import { groupedBy, levelOf } from "./places.ts";
 import { bytesText, durationText } from "./units.ts";
 
 export type StatusRow = AdminAnswers["STATUS"];
@@ -45,8 +46,10 @@ const TOPOLOGIES_DIFFER = "the topologies differ";
 
 export function healthOf(seen: readonly Seen[]): Health {
   const cause = disagreement(seen);
+  const { texts, silent } = silentPlaces(seen);
   const effects = [
-    ...seen.flatMap((one) => wrongWith(one, seen)),
+    ...texts,
+    ...seen.flatMap((one) => (silent.has(one) ? [] : wrongWith(one, seen))),
     ...refusedLinks(seen),
     ...silentLinks(seen),
   ];
@@ -56,6 +59,25 @@ export function healthOf(seen: readonly Seen[]): Health {
     wrong: [...effects.filter((text) => !isNamed || !text.includes(TOPOLOGIES_DIFFER)), ...cause],
     look: [...seen.flatMap(toLookAt), ...backlogs(seen), ...releases(seen), ...insecure(seen)],
   };
+}
+
+/** In a cluster that is shown by hosts or zones, reports a zone or host of which no member answers as one failure. */
+function silentPlaces(seen: readonly Seen[]): {
+  readonly texts: string[];
+  readonly silent: ReadonlySet<Seen>;
+} {
+  const [texts, silent]: [string[], Set<Seen>] = [[], new Set()];
+  if (levelOf(seen.map(({ member }) => member)) === null) return { texts, silent };
+  for (const level of ["zone", "host"] as const)
+    for (const [name, group] of groupedBy(seen, level)) {
+      const isSilent = group.every((one) => one.status === null && one.error === "" && !silent.has(one));
+      const isOfOneHost = group.every(({ member }) => member.host === group[0]?.member.host);
+      if (!isSilent || group.length === 1 || (level === "zone" && isOfOneHost)) continue;
+      const how = group.some(({ member }) => member.reachable) ? ", but other members reach it" : "";
+      texts.push(`${level} ${name} does not answer (${group.length} members)${how}`);
+      for (const one of group) silent.add(one);
+    }
+  return { texts, silent };
 }
 
 /** Whether a member takes requests. */

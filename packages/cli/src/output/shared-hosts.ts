@@ -1,4 +1,5 @@
 /** Finds members that share a `host` where that costs keys a replica, as when a line of the member list was copied. */
+import { entryOf } from "@kvorum/core/terms";
 import type { MemberRow } from "../client/each-member.ts";
 
 /**
@@ -10,7 +11,8 @@ export function sharedHosts(
   namespaces: readonly { readonly n: number }[],
 ): string[] {
   const wanted = Math.max(...namespaces.map(({ n }) => n));
-  const staying = members.filter(({ state }) => state === "stays");
+  // Further processes of a member share its host on purpose.
+  const staying = members.filter(({ name, state }) => state === "stays" && entryOf(name) === name);
   return groupsOf(staying, "region").flatMap((local) => {
     const hosts = groupsOf(local, "host");
     if (hosts.length >= Math.min(wanted, local.length)) return [];

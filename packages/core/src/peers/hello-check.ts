@@ -4,6 +4,7 @@
  */
 import { type Bytes, bytesEqual } from "../base/bytes.ts";
 import type { MemberId } from "../model/member.ts";
+import { entryOf } from "../model/processes.ts";
 import type { Topology } from "../model/topology.ts";
 import type { Lane } from "../ports/transport.ts";
 import type { HybridClock } from "../version/hlc.ts";
@@ -108,7 +109,7 @@ export class HelloCheck {
       return refused("PROTOCOL", otherProtocolText(hello.protocolMax));
     }
     const name = topology.members.find(({ id }) => id === hello.member)?.name;
-    if (certified !== null && name !== undefined && !certified.includes(name)) {
+    if (certified !== null && name !== undefined && !certified.includes(entryOf(name))) {
       return refused(
         "MEMBER",
         `the certificate of member ${JSON.stringify(certified.join(", "))} cannot speak for member ${JSON.stringify(name)}`,

@@ -34,7 +34,9 @@ export type TopologyRequest =
   | { readonly kind: "place"; readonly namespace: NamespaceId; readonly regions: readonly string[] }
   /** Adds or removes the named region. */
   | { readonly kind: "add-region"; readonly region: string }
-  | { readonly kind: "remove-region"; readonly region: string };
+  | { readonly kind: "remove-region"; readonly region: string }
+  /** Makes several changes in one epoch, or none of them, such as the removal of all members of a host. */
+  | { readonly kind: "several"; readonly changes: readonly TopologyRequest[] };
 
 /**
  * Returns the next topology with `change` applied, or why it is refused; null if the change is in effect already.
@@ -50,6 +52,7 @@ export function afterChange(
     const isSo = (topology.isPaused ?? false) === isPaused;
     return isSo ? null : { ok: true, topology: followedBy(topology, { isPaused }) };
   }
+  if (change.kind === "several") return afterAll(topology, change.changes, limits);
   if (change.kind === "abandon") return withoutMajority(topology, change.members, limits, topology.epoch + 1);
   if (change.kind === "split") return withPartitions(topology, change.partitions, limits);
   if (change.kind === "decide") return withDecision(topology, change.namespace, change.region);
@@ -64,6 +67,22 @@ export function afterChange(
   return change.kind === "keep"
     ? withKept(topology, member)
     : withWeight(topology, member, change.weight, limits);
+}
+
+function afterAll(
+  topology: Topology,
+  changes: readonly TopologyRequest[],
+  limits: Limits,
+): NextTopology | null {
+  let result: NextTopology | null = null;
+  let current = topology;
+  for (const change of changes) {
+    // Each change starts from the same epoch, so that all of them lead to the next one.
+    result = afterChange({ ...current, epoch: topology.epoch }, change, limits) ?? result;
+    if (result?.ok === false) return result;
+    current = result?.topology ?? current;
+  }
+  return result;
 }
 
 function withAdded(

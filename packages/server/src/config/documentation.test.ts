@@ -38,6 +38,8 @@ function valuesText(schema: z.core.$ZodType): string {
   if (schema instanceof z.ZodEnum) return schema.options.map(String).join(", ");
   if (schema instanceof z.ZodRecord) return "member: `HOST:PORT`";
   if (schema instanceof z.ZodPipe) return "`HOST:PORT`";
+  if (schema instanceof z.ZodUnion && schema.options[0] instanceof z.ZodNumber)
+    return `${valuesText(schema.options[0])}, or auto`;
   if (schema instanceof z.ZodUnion)
     return schema.options[0] instanceof z.ZodIPv4 ? "an IP address" : "a name or an id";
   if (schema instanceof z.ZodString) return schema.format === "regex" ? "a name" : "a path";

@@ -27,6 +27,8 @@ export interface ConfigChoice {
   readonly dir: string | null;
   /** The member to start. Overrides `self` in the file. */
   readonly self: SelfChoice | null;
+  /** Which of that member's processes, counted from 1. The default is the first. */
+  readonly process?: number;
 }
 
 /** Throws `ConfigError`. */
@@ -59,11 +61,12 @@ export function clientConfigOf(config: string, self: SelfChoice | null): ClientC
   return clientConfig(inputOf({ config, dir: null, self }));
 }
 
-function inputOf({ config, dir, self }: ConfigChoice): ConfigText {
+function inputOf({ config, dir, self, process: number = 1 }: ConfigChoice): ConfigText {
   const firstPassword = process.env[FIRST_PASSWORD] ?? "";
   return {
     ...(firstPassword === "" ? {} : { firstPassword }),
     source: config,
+    process: number,
     text: readText(config),
     baseDir: dirname(resolve(config)),
     ...(dir === null ? {} : { dir: resolve(dir) }),

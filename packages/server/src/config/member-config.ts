@@ -11,6 +11,9 @@ export interface MemberConfig {
   readonly limits: Limits;
   /** The memory that the member may use, including the page cache. The caches in `limits` follow from it. */
   readonly memoryBytes: number;
+  /** The processes of this member's entry, counted from 1: the `processesWanted` of the file, and later ones that have a directory. */
+  readonly processes: readonly number[];
+  readonly processesWanted: number;
   readonly clients: ClientLimits;
   /** Whether `FLUSHALL` and `FLUSHDB`, which delete every key, are allowed. */
   readonly allowFlush: boolean;

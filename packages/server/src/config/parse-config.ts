@@ -4,16 +4,18 @@ import {
   addressText,
   checkLimits,
   DEFAULT_LIMITS,
+  entryOf,
   formTopology,
   type Address,
   type Topology,
 } from "@kvorum/core";
-import { cacheLimitsOf } from "./memory.ts";
+import { MEMORY_BYTES, cacheLimitsOf } from "./memory.ts";
 import { limitProblems, respLimits } from "./limits.ts";
 import { shapeProblems } from "./issue-text.ts";
 import { listenersOf, uncallable } from "./listeners.ts";
 import { ConfigError, type ConfigProblem, type MemberConfig } from "./member-config.ts";
 import { nearest } from "./nearest.ts";
+import { countOf, dirOf, processProblems, processesIn, shapeOf, thisMachine } from "./processes.ts";
 import { configSchema, type ConfigShape } from "./schema.ts";
 import { certificatesDir, type TlsConfig, tlsConfigOf } from "./tls-config.ts";
 import { readYaml } from "./yaml-source.ts";
@@ -30,6 +32,8 @@ export interface ConfigText {
   readonly firstPassword?: string;
   /** The member to start. Overrides `self` in the file. */
   readonly self?: SelfChoice;
+  /** Which of that member's processes, counted from 1. The default is the first. */
+  readonly process?: number;
 }
 
 /** The member to start, as chosen on the command line or in the environment. */
@@ -56,7 +60,22 @@ export const LISTS_ITSELF_ALONE = "a member that joins a cluster lists itself al
 export function parseConfig(input: ConfigText): MemberConfig {
   const read = readConfig(input);
   const self = selfOf(read);
-  return "text" in self ? compose(read, [], [self]) : compose(read, [self], []);
+  if ("text" in self) return compose(read, [], [self]);
+  const dir = dataDirOf(read);
+  const wanted = countOf(read.shape, self, thisMachine());
+  const processes = dir === null ? [1] : processesIn(dir, wanted);
+  const { process = 1 } = input;
+  const own = shapeOf(read.shape, self, process, processes.length);
+  const config = compose({ ...read, shape: own.shape }, [own.self], problemsOfProcesses(read));
+  return { ...config, dir: dirOf(config.dir, process), processes, processesWanted: wanted };
+}
+
+function problemsOfProcesses({ shape, lineOf }: ReadConfig): ConfigProblem[] {
+  return processProblems(shape, thisMachine()).map(({ path, text }) => problemAt(path, text, lineOf));
+}
+
+function dataDirOf({ input, shape }: Pick<ReadConfig, "input" | "shape">): string | null {
+  return input.dir ?? (shape.dir === undefined ? null : resolve(input.baseDir, shape.dir));
 }
 
 /** Summary of a valid configuration file. */
@@ -74,7 +93,7 @@ export function checkConfig(input: ConfigText): CheckedConfig {
   const self = isOpen ? null : selfOf(read);
   const problems = self !== null && "text" in self ? [self] : [];
   const selves = self === null ? shape.members : "text" in self ? [] : [self];
-  compose(read, selves, problems);
+  compose(read, selves, [...problems, ...problemsOfProcesses(read)]);
   return { cluster: shape.cluster, members: selves.map(({ name }) => name) };
 }
 
@@ -165,12 +184,13 @@ function compose(
     repairs.add(repair);
   }
   const peerOverrides = overridesOf(shape, problems, lineOf);
-  const dir = input.dir ?? (shape.dir === undefined ? null : resolve(input.baseDir, shape.dir));
+  const dir = dataDirOf({ input, shape });
+  const { memoryBytes = MEMORY_BYTES.default } = shape;
   if (dir === null)
     problems.push({ path: "dir", line: null, text: "is missing; give it here or as --dir DIR" });
   const limits = checkLimits({
     ...DEFAULT_LIMITS,
-    ...cacheLimitsOf(shape.memoryBytes),
+    ...cacheLimitsOf(memoryBytes),
     fallbacksMax: shape.fallbacksMax,
     ...shape.limits,
   });
@@ -189,7 +209,9 @@ function compose(
     self: self.id,
     topology,
     limits,
-    memoryBytes: shape.memoryBytes,
+    memoryBytes,
+    processes: [1],
+    processesWanted: 1,
     clients,
     allowFlush,
     compressRegions,
@@ -197,7 +219,7 @@ function compose(
     dir,
     secretFile: resolve(input.baseDir, shape.secretFile ?? `${shape.cluster}.secret`),
     firstPassword,
-    tls: tlsConfigOf(shape, self.name, input.baseDir),
+    tls: tlsConfigOf(shape, entryOf(self.name), input.baseDir),
     listen: own.listen,
     insecure: own.isOpen,
     peerOverrides,
@@ -216,7 +238,19 @@ function topologyOf(shape: ConfigShape, problems: ConfigProblem[], lineOf: LineO
   const implied = named ? [] : [{ name: "default", policy: "siblings", n: 3 }];
   const formed = formTopology({
     cluster: shape.cluster,
-    members: shape.members.map(({ announce, ...member }) => ({ ...member, resp: announce ?? member.resp })),
+    members: shape.members.map(
+      ({ id, name, host, zone, region, weight, peer, resp, announce = resp, http }) => ({
+        id,
+        name,
+        host,
+        zone,
+        region,
+        weight,
+        peer,
+        resp: announce,
+        http,
+      }),
+    ),
     // Append the implicit `default` namespace last, so that indexes in error messages match positions in the file.
     namespaces: [...shape.namespaces, ...implied],
     partitions: shape.partitions,

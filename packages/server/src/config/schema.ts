@@ -1,6 +1,13 @@
 /** Schema of `kvorum.yaml`. Unknown keys are errors. */
 import { z } from "zod";
-import { CONFLICT_POLICIES, DEFAULT_LIMITS, VALUE_BYTES_CEILING, type Limits } from "@kvorum/core";
+import {
+  CONFLICT_POLICIES,
+  DEFAULT_LIMITS,
+  PROCESSES_MAX,
+  VALUE_BYTES_CEILING,
+  entryOf,
+  type Limits,
+} from "@kvorum/core";
 import { DEFAULT_CLIENT_LIMITS, type ClientLimits } from "./limits.ts";
 import { MEMORY_BYTES } from "./memory.ts";
 import { parseAddress } from "./address.ts";
@@ -22,11 +29,17 @@ const address = z.string().transform((text, context) => {
 
 const member = z.strictObject({
   id: z.int().min(1).max(4_294_967_295),
-  name,
+  name: name.refine(
+    (text) => entryOf(text) === text,
+    "must not end in .p and a number, which names a further process",
+  ),
   host: name,
   zone: name.default("zone-1"),
   region: name.default("region-1"),
   weight: z.int().min(1).max(1000).default(100),
+  processes: z
+    .union([z.int().min(1).max(PROCESSES_MAX), z.literal("auto")], `must be 1 to ${PROCESSES_MAX}, or auto`)
+    .default(1),
   peer: address,
   resp: address,
   announce: address.optional(),
@@ -107,7 +120,7 @@ export const configSchema = z.strictObject({
       key: z.string().min(1).optional(),
     })
     .optional(),
-  memoryBytes: z.int().min(MEMORY_BYTES.min).max(MEMORY_BYTES.max).default(MEMORY_BYTES.default),
+  memoryBytes: z.int().min(MEMORY_BYTES.min).max(MEMORY_BYTES.max).optional(),
   limits: limits.prefault({}),
   clients: clients.prefault({}),
   allowFlush: z.boolean().default(false),

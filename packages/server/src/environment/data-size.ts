@@ -1,6 +1,7 @@
 /** Measures the size of the data directory in the background. */
 import { readdir, stat } from "node:fs/promises";
 import { join } from "node:path";
+import { PROCESS_DIR } from "../config/processes.ts";
 
 const EVERY_MS = 10_000;
 
@@ -44,6 +45,7 @@ async function sizeOf(dir: string): Promise<number> {
   let bytes = 0;
   for (const entry of await readdir(dir, { withFileTypes: true })) {
     const path = join(dir, entry.name);
+    if (PROCESS_DIR.test(entry.name)) continue;
     if (entry.isDirectory()) bytes += await sizeOf(path).catch(absent);
     else if (entry.isFile()) bytes += await blocksOf(path).catch(absent);
   }

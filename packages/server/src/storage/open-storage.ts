@@ -7,6 +7,7 @@
  *     DIR/engine/                       RocksDB
  *     DIR/engine-gaps                   marker: after a power cut, the engine may lack writes older than its newest
  *     DIR/place                         marker that tells the original directory from a copy
+ *     DIR/process-N/                    the directories of further members on this host
  */
 import { existsSync, mkdirSync, readdirSync, realpathSync, rmSync } from "node:fs";
 import { unlink } from "node:fs/promises";
@@ -23,6 +24,7 @@ import {
   type RecoveryReport,
   type StorageRefusal,
 } from "@kvorum/core";
+import { PROCESS_DIR } from "../config/processes.ts";
 import type { EngineSizes } from "../config/memory.ts";
 import { REBUILD_FILES, noteCorruption, rebuildIfCorrupt } from "./engine-rebuild.ts";
 import type { EngineRefusal } from "./engine-refusal.ts";
@@ -173,7 +175,8 @@ function prepareDirectory(dir: string): string | RefusedStorage {
     const strangers = existsSync(join(place, IDENTITY_FILE))
       ? []
       : readdirSync(place).filter(
-          (name) => !UNCLAIMED.has(name) && !/^(journal|spare)-|\.secret$/.test(name),
+          (name) =>
+            !UNCLAIMED.has(name) && !PROCESS_DIR.test(name) && !/^(journal|spare)-|\.secret$/.test(name),
         );
     if (strangers.length === 0) return place;
     const some = strangers.slice(0, 3).join(", ");

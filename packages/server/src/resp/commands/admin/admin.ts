@@ -16,6 +16,7 @@ import {
   type NamespaceId,
   type PreferenceList,
   type Topology,
+  membersNamed,
 } from "@kvorum/core";
 import { readiness } from "../../../http/readiness.ts";
 import type { HostStatus } from "../../../observability/host-status.ts";
@@ -227,11 +228,12 @@ function compact(session: Session, slot: ReplySlot): void {
 
 function restartSafe({ frontend: { member, host } }: Session, slot: ReplySlot, word: Bytes | null): void {
   const name = utf8(word ?? NO_BYTES);
-  const stopping = member.topology.members.find((info) => info.name === name);
-  if (stopping === undefined) slot.error("ERR there is no member of this name; KV.ADMIN MEMBERS lists them");
+  const stopping = membersNamed(member.topology.members, name);
+  if (stopping.length === 0) slot.error("ERR there is no member of this name; KV.ADMIN MEMBERS lists them");
   else {
     const { certificate, hasCorruptBlock } = host();
-    const { missing } = readiness(member, "restart", certificate, stopping.id);
+    // Members of one host have no partition in common, so each can be judged alone.
+    const missing = stopping.flatMap(({ id }) => readiness(member, "restart", certificate, id).missing);
     replyAnswer(slot, "RESTART-SAFE", { missing: missing.map(({ text }) => text), hasCorruptBlock });
   }
 }

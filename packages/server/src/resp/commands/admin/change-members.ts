@@ -8,6 +8,7 @@ import {
   type TopologyRequest,
   type MemberId,
   type MemberInfo,
+  membersNamed,
   topologyText,
   EMPTY_BYTES,
   SLOTS,
@@ -24,11 +25,12 @@ import { changeTimeoutMs } from "./change-timeout.ts";
 /** `KV.ADMIN ADD-MEMBER`. Adding an existing member at the same address succeeds, so that a joining member can retry. */
 export function addMember(member: MemberApi, slot: ReplySlot, words: readonly Bytes[]): void {
   const change = changeOf(member, slot, ADD, words);
-  if (change?.kind !== "add") return;
+  const wish = change === null ? null : wishOf(change);
+  if (change === null || wish === null) return;
   slot.change(
     (ended) => member.changeMembers(change, changeTimeoutMs(member), ended),
     () => {
-      const id = named(member, change.wish.name)?.id ?? 0;
+      const id = named(member, wish.name)?.id ?? 0;
       const topology = topologyText(member.topology);
       replyAnswer(slot, ADD, { id, topology, members: membersOf(member) });
     },
@@ -36,6 +38,23 @@ export function addMember(member: MemberApi, slot: ReplySlot, words: readonly By
 }
 
 const ADD = "ADD-MEMBER";
+
+/** The member that `change` adds, or null. */
+function wishOf(change: TopologyRequest): { readonly name: string } | null {
+  const first = change.kind === "several" ? change.changes[0] : change;
+  return first?.kind === "add" ? first.wish : null;
+}
+
+/** One change for each of `members`, in one epoch. */
+function forEach(
+  members: readonly MemberId[],
+  change: (member: MemberId, at: number) => TopologyRequest,
+): TopologyRequest {
+  const [only] = members;
+  return only !== undefined && members.length === 1
+    ? change(only, 0)
+    : { kind: "several", changes: members.map(change) };
+}
 
 function addition(member: MemberApi, words: readonly Bytes[]): TopologyRequest | string {
   const [, name = "", host = "", zone = "", region = ""] = words.map(utf8);
@@ -48,7 +67,10 @@ function addition(member: MemberApi, words: readonly Bytes[]): TopologyRequest |
   // Ignore REPLACES if the member has already joined. A service keeps its startup flags, so after losing its disk it
   // asks again, when the replaced member is long gone.
   const hasJoined = named(member, name) !== undefined;
-  return { kind: "add", wish, replaces: isReplacing && !hasJoined ? idOf(member, words.slice(10)) : null };
+  if (!isReplacing || hasJoined) return { kind: "add", wish, replaces: null };
+  return forEach(idsOf(member, words.slice(10)), (lost, at) =>
+    at === 0 ? { kind: "add", wish, replaces: lost } : { kind: "remove", member: lost, state: "lost" },
+  );
 }
 
 /** Argument parser of each verb. Returns the change, or a usage text if the arguments are wrong. */
@@ -59,19 +81,23 @@ const CHANGES: Readonly<
   "WEIGH-MEMBER": (member, words) => {
     const weight = wholeNumber(words[1] ?? EMPTY_BYTES, 1, WEIGHT_MAX);
     if (words.length !== 2 || Number.isNaN(weight)) return `a name and a weight from 1 to ${WEIGHT_MAX}`;
-    return { kind: "weigh", member: idOf(member, words), weight };
+    return forEach(idsOf(member, words), (id) => ({ kind: "weigh", member: id, weight }));
   },
   "REMOVE-MEMBER": (member, words) => {
     const isLost = words.length === 2 && isWord(argument(words, 1), "lost");
     if (words.length !== 1 && !isLost) return "a name, and LOST if it will never answer again";
-    return { kind: "remove", member: idOf(member, words), state: isLost ? "lost" : "leaves" };
+    return forEach(idsOf(member, words), (id) => ({
+      kind: "remove",
+      member: id,
+      state: isLost ? "lost" : "leaves",
+    }));
   },
   "ABANDON-MEMBERS": (member, words) =>
     words.length === 0
       ? "the names of all members that are lost"
-      : { kind: "abandon", members: words.map((_, at) => idOf(member, words.slice(at))) },
+      : { kind: "abandon", members: words.flatMap((_, at) => idsOf(member, words.slice(at))) },
   "KEEP-MEMBER": (member, words) =>
-    words.length === 1 ? { kind: "keep", member: idOf(member, words) } : "a name",
+    words.length === 1 ? forEach(idsOf(member, words), (id) => ({ kind: "keep", member: id })) : "a name",
   "SPLIT-PARTITIONS": (_, words) => {
     const partitions = wholeNumber(words[0] ?? EMPTY_BYTES, 1, SLOTS);
     if (words.length !== 1 || Number.isNaN(partitions)) return "how many partitions there are to be";
@@ -84,12 +110,15 @@ const CHANGES: Readonly<
 /** Member id that stands for an unknown name. No real member has this id. */
 const NO_MEMBER = 0;
 
-function idOf(member: MemberApi, words: readonly Bytes[]): MemberId {
-  return named(member, utf8(argument(words, 0)))?.id ?? NO_MEMBER;
+/** The members that the first word names: one, or all processes of an entry or a host. */
+function idsOf({ topology }: MemberApi, words: readonly Bytes[]): readonly MemberId[] {
+  const ids = membersNamed(topology.members, utf8(argument(words, 0))).map(({ id }) => id);
+  return ids.length === 0 ? [NO_MEMBER] : ids;
 }
 
 /** Returns the ids of the existing members that `change` refers to. */
 function membersIn(change: TopologyRequest): readonly MemberId[] {
+  if (change.kind === "several") return change.changes.flatMap(membersIn);
   if (change.kind === "add") return change.replaces === null ? [] : [change.replaces];
   if ("members" in change) return change.members;
   return "member" in change ? [change.member] : [];
@@ -105,7 +134,7 @@ function changeOf(
   const change = CHANGES[verb]?.(member, words) ?? `one of ${Object.keys(CHANGES).join(", ")}`;
   const { cluster } = member.topology;
   if (typeof change === "string") slot.error(`ERR KV.ADMIN ${verb} takes ${change}`);
-  else if (change.kind === "add" && utf8(argument(words, 0)) !== cluster)
+  else if (wishOf(change) !== null && utf8(argument(words, 0)) !== cluster)
     slot.error(`ERR this is a member of the cluster ${cluster}; nothing was changed`);
   else if (membersIn(change).includes(NO_MEMBER))
     slot.error("ERR there is no member of this name; KV.ADMIN MEMBERS lists them");
@@ -149,8 +178,9 @@ function replyMoves(member: MemberApi, slot: ReplySlot, change: TopologyRequest 
     return goal === undefined ? [] : [{ name, partitions, goal }];
   });
   const newest = Math.max(...goals.keys());
-  if (change?.kind === "add" && !topology.members.some(({ id }) => id === newest))
-    members.push({ name: change.wish.name, partitions: 0, goal: goals.get(newest) ?? 0 });
+  const wish = change === null ? null : wishOf(change);
+  if (wish !== null && !topology.members.some(({ id }) => id === newest))
+    members.push({ name: wish.name, partitions: 0, goal: goals.get(newest) ?? 0 });
   // Members copy in parallel, each at most as fast as its budget allows, so the member that gains the most partitions
   // sets the minimum time.
   const most = Math.max(...members.map(({ partitions, goal }) => goal - partitions));

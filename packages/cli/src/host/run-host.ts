@@ -1,0 +1,123 @@
+/**
+ * Runs all processes of one member of a configuration, as a service manager would run them one by one (ADR 70). A process that
+ * crashes is started again, and the others go on. The first process is a member already; the others join through the cluster.
+ */
+import type { ChildProcess } from "node:child_process";
+import { setTimeout as sleep } from "node:timers/promises";
+import { processName } from "@kvorum/core/terms";
+import type { ConfigChoice, HostPlan } from "@kvorum/server";
+import { joinCluster } from "../client/join.ts";
+import { EXIT, type ExitCode, Failure } from "../shell/failure.ts";
+import type { Terminal } from "../shell/terminal.ts";
+import { spawnMember } from "./spawn-member.ts";
+
+const RETRY_MS = 1_000;
+/** A process that crashes this often within `CRASHES_WITHIN_MS` stays down, as with the limits of the systemd unit. */
+const CRASHES_MAX = 5;
+const CRASHES_WITHIN_MS = 60_000;
+const STOP_SIGNALS = ["SIGTERM", "SIGINT", "SIGHUP"] as const;
+
+/** Resolves when no process runs any more: to 0 after a signal to stop, or else to the highest exit code of a process. */
+export async function runHost(choice: ConfigChoice, plan: HostPlan, terminal: Terminal): Promise<ExitCode> {
+  const host = new Host(choice, plan, terminal);
+  const stop = (): void => host.stop();
+  for (const signal of STOP_SIGNALS) process.on(signal, stop);
+  try {
+    return await host.run();
+  } finally {
+    for (const signal of STOP_SIGNALS) process.off(signal, stop);
+  }
+}
+
+class Host {
+  readonly #choice: ConfigChoice;
+  readonly #plan: HostPlan;
+  readonly #terminal: Terminal;
+  readonly #children = new Set<ChildProcess>();
+  /** The number of processes that run or are about to be restarted. */
+  #kept = 0;
+  #isStopping = false;
+
+  constructor(choice: ConfigChoice, plan: HostPlan, terminal: Terminal) {
+    this.#choice = choice;
+    this.#plan = plan;
+    this.#terminal = terminal;
+  }
+
+  async run(): Promise<ExitCode> {
+    const runOne = async (number: number): Promise<ExitCode> =>
+      number === 1 || (await this.#join(number)) ? this.#keep(number) : EXIT.yes;
+    const codes = await Promise.all(this.#plan.processes.map(runOne));
+    return this.#isStopping
+      ? EXIT.yes
+      : codes.reduce((highest, code) => (code > highest ? code : highest), EXIT.yes);
+  }
+
+  stop(): void {
+    this.#isStopping = true;
+    for (const child of this.#children) child.kill("SIGTERM");
+  }
+
+  /** Makes a process a member, unless it is one. Tries again while another process runs: the cluster may not be founded yet. */
+  async #join(number: number): Promise<boolean> {
+    const name = processName(this.#plan.name, number);
+    if (number > this.#plan.wanted)
+      this.#terminal.out(
+        `${name} runs although processes is ${this.#plan.wanted}, because it has a directory; to do without it: kvorum member remove ${name}, and when it has stopped, delete process-${number}\n`,
+      );
+    for (let told = ""; !this.#isStopping; await sleep(RETRY_MS)) {
+      try {
+        await joinCluster({ ...this.#choice, process: number }, { servers: [], env: this.#terminal.env });
+        return true;
+      } catch (error) {
+        if (!(error instanceof Failure)) throw error;
+        const why =
+          error.exitCode === EXIT.unreachable
+            ? "no member serves yet"
+            : `${error.message}${error.next && `; ${error.next}`}`;
+        if (why !== told) this.#terminal.out(`${name} waits to join the cluster: ${why}\n`);
+        told = why;
+        if (this.#kept === 0) return false;
+      }
+    }
+    return false;
+  }
+
+  /** Runs a process until it ends for a reason that a restart would not cure. */
+  async #keep(number: number): Promise<ExitCode> {
+    const name = processName(this.#plan.name, number);
+    let code: ExitCode = EXIT.yes;
+    this.#kept++;
+    for (let crashesMs: number[] = []; !this.#isStopping; await sleep(RETRY_MS)) {
+      code = await this.#runOnce(number, name);
+      crashesMs = [...crashesMs, performance.now()].filter(
+        (atMs) => performance.now() - atMs < CRASHES_WITHIN_MS,
+      );
+      if (code !== EXIT.crashed || crashesMs.length >= CRASHES_MAX || this.#isStopping) break;
+      this.#terminal.out(`${name} has crashed, and is started again\n`);
+    }
+    if (--this.#kept > 0 && !this.#isStopping)
+      this.#terminal.out(
+        `${name} stays down (exit code ${code}; see its log); the other processes go on and need their directories\n`,
+      );
+    return code;
+  }
+
+  #runOnce(number: number, name: string): Promise<ExitCode> {
+    const { config, dir } = this.#choice;
+    const words = ["--config", config, "--self", this.#plan.name, "--process", String(number)];
+    const child = spawnMember(dir === null ? words : [...words, "--dir", dir], "inherit");
+    this.#children.add(child);
+    child.on("message", (message) => {
+      if (typeof message === "object" && "kind" in message && message.kind === "ready")
+        this.#terminal.out(`${name} runs (pid ${child.pid})\n`);
+    });
+    return new Promise((resolve) => {
+      const onEnd = (code: unknown): void => {
+        this.#children.delete(child);
+        resolve([EXIT.yes, EXIT.usage, EXIT.refused].find((known) => known === code) ?? EXIT.crashed);
+      };
+      child.once("error", onEnd).once("exit", onEnd);
+    });
+  }
+}

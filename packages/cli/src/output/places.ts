@@ -1,0 +1,30 @@
+/** Groups members by host and by zone, so that the status of a large cluster fits on a screen. */
+import { entryOf } from "@kvorum/core/terms";
+import type { MemberRow } from "../client/each-member.ts";
+
+export type Level = "host" | "zone";
+
+/** The most lines of the status table for which a finer level is chosen. */
+const ROWS_MAX = 30;
+
+/** The finest level at which the members fit into a table, or null if each member can have a line. */
+export function levelOf(members: readonly MemberRow[]): Level | null {
+  const hosts = new Set(members.map(({ host }) => host)).size;
+  if (hosts > ROWS_MAX) return "zone";
+  return members.length > ROWS_MAX || members.some(({ name }) => entryOf(name) !== name) ? "host" : null;
+}
+
+/** The members of each host or zone, by its name. Zones of several regions may have the same name, so theirs begin with the region's. */
+export function groupedBy<T extends { readonly member: MemberRow }>(
+  seen: readonly T[],
+  level: Level,
+): Map<string, T[]> {
+  const hasRegions = new Set(seen.map(({ member }) => member.region)).size > 1;
+  const groups = new Map<string, T[]>();
+  for (const one of seen) {
+    const { host, zone, region } = one.member;
+    const name = level === "host" ? host : hasRegions ? `${region}/${zone}` : zone;
+    groups.set(name, [...(groups.get(name) ?? []), one]);
+  }
+  return groups;
+}

@@ -1,0 +1,121 @@
+/**
+ * Derives the configuration of each process from an entry with `processes` (ADR 70). The first process is the entry itself, so
+ * founding a cluster does not depend on the number. Each further process is a member that joins the running cluster.
+ */
+import { existsSync } from "node:fs";
+import { availableParallelism, totalmem } from "node:os";
+import { join } from "node:path";
+import { type Address, PROCESSES_MAX, addressText, processName } from "@kvorum/core";
+import type { FoundProblem } from "./issue-text.ts";
+import { MEMORY_BYTES } from "./memory.ts";
+import type { ConfigShape } from "./schema.ts";
+
+type MemberShape = ConfigShape["members"][number];
+
+/** Matches the directories of further processes, which are inside that of the first. */
+export const PROCESS_DIR = /^process-[0-9]+$/;
+
+/** With `auto`, a process gets this many cores: one for its event loop, and one for the engine's threads and the kernel. */
+const CORES_OF_PROCESS = 2;
+const PORT_MAX = 65_535;
+/** Most other members that a further process asks, if the first process of its entry does not answer. */
+const ASKED_MAX = 8;
+
+export interface Machine {
+  readonly cores: number;
+  readonly memoryBytes: number;
+}
+
+export function thisMachine(): Machine {
+  return {
+    cores: availableParallelism(),
+    memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Infinity),
+  };
+}
+
+/** The number of processes that an entry asks for. */
+export function countOf({ memoryBytes }: ConfigShape, { processes }: MemberShape, machine: Machine): number {
+  if (processes !== "auto") return processes;
+  const fitting =
+    memoryBytes === undefined ? machine.memoryBytes / MEMORY_BYTES.default : memoryBytes / MEMORY_BYTES.min;
+  return Math.max(1, Math.floor(Math.min(PROCESSES_MAX, machine.cores / CORES_OF_PROCESS, fitting)));
+}
+
+export function dirOf(dir: string, process: number): string {
+  return process === 1 ? dir : join(dir, `process-${process}`);
+}
+
+/** The processes to run: the first `count`, and any later one that has a directory, because that member may still hold data. */
+export function processesIn(dir: string, count: number): number[] {
+  const all = Array.from({ length: PROCESSES_MAX }, (_, at) => at + 1);
+  return all.filter((process) => process <= count || existsSync(dirOf(dir, process)));
+}
+
+/** The configuration as one of `count` processes sees it, with its share of the memory and of the background budget. */
+export function shapeOf(
+  shape: ConfigShape,
+  entry: MemberShape,
+  process: number,
+  count: number,
+): { shape: ConfigShape; self: MemberShape } {
+  const { limits, listen, memoryBytes } = shape;
+  const shared = {
+    ...shape,
+    ...(memoryBytes === undefined
+      ? {}
+      : { memoryBytes: Math.max(MEMORY_BYTES.min, Math.floor(memoryBytes / count)) }),
+    limits: {
+      ...limits,
+      backgroundOpsMax: Math.ceil(limits.backgroundOpsMax / count),
+      backgroundBytesMax: Math.ceil(limits.backgroundBytesMax / count),
+    },
+  };
+  if (process === 1) return { shape: shared, self: entry };
+  const self = { ...shifted(entry, process), name: processName(entry.name, process) };
+  const others = shape.members.filter((member) => member !== entry).slice(0, ASKED_MAX);
+  const servers = [
+    ...[entry, ...others].map(({ announce, resp }) => announce ?? resp),
+    ...(shape.join ?? []),
+  ];
+  return {
+    self,
+    shape: { ...shared, members: [self], join: servers, listen: shifted(listen, process), peerOverrides: {} },
+  };
+}
+
+type Addressed = { readonly [Key in (typeof ADDRESSES)[number]]?: Address | undefined };
+
+const ADDRESSES = ["peer", "resp", "http", "announce"] as const;
+
+function shifted<T extends Addressed>(entry: T, process: number): T {
+  const moved = ADDRESSES.flatMap((key) => {
+    const address = entry[key];
+    return address === undefined ? [] : [[key, { ...address, port: address.port + process - 1 }] as const];
+  });
+  return { ...entry, ...Object.fromEntries(moved) };
+}
+
+/** Finds entries whose processes would not fit into their ports or their memory. */
+export function processProblems(shape: ConfigShape, machine: Machine): FoundProblem[] {
+  const keys = ["peer", "resp", "http"] as const;
+  const taken = new Map(
+    shape.members.flatMap((entry) => keys.map((key) => [addressText(entry[key]), `${key} of ${entry.name}`])),
+  );
+  return shape.members.flatMap((entry, index) => {
+    const count = countOf(shape, entry, machine);
+    const problem = (text: string): FoundProblem[] => [
+      { path: ["members", index, "processes"], text: `${count} processes need ${text}` },
+    ];
+    if ((shape.memoryBytes ?? Infinity) < count * MEMORY_BYTES.min)
+      return problem(`a memoryBytes of at least ${count * MEMORY_BYTES.min}, which they share`);
+    for (let process = 2; process <= count; process++)
+      for (const key of keys) {
+        const address = shifted(entry, process)[key];
+        const other = address.port > PORT_MAX ? "beyond the last port" : taken.get(addressText(address));
+        if (other !== undefined)
+          return problem(`${count} consecutive ports from ${key}, but ${address.port} is ${other}`);
+        taken.set(addressText(address), `${key} of ${processName(entry.name, process)}`);
+      }
+    return [];
+  });
+}

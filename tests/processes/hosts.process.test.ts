@@ -1,0 +1,90 @@
+/** Hosts that run several members each, with one file and one certificate, through a crash, a dead host and a removal. */
+import { mkdirSync, writeFileSync } from "node:fs";
+import { claimPorts, installedPackage, killNow, processesOf, until } from "@kvorum/testkit";
+import { afterAll, expect, test } from "vitest";
+import { type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
+
+const HOST = "127.0.0.1";
+const NAMES = ["apple", "mango", "pear"];
+const KEYS = Array.from({ length: 2 }, (_, i) => `key-${i}`);
+
+const shop = new Workshop((await installedPackage()).launcher);
+const ports = await claimPorts();
+afterAll(() => {
+  shop.dispose();
+  ports.release();
+});
+
+function entryOf(name: string, at: number, processes: number): object {
+  const [resp, http, peer] = [0, 100, 200].map((offset) => `${HOST}:${ports.base + 1 + 4 * at + offset}`);
+  return { id: at + 1, name, host: `rack-${at + 1}`, processes, resp, http, peer };
+}
+
+function configure(file: string, more: object): void {
+  writeFileSync(shop.path(file), JSON.stringify({ cluster: "orchard", partitions: 16, tls: {}, ...more }));
+}
+
+const start = (name: string, file = "kvorum.yaml", ...more: string[]): Running =>
+  shop.begin(["start", "--config", file, "--self", name, "--dir", shop.path(name), ...more]);
+const kvorum = (...words: string[]) => shop.run(...words, "--config", "kvorum.yaml");
+
+async function settled(members: number): Promise<string> {
+  let out = "";
+  await until(`${members} members serve`, async () => {
+    await kvorum("moves", "--wait");
+    const status = await kvorum("status");
+    out = status.out;
+    return status.code === 0 && out.includes(`all ${members} members serve`) && !out.includes("move at");
+  });
+  return out;
+}
+
+function pidOf(host: Running, name: string): number {
+  return Number([...host.out.matchAll(new RegExp(`^${name} runs \\(pid (\\d+)`, "gm"))].at(-1)?.[1]);
+}
+
+test("a host is started, restarted, lost and replaced as one member is", async () => {
+  mkdirSync(shop.path("certs"));
+  configure("kvorum.yaml", { members: NAMES.map((name, at) => entryOf(name, at, name === "mango" ? 1 : 2)) });
+  expect(await shop.run("certs", "create")).toMatchObject({ code: 0 });
+  const [apple, , pear] = NAMES.map((name) => start(name));
+  if (apple === undefined || pear === undefined) throw new Error("two hosts run");
+  await apple.says("apple.p2 waits to join the cluster");
+  await shop.init(["--config", "kvorum.yaml"]);
+  expect(await settled(5)).toMatch(/host +serving[^]*rack-1 +2 of 2[^]*rack-2 +1 of 1/);
+  for (const key of KEYS) expect(await kvorum("put", key, "before")).toMatchObject({ code: 0 });
+
+  killNow(pidOf(apple, "apple.p2"));
+  await apple.says("apple.p2 has crashed, and is started again");
+  await settled(5);
+  expect((await kvorum("restart-safe", "--wait")).out).toBe(
+    NAMES.map((name) => `${name} can be restarted\n`).join(""),
+  );
+
+  for (const pid of [pear.pid, pidOf(pear, "pear"), pidOf(pear, "pear.p2")]) killNow(pid);
+  await pear.ended;
+  await until("the host is missed", async () =>
+    (await kvorum("status")).out.includes("Start pear. If it is lost"),
+  );
+  expect((await kvorum("status")).out.match(/wrong: .*/g)).toEqual([
+    "wrong: host rack-3 does not answer (2 members)",
+  ]);
+  expect(await kvorum("restart-safe", "rack-1")).toMatchObject({ code: 1 });
+  for (const key of KEYS) expect(await kvorum("put", key, "after")).toMatchObject({ code: 0 });
+
+  configure("kiwi.yaml", { join: [`${HOST}:${ports.base + 1}`], members: [entryOf("kiwi", 3, 2)] });
+  expect(await shop.run("certs", "create", "--config", "kiwi.yaml")).toMatchObject({ code: 0 });
+  const kiwi = start("kiwi", "kiwi.yaml", "--replace", "pear");
+  await kiwi.says("kiwi.p2 runs");
+  expect(await settled(5)).not.toContain("rack-3");
+  expect(await kvorum("verify")).toMatchObject({ code: 0 });
+  for (const key of KEYS) expect(await kvorum("get", key)).toMatchObject({ out: "after\n" });
+
+  // The last host of three cannot go, so none of its processes begins to leave. A single process can.
+  expect((await kvorum("member", "remove", "kiwi")).err).toContain("2 hosts would be left");
+  expect(await kvorum("member", "remove", "kiwi.p2")).toMatchObject({ code: 0 });
+  await kiwi.says("kiwi.p2 stays down");
+  await settled(4);
+  expect(await apple.stop("SIGTERM")).toMatchObject({ code: 0 });
+  expect(processesOf(shop.path("apple"))).toEqual([]);
+});
