@@ -6,6 +6,7 @@ import { progress, seconds, wholeNumber } from "./commands/common-flags.ts";
 import { addScale } from "./commands/scale.ts";
 import { addDeletes } from "./commands/deletes.ts";
 import { addFaults } from "./commands/faults.ts";
+import { addAvailability, addMembers } from "./commands/members.ts";
 import { addMicro } from "./commands/micro.ts";
 import { addOpenLoop } from "./commands/open-loop.ts";
 import { addRegions } from "./commands/regions.ts";
@@ -57,6 +58,8 @@ function build(done: (code: ExitCode) => void): Command {
   addFaults(program, done);
   addBackground(program, done);
   addScale(program, done);
+  addMembers(program, done);
+  addAvailability(program, done);
   addDeletes(program, done);
   addMicro(program, done);
   addRegions(program, done);

@@ -1,9 +1,10 @@
-/** Writes results into `docs/performance.md` and the README, each table between its two markers. */
+/** Writes results into `docs/performance.md`, `docs/guarantees.md` and the README, each table between its two markers. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { BenchFailure } from "../processes/failure.ts";
 
 const PAGE = fileURLToPath(new URL("../../../../docs/performance.md", import.meta.url));
+const GUARANTEES = fileURLToPath(new URL("../../../../docs/guarantees.md", import.meta.url));
 const README = fileURLToPath(new URL("../../../../README.md", import.meta.url));
 
 export type TableName =
@@ -15,6 +16,8 @@ export type TableName =
   | "slow-member"
   | "background"
   | "scale"
+  | "members"
+  | "availability"
   | "deletes"
   | "micro"
   | "regions"
@@ -31,6 +34,6 @@ export function withTable(page: string, name: TableName, text: string): string {
 }
 
 export function writeTable(name: TableName, text: string): void {
-  const page = name === "overview" ? README : PAGE;
+  const page = name === "overview" ? README : name === "availability" ? GUARANTEES : PAGE;
   writeFileSync(page, withTable(readFileSync(page, "utf8"), name, text));
 }

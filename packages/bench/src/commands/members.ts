@@ -1,0 +1,56 @@
+/** `npm run bench -- members` and `availability`: the real core in the simulator, in a large cluster and under single faults. */
+import type { Command } from "commander";
+import type { ExitCode } from "../processes/failure.ts";
+import { markdownTable } from "../report/markdown.ts";
+import type { TableName } from "../report/page.ts";
+import { availabilityRows } from "../members/availability.ts";
+import { memberRows } from "../members/growth.ts";
+import { deliver, progress, wholeNumber, type CommonFlags } from "./common-flags.ts";
+
+interface MembersFlags extends CommonFlags {
+  readonly members?: number;
+}
+
+const MEMBERS = { full: 324, quick: 36 };
+
+export function addMembers(program: Command, done: (code: ExitCode) => void): void {
+  program
+    .command("members")
+    .description("a large simulated cluster grows, loses a zone and heals; takes long, and more than 4 GB")
+    .option(
+      "--members <n>",
+      `how many there are at the start, rounded up to a multiple of 36 (${MEMBERS.full})`,
+      wholeNumber,
+    )
+    .action((_own: unknown, command: Command) => {
+      const flags = command.optsWithGlobals<MembersFlags>();
+      const { members = flags.quick === true ? MEMBERS.quick : MEMBERS.full } = flags;
+      done(print("members", ["what", "measured"], memberRows(members), flags));
+    });
+}
+
+export function addAvailability(program: Command, done: (code: ExitCode) => void): void {
+  program
+    .command("availability")
+    .description("how many requests fail for each kind of single fault, in the simulator")
+    .action((_own: unknown, command: Command) => {
+      const heads = ["fault", "requests", "failed", "acknowledged writes lost"];
+      done(print("availability", heads, availabilityRows(), command.optsWithGlobals()));
+    });
+}
+
+function print(
+  name: TableName,
+  heads: readonly string[],
+  measured: Iterable<string[]>,
+  flags: CommonFlags,
+): ExitCode {
+  const rows: string[][] = [];
+  for (const row of measured) {
+    rows.push(row);
+    progress(row.join(": "));
+  }
+  const run = { kind: name, at: new Date().toISOString(), void: null, rows };
+  const align = heads.map((_, at) => (at === 0 || heads.length === 2 ? "left" : "right"));
+  return deliver(run, `${run.at.slice(0, 10)}.\n\n${markdownTable(heads, align, rows)}\n`, name, flags);
+}

@@ -1,0 +1,82 @@
+/** A large cluster in the simulator, in three regions of three zones. All times are virtual, except those of a turn. */
+import * as core from "@kvorum/core";
+import { Fleet, longestTurns } from "@kvorum/sim";
+import { grouped } from "../report/markdown.ts";
+import { median } from "../rounds/statistics.ts";
+
+const PROCESSES = 4;
+/** A host in each zone of each region. */
+const ROW = 9 * PROCESSES;
+const DELETES = 100;
+/** Heartbeats are most of what the simulator has to do, so they are five times rarer than usual. */
+const SLOW_PINGS = { pingEveryMs: 500, suspectAfterMs: 1_500 };
+
+export function* memberRows(wanted: number): Generator<string[]> {
+  const members = ROW * Math.ceil(wanted / ROW);
+  const turns = longestTurns(core, 1_000, 16_384, () => performance.now());
+  yield [
+    "longest turn of an epoch, 1,000 members: median, worst",
+    `${grouped(median(turns))}, ${grouped(Math.max(...turns))} ms`,
+  ];
+  const shape = {
+    members,
+    spares: ROW * Math.ceil(members / 10 / ROW),
+    processes: PROCESSES,
+    regions: 3,
+    partitions: 2 ** Math.ceil(Math.log2(2.5 * members)),
+    requestsPerSecond: 100,
+  };
+  const fleet = new Fleet(core, { ...shape, limits: SLOW_PINGS });
+  fleet.form();
+  yield [
+    "members, hosts, partitions of a region",
+    `${members}, ${members / PROCESSES}, ${grouped(shape.partitions)}`,
+  ];
+  const beats = 1_000 / SLOW_PINGS.pingEveryMs;
+  yield ["frames that an idle member sends for each heartbeat", grouped(fleet.idleFrames(5) / beats)];
+  fleet.run(5);
+  yield* withAbsences(fleet, members, shape.spares);
+  const zone = fleet.at({ region: "region-1", zone: "zone-3" });
+  yield* during(fleet, `a zone of ${zone.length} members loses power for 10 s, and returns`, () => {
+    fleet.stop(zone);
+    fleet.run(10);
+    fleet.start(zone);
+    fleet.run(10);
+  });
+  yield ["acknowledged writes lost, of all keys in all regions", String(fleet.lostWrites().length)];
+}
+
+function* withAbsences(fleet: Fleet, members: number, spares: number): Generator<string[]> {
+  const down = Math.ceil(members / 100);
+  const endTurns = fleet.takeTurns(down, 20);
+  yield ["members down at all times from here on, for 20 s each", String(down)];
+  const host = fleet.at({ host: "host-4" }).filter((id) => fleet.open.includes(id));
+  yield* during(fleet, `${spares} members join`, () => {
+    fleet.grow();
+    fleet.runUntil("every member has its share", () => fleet.isBalanced());
+  });
+  yield* during(fleet, `a host of ${host.length} members is lost, and its data copied`, () => {
+    fleet.stop(host, true);
+    fleet.run(3);
+    fleet.giveUp(host);
+    fleet.runUntil("every replica is replaced", () => fleet.replicasOn((id) => host.includes(id)) === 0);
+  });
+  const removal = fleet.remove(DELETES);
+  yield* during(fleet, `${DELETES} deleted keys leave all disks`, () =>
+    fleet.runUntil("they are gone", () => removal().left === 0),
+  );
+  yield ["messages about each of them, with repeated rounds", grouped(removal().named / DELETES)];
+  endTurns();
+  fleet.run(5);
+}
+
+function* during(fleet: Fleet, what: string, run: () => unknown): Generator<string[]> {
+  const [fromMs, { epoch }, before] = [fleet.nowMs, fleet.world.latestTopology, fleet.requests()];
+  run();
+  const { count, failed } = fleet.requests();
+  const took = `${grouped((fleet.nowMs - fromMs) / 1_000)} s, ${fleet.world.latestTopology.epoch - epoch} epochs`;
+  yield [
+    what,
+    `${took}; ${failed.length - before.failed.length} of ${grouped(count - before.count)} requests failed`,
+  ];
+}

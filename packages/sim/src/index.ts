@@ -1,0 +1,3 @@
+/** The parts of the simulator that the benchmarks use. */
+export { longestTurns } from "./storms/epoch-cost.ts";
+export { Fleet, type FleetShape } from "./storms/fleet.ts";
