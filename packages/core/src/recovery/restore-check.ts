@@ -272,7 +272,7 @@ export class RestoreCheck extends Timer {
         own.noteAnswered(partition, clocks.splitInto(own.count).orderOf(partition, topology.region ?? 0));
   }
 
-  /** Those of the `outdated` partitions that no newer replica is known to have. */
+  /** The `outdated` partitions that no newer replica is known to have. */
   #lastCopies(outdated: readonly number[]): number[] {
     const { topology, peers, forgetServer } = this.#parts;
     const testimonyOf = (id: MemberId): Testimony | null => {

@@ -88,7 +88,7 @@ export function* evenCopysets(placed: PlacedReplicas): Steps {
     for (const taker of short) {
       const givers = fullestFirst().filter((giver) => !short.has(giver) && levelOf(placed, giver) > 0);
       const overfull = givers.filter((giver) => roomOf(placed, giver) < 0);
-      // What the overfull members must give comes first. If larger batches filled the takers before, it would move in addition.
+      // Overfull members give first. If larger batches filled the takers before, their excess would need extra moves.
       const slack = sumOf([...short], wantedBy) + sumOf(overfull, (giver) => roomOf(placed, giver));
       const extra = overfull.length === 0 ? Infinity : Math.max(0, Math.round(slack / overfull.length));
       if (wantedBy(taker) < 1 || !moveBatch(placed, givers, taker, wantedBy(taker), extra))

@@ -45,7 +45,7 @@ function wishOf(change: TopologyRequest): { readonly name: string } | null {
   return first?.kind === "add" ? first.wish : null;
 }
 
-/** One change for each of `members`, in one epoch. */
+/** Builds a request that changes all `members` in one epoch. */
 function forEach(
   members: readonly MemberId[],
   change: (member: MemberId, at: number) => TopologyRequest,
