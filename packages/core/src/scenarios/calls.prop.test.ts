@@ -20,7 +20,8 @@ test("every call is answered, whatever its body, and harms no data", () => {
       const call: CallFormat<unknown, unknown> | undefined = CALLS.find((each) => each.number === number);
       const { code } = callFrom2(cluster, number, body);
       if (call === undefined || decode(call.request, body) === null) expect(code).toBe("INVALID");
-      else expect(["OK", "INVALID", "CLOCK"]).toContain(code);
+      // EPOCH: a body may name another number of partitions, or report to a member that does not plan.
+      else expect(["OK", "INVALID", "CLOCK", "EPOCH"]).toContain(code);
     }),
   );
   expect([cluster.values(1, "key", 1), cluster.at(1).fatals]).toEqual([["value"], []]);
