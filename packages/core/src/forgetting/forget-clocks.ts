@@ -12,7 +12,7 @@ import type { MemberId } from "../model/member.ts";
 import type { Epoch, RegionId } from "../model/topology.ts";
 import { SLOTS } from "../ring/slot.ts";
 
-/** One partition's forgetting state, as stored in this data directory. */
+/** The forgetting state of a partition, as stored in this data directory. */
 interface Entry {
   /** The clock of the latest first question that the directory has answered. */
   readonly answered: number;

@@ -213,7 +213,7 @@ export class ForgetServer {
       this.#each(items, since > 0 ? "ask again" : "ask", since, (answers) => {
         const { clocks } = this;
         const stamped = since > 0 ? [] : partitions;
-        // One clock stands for all questions up to it, so a question that a later one has overtaken cannot be answered.
+        // Refuse an overtaken question: a partition stores only its latest answered clock, which covers earlier ones.
         if (clocks.count !== question.count || stamped.some((each) => clocks.answeredAbout(each) >= clock))
           return ended("CONFLICT", []);
         for (const partition of stamped) clocks.noteAnswered(partition, clock);
