@@ -34,6 +34,8 @@ export type TakeTurn = (bytes: number, call: (release: () => void) => void) => v
 const SETTLING_MS = 1_000;
 /** While replicas are not repaired, the second question is repeated this many times in each `recordAgeMsMax`. */
 const ASKS_PER_WAIT = 8;
+/** How often the second question waits for an absent member. A longer wait would keep other partitions' rounds out of the queue. */
+const POSTPONEMENTS_MAX = 2 * ASKS_PER_WAIT;
 /** Questions to which all members must say yes before the order (ADR 27). */
 const QUESTIONS = 2;
 
@@ -48,6 +50,7 @@ export class ForgetRound extends Timer {
   #records: Bytes;
   /** Questions that all members have answered. */
   #answered = 0;
+  #postponed = 0;
   /** The clock of the first question, and the time at which all had answered it, by the hybrid clock and by the timers. */
   #first: { readonly clock: number; readonly answeredClock: number; readonly answeredMs: number } | null =
     null;
@@ -90,15 +93,18 @@ export class ForgetRound extends Timer {
   /** Runs one step when its turn has come, or ends the round if the step is no longer possible. */
   #inTurn(step: (records: readonly Forgettable[], release: () => void) => void): void {
     this.#takeTurn(this.#records.length, (release) => {
-      const { self, peers } = this.#parts;
+      const { self, peers, timers, limits } = this.#parts;
       const records = this.#unmoved(decode(forgettables, this.#records) ?? []);
       // Every member must be reachable for the order too: a recovering one may have collected the history of orders already.
-      if (records.length > 0 && this.#members.every((id) => id === self || peers.reachable(id)))
+      if (records.length > 0 && this.#members.every((id) => id === self || peers.reachable(id))) {
         step(records, release);
-      else {
-        release();
-        this.#ended(0);
+        return;
       }
+      release();
+      // The first question stays valid, so a round outwaits a short absence. In a large cluster one of its members is often away.
+      if (records.length > 0 && this.#answered === 1 && this.#postponed++ < POSTPONEMENTS_MAX)
+        timers.after(this, limits.recordAgeMsMax / ASKS_PER_WAIT);
+      else this.#ended(0);
     });
   }
 
