@@ -7,9 +7,11 @@ import type { Bytes } from "./bytes.ts";
 const REPLACEMENT = 0xfffd;
 /** Number of code units passed to one call of `String.fromCharCode`. */
 const CHUNK = 4096;
+const BEYOND_ASCII = /[\u0080-\uffff]/;
 
 /** Encodes `text` as UTF-8. An unpaired surrogate becomes U+FFFD. */
 export function utf8Encode(text: string): Bytes {
+  if (!BEYOND_ASCII.test(text)) return latin1Encode(text);
   const out = new Uint8Array(text.length * 3);
   let end = 0;
   for (let at = 0; at < text.length; at++) {
@@ -45,6 +47,9 @@ export function utf8Encode(text: string): Bytes {
 
 /** Decodes UTF-8. Invalid input becomes U+FFFD, once for each longest prefix of a valid sequence. */
 export function utf8Decode(bytes: Bytes): string {
+  // The text of a large topology has a megabyte, all of it ASCII.
+  const ascii = latin1Decode(bytes);
+  if (!BEYOND_ASCII.test(ascii)) return ascii;
   let text = "";
   let units: number[] = [];
   for (let at = 0; at < bytes.length;) {
@@ -103,7 +108,8 @@ export function latin1Encode(text: string): Bytes {
 export function latin1Decode(bytes: Bytes): string {
   let text = "";
   for (let at = 0; at < bytes.length; at += CHUNK) {
-    text += String.fromCharCode(...bytes.subarray(at, at + CHUNK));
+    // Spreading a typed array goes through its iterator, which is ten times slower.
+    text += String(Reflect.apply(String.fromCharCode, null, bytes.subarray(at, at + CHUNK)));
   }
   return text;
 }

@@ -313,6 +313,7 @@ class Proposal extends Timer implements ConditionalHandler {
   readonly #ended: ChangeEnded;
   readonly #deadlineMs: number;
   #proposed: Topology;
+  #text = "";
   #isDecided = false;
 
   constructor(changes: TopologyChanges, change: TopologyChange, timeoutMs: number, ended: ChangeEnded) {
@@ -339,8 +340,9 @@ class Proposal extends Timer implements ConditionalHandler {
     }
     this.#proposed = next.topology;
     const timeoutMs = Math.max(1, this.#deadlineMs - timers.nowMs());
-    const text = utf8Encode(topologyText(next.topology));
-    this.#changes.coordinator.conditional(writeOf(next.topology.epoch, "absent", text, timeoutMs), this, 0);
+    this.#text = topologyText(next.topology);
+    const write = writeOf(next.topology.epoch, "absent", utf8Encode(this.#text), timeoutMs);
+    this.#changes.coordinator.conditional(write, this, 0);
   }
 
   /** Adopts `next` without a conditional write, for when no quorum is left. */
@@ -355,7 +357,7 @@ class Proposal extends Timer implements ConditionalHandler {
     const { timers, topology } = this.#changes.parts;
     const isAnswerLost = code === "UNKNOWN" || text === REFUSAL_LOST;
     this.#isDecided = code === "OK";
-    if (this.#isDecided) this.#changes.hear(topologyText(this.#proposed));
+    if (this.#isDecided) this.#changes.hear(this.#text);
     else if (code === "CONDITION" && bytes !== null) this.#changes.hear(utf8Decode(bytes));
     else if (isAnswerLost && timers.nowMs() + LOOK_EVERY_MS < this.#deadlineMs) {
       // The proposer failed. Retrying is safe: the next attempt finds the epoch either decided or open.

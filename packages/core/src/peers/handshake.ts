@@ -6,7 +6,7 @@
  * REFUSE and closes; the dialler retries later. A dialler with the higher id gets no link but is called back, because
  * it may have moved to another address.
  */
-import type { Bytes } from "../base/bytes.ts";
+import { type Bytes, bytesEqual } from "../base/bytes.ts";
 import { utf8Decode } from "../base/utf8.ts";
 import type { Limits } from "../config/limits.ts";
 import type { Timers } from "../control/timers.ts";
@@ -133,11 +133,13 @@ export class Handshake implements LinkGreeter {
 
   onTopology(link: PeerLink, bytes: Bytes): void {
     const { handler, peerEvents, peers, memory, topology } = this.#parts;
-    const text = utf8Decode(bytes);
     if (link.phase !== "naming" && link.phase !== "up") {
       handler.violation(link, "a topology that was not asked for");
       return;
     }
+    // Several peers announce each epoch, so most texts are of one that this member has adopted already.
+    if (link.up && link.epoch <= topology.epoch && bytesEqual(bytes, handler.topologyBytes())) return;
+    const text = utf8Decode(bytes);
     // Compare but never adopt the topology of a peer without a cluster id: it may have learnt it from another cluster
     // of the same name.
     const isTrusted = link.up || link.clusterId !== 0 || memory.clusterId === 0;
