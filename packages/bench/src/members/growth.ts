@@ -23,7 +23,7 @@ export function* memberRows(wanted: number): Generator<string[]> {
     spares: ROW * Math.ceil(members / 10 / ROW),
     processes: PROCESSES,
     regions: 3,
-    partitions: 2 ** Math.ceil(Math.log2(2.5 * members)),
+    partitions: 2 ** Math.ceil(Math.log2(1.5 * members)),
     requestsPerSecond: 100,
   };
   const fleet = new Fleet(core, { ...shape, limits: SLOW_PINGS });
@@ -74,9 +74,10 @@ function* during(fleet: Fleet, what: string, run: () => unknown): Generator<stri
   const [fromMs, { epoch }, before] = [fleet.nowMs, fleet.world.latestTopology, fleet.requests()];
   run();
   const { count, failed } = fleet.requests();
+  const fresh = failed.slice(before.failed.length);
   const took = `${grouped((fleet.nowMs - fromMs) / 1_000)} s, ${fleet.world.latestTopology.epoch - epoch} epochs`;
   yield [
     what,
-    `${took}; ${failed.length - before.failed.length} of ${grouped(count - before.count)} requests failed`,
+    `${took}; ${fresh.length} of ${grouped(count - before.count)} requests failed${fresh.length === 0 ? "" : ` (${fresh[0]})`}`,
   ];
 }

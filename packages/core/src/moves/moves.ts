@@ -72,6 +72,8 @@ interface Seen {
   readonly atMs: number;
 }
 
+type Lagging = (seen: Seen) => readonly MemberId[];
+
 /** This member's progress through the current stage of one partition's move. */
 interface Step {
   readonly move: Move;
@@ -165,7 +167,10 @@ export class Moves extends Timer implements SyncGoal {
     this.#parts.timers.after(this, this.#steps.size > 0 ? POLL_MS : IDLE_POLL_MS);
     this.#leave();
     this.#sweep(nowMs);
-    const ready = [...this.#steps].filter(([partition, step]) => this.#isReady(partition, step, nowMs));
+    const lagging = this.#laggingOnce();
+    const ready = [...this.#steps].filter(([partition, step]) =>
+      this.#isReady(partition, step, nowMs, lagging),
+    );
     this.#report([...ready.map(([partition]) => partition), ...this.#parts.holdings.vacated()]);
   }
 
@@ -236,11 +241,21 @@ export class Moves extends Timer implements SyncGoal {
       .filter((id) => awaitsAbsent || links.linked(id));
   }
 
+  /** `#laggingBehind` for one pass over the steps. It visits every member, and most steps began in the same epoch. */
+  #laggingOnce(): Lagging {
+    const known = new Map<Seen, readonly MemberId[]>();
+    return (seen) => known.get(seen) ?? known.set(seen, this.#laggingBehind(seen)).get(seen) ?? [];
+  }
+
   awaited(): PeersByPartition {
+    const lagging = this.#laggingOnce();
     return new Map(
       [...this.#steps].map(([partition, step]) => {
         const unverified = this.#otherReplicas(partition).filter((peer) => this.isDue(peer, partition));
-        return [partition, step.isFenced ? unverified : [...unverified, ...this.#unfenced(partition, step)]];
+        return [
+          partition,
+          step.isFenced ? unverified : [...unverified, ...this.#unfenced(partition, step, lagging)],
+        ];
       }),
     );
   }
@@ -249,12 +264,12 @@ export class Moves extends Timer implements SyncGoal {
    * The members that may still act on an older topology. A newcomer waits for the replicas. A draining replica waits for them to
    * see this stage, and for the other members too, because a coordinator with an older topology may still send it writes.
    */
-  #unfenced(partition: number, { move, seen }: Step): readonly MemberId[] {
+  #unfenced(partition: number, { move, seen }: Step, lagging: Lagging): readonly MemberId[] {
     const { topology, links } = this.#parts;
     const isDraining = move.stage === "draining";
     const epoch = isDraining ? seen.epoch : (topology.preferenceLists[partition]?.since ?? 1);
     const replicas = this.#otherReplicas(partition).filter((replica) => links.epochOf(replica) < epoch);
-    return isDraining && replicas.length === 0 ? this.#laggingBehind(seen) : replicas;
+    return isDraining && replicas.length === 0 ? lagging(seen) : replicas;
   }
 
   isDue(peer: MemberId, partition: number): boolean {
@@ -270,13 +285,13 @@ export class Moves extends Timer implements SyncGoal {
   }
 
   /** Advances the work of one stage, and returns whether the partition may enter the next. */
-  #isReady(partition: number, step: Step, nowMs: number): boolean {
+  #isReady(partition: number, step: Step, nowMs: number, lagging: Lagging): boolean {
     const { self, topology, sync, handedOver } = this.#parts;
     const { replicas = [] } = topology.preferenceLists[partition] ?? {};
     const others = this.#otherReplicas(partition);
     const isDraining = step.move.stage === "draining";
     if (!step.isFenced) {
-      step.isFenced = this.#unfenced(partition, step).length === 0;
+      step.isFenced = this.#unfenced(partition, step, lagging).length === 0;
       if (!step.isFenced) return false;
       step.sinceMs = nowMs;
       if (!isDraining) sync.copyMetadataFrom(others);

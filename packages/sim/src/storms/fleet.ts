@@ -181,19 +181,25 @@ export class Fleet {
     };
   }
 
-  /** Adds all spare members, and starts them once they are listed. */
+  /** Adds all spare members in one epoch, and starts them. Moves are paused until they are connected, as docs/operating.md advises. */
   grow(): void {
     const { world } = this;
     const spares = world.members.filter(({ isSpare, joined }) => isSpare && joined === null);
-    for (const machine of spares) {
-      const { id, ...wish } = infoOf(world.options, machine.id);
-      // A machine's id must be its member's, and ids are given in order. So the next is asked for only when this one is listed.
-      this.#teller.changeMembers({ kind: "add", wish, replaces: null }, 5_000, () => undefined);
-      if (!world.passUntil(10_000, () => this.#teller.topology.lastId === id))
-        throw new Error(`${wish.name} cannot join`);
-    }
+    const changes = spares.map((machine) => {
+      const { id: _, ...wish } = infoOf(world.options, machine.id);
+      return { kind: "add", wish, replaces: null } as const;
+    });
+    this.#teller.changeMembers(
+      { kind: "several", changes: [{ kind: "pause", isPaused: true }, ...changes] },
+      5_000,
+      () => undefined,
+    );
+    this.runUntil("the members are listed", () => this.#teller.topology.isPaused === true, 10);
     for (const machine of spares) start(world, machine, this.#teller.topology);
     this.start(spares.map(({ id }) => id));
+    this.run(WARM_MS / 1_000);
+    this.#teller.changeMembers({ kind: "pause", isPaused: false }, 5_000, () => undefined);
+    this.runUntil("moves go on", () => this.#teller.topology.isPaused !== true, 10);
   }
 
   /** Gives up members as lost. */

@@ -16,6 +16,7 @@ const DOWN = 2;
 
 /** Write buffers start small, so that runs exercise the code that grows them. */
 const FIRST_BUFFER_BYTES = 256;
+const KEPT_BUFFER_BYTES = 4_096;
 
 class SimWriter implements LinkWriter {
   bytes: Bytes = new Uint8Array(FIRST_BUFFER_BYTES);
@@ -34,6 +35,11 @@ class SimWriter implements LinkWriter {
   take(): Bytes {
     const taken = transientCopy(this.bytes.subarray(0, this.end));
     this.end = 0;
+    // A large cluster has hundreds of thousands of links, and most carry a whole topology at some time.
+    if (this.bytes.length > KEPT_BUFFER_BYTES) {
+      this.bytes = new Uint8Array(FIRST_BUFFER_BYTES);
+      this.view = new DataView(this.bytes.buffer);
+    }
     return taken;
   }
 }
