@@ -139,3 +139,36 @@ export { decodeConflict, type Conflict, type ConflictKind } from "./storage/conf
 export type { RecoveryReport } from "./storage/journal/recovery.ts";
 export type { StorageRefusal } from "./storage/journal/recovery-refusal.ts";
 export { bucketStart, slotStart, successorOf, treeSpace } from "./storage/keyspace.ts";
+export { type Task, TaskError, all, attempt, runTask, wait } from "./base/task.ts";
+export { type Codec, decode, encode } from "./calls/codec.ts";
+export { BACKUP_PREFIX, FEED_PREFIX, type JournalReader } from "./model/topology.ts";
+export type { Changes } from "./changes/changes.ts";
+export { type FollowedNamespace, NEVER } from "./changes/coverage.ts";
+export { type ExportPage, type ExportRequest, exportFormat } from "./changes/export-page.ts";
+export type { FeedEvent } from "./changes/feed-reader.ts";
+export type { FeedPage } from "./changes/feeds.ts";
+export { type JournalPage, type JournalRequest, readJournal } from "./changes/journal-call.ts";
+export {
+  type Archive,
+  DRILLS,
+  type Lane as ArchiveLane,
+  laneName,
+  slotsOfStripe,
+  stripesIn,
+} from "./backup/archive.ts";
+export { Backup } from "./backup/backup.ts";
+export {
+  type Catalogue,
+  type Period,
+  groupsOf,
+  lackingBases,
+  namespacesOf,
+  periodsOf,
+  readCatalogue,
+} from "./backup/catalogue.ts";
+export { type Drilled, drill } from "./backup/drill.ts";
+export { changesBetween, checkObjects, historyOf } from "./backup/inspect.ts";
+export type { BackedUpRegion, BackupHost } from "./backup/ports.ts";
+export { type KeyRecords, type Replayed, type Spill, replay } from "./backup/replay.ts";
+export { liveValues, undoOf } from "./backup/values.ts";
+export { seenFrom } from "./ring/regions.ts";

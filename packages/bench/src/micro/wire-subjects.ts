@@ -96,9 +96,9 @@ function roundSubject(): Subject {
   const keys = new Array<Uint8Array>(BATCH).fill(key);
   const values = new Array<Uint8Array>(BATCH).fill(value);
   const bytes = ROUND_HEADER_BYTES + BATCH * entryBytes(key, value);
-  const round = { sequence: 1, count: BATCH, keys, values, ranges: [], bytes };
+  const round = { sequence: 1, count: BATCH, keys, values, ranges: [], copies: [], bytes };
   const writer = new ByteWriter(bytes);
-  const stamp = { syncedThrough: 0, flushedThrough: 0, seed: 1 };
+  const stamp = { syncedThrough: 0, flushedThrough: 0, seed: 1, moment: { stamp: 1, ms: 1 } };
   return {
     name: "encodeRound",
     on: "16 writes of 256 bytes",

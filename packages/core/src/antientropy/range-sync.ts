@@ -31,6 +31,7 @@ import {
   successorOf,
 } from "../storage/keyspace.ts";
 import type { RangeWatch } from "../storage/records/range-watch.ts";
+import { HLC_TICKS } from "../version/hlc.ts";
 import { supersedes } from "../version/reconcile.ts";
 import { isRecord, latestClock } from "../version/record.ts";
 import { type RowPage, isPageOf } from "./row-pages.ts";
@@ -103,10 +104,10 @@ export const compareRecords = defineCall({
 });
 
 /** Reads the first page of a range. `ended` gets null if the read fails. */
-function readShared(
+export function readShared(
   parts: CompareRecordsParts,
   { from, to }: KeySpace,
-  share: Share,
+  share: Pick<Share, "has">,
   ended: (page: SharedPage | null) => void,
 ): void {
   const onRows: StorageHandler["onRows"] = (_tag, error, keys, values, more) => {
@@ -260,12 +261,15 @@ export class RangeSync {
   }
 
   #merge(merge: RecordMerge, { key, value }: Row, stored: Bytes | null): OutcomeCode {
-    const { clock, storable } = this.#parts;
+    const { clock, storable, topology, limits } = this.#parts;
     if (!isSoundRecordKey(key) || !this.#share.has(namespaceOfRecordKey(key)) || !isRecord(value))
       return "INVALID";
     const code = storable(key, value);
     if (code !== "OK") return code;
     if (!clock.observe(latestClock(value))) return "CLOCK";
+    // A young record may be of a write that is not acknowledged yet, and then needs an entry in this member's journal too.
+    const isOld = clock.reading() - latestClock(value) > limits.recordAgeMsMax * HLC_TICKS;
+    merge.isCopy = isOld && this.#host.purpose !== "routine" && this.#share.region === (topology.region ?? 0);
     if (this.#own === null) merge.start();
     else merge.startFrom(stored, this.#own.watch);
     return "OK";

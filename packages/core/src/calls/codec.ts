@@ -7,6 +7,7 @@ import { assert } from "../base/assert.ts";
 import { ByteReader } from "../base/byte-reader.ts";
 import { ByteWriter } from "../base/byte-writer.ts";
 import type { Bytes } from "../base/bytes.ts";
+import { utf8Decode, utf8Encode } from "../base/utf8.ts";
 
 export interface Codec<T> {
   /** Describes the encoding. The protocol's fingerprint includes it, so a changed field needs a new protocol number. */
@@ -57,6 +58,13 @@ export const bytes: Codec<Bytes> = {
     out.bytes(value);
   },
   read: (reader) => reader.bytes(reader.u32()),
+};
+
+/** UTF-8, encoded like `bytes`. */
+export const text: Codec<string> = {
+  layout: "text",
+  write: (out, value) => bytes.write(out, utf8Encode(value)),
+  read: (reader) => utf8Decode(bytes.read(reader)),
 };
 
 /** A u16 count, then the items. A count above `max` is invalid, which bounds the work that one request can cause. */

@@ -81,6 +81,8 @@ export interface Limits {
   readonly contextCacheEntriesMax: number;
   /** Below this much free disk a member takes no new writes. */
   readonly diskReserveBytes: number;
+  /** Most bytes of journal segments that a member keeps for backups and feeds that are behind. */
+  readonly journalKeepBytesMax: number;
   /** A member whose disk has not answered a call for this long counts as absent until it does. */
   readonly diskStallMs: number;
 
@@ -191,6 +193,7 @@ export const DEFAULT_LIMITS: Limits = {
   valueCacheBytesMax: 64 * 1024 * 1024,
   contextCacheEntriesMax: 200_000,
   diskReserveBytes: 256 * 1024 * 1024,
+  journalKeepBytesMax: 8 * 1024 * 1024 * 1024,
   diskStallMs: 2_000,
 
   leafKeysMax: 4_096,
@@ -227,6 +230,14 @@ export const DEFAULT_LIMITS: Limits = {
 
 /** Hard upper bound on `valueBytesMax`, which no configuration can raise. */
 export const VALUE_BYTES_CEILING = 8 * 1024 * 1024;
+
+/**
+ * The longest time, by hybrid clocks, between the first journal entry of a write and its acknowledgement: the longest timeout, and
+ * the drift of clocks. It leaves a third of `recordAgeMsMax` for reading a page of a backup's base (`changes/export-page.ts`).
+ */
+export function marginMsOf({ timeoutMsMax, maxClockDriftMs, recordAgeMsMax }: Limits): number {
+  return timeoutMsMax + Math.min(maxClockDriftMs, Math.floor(recordAgeMsMax / 3));
+}
 
 /** Asserts the relations that the rest of the code relies on; call it wherever limits are put together. */
 export function checkLimits(limits: Limits): Limits {

@@ -1,5 +1,7 @@
 /** The interface of a member for frontends and the command line. `Member` implements it. */
 import type { Bytes } from "../base/bytes.ts";
+import type { Changes } from "../changes/changes.ts";
+import type { ReadersStatus } from "../changes/journal-server.ts";
 import type { Limits } from "../config/limits.ts";
 import type { BudgetStatus } from "../control/budget.ts";
 import type { DiskStatus } from "../control/disk-watch.ts";
@@ -38,6 +40,8 @@ export interface MemberApi {
   readonly limits: Limits;
   /** The keys that clients request most often from this member. */
   readonly hotRequests: Pick<HotRequests, "hottest">;
+  /** Backups, feeds and exports. */
+  readonly changes: Changes;
   /** Reads a key. Like `put`, it calls the handler exactly once, by the request's deadline and possibly before returning. */
   get(request: GetRequest, handler: GetHandler, tag: number): void;
   put(request: PutRequest, handler: PutHandler, tag: number): void;
@@ -107,7 +111,7 @@ export interface MemberApi {
 export type MemberState = "starting" | "serving" | "recovering" | "leaving" | "stalled";
 
 /** A snapshot of a member's state, as plain data for JSON. */
-export interface MemberStatus {
+export interface MemberStatus extends ReadersStatus {
   readonly id: MemberId;
   readonly name: string;
   readonly state: MemberState;

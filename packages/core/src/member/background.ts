@@ -7,6 +7,7 @@ import { Exchange } from "../antientropy/exchange.ts";
 import type { SharingParts } from "../antientropy/shared-partitions.ts";
 import { SyncLog } from "../antientropy/sync-log.ts";
 import { SyncScheduler, type SyncSchedulerParts } from "../antientropy/sync-scheduler.ts";
+import { JournalServer } from "../changes/journal-server.ts";
 import { ExpiredServer } from "../forgetting/expired-server.ts";
 import { ExpiredValues } from "../forgetting/expired-values.ts";
 import { copyForgetHistory } from "../forgetting/forget-history.ts";
@@ -58,7 +59,14 @@ export function backgroundOf(
   const holdings = new Holdings({ ...common, calls, links, hashTrees, hints, forgetServer, isRecovering });
   const planner = new Planner({ ...common, topology: changes.parts.topology, links, changes, hashTrees });
   const servers = { forgetServer, expiredServer, holdings, planner };
-  calls.serve(CALLS, { ...sharing, ...delivering, ledger, placement, ...servers });
+  const journalServer = new JournalServer({
+    ...common,
+    ...stores,
+    links,
+    isRecovering,
+    freeDiskBytes: coordination.freeDiskBytes,
+  });
+  calls.serve(CALLS, { ...sharing, ...delivering, ledger, placement, ...servers, journalServer });
 
   const checked = { hashTrees, hints, log, forgetServer, holdings };
   const restoreCheck = new RestoreCheck({ ...common, ...stores, ...checked, calls, peers });
@@ -68,9 +76,9 @@ export function backgroundOf(
   const stepping = { ...common, links, changes, hints, log, sync, isRecovering };
   const moves = new Moves({ ...stepping, ...stores, ...servers, calls, hashTrees, handedOver });
   const clearing = new Clearing({ ...common, ...stores, changes, budget, ledger, hints, regions });
-  const steppers = [holdings, planner, moves, new HandoverSync(stepping), clearing];
+  const steppers = [holdings, planner, moves, new HandoverSync(stepping), clearing, journalServer];
 
-  const exposed = { log, sync, hashTrees, hints, regions, scrub, forgetServer, forgetting };
+  const exposed = { log, sync, hashTrees, hints, regions, scrub, forgetServer, forgetting, journalServer };
   return {
     ...exposed,
     recovery,

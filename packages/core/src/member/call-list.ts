@@ -2,6 +2,8 @@
 import { fetchAcceptors } from "../antientropy/acceptor-fetch.ts";
 import { compareRecords } from "../antientropy/range-sync.ts";
 import { childSums, partitionSums, slotSums } from "../antientropy/sum-calls.ts";
+import { readRecords } from "../changes/export-page.ts";
+import { readJournal } from "../changes/journal-call.ts";
 import { listConflicts } from "../coordinator/inspect/conflicts-call.ts";
 import { freeExpired } from "../forgetting/expired-server.ts";
 import { canForget, forget } from "../forgetting/forget-calls.ts";
@@ -28,4 +30,6 @@ export const CALLS = [
   deliverToRegion,
   reportReady,
   hasNoStrays,
+  readJournal,
+  readRecords,
 ] as const;

@@ -62,6 +62,7 @@ export interface Coordination extends CoordinatorParts {
   readonly acceptors: AcceptorStore;
   /** The directory was empty when this member started. */
   readonly isNewDirectory: boolean;
+  readonly freeDiskBytes: () => number;
 }
 
 export function hashTreesOf(
@@ -153,7 +154,14 @@ export function coordinationOf(shared: SharedParts): Coordination {
     writable: (isRelief) => admission.writable(isRelief),
     storable,
   };
-  return { ...parts, hints, regions, acceptors, isNewDirectory: memory.isEmpty };
+  return {
+    ...parts,
+    hints,
+    regions,
+    acceptors,
+    isNewDirectory: memory.isEmpty,
+    freeDiskBytes: shared.parts.freeDiskBytes,
+  };
 }
 
 /** Hash of the cluster's name. It identifies the cluster in context tokens and seeds the record digests. */

@@ -2,6 +2,7 @@
 import type { SlotCounts } from "../hashtree/slot-counts.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { SlotTable } from "../base/slot-table.ts";
+import { type Changes, changesOf } from "../changes/changes.ts";
 import type { Limits } from "../config/limits.ts";
 import { Budget } from "../control/budget.ts";
 import { DiskWatch } from "../control/disk-watch.ts";
@@ -65,6 +66,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   readonly topology: LiveTopology;
   readonly limits: Limits;
   readonly hotRequests: HotRequests;
+  readonly changes: Changes;
   /** The handler for messages from peers. */
   readonly messages: MessageHandler;
   readonly #parts: MemberParts;
@@ -155,6 +157,8 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       this.#serve();
     });
     this.#recovery = this.#background.recovery;
+    const deciding = { topology, coordinator: this.#coordinator, changes: this.#changes };
+    this.changes = changesOf({ ...coordination, ...deciding }, () => this.#links.remembered().clusterId);
   }
 
   #newChanges(): TopologyChanges {

@@ -66,6 +66,17 @@ export interface Region {
   readonly change?: RegionChange;
 }
 
+/** A backup or a feed, for which the members of a region keep their journals until it has read them (ADR 71). */
+export interface JournalReader {
+  /** `BACKUP_PREFIX` or `FEED_PREFIX`, then 1 to 64 characters of `[A-Za-z0-9._-]`. */
+  readonly name: string;
+  /** The region's name. */
+  readonly region: string;
+}
+
+export const BACKUP_PREFIX = "backup:";
+export const FEED_PREFIX = "feed:";
+
 export interface Topology {
   /** The cluster's name: 1 to 64 characters of `[A-Za-z0-9._-]`. */
   readonly cluster: string;
@@ -95,6 +106,8 @@ export interface Topology {
    * `version/cas-actor.ts`.
    */
   readonly decidesSince?: Epoch;
+  /** In order of their creation. Absent means none. */
+  readonly readers?: readonly JournalReader[];
   /** A 16-byte digest of the topology's canonical text (`topologyText`). */
   readonly digest: Uint8Array;
 }

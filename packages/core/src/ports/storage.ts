@@ -10,6 +10,7 @@
  * - After a failed write or fsync, the storage reports `fatal` through `Events` and never calls back again.
  */
 import type { Bytes } from "../base/bytes.ts";
+import type { JournalTail } from "./journal-tail.ts";
 
 export type Durability = "fsync" | "os";
 
@@ -71,8 +72,20 @@ export interface Storage {
    * storage, so a lower number than before means that acknowledged appends were lost.
    */
   readonly syncedRound: number;
-  /** Puts `value`, or deletes the key if `value` is null. Key and value belong to the storage until the callback. */
-  append(key: Bytes, value: Bytes | null, durability: Durability, handler: StorageHandler, tag: number): void;
+  /** Absent if the storage has no journal, as in some tests. */
+  readonly tail?: JournalTail;
+  /**
+   * Puts `value`, or deletes the key if `value` is null. Key and value belong to the storage until the callback. `isCopy` hides the
+   * entry from readers of the journal, because other members' journals have had it.
+   */
+  append(
+    key: Bytes,
+    value: Bytes | null,
+    durability: Durability,
+    handler: StorageHandler,
+    tag: number,
+    isCopy?: boolean,
+  ): void;
   /**
    * The storage writes appends in batches, and a crash keeps or loses a batch as a whole. From now on it asks `trailer` for one more
    * row at the end of each batch. A batch never ends between `append` and the next call of the storage. Read these rows by `range`.

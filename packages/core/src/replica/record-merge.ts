@@ -67,6 +67,8 @@ export abstract class RecordMerge implements RecordHandler, Resumable {
   protected readonly record: Bytes;
   /** True if the record comes from the first round of a write without a causal context. */
   protected isOverwrite = false;
+  /** True if the record is old data that is copied within the region. Backups and feeds have had it. */
+  isCopy = false;
   #awaitedRepair = false;
 
   /** `key` and `record` are retained, not copied. For `deadline` see `isTooOld`. */
@@ -122,7 +124,7 @@ export abstract class RecordMerge implements RecordHandler, Resumable {
     if (isMerge) displaced.push(...displacedIn(merged, record));
     if (this.isOverwrite && (isMerge || hasSiblings)) this.onOverwriting(held);
     for (const { version, by } of displaced) store.reducer.noteDisplaced(entry.key, version, by);
-    store.put(entry, merged, this.#durability, this, tag);
+    store.put(entry, merged, this.#durability, this, tag, this.isCopy);
   }
 
   /** Retries the merge after a wait, such as for the attempt to repair a corrupt record. */

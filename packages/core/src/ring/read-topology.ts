@@ -1,7 +1,7 @@
 /** Parses the canonical text of a topology. The text may come from a peer, so any text that is not canonical is refused. */
 import type { MemberAddresses, MemberFuture, MemberId, MemberInfo } from "../model/member.ts";
 import type { NamespaceInfo } from "../model/namespace.ts";
-import type { Move, MoveStage, PreferenceList, Region, Topology } from "../model/topology.ts";
+import type { JournalReader, Move, MoveStage, PreferenceList, Region, Topology } from "../model/topology.ts";
 import { policyNamed } from "./topology-problems.ts";
 import {
   LINES_MAX,
@@ -36,12 +36,14 @@ export function readTopology(
   const settings = new Map<string, string>();
   const members: MemberInfo[] = [];
   const namespaces: NamespaceInfo[] = [];
+  const readers: JournalReader[] = [];
   const head = lines.slice(0, listsAt);
   for (const line of head) {
     const words = line.split(" ", 10);
     const [kind = "", first = ""] = words;
     if (kind === "member") members.push(readMember(words, addressesOf));
     else if (kind === "namespace") namespaces.push(readNamespace(words));
+    else if (kind === "reader") readers.push({ name: first, region: words[2] ?? "" });
     else settings.set(kind, first);
   }
   const read = {
@@ -55,6 +57,7 @@ export function readTopology(
     announced: settings.get("announced") ?? "",
     members,
     namespaces,
+    readers,
     ...lists,
   };
   // Validate by formatting the result again: a field that was malformed or misread gives a different text.

@@ -19,6 +19,7 @@ export function seenFrom(topology: Topology, name: string): Topology {
     isPaused = false,
     decidesSince = 0,
     announced = "",
+    readers = [],
   } = topology;
   const region = regions.find((each) => each.name === name);
   if (region === undefined || region.id === topology.region) return topology;
@@ -34,6 +35,7 @@ export function seenFrom(topology: Topology, name: string): Topology {
     replicas,
     isPaused,
     announced,
+    readers,
     digest,
     regions,
   };

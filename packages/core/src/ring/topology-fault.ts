@@ -7,13 +7,15 @@
 import type { Limits } from "../config/limits.ts";
 import { SHARED_MEMBER, type MemberId, unknownAddresses } from "../model/member.ts";
 import { type NamespaceInfo, SYSTEM_NAMESPACE } from "../model/namespace.ts";
-import type { PreferenceList, Region, Topology } from "../model/topology.ts";
+import type { JournalReader, PreferenceList, Region, Topology } from "../model/topology.ts";
 import { holdersOf } from "./placement.ts";
 import { fromAll, localMembers } from "./regions.ts";
 import { isWhole, topologyProblems } from "./topology-problems.ts";
 import { lastIdOf, printable } from "./topology-text.ts";
 
 const REGION_ID_MAX = 0xffff;
+const READERS_MAX = 512;
+const READER = /^(backup|feed):[\w.-]{1,64} [\w.-]{1,64}$/;
 
 /**
  * Returns a description of the first rule that the topology breaks, or null if it is sound. `before` is a sound topology of an
@@ -37,10 +39,19 @@ export function topologyFault(topology: Topology, limits: Limits, before?: Topol
     return "the regions are out of order, or one is listed twice";
   if (!isWhole(decidesSince, 0, epoch)) return `decides-since is ${decidesSince}, which is no epoch so far`;
   return (
+    readersFault(topology.readers ?? []) ??
     firstOf(regions, (region) => regionFault(topology, region)) ??
     firstOf(namespaces, (namespace) => namespaceFault(topology, namespace)) ??
     firstOf(fromAll(topology), (seen, at) => listsFault(seen, before && fromAll(before)[at]))
   );
+}
+
+export function readersFault(readers: readonly JournalReader[]): string | null {
+  if (readers.length > READERS_MAX)
+    return `a cluster has at most ${READERS_MAX} backups and feeds together; drop one first`;
+  const lines = readers.map(({ name, region }) => `${name} ${region}`);
+  const isSound = areDistinct(lines) && lines.every((line) => READER.test(line));
+  return isSound ? null : "a backup or feed has an invalid name, or is listed twice";
 }
 
 function regionFault({ regions = [], epoch }: Topology, { id, name, change }: Region): string | null {

@@ -46,6 +46,7 @@ export function headText(topology: Omit<Topology, "digest">): string {
     ...(announced === "" ? [] : [`announced ${announced}`]),
     ...topology.members.map(memberLine),
     ...topology.namespaces.map(namespaceLine),
+    ...(topology.readers ?? []).map(({ name, region }) => `reader ${name} ${region}`),
   ];
   return lines.join("\n");
 }
@@ -166,7 +167,7 @@ function parse(text: string): Parsed | null {
       !settings.has(kind)
     ) {
       settings.set(kind, first);
-    } else return null;
+    } else if (kind !== "reader") return null;
   }
   const replicas = settings.get("replicas") ?? "";
   const values = SETTINGS.map((name) => settings.get(name) ?? "");

@@ -138,6 +138,7 @@ describe("a segment from elsewhere", () => {
       const copy = copyBytes(bytes);
       copy.set(
         encodeSegmentHeader({
+          previousSequence: 0,
           cluster: "lab",
           member: 1,
           number: 1,

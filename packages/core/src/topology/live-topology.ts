@@ -2,7 +2,7 @@
 import { assert } from "../base/assert.ts";
 import type { MemberAddresses, MemberId, MemberInfo } from "../model/member.ts";
 import type { NamespaceInfo } from "../model/namespace.ts";
-import type { Epoch, PreferenceList, Region, RegionId, Topology } from "../model/topology.ts";
+import type { Epoch, JournalReader, PreferenceList, Region, RegionId, Topology } from "../model/topology.ts";
 import { seenBy } from "../ring/regions.ts";
 import { lastIdOf } from "../ring/topology-text.ts";
 
@@ -63,6 +63,10 @@ export class LiveTopology implements Topology {
 
   get announced(): string {
     return this.#current.announced ?? "";
+  }
+
+  get readers(): readonly JournalReader[] {
+    return this.#current.readers ?? [];
   }
 
   get region(): RegionId {

@@ -38,6 +38,7 @@ type Changed =
   | "isPaused"
   | "decidesSince"
   | "announced"
+  | "readers"
   | keyof Lists;
 type Changes = Partial<Pick<Topology, Changed>>;
 
@@ -54,11 +55,12 @@ export function followedBy(topology: Topology, changes: Changes, epoch = topolog
     isPaused = false,
     decidesSince = 0,
     announced = "",
+    readers = [],
   } = topology;
   const { preferenceLists = topology.preferenceLists, regions = topology.regions ?? [] } = changes;
   const lists = withLists({ regions, region: changes.region ?? topology.region ?? 0 }, preferenceLists);
   const lastId = lastIdOf(topology);
-  const same = { cluster, lastId, members, namespaces, replicas, isPaused, decidesSince, announced };
+  const same = { cluster, lastId, members, namespaces, replicas, isPaused, decidesSince, announced, readers };
   const next = { ...same, ...changes, ...lists, epoch, origin: originOf(topology) } as const;
   return { ...next, digest: topologyDigest(topologyText(next)) };
 }
@@ -182,14 +184,18 @@ export type Relation =
   | { readonly kind: "other"; readonly fault?: string }
   | { readonly kind: "newer"; readonly topology: Topology };
 
-/** The line with the epoch is within this many characters of a topology's text. */
+const EPOCH = /\nepoch (\d+)\n(?:origin (\w+)\n)?/;
+/** The lines with the epoch and the origin are within this many characters of a topology's text. */
 const EPOCH_WITHIN = 200;
 
 /** Compares a peer's topology text with `topology`. `text` is untrusted and may be any string. */
 export function relationOf(topology: Topology, text: string): Relation {
   // Most texts that arrive are of the current epoch, which a digest shows sooner than parsing does.
-  const mayBeSame = text.slice(0, EPOCH_WITHIN).includes(`\nepoch ${topology.epoch}\n`);
-  if (mayBeSame && bytesEqual(topologyDigest(text), topology.digest)) return { kind: "same" };
+  const [, epoch = NaN, origin] = EPOCH.exec(text.slice(0, EPOCH_WITHIN)) ?? [];
+  if (Number(epoch) === topology.epoch && bytesEqual(topologyDigest(text), topology.digest))
+    return { kind: "same" };
+  // An older text is never used, so it is not parsed either. A member that starts gets one from each peer that it dials.
+  if (Number(epoch) < topology.epoch && origin === originOf(topology)) return { kind: "older" };
   const addressesOf = (member: MemberId): MemberAddresses =>
     memberOf(topology, member) ?? unknownAddresses(member);
   const before = ([] as PreferenceList[]).concat(

@@ -2,9 +2,10 @@
 import type { Limits } from "../config/limits.ts";
 import type { MemberId, MemberInfo } from "../model/member.ts";
 import type { NamespaceId, NamespaceInfo } from "../model/namespace.ts";
-import type { Epoch, PreferenceList, Region, Topology } from "../model/topology.ts";
+import type { Epoch, JournalReader, PreferenceList, Region, Topology } from "../model/topology.ts";
 import { hostCount } from "../ring/domains.ts";
 import { type Lists, fencedIn, fromAll, listsOfAll, localMembers, seenFrom } from "../ring/regions.ts";
+import { readersFault } from "../ring/topology-fault.ts";
 import { topologyProblems } from "../ring/topology-problems.ts";
 import { decidedWithout, withDecision } from "./decisions.ts";
 import { listsAfterLoss, withoutMove } from "./lost-replicas.ts";
@@ -35,6 +36,8 @@ export type TopologyRequest =
   /** Adds or removes the named region. */
   | { readonly kind: "add-region"; readonly region: string }
   | { readonly kind: "remove-region"; readonly region: string }
+  /** Lists a backup or a feed, or takes it off the list. */
+  | ({ readonly kind: "reader"; readonly isListed: boolean } & JournalReader)
   /** Makes several changes in one epoch, or none of them, such as the removal of all members of a host. */
   | { readonly kind: "several"; readonly changes: readonly TopologyRequest[] };
 
@@ -53,6 +56,7 @@ export function afterChange(
     return isSo ? null : { ok: true, topology: followedBy(topology, { isPaused }) };
   }
   if (change.kind === "several") return afterAll(topology, change.changes, limits);
+  if (change.kind === "reader") return withReader(topology, change, change.isListed);
   if (change.kind === "abandon") return withoutMajority(topology, change.members, limits, topology.epoch + 1);
   if (change.kind === "split") return withPartitions(topology, change.partitions, limits);
   if (change.kind === "decide") return withDecision(topology, change.namespace, change.region);
@@ -67,6 +71,19 @@ export function afterChange(
   return change.kind === "keep"
     ? withKept(topology, member)
     : withWeight(topology, member, change.weight, limits);
+}
+
+function withReader(
+  topology: Topology,
+  { name, region }: JournalReader,
+  isListed: boolean,
+): NextTopology | null {
+  const { readers: before = [] } = topology;
+  const others = before.filter((reader) => reader.name !== name || reader.region !== region);
+  if (isListed === others.length < before.length) return null;
+  const readers = isListed ? [...others, { name, region }] : others;
+  const text = readersFault(readers);
+  return text === null ? { ok: true, topology: followedBy(topology, { readers }) } : { ok: false, text };
 }
 
 function afterAll(

@@ -144,6 +144,7 @@ function fullTopology(plain: Topology): Required<Topology> {
     region: 1,
     isPaused: true,
     decidesSince: 3,
+    readers: [{ name: "feed:search", region: "eu" }],
   };
 }
 

@@ -14,11 +14,20 @@
 import { assert } from "../../base/assert.ts";
 import { ByteWriter } from "../../base/byte-writer.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import { TaskError, runTask } from "../../base/task.ts";
 import type { Files } from "../../ports/files.ts";
+import type {
+  JournalPlace,
+  JournalTail,
+  Moment,
+  TailOutcome,
+  TailVisitor,
+} from "../../ports/journal-tail.ts";
 import type { Durability, StorageHandler } from "../../ports/storage.ts";
 import { Round } from "./round.ts";
 import { encodeRound, entryBytes } from "./round-codec.ts";
-import { type SealedSegment, SegmentLog, type SegmentLogHandler, type SegmentOwner } from "./segment-log.ts";
+import { type Segment, SegmentLog, type SegmentLogHandler, type SegmentOwner } from "./segment-log.ts";
+import { readSegment } from "./segment-reader.ts";
 
 export interface JournalListener {
   /** Called once, when the journal is open and accepts appends. */
@@ -55,7 +64,9 @@ export interface JournalLimits {
 export interface JournalStart {
   /** Sequence of the last recovered round. The engine has flushed all rounds up to it. */
   readonly sequence: number;
-  readonly segments: readonly SealedSegment[];
+  /** The last round that the segments hold. It is below `sequence` if the engine was ahead. */
+  readonly lastWritten: number;
+  readonly segments: readonly Segment[];
   /** Numbers of the spare segment files, which new segments may overwrite. */
   readonly spares: readonly number[];
   /** The highest segment number ever used. */
@@ -65,7 +76,8 @@ export interface JournalStart {
 /** Initial size of the buffer in which rounds are encoded. The buffer grows as needed. */
 const WRITER_BYTES = 4 * 1024;
 
-export class Journal implements SegmentLogHandler {
+export class Journal implements SegmentLogHandler, JournalTail {
+  readonly #files: Files;
   readonly #limits: JournalLimits;
   readonly #listener: JournalListener;
   readonly #log: SegmentLog;
@@ -88,8 +100,15 @@ export class Journal implements SegmentLogHandler {
   /** True during `onRoundFull`, whose entry joins the round whatever its size. */
   #isClosingRound = false;
   #isStopped = false;
+  #isClosing = false;
   #sequence: number;
-  #syncedThrough: number;
+  readonly #lastWritten: number;
+  /** The place after the last round that is on stable storage. */
+  #end: JournalPlace;
+  /** The last round that has entries, and whether a reader of the journal wants it synced. */
+  #filledSequence = 0;
+  #isSyncWanted = false;
+  #now: () => Moment = () => ({ stamp: 0, ms: 0 });
   #flushedThrough: number;
   #claimedThrough: number;
   #rounds = 0;
@@ -107,7 +126,9 @@ export class Journal implements SegmentLogHandler {
     this.#listener = listener;
     this.#log = new SegmentLog(files, owner, start.segments, start.spares, start.segmentNumber, this);
     this.#sequence = start.sequence;
-    this.#syncedThrough = start.sequence;
+    this.#files = files;
+    this.#lastWritten = start.lastWritten;
+    this.#end = { round: start.sequence, segment: 0, offset: 0 };
     this.#flushedThrough = start.sequence;
     this.#claimedThrough = start.sequence;
   }
@@ -130,7 +151,11 @@ export class Journal implements SegmentLogHandler {
 
   /** The last round that is on stable storage. */
   get syncedThrough(): number {
-    return this.#syncedThrough;
+    return this.#end.round;
+  }
+
+  get end(): JournalPlace {
+    return this.#end;
   }
 
   /** Number of entries that are waiting to be written or are in the round in flight. */
@@ -160,7 +185,34 @@ export class Journal implements SegmentLogHandler {
 
   /** Begins a new segment; `onJournalReady` follows. The segments of earlier runs are removed afterwards. */
   open(): void {
-    this.#log.begin(this.#sequence + 1, this.#flushedThrough);
+    this.#log.begin(this.#sequence + 1, this.#flushedThrough, this.#lastWritten);
+  }
+
+  setClock(now: () => Moment): void {
+    this.#now = now;
+  }
+
+  keep(round: number, bytesMax: number): void {
+    this.#log.keep(round, bytesMax);
+  }
+
+  sync(): void {
+    this.#isSyncWanted = this.#filledSequence > this.#end.round && !this.#isClosing;
+  }
+
+  read(
+    from: JournalPlace,
+    bytesMax: number,
+    visitor: TailVisitor,
+    ended: (outcome: TailOutcome) => void,
+  ): void {
+    if (from.round >= this.#end.round) return ended(from.round === this.#end.round ? from : "lost");
+    const segment = this.#log.segmentAfter(from.round, this.#end);
+    // Without a segment, nothing has been synced since the start. The reader has it all if only a jump in the numbers is left.
+    if (segment === null) return ended(from.round >= this.#lastWritten ? this.#end : "lost");
+    runTask(readSegment(this.#files, segment, from, bytesMax, visitor), (outcome) =>
+      ended(outcome instanceof TaskError ? "busy" : outcome),
+    );
   }
 
   append(
@@ -169,8 +221,11 @@ export class Journal implements SegmentLogHandler {
     durability: Durability,
     handler: StorageHandler,
     tag: number,
+    isCopy = false,
   ): void {
-    this.#roundFor(entryBytes(key, value)).add(key, value, durability, handler, tag);
+    const round = this.#roundFor(entryBytes(key, value));
+    if (isCopy && value !== null) round.copies.push(round.count);
+    round.add(key, value, durability, handler, tag);
   }
 
   /** A range removal gets a round of its own. The engine applies it apart from other entries, and a round must stay atomic. */
@@ -208,6 +263,12 @@ export class Journal implements SegmentLogHandler {
     this.#isStopped = true;
   }
 
+  /** Announces `close`: from now on readers cause no round, since none may be in flight then. */
+  prepareClose(): void {
+    this.#isClosing = true;
+    this.#isSyncWanted = false;
+  }
+
   /** Closes the journal's file; `onJournalClosed` follows. Requires that no append is queued or in flight. */
   close(): void {
     assert(this.#begun.length === 0 && this.#queued === 0, "a journal is closed when all is answered");
@@ -236,7 +297,8 @@ export class Journal implements SegmentLogHandler {
     const round = this.#inFlight;
     assert(round !== null, "what was synced is the round in flight");
     this.#syncs++;
-    this.#syncedThrough = round.sequence;
+    this.#end = this.#log.placeAfter(round.sequence);
+    this.#isSyncWanted = false;
     this.#endFlight(round);
     const claim = round.flushedThrough;
     const isNews = claim > this.#claimedThrough;
@@ -276,12 +338,13 @@ export class Journal implements SegmentLogHandler {
   #beginNext(): void {
     if (!this.#isReady || this.#isStopped || this.#isAnswering || this.#inFlight !== null) return;
     const isClaimDue = this.#flushedThrough > this.#claimedThrough;
-    if (this.#waiting.length === 0 && this.#filling.count === 0 && !isClaimDue) return;
+    if (this.#waiting.length === 0 && this.#filling.count === 0 && !isClaimDue && !this.#isSyncWanted) return;
     if (this.#lagBytes >= this.#limits.engineLagBytesMax) return;
     if (this.#waiting.length === 0) this.#closeFilling();
     const round = this.#waiting.shift() ?? this.#spare.pop() ?? new Round();
     round.sequence = ++this.#sequence;
-    if (isClaimDue) round.needsSync = true;
+    if (isClaimDue || this.#isSyncWanted) round.needsSync = true;
+    if (round.count > 0) this.#filledSequence = round.sequence;
     this.#inFlight = round;
     this.#begun.push(round);
     this.#lagBytes += round.bytes;
@@ -295,9 +358,10 @@ export class Journal implements SegmentLogHandler {
     assert(round !== null, "a round is written when it has begun");
     round.flushedThrough = this.#flushedThrough;
     const stamp = {
-      syncedThrough: this.#syncedThrough,
+      syncedThrough: this.#end.round,
       flushedThrough: this.#flushedThrough,
       seed: this.#log.seed,
+      moment: this.#now(),
     };
     encodeRound(round, stamp, this.#writer);
     this.#log.write(this.#writer.view(), round.bytes);

@@ -31,6 +31,8 @@ export interface StorageOpenOptions {
   readonly limits?: JournalLimits;
   /** True if a power cut may have left the engine with newer writes but without some older ones (ADR 36). */
   readonly engineMayHaveGaps?: boolean;
+  /** True if no segment may be removed before `JournalTail.keep` is called. Only the member knows whether backups need them. */
+  readonly awaitsReaders?: boolean;
 }
 
 export interface StorageOpenHandler {
@@ -66,7 +68,16 @@ class Opening implements StepsHandler<Recovered>, JournaledStorageOpener {
     const { files, engine, events, cluster, member, limits = DEFAULT_JOURNAL_LIMITS } = this.#options;
     this.#report = report;
     this.#storage = new JournaledStorage(
-      { files, engine, events, owner: { cluster, member }, start, isEmpty, limits },
+      {
+        files,
+        engine,
+        events,
+        owner: { cluster, member },
+        start,
+        isEmpty,
+        limits,
+        awaitsReaders: this.#options.awaitsReaders === true,
+      },
       this,
     );
   }

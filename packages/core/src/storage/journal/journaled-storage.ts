@@ -11,6 +11,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { Engine, EngineError } from "../../ports/engine.ts";
 import type { Events } from "../../ports/events.ts";
 import type { Files } from "../../ports/files.ts";
+import type { JournalTail } from "../../ports/journal-tail.ts";
 import type {
   Durability,
   PendingCalls,
@@ -37,6 +38,7 @@ export interface JournaledStorageParts {
   /** True if the engine holds no rows. */
   readonly isEmpty: boolean;
   readonly limits: JournalLimits;
+  readonly awaitsReaders: boolean;
 }
 
 export interface JournaledStorageOpener {
@@ -78,6 +80,7 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
     this.#ranges = new RangeReads(parts.engine, this);
     this.#flusher = new Flusher(parts.engine, this, parts.owner.member, parts.start.sequence);
     this.#journal = new Journal(parts.files, parts.owner, parts.start, parts.limits, this);
+    if (parts.awaitsReaders) this.#journal.keep(0, Infinity);
     this.#journal.open();
   }
 
@@ -123,11 +126,12 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
     durability: Durability,
     handler: StorageHandler,
     tag: number,
+    isCopy = false,
   ): void {
     if (this.hasEnded) return;
     this.#appended++;
     if (value !== null) this.#stored?.add(key);
-    this.#journal.append(key, value, durability, handler, tag);
+    this.#journal.append(key, value, durability, handler, tag, isCopy);
   }
 
   setTrailer(trailer: Trailer): void {
@@ -175,6 +179,10 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
     this.#points.send();
   }
 
+  get tail(): JournalTail {
+    return this.#journal;
+  }
+
   get syncedRound(): number {
     return this.#journal.syncedThrough;
   }
@@ -207,6 +215,7 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
     assert(this.#closer === null, "a storage is closed once");
     const closes = { onStored: () => this.#journal.close(), onRows: () => undefined };
     if (!this.#hasFailed) {
+      this.#journal.prepareClose();
       this.#feed.send();
       this.#flusher.close(this.#appended, closes);
     }

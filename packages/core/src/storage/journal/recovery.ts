@@ -26,7 +26,7 @@ import {
   segmentNumber,
   spareNumber,
 } from "./segment-header.ts";
-import type { SealedSegment } from "./segment-log.ts";
+import type { Segment } from "./segment-log.ts";
 
 const PAGE_ROWS_MAX = 1024;
 const PAGE_BYTES_MAX = 4 * 1024 * 1024;
@@ -119,10 +119,12 @@ export function* recover<Result>(runner: StepRunner<Result>, options: RecoveryOp
     yield* runner.engineWrite([flushedKey()], [mark]);
   yield* runner.engineFlush();
   const cutBytes = last?.scan.cutBytes ?? 0;
+  const lastHeld = last?.scan.rounds === 0 ? last.segment.header.previousSequence : lastWritten;
   return {
     start: {
       sequence: lastSequence,
-      segments: found.map(toSealed),
+      lastWritten: lastHeld,
+      segments: sealedOf(found, lastHeld),
       spares,
       segmentNumber: found.at(-1)?.number ?? 0,
     },
@@ -131,9 +133,18 @@ export function* recover<Result>(runner: StepRunner<Result>, options: RecoveryOp
   };
 }
 
-/** Marks a found segment as removable (`lastSequence` 0): after recovery the engine holds all of its rounds. */
-function toSealed({ number, size }: FoundSegment): SealedSegment {
-  return { number, lastSequence: 0, bytes: size };
+/** Describes the found segments. After recovery the engine holds all of their rounds, so only readers of the journal need them. */
+function sealedOf(found: readonly FoundSegment[], lastWritten: number): Segment[] {
+  let following = lastWritten;
+  return found
+    .toReversed()
+    .map(({ number, size, header, seed }) => {
+      const { previousSequence = 0, firstSequence = 1 } = header ?? {};
+      const lastSequence = header === null ? 0 : following;
+      if (header !== null) following = previousSequence;
+      return { number, previousSequence, firstSequence, lastSequence, bytes: size, seed };
+    })
+    .toReversed();
 }
 
 function* findSegments<Result>(

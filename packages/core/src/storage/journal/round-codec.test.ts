@@ -16,6 +16,7 @@ import {
 const nobody = { onStored: () => undefined, onRows: () => undefined };
 
 const header = encodeSegmentHeader({
+  previousSequence: 0,
   cluster: "golden",
   member: 7,
   number: 3,
@@ -26,7 +27,7 @@ const seed = segmentSeed(header);
 
 function encoded(round: Round, syncedThrough: number): Bytes {
   const writer = new ByteWriter();
-  encodeRound(round, { syncedThrough, flushedThrough: 12, seed }, writer);
+  encodeRound(round, { syncedThrough, flushedThrough: 12, seed, moment: { stamp: 5, ms: 6 } }, writer);
   return writer.copy();
 }
 

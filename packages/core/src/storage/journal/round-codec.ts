@@ -4,9 +4,10 @@
  *      0 magic "kvrd"            4 CRC-32C of all that follows, seeded by the segment
  *      8 length u32, whole round 12 entries u32
  *     16 sequence u64            24 synced through u64      32 flushed through u64
- *     40 format u32              44 entries
+ *     40 format u32              44 hybrid clock u64        52 ms since 1970 u64
+ *     60 entries
  *
- * Each entry: kind u8 (1 put, 2 remove, 3 remove range), key length u24, value length u32, key, value.
+ * Each entry: kind u8 (1 put, 2 remove, 3 remove range, 4 put of a copy), key length u24, value length u32, key, value.
  *
  * *Synced through* is the last round known to be durable when this round was written. If that mark covers a round that
  * is now invalid, the invalid round was corrupted, not cut short by a crash. *Flushed through* is the last round that
@@ -17,12 +18,13 @@ import { ByteReader } from "../../base/byte-reader.ts";
 import type { ByteWriter } from "../../base/byte-writer.ts";
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { crc32c } from "../../base/crc32c.ts";
+import type { Moment } from "../../ports/journal-tail.ts";
 
-export const ROUND_HEADER_BYTES = 44;
+export const ROUND_HEADER_BYTES = 60;
 const ENTRY_HEADER_BYTES = 8;
 
 const MAGIC = 0x6b76_7264;
-const FORMAT = 1;
+const FORMAT = 2;
 const CRC_AT = 4;
 const SUMMED_FROM = 8;
 const LENGTH_AT = 8;
@@ -31,6 +33,7 @@ const KEY_BYTES_MAX = 0xff_ffff;
 const PUT = 1;
 const REMOVE = 2;
 const REMOVE_RANGE = 3;
+const PUT_COPY = 4;
 
 export function entryBytes(key: Bytes, value: Bytes | null): number {
   return ENTRY_HEADER_BYTES + key.length + (value === null ? 0 : value.length);
@@ -44,6 +47,8 @@ export interface RoundContents {
   readonly values: readonly (Bytes | null)[];
   /** Ascending indexes of the entries that are range removals. `keys` holds their start keys. */
   readonly ranges: readonly number[];
+  /** Ascending indexes of the puts that readers of the journal skip. See `Storage.append`. */
+  readonly copies: readonly number[];
   /** Size of the encoded round, including its header. */
   readonly bytes: number;
 }
@@ -53,6 +58,7 @@ export interface RoundStamp {
   readonly flushedThrough: number;
   /** The segment's CRC seed (see `segmentSeed`). */
   readonly seed: number;
+  readonly moment: Moment;
 }
 
 /** Resets `writer` and encodes `round` into it. */
@@ -66,7 +72,10 @@ export function encodeRound(round: RoundContents, stamp: RoundStamp, writer: Byt
   writer.u64(stamp.syncedThrough);
   writer.u64(stamp.flushedThrough);
   writer.u32(FORMAT);
+  writer.u64(stamp.moment.stamp);
+  writer.u64(stamp.moment.ms);
   let nextRange = 0;
+  let nextCopy = 0;
   for (let i = 0; i < round.count; i++) {
     const key = round.keys[i] ?? EMPTY_BYTES;
     const value = round.values[i] ?? null;
@@ -74,6 +83,9 @@ export function encodeRound(round: RoundContents, stamp: RoundStamp, writer: Byt
     if (round.ranges[nextRange] === i) {
       kind = REMOVE_RANGE;
       nextRange++;
+    } else if (round.copies[nextCopy] === i) {
+      kind = PUT_COPY;
+      nextCopy++;
     }
     assert(key.length <= KEY_BYTES_MAX, "a key's length fits in 24 bits");
     writer.u32(kind * 0x100_0000 + key.length);
@@ -91,6 +103,13 @@ export interface RoundHeader {
   readonly sequence: number;
   readonly syncedThrough: number;
   readonly flushedThrough: number;
+  /** When the round's write began. Zero in the rounds that a member writes while it starts. */
+  readonly moment: Moment;
+}
+
+/** The length that the round at the beginning of `bytes` claims to have, unchecked. */
+export function announcedLength(bytes: Bytes): number {
+  return new ByteReader(bytes, Math.min(LENGTH_AT, bytes.length)).u32();
 }
 
 /** Whether the four magic bytes that begin every round are at offset `at`. */
@@ -128,15 +147,16 @@ export function readRoundHeader(
   const syncedThrough = reader.u64();
   const flushedThrough = reader.u64();
   const format = reader.u32();
+  const moment = { stamp: reader.u64(), ms: reader.u64() };
   if (reader.failed || format !== FORMAT) return null;
   if (length < ROUND_HEADER_BYTES || length > bytes.length - at) return null;
   if (sequence < sequenceMin || sequence > sequenceMax) return null;
   if (crc32c(bytes, at + SUMMED_FROM, at + length, seed) !== crc) return null;
-  return { length, count, sequence, syncedThrough, flushedThrough };
+  return { length, count, sequence, syncedThrough, flushedThrough, moment };
 }
 
 export interface EntryVisitor {
-  onPut(key: Bytes, value: Bytes): void;
+  onPut(key: Bytes, value: Bytes, isCopy: boolean): void;
   onRemove(key: Bytes): void;
   onRemoveRange(from: Bytes, to: Bytes): void;
 }
@@ -161,7 +181,7 @@ export class RoundEntries {
     const value = this.#reader.bytes(valueLength);
     assert(!this.#reader.failed, "a round whose sum is right holds its entries");
     const kind = kindAndLength >>> 24;
-    if (kind === PUT) visitor.onPut(key, value);
+    if (kind === PUT || kind === PUT_COPY) visitor.onPut(key, value, kind === PUT_COPY);
     else if (kind === REMOVE) visitor.onRemove(key);
     else {
       assert(kind === REMOVE_RANGE, "an entry is of a known kind");

@@ -9,6 +9,7 @@ export class Round implements RoundContents {
   readonly keys: Bytes[] = [];
   readonly values: (Bytes | null)[] = [];
   readonly ranges: number[] = [];
+  readonly copies: number[] = [];
   bytes = ROUND_HEADER_BYTES;
   /** The flushed-through mark written in this round's header. */
   flushedThrough = 0;
@@ -60,6 +61,7 @@ export class Round implements RoundContents {
     this.keys.length = 0;
     this.values.length = 0;
     this.ranges.length = 0;
+    this.copies.length = 0;
     this.bytes = ROUND_HEADER_BYTES;
     this.flushedThrough = 0;
     this.needsSync = false;

@@ -3,7 +3,8 @@
  *
  *   0 magic "kvorumjl"        8 format u32           12 member u32
  *  16 segment number u64     24 first round u64      32 flushed through u64
- *  40 length of the cluster's name u16, then the name, then zeros
+ *  40 last round before this segment u64
+ *  48 length of the cluster's name u16, then the name, then zeros
  * 124 CRC-32C of all before
  *
  * That CRC seeds the CRC of every round in the segment, so a round that was written to another segment, by another
@@ -18,7 +19,7 @@ import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
 export const SEGMENT_HEADER_BYTES = 128;
 
 const MAGIC = latin1Encode("kvorumjl");
-const FORMAT = 1;
+const FORMAT = 2;
 const CRC_AT = 124;
 const SPARE = "spare-";
 const NAME = /^journal-([0-9a-f]{16})\.log$/;
@@ -36,6 +37,8 @@ export interface SegmentHeader {
   readonly firstSequence: number;
   /** The engine had flushed every round up to this sequence when the segment was begun. */
   readonly flushedThrough: number;
+  /** The last round that earlier segments hold. Numbers jump if a power cut has left the engine ahead of the journal (ADR 36). */
+  readonly previousSequence: number;
 }
 
 export type SegmentHeaderReading =
@@ -68,6 +71,7 @@ export function encodeSegmentHeader(header: SegmentHeader): Bytes {
   writer.u64(header.number);
   writer.u64(header.firstSequence);
   writer.u64(header.flushedThrough);
+  writer.u64(header.previousSequence);
   const cluster = latin1Encode(header.cluster);
   writer.u16(cluster.length);
   writer.bytes(cluster);
@@ -91,9 +95,19 @@ export function readSegmentHeader(bytes: Bytes): SegmentHeaderReading {
   const number = reader.u64();
   const firstSequence = reader.u64();
   const flushedThrough = reader.u64();
+  const previousSequence = reader.u64();
   const cluster = latin1Decode(reader.bytes(reader.u16()));
   const seed = segmentSeed(bytes);
-  if (reader.failed || bytes.length < SEGMENT_HEADER_BYTES || crc32c(bytes, 0, CRC_AT) !== seed)
+  if (
+    reader.failed ||
+    format !== FORMAT ||
+    bytes.length < SEGMENT_HEADER_BYTES ||
+    crc32c(bytes, 0, CRC_AT) !== seed
+  )
     return { kind: "invalid" };
-  return { kind: "header", header: { cluster, member, number, firstSequence, flushedThrough }, seed };
+  return {
+    kind: "header",
+    header: { cluster, member, number, firstSequence, flushedThrough, previousSequence },
+    seed,
+  };
 }

@@ -1,6 +1,6 @@
 /**
  * Manages the journal's files: one active segment, and sealed segments that are kept until the engine has flushed their
- * rounds. Writes one round at a time, begins a new segment when told to, and removes old ones.
+ * rounds and readers of the journal have passed them. Writes one round at a time, begins a new segment when told to, and removes old ones.
  *
  * A segment is used only after its header and name are durable and the previous segment is fully synced, so a gap
  * between two segments can only be corruption. Old segments are removed oldest first, each durably before the next, so
@@ -10,12 +10,15 @@
  * not wait for file system metadata (ADR 35). A spare gets its new header before it is renamed. Its old rounds are
  * invalid under the new header (segment-header.ts), so the segment ends where the new rounds end.
  */
+import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { FileError, FileHandle, Files, FileHandler } from "../../ports/files.ts";
+import type { JournalPlace } from "../../ports/journal-tail.ts";
 import { journalFailureText, type JournalOperation } from "./journal-failure.ts";
 import {
   encodeSegmentHeader,
   SEGMENT_HEADER_BYTES,
+  type SegmentHeader,
   segmentName,
   segmentSeed,
   spareName,
@@ -39,11 +42,12 @@ export interface SegmentOwner {
   readonly member: number;
 }
 
-/** A segment that takes no more rounds. */
-export interface SealedSegment {
-  readonly number: number;
+/** A segment's file, and the rounds in it. `lastSequence` is below `firstSequence` if there are none. */
+export interface Segment extends Pick<SegmentHeader, "number" | "previousSequence" | "firstSequence"> {
   readonly lastSequence: number;
   readonly bytes: number;
+  /** See `segmentSeed`. */
+  readonly seed: number;
 }
 
 const SEAL_SYNC = 1;
@@ -88,7 +92,7 @@ export class SegmentLog implements FileHandler {
   readonly #owner: SegmentOwner;
   readonly #handler: SegmentLogHandler;
   /** Sealed segments that have not been removed yet, oldest first. */
-  readonly #sealed: SealedSegment[];
+  readonly #sealed: Segment[];
   /** The numbers in the file names of the spare segments. */
   readonly #spares: number[];
   /** Number of the spare that the new segment overwrites, until it is renamed; otherwise -1. */
@@ -98,7 +102,11 @@ export class SegmentLog implements FileHandler {
   #header: Bytes = new Uint8Array(SEGMENT_HEADER_BYTES);
   #bytes = 0;
   #sealedBytes = 0;
-  #lastSequence = 0;
+  /** The active segment as it was when it had no round yet. */
+  #begun: Segment | null = null;
+  #starting = { previousSequence: 0, firstSequence: 0 };
+  /** See `JournalTail.keep`. */
+  #kept = { round: Infinity, bytesMax: 0 };
   #hasUnsynced = false;
   #removeThrough = -1;
   #isRemoving = false;
@@ -112,7 +120,7 @@ export class SegmentLog implements FileHandler {
   constructor(
     files: Files,
     owner: SegmentOwner,
-    sealed: readonly SealedSegment[],
+    sealed: readonly Segment[],
     spares: readonly number[],
     number: number,
     handler: SegmentLogHandler,
@@ -149,12 +157,12 @@ export class SegmentLog implements FileHandler {
   }
 
   /** Ends the current segment, if there is one, and begins the next; `onSegmentReady` follows. */
-  begin(firstSequence: number, flushedThrough: number): void {
-    this.#lastSequence = firstSequence - 1;
+  begin(firstSequence: number, flushedThrough: number, previousSequence = firstSequence - 1): void {
+    this.#starting = { previousSequence, firstSequence };
     this.#header = encodeSegmentHeader({
       ...this.#owner,
       number: this.#number + 1,
-      firstSequence,
+      ...this.#starting,
       flushedThrough,
     });
     if (this.#file === NO_FILE) this.#create();
@@ -179,6 +187,26 @@ export class SegmentLog implements FileHandler {
     if (sequence <= this.#removeThrough) return;
     this.#removeThrough = sequence;
     this.#removeNext();
+  }
+
+  /** See `JournalTail.keep`. */
+  keep(round: number, bytesMax: number): void {
+    this.#kept = { round, bytesMax };
+    if (!this.#isClosing && !this.#hasFailed) this.#removeNext();
+  }
+
+  /** The place after `round`, which must be the last one written. */
+  placeAfter(round: number): JournalPlace {
+    return { round, segment: this.#number, offset: this.#bytes };
+  }
+
+  /** The first segment that has rounds after `round`, without the rounds after `end`. `round` must be below `end`. */
+  segmentAfter(round: number, end: JournalPlace): Segment | null {
+    const sealed = this.#sealed.find(({ lastSequence }) => lastSequence > round);
+    if (sealed !== undefined) return { ...sealed, lastSequence: Math.min(sealed.lastSequence, end.round) };
+    return this.#begun?.number === end.segment
+      ? { ...this.#begun, lastSequence: end.round, bytes: end.offset }
+      : null;
   }
 
   /** Closes the active segment once removals in flight have finished; `onClosed` follows. */
@@ -233,7 +261,8 @@ export class SegmentLog implements FileHandler {
   }
 
   #onSealed(): void {
-    this.#sealed.push({ number: this.#number, lastSequence: this.#lastSequence, bytes: this.#bytes });
+    assert(this.#begun !== null, "the segment that is sealed was begun");
+    this.#sealed.push({ ...this.#begun, lastSequence: this.#starting.previousSequence, bytes: this.#bytes });
     this.#sealedBytes += this.#bytes;
     this.#file = NO_FILE;
     this.#create();
@@ -243,6 +272,13 @@ export class SegmentLog implements FileHandler {
   #create(): void {
     this.#number++;
     this.#bytes = SEGMENT_HEADER_BYTES;
+    this.#begun = {
+      ...this.#starting,
+      number: this.#number,
+      lastSequence: 0,
+      bytes: this.#bytes,
+      seed: this.seed,
+    };
     this.#reused = this.#spares.shift() ?? -1;
     if (this.#reused < 0) this.#files.open(segmentName(this.#number), "create", this, CREATE);
     else this.#files.open(spareName(this.#reused), "overwrite", this, CREATE);
@@ -257,6 +293,7 @@ export class SegmentLog implements FileHandler {
   #removeNext(): void {
     const oldest = this.#sealed[0];
     if (this.#isRemoving || oldest === undefined || oldest.lastSequence > this.#removeThrough) return;
+    if (oldest.lastSequence > this.#kept.round && this.#sealedBytes <= this.#kept.bytesMax) return;
     this.#isRemoving = true;
     const name = segmentName(oldest.number);
     if (this.#spares.length >= SPARES_MAX) this.#files.unlink(name, this, REMOVE);

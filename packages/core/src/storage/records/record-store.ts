@@ -139,11 +139,18 @@ export class RecordStore implements StorageHandler {
    * the same callback.
    *
    * The append is upgraded to fsync if an fsync of this key is still in flight, because `record` includes that write.
-   * It is also upgraded if the namespace's policy drops versions from `record`.
+   * It is also upgraded if the namespace's policy drops versions from `record`. For `isCopy` see `Storage.append`.
    */
-  put(entry: KeyEntry, record: Bytes, durability: Durability, handler: RecordHandler, tag: number): void {
+  put(
+    entry: KeyEntry,
+    record: Bytes,
+    durability: Durability,
+    handler: RecordHandler,
+    tag: number,
+    isCopy = false,
+  ): void {
     assert(entry.loaded && !entry.corrupt, "a record is built on what is known");
-    this.#append(entry, record, entry.pendingSyncs > 0 ? "fsync" : durability, handler, tag);
+    this.#append(entry, record, entry.pendingSyncs > 0 ? "fsync" : durability, handler, tag, isCopy);
   }
 
   /**
@@ -349,12 +356,25 @@ export class RecordStore implements StorageHandler {
     this.#watcher.onCorrupt(entry.key);
   }
 
-  #append(entry: KeyEntry, given: Bytes, asked: Durability, handler: RecordHandler, tag: number): void {
+  #append(
+    entry: KeyEntry,
+    given: Bytes,
+    asked: Durability,
+    handler: RecordHandler,
+    tag: number,
+    isCopy = false,
+  ): void {
     const record = this.reducer.reduce(entry.key, given);
     const drops = record !== given;
     const isAboveCeiling = this.#coverClocks(record);
     const durability = drops || isAboveCeiling ? "fsync" : asked;
-    this.#appendRow(entry, record, durability, this.#ticket(entry, record, durability, handler, tag, drops));
+    this.#appendRow(
+      entry,
+      record,
+      durability,
+      this.#ticket(entry, record, durability, handler, tag, drops),
+      isCopy,
+    );
   }
 
   #appendRemoval(entry: KeyEntry, durability: Durability, handler: RecordHandler, tag: number): void {
@@ -362,10 +382,16 @@ export class RecordStore implements StorageHandler {
     this.#appendRow(entry, null, durability, ticket);
   }
 
-  #appendRow(entry: KeyEntry, record: Bytes | null, durability: Durability, ticket: number): void {
+  #appendRow(
+    entry: KeyEntry,
+    record: Bytes | null,
+    durability: Durability,
+    ticket: number,
+    isCopy = false,
+  ): void {
     const before = entry.latest;
     entry.latest = record;
-    this.#storage.append(entry.key, record, durability, this, ticket);
+    this.#storage.append(entry.key, record, durability, this, ticket, isCopy);
     this.#watcher.onAppending(entry.key, before, record);
   }
 

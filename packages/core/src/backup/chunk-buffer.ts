@@ -1,0 +1,68 @@
+/** Collects the changes for the next chunk. Every replica's journal has each write, and only one of these entries is kept. */
+import { ByteReader } from "../base/byte-reader.ts";
+import { ByteWriter } from "../base/byte-writer.ts";
+import { keyHash } from "../base/byte-map.ts";
+import { type Bytes, bytesEqual } from "../base/bytes.ts";
+import { type Change, readChange, readChanges, writeChange } from "../changes/journal-call.ts";
+import { sameRecord } from "../version/reconcile.ts";
+import { readU32 } from "../version/record-layout.ts";
+
+/**
+ * An entry is dropped if an equal one is kept whose time is at most `LATER_MS` later, which adds to the error of a restore's instant,
+ * or at most `EARLIER_MS` earlier. A much later entry, such as a delivered hint, may be the only one that a new base's log includes.
+ */
+const LATER_MS = 100;
+const EARLIER_MS = 2_000;
+/** The offset of a record's checksum. */
+const CRC_AT = 12;
+
+class Half {
+  readonly out = new ByteWriter(64 * 1024);
+  /** Where the latest change with each hash of key and record begins. */
+  readonly offsets = new Map<number, number>();
+
+  has(change: Change, hash: number): boolean {
+    const at = this.offsets.get(hash);
+    if (at === undefined) return false;
+    const kept = readChange(new ByteReader(this.out.view(), at));
+    const isClose = kept.ms - change.ms <= LATER_MS && change.ms - kept.ms <= EARLIER_MS;
+    return (
+      isClose && bytesEqual(kept.storageKey, change.storageKey) && sameRecord(kept.record, change.record)
+    );
+  }
+}
+
+export class ChunkBuffer {
+  #current = new Half();
+  /** The last chunk. It is stored before the current one, so it can stand in for repeats that arrive after it was cut. */
+  #previous = new Half();
+  #highStamp = 0;
+  #lowMs = 0;
+
+  get bytes(): number {
+    return this.#current.out.length;
+  }
+
+  add(changes: Bytes): void {
+    const { out, offsets } = this.#current;
+    for (const change of readChanges(changes)) {
+      const { storageKey, record, stamp, ms } = change;
+      const hash = keyHash(storageKey) ^ (readU32(record, CRC_AT) >>> 2);
+      if (this.#current.has(change, hash) || this.#previous.has(change, hash)) continue;
+      this.#lowMs = out.length === 0 ? ms : Math.min(this.#lowMs, ms);
+      this.#highStamp = Math.max(this.#highStamp, stamp);
+      offsets.set(hash, out.length);
+      writeChange(out, change, storageKey, record);
+    }
+  }
+
+  /** Ends the chunk. Its body is valid until the next call. */
+  cut(): { readonly body: Bytes; readonly highStamp: number; readonly lowMs: number } {
+    const chunk = { body: this.#current.out.view(), highStamp: this.#highStamp, lowMs: this.#lowMs };
+    [this.#current, this.#previous] = [this.#previous, this.#current];
+    this.#current.out.reset();
+    this.#current.offsets.clear();
+    [this.#highStamp, this.#lowMs] = [0, 0];
+    return chunk;
+  }
+}

@@ -1,0 +1,135 @@
+/**
+ * A drill proves a backup against the cluster: it reads some keys from a majority of their replicas, restores the same keys in
+ * memory, and compares. Keys that change meanwhile are left out.
+ */
+import { type Bytes, EMPTY_BYTES, bytesEqual, compareBytes } from "../base/bytes.ts";
+import { type Task, TaskError } from "../base/task.ts";
+import { latin1Decode } from "../base/utf8.ts";
+import type { FollowedNamespace } from "../changes/coverage.ts";
+import type { ExportPage } from "../changes/export-page.ts";
+import { bytesOfRows } from "../pages/record-page.ts";
+import type { SlotRange } from "../ring/placement.ts";
+import { bucketStart, namespaceOfRecordKey, slotOfRecordKey, slotStart } from "../storage/keyspace.ts";
+import { mergeRecords, sameRecord } from "../version/reconcile.ts";
+import { type Archive, DRILLS } from "./archive.ts";
+import { type Catalogue, namespacesOf, periodsOf, readCatalogue } from "./catalogue.ts";
+import type { BackedUpRegion, BackupHost } from "./ports.ts";
+import { type Replayed, type Spill, replay } from "./replay.ts";
+import { liveValues, sameValues } from "./values.ts";
+
+export interface DrillParts {
+  readonly region: Pick<BackedUpRegion, "export">;
+  readonly archive: Archive;
+  readonly host: BackupHost;
+  readonly spill: Spill;
+}
+
+export interface Drilled {
+  /** The instant that was restored, and the slots. The last of them may have been compared only in part. */
+  readonly atMs: number;
+  readonly slots: SlotRange;
+  /** Keys with a value that were compared, and keys that were left out because they changed. */
+  readonly compared: number;
+  readonly changed: number;
+  /** The storage keys that differ. */
+  readonly different: readonly Bytes[];
+}
+
+/** A drill compares about this much, however large the cluster is. */
+const SAMPLE_BYTES = 16 * 1024 * 1024;
+/** A key counts as changing if a member has stored it this close to the reading. It covers clocks and writes in flight. */
+const SLACK_MS = 1_000;
+const WAIT_MS_MAX = 60_000;
+
+interface Sample {
+  readonly records: Map<string, { readonly key: Bytes; readonly value: Bytes }>;
+  /** The sample has every record from the first slot up to this storage key. */
+  readonly end: Bytes;
+  readonly fromMs: number;
+  readonly toMs: number;
+  /** The namespaces that the region serves. */
+  readonly served: readonly number[];
+}
+
+/** Compares keys from `slots.first` on, and notes a success in the archive. The backup has to be running. Throws `TaskError`. */
+export function* drill(parts: DrillParts, wanted: SlotRange): Task<Drilled> {
+  const { archive, spill } = parts;
+  const sample = yield* readSample(parts, wanted);
+  const slots = { first: wanted.first, last: Math.min(wanted.last, slotOfRecordKey(sample.end)) };
+  const [catalogue, namespaces] = yield* completeFor(parts, slots, sample);
+  const result = { atMs: sample.toMs, slots, compared: 0, changed: 0, different: new Array<Bytes>() };
+  for (const { id: namespace, policy } of namespaces) {
+    const compare = (key: Bytes, before: Bytes | null, after: Bytes | null): void => {
+      const actual = sample.records.get(latin1Decode(key))?.value ?? null;
+      sample.records.delete(latin1Decode(key));
+      // A journal may have a write that no majority has, so the restore may be ahead, but only of a key that the cluster knows.
+      const [restored, expected] = [after, actual === null ? null : mergeRecords(actual, after)].map(
+        (record) => liveValues(record, policy, sample.toMs),
+      );
+      if (restored === undefined || expected === undefined) return;
+      const isSame =
+        sameValues(restored, expected) &&
+        restored.every(({ value }, at) => bytesEqual(value, expected[at]?.value ?? EMPTY_BYTES));
+      if (!sameRecord(before, after)) result.changed++;
+      else if (!isSame) result.different.push(key);
+      else if (restored.length > 0) result.compared++;
+    };
+    const wish = {
+      namespaces: [namespace],
+      slots,
+      instants: [sample.fromMs, sample.toMs],
+      accepts: (key: Bytes) => compareBytes(key, sample.end) < 0,
+    };
+    yield* replay(archive, catalogue, wish, spill, function* ({ keys }: Replayed) {
+      for (const { key, records } of keys) compare(key, records[0] ?? null, records[1] ?? null);
+      // A backup that drills has to go on reading journals between two buckets.
+      yield* parts.host.sleep(0);
+      return true;
+    });
+    for (const { key } of sample.records.values())
+      if (namespaceOfRecordKey(key) === namespace) compare(key, null, null);
+  }
+  if (result.different.length > 0) return result;
+  const older = yield* archive.list(DRILLS);
+  yield* archive.put(`${DRILLS}${result.atMs}`, EMPTY_BYTES, EMPTY_BYTES);
+  for (const name of older) if (name !== `${DRILLS}${result.atMs}`) yield* archive.remove(name);
+  return result;
+}
+
+function* readSample({ region }: DrillParts, slots: SlotRange): Task<Sample> {
+  const sample = {
+    records: new Map<string, { key: Bytes; value: Bytes }>(),
+    end: bucketStart(slots.first, 0, 0),
+    fromMs: Infinity,
+    toMs: 0,
+    served: new Array<number>(),
+  };
+  for (let size = 0; size < SAMPLE_BYTES;) {
+    const page: ExportPage = yield* region.export({ from: sample.end, lastSlot: slots.last, namespace: 0 });
+    for (const row of page.rows) sample.records.set(latin1Decode(row.key), row);
+    size += bytesOfRows(page.rows);
+    sample.fromMs = Math.min(sample.fromMs, page.began.ms - SLACK_MS);
+    sample.toMs = Math.max(sample.toMs, page.endedMs + SLACK_MS);
+    sample.served = [...page.namespaces];
+    sample.end = page.next.length === 0 ? slotStart(slots.last + 1) : page.next;
+    if (page.next.length === 0) break;
+  }
+  return sample;
+}
+
+/** Waits until the backup has got past the sample. */
+function* completeFor(
+  { archive, host }: DrillParts,
+  slots: SlotRange,
+  sample: Sample,
+): Task<[Catalogue, FollowedNamespace[]]> {
+  for (const untilMs = host.nowMs() + WAIT_MS_MAX; ; yield* host.sleep(SLACK_MS)) {
+    const catalogue = yield* readCatalogue(archive);
+    const periods = periodsOf(catalogue, sample.served, slots);
+    const period = periods.find(({ toMs }) => toMs >= sample.toMs);
+    if (period !== undefined && period.fromMs <= sample.fromMs)
+      return [catalogue, namespacesOf(catalogue).filter(({ id }) => sample.served.includes(id))];
+    if (period !== undefined || host.nowMs() >= untilMs)
+      throw new TaskError("INCOMPLETE", "a drill compares the present, for which the backup is not complete");
+  }
+}

@@ -1,0 +1,85 @@
+/** Answers questions about an archive's contents. Every function throws `TaskError`. */
+import { type Bytes, bytesEqual } from "../base/bytes.ts";
+import { type Task, TaskError, attempt } from "../base/task.ts";
+import { type Change, readChanges } from "../changes/journal-call.ts";
+import { SLOTS } from "../ring/slot.ts";
+import { slotOfRecordKey } from "../storage/keyspace.ts";
+import { msOfHlc } from "../version/hlc.ts";
+import { mergeRecords, sameRecord } from "../version/reconcile.ts";
+import { type Archive, basePages, chunkName, decoded, partName, partNames } from "./archive.ts";
+import type { Catalogue, Period } from "./catalogue.ts";
+
+/** The hybrid clock of a journal entry is never this far behind its time. */
+const BEHIND_MS_MAX = 60_000;
+
+/** Calls `visit` for each entry of the log in a period, in no order. A write may come more than once. */
+export function* changesBetween(
+  archive: Archive,
+  { lanes }: Catalogue,
+  { fromMs, toMs }: Period,
+  visit: (change: Change) => void,
+): Task {
+  for (const lane of lanes)
+    for (const chunk of lane.chunks) {
+      if (chunk.highStamp === 0 || chunk.lowMs > toMs || msOfHlc(chunk.highStamp) + BEHIND_MS_MAX < fromMs)
+        continue;
+      for (const change of readChanges(yield* archive.body(chunkName(lane, chunk))))
+        if (change.ms >= fromMs && change.ms <= toMs) visit(change);
+    }
+}
+
+/** The states that one key went through, oldest first, each with the time at which the archive first has it. */
+export function* historyOf(
+  archive: Archive,
+  catalogue: Catalogue,
+  storageKey: Bytes,
+): Task<{ ms: number; record: Bytes }[]> {
+  const slot = slotOfRecordKey(storageKey);
+  const lanes = catalogue.lanes.filter(({ slots }) => slots.first <= slot && slot <= slots.last);
+  const found: { ms: number; record: Bytes }[] = [];
+  for (const lane of lanes)
+    for (const base of lane.bases.filter(
+      ({ stripe }) => stripe === Math.floor((slot * archive.stripes) / SLOTS),
+    ))
+      for (const name of partNames(lane, base))
+        for (const { rows } of decoded(basePages, name, yield* archive.body(name)))
+          for (const { key, value } of rows)
+            if (bytesEqual(key, storageKey)) found.push({ ms: base.endedMs, record: Uint8Array.from(value) });
+  yield* changesBetween(
+    archive,
+    { ...catalogue, lanes },
+    { fromMs: 0, toMs: Infinity },
+    ({ storageKey: key, ms, record }) => {
+      if (bytesEqual(key, storageKey)) found.push({ ms, record: Uint8Array.from(record) });
+    },
+  );
+  const states: { ms: number; record: Bytes }[] = [];
+  for (const { ms, record } of found.sort((a, b) => a.ms - b.ms)) {
+    const before = states.at(-1)?.record ?? null;
+    const merged = mergeRecords(before, record) ?? record;
+    if (!sameRecord(before, merged)) states.push({ ms, record: merged });
+  }
+  return states;
+}
+
+/** Reads every object of the lanes with `read`, and returns the errors of those that are not sound. */
+export function* checkObjects(
+  { lanes }: Catalogue,
+  read: (name: string) => Task<unknown>,
+  onProgress: (done: number, count: number) => void,
+): Task<TaskError[]> {
+  const names = lanes.flatMap((lane) => [
+    ...lane.chunks.map((chunk) => chunkName(lane, chunk)),
+    ...lane.parts.map((part) => partName(lane, part)),
+  ]);
+  const errors: TaskError[] = [];
+  for (const [at, name] of names.entries()) {
+    const outcome = yield* attempt(read(name));
+    if (outcome instanceof TaskError && !["DAMAGED", "FOREIGN", "MISSING"].includes(outcome.code))
+      throw outcome;
+    // An object that has gone since the listing was pruned. The catalogue names those that are missed.
+    if (outcome instanceof TaskError && outcome.code !== "MISSING") errors.push(outcome);
+    onProgress(at + 1, names.length);
+  }
+  return errors;
+}

@@ -1,0 +1,212 @@
+/** Follows the journals of all members of a region, and stores what they have as the chunks of a lane's log. */
+import { type Task, TaskError, attempt, runTask } from "../base/task.ts";
+import { encode } from "../calls/codec.ts";
+import { Coverage, NOTHING_COVERED, later } from "../changes/coverage.ts";
+import type { Position, ReaderReport } from "../changes/journal-call.ts";
+import { type MemberId, memberOf } from "../model/member.ts";
+import type { Topology } from "../model/topology.ts";
+import type { Moment } from "../ports/journal-tail.ts";
+import { type Archive, type Chunk, type ChunkHead, type Lane, chunkHead, chunkName } from "./archive.ts";
+import type { Chain } from "./catalogue.ts";
+import { ChunkBuffer } from "./chunk-buffer.ts";
+import type { BackedUpRegion, BackupHost } from "./ports.ts";
+import type { Troubles } from "./troubles.ts";
+
+export interface LogFollowerParts {
+  readonly region: BackedUpRegion;
+  readonly archive: Archive;
+  readonly host: BackupHost;
+  readonly troubles: Troubles;
+  readonly lane: Lane;
+  /** The name under which the topology lists this backup. */
+  readonly reader: string;
+  /** The longest time between two chunks. */
+  readonly everyMs: number;
+  readonly report: () => ReaderReport;
+  readonly onStored: (head: ChunkHead) => void;
+}
+
+const CHUNK_BYTES = 16 * 1024 * 1024;
+/** How often a member is asked whose journal has been read to its end. */
+const ASK_EVERY_MS = 400;
+const STEP_MS = 100;
+const RETRY_MS = 1_000;
+/** Limits the pages that can arrive after the buffer is full. */
+const ASKING_MAX = 32;
+
+export class LogFollower {
+  readonly #parts: LogFollowerParts;
+  readonly #buffer = new ChunkBuffer();
+  readonly coverage: Coverage;
+  /** The latest moment and epoch that a member has reported. */
+  now: Moment = { stamp: 0, ms: 0 };
+  #epoch = 0;
+  #topology: Topology | null = null;
+  /** True if a member does not know the reader, so that it may have to be listed again. */
+  #isUnknown = false;
+  #last: Chunk | null;
+  #loggedBytes: number;
+  /** The positions in the last stored chunk. Members may drop nothing after them, or a crash of this process would leave holes. */
+  #saved: ReadonlyMap<MemberId, Position | null>;
+  readonly #followed = new Set<MemberId>();
+  #asking = 0;
+  #dueMs = 0;
+
+  /** Continues `chain`, or begins a log if that is null. */
+  constructor(parts: LogFollowerParts, chain: Chain | null) {
+    this.#parts = parts;
+    this.coverage = new Coverage(chain?.head.coverage ?? NOTHING_COVERED);
+    this.#last = chain?.chunks.at(-1) ?? null;
+    this.#loggedBytes = chain?.head.loggedBytes ?? 0;
+    this.#saved = this.#positions();
+  }
+
+  get loggedBytes(): number {
+    return this.#loggedBytes;
+  }
+
+  /** Has the next chunk stored as soon as all members have been read again. */
+  hurry(): void {
+    this.#dueMs = Math.min(this.#dueMs, this.#parts.host.nowMs() + 2 * ASK_EVERY_MS);
+  }
+
+  /** Keeps the topology up to date, and follows each of its members. Ends only by throwing `FOREIGN`. */
+  *followMembers(): Task {
+    const { host, troubles } = this.#parts;
+    for (;;) {
+      // The moment is taken first: the topology has to be at least as new as that of each member that has reported it.
+      const [now, epoch] = [this.now, this.#epoch];
+      const outcome = yield* attempt(this.#topologySince(epoch));
+      if (outcome instanceof TaskError && outcome.code === "FOREIGN") throw outcome;
+      troubles.note("the cluster", outcome);
+      // A log that is continued needs the cluster's time first, to date what has changed while no process ran.
+      const isDated = now.stamp > 0 || this.#last === null;
+      if (!(outcome instanceof TaskError) && outcome.epoch >= epoch && isDated)
+        this.coverage.onTopology(outcome, now);
+      for (const member of this.coverage.cursors.keys())
+        if (!this.#followed.has(member)) runTask(this.#follow(member), () => this.#followed.delete(member));
+      if (!isDated) yield* this.#learnTime();
+      yield* host.sleep(outcome instanceof TaskError ? RETRY_MS : STEP_MS);
+    }
+  }
+
+  /** Stores a chunk whenever one is due. An empty one is stored too, because it says until when the backup is complete. */
+  *storeChunks(): Task {
+    const { host, everyMs } = this.#parts;
+    for (;;) {
+      this.#dueMs = host.nowMs() + everyMs;
+      while (this.#buffer.bytes < CHUNK_BYTES && (host.nowMs() < this.#dueMs || this.now.stamp === 0))
+        yield* host.sleep(STEP_MS / 2);
+      yield* this.#store();
+    }
+  }
+
+  *#topologySince(epoch: number): Task<Topology> {
+    const { region, reader: name, lane } = this.#parts;
+    if (this.#topology !== null && this.#topology.epoch >= epoch && !this.#isUnknown) return this.#topology;
+    this.#isUnknown = false;
+    let topology = yield* region.topology();
+    if (topology.readers?.some((each) => each.name === name && each.region === lane.region) !== true) {
+      yield* region.register({ name, region: lane.region });
+      topology = yield* region.topology();
+    }
+    if (topology.epoch >= (this.#topology?.epoch ?? 0)) this.#topology = topology;
+    return this.#topology ?? topology;
+  }
+
+  /** Asks a member for the time that the last process did not know. All of those that it knew may be gone. */
+  *#learnTime(): Task {
+    const { region, lane, reader, report } = this.#parts;
+    const unknown = (this.#topology?.members ?? []).filter(
+      (each) => each.region === lane.region && !this.coverage.cursors.has(each.id),
+    );
+    for (const { id } of unknown) {
+      if (this.now.stamp > 0) return;
+      const page = yield* attempt(
+        region.journal(id, { reader, from: null, saved: null, slots: lane.slots, keysOf: 0, ...report() }),
+      );
+      if (!(page instanceof TaskError))
+        [this.now, this.#epoch] = [later(this.now, page.now), Math.max(this.#epoch, page.epoch)];
+    }
+  }
+
+  *#follow(member: MemberId): Task {
+    const { region, host, troubles, lane, reader, report } = this.#parts;
+    const title = `member ${(this.#topology && memberOf(this.#topology, member)?.name) ?? member}`;
+    this.#followed.add(member);
+    for (
+      let cursor = this.coverage.cursors.get(member);
+      cursor !== undefined;
+      cursor = this.coverage.cursors.get(member)
+    ) {
+      if (this.#buffer.bytes >= CHUNK_BYTES || this.#asking >= ASKING_MAX) {
+        yield* host.sleep(STEP_MS / 2);
+        continue;
+      }
+      const request = {
+        reader,
+        from: cursor.position,
+        saved: this.#saved.get(member) ?? null,
+        slots: lane.slots,
+        keysOf: 0,
+        ...report(),
+      };
+      this.#asking++;
+      const page = yield* attempt(region.journal(member, request));
+      this.#asking--;
+      if (!cursor.isRetired) troubles.note(title, page);
+      if (page instanceof TaskError) {
+        this.#isUnknown ||= page.code === "EPOCH";
+        yield* host.sleep(RETRY_MS);
+        continue;
+      }
+      if (page.isHole && cursor.position !== null)
+        host.events.event(
+          "warn",
+          "backup-hole",
+          `${title} has lost or dropped journal entries that the backup had not read`,
+          { member },
+        );
+      this.#buffer.add(page.changes);
+      this.coverage.onPage(member, page);
+      this.now = later(this.now, page.now);
+      this.#epoch = Math.max(this.#epoch, page.epoch);
+      if (!page.isMore) yield* host.sleep(ASK_EVERY_MS);
+    }
+  }
+
+  *#store(): Task {
+    const { archive, host, troubles, lane, onStored } = this.#parts;
+    const { body, highStamp, lowMs } = this.#buffer.cut();
+    const { sequence = 0, id: parent = 0, priorStamp = 0, highStamp: lastStamp = 0 } = this.#last ?? {};
+    const chunk = {
+      sequence: sequence + 1,
+      id: host.random.u32(),
+      parent,
+      priorStamp: Math.max(priorStamp, lastStamp),
+      highStamp,
+      lowMs,
+    };
+    const coverage = this.coverage.state;
+    const head = {
+      coverage,
+      gaps: [...coverage.gaps, ...this.coverage.openGaps()],
+      loggedBytes: this.#loggedBytes + body.length,
+    };
+    const positions = this.#positions();
+    for (;;) {
+      const outcome = yield* attempt(archive.put(chunkName(lane, chunk), encode(chunkHead, head), body));
+      troubles.note("the archive", outcome);
+      if (!(outcome instanceof TaskError)) break;
+      yield* host.sleep(RETRY_MS);
+    }
+    this.#last = chunk;
+    this.#loggedBytes = head.loggedBytes;
+    this.#saved = positions;
+    onStored(head);
+  }
+
+  #positions(): ReadonlyMap<MemberId, Position | null> {
+    return new Map([...this.coverage.cursors].map(([member, { position }]) => [member, position]));
+  }
+}

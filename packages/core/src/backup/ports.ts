@@ -1,0 +1,26 @@
+/** What a backup process needs of its environment, besides the `Archive`. The simulator and the command line provide it. */
+import type { Task } from "../base/task.ts";
+import type { ExportPage, ExportRequest } from "../changes/export-page.ts";
+import type { JournalPage, JournalRequest } from "../changes/journal-call.ts";
+import type { MemberId } from "../model/member.ts";
+import type { JournalReader, Topology } from "../model/topology.ts";
+import type { Events } from "../ports/events.ts";
+import type { Random } from "../ports/random.ts";
+
+/** One region of a cluster. Each method ends within seconds, and throws `TaskError` if it fails. */
+export interface BackedUpRegion {
+  /** The topology of some member, seen from the region. The code `FOREIGN` says that this is another cluster. */
+  topology(): Task<Topology>;
+  /** Has the topology list the reader. */
+  register(reader: JournalReader): Task;
+  journal(member: MemberId, request: JournalRequest): Task<JournalPage>;
+  export(request: ExportRequest): Task<ExportPage>;
+}
+
+export interface BackupHost {
+  /** Monotonic. The time of the cluster comes from its members. */
+  nowMs(): number;
+  sleep(ms: number): Task;
+  readonly random: Random;
+  readonly events: Pick<Events, "event">;
+}

@@ -1,0 +1,239 @@
+/**
+ * Computes the records that keys had at given instants. The rule (ADR 71): take a key's record from a base that ended before the
+ * instant, and merge into it every entry of the log whose stamp is at least its page's `logFrom`, and whose time is not after the
+ * instant. Records merge in any order and any number of times, so repeats and overlaps do no harm.
+ *
+ * The log is read once, before anything is returned, and sorted into buckets of keys that fit into memory.
+ */
+import { type ByteKeyed, ByteMap, keyHash } from "../base/byte-map.ts";
+import { ByteWriter } from "../base/byte-writer.ts";
+import { type Bytes, compareBytes } from "../base/bytes.ts";
+import type { Task } from "../base/task.ts";
+import { readChanges, writeChange } from "../changes/journal-call.ts";
+import type { NamespaceId } from "../model/namespace.ts";
+import type { SlotRange } from "../ring/placement.ts";
+import { SLOTS } from "../ring/slot.ts";
+import { hashOfRecordKey, isWithin, namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
+import { mergeRecords } from "../version/reconcile.ts";
+import {
+  type Archive,
+  type BasePage,
+  type Chunk,
+  type Lane,
+  basePages,
+  chunkName,
+  decoded,
+  laneName,
+  partNames,
+  stripesIn,
+} from "./archive.ts";
+import { type Catalogue, type Source, anySources, completeSources } from "./catalogue.ts";
+
+/** Temporary storage for the buckets that do not fit into memory. Both methods throw `TaskError`. */
+export interface Spill {
+  /** Returns an id for `read`. `piece` may change afterwards. */
+  write(piece: Bytes): Task<number>;
+  read(id: number): Task<Bytes>;
+}
+
+export interface ReplayWish {
+  /** Namespaces that are restored from the same objects: one, or a group of `groupsOf`. */
+  readonly namespaces: readonly NamespaceId[];
+  readonly slots: SlotRange;
+  /** In ms since 1970, ascending. */
+  readonly instants: readonly number[];
+  /** Selects among the storage keys of the namespaces and the slots. */
+  readonly accepts: (storageKey: Bytes) => boolean;
+}
+
+/** A storage key, and its record at each instant. */
+export interface KeyRecords extends ByteKeyed {
+  readonly records: (Bytes | null)[];
+}
+
+export interface Replayed {
+  readonly keys: readonly KeyRecords[];
+  /** All slots below this one are done. */
+  readonly slotEnd: number;
+}
+
+const BUCKET_BYTES = 16 * 1024 * 1024;
+const BUCKETS_OF_STRIPE_MAX = 1_024;
+const BUFFERED_BYTES_MAX = 32 * 1024 * 1024;
+/** A key's place in the order of storage: its slot, then its hash. */
+const PLACES_OF_SLOT = 0x1_0000;
+
+/**
+ * Calls `visit` with one bucket after the other, in the order of slots, until it returns false. A stripe that no lane has complete
+ * for all instants is taken from whatever there is: callers check `periodsOf` first. Throws `TaskError`.
+ */
+export function* replay(
+  archive: Archive,
+  catalogue: Catalogue,
+  wish: ReplayWish,
+  spill: Spill,
+  visit: (replayed: Replayed) => Task<boolean>,
+): Task {
+  const { slots, instants } = wish;
+  const [[namespace = 0], namespaces] = [wish.namespaces, new Set(wish.namespaces)];
+  const period = { fromMs: instants[0] ?? 0, toMs: instants.at(-1) ?? 0 };
+  const plan = stripesIn(slots, archive.stripes).map((stripe) => {
+    const complete = completeSources(catalogue, stripe, namespace, period);
+    return { stripe, sources: complete.length > 0 ? complete : anySources(catalogue, stripe, period.fromMs) };
+  });
+  const sources = plan.flatMap((each) => each.sources);
+  const sizeOf = ({ lane, base, loggedBytes }: Source): number =>
+    (base?.bytes ?? 0) + loggedBytes / stripesIn(lane.slots, archive.stripes).length;
+  const largest = Math.max(0, ...sources.map(sizeOf));
+  let split = 1;
+  while (split < BUCKETS_OF_STRIPE_MAX && largest / split > BUCKET_BYTES) split *= 2;
+  const width = (SLOTS * PLACES_OF_SLOT) / archive.stripes / split;
+  const accepts = (key: Bytes): boolean =>
+    namespaces.has(namespaceOfRecordKey(key)) && isWithin(key, slots) && wish.accepts(key);
+  const log = new SortedLog(spill, width);
+  for (const [name, lane] of chunksOf(sources, period.toMs))
+    yield* log.add(lane, yield* archive.body(name), (key, ms) => ms <= period.toMs && accepts(key));
+
+  for (const { stripe, sources: own } of plan) {
+    const bases = own.map((source) => new BaseReader(archive, source));
+    for (let bucket = stripe * split; bucket < (stripe + 1) * split; bucket++) {
+      const [from, to] = [bucket * width, (bucket + 1) * width];
+      if (to <= slots.first * PLACES_OF_SLOT || from >= (slots.last + 1) * PLACES_OF_SLOT) continue;
+      const keys = new Merger(instants);
+      for (const base of bases) {
+        for (const { rows } of yield* base.pagesOf(from, to))
+          for (const { key, value } of rows)
+            if (placeOf(key) >= from && placeOf(key) < to && accepts(key)) keys.merge(key, value, 0);
+        yield* log.take(base.lane, bucket, (piece) => {
+          for (const { storageKey, record, stamp, ms } of readChanges(piece))
+            if (stamp >= base.logFromOf(storageKey)) keys.merge(storageKey, record, ms);
+        });
+      }
+      const slotEnd = Math.min(slots.last + 1, Math.floor(to / PLACES_OF_SLOT));
+      if (!(yield* visit({ keys: [...keys.found], slotEnd }))) return;
+    }
+  }
+}
+
+/** The names of the chunks that may have entries for these sources up to `untilMs`, each with its lane. */
+function chunksOf(sources: readonly Source[], untilMs: number): Map<string, Lane> {
+  const needed = new Map<readonly Chunk[], { readonly lane: Lane; readonly logFrom: number }>();
+  for (const { lane, chunks, base } of sources)
+    needed.set(chunks, {
+      lane,
+      logFrom: Math.min(base?.logFrom ?? 1, needed.get(chunks)?.logFrom ?? Infinity),
+    });
+  const names = new Map<string, Lane>();
+  for (const [chunks, { lane, logFrom }] of needed)
+    for (const chunk of chunks)
+      if (chunk.highStamp >= Math.max(1, logFrom) && chunk.lowMs <= untilMs)
+        names.set(chunkName(lane, chunk), lane);
+  return names;
+}
+
+function placeOf(storageKey: Bytes): number {
+  return slotOfRecordKey(storageKey) * PLACES_OF_SLOT + hashOfRecordKey(storageKey);
+}
+
+class Merger {
+  readonly #instants: readonly number[];
+  readonly found = new ByteMap<KeyRecords>();
+
+  constructor(instants: readonly number[]) {
+    this.#instants = instants;
+  }
+
+  /** Merges a record that was stored at `ms` into the key's records of all instants from then on. */
+  merge(key: Bytes, record: Bytes, ms: number): void {
+    const hash = keyHash(key);
+    let known = this.found.get(key, hash);
+    if (known === null) this.found.set((known = { key, hash, records: this.#instants.map(() => null) }));
+    for (const [at, instant] of this.#instants.entries())
+      if (ms <= instant) known.records[at] = mergeRecords(known.records[at] ?? null, record);
+  }
+}
+
+/** The log's entries by lane and bucket. */
+class SortedLog {
+  readonly #spill: Spill;
+  readonly #width: number;
+  readonly #buckets = new Map<string, Map<number, { out: ByteWriter; readonly pieces: number[] }>>();
+  #bytes = 0;
+
+  constructor(spill: Spill, width: number) {
+    this.#spill = spill;
+    this.#width = width;
+  }
+
+  *add(lane: Lane, changes: Bytes, isWanted: (storageKey: Bytes, ms: number) => boolean): Task {
+    const buckets =
+      this.#buckets.get(laneName(lane)) ?? new Map<number, { out: ByteWriter; readonly pieces: number[] }>();
+    this.#buckets.set(laneName(lane), buckets);
+    for (const change of readChanges(changes)) {
+      const { storageKey, record, ms } = change;
+      if (!isWanted(storageKey, ms)) continue;
+      const at = Math.floor(placeOf(storageKey) / this.#width);
+      const bucket = buckets.get(at) ?? { out: new ByteWriter(), pieces: [] };
+      buckets.set(at, bucket);
+      writeChange(bucket.out, change, storageKey, record);
+      this.#bytes += storageKey.length + record.length;
+    }
+    if (this.#bytes < BUFFERED_BYTES_MAX) return;
+    this.#bytes = 0;
+    for (const each of this.#buckets.values())
+      for (const bucket of each.values()) {
+        if (bucket.out.length > 0) bucket.pieces.push(yield* this.#spill.write(bucket.out.view()));
+        bucket.out = new ByteWriter(0);
+      }
+  }
+
+  /** Passes a bucket's changes to `use`, piece by piece, and forgets them. */
+  *take(lane: Lane, at: number, use: (changes: Bytes) => void): Task {
+    const buckets = this.#buckets.get(laneName(lane));
+    const bucket = buckets?.get(at);
+    buckets?.delete(at);
+    for (const id of bucket?.pieces ?? []) use(yield* this.#spill.read(id));
+    if (bucket !== undefined) use(bucket.out.view());
+  }
+}
+
+/** Reads a base from its first part to its last, and holds only the pages of one bucket. */
+class BaseReader {
+  readonly #archive: Archive;
+  readonly lane: Lane;
+  readonly #names: string[];
+  #pages: BasePage[] = [];
+
+  constructor(archive: Archive, { lane, base }: Source) {
+    this.#archive = archive;
+    this.lane = lane;
+    this.#names = base === null ? [] : partNames(lane, base);
+  }
+
+  /** Returns all pages with keys whose places are from `from` to below `to`, and perhaps some after these. */
+  *pagesOf(from: number, to: number): Task<readonly BasePage[]> {
+    for (;;) {
+      this.#pages = this.#pages.slice(
+        Math.max(
+          0,
+          this.#pages.findLastIndex((page) => placeOf(page.from) < from),
+        ),
+      );
+      const last = this.#pages.at(-1);
+      const name = last !== undefined && placeOf(last.from) >= to ? undefined : this.#names.shift();
+      if (name === undefined) return this.#pages;
+      this.#pages.push(...decoded(basePages, name, yield* this.#archive.body(name)));
+    }
+  }
+
+  /** `logFrom` of the page that has the key's place. The key must be in the last bucket that was asked for. */
+  logFromOf(storageKey: Bytes): number {
+    let [low, high] = [0, this.#pages.length - 1];
+    while (low < high) {
+      const middle = Math.ceil((low + high) / 2);
+      if (compareBytes(this.#pages[middle]?.from ?? storageKey, storageKey) <= 0) low = middle;
+      else high = middle - 1;
+    }
+    return this.#pages[low]?.logFrom ?? 0;
+  }
+}

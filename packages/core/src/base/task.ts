@@ -1,0 +1,65 @@
+/**
+ * A sequence of asynchronous calls, written as a generator. Core has no promises, because the simulator must decide when each
+ * callback runs. A task reads like an `async` function, with `yield*` in place of `await`. It is too slow for the request path.
+ */
+export type Task<Result = void> = Generator<(resume: (value: unknown) => void) => void, Result, unknown>;
+
+/** An expected failure of a task, such as a member that does not answer. Any other exception is a bug, and is not caught. */
+export class TaskError extends Error {
+  /** An `OutcomeCode`, or a word of the task's own, such as `GAP`. */
+  readonly code: string;
+
+  constructor(code: string, text: string, options?: ErrorOptions) {
+    super(text, options);
+    this.code = code;
+  }
+}
+
+/** Waits for a callback. `begin` must call `resume` at most once, at once or later. */
+export function* wait<Value>(begin: (resume: (value: Value) => void) => void): Task<Value> {
+  return (yield begin) as Value;
+}
+
+/** Runs a task, and returns its failure instead of throwing it. */
+export function* attempt<Result>(task: Task<Result>): Task<Result | TaskError> {
+  try {
+    return yield* task;
+  } catch (error) {
+    if (error instanceof TaskError) return error;
+    throw error;
+  }
+}
+
+/** Starts a task. `ended` runs once, possibly before this returns. */
+export function runTask<Result>(task: Task<Result>, ended: (outcome: Result | TaskError) => void): void {
+  const steps = attempt(task);
+  const resumed: unknown[] = [];
+  let isRunning = false;
+  // Calls that complete at once are continued by this loop, because recursion would overflow the stack in a long task.
+  const resume = (value: unknown): void => {
+    resumed.push(value);
+    if (isRunning) return;
+    isRunning = true;
+    while (resumed.length > 0) {
+      const step = steps.next(resumed.pop());
+      if (step.done === true) return ended(step.value);
+      step.value(resume);
+    }
+    isRunning = false;
+  };
+  resume(undefined);
+}
+
+/** Runs tasks side by side, and returns the outcome of each when all have ended. */
+export function all<Result>(tasks: readonly Task<Result>[]): Task<(Result | TaskError)[]> {
+  return wait((resume) => {
+    const outcomes = new Array<Result | TaskError>(tasks.length);
+    let left = tasks.length;
+    if (left === 0) resume(outcomes);
+    for (const [at, task] of tasks.entries())
+      runTask(task, (outcome) => {
+        outcomes[at] = outcome;
+        if (--left === 0) resume(outcomes);
+      });
+  });
+}
