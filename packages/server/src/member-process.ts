@@ -89,6 +89,7 @@ async function open(config: MemberConfig, log: Log, turn: Turn): Promise<OpenedS
     createdBy: `kvorum ${RELEASE}`,
     events: log,
     sizes: engineSizesOf(config.memoryBytes),
+    awaitsReaders: true,
     onInput: () => turn.arm(),
   });
   if (opened.kind === "refused") throw new StartRefusal(opened.code, opened.text);

@@ -22,7 +22,7 @@ export type Denial = "auth" | "command" | "key" | "namespace";
 
 /** Commands that are allowed before login: those that authenticate, reset or close the connection. */
 const FOR_STRANGERS: readonly string[] = ["auth", "hello", "quit", "reset"];
-const SHOWING_ALL: ReadonlySet<string> = new Set(["kv.conflicts", "kv.hotkeys"]);
+const SHOWING_ALL: ReadonlySet<string> = new Set(["kv.conflicts", "kv.hotkeys", "kv.journal", "kv.export"]);
 /** Commands that every user may run. `KV.USE` is among them because access to namespaces is a separate right. */
 const FOR_USERS: readonly string[] = [...FOR_STRANGERS, "kv.use"];
 /**
@@ -32,6 +32,9 @@ const FOR_USERS: readonly string[] = [...FOR_STRANGERS, "kv.use"];
 const COUNTERPARTS: readonly (readonly [ofRedis: string, ofKvorum: string])[] = [
   ["get", "kv.get"],
   ["get", "kv.explain"],
+  ["get", "kv.feed"],
+  ["get", "kv.journal"],
+  ["get", "kv.export"],
   ["set", "kv.put"],
   ["del", "kv.del"],
   ["cluster", "kv.admin"],
@@ -83,7 +86,8 @@ export class Rights {
     if (!this.mayUse(namespace, topology)) return "namespace";
     if (this.#keys === null) return null;
     // A user limited to some keys may not run keyless commands that delete all keys or reveal data of arbitrary keys.
-    if (firstKey === 0) return effect === "write" || SHOWING_ALL.has(name) ? "key" : null;
+    if (firstKey === 0)
+      return effect === "write" || SHOWING_ALL.has(name) || name.startsWith("kv.feed|") ? "key" : null;
     const last = lastKey < 0 ? args.length + lastKey : lastKey;
     const reads = keyFlags(command, args).includes("access");
     for (let at = firstKey; at <= last; at += step) {

@@ -308,6 +308,7 @@ describe("every limit holds at its bounds and not beyond", () => {
     ["maxClockDriftMs", DEFAULT_LIMITS.clockReserveMs + 1, 3_600_000],
     ["diskStallMs", 500, 3_600_000],
     ["diskReserveBytes", 0, 2 ** 50],
+    ["journalKeepBytesMax", 0, 2 ** 50],
     ["hintsTotalMax", 1_000, 100_000_000],
   ];
 

@@ -60,6 +60,7 @@ const limits = z.strictObject({
   maxClockDriftMs: limit("maxClockDriftMs", DEFAULT_LIMITS.clockReserveMs + 1, 3_600_000),
   diskStallMs: limit("diskStallMs", 500, 3_600_000),
   diskReserveBytes: limit("diskReserveBytes", 0, 2 ** 50),
+  journalKeepBytesMax: limit("journalKeepBytesMax", 0, 2 ** 50),
   backgroundOpsMax: limit("backgroundOpsMax", 1, 1_000_000),
   backgroundBytesMax: limit("backgroundBytesMax", 65_536, 65_536 * mebibyte),
   backgroundP99Ms: limit("backgroundP99Ms", 1, DEFAULT_LIMITS.timeoutMsMax),

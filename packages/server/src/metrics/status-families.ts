@@ -60,6 +60,12 @@ const LABELS: Readonly<Record<string, string>> = { exchanges: "peer" };
 const HELP: Readonly<Record<string, string>> = {
   epoch: "The epoch of the topology that the member serves under",
   isFounded: "0 while the member belongs to no cluster: it waits for kvorum init, or to meet another member",
+  "backups.completeMs":
+    "Until when the backup can be restored, since 1970; 0 if it has not reported since this member started",
+  "backups.drilledMs":
+    "When a drill last found the backup equal to the cluster, since 1970; 0 if none is known",
+  "feeds.completeMs":
+    "Until when the feed's reader has acknowledged all changes, since 1970; 0 if it has not read since this member started",
   "budget.bytes": "Bytes of background work, by what it was for",
   "budget.bytesRate": "Bytes per second that background work may come to now",
   "budget.bytesRateMax": "Bytes per second that background work may come to at most",

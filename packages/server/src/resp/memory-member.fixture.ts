@@ -7,7 +7,11 @@ import {
   EMPTY_BYTES,
   QUORUM,
   SYSTEM_NAMESPACE,
+  TaskError,
   type Advice,
+  type Changes,
+  type Task,
+  wait,
   partitionOfSlot,
   slotCursor,
   slotOf,
@@ -50,6 +54,11 @@ import {
 import { changeOf, conditionHolds } from "@kvorum/core/testing";
 
 import { AgreedValue } from "./agreed-value.fixture.ts";
+
+function* loading(): Task<never> {
+  yield* wait<void>((resume) => resume());
+  throw new TaskError("LOADING", "");
+}
 
 /** Canned anti-entropy statistics for member 2, which `status` reports. */
 const TEST_EXCHANGE: MemberStatus["maintenance"]["exchanges"][number] = {
@@ -110,6 +119,15 @@ interface Failure {
 const NO_WORK = { hints: 0, readRepair: 0, recovery: 0, exchange: 0, regions: 0, housekeeping: 0 };
 
 export class MemoryMember implements MemberApi {
+  /** This member has no journal, so it refuses as a member does that is starting. */
+  readonly changes: Changes = {
+    clusterId: () => 1,
+    journal: loading,
+    export: loading,
+    feeds: { create: loading, drop: loading, read: loading, acknowledge: loading },
+    note: loading,
+    replaceNote: loading,
+  };
   readonly id: MemberId;
   readonly limits: Limits;
   topology: Topology;
@@ -354,6 +372,8 @@ export class MemoryMember implements MemberApi {
       state: "serving",
       recovery: "",
       isFounded: true,
+      backups: [{ name: "backup:0a1b2c3d", completeMs: 1_700_000_000_000, drilledMs: 0 }],
+      feeds: [{ name: "mirror", completeMs: 0 }],
       cluster: this.topology.cluster,
       epoch: this.topology.epoch,
       topologyDigest: "00".repeat(16),

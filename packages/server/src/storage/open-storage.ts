@@ -70,6 +70,8 @@ export interface OpenStorageOptions {
   /** Called after core has handled a disk completion. The caller should schedule the end of the turn (`Turn.arm`). */
   readonly onInput: () => void;
   readonly limits?: JournalLimits;
+  /** True if a member will use the storage, and say which segments its backups and feeds need. */
+  readonly awaitsReaders?: boolean;
   readonly sizes?: EngineSizes;
   /** Wraps the journal's file access, so that tests can simulate power cuts. */
   readonly wrapFiles?: (files: Files) => Files;
@@ -208,11 +210,11 @@ function openJournal(
   engine: RocksEngine,
   engineMayHaveGaps: boolean,
 ): Promise<JournalOpened | RefusedStorage> {
-  const { cluster, memberId, createdBy, events } = options;
+  const { cluster, memberId, createdBy, events, awaitsReaders = false } = options;
   const segmentBytesMax = Math.round(staggerOf(memberId) * DEFAULT_JOURNAL_LIMITS.segmentBytesMax);
   const limits = options.limits ?? { ...DEFAULT_JOURNAL_LIMITS, segmentBytesMax };
   const owner = { cluster, member: memberId, createdBy };
-  const parts = { files, engine, events, ...owner, place, engineMayHaveGaps, limits };
+  const parts = { files, engine, events, ...owner, place, engineMayHaveGaps, limits, awaitsReaders };
   return new Promise((resolve) => {
     openJournaledStorage(parts, {
       onStorageOpened: (storage, report) => resolve({ kind: "opened", storage, report }),

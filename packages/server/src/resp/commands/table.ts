@@ -2,6 +2,7 @@
 import { CommandTable } from "../session/command-table.ts";
 import { ACL_COMMAND } from "./server/acl.ts";
 import { ADMIN_COMMAND } from "./admin/admin.ts";
+import { BACKUP_COMMANDS } from "./admin/backup.ts";
 import { CLIENT_COMMAND } from "./server/client.ts";
 import { CONDITIONAL_COMMANDS } from "./data/conditional.ts";
 import { CLUSTER_COMMAND } from "./server/cluster.ts";
@@ -10,6 +11,7 @@ import { CONFIG_COMMAND } from "./server/config.ts";
 import { CONFLICTS_COMMAND } from "./kv/conflicts.ts";
 import { CONNECTION_COMMANDS } from "./server/connection.ts";
 import { EXPIRY_COMMANDS } from "./data/expiry.ts";
+import { FEED_COMMAND } from "./kv/feed.ts";
 import { HOTKEYS_COMMAND } from "./kv/hotkeys.ts";
 import { INFO_COMMAND } from "./server/info.ts";
 import { KEY_COMMANDS } from "./data/keys.ts";
@@ -38,6 +40,7 @@ export const COMMANDS = new CommandTable(
     ...SCRIPT_COMMANDS,
     ...SERVER_COMMANDS,
     ...TRANSACTION_COMMANDS,
+    ...BACKUP_COMMANDS,
     ACL_COMMAND,
     ADMIN_COMMAND,
     CLIENT_COMMAND,
@@ -45,6 +48,7 @@ export const COMMANDS = new CommandTable(
     COMMAND_COMMAND,
     CONFIG_COMMAND,
     CONFLICTS_COMMAND,
+    FEED_COMMAND,
     HOTKEYS_COMMAND,
     INFO_COMMAND,
     MEMORY_COMMAND,

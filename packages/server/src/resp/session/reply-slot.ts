@@ -6,7 +6,10 @@ import {
   EMPTY_BYTES,
   OUTCOMES,
   QUORUM,
+  TaskError,
   assert,
+  runTask,
+  type Task,
   type Bytes,
   type ChangeKind,
   type ConditionKind,
@@ -234,6 +237,17 @@ export class ReplySlot
       if (!this.#answers(tag)) return;
       if (code === "OK") reply();
       else this.fail(code, text);
+    });
+  }
+
+  /** Runs a task of the member. `reply` writes the reply on success; a failure becomes an error reply. */
+  task<Result>(task: Task<Result>, reply: (result: Result) => void): void {
+    const tag = this.#tag;
+    runTask(task, (outcome) => {
+      if (!this.#answers(tag)) return;
+      if (!(outcome instanceof TaskError)) reply(outcome);
+      else if (outcome.code in OUTCOMES) this.fail(outcome.code as OutcomeCode, outcome.message);
+      else this.error(`${outcome.code} ${outcome.message}`);
     });
   }
 

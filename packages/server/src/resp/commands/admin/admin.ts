@@ -30,6 +30,7 @@ import type { ServerContext, Session } from "../../session/session.ts";
 import type { FrontendStats } from "../../session/frontend-stats.ts";
 import { adminBudget } from "./admin-budget.ts";
 import type { AdminAnswers } from "./answers.ts";
+import { changeReader, replyNote, topologyOf } from "./backup.ts";
 import { addMember, changeMembers, moves } from "./change-members.ts";
 import { createNamespace } from "./create-namespace.ts";
 import { membersOf } from "./members-of.ts";
@@ -62,6 +63,8 @@ const CHANGING = new Set([
   "SPLIT-PARTITIONS",
   "PAUSE-MOVES",
   "RESUME-MOVES",
+  "ADD-BACKUP",
+  "REMOVE-BACKUP",
 ]);
 
 interface Verb {
@@ -165,6 +168,18 @@ const VERBS: ReadonlyMap<string, Verb> = new Map<string, Verb>([
     "BUDGET",
     { word: "many", run: ({ frontend }, slot, _word, words) => budget(frontend.member, slot, words) },
   ],
+  [
+    "TOPOLOGY",
+    {
+      word: "never",
+      run: ({ frontend }, slot) => replyAnswer(slot, "TOPOLOGY", topologyOf(frontend.member)),
+    },
+  ],
+  ...(["ADD-BACKUP", "REMOVE-BACKUP"] as const).map((name): [string, Verb] => [
+    name,
+    { word: "many", run: ({ frontend }, slot, _, words) => changeReader(frontend.member, slot, name, words) },
+  ]),
+  ["NOTE", { word: "many", run: ({ frontend }, slot, _, words) => replyNote(frontend.member, slot, words) }],
   ["COMPACT", { word: "never", run: compact }],
   [
     "COMPACTION",

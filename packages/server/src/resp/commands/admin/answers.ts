@@ -191,7 +191,7 @@ const status = z.object({
   storage: z.object({ journalBytes: number }),
   /** `stall` describes the operation that the member's disk has not completed. Empty unless the disk has stalled. */
   disk: z.object({ stall: text }),
-  clock: z.object({ suspended: z.boolean() }),
+  clock: z.object({ suspended: z.boolean(), nowMs: number }),
   counters: z.object({
     gets: number,
     puts: number,
@@ -206,6 +206,9 @@ const status = z.object({
    */
   forgetting: z.object({ waiting: number, waitingBytes: number, blockedMs: number, awaited: list(text) }),
   maintenance,
+  /** The backups and feeds of the member's region, as they have reported since it started. Times are since 1970; 0 means never. */
+  backups: list(z.object({ name: text, completeMs: number, drilledMs: number })),
+  feeds: list(z.object({ name: text, completeMs: number })),
   release: text,
   process: z.object({
     pid: number,
@@ -226,6 +229,9 @@ const status = z.object({
     certificate: z.object({ endsMs: number, problem: text }).nullable(),
   }),
 });
+
+/** The backups and feeds of the cluster. */
+const readers = list(z.object({ name: text, region: text }));
 
 const place = z.object({
   key: text,
@@ -348,6 +354,19 @@ export const ADMIN_ANSWERS = {
   COMPACT: compaction,
   COMPACTION: compaction,
   STATUS: status,
+  /** The topology as text, the name of the replying member's region, the id of the cluster, its time since 1970, and two limits. */
+  TOPOLOGY: z.object({
+    text,
+    region: text,
+    clusterId: number,
+    nowMs: number,
+    keyBytesMax: number,
+    valueBytesMax: number,
+  }),
+  "ADD-BACKUP": readers,
+  "REMOVE-BACKUP": readers,
+  /** A note as it was before the call; empty if there was none. It has been replaced if it was as expected. */
+  NOTE: z.object({ text }),
   /** Result of one step of comparing all replicas of all keys in the connection's namespace. */
   VERIFY: z.object({
     keys: number,
