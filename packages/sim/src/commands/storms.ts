@@ -1,5 +1,6 @@
 /** Runs many seeds of a storm: a randomized scenario that constantly injects the faults that matter to one mechanism. */
 import * as core from "@kvorum/core";
+import { backupStorm } from "../storms/backups.ts";
 import { forgettingStorm } from "../storms/forgetting.ts";
 import { memberStorm } from "../storms/members.ts";
 import { regionStorm } from "../storms/regions.ts";
@@ -8,6 +9,7 @@ import type { CoreCode } from "../world/core-code.ts";
 import { print } from "./print.ts";
 
 const STORMS: Readonly<Record<string, (seed: number, code: CoreCode) => readonly string[]>> = {
+  backups: backupStorm,
   forgetting: forgettingStorm,
   members: memberStorm,
   regions: regionStorm,

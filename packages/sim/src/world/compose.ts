@@ -47,6 +47,7 @@ class ComposedProcess implements CoreProcess {
         member: id,
         createdBy: "simulator",
         place: `member-${id}`,
+        awaitsReaders: true,
         limits: {
           ...code.DEFAULT_JOURNAL_LIMITS,
           segmentBytesMax: options.segmentBytes,

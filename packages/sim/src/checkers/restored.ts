@@ -1,0 +1,159 @@
+/**
+ * Restores from a simulated archive, and judges the result as a quorum read of each key that begins `errorMs` before the instant and
+ * ends `errorMs` after it.
+ */
+import {
+  type Bytes,
+  type Catalogue,
+  type Period,
+  SLOTS,
+  type Task,
+  keyOfRecordKey,
+  versionsOf,
+} from "@kvorum/core";
+import { type History, type Operation, mustMeet } from "../history/history.ts";
+import type { MemoryArchive } from "../workloads/backup-process.ts";
+import { beginOperation } from "../workloads/begin-operation.ts";
+import { NAMESPACE, keyText } from "../workloads/key-bytes.ts";
+import { plainRead } from "../workloads/stage.ts";
+import { readValue } from "../workloads/values.ts";
+import type { CoreCode } from "../world/core-code.ts";
+import { DiskKept } from "./kept.ts";
+import { Meetings } from "./meetings.ts";
+import { checkReads } from "./quorum-reads.ts";
+
+export interface RestoreTerms {
+  readonly policy: "siblings" | "lww" | "strong";
+  /** The time of day, in ms since 1970, at which virtual time began. */
+  readonly originMs: number;
+  /** How far the time of a journal entry may be from true time. */
+  readonly errorMs: number;
+  /** Selects the lanes to restore from, and the writes that they must have, by region. */
+  readonly hasLane: (region: string) => boolean;
+  readonly isPromised: (write: Operation) => boolean;
+}
+
+const ALL_SLOTS = { first: 0, last: SLOTS - 1 };
+
+export class Restored {
+  readonly #code: CoreCode;
+  readonly #archive: MemoryArchive;
+  readonly #history: History;
+  readonly #terms: RestoreTerms;
+  readonly #catalogue: Catalogue;
+  /** The periods for which the archive claims to be complete. */
+  readonly periods: readonly Period[];
+
+  constructor(code: CoreCode, archive: MemoryArchive, history: History, terms: RestoreTerms) {
+    this.#code = code;
+    this.#archive = archive;
+    this.#history = history;
+    this.#terms = terms;
+    const catalogue = this.#run(code.readCatalogue(this.#port));
+    this.#catalogue = { ...catalogue, lanes: catalogue.lanes.filter(({ region }) => terms.hasLane(region)) };
+    this.periods = code.periodsOf(this.#catalogue, [NAMESPACE], ALL_SLOTS);
+  }
+
+  /** Restores to each of the instants, and returns a description of each problem. */
+  check(instants: readonly number[]): string[] {
+    const history = this.#history;
+    const keys = [...new Set(history.operations.map(({ key }) => key))];
+    const operations = [...history.operations];
+    for (const atMs of instants) {
+      const records = this.#recordsAt([atMs]);
+      for (const key of keys)
+        operations.push(this.#readOf(operations.length + 1, key, records.get(key)?.[0] ?? null, atMs));
+    }
+    const { n, walks, powerCuts, clockBoundMs, clocksApartMs, forgetsAfterUs = Infinity } = history;
+    // A lost disk excuses nothing: the backup has to have the write, or to declare a gap.
+    const all = {
+      n,
+      walks,
+      powerCuts,
+      lostDisks: [],
+      clockBoundMs,
+      clocksApartMs,
+      forgetsAfterUs,
+      operations,
+    };
+    const meetings = new Meetings({ ...all, operations: history.operations.filter(this.#terms.isPromised) });
+    return checkReads(all, meetings, new DiskKept([], [], this.#terms.policy === "lww"))
+      .filter((violation) => violation.operations.some((id) => id > history.operations.length))
+      .map(({ text }) => `restored: ${text}`);
+  }
+
+  /** Checks that taking back the changes from `fromMs` to `toMs` would overwrite no write that was made after, and before `nowMs`. */
+  checkUndo(fromMs: number, toMs: number, nowMs: number): string[] {
+    const { policy, errorMs, isPromised } = this.#terms;
+    return [...this.#recordsAt([fromMs, toMs, nowMs])].flatMap(([key, records]) => {
+      if (this.#code.undoOf(records, policy, nowMs)?.isChangedSince !== false) return [];
+      const read = this.#readOf(0, key, null, nowMs);
+      const later = this.#history.operations.filter(
+        (write) =>
+          write.key === key &&
+          write.kind !== "get" &&
+          write.ending === "ok" &&
+          isPromised(write) &&
+          write.invokedUs > this.#usOf(toMs + errorMs) &&
+          write.endedUs < read.invokedUs &&
+          mustMeet(read, write, this.#history),
+      );
+      return later.map(({ id }) => `an undo of ${key} would overwrite #${id}`);
+    });
+  }
+
+  #recordsAt(instants: readonly number[]): Map<string, readonly (Bytes | null)[]> {
+    const found = new Map<string, readonly (Bytes | null)[]>();
+    const pieces: Bytes[] = [];
+    const spill = {
+      write: (piece: Bytes) => this.#atOnce(pieces.push(piece.slice()) - 1),
+      read: (id: number) => this.#atOnce(pieces[id] as Bytes),
+    };
+    const wish = { namespaces: [NAMESPACE], slots: ALL_SLOTS, instants, accepts: () => true };
+    this.#run(
+      this.#code.replay(this.#port, this.#catalogue, wish, spill, ({ keys }) => {
+        for (const { key, records } of keys) found.set(keyText(keyOfRecordKey(key)), records);
+        return this.#atOnce(true);
+      }),
+    );
+    return found;
+  }
+
+  #readOf(id: number, key: string, record: Bytes | null, atMs: number): Operation {
+    const { policy, errorMs } = this.#terms;
+    const wish = plainRead(1, key, Math.floor(this.#history.n / 2) + 1, 0);
+    const values = this.#code.liveValues(record, policy, 0).map(({ value }) => readValue(value).writer);
+    const tombstones = versionsOf(record).filter(({ kind }) => kind === "tombstone").length;
+    const read = beginOperation(id, wish, this.#usOf(atMs - errorMs), [atMs]);
+    return {
+      ...read,
+      endedUs: this.#usOf(atMs + errorMs),
+      ending: "ok",
+      code: "OK",
+      values,
+      tombstones,
+      newest: null,
+    };
+  }
+
+  #usOf(ms: number): number {
+    return (ms - this.#terms.originMs) * 1_000;
+  }
+
+  get #port() {
+    return this.#archive.port(() => this.#atOnce(undefined));
+  }
+
+  #atOnce<Value>(value: Value): Task<Value> {
+    return this.#code.wait((resume) => resume(value));
+  }
+
+  #run<Result>(task: Task<Result>): Result {
+    const outcomes: Result[] = [];
+    this.#code.runTask(task, (outcome) => {
+      if (outcome instanceof this.#code.TaskError) throw outcome;
+      outcomes.push(outcome);
+    });
+    return outcomes[0] as Result;
+  }
+}

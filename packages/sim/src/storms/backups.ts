@@ -1,0 +1,331 @@
+/**
+ * The storm for backups and feeds. Clients write, delete and let values expire, while members are killed, paused, cut off, lose power,
+ * lose their disks or get old copies of them, join, leave and are replaced, and regions come and go. Backup processes and the feed's
+ * reader are killed, miss members, and find their archive down. Tombstones are forgotten, and bases are renewed and pruned.
+ *
+ * At random instants for which the archive claims to be complete, a restore must be what a quorum read would have returned. In the end
+ * the backup must be complete again and pass a drill, and the feed's copy must equal the cluster.
+ */
+import {
+  type MemberId,
+  Prng,
+  SLOTS,
+  type TopologyRequest,
+  localMembers,
+  regionNames,
+  seenFrom,
+} from "@kvorum/core";
+import { checkFeed } from "../checkers/feed.ts";
+import { Restored } from "../checkers/restored.ts";
+import type { Operation } from "../history/history.ts";
+import { BackupProcess, MemoryArchive } from "../workloads/backup-process.ts";
+import { FeedClient } from "../workloads/feed-client.ts";
+import { Remote } from "../workloads/remote.ts";
+import { plainRead } from "../workloads/stage.ts";
+import type { CoreCode } from "../world/core-code.ts";
+import type { DiskCopy } from "../world/disk.ts";
+import type { WorldOptions } from "../world/options.ts";
+import { infoOf } from "../world/topology.ts";
+import type { World } from "../world/world.ts";
+import { FORGETS_SOON } from "./forgetting.ts";
+import { followAdvice, join, start } from "./operator.ts";
+import { Script, batchesOf } from "./script.ts";
+
+/** The error of a journal entry's time beyond that of the clocks: repeats are dropped within 100 ms, and times are rounded. */
+const ERROR_MS = 105;
+
+/** A cluster with a backup process for each region, and a feed. The storm and scripted schedules build on it. */
+export class Backups {
+  readonly script: Script;
+  readonly world: World;
+  readonly code: CoreCode;
+  readonly archive: MemoryArchive;
+  readonly processes: readonly BackupProcess[];
+  readonly feed: FeedClient;
+  readonly #originMs: number;
+  /** The member at which the feed is read; any of the first region if null. */
+  feedAt: MemberId | null = null;
+
+  constructor(code: CoreCode, members: number, change: Partial<WorldOptions>, seed = 1) {
+    this.script = new Script({
+      members,
+      code,
+      change: { regions: 1, replicas: 3, partitions: 16, segmentBytes: 8_192, ...change },
+    });
+    this.world = this.script.world;
+    this.code = code;
+    this.archive = new MemoryArchive(code);
+    const { world } = this;
+    world.boot();
+    if (!world.passUntil(60_000, () => world.isWhole(world.memberIds)))
+      throw new Error("the cluster does not form");
+    this.#originMs = (world.member(1).process?.api?.nowMs() ?? 0) - world.scheduler.nowUs / 1_000;
+    const regions = [...new Set(world.ids.map((id) => this.regionOf(id)))];
+    this.processes = regions.map(
+      (region, at) => new BackupProcess(world, code, this.archive, region, 10 * seed + at),
+    );
+    const random = new Prng(seed);
+    this.feed = new FeedClient(world, code, () => {
+      const ids = localMembers(seenFrom(world.latestTopology, regions[0] ?? "")).map(({ id }) => id);
+      return this.feedAt ?? ids[random.below(ids.length)] ?? 1;
+    });
+  }
+
+  get nowMs(): number {
+    return Math.floor(this.#originMs + this.world.scheduler.nowUs / 1_000);
+  }
+
+  regionOf(id: MemberId): string {
+    return infoOf(this.world.options, id).region;
+  }
+
+  /** The archive's lane of one region, or all lanes. The lane of a region has the writes that were acknowledged there. */
+  restored(region: string | null = null): Restored {
+    const { policy, machines } = this.world.options;
+    const errorMs = ERROR_MS + 2 * Math.max(...machines.map(({ clockOffsetMs }) => Math.abs(clockOffsetMs)));
+    const isPromised = ({ holders }: Operation): boolean =>
+      holders.every((id) => (region ?? this.regionOf(id)) === this.regionOf(id));
+    const terms = {
+      policy,
+      originMs: this.#originMs,
+      errorMs,
+      hasLane: (lane: string) => (region ?? lane) === lane,
+      isPromised,
+    };
+    return new Restored(this.code, this.archive, this.script.recorder, terms);
+  }
+
+  /** Waits until a region's backup is complete up to now, and returns whether it has become so. */
+  catchUp(region: string | null = null, msMax = 120_000): boolean {
+    const untilMs = this.nowMs + 2 * ERROR_MS;
+    for (let ms = 0; (this.restored(region).periods.at(-1)?.toMs ?? 0) < untilMs; ms += 1_000) {
+      if (ms >= msMax) return false;
+      this.world.pass(1_000);
+    }
+    return true;
+  }
+
+  /** Reads all replicas of all keys through `member`, and judges the feed by that. */
+  judgeFeed(member: MemberId): string[] {
+    const { script } = this;
+    const keys = new Set(script.recorder.operations.map(({ key }) => key));
+    const reads = [...keys].map((key) =>
+      script.ok(script.get(member, key, { replicas: this.world.options.replicas })),
+    );
+    return checkFeed(script.recorder, this.feed, reads);
+  }
+}
+
+const KEYS = 10;
+const STEPS = 90;
+const INSTANTS = 12;
+
+/** The cluster shapes, as machine count and options. In the last, members 7 to 9 may become a third region. */
+const SHAPES: readonly (readonly [number, Partial<WorldOptions>])[] = [
+  [7, { spares: 4 }],
+  [9, { spares: 4, policy: "lww" }],
+  [6, { spares: 5 }],
+  [8, { spares: 4 }],
+  [9, { spares: 3, regions: 3 }],
+];
+
+class Storm {
+  readonly #random: Prng;
+  readonly #backups: Backups;
+  /** In gentle seeds no journal is lost, so there must be no gap. */
+  readonly #isGentle: boolean;
+  readonly #copies = new Map<MemberId, DiskCopy>();
+  readonly #reads: Operation[] = [];
+  readonly #problems: string[] = [];
+  #judged = 0;
+
+  constructor(seed: number, code: CoreCode) {
+    const random = (this.#random = new Prng(seed));
+    this.#isGentle = seed % 3 === 0;
+    const [members = 0, shape = {}] = SHAPES[seed % SHAPES.length] ?? [];
+    const limits = {
+      ...FORGETS_SOON,
+      ...(this.#isGentle || seed % 2 === 0 ? {} : { journalKeepBytesMax: 40_000 }),
+    };
+    const machines = Array.from({ length: members }, (_, at) => ({
+      clockOffsetMs: at > 0 && seed % 4 === 1 ? random.below(400) - 200 : 0,
+      clockDriftPpm: 0,
+    }));
+    this.#backups = new Backups(code, members, { ...batchesOf(seed), ...shape, limits, machines }, seed);
+    if (!this.#isGentle && seed % 7 < 4)
+      for (const process of this.#backups.processes) process.keepMs = 15_000;
+  }
+
+  run(): readonly string[] {
+    const { world, processes, feed } = this.#backups;
+    for (let step = 0; step < STEPS; step++) {
+      if (step === 5) this.#mend();
+      for (let i = this.#random.below(5); i > 0; i--) this.#ask();
+      world.pass(1 + this.#random.below(this.#random.below(3) === 0 ? 3_000 : 100));
+      if (step > 5) this.#strike();
+      if (step % 30 === 29) this.#judge();
+      // A quiet time, in which tombstones are forgotten.
+      if (step === STEPS / 2) this.#mend();
+      if (step === STEPS / 2) world.pass(32_000);
+    }
+    this.#mend();
+    const stuck = followAdvice(world, true);
+    if (stuck.length > 0) return stuck;
+    const isSettled = (): boolean =>
+      (world.latestTopology.regions ?? []).every(({ change }) => change === undefined);
+    if (!world.passUntil(120_000, isSettled)) return ["regions do not settle"];
+    this.#mend();
+    world.pass(10_000);
+    const serving = processes.filter(({ region }) => regionNames(world.latestTopology).includes(region));
+    for (const { region } of serving)
+      if (!this.#backups.catchUp(region)) return [`the backup of ${region} does not become complete`];
+    this.#judge();
+    const [first] = serving;
+    if (this.#judged === 0 || first === undefined) return ["nothing was restored"];
+    if (this.#isGentle && (this.#backups.restored(first.region).periods.length > 1 || feed.gaps > 0))
+      this.#problems.push("there is a gap, though no journal was lost");
+    const [here] = localMembers(seenFrom(world.latestTopology, first.region));
+    return [...this.#problems, ...this.#backups.judgeFeed(here?.id ?? 1), ...this.#drill(first)];
+  }
+
+  #ask(): void {
+    const { script, world } = this.#backups;
+    const [member, key, kind] = [this.#anyone(), `key-${this.#random.below(KEYS)}`, this.#random.below(12)];
+    if (world.member(member).process?.api?.status().state !== "serving") return;
+    const manner = { timeoutMs: 3_000, valueBytes: 200 };
+    const earlier = this.#reads.findLast((read) => read.key === key && read.ending === "ok");
+    if (kind < 4) script.remove(member, key, manner);
+    else if (kind === 4) this.#reads.push(script.get(member, key, manner));
+    else if (kind === 5 && earlier !== undefined) script.put(member, key, { ...manner, contextOf: earlier });
+    else if (kind === 6) script.put(member, key, { ...manner, ttlMs: 1 + this.#random.below(20_000) });
+    else if (kind === 7) script.put(member, key, { ...manner, durability: "os", fallbacks: "allow" });
+    else if (kind === 8)
+      script.recorder.ask(
+        { ...plainRead(member, `decided-${key}`, 2, 3_000), kind: "put", isConditional: true },
+        { onEnded: () => undefined },
+      );
+    else script.put(member, key, manner);
+  }
+
+  #strike(): void {
+    const { world, processes, archive, feed } = this.#backups;
+    const member = world.member(this.#anyone());
+    const process = processes[this.#random.below(processes.length)];
+    const what = this.#random.below(26);
+    if (what === 0) member.kill();
+    else if (what === 1 && !this.#isGentle) member.powerCut();
+    else if (what === 2) member.pause();
+    else if (what === 3) world.network.cut(this.#anyone(), this.#anyone());
+    else if (what === 4) world.network.slow(this.#anyone(), this.#anyone(), 3_000);
+    else if (what === 5) process?.kill();
+    else if (what === 6) process?.blind.add(member.id);
+    else if (what === 7) archive.isDown = true;
+    else if (what === 8) feed.kill();
+    else if (what === 9) this.#copies.set(member.id, member.disk.copy());
+    else if (what < 13 && what >= 10) this.#loseJournal(member.id);
+    else if (what < 19 && what >= 13) this.#change(member.id);
+    else if (what >= 19) this.#mend();
+  }
+
+  #change(teller: MemberId): void {
+    const { world } = this.#backups;
+    const change = (wish: TopologyRequest): void =>
+      world.member(teller).process?.api?.changeMembers(wish, 3_000, () => undefined);
+    const { lastId = 0, preferenceLists } = world.latestTopology;
+    const what = this.#random.below(6);
+    if (world.options.regions === 3) {
+      if (what < 3) join(world, world.member(teller));
+      else if (what < 5 || this.#isGentle) change({ kind: "add-region", region: "region-3" });
+      else change({ kind: "remove-region", region: "region-2" });
+    } else if (what < 3 && lastId < world.ids.length - 1) join(world, world.member(teller));
+    else if (what === 3) change({ kind: "weigh", member: this.#anyone(), weight: 1 + this.#random.below(3) });
+    else if (what === 4 && !this.#isGentle)
+      change({ kind: "remove", member: this.#anyone(), state: "leaves" });
+    else if (preferenceLists.length < 64) change({ kind: "split", partitions: 2 * preferenceLists.length });
+  }
+
+  /** Empties a member's disk, puts an old copy back, or destroys the member, but only while the others have all acknowledged writes. */
+  #loseJournal(id: MemberId): void {
+    const { world } = this.#backups;
+    const ids = world.memberIds;
+    const isSafe = world.latestTopology.preferenceLists.every(({ replicas }) => replicas.length === 3);
+    if (this.#isGentle || !isSafe || !world.isWhole(ids) || !world.isSettled(ids)) return;
+    const member = world.member(id);
+    const [{ disk }, copy, what] = [member, this.#copies.get(id), this.#random.below(6)];
+    if (what === 0 && world.options.regions === 1 && world.lasting.length === world.ids.length)
+      return member.loseDisk();
+    member.kill();
+    if (copy === undefined || what < 3) return disk.lose();
+    disk.goBack(copy);
+    disk.doubt = { text: "a copy", resolve: () => void (disk.doubt = null) };
+  }
+
+  #mend(): void {
+    const { world, processes, archive, feed } = this.#backups;
+    const topology = world.latestTopology;
+    archive.isDown = false;
+    world.healAll();
+    for (const { id } of topology.members) start(world, world.member(id), topology);
+    for (const process of processes) {
+      process.blind.clear();
+      if (regionNames(topology).includes(process.region)) process.start();
+    }
+    feed.start();
+  }
+
+  #judge(): void {
+    const { processes, archive } = this.#backups;
+    const wasDown = archive.isDown;
+    archive.isDown = false;
+    const lanes = processes.map(({ region }) => this.#backups.restored(region));
+    const isComplete = (restored: Restored, ms: number): boolean =>
+      restored.periods.some(({ fromMs, toMs }) => fromMs <= ms && ms <= toMs);
+    for (const restored of lanes)
+      for (const { fromMs, toMs } of restored.periods) {
+        const drawn = Array.from(
+          { length: INSTANTS },
+          () => fromMs + this.#random.below(toMs - fromMs + 1),
+        ).sort((a, b) => a - b);
+        this.#problems.push(
+          ...restored.check([fromMs, ...drawn, toMs]),
+          ...restored.checkUndo(drawn[2] ?? 0, drawn[7] ?? 0, toMs),
+        );
+        this.#judged++;
+        const ofAll = drawn.filter(
+          (ms) => lanes.length > 1 && restored === lanes[0] && lanes.every((lane) => isComplete(lane, ms)),
+        );
+        if (ofAll.length > 0) this.#problems.push(...this.#backups.restored().check(ofAll));
+      }
+    archive.isDown = wasDown;
+  }
+
+  #drill(process: BackupProcess): string[] {
+    const { world, code } = this.#backups;
+    const spill = {
+      write: () => code.wait<number>(() => undefined),
+      read: () => code.wait<Uint8Array>(() => undefined),
+    };
+    const problems: string[][] = [];
+    code.runTask(
+      code.drill({ ...process.partsOf(new Remote(world, code)), spill }, { first: 0, last: SLOTS - 1 }),
+      (outcome) =>
+        problems.push(
+          outcome instanceof code.TaskError
+            ? [`the drill fails: ${outcome.message}`]
+            : outcome.different.map((key) => `the drill finds ${key.join()} different`),
+        ),
+    );
+    world.passUntil(120_000, () => problems.length > 0);
+    return problems[0] ?? ["the drill does not end"];
+  }
+
+  #anyone(): MemberId {
+    const ids = this.#backups.world.memberIds;
+    return ids[this.#random.below(ids.length)] ?? 1;
+  }
+}
+
+/** Runs the storm for one seed and returns a description of each problem found. */
+export function backupStorm(seed: number, code: CoreCode): readonly string[] {
+  return new Storm(seed, code).run();
+}

@@ -1,0 +1,165 @@
+/** Runs core's backup against a simulated cluster, with an archive in memory. */
+import {
+  type Archive,
+  type BackedUpRegion,
+  type BackupHost,
+  type Bytes,
+  type JournalPage,
+  type MemberApi,
+  type MemberId,
+  type OutcomeCode,
+  Prng,
+  SLOTS,
+  type Task,
+  copyBytes,
+  localMembers,
+  readTopology,
+  seenFrom,
+  topologyText,
+  unknownAddresses,
+} from "@kvorum/core";
+import type { CoreCode } from "../world/core-code.ts";
+import type { World } from "../world/world.ts";
+import { Remote } from "./remote.ts";
+
+const STRIPES = 2;
+
+export class MemoryArchive {
+  readonly #code: CoreCode;
+  readonly objects = new Map<string, { readonly head: Bytes; readonly body: Bytes }>();
+  /** While this is set, every request fails. */
+  isDown = false;
+
+  constructor(code: CoreCode) {
+    this.#code = code;
+  }
+
+  /** The archive as a program sees it. A request takes effect after `delay`, and is answered after another. */
+  port(delay: () => Task): Archive {
+    const { TaskError } = this.#code;
+    const isUp = (): boolean => !this.isDown;
+    function* request<Result>(run: () => Result): Task<Result> {
+      yield* delay();
+      const result = isUp() ? { value: run() } : null;
+      yield* delay();
+      if (result === null || !isUp()) throw new TaskError("UNREACHABLE", "the archive is down");
+      return result.value;
+    }
+    const get = (name: string): { readonly head: Bytes; readonly body: Bytes } => {
+      const object = this.objects.get(name);
+      if (object === undefined) throw new TaskError("MISSING", `${name} is missing`);
+      return object;
+    };
+    return {
+      stripes: STRIPES,
+      put: (name, head, body) =>
+        request(() => void this.objects.set(name, { head: copyBytes(head), body: copyBytes(body) })),
+      head: (name) => request(() => get(name).head),
+      body: (name) => request(() => get(name).body),
+      list: (prefix) => request(() => [...this.objects.keys()].filter((name) => name.startsWith(prefix))),
+      remove: (name) => request(() => void this.objects.delete(name)),
+    };
+  }
+}
+
+export class BackupProcess {
+  readonly #world: World;
+  readonly #code: CoreCode;
+  readonly #archive: MemoryArchive;
+  readonly #random: Prng;
+  readonly region: string;
+  #remote: Remote | null = null;
+  keepMs = 3_600_000;
+  /** Members whose journals the backup cannot reach. */
+  readonly blind = new Set<MemberId>();
+  /** If set, the member that is asked for the pages of bases. While it is 0, none answers. */
+  exporter: MemberId | null = null;
+  onPage: ((member: MemberId, page: JournalPage) => void) | null = null;
+  /** The names of the events that its processes have reported. */
+  readonly events: string[] = [];
+
+  constructor(world: World, code: CoreCode, archive: MemoryArchive, region: string, seed = 1) {
+    this.#world = world;
+    this.#code = code;
+    this.#archive = archive;
+    this.#random = new Prng(seed);
+    this.region = region;
+  }
+
+  /** Starts a process, unless one runs. It ends by itself if it finds the archive down at first. */
+  start(): void {
+    if (this.#remote?.isAlive === true) return;
+    const remote = (this.#remote = new Remote(this.#world, this.#code));
+    const lane = { region: this.region, slots: { first: 0, last: SLOTS - 1 } };
+    const backup = new this.#code.Backup({
+      ...this.partsOf(remote),
+      lane,
+      reader: "backup:simulated",
+      keepMs: this.keepMs,
+      everyMs: 1_000,
+    });
+    this.#code.runTask(backup.run(), () => (remote.isAlive = false));
+  }
+
+  kill(): void {
+    if (this.#remote !== null) this.#remote.isAlive = false;
+  }
+
+  partsOf(remote: Remote): { region: BackedUpRegion; archive: Archive; host: BackupHost } {
+    const host = {
+      nowMs: () => this.#world.scheduler.nowUs / 1_000,
+      sleep: (ms: number) => remote.sleep(ms),
+      random: this.#random,
+      events: { event: (_level: string, name: string) => void this.events.push(name) },
+    };
+    return {
+      region: this.#regionOf(remote),
+      archive: this.#archive.port(() => remote.sleep(this.#random.below(10))),
+      host,
+    };
+  }
+
+  #regionOf(remote: Remote): BackedUpRegion {
+    const { TaskError, wait } = this.#code;
+    const [{ region, blind }, onPage] = [
+      this,
+      (member: MemberId, page: JournalPage) => this.onPage?.(member, page),
+    ];
+    const anyone = (): MemberId => {
+      const here = localMembers(seenFrom(this.#world.latestTopology, region)).filter(
+        ({ id }) => this.#world.member(id).state === "running",
+      );
+      return here[this.#random.below(here.length || 1)]?.id ?? 1;
+    };
+    function* refuse(): Task<never> {
+      yield* remote.sleep(20);
+      throw new TaskError("TIMEOUT", "the member cannot be reached");
+    }
+    function* list(api: MemberApi, name: string): Task {
+      const code = yield* wait<OutcomeCode>((resume) =>
+        api.changeMembers({ kind: "reader", name, region, isListed: true }, 3_000, resume),
+      );
+      if (code !== "OK") throw new TaskError(code, "");
+    }
+    return {
+      *topology() {
+        const text = yield* remote.at(anyone(), (api) =>
+          wait<string>((resume) => resume(topologyText(api.topology))),
+        );
+        const topology = readTopology(text, unknownAddresses);
+        return topology === null ? yield* refuse() : seenFrom(topology, region);
+      },
+      register: ({ name }) => remote.at(anyone(), (api) => list(api, name)),
+      *journal(member, request) {
+        if (blind.has(member)) yield* refuse();
+        const page = yield* remote.at(member, ({ changes }) => changes.journal(request));
+        onPage(member, page);
+        return page;
+      },
+      export: (request) =>
+        this.exporter === 0
+          ? refuse()
+          : remote.at(this.exporter ?? anyone(), ({ changes }) => changes.export(request)),
+    };
+  }
+}

@@ -1,0 +1,87 @@
+/** Keeps a copy of all keys through a feed, as docs/backup.md tells a reader to. */
+import { EMPTY_BYTES, type MemberId, SLOTS, type Task } from "@kvorum/core";
+import type { OperationId } from "../history/history.ts";
+import type { CoreCode } from "../world/core-code.ts";
+import type { World } from "../world/world.ts";
+import { NAMESPACE, keyText } from "./key-bytes.ts";
+import { Remote } from "./remote.ts";
+import { readValue } from "./values.ts";
+
+export interface SeenState {
+  readonly key: string;
+  /** The writes whose values the key had. */
+  readonly values: readonly OperationId[];
+}
+
+const NAME = "mirror";
+const SCOPE = { namespace: NAMESPACE, pattern: EMPTY_BYTES, slots: { first: 0, last: SLOTS - 1 } };
+
+export class FeedClient {
+  readonly #world: World;
+  readonly #code: CoreCode;
+  /** Chooses a member, at first and after each failure. */
+  readonly #choose: () => MemberId;
+  #remote: Remote | null = null;
+  #isBroken = false;
+  readonly copy = new Map<string, readonly OperationId[]>();
+  /** Every event, in order. */
+  readonly seen: SeenState[] = [];
+  gaps = 0;
+  acknowledges = true;
+
+  constructor(world: World, code: CoreCode, choose: () => MemberId) {
+    this.#world = world;
+    this.#code = code;
+    this.#choose = choose;
+  }
+
+  start(): void {
+    if (this.#remote?.isAlive === true) return;
+    this.#remote = new Remote(this.#world, this.#code);
+    this.#code.runTask(this.#run(this.#remote), () => undefined);
+  }
+
+  kill(): void {
+    if (this.#remote !== null) this.#remote.isAlive = false;
+  }
+
+  *#run(remote: Remote): Task {
+    for (;;) {
+      const outcome = yield* this.#code.attempt(this.#follow(remote, this.#choose()));
+      if (outcome instanceof this.#code.TaskError && outcome.code === "GAP") {
+        this.gaps++;
+        this.#isBroken = true;
+      }
+      yield* remote.sleep(300);
+    }
+  }
+
+  *#follow(remote: Remote, member: MemberId): Task {
+    if (this.#isBroken) {
+      yield* remote.at(member, ({ changes }) => changes.feeds.drop(NAME, NAMESPACE));
+      this.copy.clear();
+      this.#isBroken = false;
+    }
+    // This is refused if the feed exists, and the read tells if it does not.
+    yield* this.#code.attempt(remote.at(member, ({ changes }) => changes.feeds.create(NAME, SCOPE, true)));
+    for (let cursor: string | null = null; ;) {
+      const request = {
+        name: NAME,
+        namespace: NAMESPACE,
+        cursor,
+        count: 3,
+        blockMs: 1_000,
+        matches: () => true,
+      };
+      const page = yield* remote.at(member, ({ changes }) => changes.feeds.read(request));
+      for (const { key, versions } of page.events) {
+        const state = { key: keyText(key), values: versions.map(({ value }) => readValue(value).writer) };
+        this.seen.push(state);
+        this.copy.set(state.key, state.values);
+      }
+      if (this.acknowledges)
+        yield* remote.at(member, ({ changes }) => changes.feeds.acknowledge(NAME, NAMESPACE, page.cursor));
+      cursor = page.cursor as string | null;
+    }
+  }
+}
