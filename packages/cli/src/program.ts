@@ -2,6 +2,7 @@
 import { clientSettings, RELEASE } from "@kvorum/server";
 import { Command, CommanderError } from "commander";
 import { addCompact } from "./commands/compact.ts";
+import { addBackup } from "./commands/backup.ts";
 import { addBudget } from "./commands/budget.ts";
 import { addCerts } from "./commands/certs.ts";
 import { addCompletion } from "./commands/completion.ts";
@@ -25,6 +26,7 @@ import { addRestartSafe } from "./commands/restart-safe.ts";
 import { addRing } from "./commands/ring.ts";
 import { addStart } from "./commands/start.ts";
 import { addStatus } from "./commands/status.ts";
+import { addTransfers } from "./commands/transfers.ts";
 import { addValues } from "./commands/values.ts";
 import { addVerify } from "./commands/verify.ts";
 import { accessOf, useAccess } from "./client/access.ts";
@@ -130,6 +132,9 @@ function build(terminal: Terminal, done: (code: ExitCode) => void): Command {
   addPartitions(program, terminal, done);
   addVerify(program, terminal, done);
   addRestartSafe(program, terminal, done);
+  program.commandsGroup("Backups, and data in and out:");
+  addBackup(program, terminal, done);
+  addTransfers(program, terminal, done);
   program.commandsGroup("This command:");
   addCompletion(program, terminal);
   program.helpCommand("help [command]", "show the help of a command");
@@ -145,11 +150,14 @@ function termOf(command: Command): string {
   return [command.name(), ...words].join(" ");
 }
 
+const TRANSFERS = new Set(["restore", "import", "export", "feed"]);
+
 /** Describes what a command waits for, to complete "waiting for ...". Null for commands that do not query a cluster. */
 function awaitedBy(command: Command): string | null {
   const name = command.name();
   if (command.parent?.name() === "dev") return `the local cluster to ${[name, ...command.args].join(" ")}`;
-  if (!asksCluster(command)) return null;
+  // Transfers run for long, and show their own progress.
+  if (!asksCluster(command) || TRANSFERS.has(name) || command.parent?.name() === "backup") return null;
   const { server } = command.opts<{ server?: string }>();
   const answer = server === undefined ? "the cluster to answer" : `${server} to answer`;
   const piped = name === "put" && [undefined, "-"].includes(command.args[1]);

@@ -9,6 +9,7 @@ export function pipe(change: Partial<Terminal> = {}): Terminal {
     env: {},
     input: () => null,
     rows: () => null,
+    drain: () => Promise.resolve(),
     readerGone: new AbortController().signal,
     ...change,
   };

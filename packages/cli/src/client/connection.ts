@@ -8,6 +8,9 @@ import { currentAccess } from "./access.ts";
 /** Any RESP reply other than an error. */
 export type Reply = null | number | Buffer | readonly Reply[];
 
+/** A command with its arguments. */
+export type Words = readonly [name: string, ...words: (string | Buffer)[]];
+
 /** Timeout for connecting and for the first ping. If a member is slower, the other members are tried first. */
 export const PING_MS = 1000;
 /** Timeout for `AUTH`. Long, because a member delays its reply to a wrong password. */
@@ -109,6 +112,20 @@ export class Connection {
       return replyOf(await within(timeoutMs, this.#redis.callBuffer(name, ...words)));
     } catch (error) {
       if (error instanceof Error && error.name === "ReplyError") throw failureOf(error.message);
+      throw new Unanswered(this.server, wordsOf(error), true, error instanceof Silence);
+    }
+  }
+
+  /** Sends commands without waiting for each reply. An error reply becomes a `Failure` in the result. Rejects with `Unanswered`. */
+  async pipeline(timeoutMs: number, commands: readonly Words[]): Promise<(Reply | Failure)[]> {
+    const pipeline = this.#redis.pipeline();
+    for (const [name, ...words] of commands) pipeline.callBuffer(name, ...words);
+    try {
+      return ((await within(timeoutMs, pipeline.exec())) ?? []).map(([error, reply]) => {
+        if (error !== null && error.name !== "ReplyError") throw error;
+        return error === null ? replyOf(reply) : failureOf(error.message);
+      });
+    } catch (error) {
       throw new Unanswered(this.server, wordsOf(error), true, error instanceof Silence);
     }
   }

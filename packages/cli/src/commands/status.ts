@@ -9,6 +9,7 @@ import { healthOf, serves, type Health, type Seen, type StatusRow } from "../out
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { serversToAsk } from "./servers.ts";
 import { type Level, groupedBy, levelOf } from "../output/places.ts";
+import { withoutBackup } from "../output/readers.ts";
 import { regionWaits } from "../output/region-waits.ts";
 import { repeat } from "../output/repeat.ts";
 import { sharedHosts } from "../output/shared-hosts.ts";
@@ -70,6 +71,7 @@ async function look(options: StatusOptions, terminal: Terminal): Promise<Look> {
     placementOf(
       answering.slice(0, 1),
       told.map(({ member }) => member),
+      seen.flatMap(({ member, status }) => (status?.backups.length ? [member.region] : [])),
     ),
     adviceOfEach(answering),
   ]);
@@ -84,15 +86,20 @@ async function look(options: StatusOptions, terminal: Terminal): Promise<Look> {
       wrong: [...health.wrong, ...placement.wrong, ...problems],
       look: [...health.look, ...placement.look],
       next: next.map(adviceText),
+      well: health.well ?? [],
     },
   };
 }
 
 /**
- * Finds problems with the placement of keys on regions and hosts. Ignores failed requests, because a silent member is
+ * Finds problems with the placement of keys on regions and hosts. `backedUp` are the regions that have a backup. Ignores failed requests, because a silent member is
  * reported elsewhere.
  */
-async function placementOf(servers: readonly string[], members: readonly MemberRow[]): Promise<Health> {
+async function placementOf(
+  servers: readonly string[],
+  members: readonly MemberRow[],
+  backedUp: readonly string[],
+): Promise<Health> {
   try {
     const namespaces = await askAdmin(servers, ADMIN_MS, "NAMESPACES");
     const regions = await askAdmin(servers, ADMIN_MS, "REGIONS");
@@ -101,7 +108,10 @@ async function placementOf(servers: readonly string[], members: readonly MemberR
       (text) =>
         `${text}; add a member on another host. If the host is a mistake, remove that member (kvorum member remove NAME), then let it join with the right host and an empty directory`,
     );
-    return { wrong: waits.wrong, look: [...shared, ...waits.look] };
+    return {
+      wrong: waits.wrong,
+      look: [...shared, ...waits.look, ...withoutBackup(namespaces.value, backedUp)],
+    };
   } catch {
     return { wrong: [], look: [] };
   }
@@ -156,11 +166,11 @@ interface TextOptions {
 /** Formats the status as human-readable text. */
 export function statusText(
   seen: readonly Seen[],
-  { wrong, look: toLookAt, next = [] }: Health,
+  { wrong, look: toLookAt, next = [], well = [] }: Health,
   { wide = false, members = false, before = [] }: TextOptions = {},
 ): string {
   const level = members ? null : levelOf(seen.map(({ member }) => member));
-  const findings = Object.entries({ wrong, next, look: toLookAt })
+  const findings = Object.entries({ wrong, next, look: toLookAt, well })
     .flatMap(([kind, texts]) =>
       (level === null ? texts : shortened(texts)).map((text) => `${wrapped(`  ${kind}: `, text)}\n`),
     )

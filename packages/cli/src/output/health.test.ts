@@ -3,6 +3,8 @@ import { memberRow } from "../client/member-row.fixture.ts";
 import { statusText } from "../commands/status.ts";
 import { healthOf, type Seen, type StatusRow } from "./health.ts";
 
+const NOW_MS = 1_700_000_000_000;
+
 type PeerRow = StatusRow["peers"][number];
 type ExchangeRow = StatusRow["maintenance"]["exchanges"][number];
 
@@ -23,7 +25,9 @@ const whole: StatusRow = {
   counters: { gets: 500, puts: 20, deletes: 5, failures: { TIMEOUT: 1 }, corruptRecords: 0 },
   conflicts: { overflowed: 0 },
   forgetting: { waiting: 0, waitingBytes: 0, blockedMs: 0, awaited: [] },
-  clock: { suspended: false },
+  backups: [],
+  feeds: [],
+  clock: { suspended: false, nowMs: NOW_MS },
   recovery: "",
   disk: { stall: "" },
   maintenance: {
@@ -140,7 +144,7 @@ describe("wrong is", () => {
     expect(healthOf([seen(1, lost)]).wrong).toEqual([
       "m1 does not serve yet: its disk was lost; it catches up",
     ]);
-    expect(healthOf([seen(1, { clock: { suspended: true } })]).wrong).toEqual([
+    expect(healthOf([seen(1, { clock: { suspended: true, nowMs: NOW_MS } })]).wrong).toEqual([
       expect.stringContaining("the clock of m1 is too far ahead"),
     ]);
     expect(healthOf([seen(1), seen(2, { topologyDigest: "bb" }), seen(3)]).wrong).toEqual([

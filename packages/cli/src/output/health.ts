@@ -2,6 +2,7 @@
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import type { MemberRow } from "../client/each-member.ts";
 import { groupedBy, levelOf } from "./places.ts";
+import { readersOf } from "./readers.ts";
 import { bytesText, durationText } from "./units.ts";
 
 export type StatusRow = AdminAnswers["STATUS"];
@@ -21,6 +22,8 @@ export interface Health {
   readonly look: readonly string[];
   /** Advice on what to do about members that do not answer. */
   readonly next?: readonly string[];
+  /** How far the backups are that need no attention. */
+  readonly well?: readonly string[];
 }
 
 /** Warn if free disk space is below this fraction of the disk, or below `FREE_BYTES_MIN`. */
@@ -53,11 +56,21 @@ export function healthOf(seen: readonly Seen[]): Health {
     ...refusedLinks(seen),
     ...silentLinks(seen),
   ];
+  const readers = readersOf(
+    seen.flatMap(({ member, status }) => (status === null ? [] : [{ region: member.region, status }])),
+  );
   // Report a topology mismatch once, although every member and every link repeats it.
   const isNamed = cause.some((text) => text.includes(TOPOLOGIES_DIFFER));
   return {
     wrong: [...effects.filter((text) => !isNamed || !text.includes(TOPOLOGIES_DIFFER)), ...cause],
-    look: [...seen.flatMap(toLookAt), ...backlogs(seen), ...releases(seen), ...insecure(seen)],
+    look: [
+      ...seen.flatMap(toLookAt),
+      ...backlogs(seen),
+      ...readers.look,
+      ...releases(seen),
+      ...insecure(seen),
+    ],
+    ...(readers.well.length === 0 ? {} : { well: readers.well }),
   };
 }
 

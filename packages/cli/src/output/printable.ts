@@ -50,3 +50,8 @@ export function outcomeText(code: string): string {
   if (code === "QUORUM") return "no answer";
   return code === "TIMEOUT" ? "no answer in time" : code;
 }
+
+/** Formats a time in ms since 1970 with its ms, such as `2026-03-01T12:00:00.250Z`. */
+export function exactText(ms: number): string {
+  return new Date(ms).toISOString();
+}

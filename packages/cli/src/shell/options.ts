@@ -1,4 +1,5 @@
 /** Options that several commands share. */
+import { SLOTS } from "@kvorum/core/terms";
 import { InvalidArgumentError, type Command } from "commander";
 
 /** TLS and login options for connecting to a member. */
@@ -58,4 +59,40 @@ export function replicasWanted(text: string): string {
   const word = text.toLowerCase();
   if (["one", "quorum", "each_quorum", "all"].includes(word) || /^[1-9][0-9]{0,2}$/.test(word)) return word;
   throw new InvalidArgumentError("It must be a number of replicas, or one, quorum, each_quorum or all.");
+}
+
+/** Parses `FIRST-LAST`. */
+export function slotRange(text: string): { readonly first: number; readonly last: number } {
+  const [, first = NaN, last = NaN] = (/^(\d{1,5})-(\d{1,5})$/.exec(text) ?? []).map(Number);
+  if (first <= last && last < SLOTS) return { first, last };
+  throw new InvalidArgumentError(
+    `It must be a first and a last slot from 0 to ${SLOTS - 1}, such as 0-8191.`,
+  );
+}
+
+const UNITS_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+
+/** Returns an option parser for a duration such as `14d`, which gives ms. `least` and `most` are durations too. */
+export function duration(least: string, most: string): (text: string) => number {
+  const msOf = (text: string): number => {
+    const [, count, unit = ""] = /^(\d{1,9})([smhd])$/.exec(text) ?? [];
+    return Number(count) * (UNITS_MS[unit] ?? NaN);
+  };
+  return (text) => {
+    if (msOf(text) >= msOf(least) && msOf(text) <= msOf(most)) return msOf(text);
+    throw new InvalidArgumentError(`It must be a number with s, m, h or d, from ${least} to ${most}.`);
+  };
+}
+
+const INSTANT = /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(:\d\d(\.\d{1,9})?)?(Z|[+-]\d\d:\d\d)$/;
+
+/** Parses a time of RFC 3339 into ms since 1970. The zone is required: a restore to the wrong hour would look like a success. */
+export function instant(text: string): number {
+  const [, day] = INSTANT.exec(text) ?? [];
+  const ms = Date.parse(text.replace(" ", "T"));
+  // `Date` takes February 30 for a day in March.
+  if (day !== undefined && ms > 0 && new Date(day).toISOString().startsWith(day)) return ms;
+  throw new InvalidArgumentError(
+    "It must be a time with its zone, such as 2026-03-01T14:05:00Z or 2026-03-01T15:05:00+01:00.",
+  );
 }

@@ -1,6 +1,10 @@
 /** Output streams and environment of a command. */
+import { EXIT, Failure } from "./failure.ts";
+
 export interface Terminal {
   out(text: string | Uint8Array): void;
+  /** Like `out`, but resolves once the text has been handed on. Rejects with a `Failure` if it cannot be, as on a full disk. */
+  drain(text: string | Uint8Array): Promise<void>;
   err(text: string): void;
   /** Stream for progress bars. Null if stderr is not a terminal. */
   readonly progress: NodeJS.WritableStream | null;
@@ -20,6 +24,14 @@ export function processTerminal(): Terminal {
   process.stderr.on("error", () => {});
   return {
     out: (text) => void process.stdout.write(text),
+    drain: (text) =>
+      new Promise((resolve, reject) =>
+        process.stdout.write(text, (error) => {
+          if (error)
+            reject(new Failure(EXIT.refused, "OUTPUT", `the output is incomplete: ${error.message}`));
+          else resolve();
+        }),
+      ),
     err: (text) => void process.stderr.write(text),
     progress: process.stderr.isTTY ? process.stderr : null,
     env: process.env,

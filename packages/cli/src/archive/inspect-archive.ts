@@ -1,0 +1,176 @@
+/** `kvorum backup verify`, `log` and `history`. */
+import {
+  type Period,
+  changesBetween,
+  checkObjects,
+  dotText,
+  hasLive,
+  historyOf,
+  laneName,
+  liveValues,
+  namespaceOfRecordKey,
+  readCatalogue,
+  recordKey,
+  slotOf,
+} from "@kvorum/core";
+import type { RegionLink } from "../client/region-link.ts";
+import { bufferOf, promised } from "../client/tasks.ts";
+import { exactText, instantText, jsonValue, shownBytes } from "../output/printable.ts";
+import { progressOf } from "../output/progress.ts";
+import { table } from "../output/table.ts";
+import { EXIT, type ExitCode, Failure } from "../shell/failure.ts";
+import { type Terminal, printJson } from "../shell/terminal.ts";
+import { type OpenArchive, mustBeReadable } from "./open-archive.ts";
+import { ALL_SLOTS, chosenNamespaces, completePeriods, periodText } from "./periods.ts";
+import { drillOnce, drilledText } from "./run-backup.ts";
+
+interface Shown {
+  readonly json?: boolean;
+  readonly namespace?: string;
+}
+
+/** Reads every object, and lists the periods that can be restored. With `link`, also drills. */
+export async function verifyArchive(
+  archive: OpenArchive,
+  link: RegionLink | null,
+  options: Shown,
+  terminal: Terminal,
+): Promise<ExitCode> {
+  if (link !== null) mustBeReadable(archive);
+  if (link !== null) mustBeOf(archive, link);
+  const catalogue = await promised(readCatalogue(archive));
+  const namespaces = chosenNamespaces(catalogue, options.namespace);
+  const progress = await progressOf(terminal, 100);
+  let objects = 0;
+  const onProgress = (done: number, count: number): void =>
+    progress.show((100 * done) / count, `${(objects = done)} objects`);
+  const errors = await promised(
+    checkObjects(
+      catalogue,
+      (name) => (archive.isReadable ? archive.body(name) : archive.head(name)),
+      onProgress,
+    ),
+  ).finally(() => progress.end());
+  const periods = completePeriods(catalogue, namespaces);
+  const wrong = [
+    ...errors.map(({ message }) => message),
+    ...catalogue.missing.map((name) => `${archive.url}/${name} is missing`),
+    ...catalogue.foreign.map((name) => `${archive.url}/${name} is no object of a backup`),
+    ...(periods.length === 0 ? ["the archive is complete for no time"] : []),
+  ];
+  const drilled = link === null || wrong.length > 0 ? null : await drillOnce(link, archive, ALL_SLOTS);
+  if (drilled !== null && drilled.different.length > 0) wrong.push(drilledText(drilled));
+  const drilledMs = drilled?.different.length === 0 ? drilled.atMs : catalogue.drilledMs;
+  const [lanes, names] = [catalogue.lanes.map(laneName), namespaces.map(({ name }) => name)];
+  if (options.json === true)
+    printJson(terminal, {
+      id: archive.manifest.id,
+      lanes,
+      namespaces: names,
+      objects,
+      periods,
+      drilledMs,
+      wrong,
+    });
+  else {
+    const lines = [
+      `backup ${archive.manifest.id} of ${archive.manifest.cluster}: ${objects} objects read; namespaces: ${names.join(", ")}`,
+      ...wrong.map((text) => `  wrong: ${text}`),
+      ...periods.map(
+        (period) =>
+          `  complete ${periodText(period)}${errors.length === 0 ? "" : ", if all objects were sound"}`,
+      ),
+      drilled?.different.length === 0
+        ? `  ${drilledText(drilled)}`
+        : `  last drilled: ${drilledMs === 0 ? "never" : instantText(drilledMs)}`,
+    ];
+    terminal.out(`${lines.join("\n")}\n`);
+  }
+  return wrong.length === 0 ? EXIT.yes : EXIT.no;
+}
+
+export function mustBeOf({ manifest, url }: OpenArchive, link: RegionLink): void {
+  if (manifest.clusterId !== link.cluster.clusterId)
+    throw new Failure(
+      EXIT.refused,
+      "FOREIGN",
+      `${url} is the archive of another cluster, which is called ${manifest.cluster}; nothing was written`,
+    );
+}
+
+const LOG_MS = 600_000;
+
+/** Prints how many keys were written and deleted in each second, by default in the last ten minutes of the archive. */
+export async function printLog(
+  archive: OpenArchive,
+  options: Shown & { since?: number; until?: number },
+  terminal: Terminal,
+): Promise<void> {
+  mustBeReadable(archive);
+  const catalogue = await promised(readCatalogue(archive));
+  const wanted = new Set(chosenNamespaces(catalogue, options.namespace).map(({ id }) => id));
+  const lastMs = Math.max(...catalogue.lanes.map(({ chains }) => chains[0]?.head.coverage.looked.ms ?? 0));
+  const { since, until: toMs = since === undefined ? lastMs : Math.min(lastMs, since + LOG_MS) } = options;
+  const period: Period = { fromMs: since ?? toMs - LOG_MS, toMs };
+  const counts = new Map<number, { puts: number; deletes: number }>();
+  await promised(
+    changesBetween(archive, catalogue, period, ({ storageKey, record, ms }) => {
+      if (!wanted.has(namespaceOfRecordKey(storageKey))) return;
+      const atMs = Math.floor(ms / 1_000) * 1_000;
+      const count = counts.get(atMs) ?? { puts: 0, deletes: 0 };
+      counts.set(atMs, count);
+      count[hasLive(record, ms) ? "puts" : "deletes"]++;
+    }),
+  );
+  const seconds = [...counts].sort(([a], [b]) => a - b).map(([atMs, count]) => ({ atMs, ...count }));
+  if (options.json === true) return printJson(terminal, { ...period, seconds });
+  const rows = seconds.map(({ atMs, puts, deletes }) => [instantText(atMs), String(puts), String(deletes)]);
+  terminal.out(
+    rows.length === 0
+      ? `the archive has no change ${periodText(period)}\n`
+      : table(["second", "puts", "deletes"], rows),
+  );
+}
+
+export async function printHistory(
+  archive: OpenArchive,
+  key: Buffer,
+  options: Shown,
+  terminal: Terminal,
+): Promise<ExitCode> {
+  mustBeReadable(archive);
+  const catalogue = await promised(readCatalogue(archive));
+  const [{ id = 0, policy = "siblings" } = {}] = chosenNamespaces(catalogue, options.namespace ?? "default");
+  const states = (await promised(historyOf(archive, catalogue, recordKey(slotOf(key), id, key)))).map(
+    ({ ms, record }) => ({
+      atMs: ms,
+      versions: liveValues(record, policy, ms).toReversed(),
+    }),
+  );
+  if (options.json === true)
+    printJson(
+      terminal,
+      states.map(({ atMs, versions }) => ({
+        atMs,
+        versions: versions.map(({ value, dot, expiryMs }) => ({
+          ...jsonValue(bufferOf(value)),
+          dot: dotText(dot),
+          expiryMs,
+        })),
+      })),
+    );
+  else if (states.length === 0) terminal.out("the archive has nothing of this key\n");
+  else {
+    const rows = states.flatMap(({ atMs, versions }) =>
+      versions.length === 0
+        ? [[exactText(atMs), "", "(deleted)"]]
+        : versions.map(({ value, expiryMs }, at) => [
+            at === 0 ? exactText(atMs) : "  and its sibling",
+            expiryMs === 0 ? "never" : instantText(expiryMs),
+            shownBytes(value, 60),
+          ]),
+    );
+    terminal.out(table(["since", "expires", "value"], rows));
+  }
+  return states.length === 0 ? EXIT.no : EXIT.yes;
+}

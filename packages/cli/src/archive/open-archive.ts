@@ -1,0 +1,244 @@
+/**
+ * Core's `Archive` on top of `Blobs`: compresses objects, encrypts their bodies, and checks them when they are read.
+ *
+ * Layout of an object: "kvorumbk", then the label (the archive's id, a space and the object's name), the head and the body, each
+ * after its length as a u32, then the SHA-256 of all that. Head and body are deflated. The body is then encrypted with age, if the
+ * archive has recipients.
+ */
+import { createHash } from "node:crypto";
+import { readFile } from "node:fs/promises";
+import { promisify } from "node:util";
+import { deflateRaw, inflateRaw } from "node:zlib";
+import type { Archive } from "@kvorum/core";
+import { Decrypter, Encrypter, identityToRecipient } from "age-encryption";
+import { z } from "zod";
+import { awaited, bufferOf, plainBytes } from "../client/tasks.ts";
+import { EXIT, Failure, usage, wordsOf } from "../shell/failure.ts";
+import { type Blobs, MANIFEST } from "./blobs.ts";
+
+const FORMAT = 1;
+const STRIPES = 256;
+const MAGIC = Buffer.from("kvorumbk");
+const SUM_BYTES = 32;
+/** The fastest level keeps up with many members, and is only a few percent worse. Large chunks save calls of the thread pool. */
+const DEFLATE = { level: 1, chunkSize: 256 * 1024 };
+
+const manifestSchema = z.object({
+  format: z.number(),
+  /** Also the backup's name in `kvorum status`. */
+  id: z.string().regex(/^[\w-]{1,48}$/),
+  cluster: z.string(),
+  clusterId: z.number(),
+  stripes: z.literal(STRIPES),
+  recipients: z.array(z.string()),
+});
+
+export type Manifest = z.output<typeof manifestSchema>;
+
+export interface OpenArchive extends Archive {
+  readonly url: string;
+  readonly manifest: Manifest;
+  /** Whether `body` can be used: the archive is not encrypted, or its key was given. */
+  readonly isReadable: boolean;
+}
+
+/** Opens an archive. `identityFile` has age identities, one in each line. Rejects with a `Failure`. */
+export async function openArchive(blobs: Blobs, identityFile: string | undefined): Promise<OpenArchive> {
+  const manifest = await readManifest(blobs);
+  if (manifest === null)
+    throw new Failure(EXIT.refused, "MISSING", `${blobs.url} is no archive: ${MANIFEST} is missing`);
+  const { recipients } = manifest;
+  const decrypter =
+    identityFile === undefined || recipients.length === 0
+      ? null
+      : await decrypterOf(identityFile, recipients, blobs.url);
+  const objects = new Objects(blobs, manifest, decrypter);
+  return {
+    url: blobs.url,
+    manifest,
+    isReadable: recipients.length === 0 || decrypter !== null,
+    stripes: manifest.stripes,
+    put: (name, head, body) => awaited(objects.put(name, head, body)),
+    head: (name) => awaited(objects.get(name, "head")),
+    body: (name) => awaited(objects.get(name, "body")),
+    list: (prefix) => awaited(blobs.list(prefix).then((names) => names.filter((name) => name !== MANIFEST))),
+    remove: (name) => awaited(blobs.remove(name)),
+  };
+}
+
+/** Makes the place an archive of this cluster, or checks that it is one, with these recipients if any are given. */
+export async function prepareArchive(
+  blobs: Blobs,
+  cluster: Pick<Manifest, "cluster" | "clusterId">,
+  wanted: readonly string[],
+): Promise<void> {
+  const recipients = [...new Set(wanted)].toSorted();
+  encrypterOf(recipients);
+  // Listed first: another process that starts now writes the manifest before anything else.
+  const [other] = (await readManifest(blobs)) === null ? await blobs.list("") : [];
+  const found = await readManifest(blobs);
+  if (found === null) {
+    if (other !== undefined)
+      throw new Failure(
+        EXIT.refused,
+        "FOREIGN",
+        `${blobs.url} is no archive, and is not empty: it has ${other}`,
+        "give an empty directory or prefix",
+      );
+    // The id is not random, so that processes that start at once write the same manifest.
+    const sum = createHash("sha256").update(`${cluster.clusterId} ${blobs.url}`).digest("hex").slice(0, 8);
+    const id = `${(blobs.url.split("/").at(-1) ?? "").replaceAll(/[^\w-]/g, "_").slice(0, 32)}-${sum}`;
+    const manifest: Manifest = { format: FORMAT, id, ...cluster, stripes: STRIPES, recipients };
+    await blobs.put(MANIFEST, Buffer.from(`${JSON.stringify(manifest, null, 2)}\n`));
+  } else if (found.clusterId !== cluster.clusterId)
+    throw new Failure(
+      EXIT.refused,
+      "FOREIGN",
+      `${blobs.url} is the archive of another cluster, which is called ${found.cluster}; nothing was written`,
+      "give each cluster an archive of its own, also one that was restored from this",
+    );
+  else if (recipients.length > 0 && recipients.join() !== found.recipients.join())
+    throw new Failure(
+      EXIT.refused,
+      "KEY",
+      `${blobs.url} is ${found.recipients.length === 0 ? "not encrypted" : `encrypted for ${found.recipients.join(", ")}`}; nothing was written`,
+      "begin a new archive to change that",
+    );
+}
+
+/** Throws unless the archive's keys and values can be read. */
+export function mustBeReadable({ isReadable, url, manifest }: OpenArchive): void {
+  if (!isReadable)
+    throw new Failure(
+      EXIT.refused,
+      "KEY",
+      `${url} is encrypted for ${manifest.recipients.join(", ")}`,
+      "give the private key with --identity FILE",
+    );
+}
+
+async function readManifest(blobs: Blobs): Promise<Manifest | null> {
+  const bytes = await blobs.get(MANIFEST);
+  if (bytes === null) return null;
+  try {
+    const json: unknown = JSON.parse(bytes.toString());
+    const { format } = manifestSchema.pick({ format: true }).parse(json);
+    if (format === FORMAT) return manifestSchema.parse(json);
+  } catch {
+    throw new Failure(
+      EXIT.refused,
+      "DAMAGED",
+      `${blobs.url}/${MANIFEST} is damaged`,
+      "put it back from a copy",
+    );
+  }
+  throw new Failure(
+    EXIT.refused,
+    "FORMAT",
+    `${blobs.url} was written by another release`,
+    "use the release that wrote it",
+  );
+}
+
+function encrypterOf(recipients: readonly string[]): Encrypter {
+  const encrypter = new Encrypter();
+  for (const recipient of recipients) {
+    try {
+      encrypter.addRecipient(recipient);
+    } catch {
+      // The text is not repeated, because it may be a private key.
+      throw usage(
+        "a recipient is a public key that begins with age1",
+        "make a pair of keys with: kvorum backup key FILE",
+      );
+    }
+  }
+  return encrypter;
+}
+
+async function decrypterOf(file: string, recipients: readonly string[], url: string): Promise<Decrypter> {
+  const text = await readFile(file, "utf8").catch((error: unknown) => {
+    throw usage(`${file} cannot be read (--identity): ${wordsOf(error)}`);
+  });
+  for (const identity of text.match(/^AGE-SECRET-KEY-\S+/gm) ?? []) {
+    if (!recipients.includes(await identityToRecipient(identity).catch(() => ""))) continue;
+    const decrypter = new Decrypter();
+    decrypter.addIdentity(identity);
+    return decrypter;
+  }
+  throw new Failure(
+    EXIT.refused,
+    "KEY",
+    `${file} is the wrong key: ${url} is encrypted for ${recipients.join(", ")}`,
+  );
+}
+
+class Objects {
+  readonly #blobs: Blobs;
+  readonly #manifest: Manifest;
+  readonly #decrypter: Decrypter | null;
+
+  constructor(blobs: Blobs, manifest: Manifest, decrypter: Decrypter | null) {
+    this.#blobs = blobs;
+    this.#manifest = manifest;
+    this.#decrypter = decrypter;
+  }
+
+  async put(name: string, head: Uint8Array, body: Uint8Array): Promise<void> {
+    const { id, recipients } = this.#manifest;
+    const packed = await promisify(deflateRaw)(body, DEFLATE);
+    const sealed = recipients.length === 0 ? packed : await encrypterOf(recipients).encrypt(packed);
+    const fields = [Buffer.from(`${id} ${name}`), await promisify(deflateRaw)(head), sealed];
+    const pieces = [MAGIC, ...fields.flatMap((field) => [lengthOf(field), field])];
+    await this.#blobs.put(name, Buffer.concat([...pieces, sumOf(pieces)]));
+  }
+
+  async get(name: string, wanted: "head" | "body"): Promise<Uint8Array> {
+    const refusal = (code: string, text: string): Failure =>
+      new Failure(
+        EXIT.refused,
+        code,
+        `${this.#blobs.url}/${name} ${text}`,
+        "put it back from a copy, or move it out of the archive; kvorum backup verify then says what can be restored",
+      );
+    const bytes = await this.#blobs.get(name);
+    if (bytes === null) throw refusal("MISSING", "is missing");
+    if (!bytes.subarray(0, MAGIC.length).equals(MAGIC.subarray(0, bytes.length)))
+      throw refusal("FOREIGN", "is no object of a backup");
+    const [label, head, body] = fieldsOf(bytes);
+    if (label === undefined || head === undefined || body === undefined)
+      throw refusal("DAMAGED", `is truncated: it ends after ${bytes.length} bytes`);
+    if (!sumOf([bytes.subarray(0, -SUM_BYTES)]).equals(bytes.subarray(-SUM_BYTES)))
+      throw refusal("DAMAGED", "is damaged: its checksum is wrong");
+    if (label.toString() !== `${this.#manifest.id} ${name}`)
+      throw refusal("FOREIGN", `belongs elsewhere: it was written as ${label.toString()}`);
+    try {
+      const packed = wanted === "head" ? head : ((await this.#decrypter?.decrypt(body)) ?? body);
+      return plainBytes(await promisify(inflateRaw)(bufferOf(packed), DEFLATE));
+    } catch (error) {
+      throw refusal("DAMAGED", `is damaged: ${wordsOf(error)}`);
+    }
+  }
+}
+
+function lengthOf(field: Uint8Array): Buffer {
+  const length = Buffer.alloc(4);
+  length.writeUInt32BE(field.length);
+  return length;
+}
+
+/** The fields of an object that are whole, and are followed by room for the checksum. */
+function fieldsOf(bytes: Buffer): Buffer[] {
+  const fields: Buffer[] = [];
+  for (let at = MAGIC.length; fields.length < 3 && at + 4 <= bytes.length;) {
+    const end = at + 4 + bytes.readUInt32BE(at);
+    if (end + SUM_BYTES > bytes.length) break;
+    fields.push(bytes.subarray(at + 4, end));
+    at = end;
+  }
+  return fields;
+}
+
+function sumOf(pieces: readonly Uint8Array[]): Buffer {
+  return pieces.reduce((hash, piece) => hash.update(piece), createHash("sha256")).digest();
+}

@@ -1,0 +1,228 @@
+/** Lasting connections to the members of one region, for commands that run for long and outlive members. */
+import { setTimeout as sleep } from "node:timers/promises";
+import {
+  type Codec,
+  type ExportPage,
+  type ExportRequest,
+  type JournalPage,
+  type JournalRequest,
+  OUTCOMES,
+  type Topology,
+  decode,
+  encode,
+  exportFormat,
+  readJournal,
+  readTopology,
+  seenFrom,
+  unknownAddresses,
+} from "@kvorum/core";
+import type { AdminAnswers, AdminVerb } from "@kvorum/server/admin-answers";
+import { EXIT, Failure, wordsOf } from "../shell/failure.ts";
+import { askAdmin } from "./ask.ts";
+import { Connection, type Reply, Unanswered } from "./connection.ts";
+import { ADMIN_MS } from "./each-member.ts";
+import { bufferOf, plainBytes } from "./tasks.ts";
+
+/** Longer than a member works on any request of these commands. */
+export const CALL_MS = 15_000;
+const CONNECT_MS = 3_000;
+/** A member that has failed is passed over for this long, and a request is given up after `PATIENCE_MS`. */
+const REST_MS = 2_000;
+const PATIENCE_MS = 60_000;
+/** Requests go to at most this many members, which is enough to keep one process busy. */
+const SPREAD_MAX = 16;
+
+export class RegionLink {
+  /** The cluster, as the first member that answered has described it. Its region is the one of this link. */
+  readonly cluster: AdminAnswers["TOPOLOGY"];
+  readonly #offsetMs: number;
+  /** The address that is known to work. Members may announce others that cannot be reached from here. */
+  readonly #first: string;
+  #addresses = new Map<number, string>();
+  #spread: string[] = [];
+  readonly #connections = new Map<string, Promise<Connection>>();
+  readonly #failedMs = new Map<string, number>();
+  #turn = 0;
+  #isClosed = false;
+
+  /** Runs `use` with a link to the region of the first of `servers` that answers. */
+  static async with<Result>(
+    servers: readonly string[],
+    use: (link: RegionLink) => Promise<Result>,
+  ): Promise<Result> {
+    const { server, value } = await askAdmin(servers, ADMIN_MS, "TOPOLOGY");
+    if (value.clusterId === 0)
+      throw new Failure(
+        EXIT.unreachable,
+        "LOADING",
+        `${server} belongs to no cluster yet`,
+        "see what it waits for with: kvorum status",
+      );
+    const link = new RegionLink(server, value);
+    try {
+      await link.#learnAddresses([server]);
+      return await use(link);
+    } finally {
+      link.#close();
+    }
+  }
+
+  private constructor(first: string, cluster: AdminAnswers["TOPOLOGY"]) {
+    this.#first = first;
+    this.cluster = cluster;
+    this.#offsetMs = cluster.nowMs - Date.now();
+  }
+
+  /** The cluster's time, in ms since 1970. */
+  nowMs(): number {
+    return Date.now() + this.#offsetMs;
+  }
+
+  async admin<Verb extends AdminVerb>(verb: Verb, ...words: string[]): Promise<AdminAnswers[Verb]> {
+    return (await askAdmin(this.#servers(), CALL_MS, verb, words)).value;
+  }
+
+  /** Fetches the topology, seen from this region, and the members' addresses with it. */
+  async topology(): Promise<Topology> {
+    const { server, value } = await askAdmin(this.#servers(), CALL_MS, "TOPOLOGY");
+    const topology = readTopology(value.text, unknownAddresses);
+    if (value.clusterId === 0)
+      throw new Failure(EXIT.unreachable, "LOADING", `${server} belongs to no cluster yet`);
+    if (value.clusterId !== this.cluster.clusterId)
+      throw new Failure(EXIT.refused, "FOREIGN", `${server} belongs to another cluster now`);
+    if (topology === null) throw otherRelease("its topology");
+    await this.#learnAddresses([server]);
+    return seenFrom(topology, this.cluster.region);
+  }
+
+  async journal(member: number, request: JournalRequest): Promise<JournalPage> {
+    // A member that has moved to another address is in no new topology.
+    const known = this.#addresses.get(member);
+    if (known === undefined || this.#failedMs.has(known)) await this.#learnAddresses(this.#servers());
+    const server = this.#addresses.get(member);
+    if (server === undefined)
+      throw new Failure(EXIT.unreachable, "UNREACHABLE", `there is no member ${member}`);
+    const words = bufferOf(encode(readJournal.request, request));
+    return pageOf(
+      readJournal.reply,
+      await this.#at(server, (connection) => connection.call(CALL_MS, "KV.JOURNAL", words)),
+    );
+  }
+
+  /** `namespace` is the name of the requested namespace, if it is one. */
+  async export(request: ExportRequest, namespace?: string): Promise<ExportPage> {
+    const words = bufferOf(encode(exportFormat.request, request));
+    const reply = await this.#at(this.#next(), async (connection) => {
+      if (namespace !== undefined) await connection.use(namespace, CALL_MS);
+      return connection.call(CALL_MS, "KV.EXPORT", words);
+    });
+    return pageOf(exportFormat.reply, reply);
+  }
+
+  /** Runs `use` with a connection to the next member in turn. */
+  atAny<Result>(use: (connection: Connection) => Promise<Result>): Promise<Result> {
+    return this.#at(this.#next(), use);
+  }
+
+  /** Repeats `attempt` for up to a minute while it fails for a reason that may pass. It must be safe to repeat. */
+  async persist<Result>(attempt: () => Promise<Result>): Promise<Result> {
+    for (
+      let [untilMs, pauseMs] = [performance.now() + PATIENCE_MS, 10];
+      ;
+      pauseMs = Math.min(2 * pauseMs, 1_000)
+    ) {
+      try {
+        return await attempt();
+      } catch (error) {
+        if (!mayPass(error) || this.#isClosed) throw error;
+        if (performance.now() > untilMs)
+          throw error instanceof Failure
+            ? error
+            : new Failure(
+                EXIT.unreachable,
+                "UNREACHABLE",
+                `no member answers (${wordsOf(error)})`,
+                "see the members with: kvorum status",
+              );
+      }
+      await sleep(pauseMs);
+    }
+  }
+
+  async #learnAddresses(servers: readonly string[]): Promise<void> {
+    const { value } = await askAdmin(servers, ADMIN_MS, "MEMBERS");
+    const here = value.filter(({ region, state }) => region === this.cluster.region && state !== "lost");
+    this.#addresses = new Map(here.map(({ id, resp }) => [id, resp]));
+    // Several processes should not all choose the same members of a large cluster.
+    const from = Math.floor(Math.random() * here.length);
+    const others = [...here.slice(from), ...here.slice(0, from)].map(({ resp }) => resp);
+    this.#spread = [...new Set([this.#first, ...others])].slice(0, SPREAD_MAX);
+  }
+
+  /** The addresses to ask, those that have not failed lately first. */
+  #servers(): string[] {
+    const failedMs = (server: string): number => this.#failedMs.get(server) ?? -Infinity;
+    return this.#spread.toSorted((a, b) => Math.sign(failedMs(a) - failedMs(b)) || 0);
+  }
+
+  #next(): string {
+    const rested = this.#spread.filter(
+      (server) => performance.now() - (this.#failedMs.get(server) ?? -Infinity) > REST_MS,
+    );
+    return rested[this.#turn++ % Math.max(1, rested.length)] ?? this.#servers()[0] ?? this.#first;
+  }
+
+  async #at<Result>(server: string, use: (connection: Connection) => Promise<Result>): Promise<Result> {
+    if (this.#isClosed) throw new Unanswered(server, "the command has ended", false);
+    const opening = this.#connections.get(server) ?? Connection.open(server, CONNECT_MS);
+    this.#connections.set(server, opening);
+    let connection: Connection | undefined;
+    try {
+      connection = await opening;
+      const result = await use(connection);
+      this.#failedMs.delete(server);
+      return result;
+    } catch (error) {
+      if (error instanceof Unanswered || connection === undefined) {
+        this.#failedMs.set(server, performance.now());
+        if (this.#connections.get(server) === opening) this.#connections.delete(server);
+        connection?.close();
+      }
+      throw error;
+    }
+  }
+
+  #close(): void {
+    this.#isClosed = true;
+    for (const opening of this.#connections.values())
+      opening.then(
+        (connection) => connection.close(),
+        () => undefined,
+      );
+  }
+}
+
+/** Whether the same request may succeed later. */
+export function mayPass(error: unknown): boolean {
+  if (error instanceof Unanswered) return true;
+  return (
+    error instanceof Failure &&
+    (error.exitCode === EXIT.unreachable ||
+      Object.values(OUTCOMES).some(({ resp, retriable }) => retriable && resp === error.code))
+  );
+}
+
+function pageOf<Page>(codec: Codec<Page>, reply: Reply): Page {
+  const page = Buffer.isBuffer(reply) ? decode(codec, plainBytes(reply)) : null;
+  if (page === null) throw otherRelease("a page");
+  return page;
+}
+
+function otherRelease(what: string): Failure {
+  return new Failure(
+    EXIT.refused,
+    "REPLY",
+    `a member has sent ${what} otherwise than this release expects`,
+    "use the command of the members' release",
+  );
+}

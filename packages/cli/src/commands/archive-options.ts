@@ -1,0 +1,35 @@
+/** What the commands of backups and transfers share. Their work is loaded when one runs, so that other commands start faster. */
+import type { Command } from "commander";
+import type { OpenArchive } from "../archive/open-archive.ts";
+import type { RegionLink } from "../client/region-link.ts";
+import type { CommonOptions } from "../shell/options.ts";
+import type { Terminal } from "../shell/terminal.ts";
+import { serversToAsk } from "./servers.ts";
+
+export interface ArchiveOptions {
+  readonly from: string;
+  readonly identity?: string;
+}
+
+export function withArchiveOptions(command: Command): Command {
+  return command
+    .requiredOption("--from <archive>", "a directory, or s3://BUCKET/PREFIX")
+    .option("--identity <file>", "the private key, if the archive is encrypted");
+}
+
+export async function archiveOf({ from, identity }: ArchiveOptions, { env }: Terminal): Promise<OpenArchive> {
+  const [{ blobsAt }, { openArchive }] = await Promise.all([
+    import("../archive/blobs.ts"),
+    import("../archive/open-archive.ts"),
+  ]);
+  return openArchive(blobsAt(from, env), identity);
+}
+
+export async function withLink<Result>(
+  { server, dir }: CommonOptions,
+  { env }: Terminal,
+  use: (link: RegionLink) => Promise<Result>,
+): Promise<Result> {
+  const servers = serversToAsk({ server: server ?? null, dir, env });
+  return (await import("../client/region-link.ts")).RegionLink.with(servers, use);
+}

@@ -1,0 +1,113 @@
+/** `kvorum export`, and `kvorum import` of what it has written. */
+import { open } from "node:fs/promises";
+import {
+  type ExportPage,
+  SLOTS,
+  bucketStart,
+  keyOfRecordKey,
+  liveValues,
+  slotOfRecordKey,
+} from "@kvorum/core";
+import type { ConflictPolicy } from "@kvorum/core/terms";
+import { ALL_SLOTS } from "../archive/periods.ts";
+import type { RegionLink } from "../client/region-link.ts";
+import { bufferOf } from "../client/tasks.ts";
+import { EXIT, type ExitCode, usage, wordsOf } from "../shell/failure.ts";
+import { type Terminal, printJson } from "../shell/terminal.ts";
+import { lineOf, readStates, respOf } from "./formats.ts";
+import { KeyWriter, refusalsOf } from "./key-writer.ts";
+import { type RestoreOptions, hasPrefix, valueOf } from "./restore.ts";
+import { namespaceNamed } from "./target.ts";
+import { withProgress } from "./with-progress.ts";
+
+export async function exportKeys(
+  link: RegionLink,
+  options: RestoreOptions & { readonly format: string },
+  terminal: Terminal,
+): Promise<ExitCode> {
+  const { id, name, policy } = await namespaceNamed(link, options.namespace);
+  const { first, last } = options.slots ?? ALL_SLOTS;
+  const accepts = hasPrefix(options.prefix);
+  let [keys, flattened] = [0, 0];
+  await withProgress(terminal, async (show) => {
+    for (let from = bucketStart(first, 0, 0); from.length > 0;) {
+      const request = { from, lastSlot: last, namespace: id };
+      const page: ExportPage = await link.persist(() => link.export(request, name));
+      const states = page.rows
+        .filter(({ key }) => accepts(key))
+        .map(({ key, value }) => ({
+          key: bufferOf(keyOfRecordKey(key)),
+          values: liveValues(value, policy as ConflictPolicy, page.endedMs).map(valueOf),
+        }))
+        .filter(({ values }) => values.length > 0);
+      if (options.format === "ndjson") await terminal.drain(states.map(lineOf).join(""));
+      else
+        await terminal.drain(
+          Buffer.concat(
+            states.flatMap(({ key, values }) => values.slice(-1).flatMap((value) => respOf(key, value))),
+          ),
+        );
+      keys += states.length;
+      if (options.format !== "ndjson") flattened += states.filter(({ values }) => values.length > 1).length;
+      from = page.next;
+      show(
+        ((from.length === 0 ? SLOTS : slotOfRecordKey(from)) - first) / (last + 1 - first),
+        `${keys} keys`,
+      );
+    }
+  });
+  terminal.err(
+    `exported ${keys} keys${flattened === 0 ? "" : `; of ${flattened} with siblings only the newest value`}\n`,
+  );
+  return EXIT.yes;
+}
+
+/** `path` is a file, or `-` for standard input. Keys that exist are overwritten. */
+export async function importFile(
+  link: RegionLink,
+  path: string,
+  options: RestoreOptions,
+  terminal: Terminal,
+): Promise<ExitCode> {
+  const writer = new KeyWriter(link, await namespaceNamed(link, options.namespace));
+  const file =
+    path === "-"
+      ? null
+      : await open(path).catch((error: unknown) => {
+          throw usage(`${path} cannot be read: ${wordsOf(error)}`);
+        });
+  const stats = await file?.stat();
+  if (stats?.isDirectory() === true)
+    throw usage(`${path} is a directory`, "restore an archive with: kvorum restore");
+  const stream = file?.createReadStream({ highWaterMark: 1024 * 1024 });
+  const input = stream ?? terminal.input();
+  if (input === null) throw usage("standard input is a terminal; pipe the keys in, or name a file");
+  let expired = 0;
+  await withProgress(terminal, async (show) => {
+    try {
+      for await (const states of readStates(input)) {
+        const nowMs = link.nowMs();
+        // A key whose values have all expired is deleted, as it would be in Redis.
+        const live = states.map(({ key, values }) => ({
+          key,
+          values: values.filter(({ expiryMs }) => expiryMs === 0 || expiryMs > nowMs),
+        }));
+        expired += live.filter(
+          ({ values }, at) => values.length === 0 && states[at]?.values.length !== 0,
+        ).length;
+        await writer.add(live);
+        show((stream?.bytesRead ?? 0) / (stats?.size || Infinity), `${writer.written} keys`);
+      }
+    } finally {
+      await writer.flush();
+    }
+  });
+  if (options.json === true)
+    printJson(terminal, { written: writer.written, expired, refused: writer.refused });
+  else
+    terminal.out(
+      `imported ${writer.written} keys${expired === 0 ? "" : `, of which ${expired} had expired`}\n`,
+    );
+  terminal.err(refusalsOf([writer]));
+  return writer.refused === 0 ? EXIT.yes : EXIT.refused;
+}

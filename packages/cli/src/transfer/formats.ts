@@ -1,0 +1,152 @@
+/**
+ * The two formats of `kvorum export` and `import`. NDJSON has a key in each line, with its newest value, and older ones under
+ * `siblings`. RESP is a series of `SET` commands, as `redis-cli --pipe` takes them, and has only the newest values.
+ */
+import { z } from "zod";
+import { jsonKey, jsonValue } from "../output/printable.ts";
+import { usage } from "../shell/failure.ts";
+import { type KeyState, type Value, setCommand } from "./key-writer.ts";
+
+export function lineOf({ key, values }: KeyState): string {
+  const shown = ({ value, expiryMs }: Value): object => ({
+    ...jsonValue(value),
+    ...(expiryMs === 0 ? {} : { expiryMs }),
+  });
+  const [newest, ...older] = values.toReversed();
+  const rest =
+    newest === undefined
+      ? { deleted: true }
+      : { ...shown(newest), ...(older.length === 0 ? {} : { siblings: older.map(shown) }) };
+  return `${JSON.stringify({ ...jsonKey(key), ...rest })}\n`;
+}
+
+export function respOf(key: Buffer, value: Value): Buffer[] {
+  const words = setCommand(key, value).map((word) => Buffer.from(word));
+  return [
+    Buffer.from(`*${words.length}\r\n`),
+    ...words.flatMap((word) => [Buffer.from(`$${word.length}\r\n`), word, CRLF]),
+  ];
+}
+
+const CRLF = Buffer.from("\r\n");
+/** A line has at most a record, in Base64 or escaped, and a command at most a value. */
+const ITEM_BYTES_MAX = 64 * 1024 * 1024;
+
+const valueFields = {
+  value: z.string().optional(),
+  valueBase64: z.base64().optional(),
+  expiryMs: z.int().min(0).optional(),
+};
+const line = z.strictObject({
+  key: z.string().optional(),
+  keyBase64: z.base64().optional(),
+  ...valueFields,
+  siblings: z.array(z.strictObject(valueFields)).optional(),
+  deleted: z.literal(true).optional(),
+});
+
+/** Takes one item from `bytes` at `at`. Returns null if it is not whole yet, and the reason if it is malformed. */
+type Parser = (
+  bytes: Buffer,
+  at: number,
+) => { readonly end: number; readonly state: KeyState | null } | string | null;
+
+/** Parses either format, which the first byte tells apart. Throws at the first malformed item, after yielding those before it. */
+export async function* readStates(chunks: AsyncIterable<unknown>): AsyncGenerator<KeyState[]> {
+  let [held, count]: [Buffer, number] = [Buffer.alloc(0), 0];
+  let parse: Parser | null = null;
+  const refusal = (text: string) =>
+    usage(
+      `${parse === parseSet ? "command" : "line"} ${count + 1} ${text}; what came before it has been written`,
+      "correct it, and import the file again",
+    );
+  async function* ended(): AsyncGenerator<Buffer> {
+    for await (const chunk of chunks) yield chunk as Buffer;
+    if (parse === parseLine) yield Buffer.from("\n");
+  }
+  for await (const chunk of ended()) {
+    held = Buffer.concat([held, chunk]);
+    if (held.length === 0) continue;
+    parse ??= held[0] === 0x2a ? parseSet : parseLine;
+    const states: KeyState[] = [];
+    let item = parse(held, 0);
+    let at = 0;
+    for (; item !== null && typeof item !== "string"; item = parse(held, at)) {
+      if (item.state !== null) states.push(item.state);
+      [at, count] = [item.end, count + 1];
+    }
+    yield states;
+    held = held.subarray(at);
+    if (item !== null) throw refusal(item);
+    if (held.length > ITEM_BYTES_MAX) throw refusal(`is longer than ${ITEM_BYTES_MAX} bytes`);
+  }
+  if (held.length > 0) throw refusal("is truncated");
+}
+
+const parseLine: Parser = (bytes, at) => {
+  const end = bytes.indexOf(0x0a, at) + 1;
+  if (end === 0) return null;
+  const text = bytes.toString("utf8", at, end);
+  if (text.trim() === "") return { end, state: null };
+  if (text.startsWith("REDIS"))
+    return "begins an RDB file; start redis-server on it, and import from redis://";
+  if (text.includes("\ufffd") && !Buffer.from(text).equals(bytes.subarray(at, end)))
+    return "is no UTF-8; give such bytes as valueBase64";
+  let json: unknown;
+  try {
+    json = JSON.parse(text);
+  } catch {
+    return "is no JSON";
+  }
+  const { data, error } = line.safeParse(json);
+  if (data === undefined)
+    return `is not as expected: ${error.issues.map(({ path, message }) => [...path, message].join(": ")).join("; ")}`;
+  const key = bytesOf(data.key, data.keyBase64);
+  if (key === null) return "needs either key or keyBase64";
+  const values = [data, ...(data.siblings ?? [])]
+    .toReversed()
+    .map((each) => ({ value: bytesOf(each.value, each.valueBase64), expiryMs: each.expiryMs ?? 0 }));
+  if (data.deleted === true)
+    return values.every(({ value }) => value === null)
+      ? { end, state: { key, values: [] } }
+      : "is deleted, and has a value";
+  return values.every((each): each is Value => each.value !== null)
+    ? { end, state: { key, values } }
+    : "needs either value or valueBase64";
+};
+
+function bytesOf(text: string | undefined, base64: string | undefined): Buffer | null {
+  if ((text === undefined) === (base64 === undefined)) return null;
+  return text === undefined ? Buffer.from(base64 ?? "", "base64") : Buffer.from(text);
+}
+
+const parseSet: Parser = (bytes, from) => {
+  let at = from;
+  const lengthAfter = (mark: string): number | null => {
+    const end = bytes.indexOf(CRLF, at);
+    if (end < 0) return null;
+    const text = bytes.toString("latin1", at, end);
+    at = end + CRLF.length;
+    return text.startsWith(mark) && /^.\d{1,9}$/.test(text) ? Number(text.slice(1)) : NaN;
+  };
+  const words: Buffer[] = [];
+  const count = lengthAfter("*");
+  if (count === null) return null;
+  while (words.length < count) {
+    const length = lengthAfter("$");
+    if (length === null || at + length + CRLF.length > bytes.length) return null;
+    if (!CRLF.equals(bytes.subarray(at + length, at + length + CRLF.length))) return "is no RESP";
+    words.push(bytes.subarray(at, at + length));
+    at += length + CRLF.length;
+  }
+  const [name, key, value, ...options] = words;
+  const expiry = options.length === 0 ? "0" : /^pxat (\d{1,15})$/i.exec(options.join(" "))?.[1];
+  if (
+    name?.toString().toUpperCase() !== "SET" ||
+    key === undefined ||
+    value === undefined ||
+    expiry === undefined
+  )
+    return "is not SET key value [PXAT ms]; send other commands with redis-cli --pipe";
+  return { end: at, state: { key, values: [{ value, expiryMs: Number(expiry) }] } };
+};

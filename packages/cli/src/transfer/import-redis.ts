@@ -1,0 +1,276 @@
+/**
+ * `kvorum import redis://…`: counts what cannot be taken, then copies all strings with their times to live. With `--follow` it learns
+ * of changes from before the copy on, and copies each changed key again. Whenever it may have missed a change, it starts over.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { RegionLink } from "../client/region-link.ts";
+import { StopWish } from "../dev/stop-wish.ts";
+import { shownBytes } from "../output/printable.ts";
+import { EXIT, type ExitCode, Failure } from "../shell/failure.ts";
+import { type Terminal, printJson } from "../shell/terminal.ts";
+import { KeyWriter, refusalsOf } from "./key-writer.ts";
+import { RedisNode, type RedisPlace } from "./redis-source.ts";
+import {
+  type Namespace,
+  anyKeyIn,
+  keysIn,
+  namespaceNamed,
+  notEmpty,
+  readNote,
+  replaceNote,
+} from "./target.ts";
+import { withProgress } from "./with-progress.ts";
+
+export interface ImportOptions {
+  readonly namespace?: string;
+  readonly follow?: boolean;
+  readonly skipUnsupported?: boolean;
+  readonly json?: boolean;
+}
+
+/** Values that are read at once, and changed keys that are remembered. Beyond that, a new copy takes less memory. */
+const READ_KEYS = 100;
+const CHANGED_MAX = 2_000_000;
+const LOOK_EVERY_MS = 20;
+const PING_EVERY_MS = 1_000;
+
+export async function importRedis(
+  link: RegionLink,
+  place: RedisPlace,
+  options: ImportOptions,
+  terminal: Terminal,
+): Promise<ExitCode> {
+  const namespace = await namespaceNamed(link, options.namespace);
+  const copier = new Copier(link, namespace, terminal);
+  const skipped = await withNodes(place, async (nodes) => {
+    const count = await survey(link, nodes, place.db, options, terminal);
+    if (options.follow !== true) await copier.copy(nodes, count.total);
+    return count.skipped;
+  });
+  if (options.follow === true) await copier.follow(place);
+  const { writer, changedType } = copier;
+  if (options.json === true)
+    printJson(terminal, { written: writer.written, skipped, refused: writer.refused });
+  else
+    terminal.out(
+      `${options.follow === true ? `stopped, with all changes until now, after ${writer.written} writes` : `imported ${writer.written} keys`}${skipped === 0 ? "" : `; skipped ${skipped} keys`}\n`,
+    );
+  if (options.skipUnsupported === true) return EXIT.yes;
+  terminal.err(
+    refusalsOf([writer]) +
+      (changedType === null
+        ? ""
+        : `keys that are no strings have appeared, and were skipped, such as ${shownBytes(changedType, 60)}\n`),
+  );
+  return writer.refused === 0 && changedType === null ? EXIT.yes : EXIT.refused;
+}
+
+async function withNodes<Result>(
+  place: RedisPlace,
+  use: (nodes: readonly RedisNode[]) => Promise<Result>,
+): Promise<Result> {
+  const nodes = await RedisNode.allAt(place);
+  try {
+    return await use(nodes);
+  } finally {
+    for (const node of nodes) node.close();
+  }
+}
+
+/** Counts the keys, and throws if some cannot be taken and are not to be skipped. */
+async function survey(
+  link: RegionLink,
+  nodes: readonly RedisNode[],
+  db: number,
+  options: ImportOptions,
+  terminal: Terminal,
+): Promise<{ total: number; skipped: number }> {
+  const { keyBytesMax, valueBytesMax } = link.cluster;
+  const reasons = new Map<string, { count: number; readonly example: Buffer }>();
+  const sizes = (await Promise.all(nodes.map((node) => node.info("keyspace")))).flatMap((text) => [
+    ...text.matchAll(/^db(\d+):keys=(\d+)/gm),
+  ]);
+  const expected = sizes.reduce(
+    (sum, [, number, keys]) => sum + (Number(number) === db ? Number(keys) : 0),
+    0,
+  );
+  let total = 0;
+  const surveyNode = async (node: RedisNode, show: (share: number, text: string) => void): Promise<void> => {
+    for await (const keys of node.keys()) {
+      for (const [at, { type, length }] of (await node.describe(keys)).entries()) {
+        const example = keys[at] as Buffer;
+        const size =
+          length > valueBytesMax
+            ? `with a value above ${valueBytesMax} bytes (valueBytesMax)`
+            : example.length > keyBytesMax
+              ? `with a key above ${keyBytesMax} bytes (keyBytesMax)`
+              : "";
+        const reason = ["string", "none"].includes(type) ? size : `of the type ${type}`;
+        if (reason !== "") reasons.set(reason, { example, count: (reasons.get(reason)?.count ?? 0) + 1 });
+      }
+      total += keys.length;
+      show(Math.min(1, total / expected), `${total} keys counted`);
+    }
+  };
+  await withProgress(terminal, (show) => Promise.all(nodes.map((node) => surveyNode(node, show))));
+  const skipped = [...reasons.values()].reduce((sum, { count }) => sum + count, 0);
+  const texts = [...reasons].map(
+    ([reason, { count, example }]) => `${count} ${reason}, such as ${shownBytes(example, 60)}`,
+  );
+  if (skipped > 0 && options.skipUnsupported !== true)
+    throw new Failure(
+      EXIT.refused,
+      "UNSUPPORTED",
+      `${skipped} of ${total} keys cannot be taken: ${texts.join("; ")}; nothing was written`,
+      "to import the others, add --skip-unsupported",
+    );
+  const others = sizes
+    .filter(([, number]) => Number(number) !== db)
+    .map(([, number, keys]) => `database ${number} has ${keys} keys, which need an import of their own`);
+  terminal.err(
+    [
+      `${total} keys at ${nodes.map(({ title }) => title).join(", ")}`,
+      ...texts.map((text) => `skipping ${text}`),
+      ...others,
+    ]
+      .map((text) => `${text}\n`)
+      .join(""),
+  );
+  return { total, skipped };
+}
+
+class Copier {
+  readonly #link: RegionLink;
+  readonly #namespace: Namespace;
+  readonly #terminal: Terminal;
+  readonly writer: KeyWriter;
+  /** A key that was found to be no string, if there was one. */
+  changedType: Buffer | null = null;
+
+  constructor(link: RegionLink, namespace: Namespace, terminal: Terminal) {
+    this.#link = link;
+    this.#namespace = namespace;
+    this.#terminal = terminal;
+    this.writer = new KeyWriter(link, namespace);
+  }
+
+  async copy(nodes: readonly RedisNode[], total: number): Promise<void> {
+    let done = 0;
+    await withProgress(this.#terminal, (show) =>
+      allOf(nodes, async (node) => {
+        for await (const keys of node.keys()) {
+          await this.#copyKeys(node, keys, false);
+          show(Math.min(1, (done += keys.length) / total), `${done} keys`);
+        }
+      }),
+    );
+    await this.writer.flush();
+  }
+
+  /** Keeps the namespace equal to the source until a signal comes. The namespace must be empty, or have been filled from there. */
+  async follow(place: RedisPlace): Promise<void> {
+    const { id, name } = this.#namespace;
+    const [note, source] = [`import ${id}`, `${place.host}:${place.port}/${place.db}`];
+    const [before, key] = [await readNote(this.#link, note), await anyKeyIn(this.#link, name, "")];
+    if (key !== null && before !== source)
+      throw notEmpty(
+        name,
+        "",
+        key,
+        "--follow deletes what the source does not have, so give it an empty --namespace",
+      );
+    await replaceNote(this.#link, note, before, source);
+    const stop = new StopWish();
+    stop.tell((count) => count > 1 && process.exit(EXIT.unknown));
+    for (;;) {
+      try {
+        await withNodes(place, (nodes) => this.#followNodes(nodes, stop));
+        break;
+      } catch (error) {
+        if (!(error instanceof Failure) || error.code !== "SOURCE") throw error;
+        if (stop.wished)
+          throw new Failure(
+            EXIT.unknown,
+            "SOURCE",
+            `the namespace is not equal to the source: ${error.message}`,
+            "run the same command again",
+          );
+        this.#terminal.err(`starting over: ${error.message}\n`);
+        await sleep(PING_EVERY_MS);
+      }
+    }
+    // Clients write here from now on, so the same command must not delete their keys if it is run again by mistake.
+    await replaceNote(this.#link, note, source, "");
+  }
+
+  async #followNodes(nodes: readonly RedisNode[], stop: StopWish): Promise<void> {
+    const changed = new Map(nodes.map((node) => [node, new Set<string>()]));
+    const state = { isLost: false };
+    for (const [node, keys] of changed)
+      await node.watch((some) => {
+        if (some === null || keys.size > CHANGED_MAX) state.isLost = true;
+        else for (const key of some) keys.add(key.toString("latin1"));
+      });
+    await this.#removeVanished(nodes);
+    await this.copy(nodes, await sizeOf(nodes));
+    for (let [pingedMs, isTold] = [0, false]; ;) {
+      const isLast = stop.wished;
+      if (isLast || performance.now() - pingedMs > PING_EVERY_MS) {
+        await allOf(nodes, (node) => node.catchUp());
+        pingedMs = performance.now();
+      }
+      const count = [...changed.values()].reduce((sum, { size }) => sum + size, 0);
+      if (state.isLost)
+        throw new Failure(
+          EXIT.unreachable,
+          "SOURCE",
+          "Redis was flushed, has closed a connection, or changes faster than it can be copied",
+        );
+      await allOf(nodes, (node) => {
+        const keys = [...(changed.get(node) ?? [])].map((key) => Buffer.from(key, "latin1"));
+        changed.get(node)?.clear();
+        return this.#copyKeys(node, keys, true);
+      });
+      await this.writer.flush();
+      if (isLast) return;
+      if (!isTold && count < 10 * READ_KEYS)
+        this.#terminal.err(
+          "caught up, and following; to switch, stop the clients' writes to Redis, then press Ctrl-C here\n",
+        );
+      isTold ||= count < 10 * READ_KEYS;
+      if (count === 0) await sleep(LOOK_EVERY_MS);
+    }
+  }
+
+  /** Deletes the keys that an earlier copy has written and that the source no longer has. */
+  async #removeVanished(nodes: readonly RedisNode[]): Promise<void> {
+    await this.writer.flush();
+    for await (const keys of keysIn(this.#link, this.#namespace.name, ""))
+      await allOf(nodes, async (node) => {
+        const own = keys.filter((key) => node.holds(key));
+        const types = await node.describe(own);
+        await this.writer.add(
+          own.filter((_, at) => types[at]?.type !== "string").map((key) => ({ key, values: [] })),
+        );
+      });
+  }
+
+  /** Copies keys. If they have `changed`, those that are no strings now are deleted. */
+  async #copyKeys(node: RedisNode, keys: readonly Buffer[], changed: boolean): Promise<void> {
+    for (let at = 0; at < keys.length; at += READ_KEYS) {
+      const { states, others } = await node.read(keys.slice(at, at + READ_KEYS), this.#link.nowMs());
+      this.changedType ??= others[0] ?? null;
+      await this.writer.add(changed ? states : states.filter(({ values }) => values.length > 0));
+    }
+  }
+}
+
+async function sizeOf(nodes: readonly RedisNode[]): Promise<number> {
+  return (await Promise.all(nodes.map((node) => node.size()))).reduce((sum, size) => sum + size, 0);
+}
+
+/** Runs `work` for all nodes side by side. Rejects only when all have ended, so that nothing of a failed copy is written later. */
+async function allOf(nodes: readonly RedisNode[], work: (node: RedisNode) => Promise<void>): Promise<void> {
+  const failed = (await Promise.allSettled(nodes.map(work))).find((outcome) => outcome.status === "rejected");
+  if (failed !== undefined) throw failed.reason;
+}

@@ -1,0 +1,193 @@
+/** Writes many keys to a cluster, pipelined and spread over its members, and repeats what fails for a passing reason. */
+import { slotOf } from "@kvorum/core";
+import type { Connection, Reply, Words } from "../client/connection.ts";
+import { CALL_MS, type RegionLink, mayPass } from "../client/region-link.ts";
+import { ReplyMap } from "../client/reply-map.ts";
+import { shownBytes } from "../output/printable.ts";
+import { Failure } from "../shell/failure.ts";
+
+export interface Value {
+  readonly value: Buffer;
+  /** In ms since 1970; 0 for never. */
+  readonly expiryMs: number;
+}
+
+/** The state that a key is to have. Several values are siblings, oldest first. None deletes the key. */
+export interface KeyState {
+  readonly key: Buffer;
+  readonly values: readonly Value[];
+}
+
+/** Each lane has one batch in flight. A key always takes the same lane, so that its states are written in order. */
+const LANES = 6;
+const BATCH_KEYS = 256;
+const BATCH_BYTES = 2 * 1024 * 1024;
+const NAMED_MAX = 10;
+/** Errors that concern one key, and do not stop the others. */
+const OF_ONE_KEY = new Set(["TOOLARGE", "LIMIT", "ERR"]);
+
+class Lane {
+  /** By key, as Latin-1. */
+  waiting = new Map<string, KeyState>();
+  bytes = 0;
+  /** Settles when the batch in flight has been written; null if there is none. */
+  writing: Promise<void> | null = null;
+}
+
+export class KeyWriter {
+  readonly #link: RegionLink;
+  readonly #namespace: string;
+  readonly #keepsSiblings: boolean;
+  readonly #lanes = Array.from({ length: LANES }, () => new Lane());
+  #turn = 0;
+  #error: Error | null = null;
+  /** Keys that were written, and that the cluster has refused, with the first few reasons. */
+  written = 0;
+  refused = 0;
+  readonly refusals: string[] = [];
+
+  /** Under a `policy` other than `siblings`, only the newest value of a key is written. */
+  constructor(link: RegionLink, { name, policy }: { readonly name: string; readonly policy: string }) {
+    this.#link = link;
+    this.#namespace = name;
+    this.#keepsSiblings = policy === "siblings";
+  }
+
+  /** Queues states, and resolves when there is room for more. With `areDistinct`, no key of these is in flight. Rejects with a `Failure`. */
+  async add(states: Iterable<KeyState>, areDistinct = false): Promise<void> {
+    for (const state of states) {
+      // Keys of one slot would otherwise all wait in one lane.
+      const lane = this.#lanes[(areDistinct ? this.#turn++ : slotOf(state.key)) % LANES] as Lane;
+      while (lane.waiting.size >= BATCH_KEYS || lane.bytes >= BATCH_BYTES) await this.#settle(lane);
+      lane.waiting.set(state.key.toString("latin1"), state);
+      lane.bytes += state.values.reduce((sum, { value }) => sum + value.length, state.key.length);
+    }
+    if (this.#error !== null) throw this.#error;
+    for (const lane of this.#lanes) this.#begin(lane);
+  }
+
+  /** Resolves when everything that was added is written or refused. */
+  async flush(): Promise<void> {
+    for (const lane of this.#lanes)
+      while (lane.writing !== null || lane.waiting.size > 0) await this.#settle(lane);
+    if (this.#error !== null) throw this.#error;
+  }
+
+  async #settle(lane: Lane): Promise<void> {
+    for (const each of this.#lanes) this.#begin(each);
+    await lane.writing;
+    if (this.#error !== null) throw this.#error;
+  }
+
+  #begin(lane: Lane): void {
+    if (lane.writing !== null || lane.waiting.size === 0 || this.#error !== null) return;
+    const batch = new Set(lane.waiting.values());
+    [lane.waiting, lane.bytes] = [new Map(), 0];
+    lane.writing = this.#link
+      .persist(() => this.#link.atAny((connection) => this.#write(connection, batch)))
+      .catch((error: unknown) => void (this.#error ??= error as Error))
+      .then(() => {
+        lane.writing = null;
+        this.#begin(lane);
+      });
+  }
+
+  /** Takes the states that are done out of `batch`, and rejects if any is left. */
+  async #write(connection: Connection, batch: Set<KeyState>): Promise<void> {
+    const states = [...batch];
+    const replies = await inNamespace(
+      connection,
+      this.#namespace,
+      states.map((state) => this.#firstCommandOf(state)),
+    );
+    let passing: Failure | null = null;
+    for (const [at, state] of states.entries()) {
+      const reply = replies[at];
+      const failure =
+        reply instanceof Failure
+          ? reply
+          : this.#hasSiblings(state)
+            ? await this.#writeSiblings(connection, state)
+            : null;
+      if (failure !== null && mayPass(failure)) passing = failure;
+      else {
+        if (failure !== null && !OF_ONE_KEY.has(failure.code)) throw failure;
+        if (failure === null) this.written++;
+        else if (++this.refused <= NAMED_MAX)
+          this.refusals.push(`${shownBytes(state.key, 60)}: ${failure.message}`);
+        batch.delete(state);
+      }
+    }
+    if (passing !== null) throw passing;
+  }
+
+  #hasSiblings({ values }: KeyState): boolean {
+    return values.length > 1 && this.#keepsSiblings;
+  }
+
+  #firstCommandOf(state: KeyState): Words {
+    const { key, values } = state;
+    const newest = values.at(-1);
+    if (newest === undefined || this.#hasSiblings(state)) return ["DEL", key];
+    return setCommand(key, newest);
+  }
+
+  /** Writes with the context of the deleted key have not seen each other, so they all stay. */
+  async #writeSiblings(connection: Connection, { key, values }: KeyState): Promise<Failure | null> {
+    const [read] = await inNamespace(connection, this.#namespace, [["KV.GET", key]]);
+    if (read instanceof Failure) return read;
+    const context = new ReplyMap(read, "the key").text("context");
+    const puts = values.map((value) => putCommand(key, value, this.#link.nowMs(), "CONTEXT", context));
+    return (
+      (await inNamespace(connection, this.#namespace, puts)).find((reply) => reply instanceof Failure) ?? null
+    );
+  }
+}
+
+export function setCommand(key: Buffer, { value, expiryMs }: Value): Words {
+  return expiryMs === 0 ? ["SET", key, value] : ["SET", key, value, "PXAT", String(expiryMs)];
+}
+
+export function putCommand(
+  key: Buffer,
+  { value, expiryMs }: Value,
+  nowMs: number,
+  ...options: string[]
+): Words {
+  return [
+    "KV.PUT",
+    key,
+    value,
+    ...options,
+    ...(expiryMs === 0 ? [] : ["TTL", String(Math.max(1, expiryMs - nowMs))]),
+  ];
+}
+
+/** Pipelines commands in a namespace. Connections are shared, so each pipeline chooses its own. */
+export async function inNamespace(
+  connection: Connection,
+  namespace: string,
+  commands: readonly Words[],
+): Promise<(Reply | Failure)[]> {
+  const [used, ...replies] = await connection.pipeline(CALL_MS, [["KV.USE", namespace], ...commands]);
+  if (used instanceof Failure) throw used;
+  return replies;
+}
+
+/** Runs one command that is safe to repeat at any member. */
+export function callIn(link: RegionLink, namespace: string, command: Words): Promise<Reply> {
+  return link.persist(async () => {
+    const [reply = null] = await link.atAny((connection) => inNamespace(connection, namespace, [command]));
+    if (reply instanceof Failure) throw reply;
+    return reply;
+  });
+}
+
+/** Describes the keys that the writers' cluster has refused, as lines. Empty if there are none. */
+export function refusalsOf(writers: readonly KeyWriter[]): string {
+  const refused = writers.reduce((sum, writer) => sum + writer.refused, 0);
+  const named = writers.flatMap(({ refusals }) => refusals).slice(0, NAMED_MAX);
+  return refused === 0
+    ? ""
+    : `the cluster has refused ${refused} keys, such as:\n${named.map((text) => `  ${text}\n`).join("")}`;
+}

@@ -1,0 +1,253 @@
+/**
+ * `kvorum restore --undo FROM..TO`: puts back in place the keys that changed in a period and have not changed since. The archive
+ * shows what has changed until the command began, and a conditional write guards against what changes while it runs.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import {
+  type Catalogue,
+  type FollowedNamespace,
+  type Period,
+  type Replayed,
+  type Version,
+  dotText,
+  groupsOf,
+  keyOfRecordKey,
+  namespaceOfRecordKey,
+  readCatalogue,
+  replay,
+  undoOf,
+} from "@kvorum/core";
+import { withSpill } from "../archive/host.ts";
+import { mustBeOf } from "../archive/inspect-archive.ts";
+import { type OpenArchive, mustBeReadable } from "../archive/open-archive.ts";
+import {
+  ALL_SLOTS,
+  chosenNamespaces,
+  completePeriods,
+  mustBeComplete,
+  periodText,
+  refuseForeign,
+} from "../archive/periods.ts";
+import type { Words } from "../client/connection.ts";
+import type { RegionLink } from "../client/region-link.ts";
+import { ReplyMap } from "../client/reply-map.ts";
+import { awaited, bufferOf, promised } from "../client/tasks.ts";
+import { exactText, jsonKey, shownBytes } from "../output/printable.ts";
+import { EXIT, type ExitCode, Failure, usage } from "../shell/failure.ts";
+import { type Terminal, printJson } from "../shell/terminal.ts";
+import { inNamespace, putCommand } from "./key-writer.ts";
+import { type RestoreOptions, hasPrefix, valueOf } from "./restore.ts";
+import { withProgress } from "./with-progress.ts";
+
+/** A running backup gets past the present within this time. */
+const WAIT_MS_MAX = 30_000;
+const BATCH_KEYS = 128;
+const BATCHES_AT_ONCE = 4;
+const NAMED_MAX = 1_000;
+const PRINTED_MAX = 20;
+
+interface Change {
+  readonly key: Buffer;
+  readonly before: readonly Version[];
+  readonly after: readonly Version[];
+  readonly isChangedSince: boolean;
+  /** Set once a write has been sent: the context of `after`, with which siblings are written. */
+  context?: string;
+}
+
+export async function undo(
+  link: RegionLink,
+  archive: OpenArchive,
+  period: Period,
+  options: RestoreOptions & { readonly yes?: boolean },
+  terminal: Terminal,
+): Promise<ExitCode> {
+  mustBeReadable(archive);
+  mustBeOf(archive, link);
+  const nowMs = link.nowMs();
+  if (period.toMs > nowMs)
+    throw usage(
+      `--undo ends at ${exactText(period.toMs)}, and by the cluster's clock it is only ${exactText(nowMs)}`,
+    );
+  const { catalogue, sources } = await caughtUp(archive, { fromMs: period.fromMs, toMs: nowMs }, options);
+  const undoer = new Undoer(link, sources, options.yes === true);
+  const { slots = ALL_SLOTS } = options;
+  const groups = groupsOf(
+    catalogue,
+    sources.map(({ id }) => id),
+    { fromMs: period.fromMs, toMs: nowMs },
+  );
+  await withProgress(terminal, async (show) => {
+    for (const [at, namespaces] of groups.entries()) {
+      const wish = {
+        namespaces,
+        slots,
+        instants: [period.fromMs, period.toMs, nowMs],
+        accepts: hasPrefix(options.prefix),
+      };
+      const visit = async ({ keys, slotEnd }: Replayed): Promise<boolean> => {
+        await undoer.take(keys);
+        show(
+          (at + (slotEnd - slots.first) / (slots.last + 1 - slots.first)) / groups.length,
+          `${undoer.counts.restored + undoer.counts.deleted} keys`,
+        );
+        return true;
+      };
+      await withSpill((spill) =>
+        promised(replay(archive, catalogue, wish, spill, (replayed) => awaited(visit(replayed)))),
+      );
+    }
+  });
+  const { counts, left } = undoer;
+  if (options.json === true)
+    printJson(terminal, {
+      isWritten: options.yes === true,
+      ...counts,
+      leftKeys: left.map(({ namespace, key }) => ({ namespace, ...jsonKey(key) })),
+    });
+  else {
+    const lines = [
+      `changes ${periodText(period)}:`,
+      `  ${counts.restored} keys ${options.yes === true ? "have" : "would get"} their earlier values back`,
+      `  ${counts.deleted} keys that were made then ${options.yes === true ? "are" : "would be"} deleted`,
+      ...(counts.already === 0 ? [] : [`  ${counts.already} keys are as they were already`]),
+      `  ${counts.left} keys have changed since, and are left alone${counts.left > PRINTED_MAX ? `; --json lists up to ${NAMED_MAX}` : ""}`,
+      ...left.slice(0, PRINTED_MAX).map(({ namespace, key }) => `    ${namespace}: ${shownBytes(key, 60)}`),
+      ...(options.yes === true ? [] : ["Nothing was written. To do it, add --yes."]),
+    ];
+    terminal.out(`${lines.join("\n")}\n`);
+  }
+  return EXIT.yes;
+}
+
+/** Waits until the backup has all changes up to the end of `period`, which is the present. */
+async function caughtUp(
+  archive: OpenArchive,
+  period: Period,
+  options: RestoreOptions,
+): Promise<{ catalogue: Catalogue; sources: FollowedNamespace[] }> {
+  for (const untilMs = performance.now() + WAIT_MS_MAX; ; await sleep(500)) {
+    const catalogue = await promised(readCatalogue(archive));
+    refuseForeign(catalogue);
+    const sources = chosenNamespaces(catalogue, options.namespace);
+    const latest = completePeriods(catalogue, sources).at(-1);
+    const isBehind = latest !== undefined && latest.fromMs <= period.fromMs && latest.toMs < period.toMs;
+    if (isBehind && performance.now() < untilMs) continue;
+    if (options.incomplete === true) return { catalogue, sources };
+    if (isBehind)
+      throw new Failure(
+        EXIT.refused,
+        "INCOMPLETE",
+        `the archive is complete only until ${exactText(latest.toMs)}, so it does not show what has changed since; nothing was written`,
+        "start kvorum backup run, and try again",
+      );
+    mustBeComplete(catalogue, sources, period);
+    return { catalogue, sources };
+  }
+}
+
+class Undoer {
+  readonly #link: RegionLink;
+  readonly #sources: readonly FollowedNamespace[];
+  readonly #writes: boolean;
+  readonly counts = { restored: 0, deleted: 0, already: 0, left: 0 };
+  readonly left: { readonly namespace: string; readonly key: Buffer }[] = [];
+
+  constructor(link: RegionLink, sources: readonly FollowedNamespace[], writes: boolean) {
+    this.#link = link;
+    this.#sources = sources;
+    this.#writes = writes;
+  }
+
+  async take(keys: Replayed["keys"]): Promise<void> {
+    const nowMs = this.#link.nowMs();
+    for (const { id, name, policy } of this.#sources) {
+      const changes = keys.flatMap(({ key, records }): Change[] => {
+        const change = namespaceOfRecordKey(key) === id ? undoOf(records, policy, nowMs) : null;
+        return change === null ? [] : [{ key: Buffer.from(keyOfRecordKey(key)), ...change }];
+      });
+      const work = async (): Promise<void> => {
+        while (changes.length > 0) {
+          const batch = new Set(changes.splice(-BATCH_KEYS));
+          await this.#link.persist(() => this.#undo(name, batch));
+        }
+      };
+      await Promise.all(Array.from({ length: BATCHES_AT_ONCE }, work));
+    }
+  }
+
+  /** Takes the changes that are done out of `batch`. After a failure the rest is read again, so nothing is written twice. */
+  async #undo(namespace: string, batch: Set<Change>): Promise<void> {
+    const call = (commands: readonly Words[]) =>
+      this.#link.atAny((connection) => inNamespace(connection, namespace, commands));
+    const end = (change: Change, outcome: keyof Undoer["counts"]): void => {
+      batch.delete(change);
+      if (++this.counts[outcome] <= NAMED_MAX && outcome === "left")
+        this.left.push({ namespace, key: change.key });
+    };
+    const changes = [...batch];
+    const reads = await call(changes.map(({ key }) => ["KV.GET", key]));
+    const due: { change: Change; commands: Words[] }[] = [];
+    for (const [at, change] of changes.entries()) {
+      const read = reads[at];
+      if (read instanceof Failure) throw read;
+      const state = new ReplyMap(read, "the key");
+      const commands = this.#commandsFor(change, state.maps("versions"), state.text("context"));
+      if (typeof commands === "string") end(change, commands);
+      else if (this.#writes) due.push({ change, commands });
+      else end(change, doneAs(change));
+    }
+    const replies = await call(due.flatMap(({ commands }) => commands.slice(0, 1)));
+    for (const [at, { change, commands }] of due.entries()) {
+      const reply = replies[at];
+      if (reply instanceof Failure && reply.code === "CONDITION") end(change, "left");
+      else {
+        const [failure] = [
+          reply,
+          ...(reply instanceof Failure || commands.length === 1 ? [] : await call(commands.slice(1))),
+        ].filter((each) => each instanceof Failure);
+        if (failure !== undefined) throw failure;
+        end(change, doneAs(change));
+      }
+    }
+  }
+
+  /** The writes that give a key its earlier state, given its `current` versions, or why it needs none. The first is conditional. */
+  #commandsFor(
+    change: Change,
+    current: readonly ReplyMap[],
+    context: string,
+  ): Words[] | "restored" | "deleted" | "already" | "left" {
+    const { key, before, after, isChangedSince } = change;
+    const nowMs = this.#link.nowMs();
+    const put = (version: Version, ...options: string[]): Words =>
+      putCommand(key, valueOf(version), nowMs, ...options);
+    const has = ({ dot, expiryMs }: Version): boolean =>
+      current.some(
+        (each) => each.text("dot") === dotText(dot) && each.optionalNumber("expires_ms") === expiryMs,
+      );
+    if (!isChangedSince && current.length === after.length && after.every(has)) {
+      change.context = context;
+      const [oldest, ...others] = before;
+      if (oldest === undefined) return [["KV.DEL", key, "IFCONTEXT", context]];
+      return [
+        put(oldest, "IFCONTEXT", context),
+        ...others.map((version) => put(version, "CONTEXT", context)),
+      ];
+    }
+    const lacking = before.filter(
+      ({ value }) => !current.some((each) => each.bytes("value").equals(bufferOf(value))),
+    );
+    const isBack = current.length === before.length - lacking.length;
+    // An earlier attempt of this run was interrupted between two siblings.
+    const { context: earlier } = change;
+    if (isBack && lacking.length > 0 && current.length > 0 && earlier !== undefined)
+      return lacking.map((version) => put(version, "CONTEXT", earlier));
+    if (!isBack || lacking.length > 0) return "left";
+    return earlier === undefined ? "already" : doneAs(change);
+  }
+}
+
+function doneAs({ before }: Change): "restored" | "deleted" {
+  return before.length === 0 ? "deleted" : "restored";
+}
