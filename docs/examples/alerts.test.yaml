@@ -209,3 +209,17 @@ tests:
           - { labels: '{alertname="KvorumConflictsLost"}', value: 1 }
           - { labels: '{alertname="KvorumForgettingBlocked"}', value: 1 }
           - { labels: '{alertname="KvorumScrubBehind"}', value: 1 }
+  - name: "a backup stops after an hour, and its last drill gets older than eight days"
+    interval: 1m
+    input_series:
+      - { series: 'kvorum_backup_complete_seconds{name="backup:a"}', values: "0+60x60 3600x1500" }
+      - { series: 'kvorum_backup_drilled_seconds{name="backup:a"}', values: "-687600x1560" }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 65m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 1510m
+        exp_samples:
+          - { labels: '{alertname="KvorumBackupBehind"}', value: 1 }
+          - { labels: '{alertname="KvorumBackupNotDrilled"}', value: 1 }
