@@ -25,17 +25,18 @@ export class RedisServer {
   readonly #dir: string;
   readonly #keeper: ChildProcess;
 
-  static async start(): Promise<RedisServer> {
-    const server = new RedisServer(await freePort());
+  /** `options` are further arguments of the program. */
+  static async start(...options: string[]): Promise<RedisServer> {
+    const server = new RedisServer(await freePort(), options);
     await until("redis-server answers", () => server.#answers());
     return server;
   }
 
-  private constructor(port: number) {
+  private constructor(port: number, options: readonly string[]) {
     this.port = port;
     this.#dir = mkdtempSync(join(tmpdir(), "kvorum-redis-"));
     const words = ["--port", String(port), "--bind", "127.0.0.1", "--dir", this.#dir, "--save", ""];
-    this.#keeper = spawn("/bin/sh", ["-c", keeper, "keeper", ...words], {
+    this.#keeper = spawn("/bin/sh", ["-c", keeper, "keeper", ...words, ...options], {
       stdio: ["pipe", "ignore", "ignore"],
     });
   }

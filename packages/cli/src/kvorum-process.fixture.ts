@@ -46,10 +46,10 @@ export class Running {
     return this.ended;
   }
 
-  /** Resolves when stdout contains `text`. Rejects if the text does not appear in time. */
+  /** Resolves when stdout or stderr contains `text`. Rejects if the text does not appear in time. */
   async says(text: string): Promise<void> {
     await eventually(() => {
-      if (!this.out.includes(text)) throw new Error(`no "${text}" in:\n${this.out}${this.err}`);
+      if (!(this.out + this.err).includes(text)) throw new Error(`no "${text}" in:\n${this.out}${this.err}`);
     });
   }
 }

@@ -88,12 +88,10 @@ async function print(
       "the feed",
     );
     const lines = page.maps("events").map((event) => {
-      const values = event
-        .maps("versions")
-        .map((version) => ({
-          value: version.bytes("value"),
-          expiryMs: version.optionalNumber("expires_ms"),
-        }));
+      const values = event.maps("versions").map((version) => ({
+        value: version.bytes("value"),
+        expiryMs: version.optionalNumber("expires_ms"),
+      }));
       return lineOf({ key: event.bytes("key"), values: values.toReversed() });
     });
     await terminal.drain(lines.join(""));

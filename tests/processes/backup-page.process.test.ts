@@ -1,0 +1,134 @@
+/** Runs the commands of docs/backup.md as they are written, on a cluster with TLS and a password. */
+import { spawn } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { installedPackage } from "@kvorum/testkit";
+import { expect, onTestFinished, test } from "vitest";
+import { Running } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { RedisServer } from "./redis-server.fixture.ts";
+import { hasS3Server, startS3Server } from "./s3-server.fixture.ts";
+import { Site, clientAt, contentsOf, quietInstant } from "./site.fixture.ts";
+
+const { launcher, folder } = await installedPackage();
+const blocks = [
+  ...readFileSync(join(folder, "docs", "backup.md"), "utf8").matchAll(/^```sh\n(.*?)\n```$/gms),
+].map(([, block = ""]) => block);
+const isOfS3 = (block: string): boolean => block.includes("s3://");
+
+/** Runs lines of the page in their order. `places` has what stands for the page's paths, hosts and times. */
+class Reader {
+  readonly places = new Map<string, string>();
+  readonly left: string[];
+  readonly #site: Site;
+  readonly #env: Record<string, string>;
+
+  constructor(site: Site, own: readonly string[], env: Record<string, string> = {}) {
+    [this.#site, this.left, this.#env] = [site, own.flatMap((block) => block.split("\n")), env];
+  }
+
+  /** Starts the next line, which must contain `part`. */
+  begin(part: string): Running {
+    const written = this.left.shift() ?? "";
+    expect(written).toContain(part);
+    const line = [...this.places].reduce((text, [from, to]) => text.replaceAll(from, to), written);
+    const script = `set -o pipefail; kvorum() { exec "${process.execPath}" "${launcher}" "$@"; }; ${line}`;
+    const child = spawn("bash", ["-c", script], {
+      cwd: this.#site.shop.root,
+      env: { ...process.env, KVORUM_SERVER: "", ...this.#env },
+    });
+    onTestFinished(() => void child.kill("SIGKILL"));
+    return new Running(child);
+  }
+
+  async run(part: string): Promise<string> {
+    const { code, out, err } = await this.begin(part).ended;
+    expect(code, `${part}\n${out}${err}`).toBe(0);
+    return out;
+  }
+}
+
+test("backup, restore, undo, import, export and feed", async () => {
+  const [site, redis] = [await Site.start("--secure", "--allow-flush"), await RedisServer.start()];
+  onTestFinished(() => redis.dispose());
+  const [store, old] = [await site.client(1), clientAt(redis.port)];
+  const reader = new Reader(
+    site,
+    blocks.filter((block) => !isOfS3(block)),
+  );
+  reader.places.set("/mnt/backup", site.shop.path("archive"));
+  reader.places.set("old:6379", `127.0.0.1:${redis.port}`).set("-h old -p 6379", `-p ${redis.port}`);
+  await store.mset({ "user:42": "ann", "user:43": "bob", visits: 7 });
+  await store.set("session", "x", "EX", 86_400);
+  await reader.begin("backup run").says("a drill has restored");
+  await site.backedUp(1);
+  expect(await reader.run("status")).toMatch(/backup archive-\w+ is complete until/);
+  expect(await reader.run("--drill")).toContain("equal the cluster's");
+
+  const before = await contentsOf(store);
+  reader.places.set("2026-03-01T14:00:00Z", await quietInstant());
+  await store.flushall();
+  await site.backedUp(1);
+  await reader.run("--at");
+  expect(await contentsOf(store)).toEqual(before);
+  await reader.run("--prefix user:");
+  expect(Object.keys(await site.contents(2, "before")).toSorted()).toEqual(["user:42", "user:43"]);
+
+  reader.places.set("2026-03-01T14:00:00Z", await quietInstant());
+  await store.flushdb();
+  await store.set("junk", "1");
+  reader.places.set("2026-03-01T14:05:00Z", await quietInstant());
+  await store.set("user:43", "since");
+  await site.backedUp(1);
+  expect(await reader.run("backup log")).toMatch(/puts +deletes\n/);
+  expect(await reader.run("history")).toMatch(/ann\n.*deleted.*\n.*ann\n.*deleted/);
+  expect(await reader.run("--undo")).toContain("Nothing was written");
+  expect(await store.get("junk")).toBe("1");
+  expect(await reader.run("--yes")).toContain("default: user:43");
+  expect(await contentsOf(store)).toEqual({ ...before, "user:43": "since until -1" });
+
+  await old.set("from-redis", "1");
+  await reader.run("import redis");
+  expect(await store.get("from-redis")).toBe("1");
+  for (const name of ["sessions", "copy"]) await site.run(`namespace create ${name}`);
+  const following = reader.begin("--follow");
+  await following.says("caught up");
+  await old.set("later", "2");
+  expect((await following.stop()).code).toBe(0);
+  expect(await site.contents(3, "sessions")).toEqual(await contentsOf(old));
+  await reader.run("export >");
+  await reader.run("import keys.ndjson");
+  expect(await site.contents(3, "copy")).toEqual(await contentsOf(store));
+  await old.flushall();
+  await reader.run("--pipe");
+  expect(await contentsOf(old)).toEqual(await contentsOf(store));
+
+  await reader.run("--create");
+  const feed = reader.begin("feed search");
+  await feed.says('{"key":"user:42","value":"ann"}');
+  await store.del("visits", "user:42");
+  await feed.says('{"key":"user:42","deleted":true}');
+  expect((await feed.stop()).out).not.toContain("visits");
+  await reader.run("--drop");
+  expect(reader.left).toEqual([]);
+});
+
+test.skipIf(!hasS3Server)("an encrypted archive in S3", async () => {
+  const site = await Site.start();
+  const env = await startS3Server(site.shop.root, site.base + 60, "backups");
+  const [store, reader] = [await site.client(1), new Reader(site, blocks.filter(isOfS3), env)];
+  await Promise.all(Array.from({ length: 1_000 }, (_, at) => store.set(`key:${at}`, at)));
+  await reader.run("backup key");
+  await reader.begin("backup run").says("the backup is complete");
+  await store.del("key:1");
+  await site.backedUp(1);
+  expect(await reader.run("verify")).toContain("equal the cluster's");
+  const restore = "kvorum restore --from s3://backups/shop --identity backup.key --at latest --into again";
+  reader.left.push(restore, `AWS_SECRET_ACCESS_KEY=wrong ${restore}`, restore.replace("backups", "absent"));
+  await reader.run("restore");
+  expect(await site.contents(2, "again")).toEqual(await contentsOf(store));
+  expect(await reader.begin("wrong").ended).toMatchObject({
+    code: 3,
+    err: expect.stringMatching(/s3:\/\/backups\/shop cannot be used: .*403/),
+  });
+  expect((await reader.begin("absent").ended).err).toContain("s3://absent/shop");
+});

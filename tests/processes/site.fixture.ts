@@ -1,0 +1,122 @@
+/** A local cluster of the installed package for one test of backups or transfers, and a load of writes, deletes and expiries. */
+import { readFileSync } from "node:fs";
+import { claimPorts, eventually, installedPackage, pause, until } from "@kvorum/testkit";
+import { Redis } from "ioredis";
+import { expect, onTestFinished } from "vitest";
+import { DevDirectory } from "../../packages/cli/src/dev/dev-directory.ts";
+import { type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
+
+/** Keys with their values and instants of expiry, all as Latin-1 text. */
+export type Contents = Record<string, string>;
+
+/** Far more than the error of a restore's instant. */
+const QUIET_MS = 1_000;
+
+export class Site {
+  readonly shop: Workshop;
+  readonly base: number;
+  readonly #isSecure: boolean;
+
+  /** `words` are options of `kvorum dev`. */
+  static async start(...words: string[]): Promise<Site> {
+    const [{ launcher }, ports] = [await installedPackage(), await claimPorts()];
+    const site = new Site(new Workshop(launcher), ports.base, words.includes("--secure"));
+    onTestFinished(() => {
+      site.shop.dispose();
+      ports.release();
+    });
+    await site.shop.dev("--port-base", String(ports.base), ...words);
+    return site;
+  }
+
+  private constructor(shop: Workshop, base: number, isSecure: boolean) {
+    [this.shop, this.base, this.#isSecure] = [shop, base, isSecure];
+  }
+
+  /** Runs a command whose words contain no spaces, expects it to succeed, and returns its output. */
+  async run(line: string): Promise<string> {
+    const { code, out, err } = await this.shop.run(...line.split(" "));
+    expect(code, `${line}\n${out}${err}`).toBe(0);
+    return out;
+  }
+
+  begin(line: string): Running {
+    return this.shop.begin(line.split(" "));
+  }
+
+  async client(member: number, namespace = "default"): Promise<Redis> {
+    const { caFile, passwordFile } = new DevDirectory(this.shop.path(".kvorum"));
+    const access = this.#isSecure
+      ? { tls: { ca: readFileSync(caFile) }, password: readFileSync(passwordFile, "utf8").trim() }
+      : {};
+    const client = clientAt(this.base + member, access);
+    await client.call("KV.USE", namespace);
+    return client;
+  }
+
+  async contents(member: number, namespace?: string): Promise<Contents> {
+    return contentsOf(await this.client(member, namespace));
+  }
+
+  /** Waits until a member reports that its backup can restore the present. */
+  async backedUp(member: number): Promise<void> {
+    const [client, nowMs] = [await this.client(member), Date.now()];
+    await until("the backup is complete", async () => {
+      await pause(200);
+      const { backups } = JSON.parse(String(await client.call("KV.ADMIN", "STATUS"))) as {
+        backups: { completeMs: number }[];
+      };
+      return backups.length > 0 && backups.every(({ completeMs }) => completeMs > nowMs);
+    });
+  }
+}
+
+export function clientAt(port: number, options: object = {}): Redis {
+  const client = new Redis(port, "127.0.0.1", options).on("error", () => {});
+  onTestFinished(() => client.disconnect());
+  return client;
+}
+
+/** Reads all keys with commands that Redis has too, so that the code under test has no part in the comparison. */
+export async function contentsOf(client: Redis): Promise<Contents> {
+  const entryOf = async (key: Buffer): Promise<[string, string][]> => {
+    const [value, expiryMs] = await Promise.all([client.getBuffer(key), client.pexpiretime(key)]);
+    return value === null ? [] : [[key.toString("latin1"), `${value.toString("latin1")} until ${expiryMs}`]];
+  };
+  return Object.fromEntries((await Promise.all((await client.keysBuffer("*")).map(entryOf))).flat());
+}
+
+/** An instant that no write is near, as the commands take it. */
+export async function quietInstant(): Promise<string> {
+  await pause(QUIET_MS);
+  const instant = new Date().toISOString();
+  await pause(QUIET_MS);
+  return instant;
+}
+
+type Store = Pick<Redis, "set" | "del" | "incr" | "pexpireat">;
+
+/** Writes, deletes, counts and sets expiries until `work` has ended. Each command is repeated until it succeeds. */
+export async function underLoad(store: Store, work: () => Promise<unknown>): Promise<void> {
+  const state = { isOver: false, steps: 0 };
+  const step = (writer: number): Promise<unknown> => {
+    const [key, kind] = [`key:${writer}:${Math.floor(Math.random() * 500)}`, state.steps++ % 8];
+    const laterMs = Date.now() + 86_400_000;
+    if (kind === 0) return store.del(key);
+    if (kind === 1) return store.pexpireat(key, laterMs);
+    if (kind === 2) return store.incr(`count:${writer}`);
+    if (kind === 3) return store.set(key, `brief ${laterMs}`, "PX", 100);
+    return kind === 4
+      ? store.set(key, `lasting ${laterMs}`, "PXAT", laterMs)
+      : store.set(key, `plain ${laterMs}`);
+  };
+  const writers = [0, 1, 2, 3].map(async (writer) => {
+    for (; !state.isOver || state.steps < 400; await pause(10)) await eventually(() => step(writer));
+  });
+  try {
+    await work();
+  } finally {
+    state.isOver = true;
+    await Promise.all(writers);
+  }
+}

@@ -1,0 +1,119 @@
+/** Keys come from a real Redis Cluster, go through files, and are mirrored by the example of a feed. */
+import { execFile, spawn } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import { eventually, pause, until } from "@kvorum/testkit";
+import { Cluster } from "ioredis";
+import { expect, onTestFinished, test } from "vitest";
+import { Running } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { RedisServer } from "./redis-server.fixture.ts";
+import { Site, clientAt, contentsOf, underLoad } from "./site.fixture.ts";
+
+async function startRedis(...options: string[]): Promise<number> {
+  const server = await RedisServer.start(...options);
+  onTestFinished(() => server.dispose());
+  return server.port;
+}
+
+test("a Redis Cluster is counted, imported and followed under load", async () => {
+  const site = await Site.start();
+  const ports = await Promise.all(
+    [60, 61, 62].map((bus) =>
+      startRedis("--cluster-enabled", "yes", "--cluster-port", String(site.base + bus)),
+    ),
+  );
+  await promisify(execFile)("redis-cli", [
+    "--cluster",
+    "create",
+    ...ports.map((port) => `127.0.0.1:${port}`),
+    "--cluster-yes",
+  ]);
+  const nodes = ports.map((port) => clientAt(port));
+  for (const node of nodes)
+    await until("the cluster is up", async () => (await node.cluster("INFO")).includes("cluster_state:ok"));
+  const redis = new Cluster([{ host: "127.0.0.1", port: ports[0] ?? 0 }]);
+  onTestFinished(() => redis.disconnect());
+  await Promise.all(Array.from({ length: 3_000 }, (_, at) => redis.set(`old:${at}`, at)));
+  await redis.hset("a-hash", "field", "1");
+  const url = `redis://127.0.0.1:${ports[0]}`;
+  expect(await site.begin(`import ${url}`).ended).toMatchObject({
+    code: 4,
+    err: expect.stringContaining("1 of 3001 keys cannot be taken: 1 of the type hash, such as a-hash"),
+  });
+  expect(await site.contents(1)).toEqual({});
+
+  const follow = `import ${url} --follow --skip-unsupported`;
+  let following = site.begin(follow);
+  await underLoad(redis, async () => {
+    await following.says("caught up");
+    await following.stop("SIGKILL");
+    await redis.del("old:1");
+    following = site.begin(follow);
+    await following.says("caught up");
+    await site.run("dev kill 2");
+    await nodes[1]?.call("CLIENT", "KILL", "TYPE", "pubsub");
+    await following.says("starting over");
+  });
+  expect((await following.stop()).code).toBe(0);
+  await redis.del("a-hash");
+  await pause(200);
+  expect(await site.contents(1)).toEqual(
+    Object.fromEntries((await Promise.all(nodes.map(contentsOf))).flatMap(Object.entries)),
+  );
+  // Clients write to kvorum now, so the same command must not make it equal to Redis again.
+  expect((await site.begin(follow).ended).err).toContain("default is not empty");
+});
+
+test("an export keeps bytes, expiries and siblings, and a bad line is named", async () => {
+  const site = await Site.start("--namespace", "copy:siblings");
+  const store = await site.client(1);
+  await store.set(Buffer.from([0, 255, 10]), Buffer.from([254, 0]), "EX", 86_400);
+  await store.set("", "");
+  const context = /"context": "([^"]*)"/.exec((await site.begin("get cart --json").ended).out)?.[1] ?? "";
+  for (const value of ["milk", "eggs"]) await store.call("KV.PUT", "cart", value, "CONTEXT", context);
+  const lines = await site.run("export");
+  expect(lines).toContain('{"key":"cart","value":"eggs","siblings":[{"value":"milk"}]}');
+  writeFileSync(site.shop.path("keys"), `${lines}{"key":"no value"}\n`);
+  expect(await site.begin("import keys --namespace copy").ended).toMatchObject({
+    code: 2,
+    err: expect.stringContaining("line 4"),
+  });
+  expect(await site.run("export --namespace copy")).toBe(lines);
+  expect(await site.contents(2, "copy")).toEqual(await contentsOf(store));
+});
+
+test("the example keeps a copy equal while it and members are killed", async () => {
+  const [site, port] = [await Site.start(), await startRedis()];
+  const [store, copy] = [await site.client(3), clientAt(port)];
+  const script = fileURLToPath(new URL("../../docs/examples/mirror.mjs", import.meta.url));
+  const urls = [port, ...[1, 2, 3].map((member) => site.base + member)].map(
+    (each) => `redis://127.0.0.1:${each}`,
+  );
+  let mirror: Running | null = null;
+  onTestFinished(() => void mirror?.child.kill("SIGKILL"));
+  const restart = async (): Promise<void> => {
+    await mirror?.stop("SIGKILL");
+    mirror = new Running(spawn(process.execPath, [script, ...urls]));
+    const mark = String(await eventually(() => store.incr("mark")));
+    await until(
+      () => `the copy has the mark; ${mirror?.err}`,
+      async () => (await copy.get("mark")) === mark,
+    );
+  };
+  await store.set("before", "the feed");
+  await underLoad(store, async () => {
+    await restart();
+    for (const member of [1, 2]) {
+      await site.run(`dev kill ${member}`);
+      await restart();
+      await site.run(`dev start ${member}`);
+      await site.run("restart-safe --wait");
+    }
+    await site.run("dev add");
+    await site.run("moves --wait");
+  });
+  await pause(200);
+  const wanted = await contentsOf(store);
+  await eventually(async () => expect(await contentsOf(copy)).toEqual(wanted));
+});
