@@ -7,6 +7,7 @@ import { grouped } from "../report/markdown.ts";
 import { ask, askJson } from "../systems/ask.ts";
 import { targetOf } from "../runs/run-regions.ts";
 import { FarRegions } from "../systems/far-regions.ts";
+import { backupCost, backupMemory } from "./backup.ts";
 import { KB, MB, PER_SECOND, type Part, hoursFrom, loadOf, rowBytes } from "./cost.ts";
 import { TAG, atAll, withEngines } from "./fill-engines.ts";
 import { large } from "./large.ts";
@@ -177,4 +178,6 @@ export const PARTS: Readonly<Record<string, Part>> = {
   "catch-up": catchUp,
   region,
   large,
+  "backup-cost": backupCost,
+  "backup-memory": backupMemory,
 };

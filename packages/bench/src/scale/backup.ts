@@ -1,0 +1,119 @@
+/** What a backup costs the members, how fast a restore is, and how much memory the backup process needs. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { CHECKOUT_LAUNCHER } from "@kvorum/testkit";
+import { type RespLoad, runRespLoad } from "../closed-loop/redis-benchmark.ts";
+import { cpuUsOf } from "../processes/cpu-time.ts";
+import { pause } from "../processes/pause.ts";
+import { runProgram } from "../processes/run-program.ts";
+import { ServerProcess } from "../processes/server-process.ts";
+import { grouped } from "../report/markdown.ts";
+import { median } from "../rounds/statistics.ts";
+import type { Ground } from "../systems/system.ts";
+import { MB, type Part } from "./cost.ts";
+import { Stage } from "./stage.ts";
+
+const ROUNDS = 3;
+const WORDS = { connectWords: [], osWords: [] };
+
+function pipelined(keys: number): RespLoad {
+  return { operation: "set", depth: 32, valueBytes: 256, route: "spread", connections: 12, keys };
+}
+
+function commandOf({ cluster }: Stage, ...words: string[]): string[] {
+  return [CHECKOUT_LAUNCHER, ...words, "--server", `127.0.0.1:${cluster.ports[0]}`];
+}
+
+function untilBackedUp(stage: Stage): Promise<unknown> {
+  const nowMs = Date.now();
+  return stage.until(0, ({ backups }) => backups.some(({ completeMs }) => completeMs > nowMs));
+}
+
+/** Runs `use` once a new backup is complete. Afterwards the members keep nothing for it. */
+async function withBackup<T>(
+  { work }: Ground,
+  stage: Stage,
+  name: string,
+  use: (archive: string, pid: number) => Promise<T>,
+): Promise<T> {
+  const archive = work.make(name);
+  const words = commandOf(stage, "backup", "run", "--to", archive);
+  const logFile = join(work.make("logs"), `${name}.log`);
+  const backup = new ServerProcess({ name, program: process.execPath, words, logFile, speaks: false });
+  try {
+    await untilBackedUp(stage);
+    return await use(archive, backup.pid);
+  } finally {
+    await backup.stop();
+    const id = (await stage.status(0))?.backups[0]?.name.replace("backup:", "") ?? "";
+    await runProgram(process.execPath, commandOf(stage, "backup", "forget", id));
+  }
+}
+
+/** Pipelined writes are the cheapest, so the backup's share of their cost is the largest. */
+export const backupCost: Part = (ground, share, report) =>
+  Stage.run(ground, {}, async (stage) => {
+    const keys = Math.ceil(share * 200_000);
+    const write = () => runRespLoad(pipelined(keys), stage.cluster.ports, keys, WORDS);
+    const cpuOf = async (work: () => Promise<unknown>): Promise<number> => {
+      const beforeUs = stage.cpuUs(...stage.indexes);
+      await work();
+      return stage.cpuUs(...stage.indexes) - beforeUs;
+    };
+    await write();
+    const [ratios, ownUs, speeds]: [number[], number[], number[]] = [[], [], []];
+    let archive = "";
+    for (let round = 0; round < ROUNDS; round++) {
+      // Both windows last until a backup has stored its chunk, so both have the same idle time.
+      const [withUs, ms] = await withBackup(ground, stage, `archive-${round}`, async (dir, pid) => {
+        const [startMs, beforeUs] = [performance.now(), cpuUsOf([pid])];
+        const us = await cpuOf(() => write().then(() => untilBackedUp(stage)));
+        ownUs.push((cpuUsOf([pid]) - beforeUs) / keys);
+        archive = dir;
+        return [us, performance.now() - startMs];
+      });
+      ratios.push(withUs / (await cpuOf(() => Promise.all([write(), pause(ms)]))));
+    }
+    for (let round = 0; round < ROUNDS; round++) {
+      const startMs = performance.now();
+      const words = ["restore", "--from", archive, "--at", "latest", "--into", `copy-${round}`];
+      const [, written] =
+        /restored (\d+)/.exec((await runProgram(process.execPath, commandOf(stage, ...words))).out) ?? [];
+      const perSecond = (1_000 * Number(written)) / (performance.now() - startMs);
+      speeds.push(perSecond / (await write()).perSecond);
+    }
+    const shown = (all: readonly number[]): string =>
+      `${median(all).toFixed(2)} (${all.map((each) => each.toFixed(2)).join(", ")})`;
+    const size = `${grouped(keys)} pipelined SET`;
+    report({
+      what: "CPU of members with a backup, to without",
+      size,
+      measured: shown(ratios),
+      perTerabyte: null,
+    });
+    report({
+      what: "CPU of the backup process",
+      size,
+      measured: `${grouped(median(ownUs))} µs a write`,
+      perTerabyte: null,
+    });
+    report({ what: "keys a second of a restore, to SET", size, measured: shown(speeds), perTerabyte: null });
+  });
+
+export const backupMemory: Part = (ground, share, report) =>
+  Stage.run(ground, { members: 1 }, async (stage) => {
+    const keys = Math.ceil(share * 30e6);
+    await stage.populate({ keys, valueBytes: 16 });
+    const startMs = performance.now();
+    await withBackup(ground, stage, "archive", async (_archive, pid) => {
+      const perSecond = (1_000 * keys) / (performance.now() - startMs);
+      const [, peakKiB] = /^VmHWM:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, "utf8")) ?? [];
+      const measured = `${grouped((1024 * Number(peakKiB)) / MB)} MB; ${grouped(perSecond)} keys/s`;
+      report({
+        what: "first backup: most memory of the process",
+        size: `${grouped(keys)} keys`,
+        measured,
+        perTerabyte: null,
+      });
+    });
+  });
