@@ -133,9 +133,10 @@ export class Planner extends Timer {
     if (this.current !== self || memberOf(topology, self)?.state !== undefined) return;
     // A removed member that is stopping still answers its last clients. Dropping it from the topology while it is
     // connected would close the links that those requests need.
-    const isReachable = (member: MemberId): boolean => member === self || links.linked(member);
-    const absent = topology.members.filter(({ id }) => !isReachable(id)).map(({ id }) => id);
-    const situation = `${topology.epoch} ${absent.join()}`;
+    const absent = new Set(topology.members.flatMap(({ id }) => (id === self || links.linked(id) ? [] : id)));
+    // A plan takes many turns. It must not see links change meanwhile, or its result would be remembered for the wrong situation.
+    const isReachable = (member: MemberId): boolean => !absent.has(member);
+    const situation = `${topology.epoch} ${[...absent].join()}`;
     if (situation === this.#idleSituation) return;
     const atOnce = Math.max(1, Math.floor(ROUND_BYTES / Math.max(1, hashTrees.averageBytes())));
     const steps = balancing(topology.current, { goals: this.#goalsOf(topology.region), atOnce, isReachable });
