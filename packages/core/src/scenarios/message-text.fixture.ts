@@ -4,6 +4,7 @@ import type { Bytes } from "../base/bytes.ts";
 import { latin1Decode } from "../base/utf8.ts";
 import type { CallFormat } from "../calls/call.ts";
 import { decode } from "../calls/codec.ts";
+import { readChanges } from "../changes/journal-call.ts";
 import { ForgetClocks } from "../forgetting/forget-clocks.ts";
 import { CALLS } from "../member/call-list.ts";
 import type { MemberId } from "../model/member.ts";
@@ -17,13 +18,16 @@ import { type Hello, type MessageHandler, WRITE_DELETE } from "../wire/messages.
 import { readScanRows } from "../wire/scan-rows.ts";
 
 const FRAME_BYTES_MAX = 2 ** 24;
-/** Fields of calls that only position a page or guard against splits. */
-const UNTOLD_FIELDS = ["from", "to", "next", "deadline", "partitionCount", "liveKeys"];
+/** Fields of calls that only position a page, guard against splits, or keep the books of a journal's reader. */
+const UNTOLD_FIELDS = [
+  ..."from to next deadline partitionCount liveKeys".split(" "),
+  ..."saved keysOf completeMs drilledMs through isMore isRetired now marginMs".split(" "),
+];
 
 /**
  * Formats a record: `a | b` for siblings, `(deleted)` for a tombstone, `(nothing)` for no record, `(head)` if values were left out.
  */
-function recordText(record: Bytes): string {
+export function recordText(record: Bytes): string {
   if (record.length === 0) return "(nothing)";
   const texts = versionsOf(record).map(({ kind, value, term }) => {
     const amended = (term?.amended.clock ?? 0) === 0 ? "" : " (amended)";
@@ -84,6 +88,7 @@ export class MessageText {
     }
     if (value instanceof ForgetClocks) return value.latestOrder(0) === 0 ? "no orders" : "orders";
     if (value instanceof Uint8Array) {
+      if (name === "changes") return `[${changesText(value)}]`;
       if (name === "digests") return `[${value.length / 8}x]`;
       return isSoundRecordKey(value) || isAcceptorKey(value) ? keyText(value) : `${value.length} bytes`;
     }
@@ -192,8 +197,18 @@ export class MessageText {
   };
 }
 
-function keyText(storageKey: Bytes): string {
+export function keyText(storageKey: Bytes): string {
   return latin1Decode(keyOfRecordKey(storageKey));
+}
+
+/** Formats the entries of a journal's page. Those for a feed have only keys. */
+export function changesText(changes: Bytes): string {
+  return [...readChanges(changes)]
+    .map(
+      ({ storageKey, record }) =>
+        keyText(storageKey) + (record.length === 0 ? "" : ` = ${recordText(record)}`),
+    )
+    .join(", ");
 }
 
 function rowsText(rows: Bytes): string {

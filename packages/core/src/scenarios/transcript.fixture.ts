@@ -15,6 +15,7 @@ import { slotOf } from "../ring/slot.ts";
 import { isRecordKey } from "../storage/keyspace.ts";
 import { awaitedHere } from "../topology/handovers.ts";
 import type { TopologyRequest } from "../topology/topology-request.ts";
+import { ChangeReaders } from "./change-readers.fixture.ts";
 import { type Answer, TestCluster } from "./cluster.fixture.ts";
 import { type Wish, propose } from "./conditional.fixture.ts";
 import { MessageText } from "./message-text.fixture.ts";
@@ -42,6 +43,7 @@ export class Transcript {
   #followed = 0;
   #epoch = 1;
   #cluster = new TestCluster(1);
+  #readers = new ChangeReaders(this.#cluster);
   #pending: Pending[] = [];
   #context: string | null = null;
   #isHeld = false;
@@ -98,6 +100,11 @@ export class Transcript {
       this.#cluster.at(atOf(options)).member?.createNamespace(request, { onNamespaceCreated }, 0);
       this.#wait(`namespace ${subject}`, () => text);
     },
+    backup: () => this.#readers.beginBackup(),
+    journal: ({ subject }) => this.#say(this.#readers.journal(Number(subject))),
+    export: ({ subject, options }) => this.#say(this.#readers.export(atOf(options), subject)),
+    feed: ({ subject }) =>
+      subject === "open" ? this.#readers.openFeed() : this.#say(this.#readers.readFeed()),
     follow: ({ subject }) => {
       this.#followed = Number(subject);
       this.#messages.onCallLine = (caller, line) => {
@@ -195,6 +202,7 @@ export class Transcript {
       (options.get("policy") ?? "siblings") as ConflictPolicy,
       Number(options.get("regions") ?? 1),
     );
+    this.#readers = new ChangeReaders(this.#cluster);
     this.#cluster.onDelivery = (from, to, bytes) => this.#messages.read(from, to, bytes);
   }
 

@@ -4,6 +4,7 @@
 import { type Bytes, copyBytes } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import type { Durability, Storage, StorageSizes, StorageHandler, Row, Trailer } from "../ports/storage.ts";
+import { HeldTail } from "./held-tail.fixture.ts";
 
 interface Append {
   readonly key: string;
@@ -20,6 +21,7 @@ interface Append {
 /** Stores keys as latin1 strings, so that string order equals byte order. */
 export class HeldStorage implements Storage {
   readonly rows = new Map<string, Bytes>();
+  readonly tail = new HeldTail();
   syncedRound = 0;
   /** While true, `pump` completes no appends. */
   held = false;
@@ -138,6 +140,7 @@ export class HeldStorage implements Storage {
     };
     if (to === undefined) set(key, value);
     else for (const each of this.rows.keys()) if (each >= key && each < to) this.rows.delete(each);
+    if (to === undefined) this.tail.add(key, value);
     if (trailer !== null) set(latin1Decode(trailer.key), trailer.value);
     if (durability === "fsync") {
       this.#unsynced.clear();

@@ -1,0 +1,43 @@
+/** The journal of a `HeldStorage`, as its readers see it. Each append is a round, and counts as synced at once. */
+import type { Bytes } from "../base/bytes.ts";
+import { latin1Encode } from "../base/utf8.ts";
+import type { JournalPlace, JournalTail, Moment, TailOutcome, TailVisitor } from "../ports/journal-tail.ts";
+
+export class HeldTail implements JournalTail {
+  readonly #rounds: { readonly moment: Moment; readonly key: string; readonly value: Bytes | null }[] = [];
+  #now = (): Moment => ({ stamp: 0, ms: 0 });
+  #hasReaders = false;
+
+  get end(): JournalPlace {
+    return { round: this.#rounds.length, segment: 0, offset: 0 };
+  }
+
+  add(key: string, value: Bytes | null): void {
+    if (this.#hasReaders) this.#rounds.push({ moment: this.#now(), key, value });
+  }
+
+  setClock(now: () => Moment): void {
+    this.#now = now;
+  }
+
+  keep(round: number): void {
+    this.#hasReaders = round < Infinity;
+  }
+
+  sync(): void {
+    // No round is unsynced.
+  }
+
+  read(
+    from: JournalPlace,
+    _bytesMax: number,
+    visitor: TailVisitor,
+    ended: (outcome: TailOutcome) => void,
+  ): void {
+    for (const { moment, key, value } of this.#rounds.slice(from.round)) {
+      visitor.onRound(moment);
+      visitor.onEntry(latin1Encode(key), value);
+    }
+    ended(this.end);
+  }
+}
