@@ -79,12 +79,12 @@ export class Backups {
     return infoOf(this.world.options, id).region;
   }
 
-  /** The archive's lane of one region, or all lanes. The lane of a region has the writes that were acknowledged there. */
+  /** The archive's lane of one region, or all lanes. The lane of a region has the writes that were acknowledged there with fsync. */
   restored(region: string | null = null): Restored {
     const { policy, machines } = this.world.options;
     const errorMs = ERROR_MS + 2 * Math.max(...machines.map(({ clockOffsetMs }) => Math.abs(clockOffsetMs)));
-    const isPromised = ({ holders }: Operation): boolean =>
-      holders.every((id) => (region ?? this.regionOf(id)) === this.regionOf(id));
+    const isPromised = ({ holders, durability }: Operation): boolean =>
+      durability === "fsync" && holders.every((id) => (region ?? this.regionOf(id)) === this.regionOf(id));
     const terms = {
       policy,
       originMs: this.#originMs,
