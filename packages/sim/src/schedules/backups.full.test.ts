@@ -1,0 +1,432 @@
+/** Tests each rule of backups and feeds (ADR 71, ADR 72) with a schedule in which a restore or a feed goes wrong without it. */
+import type { Limits, MemberId } from "@kvorum/core";
+import { expect } from "vitest";
+import { patch } from "../mutants/mutant.ts";
+import { Backups } from "../storms/backups.ts";
+import { FORGETS_SOON } from "../storms/forgetting.ts";
+import { keysOnDisks } from "../storms/restores.ts";
+import type { CoreCode } from "../world/core-code.ts";
+import { testPlanted } from "./planted.fixture.ts";
+
+const NO_REPAIR = { exchangeEveryMs: 1e9, hintsMax: 0, readRepairsMax: 0 };
+
+/** Three members, and a backup process that has not started. By default a replica that misses a write stays behind. */
+class Scene extends Backups {
+  readonly #beganMs = this.nowMs;
+  readonly backup = this.processes[0] ?? expect.unreachable();
+
+  constructor(code: CoreCode, limits: Partial<Limits> = NO_REPAIR) {
+    super(code, 3, { limits: { ...FORGETS_SOON, ...limits } });
+  }
+
+  /** Starts the backup unless it runs, and waits until it is complete. */
+  backUp(): this {
+    this.backup.start();
+    if (!this.catchUp()) throw new Error("the backup does not become complete");
+    return this;
+  }
+
+  /** What precedes the log is a hole in each journal. Only after the margin can one more journal be missed without a gap. */
+  begin(): this {
+    this.backup.start();
+    this.world.pass(FORGETS_SOON.recordAgeMsMax);
+    return this;
+  }
+
+  /** Writes a key and waits, so that a restore can tell the write from the next. */
+  put(key = "key"): void {
+    this.script.ok(this.script.put(1, key));
+    this.world.pass(1_000);
+  }
+
+  remove(): void {
+    this.script.ok(this.script.remove(1, "key"));
+    this.world.pass(1_000);
+  }
+
+  /** Runs `act` while `member` is cut off from the others. */
+  without(member: MemberId, act: () => unknown): void {
+    for (const other of this.world.ids.filter((id) => id !== member)) {
+      this.world.cut(member, other);
+      this.world.network.reset(member, other);
+    }
+    this.world.pass(1_000);
+    act();
+    this.heal();
+  }
+
+  heal(): void {
+    this.world.healAll();
+    this.script.whole();
+  }
+
+  /** Fills several segments of each journal. */
+  fill(): void {
+    for (let i = 0; i < 20; i++) this.script.ok(this.script.put(1, "filler", { valueBytes: 3_000 }));
+    this.world.pass(3_000);
+  }
+
+  /** Restores to every half second for which the archive claims to be complete. */
+  judge(): string[] {
+    const restored = this.restored();
+    const instants = restored.periods.flatMap(({ fromMs, toMs }) => {
+      const count = Math.ceil((toMs - Math.max(fromMs, this.#beganMs)) / 500);
+      return Array.from({ length: count }, (_, i) => toMs - 500 * i);
+    });
+    return restored.check(instants);
+  }
+
+  /** Like `judge`, for schedules in which no journal loses anything that the backup may read. */
+  judgeWithoutGap(): string[] {
+    return this.backUp().restored().periods.length > 1 ? ["there is a needless gap"] : this.judge();
+  }
+}
+
+/** Member 3 misses a write, and the journal of member 1 cannot be read. */
+function inOneJournal(code: CoreCode): readonly string[] {
+  const scene = new Scene(code).begin();
+  scene.backup.blind.add(1);
+  scene.without(3, () => scene.put());
+  return scene.backUp().judge();
+}
+
+/** The journal of member 3 is read late, and has only the older of two values. */
+function oldValueLast(code: CoreCode): readonly string[] {
+  const scene = new Scene(code).begin();
+  scene.backup.blind.add(3);
+  scene.put();
+  scene.without(3, () => scene.put());
+  scene.backUp().backup.blind.clear();
+  scene.world.pass(2_000);
+  return scene.backUp().judge();
+}
+
+/** Both journals of a write are read late, after a later write in the third. */
+function twoJournalsLate(code: CoreCode): readonly string[] {
+  const scene = new Scene(code).begin();
+  scene.backup.blind.add(1).add(2);
+  scene.without(3, () => scene.put());
+  scene.put("later");
+  const meanwhile = scene.judge();
+  scene.backup.blind.clear();
+  return [...meanwhile, ...scene.backUp().judge()];
+}
+
+/** Member 3 misses a write before the backup begins, and is asked for the base. */
+function baseAtStaleReplica(code: CoreCode): readonly string[] {
+  const scene = new Scene(code);
+  scene.without(3, () => scene.put());
+  scene.backup.exporter = 3;
+  return scene.backUp().judge();
+}
+
+/** Member 1 stores a write before the base is read from the others. Member 2 stores it afterwards, but its journal cannot be read. */
+function writeAcrossBase(code: CoreCode): readonly string[] {
+  const scene = new Scene(code);
+  const { script, world, backup } = scene;
+  backup.exporter = 0;
+  scene.begin();
+  world.cut(1, 3);
+  world.pass(1_000);
+  backup.blind.add(2);
+  world.network.hold(1, 2, ({ length }) => length > 1_000);
+  const write = script.put(1, "key", { valueBytes: 1_000 });
+  world.pass(100);
+  backup.exporter = 3;
+  world.pass(600);
+  world.network.hold(1, 2, null);
+  script.ok(write);
+  return scene.backUp().judge();
+}
+
+/** Member 3 misses a delete before the backup begins. Then it stores a sibling alone, and so logs the deleted value again. */
+function deletedValueLogged(code: CoreCode): readonly string[] {
+  const scene = new Scene(code);
+  const { script } = scene;
+  const absent = script.ok(script.get(1, "key"));
+  scene.put();
+  scene.without(3, () => scene.remove());
+  scene.backUp().without(3, () => script.ok(script.put(3, "key", { replicas: 1, contextOf: absent })));
+  return scene.backUp().judge();
+}
+
+/** While the backup and the feed's reader are down, a key is deleted and forgotten, and all journals drop that delete. */
+function longOutage(code: CoreCode): readonly string[] {
+  const scene = new Scene(code, { journalKeepBytesMax: 20_000 }).backUp();
+  const { world, backup, feed } = scene;
+  feed.start();
+  scene.put();
+  scene.backUp();
+  backup.kill();
+  feed.kill();
+  world.pass(2_000);
+  scene.remove();
+  scene.put("other");
+  world.pass(3 * FORGETS_SOON.recordAgeMsMax);
+  expect(keysOnDisks(world)).not.toContain("key");
+  scene.put("other");
+  scene.fill();
+  feed.start();
+  world.pass(5_000);
+  return [...scene.backUp().judge(), ...scene.judgeFeed(1)];
+}
+
+/** All members lose power, and with it writes that were not synced. */
+function powerCut(code: CoreCode): readonly string[] {
+  const scene = new Scene(code).begin();
+  const { script, world } = scene;
+  script.reserveClocks(1);
+  for (const { disk } of world.members) disk.holdSyncs(true);
+  for (let i = 0; i < 5; i++) script.put(1, "key", { durability: "os" });
+  world.pass(1_000);
+  for (const member of world.members) member.powerCut("everything");
+  for (const { disk } of world.members) disk.holdSyncs(false);
+  scene.heal();
+  scene.put();
+  return scene.judgeWithoutGap();
+}
+
+/** The backup is killed with entries that it has read but could not upload. Then all members restart. */
+function killedBeforeUpload(code: CoreCode): readonly string[] {
+  const scene = new Scene(code).begin();
+  scene.archive.isDown = true;
+  scene.fill();
+  scene.backup.kill();
+  scene.archive.isDown = false;
+  for (const member of scene.world.members) member.kill();
+  scene.heal();
+  return scene.judgeWithoutGap();
+}
+
+/** Members 1 and 3 store a write unread. Member 1 gets back a copy of its directory that ends where the backup has read to. */
+function directoryRestored(code: CoreCode): readonly string[] {
+  const scene = new Scene(code).begin();
+  const member = scene.world.member(1);
+  scene.backup.blind.add(1).add(3);
+  const copy = member.disk.copy();
+  scene.without(2, () => scene.put());
+  member.kill();
+  member.disk.goBack(copy);
+  scene.heal();
+  scene.backup.blind.delete(1);
+  return scene.backUp().judge();
+}
+
+/** Bases are renewed and pruned under steady writes. The whole time to keep must stay restorable. */
+function pruning(code: CoreCode): readonly string[] {
+  const scene = new Scene(code);
+  const keepMs = (scene.backup.keepMs = 15_000);
+  scene.backUp();
+  for (let second = 0; second < 50; second++) {
+    scene.put();
+    const fromMs = scene.restored().periods.at(-1)?.fromMs ?? Infinity;
+    if (second > 15 && fromMs > scene.nowMs - keepMs) return ["pruning has removed too much"];
+  }
+  return scene.judge();
+}
+
+/** A key is deleted by mistake. Later it is made again and deleted on purpose. */
+function deletedTwice(code: CoreCode): readonly string[] {
+  const scene = new Scene(code).backUp();
+  scene.put();
+  const fromMs = scene.nowMs - 500;
+  scene.remove();
+  const toMs = scene.nowMs - 500;
+  scene.put();
+  scene.remove();
+  const { nowMs } = scene;
+  return scene.backUp().restored().checkUndo(fromMs, toMs, nowMs);
+}
+
+/** Only member 3 has a write when the feed returns it. That member dies, and the reader starts again from before that write. */
+function stateOfOneReplica(code: CoreCode): readonly string[] {
+  const scene = new Scene(code);
+  const { script, world, feed } = scene;
+  scene.feedAt = 1;
+  feed.acknowledges = false;
+  feed.start();
+  scene.put();
+  scene.without(3, () => script.ok(script.put(3, "key", { replicas: 1 })));
+  world.pass(2_000);
+  feed.kill();
+  world.member(3).kill();
+  world.pass(1_000);
+  feed.start();
+  world.pass(2_000);
+  scene.heal();
+  world.pass(2_000);
+  return scene.judgeFeed(1);
+}
+
+/** The feed reads the journal of member 3 late, which has only the older of two values. */
+function oldStateLast(code: CoreCode): readonly string[] {
+  const scene = new Scene(code);
+  const { world, feed } = scene;
+  scene.feedAt = 1;
+  feed.start();
+  world.pass(1_000);
+  feed.kill();
+  world.pass(2_000);
+  scene.put();
+  scene.without(3, () => {
+    feed.start();
+    scene.put();
+  });
+  world.pass(2_000);
+  return scene.judgeFeed(1);
+}
+
+const FOLLOWER = "backup/log-follower.js";
+const REPLAY = "backup/replay.js";
+const EXPORT = "changes/export-page.js";
+const FEED = "changes/feed-reader.js";
+
+testPlanted([
+  {
+    bug: "the log is read from one journal",
+    patches: [patch(FOLLOWER, "this.#buffer.add(", "if (member === 3) this.#buffer.add(")],
+    run: inOneJournal,
+  },
+  {
+    bug: "a new write is marked as a copy",
+    patches: [patch("replica/record-merge.js", "isCopy = false;", "isCopy = true;")],
+    run: inOneJournal,
+  },
+  {
+    bug: "the last entry of a key wins, without a merge",
+    patches: [patch(REPLAY, "mergeRecords(known.records[at] ?? null, record)", "record")],
+    run: oldValueLast,
+  },
+  {
+    bug: "one time is the cursor of all journals",
+    patches: [
+      patch(
+        "backup/chunk-buffer.js",
+        "const hash =",
+        "if (ms < this.cursor) continue;\nthis.cursor = ms;\nconst hash =",
+      ),
+    ],
+    run: twoJournalsLate,
+  },
+  {
+    bug: "the backup counts as complete while two journals are unread",
+    patches: [patch("changes/coverage.js", "open.slice(0, at)", "[]")],
+    run: twoJournalsLate,
+  },
+  {
+    bug: "a base is read from one replica",
+    patches: [patch(EXPORT, "replicasNeeded(QUORUM, members.length, extra)", "1")],
+    run: baseAtStaleReplica,
+  },
+  {
+    bug: "the log counts from a base's page on, without a margin",
+    patches: [patch(EXPORT, "marginMsOf(limits)", "0")],
+    run: writeAcrossBase,
+  },
+  {
+    bug: "a base has no tombstones",
+    patches: [
+      patch(
+        EXPORT,
+        "import { mergeRecords }",
+        'import { versionsOf } from "../version/record.js";\nimport { mergeRecords }',
+      ),
+      patch(
+        EXPORT,
+        "[...records.values()]",
+        '[...records.values()].filter((row) => versionsOf(row.value).some(({ kind }) => kind === "value"))',
+      ),
+    ],
+    run: deletedValueLogged,
+  },
+  {
+    bug: "gaps are not declared",
+    patches: [patch(FOLLOWER, "onPage(member, page)", "onPage(member, { ...page, isHole: false })")],
+    run: longOutage,
+  },
+  {
+    bug: "the log has no lower bound",
+    patches: [
+      patch(REPLAY, "Math.max(1, logFrom)", "1"),
+      patch(REPLAY, "stamp >= base.logFromOf(storageKey)", "true"),
+    ],
+    run: longOutage,
+  },
+  {
+    bug: "a base serves instants before its end",
+    patches: [patch("backup/catalogue.js", "fromMs: base.endedMs", "fromMs: 0")],
+    run: longOutage,
+  },
+  {
+    bug: "a feed passes over a gap",
+    patches: [patch(FEED, "gapMs === NEVER", "true")],
+    run: longOutage,
+  },
+  {
+    bug: "rounds are served before they are synced",
+    patches: [
+      patch(
+        "storage/journal/journal.js",
+        "round.isWritten = true;",
+        "round.isWritten = true;\nthis.#end = this.#log.placeAfter(round.sequence);",
+      ),
+    ],
+    run: powerCut,
+  },
+  {
+    bug: "a position counts as saved before the upload",
+    patches: [patch(FOLLOWER, "this.#saved.get(member) ?? null", "cursor.position")],
+    run: killedBeforeUpload,
+  },
+  {
+    bug: "a start removes kept segments",
+    patches: [patch("storage/journal/journaled-storage.js", "parts.awaitsReaders", "false")],
+    run: killedBeforeUpload,
+  },
+  {
+    bug: "a restored directory continues its old journal",
+    patches: [patch("changes/journal-server.js", "directory === directoryId", "true")],
+    run: directoryRestored,
+  },
+  {
+    bug: "pruning forgets the margin",
+    patches: [patch("backup/prune.js", "({ logFrom }) => logFrom", "({ beganStamp }) => beganStamp")],
+    run: pruning,
+  },
+  {
+    bug: "an undo compares values to find later changes",
+    patches: [
+      patch(
+        "backup/values.js",
+        "sameRecord(last, latest)",
+        "sameValues(after, liveValues(latest, policy, nowMs))",
+      ),
+    ],
+    run: deletedTwice,
+  },
+  {
+    bug: "a feed returns the journals' records",
+    patches: [
+      patch("changes/journal-server.js", "storageKey, EMPTY_BYTES", "storageKey, record ?? EMPTY_BYTES"),
+      patch(FEED, "{ isLiveVersion }", "{ isLiveVersion, versionsOf }"),
+      patch(FEED, "const { storageKey } of", "const { storageKey, record } of"),
+      patch(
+        FEED,
+        "(keyOfRecordKey(storageKey))",
+        "(keyOfRecordKey(storageKey), (this.last = copyBytes(record)))",
+      ),
+      patch(FEED, "result.versions()", "versionsOf(this.last)"),
+    ],
+    run: oldStateLast,
+  },
+  {
+    bug: "a feed reads without repair",
+    patches: [patch(FEED, 'repair: "before"', 'repair: "none"')],
+    run: stateOfOneReplica,
+  },
+  {
+    bug: "a feed reads only a majority",
+    patches: [patch(FEED, "Math.max(reachable, ", "Math.max(0, ")],
+    run: stateOfOneReplica,
+  },
+]);
