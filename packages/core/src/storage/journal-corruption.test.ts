@@ -56,7 +56,7 @@ function open(image: Image): Life {
 }
 
 const FIRST = segmentName(1);
-const ROUND_BYTES = 44 + 8 + 1 + "a0-of-some-length".length;
+const ROUND_BYTES = 60 + 8 + 1 + "a0-of-some-length".length;
 
 describe("a flipped bit in the journal", () => {
   it("in any byte of a round that a later one vouches for is refused, with the place and the next step", () => {
@@ -166,12 +166,12 @@ describe("a segment from elsewhere", () => {
   it("of a newer format is refused before its sum is looked at", () => {
     const newer = change(disk(2), FIRST, (bytes) => {
       const copy = copyBytes(bytes);
-      copy[11] = 2;
+      copy[11] = 3;
       return copy;
     });
     const { refusal } = open(newer);
     expect(refusal?.code).toBe("NEWER_FORMAT");
-    expect(refusal?.text).toContain("journal format 2 by a newer release; start the newer release");
+    expect(refusal?.text).toContain("journal format 3 by a newer release; start the newer release");
   });
 
   it("holding rounds of another segment takes none of them for its own", () => {

@@ -10,6 +10,7 @@ import type { FileError, FileHandle, FileHandler, OpenMode } from "../ports/file
 import { CrashSearch, styles, USED_ROWS, usedDisk, workloads } from "./journal-crash-search.fixture.ts";
 import { EMPTY_DISK, failNth, type LabOptions } from "./journal-crash.fixture.ts";
 import { EngineRelay, FilesRelay } from "./memory/relays.ts";
+import { ROUND_HEADER_BYTES } from "./journal/round-codec.ts";
 import { segmentNumber, segmentSeed } from "./journal/segment-header.ts";
 
 /** Planted bug: skips the datasync of segments, so that writes are acknowledged before they are durable. */
@@ -71,9 +72,9 @@ class TrustsSums extends FilesRelay {
 
 function repairSums(bytes: Bytes): void {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  for (let at = 128; at + 44 <= bytes.length;) {
+  for (let at = 128; at + ROUND_HEADER_BYTES <= bytes.length;) {
     const length = view.getUint32(at + 8);
-    if (length < 44 || at + length > bytes.length) return;
+    if (length < ROUND_HEADER_BYTES || at + length > bytes.length) return;
     view.setUint32(at + 4, crc32c(bytes, at + 8, at + length, segmentSeed(bytes)));
     at += length;
   }

@@ -83,7 +83,7 @@ describe("a round", () => {
 
   it("is bounded in bytes, but takes one entry of any size", () => {
     const bench = new Bench();
-    // The harness limits a round to 4,096 bytes. A header takes 44, and each of these entries 8 + 3 + 1,000.
+    // The harness limits a round to 4,096 bytes. A header takes 60, and each of these entries 8 + 3 + 1,000.
     for (let entry = 0; entry < 9; entry++) bench.append("os", 1000);
     bench.append("os", 100_000);
     bench.append("os", 1000);
@@ -101,7 +101,7 @@ describe("a round", () => {
     ] as const) {
       const bench = new Bench();
       bench.append("os", 1000);
-      bench.append("os", 4096 - 44 - 2 * 11 - 1000 - spare);
+      bench.append("os", 4096 - 60 - 2 * 11 - 1000 - spare);
       bench.storage.onTurnEnd();
       bench.drain();
       expect(bench.storage.sizes().rounds, `spare ${spare}`).toBe(rounds);
@@ -247,9 +247,9 @@ describe("closing", () => {
 });
 
 describe("the engine", () => {
-  /** A bench with nine acknowledged rounds of 65 bytes that the engine has not been sent. A tenth would fill the batch. */
+  /** A bench with nine acknowledged rounds of 81 bytes that the engine has not been sent. A tenth would fill the batch. */
   function holding(): Bench {
-    const bench = new Bench(100_000, 650);
+    const bench = new Bench(100_000, 810);
     for (let round = 0; round < 9; round++) {
       bench.append("fsync");
       bench.storage.onTurnEnd();

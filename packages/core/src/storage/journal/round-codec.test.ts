@@ -16,7 +16,7 @@ import {
 const nobody = { onStored: () => undefined, onRows: () => undefined };
 
 const header = encodeSegmentHeader({
-  previousSequence: 0,
+  previousSequence: 37,
   cluster: "golden",
   member: 7,
   number: 3,
@@ -47,19 +47,20 @@ describe("the format on disk", () => {
     expect(hex(header)).toBe(
       [
         "6b766f72756d6a6c", // magic
-        "00000001", // format
+        "00000002", // format
         "00000007", // member
         "0000000000000003", // number
         "0000000000000028", // first round
         "0000010000000001", // flushed through
+        "0000000000000025", // last round before this segment
         `0006${hex(latin1Encode("golden"))}`,
-        "00".repeat(124 - 48),
-        "02351667", // CRC-32C
+        "00".repeat(124 - 56),
+        "428e6cc6", // CRC-32C
       ].join(""),
     );
     expect(readSegmentHeader(header)).toMatchObject({
       kind: "header",
-      header: { cluster: "golden", number: 3 },
+      header: { cluster: "golden", number: 3, previousSequence: 37 },
     });
   });
 
@@ -69,34 +70,47 @@ describe("the format on disk", () => {
     round.add(latin1Encode("put"), latin1Encode("value"), "fsync", nobody, 0);
     round.add(latin1Encode("gone"), null, "os", nobody, 1);
     round.addRange(latin1Encode("a"), latin1Encode("b"), nobody, 2);
+    round.copies.push(round.count);
+    round.add(latin1Encode("c"), latin1Encode("d"), "os", nobody, 3);
     const bytes = encoded(round, 39);
     expect(hex(bytes)).toBe(
       [
         "6b767264", // magic
-        "2f424367", // CRC-32C
-        "00000052", // length
-        "00000003", // entries
+        "a1bee0e1", // CRC-32C
+        "0000006c", // length
+        "00000004", // entries
         "0000000000000028", // sequence
         "0000000000000027", // synced through
         "000000000000000c", // flushed through
-        "00000001", // format
+        "00000002", // format
+        "0000000000000005", // hybrid clock
+        "0000000000000006", // ms
         `0100000300000005${hex(latin1Encode("putvalue"))}`,
         `0200000400000000${hex(latin1Encode("gone"))}`,
         `0300000100000001${hex(latin1Encode("ab"))}`,
+        `0400000100000001${hex(latin1Encode("cd"))}`,
       ].join(""),
     );
     const read = readRoundHeader(bytes, 0, seed, 40, 40);
-    expect(read).toEqual({ length: 82, count: 3, sequence: 40, syncedThrough: 39, flushedThrough: 12 });
+    expect(read).toEqual({
+      length: 108,
+      count: 4,
+      sequence: 40,
+      syncedThrough: 39,
+      flushedThrough: 12,
+      moment: { stamp: 5, ms: 6 },
+    });
     const seen: string[] = [];
     const entries = read === null ? null : new RoundEntries(bytes, 0, read);
     const visitor = {
-      onPut: (key: Bytes, value: Bytes) => void seen.push(`put ${latin1Decode(key)} ${latin1Decode(value)}`),
+      onPut: (key: Bytes, value: Bytes, isCopy: boolean) =>
+        void seen.push(`${isCopy ? "copy" : "put"} ${latin1Decode(key)} ${latin1Decode(value)}`),
       onRemove: (key: Bytes) => void seen.push(`remove ${latin1Decode(key)}`),
       onRemoveRange: (from: Bytes, to: Bytes) =>
         void seen.push(`range ${latin1Decode(from)} ${latin1Decode(to)}`),
     };
     while (entries?.next(visitor) === true);
-    expect(seen).toEqual(["put put value", "remove gone", "range a b"]);
+    expect(seen).toEqual(["put put value", "remove gone", "range a b", "copy c d"]);
   });
 
   it("of a segment's name does not change", () => {
