@@ -8,8 +8,8 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
     patches: [
       patch(
         "replica/record-merge.js",
-        "store.put(entry, merged, this.#durability, this, tag);",
-        'store.put(entry, merged, this.#durability, this, tag); this.onMerged("OK", "fsync");',
+        "store.put(entry, merged, this.#durability, this, tag, this.isCopy);",
+        'store.put(entry, merged, this.#durability, this, tag, this.isCopy); this.onMerged("OK", "fsync");',
       ),
     ],
     checkers: SAFETY,

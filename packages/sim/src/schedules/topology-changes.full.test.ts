@@ -139,7 +139,7 @@ test("a change that comes second is proposed again, also if the answer that says
 testPlanted([
   {
     bug: "an epoch that is decided twice",
-    patches: [patch(FILE, '"absent", text', '"none", text')],
+    patches: [patch(FILE, 'epoch, "absent",', 'epoch, "none",')],
     run: search,
   },
   {
