@@ -36,6 +36,8 @@ export interface LabOptions {
   readonly segmentBytesMax: number;
   /** See `JournalLimits`. The default, 0, sends each round to the engine at once. */
   readonly engineBatchBytes?: number;
+  /** See `StorageOpenOptions`. */
+  readonly awaitsReaders?: boolean;
   /** Wraps the storage's files, as `wrapEngine` does its engine, for example to lie about durability. */
   readonly wrapFiles?: (files: Files) => Files;
   readonly wrapEngine?: (engine: Engine) => Engine;
@@ -90,6 +92,7 @@ export class Life {
         member: 1,
         createdBy: "lab",
         place: "data",
+        awaitsReaders: options.awaitsReaders === true,
         limits: {
           segmentBytesMax,
           roundBytesMax: 4096,

@@ -1,0 +1,197 @@
+/** Tests what backups and feeds get when they read the journal behind its writer. */
+import { describe, expect, it } from "vitest";
+import type { Bytes } from "../base/bytes.ts";
+import { latin1Decode, latin1Encode } from "../base/utf8.ts";
+import type { JournalPlace, JournalTail, Moment, TailOutcome } from "../ports/journal-tail.ts";
+import type { Durability } from "../ports/storage.ts";
+import { EMPTY_DISK, type Image, Life, flipBit } from "./journal-crash.fixture.ts";
+import type { JournaledStorage } from "./journal/journaled-storage.ts";
+import { SEGMENT_HEADER_BYTES, segmentName } from "./journal/segment-header.ts";
+import { type FileFault, KEEP_EVERYTHING, KEEP_NOTHING } from "./memory/forgetful-files.ts";
+
+const START: JournalPlace = { round: 0, segment: 0, offset: 0 };
+const SEGMENT_BYTES = 500;
+const KEYS = Array.from({ length: 12 }, (_, i) => `k${i}`);
+const nobody = { onStored: () => undefined, onRows: () => undefined };
+
+/** A storage with small segments, which it keeps until `keep` is called. */
+class Bench {
+  readonly life: Life;
+  readonly storage: JournaledStorage;
+  readonly tail: JournalTail;
+  /** The moments of the rounds that were read. */
+  readonly moments: Moment[] = [];
+
+  constructor(image = EMPTY_DISK, fault: FileFault | null = null) {
+    this.life = new Life(image, { segmentBytesMax: SEGMENT_BYTES, awaitsReaders: true }, fault);
+    this.life.work.drain();
+    if (this.life.storage === null) throw new Error(this.life.refusal?.text);
+    this.storage = this.life.storage;
+    this.tail = this.storage.tail;
+  }
+
+  /** Writes a round for each key, with the key as its value. */
+  put(keys: readonly string[], durability: Durability = "fsync"): this {
+    for (const key of keys) {
+      this.storage.append(latin1Encode(key), latin1Encode(key), durability, nobody, 0);
+      this.settle();
+    }
+    return this;
+  }
+
+  settle(): void {
+    this.storage.onTurnEnd();
+    this.life.work.drain();
+  }
+
+  /** Reads pages up to the end of the journal, or to the first that fails. A removal is shown as `-key`. */
+  read(from = START, bytesMax = 10_000): { seen: string[]; outcome: TailOutcome } {
+    const result: { seen: string[]; outcome: TailOutcome } = { seen: [], outcome: from };
+    const visitor = {
+      onRound: (moment: Moment) => void this.moments.push(moment),
+      onEntry: (key: Bytes, value: Bytes | null) =>
+        void result.seen.push(value === null ? `-${latin1Decode(key)}` : latin1Decode(value)),
+    };
+    for (let place = result.outcome; typeof place !== "string"; place = result.outcome) {
+      result.outcome = "busy";
+      this.tail.read(place, bytesMax, visitor, (outcome) => (result.outcome = outcome));
+      this.life.work.drain();
+      if (place.round === this.tail.end.round) break;
+    }
+    return result;
+  }
+
+  /** What a power cut leaves of the files, and of the engine with `engineWrites` of its unflushed writes. */
+  image(survival = KEEP_EVERYTHING, engineWrites = 0): Image {
+    return {
+      files: this.life.files.remains(survival),
+      rows: this.life.engine.remains(engineWrites),
+      key: "",
+    };
+  }
+}
+
+describe("a reader of the journal", () => {
+  it("gets a round only when it is synced, which the reader can ask for", () => {
+    const bench = new Bench().put(["a"]).put(["b"], "os");
+    const place = bench.tail.end;
+    expect(bench.read()).toEqual({ seen: ["a"], outcome: place });
+    bench.tail.sync();
+    bench.settle();
+    expect(bench.read(place).seen).toEqual(["b"]);
+  });
+
+  it("causes no round by asking for a sync when all is synced", () => {
+    const bench = new Bench().put(["a"]);
+    const { end } = bench.tail;
+    bench.tail.sync();
+    bench.settle();
+    expect(bench.tail.end).toEqual(end);
+  });
+
+  it.each([1, 150, 10_000])(
+    "gets each entry once and in order across segments, in pages of %i bytes",
+    (bytesMax) => {
+      const bench = new Bench().put(KEYS);
+      expect(bench.tail.end.segment).toBeGreaterThan(2);
+      expect(bench.read(START, bytesMax)).toEqual({ seen: KEYS, outcome: bench.tail.end });
+    },
+  );
+
+  it("gets removals and the round's moment, but neither copies nor removals of ranges", () => {
+    const bench = new Bench();
+    const [a, b, c] = [latin1Encode("a"), latin1Encode("b"), latin1Encode("c")];
+    bench.tail.setClock(() => ({ stamp: 7, ms: 8 }));
+    bench.storage.deleteRange(a, c, nobody, 0);
+    bench.storage.append(a, a, "fsync", nobody, 0, true);
+    bench.storage.append(b, b, "fsync", nobody, 0);
+    bench.storage.append(c, null, "fsync", nobody, 0, true);
+    bench.settle();
+    expect(bench.put(["d", "e"]).read().seen).toEqual(["b", "-c", "d", "e"]);
+    expect(bench.moments[0]).toEqual({ stamp: 7, ms: 8 });
+  });
+
+  it("goes on from any place after restarts", () => {
+    const first = new Bench();
+    const places = KEYS.map((key) => first.put([key]).tail.end);
+    const third = new Bench(new Bench(first.image()).image());
+    expect(third.read().seen).toEqual(KEYS);
+    third.put(["new"]);
+    for (const [at, place] of places.entries())
+      expect(third.read(place)).toEqual({ seen: [...KEYS.slice(at + 1), "new"], outcome: third.tail.end });
+  });
+
+  it("sees no gap where a power cut has left the engine ahead of the journal", () => {
+    const first = new Bench().put(["a"]).put(["unsynced"], "os");
+    const place = first.tail.end;
+    const second = new Bench(first.image(KEEP_NOTHING, Infinity));
+    expect(second.tail.end.round).toBeGreaterThan(place.round);
+    expect(second.read(place)).toEqual({ seen: [], outcome: second.tail.end });
+    const third = new Bench(second.image()).put(["b"]);
+    expect(third.read(place)).toEqual({ seen: ["b"], outcome: third.tail.end });
+  });
+
+  it("is told of a gap if it is ahead of the journal", () => {
+    const { end } = new Bench().put(KEYS).tail;
+    expect(new Bench().put(["a"]).read(end)).toEqual({ seen: [], outcome: "lost" });
+  });
+
+  it.each([
+    ["EMFILE", "busy"],
+    ["EIO", "lost"],
+  ])("that meets %s is told %s, and the storage goes on", (code, outcome) => {
+    let isFailing = false;
+    const bench = new Bench(EMPTY_DISK, () => (isFailing ? { code, text: code } : null)).put(["a"]);
+    isFailing = true;
+    expect(bench.read()).toEqual({ seen: [], outcome });
+    isFailing = false;
+    expect(bench.put(["b"]).read().seen).toEqual(["a", "b"]);
+  });
+});
+
+describe("segments that are kept for a reader", () => {
+  it("go when it has passed them", () => {
+    const bench = new Bench().put(KEYS.slice(0, 7));
+    const place = bench.tail.end;
+    bench.put(KEYS.slice(7)).tail.keep(place.round, Infinity);
+    bench.settle();
+    expect(bench.read()).toEqual({ seen: [], outcome: "lost" });
+    expect(bench.read(place).seen).toEqual(KEYS.slice(7));
+  });
+
+  it("go beyond the limit, oldest first, and the reader is told of the gap", () => {
+    const bench = new Bench();
+    bench.tail.keep(0, SEGMENT_BYTES);
+    const places = KEYS.map((key) => bench.put([key]).tail.end);
+    expect(bench.storage.sizes().journalBytes).toBeLessThanOrEqual(2 * SEGMENT_BYTES);
+    expect(bench.read()).toEqual({ seen: [], outcome: "lost" });
+    const at = places.findIndex(({ segment }) => segment === bench.tail.end.segment - 1);
+    expect(bench.read(places[at]).seen).toEqual(KEYS.slice(at + 1));
+  });
+
+  it("give a gap where they are damaged or missing, and never an entry from there on", () => {
+    const first = new Bench();
+    const places = KEYS.map((key) => first.put([key]).tail.end);
+    const image = new Bench(first.image()).image();
+    const name = segmentName(2);
+    const bytes = image.files.get(name) ?? new Uint8Array(0);
+    const expectGapAt = (at: number, damaged: Bytes | null): void => {
+      const files = new Map(image.files);
+      if (damaged === null) files.delete(name);
+      else files.set(name, damaged);
+      const bench = new Bench({ ...image, files });
+      const seen = KEYS.slice(
+        0,
+        places.findLastIndex(({ segment, offset }) => segment < 2 || (segment === 2 && offset <= at)) + 1,
+      );
+      expect(bench.read(), `byte ${at}`).toEqual({ seen, outcome: "lost" });
+      expect(bench.read(places.find(({ segment }) => segment === 3)).seen).toEqual(KEYS.slice(-1));
+    };
+    expectGapAt(0, null);
+    expect(bytes.length).toBeGreaterThan(SEGMENT_HEADER_BYTES);
+    for (let at = 0; at < bytes.length; at += 7) {
+      expectGapAt(at, flipBit(bytes, 8 * at + 7));
+      expectGapAt(at, bytes.slice(0, at));
+    }
+  });
+});
