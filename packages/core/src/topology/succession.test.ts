@@ -24,6 +24,47 @@ test("a member that missed the answer can ask again", () => {
   expect(withMember(heard.topology, place(4), DEFAULT_LIMITS)).toBeNull();
 });
 
+const reader = (name: string, region: string, isListed: boolean) =>
+  ({ kind: "reader", name, region, isListed }) as const;
+
+test("a reader is listed once for each region, stays through other changes, and reaches peers in the text", () => {
+  const one = changed(TOPOLOGY, reader("feed:mirror", "eu", true));
+  expect(afterChange(one, reader("feed:mirror", "eu", true), DEFAULT_LIMITS)).toBeNull();
+  expect(afterChange(one, reader("feed:mirror", "us", false), DEFAULT_LIMITS)).toBeNull();
+  const two = changed(one, reader("feed:mirror", "us", true));
+  const grown = changed(two, { kind: "add", wish: place(4), replaces: null });
+  const left = changed(grown, reader("feed:mirror", "eu", false));
+  expect(relationOf(TOPOLOGY, topologyText(left))).toMatchObject({
+    kind: "newer",
+    topology: { readers: [{ name: "feed:mirror", region: "us" }] },
+  });
+});
+
+test.each([
+  ["mirror", "eu"],
+  ["feed:", "eu"],
+  [`feed:${"x".repeat(65)}`, "eu"],
+  ["feed:a b", "eu"],
+  ["feed:a", "eu\nepoch 9"],
+  ["backup:a", ""],
+])("the reader %j of region %j is refused", (name, region) => {
+  expect(afterChange(TOPOLOGY, reader(name, region, true), DEFAULT_LIMITS)).toEqual({
+    ok: false,
+    text: "a backup or feed has an invalid name, or is listed twice",
+  });
+});
+
+test("a topology lists at most 512 readers, and peers can still read it", () => {
+  const readers = Array.from({ length: 511 }, (_, i) => ({ name: `feed:${i}`, region: "eu" }));
+  const full = changed({ ...TOPOLOGY, readers }, reader("backup:last", "eu", true));
+  expect(relationOf(TOPOLOGY, topologyText(full)).kind).toBe("newer");
+  expect(afterChange(full, reader("backup:more", "eu", true), DEFAULT_LIMITS)).toEqual({
+    ok: false,
+    text: "a cluster has at most 512 backups and feeds together; drop one first",
+  });
+  expect(changed(full, reader("feed:0", "eu", false)).readers).toHaveLength(511);
+});
+
 test("a name that another member has is refused", () => {
   const impostor = { ...place(4), name: "member-1" };
   expect(withMember(TOPOLOGY, impostor, DEFAULT_LIMITS)).toEqual({
