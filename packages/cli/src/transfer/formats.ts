@@ -7,11 +7,11 @@ import { jsonKey, jsonValue } from "../output/printable.ts";
 import { usage } from "../shell/failure.ts";
 import { type KeyState, type Value, setCommand } from "./key-writer.ts";
 
+function shown({ value, expiryMs }: Value): object {
+  return { ...jsonValue(value), ...(expiryMs === 0 ? {} : { expiryMs }) };
+}
+
 export function lineOf({ key, values }: KeyState): string {
-  const shown = ({ value, expiryMs }: Value): object => ({
-    ...jsonValue(value),
-    ...(expiryMs === 0 ? {} : { expiryMs }),
-  });
   const [newest, ...older] = values.toReversed();
   const rest =
     newest === undefined
@@ -32,13 +32,15 @@ const CRLF = Buffer.from("\r\n");
 /** A line has at most a record, in Base64 or escaped, and a command at most a value. */
 const ITEM_BYTES_MAX = 64 * 1024 * 1024;
 
+/** UTF-8 cannot encode half of a surrogate pair, so other bytes would be stored, and different keys could become one. */
+const unicode = z.string().refine((text) => !/\p{Cs}/u.test(text), "has half of a surrogate pair");
 const valueFields = {
-  value: z.string().optional(),
+  value: unicode.optional(),
   valueBase64: z.base64().optional(),
   expiryMs: z.int().min(0).optional(),
 };
 const line = z.strictObject({
-  key: z.string().optional(),
+  key: unicode.optional(),
   keyBase64: z.base64().optional(),
   ...valueFields,
   siblings: z.array(z.strictObject(valueFields)).optional(),
@@ -107,7 +109,7 @@ const parseLine: Parser = (bytes, at) => {
     .toReversed()
     .map((each) => ({ value: bytesOf(each.value, each.valueBase64), expiryMs: each.expiryMs ?? 0 }));
   if (data.deleted === true)
-    return values.every(({ value }) => value === null)
+    return (data.value ?? data.valueBase64 ?? data.siblings) === undefined
       ? { end, state: { key, values: [] } }
       : "is deleted, and has a value";
   return values.every((each): each is Value => each.value !== null)
@@ -140,7 +142,7 @@ const parseSet: Parser = (bytes, from) => {
     at += length + CRLF.length;
   }
   const [name, key, value, ...options] = words;
-  const expiry = options.length === 0 ? "0" : /^pxat (\d{1,15})$/i.exec(options.join(" "))?.[1];
+  const expiry = options.length === 0 ? "0" : /^pxat ([1-9]\d{0,14})$/i.exec(options.join(" "))?.[1];
   if (
     name?.toString().toUpperCase() !== "SET" ||
     key === undefined ||

@@ -1,0 +1,84 @@
+import { Readable } from "node:stream";
+import { expect, test } from "vitest";
+import { lineOf, readStates, respOf } from "./formats.ts";
+import type { KeyState, Value } from "./key-writer.ts";
+
+const EVERY_BYTE = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
+const valueOf = (value: string | Buffer, expiryMs = 0): Value => ({ value: Buffer.from(value), expiryMs });
+const PAIRS = [
+  [EVERY_BYTE, valueOf(EVERY_BYTE, 1_800_000_000_000)],
+  [Buffer.from("\ufeffkä\n\u2028"), valueOf("\r\n$3\r\n\ufffd\0")],
+  [Buffer.alloc(0), valueOf("")],
+] as const;
+const PLAIN = PAIRS.map(([key, value]) => ({ key, values: [value] }));
+
+/** Parses `bytes` in chunks of `size`, and adds the states to `states`. */
+async function parsed(bytes: Buffer, size = bytes.length, states: KeyState[] = []): Promise<KeyState[]> {
+  const chunks = Array.from({ length: Math.ceil(bytes.length / size) }, (_, i) =>
+    bytes.subarray(i * size, (i + 1) * size),
+  );
+  for await (const some of readStates(Readable.from(chunks))) states.push(...some);
+  return states;
+}
+
+test.each([1, 7, 10_000])("what is exported is imported unchanged, in chunks of %i bytes", async (size) => {
+  const states = [
+    ...PLAIN,
+    {
+      key: Buffer.from("siblings"),
+      values: [valueOf("oldest", 5), valueOf(EVERY_BYTE), valueOf("newest", 9)],
+    },
+    { key: Buffer.from("deleted"), values: [] },
+  ];
+  expect(await parsed(Buffer.from(states.map(lineOf).join("")), size)).toEqual(states);
+  expect(await parsed(Buffer.concat(PAIRS.flatMap(([key, value]) => respOf(key, value))), size)).toEqual(
+    PLAIN,
+  );
+});
+
+test("a line has the newest value, and older ones as siblings", () => {
+  expect(lineOf({ key: Buffer.from([0xff]), values: [valueOf("old"), valueOf("new", 9)] })).toBe(
+    '{"keyBase64":"/w==","value":"new","expiryMs":9,"siblings":[{"value":"old"}]}\n',
+  );
+});
+
+test("blank lines, CRLF and a last line without its end are accepted", async () => {
+  const states = await parsed(Buffer.from('\n{"key":"a","value":"1"}\r\n\r\n{"key":"b","value":"2"}'));
+  expect(states.map(({ key }) => key.toString())).toEqual(["a", "b"]);
+});
+
+async function expectRefusal(first: string, second: string, text: string): Promise<void> {
+  const states: KeyState[] = [];
+  await expect(parsed(Buffer.from(first + second, "latin1"), 1_000, states)).rejects.toThrow(text);
+  expect(states).toEqual([{ key: Buffer.from("a"), values: [valueOf("1")] }]);
+}
+
+test.each([
+  ['{"key":"b","val', "is no JSON"],
+  ["REDIS0011", "begins an RDB file"],
+  ['{"key":"b","value":"\xff"}', "is no UTF-8"],
+  ['{"key":"b","value":"\\ud800"}', "is not as expected: value: has half of a surrogate pair"],
+  ['{"key":"b","value":"2","ttl":5}', 'is not as expected: Unrecognized key: "ttl"'],
+  ['{"key":"b","value":2}', "is not as expected: value"],
+  ['{"key":"b","valueBase64":"?"}', "is not as expected: valueBase64"],
+  ['{"key":"b","value":"2","expiryMs":-1}', "is not as expected: expiryMs"],
+  ['{"key":"b","keyBase64":"Yg==","value":"2"}', "needs either key or keyBase64"],
+  ['{"key":"b"}', "needs either value or valueBase64"],
+  ['{"key":"b","value":"2","siblings":[{}]}', "needs either value or valueBase64"],
+  ['{"key":"b","value":"2","deleted":true}', "is deleted, and has a value"],
+  ['{"key":"b","value":"2","valueBase64":"Mg==","deleted":true}', "is deleted, and has a value"],
+])("the line %j is refused by its number, after the lines before it", async (line, text) => {
+  await expectRefusal('{"key":"a","value":"1"}\n', line, `line 2 ${text}`);
+});
+
+test.each([
+  ["*3 $3 SET $1 b $5 2", "is truncated"],
+  ["*3 $3 SET $1 bb $1 2", "is no RESP"],
+  ["*3 $3 SET :1 b $1 2", "is no RESP"],
+  ["*2 $3 DEL $1 b", "is not SET key value"],
+  ["*5 $3 SET $1 b $1 2 $2 EX $1 9", "is not SET key value"],
+  ["*5 $3 SET $1 b $1 2 $4 PXAT $1 0", "is not SET key value"],
+])("the command %j is refused by its number, after the commands before it", async (words, text) => {
+  const framed = (spaced: string): string => `${spaced} `.replaceAll(" ", "\r\n");
+  await expectRefusal(framed("*3 $3 set $1 a $1 1"), framed(words), `command 2 ${text}`);
+});
