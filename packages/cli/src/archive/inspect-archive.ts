@@ -140,7 +140,8 @@ export async function printHistory(
 ): Promise<ExitCode> {
   mustBeReadable(archive);
   const catalogue = await promised(readCatalogue(archive));
-  const [{ id = 0, policy = "siblings" } = {}] = chosenNamespaces(catalogue, options.namespace ?? "default");
+  const [chosen] = chosenNamespaces(catalogue, options.namespace ?? "default");
+  const [id, policy] = [chosen?.id ?? 0, chosen?.policy ?? "siblings"];
   const states = (await promised(historyOf(archive, catalogue, recordKey(slotOf(key), id, key)))).map(
     ({ ms, record }) => ({
       atMs: ms,

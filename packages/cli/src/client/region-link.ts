@@ -126,11 +126,8 @@ export class RegionLink {
 
   /** Repeats `attempt` for up to a minute while it fails for a reason that may pass. It must be safe to repeat. */
   async persist<Result>(attempt: () => Promise<Result>): Promise<Result> {
-    for (
-      let [untilMs, pauseMs] = [performance.now() + PATIENCE_MS, 10];
-      ;
-      pauseMs = Math.min(2 * pauseMs, 1_000)
-    ) {
+    const untilMs = performance.now() + PATIENCE_MS;
+    for (let pauseMs = 10; ; pauseMs = Math.min(2 * pauseMs, 1_000)) {
       try {
         return await attempt();
       } catch (error) {

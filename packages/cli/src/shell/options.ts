@@ -72,12 +72,13 @@ export function slotRange(text: string): { readonly first: number; readonly last
 
 const UNITS_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
+function msOf(text: string): number {
+  const [, count, unit = ""] = /^(\d{1,9})([smhd])$/.exec(text) ?? [];
+  return Number(count) * (UNITS_MS[unit] ?? NaN);
+}
+
 /** Returns an option parser for a duration such as `14d`, which gives ms. `least` and `most` are durations too. */
 export function duration(least: string, most: string): (text: string) => number {
-  const msOf = (text: string): number => {
-    const [, count, unit = ""] = /^(\d{1,9})([smhd])$/.exec(text) ?? [];
-    return Number(count) * (UNITS_MS[unit] ?? NaN);
-  };
   return (text) => {
     if (msOf(text) >= msOf(least) && msOf(text) <= msOf(most)) return msOf(text);
     throw new InvalidArgumentError(`It must be a number with s, m, h or d, from ${least} to ${most}.`);

@@ -82,7 +82,8 @@ export class KeyWriter {
   #begin(lane: Lane): void {
     if (lane.writing !== null || lane.waiting.size === 0 || this.#error !== null) return;
     const batch = new Set(lane.waiting.values());
-    [lane.waiting, lane.bytes] = [new Map(), 0];
+    lane.waiting = new Map();
+    lane.bytes = 0;
     lane.writing = this.#link
       .persist(() => this.#link.atAny((connection) => this.#write(connection, batch)))
       .catch((error: unknown) => void (this.#error ??= error as Error))

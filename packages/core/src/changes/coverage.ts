@@ -193,12 +193,12 @@ export class Coverage {
     const isChanged = state.epoch > 0 && lists.some(({ since = 1 }) => since > state.epoch);
     if (isChanged && !isSeen) this.#unseenStamp = Math.max(this.#unseenStamp, now.stamp);
     for (const [pair, stamp] of this.#shared) if (stamp === NEVER) this.#shared.set(pair, now.stamp);
-    for (const [partition, list] of lists.entries()) {
+    for (const [partition, current] of lists.entries()) {
       const earlier = isSeen ? before[partition] : undefined;
-      if (earlier !== undefined && earlier.since !== list.since)
-        this.#share([...holdersIn(earlier), ...holdersIn(list)], now.stamp);
+      if (earlier !== undefined && earlier.since !== current.since)
+        this.#share([...holdersIn(earlier), ...holdersIn(current)], now.stamp);
     }
-    for (const list of lists) this.#share(holdersIn(list), NEVER);
+    for (const current of lists) this.#share(holdersIn(current), NEVER);
     this.#lists = lists;
     const isLone = lists.some(({ replicas }) => replicas.length === 1);
     const loneStamp = isLone ? NEVER : Math.min(state.loneStamp, now.stamp);

@@ -89,7 +89,7 @@ export function hashTreesOf(
 }
 
 export function coordinationOf(shared: SharedParts): Coordination {
-  const { self, topology, limits, storage, random, events, memory } = shared.parts;
+  const { self, topology, limits, storage, random, events, memory, freeDiskBytes } = shared.parts;
   const { timers, clock, links, operations, placement, budget, store, minter, ledger, counters } = shared;
   const { admission, disk, keyCounts, lateMs, isRecovering, mayStore, mayKeep, forgotten } = shared;
   const repairer = new CorruptRecordRepair(() => parts);
@@ -154,14 +154,7 @@ export function coordinationOf(shared: SharedParts): Coordination {
     writable: (isRelief) => admission.writable(isRelief),
     storable,
   };
-  return {
-    ...parts,
-    hints,
-    regions,
-    acceptors,
-    isNewDirectory: memory.isEmpty,
-    freeDiskBytes: shared.parts.freeDiskBytes,
-  };
+  return { ...parts, hints, regions, acceptors, isNewDirectory: memory.isEmpty, freeDiskBytes };
 }
 
 /** Hash of the cluster's name. It identifies the cluster in context tokens and seeds the record digests. */

@@ -7,11 +7,7 @@ import {
   EMPTY_BYTES,
   QUORUM,
   SYSTEM_NAMESPACE,
-  TaskError,
   type Advice,
-  type Changes,
-  type Task,
-  wait,
   partitionOfSlot,
   slotCursor,
   slotOf,
@@ -54,11 +50,7 @@ import {
 import { changeOf, conditionHolds } from "@kvorum/core/testing";
 
 import { AgreedValue } from "./agreed-value.fixture.ts";
-
-function* loading(): Task<never> {
-  yield* wait<void>((resume) => resume());
-  throw new TaskError("LOADING", "");
-}
+import { NO_CHANGES } from "./no-changes.fixture.ts";
 
 /** Canned anti-entropy statistics for member 2, which `status` reports. */
 const TEST_EXCHANGE: MemberStatus["maintenance"]["exchanges"][number] = {
@@ -119,15 +111,7 @@ interface Failure {
 const NO_WORK = { hints: 0, readRepair: 0, recovery: 0, exchange: 0, regions: 0, housekeeping: 0 };
 
 export class MemoryMember implements MemberApi {
-  /** This member has no journal, so it refuses as a member does that is starting. */
-  readonly changes: Changes = {
-    clusterId: () => 1,
-    journal: loading,
-    export: loading,
-    feeds: { create: loading, drop: loading, read: loading, acknowledge: loading },
-    note: loading,
-    replaceNote: loading,
-  };
+  readonly changes = NO_CHANGES;
   readonly id: MemberId;
   readonly limits: Limits;
   topology: Topology;

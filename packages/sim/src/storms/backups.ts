@@ -35,7 +35,7 @@ import { Script, batchesOf } from "./script.ts";
 const ERROR_MS = 105;
 
 /** A cluster with a backup process for each region, and a feed. The storm and scripted schedules build on it. */
-export class Backups {
+class Backups {
   readonly script: Script;
   readonly world: World;
   readonly code: CoreCode;
@@ -278,8 +278,6 @@ class Storm {
     const wasDown = archive.isDown;
     archive.isDown = false;
     const lanes = processes.map(({ region }) => this.#backups.restored(region));
-    const isComplete = (restored: Restored, ms: number): boolean =>
-      restored.periods.some(({ fromMs, toMs }) => fromMs <= ms && ms <= toMs);
     for (const restored of lanes)
       for (const { fromMs, toMs } of restored.periods) {
         const drawn = Array.from(
@@ -328,4 +326,8 @@ class Storm {
 /** Runs the storm for one seed and returns a description of each problem found. */
 export function backupStorm(seed: number, code: CoreCode): readonly string[] {
   return new Storm(seed, code).run();
+}
+
+function isComplete(restored: Restored, ms: number): boolean {
+  return restored.periods.some(({ fromMs, toMs }) => fromMs <= ms && ms <= toMs);
 }

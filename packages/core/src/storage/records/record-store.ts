@@ -240,8 +240,7 @@ export class RecordStore implements StorageHandler {
   replaceCorrupt(entry: KeyEntry, record: Bytes | null, handler: RecordHandler, tag: number): void {
     assert(entry.corrupt && !entry.replacing, "a corrupt record is replaced once");
     entry.replacing = true;
-    if (record !== null) this.#append(entry, record, "fsync", handler, tag);
-    else this.#appendRemoval(entry, "fsync", handler, tag);
+    this.#append(entry, record, "fsync", handler, tag);
   }
 
   /**
@@ -250,7 +249,7 @@ export class RecordStore implements StorageHandler {
    */
   remove(entry: KeyEntry, handler: RecordHandler, tag: number): void {
     assert(entry.loaded && !entry.corrupt, "what is removed is known");
-    this.#appendRemoval(entry, entry.pendingSyncs > 0 ? "fsync" : "os", handler, tag);
+    this.#append(entry, null, entry.pendingSyncs > 0 ? "fsync" : "os", handler, tag);
   }
 
   /** Removes all records of `slots`, including those with reads or appends in flight. Calls `ended` when the removal is durable. */
@@ -262,7 +261,7 @@ export class RecordStore implements StorageHandler {
       // Callers waiting for this entry will see a key without a record.
       entry.loaded = true;
       entry.replacing = entry.corrupt;
-      this.#appendRemoval(entry, "fsync", NOBODY, 0);
+      this.#append(entry, null, "fsync", NOBODY, 0);
     }
     this.#removals.add(slots);
     const onStored = (): void => {
@@ -356,55 +355,21 @@ export class RecordStore implements StorageHandler {
     this.#watcher.onCorrupt(entry.key);
   }
 
+  /** Appends the record `given`, or the removal of the key if it is null. */
   #append(
     entry: KeyEntry,
-    given: Bytes,
+    given: Bytes | null,
     asked: Durability,
     handler: RecordHandler,
     tag: number,
     isCopy = false,
   ): void {
-    const record = this.reducer.reduce(entry.key, given);
+    const record = given === null ? null : this.reducer.reduce(entry.key, given);
     const drops = record !== given;
-    const isAboveCeiling = this.#coverClocks(record);
+    const isAboveCeiling = record !== null && this.#coverClocks(record);
     const durability = drops || isAboveCeiling ? "fsync" : asked;
-    this.#appendRow(
-      entry,
-      record,
-      durability,
-      this.#ticket(entry, record, durability, handler, tag, drops),
-      isCopy,
-    );
-  }
-
-  #appendRemoval(entry: KeyEntry, durability: Durability, handler: RecordHandler, tag: number): void {
-    const ticket = this.#ticket(entry, EMPTY_BYTES, durability, handler, tag, false);
-    this.#appendRow(entry, null, durability, ticket);
-  }
-
-  #appendRow(
-    entry: KeyEntry,
-    record: Bytes | null,
-    durability: Durability,
-    ticket: number,
-    isCopy = false,
-  ): void {
-    const before = entry.latest;
-    entry.latest = record;
-    this.#storage.append(entry.key, record, durability, this, ticket, isCopy);
-    this.#watcher.onAppending(entry.key, before, record);
-  }
-
-  #ticket(
-    entry: KeyEntry,
-    record: Bytes,
-    durability: Durability,
-    handler: RecordHandler,
-    tag: number,
-    drops: boolean,
-  ): number {
     this.#pending++;
-    this.#pendingBytes += record.length;
+    this.#pendingBytes += record === null ? 0 : record.length;
     entry.pendingAppends++;
     if (durability === "fsync") entry.pendingSyncs++;
     if (drops) entry.pendingDrops++;
@@ -412,13 +377,16 @@ export class RecordStore implements StorageHandler {
     const append = this.#appends[ticket];
     assert(append !== undefined && append.entry === null, "a free place is free");
     append.entry = entry;
-    append.record = record;
+    append.record = record ?? EMPTY_BYTES;
     append.durability = durability;
     append.handler = handler;
     append.tag = tag;
     append.sequence = ++this.#sequence;
     append.drops = drops;
-    return ticket;
+    const before = entry.latest;
+    entry.latest = record;
+    this.#storage.append(entry.key, record, durability, this, ticket, isCopy);
+    this.#watcher.onAppending(entry.key, before, record);
   }
 
   #read(entry: KeyEntry): void {

@@ -1,0 +1,16 @@
+import { type Changes, type Task, TaskError, wait } from "@kvorum/core";
+
+function* loading(): Task<never> {
+  yield* wait<void>((resume) => resume());
+  throw new TaskError("LOADING", "");
+}
+
+/** A fake member has no journal, so it refuses as a member does that is starting. */
+export const NO_CHANGES: Changes = {
+  clusterId: () => 1,
+  journal: loading,
+  export: loading,
+  feeds: { create: loading, drop: loading, read: loading, acknowledge: loading },
+  note: loading,
+  replaceNote: loading,
+};
