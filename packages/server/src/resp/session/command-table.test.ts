@@ -42,7 +42,9 @@ test("every command that touches certain keys says which", () => {
     "flushdb",
     "keys",
     "kv.conflicts",
+    "kv.export",
     "kv.hotkeys",
+    "kv.journal",
     "randomkey",
     "scan",
   ];
