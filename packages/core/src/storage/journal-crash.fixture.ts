@@ -61,7 +61,8 @@ const survivals: readonly Survival[] = [
 /** The numbers of unflushed engine writes that are tried as surviving a power cut, thanks to the engine's own log. */
 const engineWrites: readonly number[] = [0, 1, Number.POSITIVE_INFINITY];
 
-const SECTOR_BYTES = 32;
+/** Sector 6 begins inside the first value of a segment, so that a power cut can tear a round where only its sum shows it. */
+const SECTOR_BYTES = 34;
 
 /** A storage during one process lifetime, from opening until the test stops it. */
 export class Life {

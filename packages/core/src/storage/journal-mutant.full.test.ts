@@ -75,9 +75,17 @@ function repairSums(bytes: Bytes): void {
   for (let at = 128; at + ROUND_HEADER_BYTES <= bytes.length;) {
     const length = view.getUint32(at + 8);
     if (length < ROUND_HEADER_BYTES || at + length > bytes.length) return;
+    if (!hasEntries(view, at + ROUND_HEADER_BYTES, at + length, view.getUint32(at + 12))) return;
     view.setUint32(at + 4, crc32c(bytes, at + 8, at + length, segmentSeed(bytes)));
     at += length;
   }
+}
+
+/** Entries with torn headers would fail an assertion in recovery. The search must find the damage that nothing else notices. */
+function hasEntries(view: DataView, at: number, end: number, count: number): boolean {
+  if (count === 0) return at === end;
+  if (at + 8 > end || view.getUint8(at) < 1 || view.getUint8(at) > 4) return false;
+  return hasEntries(view, at + 8 + (view.getUint32(at) & 0xff_ffff) + view.getUint32(at + 4), end, count - 1);
 }
 
 /** Planted bug: reports a flush as done without flushing. */
