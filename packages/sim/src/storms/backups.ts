@@ -35,7 +35,7 @@ import { Script, batchesOf } from "./script.ts";
 const ERROR_MS = 105;
 
 /** A cluster with a backup process for each region, and a feed. The storm and scripted schedules build on it. */
-class Backups {
+export class Backups {
   readonly script: Script;
   readonly world: World;
   readonly code: CoreCode;
