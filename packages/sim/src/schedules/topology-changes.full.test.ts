@@ -10,7 +10,7 @@ import type { CoreCode } from "../world/core-code.ts";
 import { testPlanted } from "./planted.fixture.ts";
 import { Script } from "../storms/script.ts";
 
-const SEEDS = 40;
+const SEEDS = 70;
 const FILE = "moves/topology-changes.js";
 
 class Storm {
