@@ -1,11 +1,13 @@
 /** Backups of real clusters through failures and changes, and restores of them. Every key is compared. */
 import { cpSync, readFileSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { killNow, processesOf, until } from "@kvorum/testkit";
+import { killNow, pause, processesOf, until } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { Site, quietInstant, underLoad } from "./site.fixture.ts";
 
 const RUN = "backup run --to archive --every 1s";
+/** Until the log is longer than the margin of 70 s (ADR 71), a single lost member makes a gap. */
+const MARGIN_MS = 75_000;
 const COMPLETE = "the backup is complete";
 
 async function fill(site: Site, member: number, count: number): Promise<void> {
@@ -39,9 +41,10 @@ test("a backup outlives kills, a replaced member, a split and an absent archive,
   const source = await Site.start();
   const [archive, client] = [source.shop.path("archive"), await source.client(3)];
   await fill(source, 3, 5_000);
-  let backup = source.begin(RUN);
+  let [backup, marginPassed] = [source.begin(RUN), Promise.resolve()];
   await underLoad(client, async () => {
     await backup.says(COMPLETE);
+    marginPassed = pause(MARGIN_MS);
     await backup.stop("SIGKILL");
     await source.run("dev kill 2");
     backup = source.begin(RUN);
@@ -53,6 +56,8 @@ test("a backup outlives kills, a replaced member, a split and an absent archive,
     renameSync(`${archive}-away`, archive);
   });
   const [early, earlier] = [await quietInstant(), await source.contents(3)];
+  await marginPassed;
+  await source.backedUp(3);
   await underLoad(client, async () => {
     await source.run("dev kill 1");
     await replaceFirst(source);

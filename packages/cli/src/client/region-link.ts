@@ -101,7 +101,7 @@ export class RegionLink {
     if (known === undefined || this.#failedMs.has(known)) await this.#learnAddresses(this.#servers());
     const server = this.#addresses.get(member);
     if (server === undefined)
-      throw new Failure(EXIT.unreachable, "UNREACHABLE", `there is no member ${member}`);
+      throw new Failure(EXIT.unreachable, "UNREACHABLE", "it has not started yet, or has been removed");
     const words = bufferOf(encode(readJournal.request, request));
     return pageOf(
       readJournal.reply,
@@ -148,7 +148,12 @@ export class RegionLink {
 
   async #learnAddresses(servers: readonly string[]): Promise<void> {
     const { value } = await askAdmin(servers, ADMIN_MS, "MEMBERS");
-    const here = value.filter(({ region, state }) => region === this.cluster.region && state !== "lost");
+    const here = value.filter(
+      ({ id, region, state, resp }) =>
+        region === this.cluster.region &&
+        state !== "lost" &&
+        !resp.startsWith(`${unknownAddresses(id).resp.host}:`),
+    );
     this.#addresses = new Map(here.map(({ id, resp }) => [id, resp]));
     // Several processes should not all choose the same members of a large cluster.
     const from = Math.floor(Math.random() * here.length);

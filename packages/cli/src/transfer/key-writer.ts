@@ -138,7 +138,7 @@ export class KeyWriter {
     const [read] = await inNamespace(connection, this.#namespace, [["KV.GET", key]]);
     if (read instanceof Failure) return read;
     const context = new ReplyMap(read, "the key").text("context");
-    const puts = values.map((value) => putCommand(key, value, this.#link.nowMs(), "CONTEXT", context));
+    const puts = values.map((value) => putCommand(key, value, "CONTEXT", context));
     return (
       (await inNamespace(connection, this.#namespace, puts)).find((reply) => reply instanceof Failure) ?? null
     );
@@ -149,19 +149,8 @@ export function setCommand(key: Buffer, { value, expiryMs }: Value): Words {
   return expiryMs === 0 ? ["SET", key, value] : ["SET", key, value, "PXAT", String(expiryMs)];
 }
 
-export function putCommand(
-  key: Buffer,
-  { value, expiryMs }: Value,
-  nowMs: number,
-  ...options: string[]
-): Words {
-  return [
-    "KV.PUT",
-    key,
-    value,
-    ...options,
-    ...(expiryMs === 0 ? [] : ["TTL", String(Math.max(1, expiryMs - nowMs))]),
-  ];
+export function putCommand(key: Buffer, { value, expiryMs }: Value, ...options: string[]): Words {
+  return ["KV.PUT", key, value, ...options, ...(expiryMs === 0 ? [] : ["PXAT", String(expiryMs)])];
 }
 
 /** Pipelines commands in a namespace. Connections are shared, so each pipeline chooses its own. */

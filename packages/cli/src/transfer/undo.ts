@@ -219,9 +219,8 @@ class Undoer {
     context: string,
   ): Words[] | "restored" | "deleted" | "already" | "left" {
     const { key, before, after, isChangedSince } = change;
-    const nowMs = this.#link.nowMs();
     const put = (version: Version, ...options: string[]): Words =>
-      putCommand(key, valueOf(version), nowMs, ...options);
+      putCommand(key, valueOf(version), ...options);
     const has = ({ dot, expiryMs }: Version): boolean =>
       current.some(
         (each) => each.text("dot") === dotText(dot) && each.optionalNumber("expires_ms") === expiryMs,

@@ -135,7 +135,7 @@ export class Backup {
       }
       if (host.nowMs() < pruneMs || log.now.ms === 0) continue;
       pruneMs = host.nowMs() + pruneEveryMs;
-      this.#troubles.note("pruning", yield* attempt(this.#prune(log)));
+      this.#troubles.note("the pruning of old objects", yield* attempt(this.#prune(log)));
     }
   }
 

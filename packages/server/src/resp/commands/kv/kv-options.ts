@@ -22,6 +22,7 @@ export type KvOption =
   | "context"
   | "durability"
   | "ttl"
+  | "pxat"
   | "fallbacks"
   | "timeout"
   | "repair"
@@ -114,6 +115,7 @@ export function parseKvOptions(
 
 /** Checks for incompatible options. Returns the error reply, or "" if there are none. */
 function mixed({ serial }: KvOptions, seen: ReadonlySet<KvOption>): string {
+  if (seen.has("ttl") && seen.has("pxat")) return "ERR TTL does not go with PXAT";
   const conditions = [...seen].filter((option) => CONDITIONS[option] !== undefined);
   if (conditions.length > 1) return `ERR a write has one condition, not ${namesOf(conditions)}`;
   const plain = PLAIN.find((option) => seen.has(option));
@@ -139,6 +141,9 @@ function readOption(
       return readFallbacks(options, value);
     case "ttl":
       return readTtl(member, options, value);
+    case "pxat":
+      options.expiryMs = wholeNumber(value, 1, Number.MAX_SAFE_INTEGER);
+      return Number.isNaN(options.expiryMs) ? "ERR PXAT must be a positive number of ms since 1970" : "";
     case "repair":
       return readRepair(options, value);
     case "timeout":

@@ -249,7 +249,7 @@ test("wrong options are refused before anything is asked", async () => {
     [`kv.put k v ttl ${ttlMsMax + 1}`, `ERR TTL must be a number of ms from 1 to ${ttlMsMax} (ttlMsMax)`],
     [
       "kv.put k v ifnothing",
-      "ERR unknown option 'ifnothing'; known are CONTEXT, W, DURABILITY, FALLBACKS, TIMEOUT, IFCONTEXT, IFVALUE, TTL, IFABSENT, IFPRESENT",
+      "ERR unknown option 'ifnothing'; known are CONTEXT, W, DURABILITY, FALLBACKS, TIMEOUT, IFCONTEXT, IFVALUE, TTL, PXAT, IFABSENT, IFPRESENT",
     ],
     [
       "kv.del k ttl 1",

@@ -35,7 +35,7 @@ const WRITE_OPTIONS: readonly KvOption[] = [
   "ifvalue",
 ];
 const DELETE_OPTIONS: readonly KvOption[] = [...WRITE_OPTIONS, "ifpresent"];
-const PUT_OPTIONS: readonly KvOption[] = [...WRITE_OPTIONS, "ttl", "ifabsent", "ifpresent"];
+const PUT_OPTIONS: readonly KvOption[] = [...WRITE_OPTIONS, "ttl", "pxat", "ifabsent", "ifpresent"];
 const EXPLAIN_OPTIONS: readonly KvOption[] = ["timeout"];
 
 export const KV_COMMANDS: readonly Command[] = [
