@@ -10,9 +10,8 @@ import { hasS3Server, startS3Server } from "./s3-server.fixture.ts";
 import { Site, clientAt, contentsOf, quietInstant } from "./site.fixture.ts";
 
 const { launcher, folder } = await installedPackage();
-const blocks = [
-  ...readFileSync(join(folder, "docs", "backup.md"), "utf8").matchAll(/^```sh\n(.*?)\n```$/gms),
-].map(([, block = ""]) => block);
+const page = readFileSync(join(folder, "docs", "backup.md"), "utf8");
+const blocks = [...page.matchAll(/^```sh\n(.*?)\n```$/gms)].map(([, block = ""]) => block);
 const isOfS3 = (block: string): boolean => block.includes("s3://");
 
 /** Runs lines of the page in their order. `places` has what stands for the page's paths, hosts and times. */
@@ -54,11 +53,14 @@ test("backup, restore, undo, import, export and feed", async () => {
   const reader = new Reader(
     site,
     blocks.filter((block) => !isOfS3(block)),
+    { KVORUM_USER: "keeper", KVORUM_PASSWORD: "keeps" },
   );
   reader.places.set("/mnt/backup", site.shop.path("archive"));
   reader.places.set("old:6379", `127.0.0.1:${redis.port}`).set("-h old -p 6379", `-p ${redis.port}`);
   await store.mset({ "user:42": "ann", "user:43": "bob", visits: 7 });
   await store.set("session", "x", "EX", 86_400);
+  const [, rights = ""] = /the rights\s`([^`]+)`/.exec(page) ?? [];
+  await store.call("ACL", "SETUSER", "keeper", "on", ">keeps", ...rights.split(" "));
   await reader.begin("backup run").says("a drill has restored");
   await site.backedUp(1);
   expect(await reader.run("status")).toMatch(/backup archive-\w+ is complete until/);
@@ -68,6 +70,7 @@ test("backup, restore, undo, import, export and feed", async () => {
   reader.places.set("2026-03-01T14:00:00Z", await quietInstant());
   await store.flushall();
   await site.backedUp(1);
+  await store.call("ACL", "SETUSER", "keeper", "+@write");
   await reader.run("--at");
   expect(await contentsOf(store)).toEqual(before);
   await reader.run("--prefix user:");
@@ -89,13 +92,14 @@ test("backup, restore, undo, import, export and feed", async () => {
   await old.set("from-redis", "1");
   await reader.run("import redis");
   expect(await store.get("from-redis")).toBe("1");
-  for (const name of ["sessions", "copy"]) await site.run(`namespace create ${name}`);
+  await reader.run("create sessions");
   const following = reader.begin("--follow");
   await following.says("caught up");
   await old.set("later", "2");
   expect((await following.stop()).code).toBe(0);
   expect(await site.contents(3, "sessions")).toEqual(await contentsOf(old));
   await reader.run("export >");
+  await reader.run("create copy");
   await reader.run("import keys.ndjson");
   expect(await site.contents(3, "copy")).toEqual(await contentsOf(store));
   await old.flushall();

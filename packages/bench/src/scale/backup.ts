@@ -53,7 +53,7 @@ async function withBackup<T>(
 /** Pipelined writes are the cheapest, so the backup's share of their cost is the largest. */
 export const backupCost: Part = (ground, share, report) =>
   Stage.run(ground, {}, async (stage) => {
-    const keys = Math.ceil(share * 200_000);
+    const keys = Math.ceil(share * 100_000);
     const write = () => runRespLoad(pipelined(keys), stage.cluster.ports, keys, WORDS);
     const cpuOf = async (work: () => Promise<unknown>): Promise<number> => {
       const beforeUs = stage.cpuUs(...stage.indexes);

@@ -7,6 +7,7 @@ import {
   type Drilled,
   SLOTS,
   type SlotRange,
+  bucketStart,
   drill,
   keyOfRecordKey,
   slotsOfStripe,
@@ -49,7 +50,10 @@ export async function runBackup(link: RegionLink, options: RunOptions, terminal:
   const lane = { region: link.cluster.region, slots };
   const isWhole = slots.last - slots.first + 1 === SLOTS;
   const reader = `${BACKUP_PREFIX}${archive.manifest.id}${isWhole ? "" : `.${slots.first}-${slots.last}`}`;
-  // Registered here first, so that a lack of rights ends the command instead of being retried.
+  // A page is read and the backup is registered here first, so that a lack of rights ends the command instead of being retried.
+  await link.persist(() =>
+    link.export({ from: bucketStart(slots.last, 0, 0), lastSlot: slots.last, namespace: 0 }),
+  );
   await link.persist(() => link.admin("ADD-BACKUP", reader, lane.region));
   const event: BackupHost["events"]["event"] = (level, name, text, fields) => {
     const time = exactText(Date.now());

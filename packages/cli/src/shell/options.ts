@@ -94,6 +94,6 @@ export function instant(text: string): number {
   // `Date` takes February 30 for a day in March.
   if (day !== undefined && ms > 0 && new Date(day).toISOString().startsWith(day)) return ms;
   throw new InvalidArgumentError(
-    "It must be a time with its zone, such as 2026-03-01T14:05:00Z or 2026-03-01T15:05:00+01:00.",
+    "It must be an existing time with its zone, such as 2026-03-01T14:05:00Z or 2026-03-01T15:05:00+01:00.",
   );
 }

@@ -139,7 +139,7 @@ async function caughtUp(
         EXIT.refused,
         "INCOMPLETE",
         `the archive is complete only until ${exactText(latest.toMs)}, so it does not show what has changed since; nothing was written`,
-        "start kvorum backup run, and try again",
+        "start kvorum backup run, or see what it waits for, and try again",
       );
     mustBeComplete(catalogue, sources, period);
     return { catalogue, sources };
