@@ -1,4 +1,5 @@
 /** Runs the commands of docs/backup.md as they are written, on a cluster with TLS and a password. */
+import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,7 +8,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { Running } from "../../packages/cli/src/kvorum-process.fixture.ts";
 import { RedisServer } from "./redis-server.fixture.ts";
 import { hasS3Server, startS3Server } from "./s3-server.fixture.ts";
-import { Site, clientAt, contentsOf, quietInstant } from "./site.fixture.ts";
+import { Site, clientAt, complaintOf, contentsOf, quietInstant } from "./site.fixture.ts";
 
 const { launcher, folder } = await installedPackage();
 const page = readFileSync(join(folder, "docs", "backup.md"), "utf8");
@@ -28,7 +29,7 @@ class Reader {
   /** Starts the next line, which must contain `part`. */
   begin(part: string): Running {
     const written = this.left.shift() ?? "";
-    expect(written).toContain(part);
+    assert(written.includes(part), `the page has "${written}" where "${part}" is expected`);
     const line = [...this.places].reduce((text, [from, to]) => text.replaceAll(from, to), written);
     const script = `set -o pipefail; kvorum() { exec "${process.execPath}" "${launcher}" "$@"; }; ${line}`;
     const child = spawn("bash", ["-c", script], {
@@ -41,7 +42,7 @@ class Reader {
 
   async run(part: string): Promise<string> {
     const { code, out, err } = await this.begin(part).ended;
-    expect(code, `${part}\n${out}${err}`).toBe(0);
+    assert.equal(code, 0, `${part}\n${out}${err}`);
     return out;
   }
 }
@@ -130,9 +131,8 @@ test.skipIf(!hasS3Server)("an encrypted archive in S3", async () => {
   reader.left.push(restore, `AWS_SECRET_ACCESS_KEY=wrong ${restore}`, restore.replace("backups", "absent"));
   await reader.run("restore");
   expect(await site.contents(2, "again")).toEqual(await contentsOf(store));
-  expect(await reader.begin("wrong").ended).toMatchObject({
-    code: 3,
-    err: expect.stringMatching(/s3:\/\/backups\/shop cannot be used: .*403/),
-  });
+  expect(complaintOf(await reader.begin("wrong").ended, 3)).toMatch(
+    /s3:\/\/backups\/shop cannot be used: .*403/,
+  );
   expect((await reader.begin("absent").ended).err).toContain("s3://absent/shop");
 });

@@ -3,7 +3,7 @@ import { cpSync, readFileSync, readdirSync, renameSync, rmSync, statSync, writeF
 import { join } from "node:path";
 import { killNow, pause, processesOf, until } from "@kvorum/testkit";
 import { expect, test } from "vitest";
-import { Site, quietInstant, underLoad } from "./site.fixture.ts";
+import { Site, complaintOf, quietInstant, underLoad } from "./site.fixture.ts";
 
 const RUN = "backup run --to archive --every 1s";
 /** Until the log is longer than the margin of 70 s (ADR 71), a single lost member makes a gap. */
@@ -107,10 +107,7 @@ test("two disks that are lost unread make a gap, which is refused and then close
   await second.says("the backup has a gap");
   await second.says(COMPLETE);
   const refused = await site.begin(`restore --from archive --at ${inGap} --into gap`).ended;
-  expect(refused).toMatchObject({
-    code: 4,
-    err: expect.stringMatching(/not complete at .*, but from .*, and from /),
-  });
+  expect(complaintOf(refused, 4)).toMatch(/not complete at .*, but from .*, and from /);
   await site.run("restore --from archive --at latest --into closed");
   expect(await site.contents(1, "closed")).toEqual(await site.contents(3));
 });
@@ -178,13 +175,13 @@ test("bad objects, keys, times and targets are refused by name, and nothing wron
     spoil();
     await site.run(`namespace create case-${at}`);
     const refused = await site.begin(`restore --from bad --into case-${at} ${options}`).ended;
-    expect(refused).toMatchObject({ code: 4, err: expect.stringMatching(said) });
+    expect(complaintOf(refused, 4)).toMatch(said);
     expect(right).toMatchObject(await site.contents(1, `case-${at}`));
     if (options === usual)
-      expect(
-        (await site.begin("backup verify --from bad --identity right.key").ended).code,
-        String(said),
-      ).toBe(1);
+      expect([at, (await site.begin("backup verify --from bad --identity right.key").ended).code]).toEqual([
+        at,
+        1,
+      ]);
   }
   // With the object back, the same command finishes what was refused half-way.
   await site.run(`restore --from archive --into case-1 ${usual}`);

@@ -1,10 +1,11 @@
 /** A local cluster of the installed package for one test of backups or transfers, and a load of writes, deletes and expiries. */
+import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { claimPorts, eventually, installedPackage, pause, until } from "@kvorum/testkit";
 import { Redis } from "ioredis";
-import { expect, onTestFinished } from "vitest";
+import { onTestFinished } from "vitest";
 import { DevDirectory } from "../../packages/cli/src/dev/dev-directory.ts";
-import { type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { type Ended, type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
 
 /** Keys with their values and instants of expiry, all as Latin-1 text. */
 export type Contents = Record<string, string>;
@@ -36,7 +37,7 @@ export class Site {
   /** Runs a command whose words contain no spaces, expects it to succeed, and returns its output. */
   async run(line: string): Promise<string> {
     const { code, out, err } = await this.shop.run(...line.split(" "));
-    expect(code, `${line}\n${out}${err}`).toBe(0);
+    assert.equal(code, 0, `${line}\n${out}${err}`);
     return out;
   }
 
@@ -69,6 +70,12 @@ export class Site {
       return backups.length > 0 && backups.every(({ completeMs }) => completeMs > nowMs);
     });
   }
+}
+
+/** What a command printed as its error, which must have ended it with the exit code `wanted`. */
+export function complaintOf({ code, err }: Ended, wanted: number): string {
+  assert.equal(code, wanted, err);
+  return err;
 }
 
 export function clientAt(port: number, options: object = {}): Redis {

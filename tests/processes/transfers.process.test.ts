@@ -8,7 +8,7 @@ import { Cluster } from "ioredis";
 import { expect, onTestFinished, test } from "vitest";
 import { Running } from "../../packages/cli/src/kvorum-process.fixture.ts";
 import { RedisServer } from "./redis-server.fixture.ts";
-import { Site, clientAt, contentsOf, underLoad } from "./site.fixture.ts";
+import { Site, clientAt, complaintOf, contentsOf, underLoad } from "./site.fixture.ts";
 
 async function startRedis(...options: string[]): Promise<number> {
   const server = await RedisServer.start(...options);
@@ -37,10 +37,9 @@ test("a Redis Cluster is counted, imported and followed under load", async () =>
   await Promise.all(Array.from({ length: 3_000 }, (_, at) => redis.set(`old:${at}`, at)));
   await redis.hset("a-hash", "field", "1");
   const url = `redis://127.0.0.1:${ports[0]}`;
-  expect(await site.begin(`import ${url}`).ended).toMatchObject({
-    code: 4,
-    err: expect.stringContaining("1 of 3001 keys cannot be taken: 1 of the type hash, such as a-hash"),
-  });
+  expect(complaintOf(await site.begin(`import ${url}`).ended, 4)).toMatch(
+    "1 of 3001 keys cannot be taken: 1 of the type hash, such as a-hash",
+  );
   expect(await site.contents(1)).toEqual({});
 
   const follow = `import ${url} --follow --skip-unsupported`;
@@ -75,10 +74,7 @@ test("an export keeps bytes, expiries and siblings, and a bad line is named", as
   const lines = await site.run("export");
   expect(lines).toContain('{"key":"cart","value":"eggs","siblings":[{"value":"milk"}]}');
   writeFileSync(site.shop.path("keys"), `${lines}{"key":"no value"}\n`);
-  expect(await site.begin("import keys --namespace copy").ended).toMatchObject({
-    code: 2,
-    err: expect.stringContaining("line 4"),
-  });
+  expect(complaintOf(await site.begin("import keys --namespace copy").ended, 2)).toMatch("line 4");
   expect(await site.run("export --namespace copy")).toBe(lines);
   expect(await site.contents(2, "copy")).toEqual(await contentsOf(store));
 });

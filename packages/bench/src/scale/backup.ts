@@ -20,6 +20,10 @@ function pipelined(keys: number): RespLoad {
   return { operation: "set", depth: 32, valueBytes: 256, route: "spread", connections: 12, keys };
 }
 
+function shown(ratios: readonly number[]): string {
+  return `${median(ratios).toFixed(2)} (${ratios.map((each) => each.toFixed(2)).join(", ")})`;
+}
+
 function commandOf({ cluster }: Stage, ...words: string[]): string[] {
   return [CHECKOUT_LAUNCHER, ...words, "--server", `127.0.0.1:${cluster.ports[0]}`];
 }
@@ -82,8 +86,6 @@ export const backupCost: Part = (ground, share, report) =>
       const perSecond = (1_000 * Number(written)) / (performance.now() - startMs);
       speeds.push(perSecond / (await write()).perSecond);
     }
-    const shown = (all: readonly number[]): string =>
-      `${median(all).toFixed(2)} (${all.map((each) => each.toFixed(2)).join(", ")})`;
     const size = `${grouped(keys)} pipelined SET`;
     report({
       what: "CPU of members with a backup, to without",
