@@ -47,7 +47,7 @@ function oldSetTurnsUp(k: OneKey): readonly string[] {
 
 function lockOnHalfForgottenKey(k: OneKey): readonly string[] {
   k.ok(k.set(A, "old"));
-  k.hold(A, C, / Forget records/);
+  k.hold(A, C, / Forget count/);
   k.ok(k.del(A));
   if (!k.world.passUntil(120_000, () => k.stored(A).length + k.stored(B).length === 0))
     throw new Error("A and B forget nothing");
@@ -97,7 +97,9 @@ function incrementOfFarWrite(k: OneKey): readonly string[] {
   setOnlyAtC(k);
   k.ok(k.set(F, "10"));
   k.until("the far write", () => k.stored(A).length > 0);
-  k.ok(k.incr(A));
+  // The increment sees only what is committed, so A's fsync must end first.
+  k.pass();
+  k.expect("the increment", k.ok(k.incr(A)).value, "11");
   return k.endsWith("11");
 }
 

@@ -25,7 +25,8 @@ testPlanted([
   {
     bug: "a small scan waits for a disk as long as a large one",
     patches: [patch("coordinator/scan/scan-operation.js", "HEDGE_FACTOR_MIN = 0.5", "HEDGE_FACTOR_MIN = 8")],
-    run: felt("disk hangs", { shortMs: 300 }),
+    // Few short loads show this bug. With this seed, two scans wait for the hanging disk.
+    run: felt("disk hangs", { shortMs: 300, seed: 1 }),
   },
   {
     bug: "DBSIZE asks a slow replica",
