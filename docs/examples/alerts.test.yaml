@@ -212,8 +212,8 @@ tests:
   - name: "a backup stops after an hour, and its last drill gets older than eight days"
     interval: 1m
     input_series:
-      - { series: 'kvorum_backup_complete_seconds{name="backup:a"}', values: "0+60x60 3600x1500" }
-      - { series: 'kvorum_backup_drilled_seconds{name="backup:a"}', values: "-687600x1560" }
+      - { series: 'kvorum_backup_complete_seconds{backup="backup:a"}', values: "0+60x60 3600x1500" }
+      - { series: 'kvorum_backup_drilled_seconds{backup="backup:a"}', values: "-687600x1560" }
     promql_expr_test:
       - expr: *firing
         eval_time: 65m

@@ -131,15 +131,15 @@ groups:
         annotations:
           summary: "no scrub finished in a month: see kvorum budget, and scrubPassMs"
       - alert: KvorumBackupBehind
-        expr: time() - min by (name) (kvorum_backup_complete_seconds) > 120
+        expr: time() - min by (backup) (kvorum_backup_complete_seconds) > 120
         for: 10m
         annotations:
-          summary: "{{ $labels.name }} cannot restore the last minutes: see what kvorum backup run prints"
+          summary: "{{ $labels.backup }} cannot restore the last minutes: see what kvorum backup run prints"
       - alert: KvorumBackupNotDrilled
-        expr: time() - max by (name) (kvorum_backup_drilled_seconds) > 8 * 86400
+        expr: time() - max by (backup) (kvorum_backup_drilled_seconds) > 8 * 86400
         for: 1d
         annotations:
-          summary: "{{ $labels.name }} has not been drilled for a week: run kvorum backup verify --drill"
+          summary: "{{ $labels.backup }} has not been drilled for a week: run kvorum backup verify --drill"
       - alert: KvorumPauses
         expr: rate(kvorum_process_loop_stalls_total[10m]) > 0.01
         for: 10m

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { eventually } from "@kvorum/testkit";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { readExposition } from "../../packages/server/src/observability/exposition.fixture.ts";
 import { read, root } from "../house/sources.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
@@ -30,6 +30,13 @@ test("a member has every metric and every label that they name", async () => {
   const client = await cluster.connected(1);
   // Retry, because a member may refuse writes just after the machine was busy.
   await eventually(() => client.set("watched", "v"));
+  // A member has metrics of backups only while one is listed.
+  const backup = ["backup:watched", "region-1"];
+  await eventually(() => client.call("KV.ADMIN", "ADD-BACKUP", ...backup));
+  onTestFinished(async () => {
+    await cluster.do("start", 2, 3);
+    await eventually(() => client.call("KV.ADMIN", "REMOVE-BACKUP", ...backup));
+  });
   // Provoke a failed request: `kvorum_failures_total` appears only after the first failure.
   await cluster.do("kill", 2, 3);
   await expect(client.set("watched", "w")).rejects.toThrow(/QUORUM|UNKNOWN|TIMEOUT/);
