@@ -1,4 +1,4 @@
-/** What a backup costs the members, how fast a restore is, and how much memory the backup process needs. */
+/** Benchmarks of backups: the members' CPU time, the speed of a restore, and the memory of the backup process. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { CHECKOUT_LAUNCHER } from "@kvorum/testkit";

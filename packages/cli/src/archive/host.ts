@@ -1,4 +1,4 @@
-/** What core's backup, drill and restore need of this process and of the cluster. */
+/** Adapters that give core's backup, drill and restore access to this process and to the cluster. */
 import { randomInt, randomUUID } from "node:crypto";
 import { type FileHandle, open, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";

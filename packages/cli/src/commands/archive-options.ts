@@ -1,4 +1,4 @@
-/** What the commands of backups and transfers share. Their work is loaded when one runs, so that other commands start faster. */
+/** Options and helpers that the commands of backups and transfers share. Their work is loaded when one runs, so that other commands start faster. */
 import type { Command } from "commander";
 import type { OpenArchive } from "../archive/open-archive.ts";
 import type { RegionLink } from "../client/region-link.ts";

@@ -41,7 +41,7 @@ const PASSING = /^(MOVED|ASK|TRYAGAIN|CLUSTERDOWN|LOADING|MASTERDOWN|BUSY) /;
 const COMMAND_MS = 30_000;
 const SCAN_KEYS = 500;
 
-/** One master. Every method rejects with a `Failure`, whose code is `SOURCE` if starting over may help. */
+/** A connection to one Redis master. Every method rejects with a `Failure`, whose code is `SOURCE` if starting over may help. */
 export class RedisNode {
   readonly #place: RedisPlace;
   readonly #slots: SlotRange[];

@@ -93,7 +93,7 @@ export interface Base extends Part {
   readonly beganStamp: number;
   readonly logFrom: number;
   readonly endedMs: number;
-  /** Its size before compression, and that of the log when it began. */
+  /** The size of the base before compression, and that of the log when the base began. */
   readonly bytes: number;
   readonly loggedBytes: number;
 }

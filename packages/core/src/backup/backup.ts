@@ -53,7 +53,7 @@ export class Backup {
   readonly #stripes: readonly number[];
   /** The bases that the current chain reaches back to, newest first. */
   #bases: readonly Base[] = [];
-  /** What was last reported. */
+  /** The phase that was last reported as an event, so that each change is reported once. */
   #phase: "starting" | "complete" | "gap" = "starting";
   /** The instant until which the lane can be restored, and that of the last drill, in ms since 1970. 0 if there is none. */
   completeMs = 0;

@@ -1,4 +1,4 @@
-/** What a backup process needs of its environment, besides the `Archive`. The simulator and the command line provide it. */
+/** The ports of a backup process, besides the `Archive`. The simulator and the command line implement them. */
 import type { Task } from "../base/task.ts";
 import type { ExportPage, ExportRequest } from "../changes/export-page.ts";
 import type { JournalPage, JournalRequest } from "../changes/journal-call.ts";
@@ -7,7 +7,7 @@ import type { JournalReader, Topology } from "../model/topology.ts";
 import type { Events } from "../ports/events.ts";
 import type { Random } from "../ports/random.ts";
 
-/** One region of a cluster. Each method ends within seconds, and throws `TaskError` if it fails. */
+/** The backup's access to one region of a cluster. Each method ends within seconds, and throws `TaskError` if it fails. */
 export interface BackedUpRegion {
   /** The topology of some member, seen from the region. The code `FOREIGN` says that this is another cluster. */
   topology(): Task<Topology>;

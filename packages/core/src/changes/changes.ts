@@ -1,4 +1,4 @@
-/** What a member offers to backups, feeds, exports and restores. */
+/** A member's API for backups, feeds, exports and restores. */
 import type { Bytes } from "../base/bytes.ts";
 import { type Task, wait } from "../base/task.ts";
 import type { CallResult } from "../calls/calls.ts";

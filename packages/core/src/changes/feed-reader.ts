@@ -48,7 +48,7 @@ export interface FeedScope {
   readonly slots: SlotRange;
 }
 
-/** What the cluster stores of a feed. Every change before `coverage`, and every key before `scan`, has been acknowledged. */
+/** The stored state of a feed. Every change before `coverage`, and every key before `scan`, has been acknowledged. */
 export interface FeedState extends FeedScope {
   readonly region: string;
   /** Raised by each reader that opens the feed, so that the one before it is refused. */
@@ -121,7 +121,7 @@ export class FeedReader {
     const members = [...this.#coverage.cursors.keys()];
     yield* this.#askJournals(members, 4 * PATIENCE_MS);
     const { state } = this.#coverage;
-    // What came before the beginning is no hole. A member that has not answered will have one from now until it does.
+    // Journal entries from before the feed began are no hole. A member that has not answered has a hole from now until it does.
     const cursors = state.cursors.map((cursor) =>
       cursor.position === null ? { ...cursor, through: now } : cursor,
     );

@@ -25,7 +25,7 @@ export const slotRange = checked(
   ({ first, last }) => first <= last && last < SLOTS,
 );
 
-/** What a reader tells members for their status, in ms since 1970. 0 means never. */
+/** A reader's progress, which members show in their status, in ms since 1970. 0 means never. */
 export interface ReaderReport {
   /** The reader has saved all changes up to this time. */
   readonly completeMs: number;
