@@ -172,3 +172,4 @@ export type { BackedUpRegion, BackupHost } from "./backup/ports.ts";
 export { type KeyRecords, type Replayed, type Spill, replay } from "./backup/replay.ts";
 export { liveValues, undoOf } from "./backup/values.ts";
 export { seenFrom } from "./ring/regions.ts";
+export { BLANK_CONDITIONAL } from "./coordinator/request/conditional.ts";

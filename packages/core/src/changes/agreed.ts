@@ -1,9 +1,13 @@
 /** Small values that the whole cluster agrees on, in the system namespace: the state of each feed, and the progress of restores. */
-import { type Bytes, EMPTY_BYTES, copyBytes } from "../base/bytes.ts";
+import { type Bytes, copyBytes } from "../base/bytes.ts";
 import { OUTCOMES, type OutcomeCode } from "../base/outcome.ts";
 import { type Task, TaskError, wait } from "../base/task.ts";
 import { utf8Encode } from "../base/utf8.ts";
-import type { ConditionalHandler, ConditionalRequest } from "../coordinator/request/conditional.ts";
+import {
+  BLANK_CONDITIONAL,
+  type ConditionalHandler,
+  type ConditionalRequest,
+} from "../coordinator/request/conditional.ts";
 import { SYSTEM_NAMESPACE } from "../model/namespace.ts";
 
 export interface Decider {
@@ -44,15 +48,8 @@ function* decide(decider: Decider, key: string, wish: Partial<ConditionalRequest
   const request: ConditionalRequest = {
     namespace: SYSTEM_NAMESPACE,
     key: utf8Encode(key),
-    condition: "none",
-    operand: EMPTY_BYTES,
-    change: "none",
-    value: EMPTY_BYTES,
-    offset: 0,
-    expiry: "clear",
-    expiryMs: 0,
+    ...BLANK_CONDITIONAL,
     want: "before",
-    wantReceipt: false,
     timeoutMs: TIMEOUT_MS,
     ...wish,
   };

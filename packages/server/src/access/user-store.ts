@@ -1,6 +1,6 @@
 /** Stores the cluster's users as a single value in the system namespace, changed only by conditional writes (ADR 28). */
 import {
-  EMPTY_BYTES,
+  BLANK_CONDITIONAL,
   OUTCOMES,
   QUORUM,
   SYSTEM_NAMESPACE,
@@ -103,15 +103,8 @@ export class UserStore {
     const request: ConditionalRequest = {
       namespace: SYSTEM_NAMESPACE,
       key: KEY,
-      condition: "none",
-      operand: EMPTY_BYTES,
-      change: "none",
-      value: EMPTY_BYTES,
-      offset: 0,
-      expiry: "clear",
-      expiryMs: 0,
+      ...BLANK_CONDITIONAL,
       want: "before",
-      wantReceipt: false,
       timeoutMs: CHANGE_MS_MAX,
       ...wish,
     };

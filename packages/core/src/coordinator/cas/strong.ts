@@ -5,12 +5,17 @@ import type { MemberId } from "../../model/member.ts";
 import type { ConditionalOutcome } from "../../wire/conditional.ts";
 import type { WriteHandler } from "../write/write-end.ts";
 import type { ConditionalEndHandler } from "./conditional-job.ts";
-import type { ConditionalRequest, ConditionalResult, ConditionalHandler } from "../request/conditional.ts";
+import {
+  BLANK_CONDITIONAL,
+  type ConditionalRequest,
+  type ConditionalResult,
+  type ConditionalHandler,
+} from "../request/conditional.ts";
 import type { GetRequest, GetResult, GetHandler, PutRequest } from "../request/request.ts";
 import type { Refusal } from "../operation/request-checks.ts";
 
 export function serialRead({ namespace, key, timeoutMs }: GetRequest): ConditionalRequest {
-  return { ...NOTHING, namespace, key, timeoutMs, want: "record" };
+  return { ...BLANK_CONDITIONAL, namespace, key, timeoutMs, want: "record" };
 }
 
 /**
@@ -23,7 +28,7 @@ export function conditionalPut(request: PutRequest): ConditionalRequest {
   if (kind === "expire") {
     const condition = expiryMs === 0 ? "has-expiry" : "present";
     return {
-      ...NOTHING,
+      ...BLANK_CONDITIONAL,
       namespace,
       key,
       condition,
@@ -35,7 +40,7 @@ export function conditionalPut(request: PutRequest): ConditionalRequest {
     };
   }
   return {
-    ...NOTHING,
+    ...BLANK_CONDITIONAL,
     namespace,
     key,
     condition: context === null ? "none" : "context",
@@ -48,18 +53,6 @@ export function conditionalPut(request: PutRequest): ConditionalRequest {
     timeoutMs,
   };
 }
-
-const NOTHING = {
-  condition: "none",
-  operand: EMPTY_BYTES,
-  change: "none",
-  value: EMPTY_BYTES,
-  offset: 0,
-  expiry: "clear",
-  expiryMs: 0,
-  want: "nothing",
-  wantReceipt: false,
-} as const;
 
 export class SerialGet implements ConditionalHandler {
   readonly #handler: GetHandler;

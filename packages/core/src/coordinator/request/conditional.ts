@@ -1,5 +1,5 @@
 /** Request and result of a conditional write or serial read. */
-import type { Bytes } from "../../base/bytes.ts";
+import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { ForwardedConditional } from "../../wire/conditional.ts";
 import type { GetResult, Receipt } from "./request.ts";
@@ -35,6 +35,19 @@ export interface ConditionalRequest extends ForwardedConditional {
    */
   readonly follows?: ConditionalRequest | null;
 }
+
+/** Default fields of a `ConditionalRequest`: no condition, no change, and nothing in the reply. */
+export const BLANK_CONDITIONAL = {
+  condition: "none",
+  operand: EMPTY_BYTES,
+  change: "none",
+  value: EMPTY_BYTES,
+  offset: 0,
+  expiry: "clear",
+  expiryMs: 0,
+  want: "nothing",
+  wantReceipt: false,
+} as const;
 
 export interface ConditionalHandler {
   /** Called exactly once, no later than the deadline, and possibly before the request call returns. */
