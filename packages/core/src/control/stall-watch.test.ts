@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { StallWatch } from "./stall-watch.ts";
 
 it("sees no stall in the ordinary life of an event loop", () => {
-  const watch = new StallWatch(0);
+  const watch = new StallWatch(0, 100);
   for (let nowMs = 0; nowMs < 5_000; nowMs += 200) {
     watch.beat(nowMs);
     expect(watch.lateMs(nowMs)).toBe(0);
@@ -10,7 +10,7 @@ it("sees no stall in the ordinary life of an event loop", () => {
 });
 
 it("counts what comes in after a stall as late by the stall, until it must have drained", () => {
-  const watch = new StallWatch(0);
+  const watch = new StallWatch(0, 100);
   watch.beat(100);
   watch.beat(2_100);
   expect(watch.lateMs(2_100)).toBe(2_000);
@@ -20,8 +20,16 @@ it("counts what comes in after a stall as late by the stall, until it must have 
 });
 
 it("adds up stalls that follow upon each other", () => {
-  const watch = new StallWatch(0);
+  const watch = new StallWatch(0, 100);
   watch.beat(1_000);
   watch.beat(1_500);
   expect(watch.lateMs(1_500)).toBe(1_500);
+});
+
+it("the time between two rare heartbeats is no stall", () => {
+  const watch = new StallWatch(0, 500);
+  watch.beat(500);
+  expect(watch.lateMs(500)).toBe(0);
+  watch.beat(1_200);
+  expect(watch.lateMs(1_200)).toBe(700);
 });

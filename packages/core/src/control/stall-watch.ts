@@ -5,23 +5,27 @@
 
 /** Shortest gap between beats that counts as a stall. Shorter gaps are normal for an event loop. */
 const STALL_MS = 250;
+/** An idle member may run only once for each heartbeat, so with rare heartbeats a gap must exceed their interval too. */
+const STALL_HEARTBEATS = 1.25;
 /** For this long after a stall all input counts as late, because the backlog takes many socket reads to drain. */
 const DRAIN_MS = 1_000;
 
 export class StallWatch {
+  readonly #stallMs: number;
   #aliveMs: number;
   #lateMs = 0;
   #lateUntilMs = 0;
 
-  constructor(nowMs: number) {
+  constructor(nowMs: number, pingEveryMs: number) {
+    this.#stallMs = Math.max(STALL_MS, STALL_HEARTBEATS * pingEveryMs);
     this.#aliveMs = nowMs;
   }
 
-  /** Records that the process is running. Call it on every input, and at least about every 100 ms. */
+  /** Records that the process is running. Call it on every input, and at every heartbeat. */
   beat(nowMs: number): void {
     const gapMs = nowMs - this.#aliveMs;
     this.#aliveMs = nowMs;
-    if (gapMs < STALL_MS) return;
+    if (gapMs < this.#stallMs) return;
     this.#lateMs = nowMs < this.#lateUntilMs ? this.#lateMs + gapMs : gapMs;
     this.#lateUntilMs = nowMs + DRAIN_MS;
   }

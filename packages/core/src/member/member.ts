@@ -102,7 +102,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     this.#parts = parts;
     this.#clock = new HybridClock(parts.clock, limits.maxClockDriftMs, parts.memory.ceiling);
     this.#timers = new Timers(parts.clock, parts.alarm);
-    this.#stalls = new StallWatch(parts.clock.monoMs());
+    this.#stalls = new StallWatch(parts.clock.monoMs(), parts.limits.pingEveryMs);
     this.#disk = new DiskWatch({ ...parts, onChange: (isStalled) => this.#onDisk(isStalled) });
     this.#budget = this.#newBudget();
     this.messages = routeMessages(this.#operations, () => ({
