@@ -3,6 +3,7 @@ import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
 import * as core from "@kvorum/core";
 import { hostStatus } from "../../packages/server/src/observability/host-status.ts";
+import { RedisPrograms } from "../../packages/server/src/programs/programs.ts";
 import { RespServer } from "../../packages/server/src/resp/server.ts";
 import { composeWith } from "../../packages/sim/src/world/compose.ts";
 import type { CoreCode } from "../../packages/sim/src/world/core-code.ts";
@@ -93,13 +94,18 @@ export class VirtualSite implements Site {
   readonly members: number;
   readonly expiryUs: number;
   readonly #servers = new Map<number, RespServer>();
+  readonly #programs = new Map<number, RedisPrograms>();
   readonly #doors = new Map<number, (socket: Socket) => void>();
 
   /** Boots the simulated cluster, and runs it until it has formed. */
   constructor(choices: VirtualChoices) {
     const random = new core.Prng(choices.seed);
     const options = optionsOf(choices, random);
-    const compose = composeWith(choices.code ?? core, options);
+    const compose = composeWith(choices.code ?? core, options, (id) => {
+      const programs = new RedisPrograms(options.limits);
+      this.#programs.set(id, programs);
+      return programs;
+    });
     const withServer: Compose = (id, ports, onReady) => {
       const process = compose(id, ports, onReady);
       return {
@@ -190,6 +196,7 @@ export class VirtualSite implements Site {
     const nowMs = (): number => this.nowUs() / 1000;
     const server = new RespServer({
       member,
+      programs: this.#programs.get(id),
       events: process,
       turn: { arm: () => void process.admits({ onDue: () => undefined }, 0) },
       host: () =>

@@ -17,6 +17,7 @@ import {
   type Prng,
   type RecoveryReport,
   type Topology,
+  TOY_PROGRAMS,
   bootMember,
   openJournaledStorage,
 } from "@kvorum/core";
@@ -194,6 +195,7 @@ async function assemble(
     events,
     freeDiskBytes: () => 2 ** 40,
     doubt: null,
+    programs: TOY_PROGRAMS,
   });
   member = booted;
   transport.attach(booted);

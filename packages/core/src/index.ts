@@ -88,13 +88,13 @@ export { claimedOf, contextMaxClock } from "./version/causal-context.ts";
 export { contextDominates } from "./version/causal-context.ts";
 export { contextOf, hasLive, isRecord, versionsOf } from "./version/record.ts";
 export { msOfHlc } from "./version/hlc.ts";
-export { dotText, minterOf, type Dot, type Version, type VersionKind } from "./version/dot.ts";
+export { dotText, minterOf, typeOf, type Dot, type Version, type VersionKind } from "./version/dot.ts";
 export type { MovePlan } from "./topology/balance.ts";
 export type { TopologyRequest } from "./topology/topology-request.ts";
 export { bootMember, type BootParts, type BootHandler } from "./member/boot.ts";
 export { Member } from "./member/member.ts";
 export type { Doubt, MemberParts } from "./member/parts.ts";
-export type { ChangeKind, ConditionKind, ExpiryRule, Wanted } from "./wire/conditional.ts";
+export type { ChangeKind, ConditionKind, Wanted } from "./wire/conditional.ts";
 export type { ConflictCursor } from "./ledger/conflict-page.ts";
 export type { FallbackUse } from "./wire/messages.ts";
 export type {
@@ -173,3 +173,11 @@ export { type KeyRecords, type Replayed, type Spill, replay } from "./backup/rep
 export { liveValues, undoOf } from "./backup/values.ts";
 export { seenFrom } from "./ring/regions.ts";
 export { BLANK_CONDITIONAL } from "./coordinator/request/conditional.ts";
+export { addDecimals, isInt64, parseInt64 } from "./base/decimal.ts";
+export { ITEM_EXTRA_BYTES, decodeItems, encodeItems } from "./base/items.ts";
+export { programBytesMax } from "./config/limits.ts";
+export { heldOf } from "./coordinator/cas/conditional-change.ts";
+export { VALUE_TYPES, type ValueType } from "./model/value-type.ts";
+export type { Applied, Held, Programs } from "./ports/programs.ts";
+export { TOY_PROGRAMS, toyChange } from "./ports/toy-programs.ts";
+export { fingerprintOf } from "./version/fingerprint.ts";

@@ -16,6 +16,7 @@ import { RELEASE } from "./release.ts";
 import { RespServer } from "./resp/server.ts";
 import { refusals } from "./observability/refusals.ts";
 import { USERS_FILE } from "./storage/own-place.ts";
+import type { RedisPrograms } from "./programs/programs.ts";
 import type { Compactor } from "./storage/space-reclaimer.ts";
 import { clientDoor, type DoorMaker } from "./tls/client-door.ts";
 import type { Turn } from "./transport/turn.ts";
@@ -29,6 +30,7 @@ interface FrontendParts {
   readonly disk: FreeDisk;
   readonly engine: { readonly hasCorruptBlock: boolean };
   readonly space: Compactor;
+  readonly programs: RedisPrograms;
   /** Returns the bytes sent and received on links to each peer; see `TcpTransport.carried`. */
   readonly carried: () => ReadonlyMap<MemberId, number>;
 }
@@ -41,7 +43,18 @@ export class Frontends {
   readonly #loop: LoopWatch;
 
   /** Builds both servers and registers the flush of RESP replies as an end-of-turn step. Does not listen yet. */
-  constructor({ config, credentials, log, turn, member, disk, engine, carried, space }: FrontendParts) {
+  constructor({
+    config,
+    credentials,
+    log,
+    turn,
+    member,
+    disk,
+    engine,
+    carried,
+    space,
+    programs,
+  }: FrontendParts) {
     const { certificates, firstPassword } = credentials;
     const data = new DataSize(config.dir);
     const loop = new LoopWatch(log);
@@ -54,6 +67,7 @@ export class Frontends {
         : clientDoor(certificates, config.tls, refusals(log, listener));
     const resp = new RespServer({
       member,
+      programs,
       turn,
       events: log,
       host,

@@ -23,6 +23,7 @@ import { readiness } from "./http/readiness.ts";
 import { listenWith, tellInsecure } from "./listen.ts";
 import type { Log } from "./observability/log.ts";
 import { refusals } from "./observability/refusals.ts";
+import { RedisPrograms } from "./programs/programs.ts";
 import { RELEASE } from "./release.ts";
 import { StartRefusal } from "./start-refusal.ts";
 import { openStorage, type OpenedStorage } from "./storage/open-storage.ts";
@@ -134,6 +135,8 @@ async function assemble(parts: StartParts): Promise<RunningMember> {
   turn.add(() => (member === null ? storage.onTurnEnd() : member.onTurnEnd()));
   turn.add(() => transport.flush());
   turn.add(bufferCollector());
+  const programs = new RedisPrograms(config.limits);
+  programs.scripts.warmUp();
   const booted = await boot(turn, {
     self: config.self,
     topology: config.topology,
@@ -141,6 +144,7 @@ async function assemble(parts: StartParts): Promise<RunningMember> {
     clock: systemClock,
     alarm,
     random: new SystemRandom(),
+    programs,
     storage,
     transport,
     events: log,
@@ -150,7 +154,7 @@ async function assemble(parts: StartParts): Promise<RunningMember> {
   member = booted;
   transport.attach(booted);
   const space = reclaimerOf(booted, opened, log, config);
-  const shared = { config, credentials, log, turn, disk, space, engine: opened.engine };
+  const shared = { config, credentials, log, turn, disk, space, programs, engine: opened.engine };
   const frontends = new Frontends({ ...shared, member: booted, carried: () => transport.carried() });
   const leave = (): Promise<void> =>
     leaveCluster({

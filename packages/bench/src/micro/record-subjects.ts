@@ -9,7 +9,7 @@ const RUN_START = 1000;
 /** Builds the record of a write by `member` at `clock`, which has seen the versions in `context`. */
 function recordBy(member: number, clock: number, context: Bytes): Bytes {
   const own = contextWith(context, member, RUN_START, clock);
-  return encodeSingle(own, member, RUN_START, clock, false, 0, bytesOf(VALUE_BYTES, member));
+  return encodeSingle(own, member, RUN_START, clock, "string", 0, bytesOf(VALUE_BYTES, member));
 }
 
 export function recordSubjects(): Subject[] {
@@ -22,7 +22,7 @@ export function recordSubjects(): Subject[] {
     {
       name: "encodeSingle",
       on: "an overwrite of 256 bytes",
-      run: () => encodeSingle(context, 1, RUN_START, 2000, false, 0, value),
+      run: () => encodeSingle(context, 1, RUN_START, 2000, "string", 0, value),
     },
     { name: "headOf", on: "a record of 256 bytes", run: () => headOf(newer) },
     { name: "supersedes", on: "a newer record of the same run", run: () => supersedes(newer, older) },

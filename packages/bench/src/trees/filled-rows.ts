@@ -25,7 +25,7 @@ export function filledRow(name: Bytes, index: number, value: Bytes): { key: Byte
     WRITER,
     RUN_START,
     clock,
-    false,
+    "string",
     0,
     value,
   );

@@ -3,6 +3,7 @@
  * exchange and the CPU time that each uses.
  */
 import {
+  TOY_PROGRAMS,
   bootMember,
   DEFAULT_LIMITS,
   formTopology,
@@ -191,6 +192,7 @@ export class MemberPair {
       },
       freeDiskBytes: () => Infinity,
       doubt: null,
+      programs: TOY_PROGRAMS,
     };
     bootMember(parts, {
       onBooted: (member) => {

@@ -26,6 +26,7 @@ const FORMS = {
   INVALID: { wire: 13, definite: true, retriable: false, resp: "ERR", http: 400 },
   CONFLICT: { wire: 14, definite: true, retriable: false, resp: "CONFLICT", http: 409 },
   CONDITION: { wire: 15, definite: true, retriable: false, resp: "CONDITION", http: 412 },
+  WRONGTYPE: { wire: 16, definite: true, retriable: false, resp: "WRONGTYPE", http: 409 },
 } as const;
 
 export type OutcomeCode = keyof typeof FORMS;
@@ -48,6 +49,7 @@ const TEXTS: Readonly<Record<OutcomeCode, string>> = {
   INVALID: "the request is not valid",
   CONFLICT: "the key has changed since it was read; nothing was written; read it again",
   CONDITION: "the condition does not hold; nothing was written",
+  WRONGTYPE: "Operation against a key holding the wrong kind of value",
 };
 
 export interface OutcomeInfo {

@@ -7,6 +7,8 @@ import { assert } from "../base/assert.ts";
 export interface Limits {
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
+  /** Largest hash or set, or `valueBytesMax` if that is less. Each change of one writes all of it. */
+  readonly collectionBytesMax: number;
   /** Most versions in one record, tombstones included. A write beyond the limit is refused; a merge never is. */
   readonly siblingsMax: number;
   /**
@@ -147,6 +149,7 @@ export interface Limits {
 export const DEFAULT_LIMITS: Limits = {
   keyBytesMax: 4 * 1024,
   valueBytesMax: 1024 * 1024,
+  collectionBytesMax: 64 * 1024,
   siblingsMax: 64,
   contextEntriesMax: 1024,
   recordBytesMax: 9 * 1024 * 1024,
@@ -230,6 +233,11 @@ export const DEFAULT_LIMITS: Limits = {
 
 /** Hard upper bound on `valueBytesMax`, which no configuration can raise. */
 export const VALUE_BYTES_CEILING = 8 * 1024 * 1024;
+
+/** Largest program, and largest reply of one: room for an old and a new value (`SET … IFEQ`), and for a script. */
+export function programBytesMax({ valueBytesMax }: Limits): number {
+  return 2 * valueBytesMax + 128 * 1024;
+}
 
 /**
  * The longest time, by hybrid clocks, between the first journal entry of a write and its acknowledgement: the longest timeout, and

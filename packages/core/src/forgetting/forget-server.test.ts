@@ -21,7 +21,15 @@ const AGE_MS = DEFAULT_LIMITS.recordAgeMsMax;
 /** A record that member 1 wrote at `clock`, superseding the record `over`. */
 function version(over: Bytes | null, clock: number, isTombstone: boolean): Bytes {
   const context = contextWith(contextOf(over), 1, 1, clock);
-  return encodeSingle(context, 1, 1, clock, isTombstone, 0, isTombstone ? EMPTY : latin1Encode("v"));
+  return encodeSingle(
+    context,
+    1,
+    1,
+    clock,
+    isTombstone ? "tombstone" : "string",
+    0,
+    isTombstone ? EMPTY : latin1Encode("v"),
+  );
 }
 
 const VALUE = version(null, 10, false);
@@ -199,7 +207,7 @@ test("a restored member holds up its partitions, and voids the rounds that began
 
 test("what was written since stays, without what it had replaced", () => {
   const other = contextWith(contextOf(TOMBSTONE), 2, 1, 40);
-  const written = encodeSingle(other, 2, 1, 40, false, 0, latin1Encode("new"));
+  const written = encodeSingle(other, 2, 1, 40, "string", 0, latin1Encode("new"));
   const world = new World(written);
   expect(world.forget()).toBe("OK 1");
   const left = world.storage.rows.get(latin1Decode(KEY)) ?? null;

@@ -89,7 +89,7 @@ export function hashTreesOf(
 }
 
 export function coordinationOf(shared: SharedParts): Coordination {
-  const { self, topology, limits, storage, random, events, memory, freeDiskBytes } = shared.parts;
+  const { self, topology, limits, storage, random, programs, events, memory, freeDiskBytes } = shared.parts;
   const { timers, clock, links, operations, placement, budget, store, minter, ledger, counters } = shared;
   const { admission, disk, keyCounts, lateMs, isRecovering, mayStore, mayKeep, forgotten } = shared;
   const repairer = new CorruptRecordRepair(() => parts);
@@ -114,6 +114,7 @@ export function coordinationOf(shared: SharedParts): Coordination {
     clock,
     events,
     random,
+    programs,
     minter,
     acceptor: new CasAcceptor({
       ...shared,

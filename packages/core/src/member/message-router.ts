@@ -10,7 +10,13 @@ import type { AnyOperation } from "../replica/operation.ts";
 import type { Probes } from "../replica/probes.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { MessageHandler } from "../wire/messages.ts";
-import { WRITE_DELETE, WRITE_FALLBACKS, WRITE_FSYNC, WRITE_WANT_RECEIPT } from "../wire/messages.ts";
+import {
+  WRITE_DELETE,
+  WRITE_FALLBACKS,
+  WRITE_FSYNC,
+  WRITE_WANT_RECEIPT,
+  typeOfWrite,
+} from "../wire/messages.ts";
 
 export interface Receivers {
   readonly replica: Replica;
@@ -46,6 +52,7 @@ export function routeMessages(operations: SlotTable<AnyOperation>, parts: () => 
         namespace,
         key,
         value,
+        type: typeOfWrite(flags),
         context: token,
         expiryMs,
         w,

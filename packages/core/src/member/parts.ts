@@ -4,6 +4,7 @@ import type { Limits } from "../config/limits.ts";
 import type { MemberId } from "../model/member.ts";
 import type { Alarm, Clock } from "../ports/clock.ts";
 import type { Events } from "../ports/events.ts";
+import type { Programs } from "../ports/programs.ts";
 import type { Random } from "../ports/random.ts";
 import type { Row, Storage } from "../ports/storage.ts";
 import type { Transport } from "../ports/transport.ts";
@@ -18,6 +19,7 @@ export interface MemberParts {
   readonly clock: Clock;
   readonly alarm: Alarm;
   readonly random: Random;
+  readonly programs: Programs;
   readonly storage: Storage;
   readonly transport: Transport;
   readonly events: Events;

@@ -57,6 +57,11 @@ export interface NamespaceInfo {
   readonly policy: ConflictPolicy;
   /** How many replicas a key of this namespace has: the first `n` of its partition's preference list. */
   readonly n: number;
+  /**
+   * Set if transactions, RENAME and COPY may name several keys, and then run as a batch of steps that are each atomic for one key.
+   * If absent, they are refused.
+   */
+  readonly severalKeys?: "batch";
   /** The region that decides conditional writes. If absent, the cluster's first region decides. */
   readonly decision?: Decision;
   /**

@@ -410,8 +410,6 @@ function writeOf(
     operand: EMPTY_BYTES,
     change: "put",
     value,
-    offset: 0,
-    expiry: "clear",
     expiryMs: 0,
     want: "before",
     wantReceipt: false,

@@ -12,7 +12,7 @@ import { encodeSingle } from "../version/record.ts";
 import { readScanRows } from "../wire/scan-rows.ts";
 import { ScanServer } from "./scan-server.ts";
 
-const RECORD = encodeSingle(contextWith(EMPTY_BYTES, 1, 1, 2), 1, 1, 2, false, 0, latin1Encode("v"));
+const RECORD = encodeSingle(contextWith(EMPTY_BYTES, 1, 1, 2), 1, 1, 2, "string", 0, latin1Encode("v"));
 
 /**
  * Stores a record in each of `slots` and scans them page by page. Returns the slots found, and the number of pages and

@@ -28,6 +28,7 @@ import { formTopology } from "../ring/form-topology.ts";
 import { topologyText } from "../ring/topology-text.ts";
 import { saveLatestTopologyText } from "../storage/metadata-store.ts";
 import type { TopologyRequest } from "../topology/topology-request.ts";
+import { TOY_PROGRAMS } from "../ports/toy-programs.ts";
 import { bootMember } from "../member/boot.ts";
 import type { Member } from "../member/member.ts";
 import { TestWriter } from "../wire/wire.fixture.ts";
@@ -81,6 +82,7 @@ export class TestMember {
       },
       alarm: { wakeAt: (monoMs: number) => (this.alarmMs = monoMs) },
       random: new Prng(this.id + 100 * this.#boots++),
+      programs: TOY_PROGRAMS,
       storage: this.storage,
       transport: cluster.transportOf(this),
       events,

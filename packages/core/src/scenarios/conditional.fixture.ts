@@ -25,8 +25,6 @@ export function propose(
     operand: latin1Encode(operand),
     change: "none",
     value: latin1Encode(value),
-    offset: 0,
-    expiry: "clear",
     expiryMs: 0,
     want: "nothing",
     wantReceipt: false,
@@ -55,7 +53,7 @@ export function decide(cluster: TestCluster, at: MemberId, key: string, wish: Wi
 }
 
 export function increment(cluster: TestCluster, at: MemberId, key: string, by = "1"): string {
-  return decide(cluster, at, key, { change: "increment", value: by, expiry: "keep", want: "after" });
+  return decide(cluster, at, key, { change: "apply", value: `increment ${by}` });
 }
 
 export function serial(cluster: TestCluster, at: MemberId, key: string): string {

@@ -46,8 +46,6 @@ describe("a conditional write", () => {
     ["value", "other", "CONDITION", "CONDITION"],
     ["not-value", "old", "CONDITION", "OK"],
     ["not-value", "other", "OK", "OK"],
-    ["digest", "bf4ec1c1cd88f9f3", "CONDITION", "CONDITION"],
-    ["not-digest", "bf4ec1c1cd88f9f3", "OK", "OK"],
   ] as const)(
     "if %s %s: %s where there is a value, %s where there is none",
     (condition, operand, there, none) => {
@@ -122,7 +120,7 @@ describe("a conditional write", () => {
     const key = keyAt(cluster, 1);
     increment(cluster, 1, key);
     for (const id of [2, 3]) cluster.at(id).storage.held = true;
-    const ask = propose(cluster, 1, key, { change: "increment", value: "1", want: "after" });
+    const ask = propose(cluster, 1, key, { change: "apply", value: "increment 1" });
     cluster.run(1_100);
     expect(ask.result?.code).toBe("TIMEOUT");
     expect(ask.result?.text).toContain("outcome unknown");
@@ -196,7 +194,7 @@ describe("what queues up for a key", () => {
   it("is decided together, each with its own answer", () => {
     const cluster = new TestCluster(3);
     const asks = Array.from({ length: 50 }, () =>
-      propose(cluster, 1, "hot", { change: "increment", value: "1", want: "after" }),
+      propose(cluster, 1, "hot", { change: "apply", value: "increment 1" }),
     );
     cluster.run(200);
     expect(asks.map(said)).toEqual(asks.map((_, i) => `OK ${i + 1}`));
@@ -207,7 +205,7 @@ describe("what queues up for a key", () => {
     const cluster = new TestCluster(3, { conditionalQueueMax: 4 });
     const key = keyAt(cluster, 1);
     const asks = Array.from({ length: 7 }, () =>
-      propose(cluster, 1, key, { change: "increment", value: "1", want: "after" }),
+      propose(cluster, 1, key, { change: "apply", value: "increment 1" }),
     );
     cluster.run(100);
     expect(asks.map(said)).toEqual(["OK 1", "OK 2", "OK 3", "OK 4", "OK 5", "OVERLOADED", "OVERLOADED"]);
@@ -220,7 +218,7 @@ describe("what queues up for a key", () => {
       .slice(0, 6);
     for (const { storage } of cluster.members) storage.held = true;
     const asks = Array.from({ length: 60 }, (_, i) =>
-      propose(cluster, 1, keys[i % 6] ?? "", { change: "increment", value: "1", want: "after" }),
+      propose(cluster, 1, keys[i % 6] ?? "", { change: "apply", value: "increment 1" }),
     );
     cluster.pump();
     for (const { storage } of cluster.members) storage.held = false;
@@ -271,7 +269,7 @@ describe("a serial read", () => {
     const key = keyAt(cluster, 1);
     increment(cluster, 1, key);
     cluster.run(100);
-    const ask = propose(cluster, 1, key, { change: "increment", value: "1", want: "after" });
+    const ask = propose(cluster, 1, key, { change: "apply", value: "increment 1" });
     // Step through the look and the accept by hand, so that member 2 accepts the increment and no replica commits it.
     cluster.at(1).storage.pump();
     cluster.sendFrom(1, 2);
@@ -305,14 +303,14 @@ describe("a serial read", () => {
 it("a value with a time to live is there until then, and absent after", () => {
   const cluster = new TestCluster(3);
   const now = cluster.at(1).member?.nowMs() ?? 0;
-  const lock = { condition: "absent", change: "put", expiry: "at" } as const;
+  const lock = { condition: "absent", change: "put" } as const;
   expect(decide(cluster, 1, "lock", { ...lock, value: "me", expiryMs: now + 1_000 })).toBe("OK");
   expect(decide(cluster, 2, "lock", { ...lock, value: "you", expiryMs: now + 9_000 })).toBe("CONDITION");
   cluster.run(1_100);
   expect(decide(cluster, 2, "lock", { ...lock, value: "you", expiryMs: now + 9_000 })).toBe("OK");
   const { expiryMs } = cluster.get(3, "lock").newestLive() ?? { expiryMs: 0 };
   expect(expiryMs).toBe(now + 9_000);
-  expect(decide(cluster, 3, "lock", { change: "append", value: "!", expiry: "keep" })).toBe("OK");
+  expect(decide(cluster, 3, "lock", { change: "apply", value: "append !" })).toMatch(/^OK/);
   expect(cluster.get(1, "lock").newestLive()).toMatchObject({
     expiryMs: now + 9_000,
     value: latin1Encode("you!"),

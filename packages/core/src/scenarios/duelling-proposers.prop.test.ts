@@ -40,7 +40,7 @@ test("nothing is made twice, whoever finishes it", () => {
       const asks: ReturnType<typeof propose>[] = [];
       for (const one of steps) {
         take(cluster, one, () => {
-          const wish = { change: "append", value: `${asks.length},`, timeoutMs: 3_000 } as const;
+          const wish = { change: "apply", value: `append ${asks.length},`, timeoutMs: 3_000 } as const;
           asks.push(propose(cluster, one.replica, key, wish));
         });
       }

@@ -21,7 +21,7 @@ describe.each([-8_000, 8_000])("while a member joins whose clock is off by %i ms
     cluster.at(3).crash();
     cluster.run(100);
     const expiryMs = nowMs(cluster, 1) + 12_000;
-    const lock = { condition: "absent", change: "put", value: "a", expiry: "at" } as const;
+    const lock = { condition: "absent", change: "put", value: "a" } as const;
     // Use one lock per member: a key's first replica is the proposer of its conditional writes.
     const locks = [1, 2, 3].map((id) => keyAt(cluster, id));
     for (const key of locks) expect(decide(cluster, 1, key, { ...lock, expiryMs })).toBe("OK");

@@ -87,7 +87,7 @@ test("a conditional write that was refused elsewhere is decided by the replicas 
   const key = movingKey(cluster);
   expect(increment(cluster, 1, key)).toBe("OK 1");
   cluster.at(1).freeBytes = cluster.limits.diskReserveBytes - 1;
-  const second = propose(cluster, 2, key, { change: "increment", value: "1", expiry: "keep", want: "after" });
+  const second = propose(cluster, 2, key, { change: "apply", value: "increment 1" });
   cluster.sendFrom(2, 1);
   cluster.at(1).freeBytes = Infinity;
   replace(cluster, key, 1);
@@ -116,7 +116,7 @@ test("conditional writes that follow each other need no majority of the replicas
   const cluster = new TestCluster(4);
   const key = movingKey(cluster);
   const partition = partitionOf(cluster, key);
-  const wish = { change: "increment", value: "1", expiry: "keep", want: "after", timeoutMs: 3_000 } as const;
+  const wish = { change: "apply", value: "increment 1", timeoutMs: 3_000 } as const;
   expect(increment(cluster, 1, key)).toBe("OK 1");
   copyFrom(cluster, 1);
   const move = { member: 4, position: 0, stage: "joint" } as const;
@@ -142,10 +142,8 @@ test("a conditional write under way is committed by a member that has left the p
   const move = { member: 4, position: 0, stage: "joint" } as const;
   adopt(cluster, partition, { replicas: [1, 2, 3], fallbacks: [], move });
   const next = propose(cluster, 1, key, {
-    change: "increment",
-    value: "1",
-    expiry: "keep",
-    want: "after",
+    change: "apply",
+    value: "increment 1",
     timeoutMs: 3_000,
   });
   cluster.sendFrom(1);

@@ -84,8 +84,7 @@ export class Transcript {
     get: (command) => this.#get(command),
     create: (command) =>
       this.#decide(command, { condition: "absent", change: "put", value: valueOf(command) }),
-    increment: (command) =>
-      this.#decide(command, { change: "increment", value: "1", expiry: "keep", want: "after" }),
+    increment: (command) => this.#decide(command, { change: "apply", value: "increment 1" }),
     serial: (command) => this.#decide(command, { want: "record" }),
     scan: ({ options }) => {
       const answer = askPage(this.#cluster, atOf(options), 0, { count: 100 });
@@ -231,7 +230,10 @@ export class Transcript {
 
   #decide(command: Command, wish: Wish): void {
     const answer = propose(this.#cluster, atOf(command.options), keyOf(command), wish);
-    this.#wait(`${wish.change ?? "serial read"} ${command.subject}`, () => decidedText(answer));
+    this.#wait(
+      `${wish.change === "apply" ? "increment" : (wish.change ?? "serial read")} ${command.subject}`,
+      () => decidedText(answer),
+    );
   }
 
   #wait(title: string, text: () => string | null): void {

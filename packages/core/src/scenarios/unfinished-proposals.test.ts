@@ -79,7 +79,7 @@ it("what others have finished and built on is not made a second time by its prop
   increment(cluster, 1, key);
   cluster.run(100);
   cluster.at(1).storage.held = true;
-  const ask = propose(cluster, 1, key, { change: "increment", value: "1", want: "after", timeoutMs: 5_000 });
+  const ask = propose(cluster, 1, key, { change: "apply", value: "increment 1", timeoutMs: 5_000 });
   acceptAt2(cluster);
   // Member 2 has accepted. Cut member 1 off before the reply arrives.
   for (const other of [2, 3]) cluster.cut(1, other);
@@ -102,7 +102,7 @@ it("what was promised and accepted outlives a power cut", () => {
     return decodeAcceptorRow(rows.get(name) ?? new Uint8Array())?.record ?? new Uint8Array();
   };
   const before = acceptedAt(2);
-  const ask = propose(cluster, 1, key, { change: "increment", value: "1", want: "after" });
+  const ask = propose(cluster, 1, key, { change: "apply", value: "increment 1" });
   acceptAt2(cluster);
   // Cut the power right after member 2's accept. No later commit has synced its journal, so the accept must have been
   // durable by itself.
@@ -125,7 +125,7 @@ it("what was proposed together stays together when clocks run out", () => {
   expect(increment(cluster, 1, key)).toBe("OK 1");
   cluster.run(100);
   const [first, third] = [cluster.at(1), cluster.at(3)];
-  const wish = { change: "increment", value: "1", want: "after", timeoutMs: 5_000 } as const;
+  const wish = { change: "apply", value: "increment 1", timeoutMs: 5_000 } as const;
   const ask = propose(cluster, 1, key, wish);
   const queued = [propose(cluster, 1, key, wish), propose(cluster, 1, key, wish)];
   for (let step = 0; step < 100 && said(ask) === "-"; step++) {
@@ -170,7 +170,7 @@ it("what was proposed together stays together when clocks run out", () => {
 it("who was told that nothing was written is right, also when others who waited with them go on", () => {
   const cluster = new TestCluster(3);
   const key = keyAt(cluster, 1);
-  const wish = { change: "increment", value: "1", expiry: "keep", want: "after" } as const;
+  const wish = { change: "apply", value: "increment 1" } as const;
   for (const id of [2, 3]) cluster.at(id).storage.held = true;
   // The second and third requests queue behind the first, and then share a round that waits for the replicas.
   const [, second, third] = [100, 400, 5_000].map((timeoutMs) =>

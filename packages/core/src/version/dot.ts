@@ -13,6 +13,7 @@
  */
 import { CAS_MEMBER, type MemberId, SHARED_MEMBER } from "../model/member.ts";
 import type { RegionId } from "../model/topology.ts";
+import type { ValueType } from "../model/value-type.ts";
 
 export interface Dot {
   readonly member: MemberId;
@@ -91,6 +92,8 @@ export interface Version {
   /** When the version expires, in ms since 1970; 0 if it never does. */
   readonly expiryMs: number;
   readonly value: Uint8Array;
+  /** The type of the value. Decoding leaves it out for a string, and for a tombstone. */
+  readonly type?: ValueType | undefined;
   /** The origin of the expiry. Absent if this write set the expiry itself and no amendment has changed it. */
   readonly term?: Term;
   /** The version's position among plain writes. Only conditional writes have a base. */
@@ -99,4 +102,8 @@ export interface Version {
 
 export function termOf({ term, dot }: Version): Term {
   return term ?? { life: stampOf(dot), amended: NO_STAMP };
+}
+
+export function typeOf({ type }: Pick<Version, "type">): ValueType {
+  return type ?? "string";
 }

@@ -34,14 +34,18 @@ const contents = fc.record({
   kind: fc.constantFrom("value" as const, "value" as const, "tombstone" as const),
   expiryMs: fc.oneof(fc.constant(0), fc.integer({ min: 1, max: 9 }), fc.constant(Number.MAX_SAFE_INTEGER)),
   value: fc.uint8Array({ maxLength: 6 }),
+  type: fc.constantFrom(undefined, undefined, "hash" as const, "set" as const),
 });
 
-const version: fc.Arbitrary<Version> = fc.tuple(dots, contents).map(([dot, { kind, expiryMs, value }]) => ({
-  dot,
-  kind,
-  expiryMs,
-  value: kind === "tombstone" ? EMPTY_BYTES : value,
-}));
+const version: fc.Arbitrary<Version> = fc
+  .tuple(dots, contents)
+  .map(([dot, { kind, expiryMs, value, type }]) => ({
+    dot,
+    kind,
+    expiryMs,
+    value: kind === "tombstone" ? EMPTY_BYTES : value,
+    ...(kind === "value" && type !== undefined ? { type } : {}),
+  }));
 
 export interface RecordParts {
   readonly context: Bytes;

@@ -4,9 +4,9 @@
  *
  *      0 u8   format, 2            16 + 20 i   context entry i: member u32, start u64, clock u64
  *      1 u8   reserved, 0                      in order of (member, start)
- *      2 u16  context entries C    then 24 j   version j: index of its run in the context u16, kind u8 (0 value,
- *      4 u16  versions V                       1 tombstone), flags u8 (1 term, 2 base), clock u64, expiry u64 (ms, 0
- *      6 u16  annex bytes / 8                  none), value length u32; in order of (clock, run index)
+ *      2 u16  context entries C    then 24 j   version j: index of its run in the context u16, kind u8 (0 string,
+ *      4 u16  versions V                       1 tombstone, 2 hash, 3 set), flags u8 (1 term, 2 base), clock u64, expiry
+ *      6 u16  annex bytes / 8                  u64 (ms, 0 none), value length u32; in order of (clock, run index)
  *      8 u32  length of the whole  then        the annex. For each version, as its flags say: its term (life and
  *     12 u32  CRC-32C of everything            amendment, each clock u64, member u32), then its base (clock u64, member
  *             but these four bytes             u32, region u32)
@@ -28,6 +28,10 @@ const BASE_BYTES = 16;
 /** Flags of a version. */
 export const HAS_TERM = 1;
 export const HAS_BASE = 2;
+
+/** The meaning of a version's kind byte. */
+export const STORED_KINDS = ["string", "tombstone", "hash", "set"] as const;
+export type StoredKind = (typeof STORED_KINDS)[number];
 
 const TWO_32 = 4_294_967_296;
 
@@ -138,14 +142,14 @@ export function writeVersion(
   bytes: Bytes,
   at: number,
   run: number,
-  tombstone: boolean,
+  kind: StoredKind,
   flags: number,
   clock: number,
   expiryMs: number,
   valueLength: number,
 ): void {
   writeU16(bytes, at, run);
-  bytes[at + 2] = tombstone ? 1 : 0;
+  bytes[at + 2] = STORED_KINDS.indexOf(kind);
   bytes[at + 3] = flags;
   writeU64(bytes, at + 4, clock);
   writeU64(bytes, at + 12, expiryMs);

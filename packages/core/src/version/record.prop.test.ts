@@ -15,6 +15,7 @@ import {
   isHeadOnly,
   isRecord,
   newestLive,
+  storedKindOf,
   versionsOf,
 } from "./record.ts";
 import { RECORD_FORMAT, sealRecord } from "./record-layout.ts";
@@ -58,9 +59,9 @@ describe("records of every form", () => {
       fc.property(recordParts, ({ context, versions }) => {
         const [version] = versions;
         if (version === undefined) return;
-        const { dot, kind, expiryMs, value } = version;
+        const { dot, expiryMs, value } = version;
         const { member, start, clock } = dot;
-        const single = encodeSingle(context, member, start, clock, kind === "tombstone", expiryMs, value);
+        const single = encodeSingle(context, member, start, clock, storedKindOf(version), expiryMs, value);
         expect(single).toEqual(encodeRecord(context, [version]));
       }),
     );

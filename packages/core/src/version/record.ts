@@ -21,6 +21,8 @@ import {
   ENTRY_BYTES,
   FIXED_BYTES,
   RECORD_FORMAT,
+  STORED_KINDS,
+  type StoredKind,
   VERSION_BYTES,
   contextCount,
   contextTable,
@@ -74,12 +76,12 @@ export function encodeRecord(context: Bytes, versions: readonly Version[]): Byte
   writeFixed(record, context.length / ENTRY_BYTES, sorted.length, annex);
   record.set(context, FIXED_BYTES);
   for (const version of sorted) {
-    const { dot, kind, expiryMs, value } = version;
+    const { dot, expiryMs, value } = version;
     assert(claimedOf(context, dot.member, dot.start) >= dot.clock, "a record claims its own dots");
     const run = runIndexOf(context, dot.member, dot.start);
     assert(readU64(context, run * ENTRY_BYTES + 4) === dot.start, "a shared run keeps only its highest dot");
     const flags = flagsOf(version);
-    writeVersion(record, at, run, kind === "tombstone", flags, dot.clock, expiryMs, value.length);
+    writeVersion(record, at, run, storedKindOf(version), flags, dot.clock, expiryMs, value.length);
     writeAnnex(record, annexAt, flags, version);
     record.set(value, valueAt);
     at += VERSION_BYTES;
@@ -88,6 +90,10 @@ export function encodeRecord(context: Bytes, versions: readonly Version[]): Byte
   }
   sealRecord(record);
   return record;
+}
+
+export function storedKindOf({ kind, type }: Pick<Version, "kind" | "type">): StoredKind {
+  return kind === "tombstone" ? kind : (type ?? "string");
 }
 
 /** Returns a version's flags. A term that only repeats the dot is omitted, to keep the encoding canonical. */
@@ -130,7 +136,7 @@ export function encodeSingle(
   member: number,
   start: number,
   clock: number,
-  tombstone: boolean,
+  kind: StoredKind,
   expiryMs: number,
   value: Bytes,
 ): Bytes {
@@ -140,7 +146,7 @@ export function encodeSingle(
   const record = transientBytes(at + VERSION_BYTES + value.length);
   writeFixed(record, context.length / ENTRY_BYTES, 1);
   record.set(context, FIXED_BYTES);
-  writeVersion(record, at, run, tombstone, 0, clock, expiryMs, value.length);
+  writeVersion(record, at, run, kind, 0, clock, expiryMs, value.length);
   record.set(value, at + VERSION_BYTES);
   sealRecord(record);
   return record;
@@ -172,7 +178,8 @@ function isHeadForm(bytes: Bytes): boolean {
     const run = versionRun(bytes, at);
     const clock = versionClock(bytes, at);
     const flags = versionFlags(bytes, at);
-    if (run >= entries || (bytes[at + 2] ?? 2) > 1 || flags > (HAS_TERM | HAS_BASE)) return false;
+    if (run >= entries || (bytes[at + 2] ?? 0) >= STORED_KINDS.length || flags > (HAS_TERM | HAS_BASE))
+      return false;
     const entry = run * ENTRY_BYTES;
     const claimed = readU64(context, entry + 12);
     const lowest = readU32(context, entry) === SHARED_MEMBER ? claimed : readU64(context, entry + 4);
@@ -234,6 +241,8 @@ function versionHere(record: Bytes, at: number, annexAt: number, value: Bytes): 
     expiryMs: versionExpiryMs(record, at),
     value,
   };
+  const stored = STORED_KINDS[record[at + 2] ?? 0];
+  if (stored !== "string" && stored !== "tombstone") version.type = stored;
   const flags = versionFlags(record, at);
   if ((flags & HAS_TERM) !== 0)
     version.term = { life: readStamp(record, annexAt), amended: readStamp(record, annexAt + STAMP_BYTES) };

@@ -3,6 +3,7 @@ import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { NamespaceId } from "../model/namespace.ts";
 import type { Epoch } from "../model/topology.ts";
+import type { ValueType } from "../model/value-type.ts";
 import type { RemoteReceipt } from "./receipt.ts";
 
 /** Conditions that a conditional write can test. Messages carry the index into this list, as for the lists below. */
@@ -11,37 +12,19 @@ export const CONDITIONS = [
   "absent",
   "present",
   "context",
+  "fingerprint",
   "value",
   "not-value",
-  "digest",
-  "not-digest",
-  "no-expiry",
   "has-expiry",
-  "expires-earlier",
-  "expires-later",
-  "lives-longer",
 ] as const;
 export type ConditionKind = (typeof CONDITIONS)[number];
 
 /** Operations that a conditional write can apply if its condition holds. */
-export const CHANGES = [
-  "none",
-  "put",
-  "delete",
-  "increment",
-  "increment-float",
-  "append",
-  "set-range",
-  "touch",
-] as const;
+export const CHANGES = ["none", "put", "delete", "touch", "apply"] as const;
 export type ChangeKind = (typeof CHANGES)[number];
 
-/** How a write sets the expiry: `clear` removes it, `keep` leaves it unchanged, `at` sets it to the given instant. */
-export const EXPIRY_RULES = ["clear", "keep", "at"] as const;
-export type ExpiryRule = (typeof EXPIRY_RULES)[number];
-
-/** The data to return with the outcome: nothing, the old or the new value, the new length in decimal, or the whole record. */
-export const WANTED = ["nothing", "before", "after", "length", "record"] as const;
+/** The data to return with the outcome: nothing, the old value, or the whole record. A program returns its reply instead. */
+export const WANTED = ["nothing", "before", "record"] as const;
 export type Wanted = (typeof WANTED)[number];
 
 /** A client's conditional write as sent to the proposer. `ConditionalRequest` documents the fields. */
@@ -52,8 +35,7 @@ export interface ForwardedConditional {
   readonly operand: Bytes;
   readonly change: ChangeKind;
   readonly value: Bytes;
-  readonly offset: number;
-  readonly expiry: ExpiryRule;
+  readonly type?: ValueType | undefined;
   readonly expiryMs: number;
   readonly want: Wanted;
   readonly wantReceipt: boolean;
@@ -94,7 +76,7 @@ export interface ConditionalOutcome {
   readonly text: string;
   /** Whether the key had a live value before the write. */
   readonly existed: boolean;
-  /** The value or record that the request asked for (`want`); null if there is none. */
+  /** The value or record that the request asked for (`want`), or the reply of its program; null if there is none. */
   readonly bytes: Bytes | null;
   /** The time at which the proposer judged expiry, in ms since 1970. */
   readonly nowMs: number;

@@ -5,6 +5,7 @@
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { OUTCOMES } from "../base/outcome.ts";
 import { utf8Encode } from "../base/utf8.ts";
+import { VALUE_TYPES } from "../model/value-type.ts";
 import type { Proposal } from "../paxos/acceptor.ts";
 import { BALLOT_BYTES, type Ballot } from "../paxos/ballot.ts";
 import type { LinkWriter } from "../ports/transport.ts";
@@ -24,7 +25,6 @@ import {
   CHANGES,
   CONDITIONS,
   type ConditionalOutcome,
-  EXPIRY_RULES,
   type ForwardedConditional,
   STANDINGS,
   WANTED,
@@ -101,7 +101,7 @@ export function encodeAccepted(writer: LinkWriter, id: number, code: number, pro
 }
 
 /**
- * Id u32, deadline u64, namespace u16, condition u8, change u8, expiry rule u8, wanted u8, flags u8, offset u32, expiry u64,
+ * Id u32, deadline u64, namespace u16, condition u8, change u8, type u8 (0 none, else its index + 1), wanted u8, flags u8, expiry u64,
  * request id u64, floor u64, after u64, since u32, key (u16 length), operand, value and carried record (u32 lengths).
  */
 export function encodeConditional(
@@ -113,13 +113,13 @@ export function encodeConditional(
 ): void {
   const { key, operand, value } = request;
   const carried = asking.carried ?? EMPTY_BYTES;
-  beginMessage(writer, CONDITIONAL, 73 + key.length + operand.length + value.length + carried.length);
+  beginMessage(writer, CONDITIONAL, 69 + key.length + operand.length + value.length + carried.length);
   putU32(writer, id);
   putU64(writer, deadline);
   putU16(writer, request.namespace);
   putU8(writer, CONDITIONS.indexOf(request.condition));
   putU8(writer, CHANGES.indexOf(request.change));
-  putU8(writer, EXPIRY_RULES.indexOf(request.expiry));
+  putU8(writer, request.type === undefined ? 0 : 1 + VALUE_TYPES.indexOf(request.type));
   putU8(writer, WANTED.indexOf(request.want));
   putU8(
     writer,
@@ -127,7 +127,6 @@ export function encodeConditional(
       (asking.mustRecord ? CONDITIONAL_MUST_RECORD : 0) |
       (asking.carried === null ? 0 : CONDITIONAL_CARRIES),
   );
-  putU32(writer, request.offset);
   putU64(writer, request.expiryMs);
   putU64(writer, asking.id);
   putU64(writer, asking.floor);

@@ -45,6 +45,8 @@ import {
   WRITE_DELETE,
   WRITE_FALLBACKS,
   WRITE_FSYNC,
+  WRITE_HASH,
+  WRITE_SET,
   WRITE_WANT_RECEIPT,
   WRITTEN,
 } from "./messages.ts";
@@ -155,6 +157,8 @@ function flagsOf(write: ForwardedWrite): number {
   if (write.wantReceipt) flags |= WRITE_WANT_RECEIPT;
   if (write.context !== null) flags |= WRITE_HAS_CONTEXT;
   if (write.fallbacks === "allow") flags |= WRITE_FALLBACKS;
+  if (write.type === "hash") flags |= WRITE_HASH;
+  if (write.type === "set") flags |= WRITE_SET;
   return flags;
 }
 

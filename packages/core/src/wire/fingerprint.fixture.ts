@@ -4,7 +4,8 @@ import { readFileSync } from "node:fs";
 import { OUTCOMES } from "../base/outcome.ts";
 import { hex } from "../base/utf8.ts";
 import { CALLS } from "../member/call-list.ts";
-import { CHANGES, CONDITIONS, EXPIRY_RULES, WANTED } from "./conditional.ts";
+import { VALUE_TYPES } from "../model/value-type.ts";
+import { CHANGES, CONDITIONS, WANTED } from "./conditional.ts";
 import { dataReplies, payloadSamples } from "./payloads.fixture.ts";
 import { encodePlain, frameOf, type PlainMessage, TestWriter } from "./wire.fixture.ts";
 
@@ -37,7 +38,7 @@ export function fingerprint(): string {
   const facts = [
     golden.messages.map(encoded),
     hex(frameOf(Uint8Array.of(1), 2, 3, 4, 5, 6)),
-    [types, CONDITIONS, CHANGES, EXPIRY_RULES, WANTED],
+    [types, CONDITIONS, CHANGES, VALUE_TYPES, WANTED],
     Object.entries(OUTCOMES).map(([code, { wire }]) => [code, wire]),
     payloadSamples(),
     CALLS.map(({ number, request, reply }) => [number, request.layout, reply.layout]),

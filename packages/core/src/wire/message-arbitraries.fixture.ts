@@ -2,7 +2,8 @@
 import fc from "fast-check";
 import { hex } from "../base/utf8.ts";
 import { OUTCOMES, type OutcomeCode } from "../base/outcome.ts";
-import { CHANGES, CONDITIONS, EXPIRY_RULES, STANDINGS, WANTED } from "./conditional.ts";
+import { VALUE_TYPES } from "../model/value-type.ts";
+import { CHANGES, CONDITIONS, STANDINGS, WANTED } from "./conditional.ts";
 import type { PlainMessage } from "./wire.fixture.ts";
 
 const u8 = fc.integer({ min: 0, max: 0xff });
@@ -50,6 +51,7 @@ const write = fc.record({
   namespace: u16,
   key: bytes,
   value: bytes,
+  type: fc.constantFrom(...VALUE_TYPES),
   context: fc.option(latin1(100)),
   expiryMs: u64,
   w: fc.integer({ min: -1, max: 0x7fff }),
@@ -83,8 +85,7 @@ const conditional = fc.record({
   operand: bytes,
   change: fc.constantFrom(...CHANGES),
   value: bytes,
-  offset: u32,
-  expiry: fc.constantFrom(...EXPIRY_RULES),
+  type: fc.constantFrom(undefined, ...VALUE_TYPES),
   expiryMs: u64,
   want: fc.constantFrom(...WANTED),
   wantReceipt: fc.boolean(),

@@ -10,6 +10,7 @@ import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import type { MemberId } from "../model/member.ts";
 import type { NamespaceId } from "../model/namespace.ts";
+import type { ValueType } from "../model/value-type.ts";
 import type { Durability } from "../ports/storage.ts";
 import type { Ballot } from "../paxos/ballot.ts";
 import type { Proposal } from "../paxos/acceptor.ts";
@@ -18,8 +19,8 @@ import type { Asking, ConditionalOutcome, ForwardedConditional } from "./conditi
 import type { RemoteReceipt } from "./receipt.ts";
 
 /** The protocol versions this release speaks, oldest and newest. */
-export const PROTOCOL_MIN = 7;
-export const PROTOCOL_MAX = 7;
+export const PROTOCOL_MIN = 8;
+export const PROTOCOL_MAX = 8;
 
 /** Message type numbers; never reused. Types from `FIRST_DATA_TYPE` on are accepted only after the handshake. */
 export const HELLO = 1;
@@ -69,6 +70,12 @@ export const WRITE_DELETE = 1;
 export const WRITE_FSYNC = 2;
 export const WRITE_WANT_RECEIPT = 4;
 export const WRITE_FALLBACKS = 32;
+export const WRITE_HASH = 64;
+export const WRITE_SET = 128;
+
+export function typeOfWrite(flags: number): ValueType {
+  return (flags & WRITE_HASH) !== 0 ? "hash" : (flags & WRITE_SET) !== 0 ? "set" : "string";
+}
 
 /** Flag of ACCEPT: all other acceptors have promised this ballot, so an acceptor with corrupt state may accept it. */
 export const ACCEPT_REPAIRS = 1;
@@ -119,6 +126,7 @@ export interface ForwardedWrite {
   readonly namespace: NamespaceId;
   readonly key: Bytes;
   readonly value: Bytes;
+  readonly type?: ValueType | undefined;
   readonly context: string | null;
   readonly expiryMs: number;
   readonly w: number;

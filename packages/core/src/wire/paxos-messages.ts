@@ -2,6 +2,7 @@
 import type { ByteReader } from "../base/byte-reader.ts";
 import { outcomeOfWire } from "../base/outcome.ts";
 import { utf8Decode } from "../base/utf8.ts";
+import { VALUE_TYPES } from "../model/value-type.ts";
 import type { MemberId } from "../model/member.ts";
 import { readBallot } from "../paxos/ballot.ts";
 import {
@@ -13,7 +14,7 @@ import {
   DONE_HAS_RECEIPT,
   PREPARED_SAME,
 } from "./message-flags.ts";
-import { CHANGES, CONDITIONS, EXPIRY_RULES, STANDINGS, WANTED } from "./conditional.ts";
+import { CHANGES, CONDITIONS, STANDINGS, WANTED } from "./conditional.ts";
 import {
   ACCEPT,
   ACCEPTED,
@@ -103,10 +104,9 @@ function conditional(reader: ByteReader, peer: MemberId, handler: MessageHandler
   const namespace = reader.u16();
   const condition = CONDITIONS[reader.u8()];
   const change = CHANGES[reader.u8()];
-  const expiry = EXPIRY_RULES[reader.u8()];
+  const typed = reader.u8();
   const want = WANTED[reader.u8()];
   const flags = reader.u8();
-  const offset = reader.u32();
   const expiryMs = reader.u64();
   const name = reader.u64();
   const floor = reader.u64();
@@ -120,7 +120,7 @@ function conditional(reader: ByteReader, peer: MemberId, handler: MessageHandler
   if (!reader.complete || (carried === null && record.length > 0)) return false;
   if ((flags & ~(CONDITIONAL_WANT_RECEIPT | CONDITIONAL_MUST_RECORD | CONDITIONAL_CARRIES)) !== 0)
     return false;
-  if (condition === undefined || change === undefined || expiry === undefined || want === undefined)
+  if (condition === undefined || change === undefined || typed > VALUE_TYPES.length || want === undefined)
     return false;
   const wantReceipt = (flags & CONDITIONAL_WANT_RECEIPT) !== 0;
   const mustRecord = (flags & CONDITIONAL_MUST_RECORD) !== 0;
@@ -131,8 +131,7 @@ function conditional(reader: ByteReader, peer: MemberId, handler: MessageHandler
     operand,
     change,
     value,
-    offset,
-    expiry,
+    type: VALUE_TYPES[typed - 1],
     expiryMs,
     want,
     wantReceipt,

@@ -49,7 +49,7 @@ const claimOf = (context: Bytes, { member, start, clock }: Dot): Bytes =>
 /** The sample record's siblings. Its context also claims a write of member 4, which they have superseded. */
 const VERSIONS: readonly Version[] = [
   { dot: dotOf(1), kind: "value", expiryMs: 0, value: latin1Encode("apples") },
-  { dot: dotOf(2), kind: "value", expiryMs: FUTURE_MS, value: latin1Encode("pears") },
+  { dot: dotOf(2), kind: "value", expiryMs: FUTURE_MS, value: latin1Encode("pears"), type: "set" },
   { dot: dotOf(3), kind: "tombstone", expiryMs: 0, value: EMPTY_BYTES },
   {
     dot: sharedDot(2, 5, PAST + 7),
@@ -123,6 +123,7 @@ function fullTopology(plain: Topology): Required<Topology> {
     id: 2,
     name: "carts",
     policy: "strong",
+    severalKeys: "batch",
     n: 3,
     decision: { region: 1, since: 4, run: 5, from: 2, ready: [1, 3] },
     regions: [1, 2],

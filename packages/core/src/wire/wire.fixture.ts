@@ -17,6 +17,7 @@ import {
   WRITE_FALLBACKS,
   WRITE_FSYNC,
   WRITE_WANT_RECEIPT,
+  typeOfWrite,
 } from "./messages.ts";
 
 /** A `LinkWriter` that grows by exactly the requested bytes, so that an encoder that reserves too little fails. */
@@ -195,6 +196,7 @@ export function newRecorder(): Recorder {
       namespace,
       key,
       value,
+      type: typeOfWrite(flags),
       context,
       expiryMs,
       w,

@@ -6,6 +6,12 @@
 /** Longer patterns match nothing. */
 export const PATTERN_CHARS_MAX = 1024;
 
+/** The error reply for a pattern that a client has sent, or "" if it is within the limit. */
+export function patternError({ length }: { readonly length: number }): string {
+  if (length <= PATTERN_CHARS_MAX) return "";
+  return `TOOLARGE pattern is ${length} bytes, the limit is ${PATTERN_CHARS_MAX} (patternCharsMax)`;
+}
+
 /** Case-insensitive glob match, for the names of commands and settings. */
 export function globMatches(pattern: string, text: string): boolean {
   return globMatchesKey(pattern.toLowerCase(), text.toLowerCase());

@@ -3,13 +3,41 @@
  * user needs read permission for a key (`%R~`) to run the command.
  */
 import type { Bytes } from "@kvorum/core";
+import { decimalOf } from "../resp/protocol/decimal.ts";
+
+/** Positions of the keys among a command's arguments. */
+export interface KeyPlaces {
+  /** 0 if the command has no keys. */
+  readonly firstKey: number;
+  /** -1 means up to the last argument. */
+  readonly lastKey: number;
+  readonly step: number;
+  /** Position of the argument that gives the number of keys, as in EVAL. It overrides `lastKey`. 0 if there is none. */
+  readonly keyCountAt: number;
+}
+
+/** Number of keys in a call. `args` includes the command's name. 0 if the call gives an invalid number. */
+export function keyCount({ firstKey, lastKey, step, keyCountAt }: KeyPlaces, args: readonly Bytes[]): number {
+  if (firstKey === 0) return 0;
+  if (keyCountAt === 0) return Math.floor(((lastKey < 0 ? args.length - 1 : lastKey) - firstKey) / step) + 1;
+  const count = decimalOf(args[keyCountAt] ?? Buffer.alloc(0));
+  return count > 0 && firstKey + count <= args.length ? count : 0;
+}
+
+export function keysAmong(places: KeyPlaces, args: readonly Bytes[]): Bytes[] {
+  const { firstKey, step } = places;
+  const end = firstKey + keyCount(places, args) * step;
+  return args.filter((_, at) => at >= firstKey && at < end && (at - firstKey) % step === 0);
+}
 
 /** Flags by command. `access` means that the reply reveals the value; `insert`, `update` and `delete` mean that it is written. */
 const KEY_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
-  ["append", ["RW", "insert"]],
-  ["getdel", ["RW", "access", "delete"]],
   ...each("del unlink", ["RM", "delete"]),
-  ...each("exists memory|usage strlen touch type", ["RO"]),
+  ...each("exists hexists hlen hstrlen memory|usage scard sismember strlen touch type watch", ["RO"]),
+  ...each("hdel srem", ["RW", "delete"]),
+  ...each("append hsetnx sadd", ["RW", "insert"]),
+  ...each("hmset hset", ["RW", "update"]),
+  ...each("getdel spop", ["RW", "access", "delete"]),
   ...each("expire expireat persist pexpire pexpireat setrange", ["RW", "update"]),
   ...each("msetnx setnx", ["OW", "insert"]),
   ...each("mset psetex set setex", ["OW", "update"]),

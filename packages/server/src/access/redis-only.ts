@@ -1,10 +1,10 @@
 /**
- * Commands and categories that Redis has and kvorum lacks. ACL rules written for Redis name them (`-debug`, `+@hash`), so such
+ * Commands and categories that Redis has and kvorum lacks. ACL rules written for Redis name them (`-debug`, `+@list`), so such
  * rules are accepted and have no effect. A name unknown to Redis too remains an error: the typo `-flushal` must not return OK.
  */
 
 const CATEGORIES = `
-  bitmap blocking bloom cms cuckoo geo hash hyperloglog json list pubsub search set sortedset stream tdigest timeseries
+  bitmap blocking bloom cms cuckoo geo hyperloglog json list pubsub search sortedset stream tdigest timeseries
   topk`;
 
 /** Redis-only commands. A subcommand is listed only if kvorum implements its parent command. */
@@ -14,21 +14,19 @@ const COMMANDS = `
   client|unblock client|unpause cluster|addslots cluster|addslotsrange cluster|bumpepoch
   cluster|count-failure-reports cluster|delslots cluster|delslotsrange cluster|failover cluster|flushslots
   cluster|forget cluster|links cluster|meet cluster|myshardid cluster|replicas cluster|replicate cluster|reset
-  cluster|saveconfig cluster|set-config-epoch cluster|setslot cluster|slaves copy debug dump eval_ro evalsha_ro
-  failover fcall fcall_ro function geoadd geodist geohash geopos georadius georadius_ro georadiusbymember
-  georadiusbymember_ro geosearch geosearchstore getbit hdel hexists hexpire hexpireat hexpiretime hget hgetall
-  hgetdel hgetex hincrby hincrbyfloat hkeys hlen hmget hmset hpersist hpexpire hpexpireat hpexpiretime hpttl
-  hrandfield hscan hset hsetex hsetnx hstrlen httl hvals lastsave latency lcs lindex linsert llen lmove lmpop
-  lolwut lpop lpos lpush lpushx lrange lrem lset ltrim memory|doctor memory|malloc-stats memory|purge memory|stats
-  migrate module monitor move object pfadd pfcount pfdebug pfmerge pfselftest psubscribe psync publish pubsub
-  punsubscribe rename renamenx replconf replicaof restore restore-asking role rpop rpoplpush rpush rpushx sadd save
-  scard script|debug script|kill sdiff sdiffstore setbit shutdown sinter sintercard sinterstore sismember slaveof
-  slowlog smembers smismember smove sort sort_ro spop spublish srandmember srem sscan ssubscribe subscribe sunion
-  sunionstore sunsubscribe swapdb sync unsubscribe wait waitaof xack xadd xautoclaim xclaim xdel xgroup xinfo xlen
-  xpending xrange xread xreadgroup xrevrange xsetid xtrim zadd zcard zcount zdiff zdiffstore zincrby zinter
-  zintercard zinterstore zlexcount zmpop zmscore zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore
-  zrangestore zrank zrem zremrangebylex zremrangebyrank zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore
-  zrevrank zscan zscore zunion zunionstore`;
+  cluster|saveconfig cluster|set-config-epoch cluster|setslot cluster|slaves copy debug dump failover fcall
+  fcall_ro function geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro
+  geosearch geosearchstore getbit hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat
+  hpexpiretime hpttl hsetex httl lastsave latency lcs lindex linsert llen lmove lmpop lolwut lpop lpos lpush
+  lpushx lrange lrem lset ltrim memory|doctor memory|malloc-stats memory|purge memory|stats migrate module monitor
+  move object pfadd pfcount pfdebug pfmerge pfselftest psubscribe psync publish pubsub punsubscribe rename
+  renamenx replconf replicaof restore restore-asking role rpop rpoplpush rpush rpushx save script|debug
+  script|kill sdiffstore setbit shutdown sinterstore slaveof slowlog smove sort sort_ro spublish ssubscribe
+  subscribe sunionstore sunsubscribe swapdb sync unsubscribe wait waitaof xack xadd xautoclaim xclaim xdel xgroup
+  xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim zadd zcard zcount zdiff zdiffstore zincrby
+  zinter zintercard zinterstore zlexcount zmpop zmscore zpopmax zpopmin zrandmember zrange zrangebylex
+  zrangebyscore zrangestore zrank zrem zremrangebylex zremrangebyrank zremrangebyscore zrevrange zrevrangebylex
+  zrevrangebyscore zrevrank zscan zscore zunion zunionstore`;
 
 const NAMES: ReadonlySet<string> = new Set([
   ...COMMANDS.trim().split(/\s+/),

@@ -6,16 +6,13 @@ import type { Bytes, NamespaceId, Topology } from "@kvorum/core";
 import { type Account, ALL_KEYS, keyRuleOf } from "./account.ts";
 import type { Catalogue } from "./catalogue.ts";
 import { globMatchesKey } from "./glob.ts";
-import { keyFlags } from "./key-flags.ts";
+import { type KeyPlaces, keyCount, keyFlags } from "./key-flags.ts";
 
 /** The fields of a command's definition that a permission check needs. */
-export interface CheckedCommand {
+export interface CheckedCommand extends KeyPlaces {
   readonly row: number;
   readonly name: string;
   readonly effect: "none" | "read" | "write";
-  readonly firstKey: number;
-  readonly lastKey: number;
-  readonly step: number;
 }
 
 export type Denial = "auth" | "command" | "key" | "namespace";
@@ -81,16 +78,16 @@ export class Rights {
     topology: Topology,
   ): Denial | null {
     if (!this.mayRun(command.row)) return this.isKnown ? "command" : "auth";
-    const { firstKey, lastKey, step, effect, name } = command;
+    const { firstKey, step, effect, name } = command;
     if (effect === "none") return null;
     if (!this.mayUse(namespace, topology)) return "namespace";
     if (this.#keys === null) return null;
     // A user limited to some keys may not run keyless commands that delete all keys or reveal data of arbitrary keys.
     if (firstKey === 0)
       return effect === "write" || SHOWING_ALL.has(name) || name.startsWith("kv.feed|") ? "key" : null;
-    const last = lastKey < 0 ? args.length + lastKey : lastKey;
+    const end = firstKey + keyCount(command, args) * step;
     const reads = keyFlags(command, args).includes("access");
-    for (let at = firstKey; at <= last; at += step) {
+    for (let at = firstKey; at < end; at += step) {
       const key = args[at];
       if (key !== undefined && !this.#mayTouch(key, reads, effect === "write")) return "key";
     }

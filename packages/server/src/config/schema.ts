@@ -56,6 +56,7 @@ const namespace = z.strictObject({
 const limits = z.strictObject({
   // `valueBytesMax` bounds every command argument, so its minimum must leave room for the names and addresses in `KV.ADMIN`.
   valueBytesMax: limit("valueBytesMax", 1024, VALUE_BYTES_CEILING),
+  collectionBytesMax: limit("collectionBytesMax", 1024, 1024 * 1024),
   timeoutMsDefault: limit("timeoutMsDefault", 1, DEFAULT_LIMITS.timeoutMsMax),
   maxClockDriftMs: limit("maxClockDriftMs", DEFAULT_LIMITS.clockReserveMs + 1, 3_600_000),
   diskStallMs: limit("diskStallMs", 500, 3_600_000),

@@ -14,10 +14,9 @@ export async function expectConversation(frontend: TestFrontend, conversation: C
   }
 }
 
-/** Checks a conversation against a new frontend. For `decidesConditionals`, see `MemoryMember`. */
-export async function expectReplies(conversation: Conversation, decidesConditionals = false): Promise<void> {
+/** Checks a conversation against a new frontend. */
+export async function expectReplies(conversation: Conversation): Promise<void> {
   const frontend = await startFrontend();
-  frontend.member.decidesConditionals = decidesConditionals;
   await expectConversation(frontend, conversation);
 }
 

@@ -45,10 +45,14 @@ import {
   type VerifyPage,
   type VerifyRequest,
   type VerifyHandler,
+  type ValueType,
   type Version,
+  bytesEqual,
+  fingerprintOf,
 } from "@kvorum/core";
 import { changeOf, conditionHolds } from "@kvorum/core/testing";
 
+import { RedisPrograms } from "../programs/programs.ts";
 import { AgreedValue } from "./agreed-value.fixture.ts";
 import { NO_CHANGES } from "./no-changes.fixture.ts";
 
@@ -143,6 +147,7 @@ export class MemoryMember implements MemberApi {
   readonly hotRequests = {
     hottest: (kind: "reads" | "writes", most: number): HotKey[] => this.hotKeys[kind].slice(0, most),
   };
+  readonly #programs: RedisPrograms;
   readonly #agreed = new AgreedValue();
   readonly #records = new Map<string, Version[]>();
   /** For each context token handed out, the clocks of the versions that it covers. */
@@ -153,6 +158,7 @@ export class MemoryMember implements MemberApi {
   constructor(parts: { id?: MemberId; limits?: Partial<Limits>; members?: readonly MemberInfo[] } = {}) {
     this.id = parts.id ?? 1;
     this.limits = { ...DEFAULT_LIMITS, ...parts.limits };
+    this.#programs = new RedisPrograms(this.limits);
     this.topology = testTopology(parts.members ?? [1, 2, 3].map((id) => testMember(id)));
   }
 
@@ -174,34 +180,43 @@ export class MemoryMember implements MemberApi {
     this.#answer(() => handler.onPut(tag, written ?? this.#write(request)));
   }
 
-  /** Fake conditional write, without Paxos. Fails unless `decidesConditionals` is set, or the key is in the system namespace. */
+  /** Fake conditional write, without Paxos. */
   conditional(request: ConditionalRequest, handler: ConditionalHandler, tag: number): void {
-    if (request.namespace === SYSTEM_NAMESPACE) {
+    const isInternal = request.namespace === SYSTEM_NAMESPACE;
+    if (isInternal && !textOf(request.key).startsWith("script")) {
       this.#agreed.conditional(request, handler, tag);
       return;
     }
-    this.asked.push(`conditional ${request.condition} ${request.change} ${textOf(request.key)}`);
-    if (this.decidesConditionals) {
-      const result = this.#decide(request);
-      this.#answer(() => handler.onConditional(tag, result));
-      return;
-    }
-    const { code, text } = this.failures.get("*") ?? { code: "QUORUM", text: "" };
-    this.#answer(() =>
-      handler.onConditional(tag, { code, text, existed: false, bytes: null, read: null, receipt: null }),
-    );
+    if (!isInternal)
+      this.asked.push(`conditional ${request.condition} ${request.change} ${textOf(request.key)}`);
+    const result = this.#decide(request);
+    if (isInternal) handler.onConditional(tag, result);
+    else this.#answer(() => handler.onConditional(tag, result));
   }
 
-  decidesConditionals = false;
-
   #decide(request: ConditionalRequest): ConditionalResult {
-    const key = recordKey(request);
-    const live = this.#records.get(key)?.find((each) => this.#isLive(each)) ?? null;
-    const holds = conditionHolds(request, live);
-    const next = holds ? changeOf(request, live, DEFAULT_LIMITS).next : null;
-    if (next !== null) this.#records.set(key, [this.#version(next.kind, next.value, next.expiryMs)]);
-    const found = { existed: live !== null, bytes: live?.value ?? null };
-    return { code: holds ? "OK" : "CONDITION", text: "", ...found, read: null, receipt: null };
+    const { condition, operand, change, want } = request;
+    const read = this.#result({ ...request, r: QUORUM, headOnly: false, repair: "none" });
+    const live = read.newestLive();
+    const found = { code: read.code, text: read.text, existed: live !== null, receipt: null };
+    const unwritten = {
+      ...found,
+      bytes: want === "before" ? (live?.value ?? null) : null,
+      read: want === "record" ? read : null,
+    };
+    if (read.code !== "OK") return unwritten;
+    const holds =
+      condition === "fingerprint"
+        ? bytesEqual(fingerprintOf(read.versions(), this.now), operand)
+        : conditionHolds(request, live);
+    if (!holds) return { ...unwritten, code: "CONDITION" };
+    const { after, reply } = changeOf(request, live, this.#programs, this.now);
+    if (after === null) this.#records.set(recordKey(request), [this.#version("tombstone", EMPTY_BYTES, 0)]);
+    else if (after !== "same")
+      this.#records.set(recordKey(request), [
+        this.#version("value", after.value, after.expiryMs, after.type),
+      ]);
+    return change === "apply" ? { ...unwritten, bytes: reply } : unwritten;
   }
 
   explain(_namespace: number, key: Bytes, _timeoutMs: number, handler: ExplainHandler, tag: number): void {
@@ -522,7 +537,7 @@ export class MemoryMember implements MemberApi {
     const unseen = seen === null ? [] : before.filter(({ dot }) => !seen.has(dot.clock));
     if (request.kind === "delete" && before.length === 0) return bare;
     const kind = request.kind === "delete" ? "tombstone" : "value";
-    const version = this.#version(kind, request.value, request.expiryMs);
+    const version = this.#version(kind, request.value, request.expiryMs, request.type);
     this.#records.set(key, [version, ...unseen]);
     if (!request.wantReceipt) return bare;
     const replicas = this.topology.preferenceLists[0]?.replicas ?? [];
@@ -542,9 +557,15 @@ export class MemoryMember implements MemberApi {
     return { ...bare, receipt };
   }
 
-  #version(kind: "value" | "tombstone", value: Bytes, expiryMs: number): Version {
+  #version(kind: "value" | "tombstone", value: Bytes, expiryMs: number, type: ValueType = "string"): Version {
     const dot: Dot = { member: this.id, start: 1, clock: ++this.#clock };
-    return { dot, kind, expiryMs, value: kind === "value" ? value : EMPTY_BYTES };
+    return {
+      dot,
+      kind,
+      expiryMs,
+      value: kind === "value" ? value : EMPTY_BYTES,
+      ...(type === "string" ? {} : { type }),
+    };
   }
 
   #isLive({ kind, expiryMs }: Version): boolean {

@@ -31,7 +31,8 @@ import type { CommandContext } from "./session/command.ts";
 import type { Session, WalkQueues } from "./session/session.ts";
 import type { Flushable, Resumable } from "../admission/turn-end.ts";
 import type { FrontendStats } from "./session/frontend-stats.ts";
-import { SentScripts } from "./session/sent-scripts.ts";
+import { KnownScripts } from "./session/known-scripts.ts";
+import { RedisPrograms } from "../programs/programs.ts";
 import { SharedCounts } from "./session/shared-counts.ts";
 import { Statistics } from "./session/statistics.ts";
 import type { DoorMaker } from "../tls/client-door.ts";
@@ -41,6 +42,8 @@ import { WalkQueue } from "../admission/walk-queue.ts";
 
 export interface RespServerOptions {
   readonly member: MemberApi;
+  /** Those that the member runs, so that both share one Lua engine and its allowances. */
+  readonly programs?: RedisPrograms | undefined;
   /** `arm` schedules the end-of-turn callbacks: the member's `onTurnEnd`, then this server's `flush`. */
   readonly turn: { arm(): void };
   readonly events: Events;
@@ -95,7 +98,8 @@ export class RespServer implements CommandContext {
   readonly walks: WalkQueues;
   readonly counts: SharedCounts;
   readonly reads: ReadQueue;
-  readonly sentScripts = new SentScripts();
+  readonly programs: RedisPrograms;
+  readonly scripts: KnownScripts;
   readonly readAhead: ReadAhead;
   readonly nowMs: () => number;
   readonly stats: FrontendStats = {
@@ -127,6 +131,8 @@ export class RespServer implements CommandContext {
 
   constructor(options: RespServerOptions) {
     this.member = options.member;
+    this.programs = options.programs ?? new RedisPrograms(options.member.limits);
+    this.scripts = new KnownScripts(options.member, this.programs.scripts);
     this.space = options.space;
     this.limits = respLimits(options.member.limits, options.limits);
     this.strangerLimits = strangerLimits(this.limits);

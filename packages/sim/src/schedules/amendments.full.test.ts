@@ -1,6 +1,7 @@
 /**
  * Tests EXPIRE and PERSIST concurrent with other writes (ADR 56). Each rule has a schedule that fails when the rule is patched out.
  */
+import { toyChange } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
 import { FORGETS_SOON } from "../storms/forgetting.ts";
 import { A, B, C, type OneKey, REPLICAS, X, Y, onOneKey } from "./one-key.fixture.ts";
@@ -51,14 +52,15 @@ function expireWithinIncrement(k: OneKey): readonly string[] {
  */
 function expireWithinSetIfPresent(k: OneKey): readonly string[] {
   const expiryMs = k.in(2 * HOUR_MS);
-  expireWithin(k, () => k.conditional(A, "new", { condition: "present", expiry: "at", expiryMs }));
+  expireWithin(k, () => k.conditional(A, "new", { condition: "present", expiryMs }));
   return k.endsWith("new", expiryMs);
 }
 
 /** Races EXPIRE GT with a plain EXPIRE. In either order, the key must end with the later expiry. */
 function expireWithinExpireIfGreater(k: OneKey): readonly string[] {
-  const wish = { condition: "expires-earlier", change: "touch", expiry: "at" } as const;
-  const expiryMs = expireWithin(k, () => k.conditional(A, "", { ...wish, expiryMs: k.in(2 * HOUR_MS) }));
+  const expiryMs = expireWithin(k, () =>
+    k.conditional(A, "", toyChange("expire-if-earlier", k.in(2 * HOUR_MS))),
+  );
   return k.endsWith("1", expiryMs);
 }
 
@@ -78,7 +80,7 @@ function replicaFreesPersistedValue(k: OneKey): readonly string[] {
  * must not be granted again.
  */
 function lockIsExtended(k: OneKey): readonly string[] {
-  k.ok(k.conditional(A, "first", { condition: "absent", expiry: "at", expiryMs: k.in(100) }));
+  k.ok(k.conditional(A, "first", { condition: "absent", expiryMs: k.in(100) }));
   k.hold(X, A, REPLICATE);
   k.ok(k.expire(X, k.in(HOUR_MS)));
   k.pass(150);
@@ -91,7 +93,7 @@ function lockIsExtended(k: OneKey): readonly string[] {
 }
 
 function lockExpiresWhileExtended(k: OneKey): readonly string[] {
-  k.ok(k.conditional(A, "first", { condition: "absent", expiry: "at", expiryMs: k.in(100) }));
+  k.ok(k.conditional(A, "first", { condition: "absent", expiryMs: k.in(100) }));
   k.hold(X, REPLICAS, REPLICATE);
   const extension = k.expire(X, k.in(HOUR_MS));
   k.pass(150);
@@ -124,8 +126,8 @@ function refusalRestsOnAmendment(k: OneKey): readonly string[] {
   k.expire(X, expiryMs);
   k.pass();
   k.hold(A, Y);
-  const wish = { condition: "no-expiry", change: "touch", expiry: "at", expiryMs: k.in(60_000) } as const;
-  k.expect("EXPIRE NX", k.ended(k.conditional(Y, "", wish)).code, "CONDITION");
+  const wish = toyChange("expire-if-none", k.in(60_000));
+  k.expect("EXPIRE NX", k.ended(k.conditional(Y, "", wish)).value, "0");
   k.expect("the expiry at B and C", k.get(Y).newestLive()?.expiryMs, expiryMs);
   return k.wrong;
 }

@@ -3,7 +3,13 @@
  * disaster worse.
  */
 import * as core from "@kvorum/core";
-import type { ConditionalRequest, ConditionalResult, MemberId, PreferenceList } from "@kvorum/core";
+import {
+  type ConditionalRequest,
+  type ConditionalResult,
+  type MemberId,
+  type PreferenceList,
+  toyChange,
+} from "@kvorum/core";
 import { describe, expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { loadPatchedCore } from "../mutants/patched-core.ts";
@@ -57,11 +63,7 @@ class Site {
     return KEYS.flatMap((key) => {
       const read = this.script.ended(this.script.get(at, key));
       const write = this.script.ended(this.script.put(at, key, { replicas }));
-      const sum = this.conditional(at, `${key}-count`, {
-        change: "increment",
-        value: keyBytes("1"),
-        want: "after",
-      });
+      const sum = this.conditional(at, `${key}-count`, toyChange("increment"));
       const [before, count] = [this.#written.get(key), (this.#counted.get(key) ?? 0) + 1];
       this.#written.set(key, write.id);
       this.#counted.set(key, count);

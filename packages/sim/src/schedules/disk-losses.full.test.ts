@@ -3,12 +3,12 @@
  * own. During each recovery, members are killed, cut off or slow. No counter value may be returned by two increments.
  */
 import * as core from "@kvorum/core";
-import { Prng } from "@kvorum/core";
+import { Prng, toyChange } from "@kvorum/core";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { loadPatchedCore } from "../mutants/patched-core.ts";
 import type { CoreCode } from "../world/core-code.ts";
-import { keyBytes, keyText } from "../workloads/key-bytes.ts";
+import { keyText } from "../workloads/key-bytes.ts";
 import { Script } from "../storms/script.ts";
 
 const SEEDS = 150;
@@ -86,7 +86,7 @@ class Storm {
 
   #ask(member: number, isRead: boolean): void {
     const least = this.#highest + (isRead ? 0 : 1);
-    const increment = { change: "increment", value: keyBytes("1"), want: "after" } as const;
+    const increment = toyChange("increment");
     const wish = isRead ? ({ want: "before" } as const) : increment;
     const timeoutMs = 200 + this.#below(5_000);
     this.#script.conditional(member, this.#key, { ...wish, timeoutMs }, ({ code, bytes }) => {

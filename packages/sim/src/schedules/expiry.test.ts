@@ -14,7 +14,7 @@ function lock(script: Script, member: number, key: string): boolean {
   const { process } = script.world.member(member);
   const expiryMs = (process?.api?.nowMs() ?? 0) + TTL_MS;
   const value = new Uint8Array(1);
-  const wish = { condition: "absent", change: "put", value, expiry: "at", expiryMs } as const;
+  const wish = { condition: "absent", change: "put", value, expiryMs } as const;
   let ended = "";
   script.conditional(member, key, wish, ({ code }) => void (ended = code));
   script.world.passUntil(3_000, () => ended !== "");

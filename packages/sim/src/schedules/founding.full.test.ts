@@ -3,11 +3,11 @@
  * merge (ADR 45).
  */
 import * as core from "@kvorum/core";
-import { type MemberId, isRecordKey } from "@kvorum/core";
+import { type MemberId, isRecordKey, toyChange } from "@kvorum/core";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { Script } from "../storms/script.ts";
-import { keyBytes, keyText } from "../workloads/key-bytes.ts";
+import { keyText } from "../workloads/key-bytes.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import type { DiskCopy } from "../world/disk.ts";
 import type { World } from "../world/world.ts";
@@ -18,7 +18,7 @@ import { addMember, attempt, ended } from "./regions.fixture.ts";
 /** `INCRBY counter by`. Returns the new value, or the code of the error. */
 function increment(script: Script, member: MemberId, by: number): string {
   const ending = { code: "" };
-  const wish = { change: "increment", value: keyBytes(String(by)), want: "after" } as const;
+  const wish = toyChange("increment", by);
   script.conditional(member, "counter", wish, ({ code, bytes }) => {
     ending.code = code === "OK" && bytes !== null ? keyText(bytes) : code;
   });

@@ -2,6 +2,7 @@
  * The disk of a key's first replica hangs while its process keeps running and answering pings. Clients of the other members must
  * see no failure, and the member's own clients must get a definite refusal. The member must serve again when the disk does.
  */
+import { toyChange } from "@kvorum/core";
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
 import { StallChecker } from "../checkers/stalls.ts";
@@ -16,7 +17,6 @@ const { diskStallMs, timeoutMsDefault: timeoutMs } = core.DEFAULT_LIMITS;
 const STEP_MS = 250;
 /** Duration of the hang. It outlasts any request that began before the member noticed the hang. */
 const HANG_MS = 2 * diskStallMs + timeoutMs;
-const ONE = new TextEncoder().encode("1");
 
 /** Runs the scenario with the given kind of disk calls hanging, and returns a description of each problem. */
 function hang(code: CoreCode, calls: Hang): string[] {
@@ -43,7 +43,7 @@ function hang(code: CoreCode, calls: Hang): string[] {
       script.put(member, `{${key}}${step % 3}`, { timeoutMs }),
       script.get(member, key, { timeoutMs }),
     );
-    const increment = { change: "increment", value: ONE, timeoutMs } as const;
+    const increment = { ...toyChange("increment"), timeoutMs };
     script.conditional(member, `{${key}}counter`, increment, ({ code: end }) => conditionals.push(end));
     world.pass(STEP_MS);
     checker.look();
@@ -58,7 +58,7 @@ function hang(code: CoreCode, calls: Hang): string[] {
   disk.hang(null);
   const isBack = world.passUntil(1_000, () => world.isWhole(world.ids));
   let count = "";
-  const read = { change: "increment", value: ONE, want: "after" } as const;
+  const read = toyChange("increment");
   script.conditional(
     1,
     `{${key}}counter`,

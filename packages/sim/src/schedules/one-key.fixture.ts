@@ -18,6 +18,7 @@ import {
   isRecordKey,
   keyOfRecordKey,
   versionsOf,
+  toyChange,
 } from "@kvorum/core";
 import { MessageText } from "@kvorum/core/testing";
 import { Script } from "../storms/script.ts";
@@ -174,7 +175,7 @@ export class OneKey {
   }
 
   incr(at: MemberId): Reply {
-    return this.conditional(at, "1", { change: "increment", expiry: "keep", want: "after" });
+    return this.conditional(at, "", toyChange("increment"));
   }
 
   /** Waits for the answer. */

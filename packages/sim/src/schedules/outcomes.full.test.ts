@@ -2,6 +2,7 @@
  * Tests that a conditional write that reaches two proposers takes effect once (ADR 57). Each rule has a schedule that
  * fails when the rule is patched out.
  */
+import { toyChange } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
 import { A, B, BULKY_BYTES, C, FAR, type OneKey, REPLICAS, X, Y, onOneKey } from "./one-key.fixture.ts";
 import { testPlanted } from "./planted.fixture.ts";
@@ -130,7 +131,7 @@ function largeAnswerIsLost(k: OneKey): readonly string[] {
 function anotherRegionTakesOver(k: OneKey): readonly string[] {
   k.hold(A, X, /CONDITIONAL_DONE/);
   k.hold(X, [B, C, ...FAR], /CONDITIONAL/);
-  const incr = k.conditional(X, "1", { change: "increment", timeoutMs: 30_000 });
+  const incr = k.conditional(X, "", { ...toyChange("increment"), timeoutMs: 30_000 });
   k.pass();
   takeOver(k.script, A, "region-2");
   k.pass(300);

@@ -285,8 +285,6 @@ class Call implements Target, GetHandler, PutHandler, ConditionalHandler {
           operand: NOTHING,
           change: "put",
           value: valueOf(id, valueBytes),
-          offset: 0,
-          expiry: expiryMs === 0 ? "clear" : "at",
           expiryMs,
           want: "nothing",
           wantReceipt: true,

@@ -5,6 +5,7 @@ import {
   type ConditionalResult,
   type ConditionalHandler,
   OUTCOMES,
+  toyChange,
 } from "@kvorum/core";
 import type { RegisterAction, Value } from "../checkers/linearizability/register-model.ts";
 import type { Target } from "../world/scheduler.ts";
@@ -98,8 +99,6 @@ export const PLAIN: Omit<ConditionalRequest, "key" | "timeoutMs"> = {
   operand: new Uint8Array(0),
   change: "none",
   value: new Uint8Array(0),
-  offset: 0,
-  expiry: "clear",
   expiryMs: 0,
   want: "record",
   wantReceipt: false,
@@ -116,9 +115,9 @@ function requestOf(action: RegisterAction): Omit<ConditionalRequest, "key" | "ti
     case "delete":
       return { ...PLAIN, change: "delete", want: "nothing" };
     case "increment":
-      return { ...PLAIN, change: "increment", value: keyBytes(String(action.by)), want: "after" };
+      return { ...PLAIN, ...toyChange("increment", action.by), want: "nothing" };
     case "append":
-      return { ...PLAIN, change: "append", value: keyBytes(action.text), want: "length" };
+      return { ...PLAIN, ...toyChange("append", action.text), want: "nothing" };
     case "compare-and-set": {
       const { condition, value } = action;
       const changed = { ...PLAIN, ...changeTo(value) };

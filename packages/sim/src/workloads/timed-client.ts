@@ -13,6 +13,7 @@ import {
   SLOTS,
   slotCursor,
   slotOf,
+  toyChange,
 } from "@kvorum/core";
 import type { World } from "../world/world.ts";
 import { NAMESPACE, keyBytes, keyText } from "./key-bytes.ts";
@@ -168,7 +169,7 @@ function call(api: MemberApi, { command, key: name }: TimedRequest, quorum: numb
     SET: () => put({ value: ONE }),
     DEL: () => put({ kind: "delete" }),
     EXPIRE: () => put({ kind: "expire", expiryMs: api.nowMs() + TTL_MS }),
-    INCR: () => conditional({ change: "increment", value: ONE, expiry: "keep", want: "after" }),
+    INCR: () => conditional(toyChange("increment")),
     "SET NX": () => conditional({ condition: "absent", change: "put", value: ONE, want: "nothing" }),
     serial: () => conditional({}),
     SCAN: () => {

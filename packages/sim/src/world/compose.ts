@@ -2,23 +2,39 @@
  * Assembles core for a simulated process, as the server does for a real one: opens the storage, then boots the member
  * from its saved state.
  */
-import type { JournaledStorage, Member, MemberId, StorageRefusal, Topology } from "@kvorum/core";
+import {
+  type JournaledStorage,
+  type Member,
+  type MemberId,
+  type Programs,
+  type StorageRefusal,
+  TOY_PROGRAMS,
+  type Topology,
+} from "@kvorum/core";
 import type { CoreCode } from "./core-code.ts";
 import type { WorldOptions } from "./options.ts";
 import type { Compose, CoreProcess, ProcessPorts } from "./sim-member.ts";
 import { topologyOf } from "./topology.ts";
 
-export function composeWith(code: CoreCode, options: WorldOptions): Compose {
+/** `programsOf` is called for each start of a member. */
+export function composeWith(
+  code: CoreCode,
+  options: WorldOptions,
+  programsOf = (_member: MemberId): Programs => TOY_PROGRAMS,
+): Compose {
   const topology = topologyOf(code, options);
-  return (member, ports, onReady) => new ComposedProcess(code, options, topology, member, ports, onReady);
+  return (member, ports, onReady) =>
+    new ComposedProcess(code, options, topology, member, { ...ports, programs: programsOf(member) }, onReady);
 }
+
+type Ports = ProcessPorts & { readonly programs: Programs };
 
 class ComposedProcess implements CoreProcess {
   readonly #code: CoreCode;
   readonly #options: WorldOptions;
   readonly #topology: Topology;
   readonly #id: MemberId;
-  readonly #ports: ProcessPorts;
+  readonly #ports: Ports;
   readonly #onReady: () => void;
   #storage: JournaledStorage | null = null;
   #member: Member | null = null;
@@ -28,7 +44,7 @@ class ComposedProcess implements CoreProcess {
     options: WorldOptions,
     topology: Topology,
     id: MemberId,
-    ports: ProcessPorts,
+    ports: Ports,
     onReady: () => void,
   ) {
     this.#code = code;
@@ -70,7 +86,7 @@ class ComposedProcess implements CoreProcess {
     if ((this.#options.engineBatchBytes ?? 0) > 0) this.#ports.disk.holdsRounds(storage);
     if (report.entries > 0) this.#ports.events.event("info", "tail-merged", "entries were replayed", {});
     if (report.cutBytes > 0) this.#ports.events.event("info", "tail-cut", "the tail was cut short", {});
-    const { clock, alarm, random, transport, moved, joined, events, freeDiskBytes } = this.#ports;
+    const { clock, alarm, random, programs, transport, moved, joined, events, freeDiskBytes } = this.#ports;
     const doubt = report.hasLostRounds ? this.#ports.disk.noteLoss() : this.#ports.doubt;
     const topology = joined ?? this.#topology;
     const members = topology.members.map((member) => ({
@@ -84,6 +100,7 @@ class ComposedProcess implements CoreProcess {
       clock,
       alarm,
       random,
+      programs,
       storage,
       transport,
       events,

@@ -1,6 +1,6 @@
 /** Entry point of conditional writes and serial reads: passes them to the proposer of their key, here or at another member. */
 import { ByteMap, keyHash } from "../../base/byte-map.ts";
-import { type Bytes, copyBytes } from "../../base/bytes.ts";
+import { type Bytes, EMPTY_BYTES, copyBytes } from "../../base/bytes.ts";
 import { latin1Decode } from "../../base/utf8.ts";
 import type { MemberId } from "../../model/member.ts";
 import { type NamespaceId, SYSTEM_NAMESPACE } from "../../model/namespace.ts";
@@ -30,9 +30,12 @@ const QUEUE_FULL: Refusal = {
   text: "too many conditional writes wait for this key (conditionalQueueMax), or for all keys together (operationsMax); nothing was written; retry after 50 ms",
 };
 
-/** Whether a request may use the disk's reserved space, because it stores no new client value (see `replica/admission.ts`). */
+/**
+ * Whether a request may use the disk's reserved space, because it stores no new client value (see `replica/admission.ts`). A program
+ * is admitted too, and refused later if it turns out to store one.
+ */
 function isRelief({ namespace, change }: ConditionalRequest): boolean {
-  return namespace === SYSTEM_NAMESPACE || change === "delete" || change === "none";
+  return namespace === SYSTEM_NAMESPACE || (change !== "put" && change !== "touch");
 }
 
 export class Conditionals implements AskHost {
@@ -108,12 +111,13 @@ export class Conditionals implements AskHost {
 
   /** Validates the request and returns its storage key. Returns null after sending `handler` a refusal. */
   #checked(request: ConditionalRequest, handler: ConditionalEndHandler): Bytes | null {
-    const { namespace, key, value, condition, operand } = request;
+    const { namespace, key, value, change, condition, operand } = request;
     const scope = { cluster: this.#parts.clusterHash, namespace };
     const isBad = condition === "context" && decodeToken(scope, key, latin1Decode(operand)) === null;
     const refusal =
       this.#checks.ageRefusal(request) ??
-      this.#checks.refusal(namespace, key, value) ??
+      this.#checks.refusal(namespace, key, change === "apply" ? EMPTY_BYTES : value) ??
+      (change === "apply" ? this.#checks.programRefusal(value) : null) ??
       this.#checks.overload(namespace === SYSTEM_NAMESPACE) ??
       this.#checks.expiryRefusal(request) ??
       (isBad ? ({ code: "BADCONTEXT", text: "" } as const) : null);

@@ -19,8 +19,10 @@ import { type BatchRules, type Verdict, judge } from "./verdict.ts";
 /** The results of a batch of jobs, valid if Paxos chooses `record` and `outcomes`. */
 export interface Plan {
   readonly jobs: readonly ConditionalJob[];
-  /** Verdicts in the order of `jobs`. Shorter than `jobs` if no timestamp could be minted for a write. */
+  /** Verdicts in the order of `jobs`. Shorter than `jobs` if no timestamp could be minted for a write, or if `isFull`. */
   readonly verdicts: readonly Verdict[];
+  /** Whether the batch has used up its CPU time, so that the jobs without a verdict belong to the next one. */
+  readonly isFull: boolean;
   readonly record: Bytes | null;
   readonly outcomes: Outcomes;
   /**
@@ -30,6 +32,9 @@ export interface Plan {
   /** The time used to judge expiry, in ms since 1970. */
   readonly nowMs: number;
 }
+
+/** A batch is decided without yielding to the event loop, so it ends after this much CPU time, in µs. */
+const BATCH_US_MAX = 10_000;
 
 const OVER = unwritten("UNKNOWN", "");
 /** Verdict for a request whose predecessor in the pipeline is not decided yet. The asking member resends it after that one. */
@@ -50,19 +55,26 @@ export function planOf(
   const verdicts: Verdict[] = [];
   let record = base;
   let needsRound = false;
+  let costUs = 0;
+  let isFull = false;
   for (const job of jobs) {
+    // A batch that may already be chosen stays together.
+    isFull = costUs >= BATCH_US_MAX && !jobs.some(({ isProposed }) => isProposed);
+    if (isFull) break;
     const { carried, mustRecord } = job.asking;
     if (carried !== null && carried.length > 0) record = mergeRecords(record, carried);
     const known = job.isRead ? null : knownVerdict(job, outcomes, rules);
     const verdict = known ?? judge(record, job.request, rules);
     if (verdict === null) break;
     verdicts.push(verdict);
+    costUs += verdict.costUs ?? 0;
     needsRound ||= mustRecord || job.isProposed || verdict.clock !== 0;
     if (known !== null || job.isRead) continue;
     outcomes.add(job.asker, job.asking.id, verdict);
     record = verdict.written?.record ?? record;
   }
-  return { jobs, verdicts, record, outcomes, needsRound: needsRound || record !== base, nowMs: rules.nowMs };
+  needsRound ||= record !== base;
+  return { jobs, verdicts, isFull, record, outcomes, needsRound, nowMs: rules.nowMs };
 }
 
 /**

@@ -115,11 +115,13 @@ export abstract class ProposalFrame extends CoordinatorOperation {
 
   /** Decides the current jobs on top of `base`. `outcomes` is the encoded `Outcomes` accepted with `base`. */
   protected decided(base: Bytes | null, outcomes: Bytes = EMPTY_BYTES): Plan {
-    const { limits, placement, topology, clusterHash, clock, minter } = this.parts;
+    const { limits, programs, placement, topology, clusterHash, clock, minter } = this.parts;
     const namespace = namespaceOfRecordKey(this.where.storageKey);
     const { run, since } = placement.decisionOf(namespace);
     return planOf(base, outcomes, this.jobs, {
       limits,
+      programs,
+      isDiskFull: this.parts.writable(false) === "DISKFULL",
       policy: placement.policyOf(namespace),
       scope: { cluster: clusterHash, namespace },
       // This time is no earlier than that of any replica that answered: clocks are adopted from incoming frames.

@@ -349,6 +349,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     }
     const base = this.#promises.base();
     const plan = this.decided(base, outcomes);
+    if (plan.isFull) this.#proposer.queue.unshift(...this.jobs.splice(plan.verdicts.length));
     if (plan.verdicts.length < this.jobs.length) this.#postpone(plan);
     else if (!this.atMajority(base, plan.nowMs)) this.#open();
     else if (!plan.needsRound && this.#promises.isClean) this.#answer(plan);

@@ -23,8 +23,7 @@ export function serialRead({ namespace, key, timeoutMs }: GetRequest): Condition
  * that context was read. An `expire` returns the value.
  */
 export function conditionalPut(request: PutRequest): ConditionalRequest {
-  const { namespace, key, value, kind, context, expiryMs, wantReceipt, timeoutMs } = request;
-  const expiry = expiryMs === 0 ? "clear" : "at";
+  const { namespace, key, value, type, kind, context, expiryMs, wantReceipt, timeoutMs } = request;
   if (kind === "expire") {
     const condition = expiryMs === 0 ? "has-expiry" : "present";
     return {
@@ -33,7 +32,7 @@ export function conditionalPut(request: PutRequest): ConditionalRequest {
       key,
       condition,
       change: "touch",
-      expiry,
+      type,
       expiryMs,
       want: "before",
       timeoutMs,
@@ -47,7 +46,7 @@ export function conditionalPut(request: PutRequest): ConditionalRequest {
     operand: context === null ? EMPTY_BYTES : latin1Encode(context),
     change: kind,
     value: kind === "put" ? value : EMPTY_BYTES,
-    expiry,
+    type,
     expiryMs,
     wantReceipt,
     timeoutMs,

@@ -2,28 +2,44 @@
  * Decides one conditional write or serial read against a record. Each write of a batch gets its own dot, so that the
  * context in its receipt covers no later write.
  */
-import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
+import { type Bytes, EMPTY_BYTES, bytesEqual } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
-import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
+import { latin1Decode } from "../../base/utf8.ts";
 import type { Limits } from "../../config/limits.ts";
 import { CAS_MEMBER } from "../../model/member.ts";
 import type { ConflictPolicy } from "../../model/namespace.ts";
 import type { Epoch, RegionId } from "../../model/topology.ts";
 import type { Outcome } from "../../paxos/outcomes.ts";
+import type { Applied, Programs } from "../../ports/programs.ts";
 import { casDot } from "../../version/cas-actor.ts";
 import { contextDots } from "../../version/causal-context.ts";
 import { type TokenScope, decodeToken } from "../../version/context-token.ts";
-import { type Base, type Stamp, type Version, compareStamps, stampOf, termOf } from "../../version/dot.ts";
+import {
+  type Base,
+  type Dot,
+  type Stamp,
+  type Version,
+  compareStamps,
+  stampOf,
+  termOf,
+  typeOf,
+} from "../../version/dot.ts";
+import { fingerprintOf } from "../../version/fingerprint.ts";
 import { HLC_TICKS } from "../../version/hlc.ts";
 import { liveWinnerOf, rankedVersions } from "../../version/last-writer.ts";
 import { contextOf, isLiveVersion, latestClock, newestLive, versionsOf } from "../../version/record.ts";
+import { versionCount } from "../../version/record-layout.ts";
 import { isAsSeen } from "../../version/seen-context.ts";
 import type { ForwardedConditional } from "../../wire/conditional.ts";
+import { shownVersions } from "../read/read-answer.ts";
 import { type Written, writeOver } from "../write/build-record.ts";
-import { type NextValue, changeOf, conditionHolds, needsOneValue } from "./conditional-change.ts";
+import { changeOf, conditionHolds } from "./conditional-change.ts";
 
 export interface BatchRules {
   readonly limits: Limits;
+  readonly programs: Programs;
+  /** Whether the disk is down to its reserve, which only deletes may use. */
+  readonly isDiskFull: boolean;
   readonly policy: ConflictPolicy;
   readonly scope: TokenScope;
   /** The time used to judge expiry, in ms since 1970. */
@@ -43,7 +59,12 @@ export interface BatchRules {
 export interface Verdict extends Outcome {
   /** The new version and record. Null if the request changes nothing, or another proposer has already decided it. */
   readonly written: Written | null;
+  /** Estimated CPU time that the verdict took, in µs. Absent if it is negligible. */
+  readonly costUs?: number;
 }
+
+/** Bytes of a record that are copied and checksummed in a microsecond, at a low estimate. */
+const BYTES_PER_US = 500;
 
 /**
  * Evaluates `request` against `record`, which must include its values. Returns null if no timestamp could be minted for the write.
@@ -53,54 +74,76 @@ export function judge(
   request: ForwardedConditional,
   rules: BatchRules,
 ): Verdict | null {
-  const { nowMs, policy, limits } = rules;
+  const { nowMs, policy } = rules;
+  const { condition, change, type } = request;
   const live = policy === "lww" ? liveWinnerOf(record, nowMs) : newestLive(record, nowMs);
-  const existed = live !== null;
-  const end = (code: OutcomeCode, text: string): Verdict => ({
-    code,
-    text,
-    existed,
-    bytes: code === "OK" || code === "CONDITION" ? found(record, request, live) : null,
+  const unwritten = {
+    code: "OK",
+    text: "",
+    existed: live !== null,
     isLeftOut: false,
     clock: 0,
     written: null,
-  });
-  if (policy !== "lww" && needsOneValue(request)) {
-    const count = versionsOf(record).filter((version) => isLiveVersion(version, nowMs)).length;
-    if (count > 1)
-      return end("CONFLICT", `the key has ${count} siblings; read it with KV.GET and write with its context`);
-  }
-  const holds =
-    request.condition === "context" ? isExactly(record, request, rules) : conditionHolds(request, live);
-  if (!holds) return end("CONDITION", "");
-  const { refused, next } = changeOf(request, live, limits);
-  if (refused !== null) return end(refused.code, refused.text);
-  if (next === null) return end("OK", "");
+  } as const;
+  const refused = (code: OutcomeCode, text = ""): Verdict => ({ ...unwritten, code, text, bytes: null });
+  const siblings =
+    policy === "lww" || record === null || versionCount(record) < 2 ? 0 : liveCount(record, nowMs);
+  if (siblings > 1 && (condition === "value" || condition === "not-value" || condition === "has-expiry"))
+    return refused("CONFLICT", siblingsText(siblings));
+  if (change === "touch" && type !== undefined && live !== null && typeOf(live) !== type)
+    return refused("WRONGTYPE");
+  if (!holds(record, request, live, rules))
+    return { ...unwritten, code: "CONDITION", bytes: found(record, request, live) };
+
+  const applied = changeOf(request, live, rules.programs, nowMs);
+  const { after, reply, costUs } = applied;
+  if (siblings > 1 && applied.isDerived) return { ...refused("CONFLICT", siblingsText(siblings)), costUs };
+  if (after === "same" || (after === null && live === null))
+    return { ...unwritten, bytes: change === "apply" ? reply : found(record, request, live), costUs };
+  // Only now is it known whether a program deletes the key or stores a value.
+  if (change === "apply" && after !== null && rules.isDiskFull) return { ...refused("DISKFULL"), costUs };
   const clock = rules.mint(latestClock(record));
   if (clock === 0) return null;
-  const dot = casDot(clock, rules.run);
-  const base = baseOf(record, clock, rules);
-  const { kind, expiryMs, value } = next;
+  const version = versionOf(applied, live, casDot(clock, rules.run), baseOf(record, clock, rules));
+  const written = writeOver(record, EMPTY_BYTES, version, nowMs);
+  if (written === null) return refused("CORRUPT");
+  const beyond = written.beyond(rules.limits);
+  if (beyond !== null) return { ...refused(beyond.code, beyond.text), costUs };
+  const bytes = change === "apply" ? reply : request.want === "before" ? (live?.value ?? null) : null;
+  return { ...unwritten, bytes, clock, written, costUs: costUs + written.record.length / BYTES_PER_US };
+}
+
+function liveCount(record: Bytes, nowMs: number): number {
+  return versionsOf(record).filter((version) => isLiveVersion(version, nowMs)).length;
+}
+
+function siblingsText(count: number): string {
+  return `the key has ${count} siblings; read it with KV.GET and write with its context`;
+}
+
+function holds(
+  record: Bytes | null,
+  request: ForwardedConditional,
+  live: Version | null,
+  rules: BatchRules,
+): boolean {
+  if (request.condition === "context") return isExactly(record, request, rules);
+  if (request.condition !== "fingerprint") return conditionHolds(request, live);
+  return bytesEqual(
+    fingerprintOf(shownVersions(record, rules.policy === "lww"), rules.nowMs),
+    request.operand,
+  );
+}
+
+function versionOf({ after, keepsLife }: Applied, live: Version | null, dot: Dot, base: Base): Version {
+  if (after === null || after === "same")
+    return { dot, kind: "tombstone", expiryMs: 0, value: EMPTY_BYTES, base };
+  const { type, expiryMs, value } = after;
   // A write that keeps the old value's expiry term also inherits any concurrent change of that expiry: INCR does not
   // undo EXPIRE (ADR 56).
-  const keepsLife =
-    live !== null && kind === "value" && (request.expiry === "keep" || request.change === "touch");
-  const version: Version = keepsLife
-    ? { dot, kind, expiryMs, value, term: termOf(live), base }
-    : { dot, kind, expiryMs, value, base };
-  const written = writeOver(record, EMPTY_BYTES, version, nowMs);
-  if (written === null) return end("CORRUPT", "");
-  const beyond = written.beyond(limits);
-  if (beyond !== null) return end(beyond.code, beyond.text);
-  return {
-    code: "OK",
-    text: "",
-    existed,
-    bytes: wanted(request, live, next),
-    isLeftOut: false,
-    clock,
-    written,
-  };
+  return keepsLife && live !== null
+    ? { dot, kind: "value", type, expiryMs, value, term: termOf(live), base }
+    : { dot, kind: "value", type, expiryMs, value, base };
 }
 
 /**
@@ -134,13 +177,5 @@ function isExactly(
 /** The bytes to return to the client, as selected by `want`, when the request writes nothing. */
 function found(record: Bytes | null, { want }: ForwardedConditional, live: Version | null): Bytes | null {
   if (want === "record") return record;
-  if (live === null) return want === "length" ? latin1Encode("0") : null;
-  return want === "length" ? latin1Encode(`${live.value.length}`) : want === "nothing" ? null : live.value;
-}
-
-/** The bytes to return to the client, as selected by `want`, when the request writes `next`. */
-function wanted({ want }: ForwardedConditional, live: Version | null, next: NextValue): Bytes | null {
-  if (want === "before") return live === null ? null : live.value;
-  if (want === "after") return next.value;
-  return want === "length" ? latin1Encode(`${next.value.length}`) : null;
+  return want === "before" ? (live?.value ?? null) : null;
 }

@@ -14,6 +14,7 @@ import type { Storage } from "../../ports/storage.ts";
 import type { HintKeeper } from "../../replica/hint-keeper.ts";
 import type { KeyPlacement } from "../../topology/key-placement.ts";
 import type { ConflictLedger } from "../../ledger/conflict-ledger.ts";
+import type { Programs } from "../../ports/programs.ts";
 import type { Random } from "../../ports/random.ts";
 import type { CasAcceptor } from "../../replica/cas-acceptor.ts";
 import type { Minter } from "../../replica/minter.ts";
@@ -47,6 +48,7 @@ export interface CoordinatorParts extends OperationParts {
   readonly limits: Limits;
   readonly events: Events;
   readonly random: Random;
+  readonly programs: Programs;
   readonly minter: Minter;
   /** This member's own Paxos acceptor. */
   readonly acceptor: CasAcceptor;

@@ -1,6 +1,7 @@
 /** Checks a request's size limits and finds the replicas of its key. */
 import type { Bytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
+import { programBytesMax } from "../../config/limits.ts";
 import type { MemberId } from "../../model/member.ts";
 import { type NamespaceId, SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import { elsewhereText, isIn, isServedIn, regionOf } from "../../ring/regions.ts";
@@ -91,6 +92,13 @@ export class RequestChecks {
       return { code: "TOOLARGE", text };
     }
     return null;
+  }
+
+  programRefusal({ length }: Bytes): Refusal | null {
+    const most = programBytesMax(this.#parts.limits);
+    if (length <= most) return null;
+    const text = `the commands on this key take ${length} bytes, the limit is ${most} (twice valueBytesMax, and 128 KiB); nothing was written`;
+    return { code: "TOOLARGE", text };
   }
 
   expiryRefusal(request: { readonly expiryMs: number }): Refusal | null {

@@ -12,7 +12,7 @@ export function liveVersionOf(record: Bytes | null, lww: boolean, nowMs: number)
 }
 
 /**
- * The versions shown to a reader, newest first; under `lww` only the winner. Versions with equal kind, value and expiry
+ * The versions shown to a reader, newest first; under `lww` only the winner. Versions with equal kind, type, value and expiry
  * are shown once, unless only the record's head is available.
  */
 export function shownVersions(record: Bytes | null, lww: boolean): Version[] {
@@ -37,5 +37,5 @@ export function readToken(
 }
 
 function looksEqual(a: Version, b: Version): boolean {
-  return a.kind === b.kind && a.expiryMs === b.expiryMs && bytesEqual(a.value, b.value);
+  return a.kind === b.kind && a.type === b.type && a.expiryMs === b.expiryMs && bytesEqual(a.value, b.value);
 }

@@ -12,20 +12,17 @@ import type { GetResult, Receipt } from "./request.ts";
  *
  * - `none` always holds. `absent`, `present`: the key has no live value, or has one.
  * - `context`: the key's values are exactly those that the token in `operand` names.
- * - `value`, `digest`: the live value equals `operand`, or has that digest (XXH3 in 16 hexadecimal digits).
- *   `not-value`, `not-digest`: the value differs, or there is none.
- * - `no-expiry`, `has-expiry`: the live value never expires, or does. `expires-earlier`, `expires-later`: it expires
- *   before or after `expiryMs`. `lives-longer`: it expires after `expiryMs`, or never.
+ * - `fingerprint`: the key's versions have the fingerprint in `operand` (`fingerprintOf`).
+ * - `value`: the live value equals `operand`. `not-value`: it differs, or there is none.
+ * - `has-expiry`: there is a live value, and it expires.
  *
  * Changes:
  *
- * - `none`, `delete`, `put` of `value`, `append` of `value`.
- * - `increment` adds `value` to a 64-bit integer, `increment-float` to a decimal number.
- * - `set-range` writes `value` at `offset`, padding any gap with zeros.
- * - `touch` keeps the value and changes its time to live.
+ * - `none`, `delete`, and `put` of `value` with its `type` (by default a string) and `expiryMs` (0 for never).
+ * - `touch` keeps the value and sets `expiryMs`. With a `type`, a value of another type ends it in `WRONGTYPE`.
+ * - `apply` runs the program in `value` (`ports/programs.ts`), and returns its reply.
  *
- * A missing value counts as empty or zero, except that `touch` then does nothing. If the key has several live siblings,
- * conditions and changes that depend on its value end in `CONFLICT`.
+ * If the key has several live siblings, conditions and changes that depend on its value end in `CONFLICT`.
  */
 export interface ConditionalRequest extends ForwardedConditional {
   readonly timeoutMs: number;
@@ -42,8 +39,6 @@ export const BLANK_CONDITIONAL = {
   operand: EMPTY_BYTES,
   change: "none",
   value: EMPTY_BYTES,
-  offset: 0,
-  expiry: "clear",
   expiryMs: 0,
   want: "nothing",
   wantReceipt: false,
@@ -60,7 +55,7 @@ export interface ConditionalResult {
   readonly text: string;
   /** Whether the key had a live value before the request. */
   readonly existed: boolean;
-  /** The value or length that `want` asked for, whether or not the condition held. Null if there was none. */
+  /** The value that `want` asked for, whether or not the condition held, or the reply of a program. Null if there was none. */
   readonly bytes: Bytes | null;
   /**
    * The record that was found, if `want` is `record` and the result has no receipt. After `CONDITION`, the caller can

@@ -7,6 +7,7 @@ import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { NamespaceId } from "../../model/namespace.ts";
 import type { Epoch } from "../../model/topology.ts";
+import type { ValueType } from "../../model/value-type.ts";
 import type { Durability } from "../../ports/storage.ts";
 import type { Dot, Version } from "../../version/dot.ts";
 import type { FallbackUse } from "../../wire/messages.ts";
@@ -64,6 +65,11 @@ export interface PutRequest {
   readonly key: Bytes;
   /** The value to store. Ignored unless `kind` is `put`. */
   readonly value: Bytes;
+  /**
+   * For `put`, the type of `value`; a string if absent. For `expire`, the type that the key must have: with another one, the
+   * request ends in `WRONGTYPE`.
+   */
+  readonly type?: ValueType | undefined;
   /**
    * Token from an earlier read or write: this write supersedes exactly the versions that it covers. Null overwrites
    * whatever the key holds.

@@ -6,7 +6,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { QUORUM, replicasNeeded } from "../../quorum/needed.ts";
 import type { MintWaiter } from "../../replica/minter.ts";
-import type { Version } from "../../version/dot.ts";
+import { type Version, typeOf } from "../../version/dot.ts";
 import { isLiveVersion, latestClock, versionsOf } from "../../version/record.ts";
 import { amend } from "../../version/reconcile.ts";
 import type { CoordinatorParts } from "../operation/coordination.ts";
@@ -60,8 +60,12 @@ export class Amendment extends ReplicatedWrite implements GetHandler, MintWaiter
 
   #onFound(read: GetOperation, record: Bytes): void {
     const { clock, minter, self } = this.parts;
-    const { expiryMs } = this.#request;
+    const { expiryMs, type } = this.#request;
     this.#before = read.newestLive();
+    if (type !== undefined && this.#before !== null && typeOf(this.#before) !== type) {
+      this.refuse("WRONGTYPE", "");
+      return;
+    }
     const differs = (version: Version): boolean =>
       isLiveVersion(version, read.nowMs) && version.expiryMs !== expiryMs;
     if (this.#before === null || !versionsOf(record).some(differs)) {

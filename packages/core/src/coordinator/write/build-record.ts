@@ -12,6 +12,7 @@ import {
   encodeSingle,
   isHeadOnly,
   isLiveVersion,
+  storedKindOf,
   versionsOf,
 } from "../../version/record.ts";
 import { contextCount, versionCount } from "../../version/record-layout.ts";
@@ -85,11 +86,11 @@ export class Written {
 export function writeOver(held: Bytes | null, extra: Bytes, version: Version, nowMs: number): Written | null {
   const overwritten = severalLive(held, nowMs);
   if (overwritten.length > 0 && held !== null && isHeadOnly(held)) return null;
-  const { dot, kind, expiryMs, value, base } = version;
+  const { dot, expiryMs, value, base } = version;
   const context = contextWith(contextUnion(contextOf(held), extra), dot.member, dot.start, dot.clock);
   const record =
     base === undefined
-      ? encodeSingle(context, dot.member, dot.start, dot.clock, kind === "tombstone", expiryMs, value)
+      ? encodeSingle(context, dot.member, dot.start, dot.clock, storedKindOf(version), expiryMs, value)
       : encodeRecord(context, [version]);
   return new Written(version, record, seenOf(record, nowMs), overwritten);
 }

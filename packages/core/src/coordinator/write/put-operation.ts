@@ -227,6 +227,7 @@ export class PutOperation
       kind: tombstone ? "tombstone" : "value",
       expiryMs: tombstone ? 0 : request.expiryMs,
       value: tombstone ? EMPTY_BYTES : request.value,
+      type: request.type,
     };
     const written =
       seen === null ? writeOver(held, claims, version, parts.clock.nowMs()) : writeWith(held, seen, version);

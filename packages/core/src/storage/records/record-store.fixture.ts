@@ -43,7 +43,7 @@ export function keyOf(name: string): Bytes {
 export function over(held: Bytes | null, value: string): Bytes {
   const clock = claimedOf(contextOf(held), 1, 1) + 1;
   const context = contextWith(contextOf(held), 1, 1, clock);
-  return encodeSingle(context, 1, 1, clock, false, 0, keyOf(value));
+  return encodeSingle(context, 1, 1, clock, "string", 0, keyOf(value));
 }
 
 /** Requests a key's entry. The returned list stays empty until the entry is served. */

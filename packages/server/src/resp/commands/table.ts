@@ -1,56 +1,45 @@
 /** The table of all supported commands. Any other command is refused with Redis's "unknown command" error. */
-import { CommandTable } from "../session/command-table.ts";
+import { CommandTable } from "../protocol/command-table.ts";
 import { ACL_COMMAND } from "./server/acl.ts";
 import { ADMIN_COMMAND } from "./admin/admin.ts";
 import { BACKUP_COMMANDS } from "./admin/backup.ts";
 import { CLIENT_COMMAND } from "./server/client.ts";
-import { CONDITIONAL_COMMANDS } from "./data/conditional.ts";
 import { CLUSTER_COMMAND } from "./server/cluster.ts";
 import { COMMAND_COMMAND } from "./server/command.ts";
 import { CONFIG_COMMAND } from "./server/config.ts";
 import { CONFLICTS_COMMAND } from "./kv/conflicts.ts";
 import { CONNECTION_COMMANDS } from "./server/connection.ts";
-import { EXPIRY_COMMANDS } from "./data/expiry.ts";
 import { FEED_COMMAND } from "./kv/feed.ts";
 import { HOTKEYS_COMMAND } from "./kv/hotkeys.ts";
 import { INFO_COMMAND } from "./server/info.ts";
-import { KEY_COMMANDS } from "./data/keys.ts";
 import { KV_COMMANDS } from "./kv/kv.ts";
 import { KV_SESSION_COMMANDS } from "./kv/kv-session.ts";
 import { MEMORY_COMMAND } from "./server/memory.ts";
-import { markOneConditional } from "./one-conditional.ts";
+import { DATA_COMMANDS } from "./data/routes.ts";
 import { SCRIPT_COMMANDS } from "./scripts/scripts.ts";
 import { SCAN_COMMANDS } from "./data/scan.ts";
 import { SERVER_COMMANDS } from "./server/server.ts";
-import { STRING_COMMANDS } from "./data/strings.ts";
 import { TRANSACTION_COMMANDS } from "./server/transactions.ts";
-import { VALUE_COMMANDS } from "./data/values.ts";
 
-export const COMMANDS = new CommandTable(
-  [
-    ...CONNECTION_COMMANDS,
-    ...STRING_COMMANDS,
-    ...VALUE_COMMANDS,
-    ...CONDITIONAL_COMMANDS,
-    ...KEY_COMMANDS,
-    ...EXPIRY_COMMANDS,
-    ...KV_COMMANDS,
-    ...KV_SESSION_COMMANDS,
-    ...SCAN_COMMANDS,
-    ...SCRIPT_COMMANDS,
-    ...SERVER_COMMANDS,
-    ...TRANSACTION_COMMANDS,
-    ...BACKUP_COMMANDS,
-    ACL_COMMAND,
-    ADMIN_COMMAND,
-    CLIENT_COMMAND,
-    CLUSTER_COMMAND,
-    COMMAND_COMMAND,
-    CONFIG_COMMAND,
-    CONFLICTS_COMMAND,
-    FEED_COMMAND,
-    HOTKEYS_COMMAND,
-    INFO_COMMAND,
-    MEMORY_COMMAND,
-  ].map(markOneConditional),
-);
+export const COMMANDS = new CommandTable([
+  ...CONNECTION_COMMANDS,
+  ...DATA_COMMANDS,
+  ...KV_COMMANDS,
+  ...KV_SESSION_COMMANDS,
+  ...SCAN_COMMANDS,
+  ...SCRIPT_COMMANDS,
+  ...SERVER_COMMANDS,
+  ...TRANSACTION_COMMANDS,
+  ...BACKUP_COMMANDS,
+  ACL_COMMAND,
+  ADMIN_COMMAND,
+  CLIENT_COMMAND,
+  CLUSTER_COMMAND,
+  COMMAND_COMMAND,
+  CONFIG_COMMAND,
+  CONFLICTS_COMMAND,
+  FEED_COMMAND,
+  HOTKEYS_COMMAND,
+  INFO_COMMAND,
+  MEMORY_COMMAND,
+]);

@@ -17,13 +17,14 @@ import {
   accessOf,
   findCommand,
   keysIn,
-  keysOf,
   overload,
   refusal,
   unread,
   valuesOf,
 } from "../session/dispatch.ts";
 import { KeyspaceChoice } from "../session/keyspace-choice.ts";
+import { Transaction } from "../session/transaction.ts";
+import { keyCount } from "../../access/key-flags.ts";
 import type { User } from "../../access/users.ts";
 import { BACKLOG_BYTES, type RespLimits, STRAITENED_PAUSE_BYTES } from "../../config/limits.ts";
 import { KeyOrder, Queued, type Wait } from "./key-order.ts";
@@ -54,6 +55,8 @@ const WATCHED_BYTES = 1024 * 1024;
 /** A client that has sent nothing for this long counts as idle, and can be disconnected at once before a planned stop. */
 const AT_REST_MS = 100;
 
+const QUEUED = { status: "QUEUED" };
+
 export class Connection implements Session, SlotOwner, Resumable, Flushable, Reader, PausedReader {
   readonly id: number;
   readonly frontend: CommandContext;
@@ -69,7 +72,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   defaults: RequestDefaults;
   ageMs = 0;
   readonly writer: ReplyWriter;
-  inMulti = false;
+  readonly transaction = new Transaction();
   protocol: Protocol = 2;
   name = "";
   libraryName = "";
@@ -268,7 +271,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     if (refused === "held" && this.#held) {
       this.#held = false;
       this.frontend.stats.commandsShed++;
-      this.#refuse(text, findCommand(this.frontend.commands, this.#parser.args)?.row ?? NO_COMMAND_ROW);
+      this.#refuse(text, findCommand(this.frontend.commands, this.#parser.args));
     } else if (refused !== null && refused === this.#order.next) {
       this.frontend.stats.commandsShed++;
       this.#place.begin();
@@ -284,10 +287,11 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   refuseUnfinished(reason: CloseReason, text: string): void {
     this.#parser.abandon();
     this.#held = false;
+    this.transaction.end();
     this.#accounts.unfinished.set(0);
     if (this.#closing) return;
     this.frontend.closing(reason, text, this.address);
-    this.#refuse(text, NO_COMMAND_ROW);
+    this.#refuse(text, null);
     this.closeAfterReplies();
   }
 
@@ -306,7 +310,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     if (this.closed) return;
     this.#waiting = false;
     this.#pump(true);
-    this.#accounts.unfinished.set(this.#parser.heldBytes);
+    this.#accounts.unfinished.set(this.#parser.heldBytes + this.transaction.bytes);
     if (this.#waiting) {
       if (this.#isWatched) this.readOn();
       return;
@@ -327,7 +331,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     return this.#ring.length === 0 && this.#output.isHandedOver;
   }
 
-  /** Whether the client appears to be between requests: everything is answered, no input is pending, and no `MULTI` is open. */
+  /** Whether the client appears to be between requests: everything is answered, no input is pending, and no transaction is open. */
   get #isQuiet(): boolean {
     const { unfinished, unreadBytes } = this.#parser;
     return (
@@ -336,7 +340,8 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
       !unfinished &&
       unreadBytes === 0 &&
       !this.#isMoreUnread &&
-      !this.inMulti
+      !this.transaction.isOpen &&
+      this.transaction.watched === null
     );
   }
 
@@ -415,7 +420,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.#parser.push(chunk);
     if (!this.#waiting) this.#pump();
     this.#timeouts.onInput(nowMs, this.#parser.begun);
-    this.#accounts.unfinished.set(this.#parser.heldBytes);
+    this.#accounts.unfinished.set(this.#parser.heldBytes + this.transaction.bytes);
     if (this.#waiting && !this.#paused && !this.#isReadOn) {
       this.#paused = true;
       this.#socket.pause();
@@ -505,7 +510,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
       // For the oldest command, ignore the replies parked behind it. They cannot be sent before it has run, so counting
       // them could deadlock.
       const unsent = this.#ring.first() === slot ? this.#output.unsent : this.#line.unsent;
-      const values = valuesOf(command, keysOf(command, args.length));
+      const values = valuesOf(command, keyCount(command, args));
       this.#waiting = true;
       if (unsent > this.#unsentBytesMax(limits.outputPauseBytes) || !this.#fitsWindow(values, unsent))
         return false;
@@ -549,18 +554,25 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     const found = findCommand(this.frontend.commands, args);
     const text = refusal(this, found, this.#parser);
     if (found === null || text !== "") {
-      this.#refuse(text, found?.row ?? NO_COMMAND_ROW);
+      this.#refuse(text, found);
       return true;
     }
-    const keys = keysOf(found, args.length);
+    if (this.transaction.isOpen && !found.duringMulti) {
+      const error = this.transaction.add(found, args, this.#limits);
+      if (error === "") this.#slotFor(found).reply(QUEUED);
+      else this.#refuse(error, found);
+      return true;
+    }
+    const keys = keyCount(found, args);
     const key = keys === 1 ? (args[found.firstKey] ?? null) : null;
     const isAlone = this.#isAlone && this.#parser.unreadBytes === 0;
     this.#isAlone = false;
-    // Never redirect kvorum's own commands: clients do not know their key positions, and send them to any member.
-    if (key !== null && found.group !== "kvorum") {
+    // Never redirect kvorum's own commands: clients do not know their key positions, and send them to any member. Nor
+    // WATCH, which belongs to the connection on which the transaction follows.
+    if (key !== null && found.group !== "kvorum" && found.group !== "transactions") {
       const moved = this.#redirect.moved(key, isAlone, this.frontend.meter.clock.nowMs());
       if (moved !== "") {
-        this.#refuse(moved, found.row);
+        this.#refuse(moved, found);
         return true;
       }
     }
@@ -568,21 +580,23 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     claim.access = accessOf(found, args, this.#bulkyBytes);
     claim.namespace = this.namespace;
     claim.keys = keysIn(found, args);
-    const isTaken = this.#admit(found, claim, valuesOf(found, keys));
+    const isTaken = this.#admit(found, claim, found.claim?.(this, claim) ?? valuesOf(found, keys));
     claim.keys = null;
     return isTaken;
   }
 
   #admit(found: Command, claim: Claim, values: number): boolean {
     const wait = this.#waitOf(found, claim);
-    if (this.#isSurplus(found, wait)) return true;
-    if (wait === "hold") return false;
+    if (claim.access !== "none" && this.#isSurplus(found, wait)) return true;
+    // EXEC is never queued: the commands behind it must find its transaction closed.
+    if (wait === "hold" || (wait === "queue" && this.transaction.isOpen)) return false;
     if (wait === "queue") return this.#enqueue(found, claim);
-    if (found.effect !== "none" && !this.#fitsWindow(values, this.#line.unsent)) return false;
-    if (this.#isOverload(found)) return true;
+    if (claim.access !== "none" && !this.#fitsWindow(values, this.#line.unsent)) return false;
+    const heldBytes = this.#parser.keptBytes + this.transaction.bytes;
+    if (claim.access !== "none" && this.#isOverload(found, heldBytes)) return true;
     const readBytes = this.#chargeRead(values, "held");
     if (readBytes === null) return false;
-    const slot = this.#takeIn(found, claim, this.#parser.keptBytes);
+    const slot = this.#takeIn(found, claim, heldBytes);
     const ageMs = this.#age.isLate ? this.#age.ms(this.frontend.nowMs()) : 0;
     this.#begin(found, slot, this.#parser.args, values, readBytes, ageMs);
     return true;
@@ -667,7 +681,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.#place.begin();
     if (slot.access === "conditional")
       slot.conditionalCall.follows = this.#order.predecessorOf(slot)?.conditionalCall ?? null;
-    this.ageMs = found.effect === "write" ? ageMs : 0;
+    this.ageMs = slot.access === "none" || slot.access === "read" ? 0 : ageMs;
     if (this.ageMs === 0) found.run(this, slot, args);
     else this.#runLate(found, slot, args);
   }
@@ -678,6 +692,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     // Fail a write whose timeout ran out during the pause. kvorum's own commands run anyway, because they can carry a
     // longer timeout.
     if (timeoutMs <= 0 && found.group !== "kvorum") {
+      this.transaction.onRefused(found.name, this.namespace, args);
       slot.fail(PAUSED.code, PAUSED.text);
       return;
     }
@@ -690,16 +705,16 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
    * Refuses a command of an open-loop client, and returns true, if the client is over its share, its input is backed
    * up, or the command would wait for a key and delay later replies (ADR 40).
    */
-  #isSurplus({ effect, row }: Command, wait: Wait): boolean {
+  #isSurplus(found: Command, wait: Wait): boolean {
     const { stats, meter } = this.frontend;
-    if (effect === "none" || !this.#pattern.isOpenLoop) return false;
+    if (!this.#pattern.isOpenLoop) return false;
     const nowMs = meter.clock.nowMs();
     // Only a full share or backed-up input prolongs the open-loop state. Commands wait for keys at any load, so such a
     // wait is no sign of overload.
     if (this.#place.isFull || this.#pattern.isBehind(nowMs)) this.#pattern.onRefused(nowMs);
     else if (wait === "none") return false;
     stats.commandsShed++;
-    this.#refuse(SURPLUS, row);
+    this.#refuse(SURPLUS, found);
     return true;
   }
 
@@ -707,20 +722,27 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
    * Refuses the command, and returns true, if its arguments would exceed the in-flight budget of all connections. The
    * command has had no effect.
    */
-  #isOverload(found: Command): boolean {
+  #isOverload(found: Command, heldBytes: number): boolean {
     const { inFlight } = this.frontend.budgets;
-    if (found.effect === "none" || inFlight.bytes + this.#parser.keptBytes <= inFlight.bytesMax) return false;
+    if (inFlight.bytes + heldBytes <= inFlight.bytesMax) return false;
     this.frontend.stats.commandsShed++;
-    this.#refuse(overload(inFlight), found.row);
+    this.#refuse(overload(inFlight), found);
     return true;
   }
 
-  #refuse(text: string, row: number): void {
+  /** Answers the command just parsed with an error, without running it. */
+  #refuse(text: string, found: Command | null): void {
+    this.transaction.onRefused(found?.name ?? "", this.namespace, this.#parser.args);
+    this.#slotFor(found).error(text);
+  }
+
+  /** Takes a reply slot for a command that is answered at once. */
+  #slotFor(found: Command | null): ReplySlot {
     const slot = this.frontend.slots.take();
-    slot.take(this, this.protocol, row, this.frontend.meter.clock.nowMs());
+    slot.take(this, this.protocol, found?.row ?? NO_COMMAND_ROW, this.frontend.meter.clock.nowMs());
     this.#ring.push(slot);
     this.#place.begin();
-    slot.error(text);
+    return slot;
   }
 
   #ended(slot: ReplySlot): void {

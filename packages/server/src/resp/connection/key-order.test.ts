@@ -2,7 +2,7 @@
 import type { ConditionalRequest } from "@kvorum/core";
 import { untilTrue } from "@kvorum/testkit";
 import { describe, expect, test } from "vitest";
-import { digestOf } from "../commands/scripts/known-scripts.ts";
+import { digestOf } from "../../programs/lua/engine.ts";
 import { TestClient, bulk, request, startFrontend, type TestFrontend } from "../resp-server.fixture.ts";
 
 const OK = "+OK\r\n";
@@ -91,9 +91,7 @@ describe("order", () => {
     rounds(frontend);
     const { timeoutMsDefault } = frontend.member.limits;
     expect(frontend.member.puts.map(({ timeoutMs }) => timeoutMs)).toEqual([timeoutMsDefault, 77]);
-    expect(await frontend.client.untilEnd()).toMatch(
-      /^\$-1\r\n(\+OK\r\n){3}-ERR 'set' was not run.*\r\n(\+OK\r\n){3}$/,
-    );
+    expect(await frontend.client.untilEnd()).toBe(`$-1\r\n${OK.repeat(3)}+QUEUED\r\n${OK.repeat(3)}`);
   });
 
   test("queued commands run although a later one breaks the protocol", async () => {
@@ -110,7 +108,7 @@ describe("order", () => {
     const pipeline = [
       request("SET", "a", "me"),
       request("EVAL", script, "1", "a", "me"),
-      request("EVALSHA", digestOf(script), "1", "b", "me"),
+      request("EVALSHA", digestOf(Buffer.from(script)), "1", "b", "me"),
     ];
     expect(rounds(await held(Buffer.concat(pipeline)))).toBe("a b | a");
   });
@@ -125,7 +123,7 @@ describe("order", () => {
     };
     const followed = (): number[] =>
       requests.map(({ follows }) => requests.findIndex((each) => each === follows));
-    client.send("INCR a\r\nINCR b\r\nDECRBY a nonsense\r\nINCR a\r\nINCR a\r\nGET b\r\nINCR b\r\nINCR b\r\n");
+    client.send("INCR a\r\nINCR b\r\nSET a 1 NX XX\r\nINCR a\r\nINCR a\r\nGET b\r\nINCR b\r\nINCR b\r\n");
     await untilTrue(() => member.held === 4);
     expect(followed()).toEqual([-1, -1, 0, 2]);
     for (const count of [4, 1]) {

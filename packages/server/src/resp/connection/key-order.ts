@@ -10,7 +10,7 @@
  * entered into the queues of their keys only when a command with a different access arrives.
  */
 import { assert, type Bytes, copyBytes } from "@kvorum/core";
-import { latin1 } from "../session/arguments.ts";
+import { latin1 } from "../protocol/arguments.ts";
 import type { Command } from "../session/command.ts";
 import type { Access, Claim } from "../session/command-info.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";

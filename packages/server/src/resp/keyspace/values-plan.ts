@@ -26,7 +26,8 @@ export class ValuesPlan implements ReadPlan {
   }
 
   take(index: number, result: GetResult): boolean {
-    const value = result.newestLive()?.value;
+    const live = result.newestLive();
+    const value = live?.type === undefined ? live?.value : undefined;
     const length = value?.length ?? 0;
     this.#largest = this.#taken++ === 0 ? length : Math.max(this.#largest, length);
     this.#bytes += length;

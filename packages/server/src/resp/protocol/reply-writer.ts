@@ -67,6 +67,7 @@ const COLON = 0x3a;
 const PLUS = 0x2b;
 const EQUALS = 0x3d;
 const HASH = 0x23;
+const COMMA = 0x2c;
 
 export class ReplyWriter {
   #lastError: { readonly text: string; readonly line: Bytes } | null = null;
@@ -134,7 +135,7 @@ export class ReplyWriter {
   }
 
   ok(): void {
-    this.#raw(OK);
+    this.raw(OK);
   }
 
   /** Writes a simple string. `text` must be ASCII without line breaks. */
@@ -186,7 +187,19 @@ export class ReplyWriter {
   }
 
   null(): void {
-    this.#raw(this.protocol === 3 ? NULL_RESP3 : NULL_BULK);
+    this.raw(this.protocol === 3 ? NULL_RESP3 : NULL_BULK);
+  }
+
+  /** Writes the null that stands for a missing array, which RESP2 tells from a missing string. */
+  nullArray(): void {
+    if (this.protocol === 3) this.null();
+    else this.#header(STAR, -1);
+  }
+
+  /** Writes a floating-point number, given as text: a double in RESP3, a bulk string in RESP2. */
+  double(text: string): void {
+    if (this.protocol === 3) this.#line(COMMA, text);
+    else this.text(text);
   }
 
   array(count: number): void {
@@ -283,7 +296,8 @@ export class ReplyWriter {
     this.bytes[this.end++] = LF;
   }
 
-  #raw(bytes: Bytes): void {
+  /** Writes bytes that are already encoded. */
+  raw(bytes: Bytes): void {
     this.#ensure(bytes.length);
     this.#copy(bytes);
   }

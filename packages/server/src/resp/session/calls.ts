@@ -19,6 +19,7 @@ export function fillPut(call: PutCall, session: Scope, key: Bytes, value: Bytes)
   call.namespace = session.namespace;
   call.key = key;
   call.value = value;
+  call.type = undefined;
   call.context = null;
   call.expiryMs = 0;
   call.w = session.defaults.w;

@@ -1,6 +1,7 @@
 /** Description of a command, as Redis's `COMMAND` reports it, and its effect on keys. */
 import type { Bytes, NamespaceId } from "@kvorum/core";
-import type { CommandTable } from "./command-table.ts";
+import type { KeyPlaces } from "../../access/key-flags.ts";
+import type { CommandTable } from "../protocol/command-table.ts";
 
 /** A command's effect on keys. On one connection and key, a command never overtakes an earlier command that it conflicts with. */
 export type Effect = "none" | "read" | "write";
@@ -25,7 +26,7 @@ export interface Claim {
   keys: Bytes | readonly Bytes[] | null;
 }
 
-export interface CommandInfo {
+export interface CommandInfo extends KeyPlaces {
   /** The command's row in the tables of `CommandMeter`. Numbered from 1, in order of creation. */
   readonly row: number;
   /** Lower-case name. A subcommand is named `container|name`. */
@@ -33,23 +34,15 @@ export interface CommandInfo {
   /** Number of arguments, including the command name. A negative value -n means at least n. */
   readonly arity: number;
   readonly flags: readonly string[];
-  /** Positions of the keys among the arguments. `firstKey` 0 means no keys; `lastKey` -1 means up to the last argument. */
-  readonly firstKey: number;
-  readonly lastKey: number;
-  readonly step: number;
   readonly group: string;
   readonly since: string;
   readonly summary: string;
   readonly effect: Effect;
-  /** Whether the command is a write that may read other replicas first, so that a later write could overtake it. */
-  readonly looksFirst: boolean;
-  /** Like `looksFirst`, for a command that reads first only with certain arguments. */
-  readonly looksFirstIf: ((args: readonly Bytes[]) => boolean) | null;
-  /** Whether the command, with these arguments, sends exactly one conditional write as it starts (or fails at once). */
-  readonly isOneConditional: ((args: readonly Bytes[]) => boolean) | null;
+  /** For a write: its access, which may depend on the arguments. Null stands for `exclusive`, which is always safe. */
+  readonly access: ((args: readonly Bytes[]) => Access) | null;
   /** Whether the command has no keys and neither reads nor changes any state, so that it may start before earlier commands. */
   readonly isStateless: boolean;
-  /** Whether the command also runs between `MULTI` and `EXEC`, where all other commands are refused. */
+  /** Whether the command runs at once between `MULTI` and `EXEC`, where all other commands are queued. */
   readonly duringMulti: boolean;
   /** Whether the reply contains stored values or a list of unbounded length, and so may be large. */
   readonly carriesValues: boolean;

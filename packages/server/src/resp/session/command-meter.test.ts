@@ -55,7 +55,7 @@ test("any number of commands of a turn costs two readings", () => {
 
 test("errors count as what their first word says, and as ERR when that is a word of Redis", () => {
   const { meter } = makeMeter(0);
-  for (const text of ["UNKNOWN 1 of 2", "TIMEOUT", "ERR no", "WRONGTYPE no", "NOAUTH", ""])
+  for (const text of ["UNKNOWN 1 of 2", "TIMEOUT", "ERR no", "NOSCRIPT no", "NOAUTH", ""])
     meter.ended(NO_COMMAND_ROW, columnOfError(text), 0);
   meter.onTurnEnd();
   expect(meter.read()).toMatchObject([

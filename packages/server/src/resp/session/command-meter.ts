@@ -7,7 +7,7 @@ import { FixedHistogram, type BucketCounts } from "../../observability/fixed-his
 import { Rarely } from "../../observability/rarely.ts";
 import { TurnClock } from "../../observability/turn-clock.ts";
 import type { CommandInfo } from "./command-info.ts";
-import type { CommandTable } from "./command-table.ts";
+import type { CommandTable } from "../protocol/command-table.ts";
 
 /** Counter row for unknown commands and protocol errors. */
 export const NO_COMMAND_ROW = 0;

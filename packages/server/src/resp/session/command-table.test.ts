@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { CommandTable, isWord } from "./command-table.ts";
+import { CommandTable, isWord } from "../protocol/command-table.ts";
 import { COMMANDS } from "../commands/table.ts";
 
 function find(table: typeof COMMANDS, name: string): string | null {

@@ -1,8 +1,8 @@
 /** A command with its handler. */
 import type { Bytes } from "@kvorum/core";
 import type { RespLimits } from "../../config/limits.ts";
-import type { CommandInfo } from "./command-info.ts";
-import type { CommandTable } from "./command-table.ts";
+import type { Claim, CommandInfo } from "./command-info.ts";
+import type { CommandTable } from "../protocol/command-table.ts";
 import type { ReplySlot } from "./reply-slot.ts";
 import type { ServerContext, Session } from "./session.ts";
 
@@ -18,6 +18,11 @@ export interface Command extends CommandInfo {
    * other keys rely on.
    */
   readonly onQueued: ((session: Session, args: readonly Bytes[]) => void) | null;
+  /**
+   * Corrects `claim` for a command whose use of keys does not follow from its arguments, such as EXEC. Returns the number of values
+   * that the reply may carry.
+   */
+  readonly claim: ((session: Session, claim: Claim) => number) | null;
 }
 
 /** The `ServerContext` as connections see it, with the handlers of the commands. */
@@ -31,9 +36,9 @@ type Optional =
   | "lastKey"
   | "step"
   | "effect"
-  | "looksFirst"
-  | "looksFirstIf"
-  | "isOneConditional"
+  | "keyCountAt"
+  | "access"
+  | "claim"
   | "isStateless"
   | "onQueued"
   | "duringMulti"
@@ -54,9 +59,9 @@ export function command(parts: CommandParts): Command {
     lastKey: 0,
     step: 0,
     effect: "none",
-    looksFirst: false,
-    looksFirstIf: null,
-    isOneConditional: null,
+    keyCountAt: 0,
+    access: null,
+    claim: null,
     isStateless: false,
     onQueued: null,
     duringMulti: false,

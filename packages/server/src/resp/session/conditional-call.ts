@@ -1,20 +1,20 @@
-/** Builds conditional writes from plain Redis commands, and their replies. */
-import { EMPTY_BYTES, type Bytes, type ConditionalResult } from "@kvorum/core";
-import { argument } from "./arguments.ts";
-import type { ConditionalCall, ConditionalReply, ReplySlot } from "./reply-slot.ts";
+/** Builds conditional writes and serial reads, among them those that run a program, and reads their results. */
+import { EMPTY_BYTES, type Bytes, type ConditionalResult, heldOf } from "@kvorum/core";
+import type { Rights } from "../../access/rights.ts";
+import { KEY_COMMANDS } from "../../programs/commands/table.ts";
+import { type Caller, type Program, decodeAnswer, encodeProgram } from "../../programs/program.ts";
+import type { ConditionalCall, ReplySlot } from "./reply-slot.ts";
 import type { Scope, Session } from "./session.ts";
 
-/** Resets the slot's conditional request to a no-op on `key`. The caller then sets the condition and the change. */
-export function fillConditional(slot: ReplySlot, session: Scope, key: Bytes): ConditionalCall {
-  const call = slot.conditionalCall;
+/** Resets `call` to a no-op on `key`. The caller then sets the condition and the change. */
+export function fillConditional(call: ConditionalCall, session: Scope, key: Bytes): ConditionalCall {
   call.namespace = session.namespace;
   call.key = key;
   call.condition = "none";
   call.operand = EMPTY_BYTES;
   call.change = "none";
   call.value = EMPTY_BYTES;
-  call.offset = 0;
-  call.expiry = "clear";
+  call.type = undefined;
   call.expiryMs = 0;
   call.want = "nothing";
   call.wantReceipt = false;
@@ -22,30 +22,67 @@ export function fillConditional(slot: ReplySlot, session: Scope, key: Bytes): Co
   return call;
 }
 
-/** Sends a conditional write on the key in `args[1]`. `wish` gives the condition and the change; `reply` writes the reply. */
-export function decide(
-  session: Session,
+/**
+ * Fills `call` for a program. One that may write goes to the key's proposer. One that only reads is a serial read, and
+ * `repliesOf` runs it on the result.
+ */
+export function fillProgram(
+  call: ConditionalCall,
+  session: Scope,
+  key: Bytes,
+  program: Program,
+  isWrite: boolean,
+): ConditionalCall {
+  fillConditional(call, session, key);
+  if (isWrite) {
+    call.change = "apply";
+    call.value = encodeProgram(program);
+  } else call.want = "record";
+  return call;
+}
+
+/** The encoded replies of a program whose request has succeeded, or the error text with which it was aborted. */
+export function repliesOf(
+  { frontend }: Scope,
+  key: Bytes,
+  program: Program,
+  { bytes, read }: Pick<ConditionalResult, "bytes" | "read">,
+): Bytes[] | string {
+  if (bytes !== null) return decodeAnswer(bytes);
+  const nowMs = read?.nowMs ?? frontend.member.nowMs();
+  return decodeAnswer(frontend.programs.apply(program, key, heldOf(read?.newestLive() ?? null), nowMs).reply);
+}
+
+/** Stands in for the result of a program that has no key, and so needs no request. */
+export const NO_RESULT = { bytes: null, read: null } as const;
+
+/** Runs a program of one command on `key`, or on no key if that is null, and replies. */
+export function runProgram(
+  session: Scope,
   slot: ReplySlot,
-  args: readonly Bytes[],
-  reply: ConditionalReply,
-  wish: Partial<ConditionalCall>,
+  key: Bytes | null,
+  program: Program,
+  isWrite: boolean,
 ): void {
-  Object.assign(fillConditional(slot, session, argument(args, 1)), wish);
-  slot.conditional(session.frontend.member, reply);
+  const reply = (asked: ReplySlot, result: Pick<ConditionalResult, "bytes" | "read">): void => {
+    const replies = repliesOf(session, key ?? EMPTY_BYTES, program, result);
+    if (typeof replies === "string") asked.error(replies);
+    else asked.encoded(replies[0] ?? EMPTY_BYTES);
+  };
+  if (key === null) reply(slot, NO_RESULT);
+  else {
+    fillProgram(slot.conditionalCall, session, key, program, isWrite);
+    slot.conditional(session.frontend.member, reply);
+  }
 }
 
-/** Replies with the value that the request asked for (`want`), or nil. */
-export function replyBulk(slot: ReplySlot, { bytes }: ConditionalResult): void {
-  slot.value(bytes);
-}
+const DENIED = new WeakMap<Rights, readonly string[]>();
 
-/** Replies with an integer that the result holds as decimal digits. */
-export function replyDigits(slot: ReplySlot, { bytes }: ConditionalResult): void {
-  slot.begin().digits(bytes ?? EMPTY_BYTES);
-  slot.end();
-}
-
-/** Replies with 1 if the condition held, and 0 otherwise. */
-export function replyHeld(slot: ReplySlot, { code }: ConditionalResult): void {
-  slot.integer(code === "OK" ? 1 : 0);
+export function callerOf({ frontend, user: { name, rights } }: Session): Caller {
+  if (rights === null) return { user: name, denied: [] };
+  const isDenied = (command: string): boolean =>
+    !rights.mayRun(frontend.users.catalogue.rowsOf(command)?.[0] ?? 0);
+  const denied = DENIED.get(rights) ?? KEY_COMMANDS.commands.map((command) => command.name).filter(isDenied);
+  DENIED.set(rights, denied);
+  return { user: name, denied };
 }

@@ -1,11 +1,13 @@
 /** Finds the command of a request, or the error text that refuses it. */
 import type { Bytes } from "@kvorum/core";
+import { keyCount, keysAmong } from "../../access/key-flags.ts";
+import { fitsArity, wrongArity } from "../../programs/commands/key-command.ts";
 import type { Denial, Rights } from "../../access/rights.ts";
-import { latin1 } from "./arguments.ts";
+import { latin1 } from "../protocol/arguments.ts";
 import type { Budget } from "../../admission/budget.ts";
 import type { Access, Claim, CommandInfo } from "./command-info.ts";
 import { NO_COMMAND_ROW } from "./command-meter.ts";
-import type { CommandTable } from "./command-table.ts";
+import type { CommandTable } from "../protocol/command-table.ts";
 import type { RespLimits } from "../../config/limits.ts";
 import type { RequestParser } from "../protocol/parser.ts";
 import { LIST } from "../../admission/read-window.ts";
@@ -15,10 +17,7 @@ import type { ServerContext, Session } from "./session.ts";
 const ECHO_CHARS_MAX = 128;
 
 /** A command with more keys is ordered as if it used all keys. That bounds the time and memory that ordering takes. */
-const CLAIMED_KEYS_MAX = 64;
-
-/** Advice in the error replies that refuse transactions. */
-export const WITHOUT_MULTI = "use a pipeline without MULTI (redis-py: pipeline(transaction=False))";
+export const CLAIMED_KEYS_MAX = 64;
 
 interface Described<Command extends CommandInfo> extends CommandInfo {
   readonly subcommands: CommandTable<Command> | null;
@@ -42,18 +41,17 @@ export function findCommand<Command extends Described<Command>>(
  * including its code.
  */
 export function refusal(session: Asking, found: CommandInfo | null, request: RequestParser): string {
-  const { frontend, inMulti, user, choice } = session;
+  const { frontend, user, choice } = session;
   if (found?.effect === "none") choice.note(found, request.args);
   let text = refusalText(frontend, found, request);
   if (text === "" && user.rights !== null && found !== null)
     text = denial(session, user.rights, found, request.args);
-  if (text === "" && inMulti && found?.duringMulti === false) text = notInMulti(found.name);
   if (text === "" && found?.effect !== "none") text = choice.refusal;
   if (text !== "") frontend.meter.rejected(found?.row ?? NO_COMMAND_ROW);
   return text;
 }
 
-type Asking = Pick<Session, "frontend" | "inMulti" | "user" | "namespace" | "address" | "choice">;
+type Asking = Pick<Session, "frontend" | "user" | "namespace" | "address" | "choice">;
 
 /** Checks the user's rights. Returns the `NOAUTH` or `NOPERM` error reply, or "" if the command is allowed. */
 function denial(
@@ -69,13 +67,18 @@ function denial(
   return `NOPERM ${denialText(reason, user.name, found.name)}`;
 }
 
-/** Checks the user's right to a command that a script would call. Returns the `NOPERM` error reply, or "" if it is allowed. */
-export function commandDenial({ frontend, user, address }: Asking, name: string): string {
-  if (user.rights === null) return "";
-  const [row = 0] = frontend.users.catalogue.rowsOf(name) ?? [];
-  if (user.rights.mayRun(row)) return "";
-  frontend.accessLog.add({ reason: "command", object: name, username: user.name, address });
-  return `NOPERM ${denialText("command", user.name, name)}`;
+/**
+ * Returns "" if the connection's namespace allows commands that would be atomic over several keys in Redis to run as a batch.
+ * Otherwise returns the error reply, which begins with `subject`.
+ */
+export function severalKeysRefusal(
+  { frontend, namespace }: Pick<Session, "frontend" | "namespace">,
+  subject: string,
+): string {
+  const { name = "", severalKeys } =
+    frontend.member.topology.namespaces.find(({ id }) => id === namespace) ?? {};
+  if (severalKeys === "batch") return "";
+  return `${subject} has several keys, and only one key at a time is atomic here; nothing was written; if a batch is enough, allow it: kvorum namespaces set ${name} --several-keys batch`;
 }
 
 /** Text of a `NOPERM` error, worded as in Redis. */
@@ -83,14 +86,6 @@ export function denialText(reason: Denial, user: string, command: string): strin
   if (reason === "key") return "No permissions to access a key";
   if (reason === "namespace") return "No permissions to access this namespace; KV.USE chooses another";
   return `User ${user} has no permissions to run the '${command}' command`;
-}
-
-/**
- * Error reply for a command inside `MULTI`. Clients show it for the first command of a transaction, or of a pipeline
- * that they wrap in one.
- */
-function notInMulti(name: string): string {
-  return `ERR '${name}' was not run, and nothing between MULTI and EXEC is: there are no transactions here; ${WITHOUT_MULTI}`;
 }
 
 function refusalText(frontend: ServerContext, found: CommandInfo | null, request: RequestParser): string {
@@ -102,24 +97,17 @@ function refusalText(frontend: ServerContext, found: CommandInfo | null, request
     const container = found.name.toUpperCase();
     return `ERR unknown subcommand '${echo(args[1], ECHO_CHARS_MAX)}'. Try ${container} HELP.`;
   }
-  const { arity } = found;
-  if (arity >= 0 ? args.length !== arity : args.length < -arity) return wrongArity(found.name);
+  if (!fitsArity(found, args.length)) return wrongArity(found.name);
   const { keysMax, wordsMax } = frontend.limits;
   if (found.firstKey === 0) {
     if (args.length <= wordsMax) return "";
     return `TOOLARGE '${found.name}' was given ${args.length} arguments, the limit is ${wordsMax} (wordsMax)`;
   }
-  const keys = keysOf(found, args.length);
+  const keys = keyCount(found, args);
   if (keys > keysMax) {
     return `TOOLARGE '${found.name}' was given ${keys} keys, the limit is ${keysMax} (keysMax); ask for fewer at a time`;
   }
-  return longKey(frontend, found, args);
-}
-
-/** Number of keys in a call with `count` arguments, including the command name. */
-export function keysOf({ firstKey, lastKey, step }: CommandInfo, count: number): number {
-  if (firstKey === 0) return 0;
-  return lastKey >= 0 ? 1 : Math.floor((count - 1 - firstKey) / step) + 1;
+  return longKey(frontend, found, args, keys);
 }
 
 /**
@@ -129,10 +117,6 @@ export function keysOf({ firstKey, lastKey, step }: CommandInfo, count: number):
 export function valuesOf({ carriesValues }: CommandInfo, keys: number): number {
   if (!carriesValues) return 0;
   return keys === 0 ? LIST : keys;
-}
-
-export function wrongArity(name: string): string {
-  return `ERR wrong number of arguments for '${name}' command`;
 }
 
 function unknownCommand(args: readonly Bytes[]): string {
@@ -155,11 +139,11 @@ function oversized(frontend: ServerContext, found: CommandInfo | null, request: 
 
 function longKey(
   frontend: ServerContext,
-  { firstKey, lastKey, step }: CommandInfo,
+  { firstKey, step }: CommandInfo,
   args: readonly Bytes[],
+  keys: number,
 ): string {
-  const last = lastKey < 0 ? args.length + lastKey : lastKey;
-  for (let i = firstKey; i <= last; i += step) {
+  for (let i = firstKey; i < firstKey + keys * step; i += step) {
     const length = args[i]?.length ?? 0;
     if (length > frontend.member.limits.keyBytesMax) return keyTooLarge(frontend, length);
   }
@@ -182,8 +166,7 @@ function isKeyAt({ firstKey, lastKey, step }: CommandInfo, index: number): boole
 export function accessOf(found: CommandInfo, args: readonly Bytes[], bulkyBytes: number): Access {
   if (found.effect !== "write") return found.effect;
   for (const arg of args) if (arg.length >= bulkyBytes) return "exclusive";
-  if (found.isOneConditional?.(args) === true) return "conditional";
-  return found.looksFirst || found.looksFirstIf?.(args) === true ? "exclusive" : "overwrite";
+  return found.access?.(args) ?? "exclusive";
 }
 
 /**
@@ -191,10 +174,11 @@ export function accessOf(found: CommandInfo, args: readonly Bytes[], bulkyBytes:
  * returned without an array, so that most commands allocate nothing.
  */
 export function keysIn(found: CommandInfo, args: readonly Bytes[]): Claim["keys"] {
-  const count = keysOf(found, args.length);
+  const count = keyCount(found, args);
+  if (count === 0 && found.keyCountAt > 0) return [];
   if (count === 0 || count > CLAIMED_KEYS_MAX || found.effect === "none") return null;
   if (count === 1) return args[found.firstKey] ?? null;
-  return args.filter((_, index) => isKeyAt(found, index));
+  return keysAmong(found, args);
 }
 
 /** Error reply for the excess commands of a client that sends faster than it is answered (ADR 40). */

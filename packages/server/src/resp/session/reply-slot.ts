@@ -21,7 +21,6 @@ import {
   type ConflictsRequest,
   type ConflictsHandler,
   type Durability,
-  type ExpiryRule,
   type ExplainHandler,
   type Explanation,
   type FallbackUse,
@@ -40,10 +39,13 @@ import {
   type VerifyPage,
   type VerifyRequest,
   type VerifyHandler,
+  type ValueType,
   type Wanted,
 } from "@kvorum/core";
 import type { Access, Claim } from "./command-info.ts";
 import { columnOfError } from "./command-meter.ts";
+import { latin1 } from "../protocol/arguments.ts";
+import { type Reply, isError, writeReply } from "../protocol/reply.ts";
 import type { Page, Parked, Protocol, ReplyValue, ReplyWriter } from "../protocol/reply-writer.ts";
 
 /** The interface through which a reply slot reports to its connection. */
@@ -75,6 +77,7 @@ export class PutCall implements PutRequest {
   namespace = 0;
   key: Bytes = EMPTY_BYTES;
   value: Bytes = EMPTY_BYTES;
+  type: ValueType | undefined = undefined;
   context: string | null = null;
   expiryMs = 0;
   w = QUORUM;
@@ -91,8 +94,7 @@ export class ConditionalCall implements ConditionalRequest {
   operand: Bytes = EMPTY_BYTES;
   change: ChangeKind = "none";
   value: Bytes = EMPTY_BYTES;
-  offset = 0;
-  expiry: ExpiryRule = "clear";
+  type: ValueType | undefined = undefined;
   expiryMs = 0;
   want: Wanted = "nothing";
   wantReceipt = false;
@@ -107,6 +109,8 @@ export type ConflictsReply = (slot: ReplySlot, page: ConflictsPage) => void;
 export type VerifyReply = (slot: ReplySlot, page: VerifyPage) => void;
 export type NamespaceReply = (slot: ReplySlot, created: NamespaceInfo) => void;
 export type ExplainReply = (slot: ReplySlot, explanation: Explanation) => void;
+
+const MINUS = 0x2d;
 
 function ignore(): void {
   assert(false, "a slot is answered what it asked");
@@ -325,6 +329,19 @@ export class ReplySlot
 
   value(value: ReplyValue): void {
     this.begin().value(value);
+    this.end();
+  }
+
+  reply(reply: Reply): void {
+    if (isError(reply)) this.column = columnOfError(reply.error);
+    writeReply(this.begin(), reply);
+    this.end();
+  }
+
+  /** Replies with what a program has encoded. */
+  encoded(reply: Bytes): void {
+    if (reply[0] === MINUS) this.column = columnOfError(latin1(reply.subarray(1, 16)));
+    this.begin().raw(reply);
     this.end();
   }
 

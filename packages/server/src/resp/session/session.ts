@@ -12,7 +12,7 @@ import type { ClusterView } from "./cluster-view.ts";
 import type { SlotMasters } from "./slot-redirect.ts";
 import type { CommandMeter } from "./command-meter.ts";
 import type { CommandInfo } from "./command-info.ts";
-import type { CommandTable } from "./command-table.ts";
+import type { CommandTable } from "../protocol/command-table.ts";
 import type { FrontendStats } from "./frontend-stats.ts";
 import type { KeyspaceChoice } from "./keyspace-choice.ts";
 import type { FairShare } from "../../admission/fair-share.ts";
@@ -20,7 +20,9 @@ import type { RespLimits } from "../../config/limits.ts";
 import type { ReadAhead } from "../../admission/read-ahead.ts";
 import type { ReadQueue } from "../../admission/read-queue.ts";
 import type { SlotPool } from "./reply-slot.ts";
-import type { SentScripts } from "./sent-scripts.ts";
+import type { KnownScripts } from "./known-scripts.ts";
+import type { Transaction } from "./transaction.ts";
+import type { RedisPrograms } from "../../programs/programs.ts";
 import type { SharedCounts } from "./shared-counts.ts";
 import type { Protocol, ReplyWriter } from "../protocol/reply-writer.ts";
 import type { RequestDefaults } from "./request-defaults.ts";
@@ -52,8 +54,7 @@ export interface Session {
   defaults: RequestDefaults;
   /** How long the write now starting may have waited unread during a pause of the process. Normally 0. */
   readonly ageMs: number;
-  /** True after `MULTI`. Commands are refused until `EXEC` or `DISCARD`. */
-  inMulti: boolean;
+  readonly transaction: Transaction;
   protocol: Protocol;
   name: string;
   libraryName: string;
@@ -121,7 +122,8 @@ export interface ServerContext extends TurnEnd {
   readonly walks: WalkQueues;
   readonly counts: SharedCounts;
   readonly reads: ReadQueue;
-  readonly sentScripts: SentScripts;
+  readonly programs: RedisPrograms;
+  readonly scripts: KnownScripts;
   readonly users: Users;
   readonly logins: Logins;
   readonly accessLog: AccessLog;

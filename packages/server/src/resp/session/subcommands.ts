@@ -1,7 +1,7 @@
 /** Commands with subcommands, and their HELP in Redis's form. */
 import type { Bytes } from "@kvorum/core";
 import { command, type Command, type CommandParts } from "./command.ts";
-import { CommandTable } from "./command-table.ts";
+import { CommandTable } from "../protocol/command-table.ts";
 import type { ReplySlot } from "./reply-slot.ts";
 import type { Session } from "./session.ts";
 

@@ -1,7 +1,7 @@
 /** `KV.ADMIN BUDGET [RATE operations] [BYTES bytes]`: shows or limits background work. */
 import type { BudgetStatus, Bytes, MemberApi } from "@kvorum/core";
-import { argument, wholeNumber } from "../../session/arguments.ts";
-import { isWord } from "../../session/command-table.ts";
+import { argument, wholeNumber } from "../../protocol/arguments.ts";
+import { isWord } from "../../protocol/command-table.ts";
 
 /** Result of `KV.ADMIN BUDGET`: the budget after the requested change, or an error reply. */
 export type BudgetAnswer =

@@ -9,7 +9,7 @@ import {
   type MemberId,
   type VerifyPage,
 } from "@kvorum/core";
-import { latin1, wholeNumber } from "../../session/arguments.ts";
+import { latin1, wholeNumber } from "../../protocol/arguments.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { Session } from "../../session/session.ts";
 import type { AdminAnswers, AdminVerb } from "./answers.ts";

@@ -20,11 +20,11 @@ import {
 } from "@kvorum/core";
 import { readiness } from "../../../http/readiness.ts";
 import type { HostStatus } from "../../../observability/host-status.ts";
-import { argument, latin1, utf8 } from "../../session/arguments.ts";
+import { argument, latin1, utf8 } from "../../protocol/arguments.ts";
 import { audit } from "../../session/audit.ts";
 import { defaultNamespace } from "../../session/cluster-view.ts";
 import { command, type Command } from "../../session/command.ts";
-import { wrongArity } from "../../session/dispatch.ts";
+import { wrongArity } from "../../../programs/commands/key-command.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { ServerContext, Session } from "../../session/session.ts";
 import type { FrontendStats } from "../../session/frontend-stats.ts";

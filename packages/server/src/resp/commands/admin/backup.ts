@@ -11,7 +11,7 @@ import {
   readJournal,
   topologyText,
 } from "@kvorum/core";
-import { argument, utf8 } from "../../session/arguments.ts";
+import { argument, utf8 } from "../../protocol/arguments.ts";
 import { type Command, command } from "../../session/command.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import { replyAnswer } from "./admin-copies.ts";

@@ -15,8 +15,8 @@ import {
   WEIGHT_MAX,
 } from "@kvorum/core";
 import { parseAddress } from "../../../config/address.ts";
-import { argument, latin1, utf8, wholeNumber } from "../../session/arguments.ts";
-import { isWord } from "../../session/command-table.ts";
+import { argument, latin1, utf8, wholeNumber } from "../../protocol/arguments.ts";
+import { isWord } from "../../protocol/command-table.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import { replyAnswer } from "./admin-copies.ts";
 import { membersOf } from "./members-of.ts";

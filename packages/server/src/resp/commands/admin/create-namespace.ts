@@ -2,9 +2,9 @@
  * `KV.ADMIN CREATE-NAMESPACE name [POLICY policy] [N replicas] [REGIONS eu,us]`. Replies once all members have the new namespace.
  */
 import type { Bytes, MemberApi } from "@kvorum/core";
-import { argument, utf8, wholeNumber } from "../../session/arguments.ts";
+import { argument, utf8, wholeNumber } from "../../protocol/arguments.ts";
 import { defaultNamespace } from "../../session/cluster-view.ts";
-import { isWord } from "../../session/command-table.ts";
+import { isWord } from "../../protocol/command-table.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import { replyAnswer } from "./admin-copies.ts";
 import { namespaceAnswer } from "./namespaces-of.ts";

@@ -10,7 +10,7 @@ import {
   decisionOf,
   regionsWith,
 } from "@kvorum/core";
-import { argument, utf8 } from "../../session/arguments.ts";
+import { argument, utf8 } from "../../protocol/arguments.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import { replyAnswer } from "./admin-copies.ts";
 import type { AdminAnswers } from "./answers.ts";

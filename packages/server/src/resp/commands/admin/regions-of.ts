@@ -1,6 +1,6 @@
 /** `KV.ADMIN REGIONS`, `ADD-REGION name` and `REMOVE-REGION name`. A change is answered once all reachable members know of it. */
 import { type Bytes, type MemberApi, regionNames } from "@kvorum/core";
-import { argument, utf8 } from "../../session/arguments.ts";
+import { argument, utf8 } from "../../protocol/arguments.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import { replyAnswer } from "./admin-copies.ts";
 import type { AdminAnswers } from "./answers.ts";

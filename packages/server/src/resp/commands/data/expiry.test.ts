@@ -50,26 +50,23 @@ test.each([
 });
 
 test("conditions", () =>
-  expectReplies(
-    [
-      ["set k v", OK],
-      ["expire k 10 xx", NO],
-      ["expire k 10 gt", NO],
-      ["expire k 10 xx lt", NO],
-      ["expire k 100 nx", YES],
-      ["expire k 10 NX", NO],
-      ["expire k 100 gt", NO],
-      ["expire k 200 gt xx", YES],
-      ["expire k 200 lt", NO],
-      ["expire k 50 LT", YES],
-      ["expire k 60 xx", YES],
-      ["pttl k", ":60000\r\n"],
-      ["persist k", YES],
-      ["expire k 1000 lt", YES],
-      ["pttl k", ":1000000\r\n"],
-    ],
-    true,
-  ));
+  expectReplies([
+    ["set k v", OK],
+    ["expire k 10 xx", NO],
+    ["expire k 10 gt", NO],
+    ["expire k 10 xx lt", NO],
+    ["expire k 100 nx", YES],
+    ["expire k 10 NX", NO],
+    ["expire k 100 gt", NO],
+    ["expire k 200 gt xx", YES],
+    ["expire k 200 lt", NO],
+    ["expire k 50 LT", YES],
+    ["expire k 60 xx", YES],
+    ["pttl k", ":60000\r\n"],
+    ["persist k", YES],
+    ["expire k 1000 lt", YES],
+    ["pttl k", ":1000000\r\n"],
+  ]));
 
 test("wrong times and options", async () => {
   const frontend = await startFrontend();
@@ -105,7 +102,6 @@ test("wrong times and options", async () => {
 
 test("set keepttl", async () => {
   const frontend = await startFrontend();
-  frontend.member.decidesConditionals = true;
   await expectConversation(frontend, [
     ["set k v keepttl", OK],
     ["pttl k", ":-1\r\n"],
@@ -124,7 +120,6 @@ test("set keepttl", async () => {
 
 test("of a pipeline on one key, nothing overtakes what looks first", async () => {
   const frontend = await startFrontend();
-  frontend.member.decidesConditionals = true;
   frontend.member.answering = "later";
   const client = await TestClient.connect(frontend.port);
   const words = ["set k a px 9000", "set k b keepttl", "pttl k", "expire k 5", "set k c", "get k", "pttl k"];

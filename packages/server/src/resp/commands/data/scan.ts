@@ -1,9 +1,9 @@
-/** SCAN, KEYS, RANDOMKEY: the keys of the whole namespace, from any member. */
+/** SCAN, KEYS, DBSIZE, RANDOMKEY: the keys of the whole namespace, from any member. */
 import { SCAN_CURSOR_MAX, SLOTS, type Bytes } from "@kvorum/core";
-import { argument, latin1, wholeNumber } from "../../session/arguments.ts";
+import { argument, latin1, wholeNumber } from "../../protocol/arguments.ts";
 import { command, type Command } from "../../session/command.ts";
-import { isWord } from "../../session/command-table.ts";
-import { PATTERN_CHARS_MAX, globMatchesKey } from "../../../access/glob.ts";
+import { isWord } from "../../protocol/command-table.ts";
+import { globMatchesKey, patternError } from "../../../access/glob.ts";
 import { replyKeyList } from "../../keyspace/key-list.ts";
 import { replyRandomKey } from "../../keyspace/random-key.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
@@ -48,6 +48,16 @@ export const SCAN_COMMANDS: readonly Command[] = [
     effect: "read",
     carriesValues: true,
     run: keys,
+  }),
+  command({
+    name: "dbsize",
+    arity: 1,
+    flags: ["readonly"],
+    group: "server",
+    summary: "Count the keys of the whole namespace",
+    effect: "read",
+    run: (session, slot) =>
+      session.frontend.counts.ask(session, slot, (asked, count) => asked.integer(count)),
   }),
   command({
     name: "randomkey",
@@ -139,11 +149,6 @@ function keys(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
     wanted: matcher(latin1(pattern)),
     most: Infinity,
   });
-}
-
-function patternError(pattern: Bytes): string {
-  if (pattern.length <= PATTERN_CHARS_MAX) return "";
-  return `TOOLARGE pattern is ${pattern.length} bytes, the limit is ${PATTERN_CHARS_MAX} (patternCharsMax)`;
 }
 
 function matcher(pattern: string | null): (key: Bytes) => boolean {

@@ -9,9 +9,9 @@ import {
   type FoundConflict,
   type MemberApi,
 } from "@kvorum/core";
-import { argument, latin1, wholeNumber } from "../../session/arguments.ts";
+import { argument, latin1, wholeNumber } from "../../protocol/arguments.ts";
 import { command, type Command } from "../../session/command.ts";
-import { isWord } from "../../session/command-table.ts";
+import { isWord } from "../../protocol/command-table.ts";
 import { namespaceNamed } from "./namespaces.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { ReplyValue } from "../../protocol/reply-writer.ts";

@@ -2,7 +2,7 @@
 import { type Bytes, EMPTY_BYTES, type FeedPage, SLOTS, dotText } from "@kvorum/core";
 import { PATTERN_CHARS_MAX, globMatchesKey } from "../../../access/glob.ts";
 import type { ReplyValue } from "../../protocol/reply-writer.ts";
-import { argument, latin1, wholeNumber } from "../../session/arguments.ts";
+import { argument, latin1, wholeNumber } from "../../protocol/arguments.ts";
 import { audit } from "../../session/audit.ts";
 import type { Command } from "../../session/command.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";

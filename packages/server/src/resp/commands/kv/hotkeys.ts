@@ -1,9 +1,9 @@
 /** KV.HOTKEYS: lists the keys that get the most requests at this member. */
 import { EMPTY_BYTES, type Bytes, type HotKey } from "@kvorum/core";
-import { latin1, wholeNumber } from "../../session/arguments.ts";
+import { latin1, wholeNumber } from "../../protocol/arguments.ts";
 import { command, type Command } from "../../session/command.ts";
-import { isWord } from "../../session/command-table.ts";
-import { wrongArity } from "../../session/dispatch.ts";
+import { isWord } from "../../protocol/command-table.ts";
+import { wrongArity } from "../../../programs/commands/key-command.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { ReplyValue } from "../../protocol/reply-writer.ts";
 import type { Session } from "../../session/session.ts";

@@ -11,8 +11,8 @@ import {
   type MemberApi,
   type ReadRepair,
 } from "@kvorum/core";
-import { argument, latin1, wholeNumber } from "../../session/arguments.ts";
-import { isWord } from "../../session/command-table.ts";
+import { argument, latin1, wholeNumber } from "../../protocol/arguments.ts";
+import { isWord } from "../../protocol/command-table.ts";
 import type { Session } from "../../session/session.ts";
 import { keyReplicas } from "./namespaces.ts";
 

@@ -1,9 +1,9 @@
 /** KV.DEFAULTS and KV.USE: quorums and namespace of a connection. */
 import type { Bytes } from "@kvorum/core";
-import { argument } from "../../session/arguments.ts";
+import { argument } from "../../protocol/arguments.ts";
 import { command, type Command } from "../../session/command.ts";
-import { isWord } from "../../session/command-table.ts";
-import { wrongArity } from "../../session/dispatch.ts";
+import { isWord } from "../../protocol/command-table.ts";
+import { wrongArity } from "../../../programs/commands/key-command.ts";
 import { absence, keyReplicas, namespaceNamed } from "./namespaces.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import { firstDefaults, replicasText } from "../../session/request-defaults.ts";

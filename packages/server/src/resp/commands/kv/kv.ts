@@ -10,7 +10,7 @@ import {
   type Receipt,
   type Version,
 } from "@kvorum/core";
-import { argument } from "../../session/arguments.ts";
+import { argument } from "../../protocol/arguments.ts";
 import { command, type Command } from "../../session/command.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { ReplyValue } from "../../protocol/reply-writer.ts";
@@ -56,7 +56,6 @@ export const KV_COMMANDS: readonly Command[] = [
     flags: ["write", "denyoom"],
     summary: "Set the value of a key and get a receipt",
     effect: "write",
-    looksFirst: true,
     run: put,
   }),
   command({
@@ -66,7 +65,6 @@ export const KV_COMMANDS: readonly Command[] = [
     flags: ["write"],
     summary: "Delete a key and get a receipt",
     effect: "write",
-    looksFirst: true,
     run: del,
   }),
   command({
@@ -89,7 +87,7 @@ function get(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
     return;
   }
   if (options.serial) {
-    const call = fillConditional(slot, session, argument(args, 1));
+    const call = fillConditional(slot.conditionalCall, session, argument(args, 1));
     call.want = "record";
     call.timeoutMs = options.timeoutMs;
     slot.conditional(member, (asked, { read }) => {
@@ -171,12 +169,11 @@ function writeIf(
   options: KvOptions,
   reply: (slot: ReplySlot, result: Written) => void,
 ): void {
-  const call = fillConditional(slot, session, argument(args, 1));
+  const call = fillConditional(slot.conditionalCall, session, argument(args, 1));
   call.condition = options.condition;
   call.operand = options.operand;
   call.change = slot.putCall.kind === "delete" ? "delete" : "put";
   call.value = slot.putCall.value;
-  call.expiry = options.expiryMs === 0 ? "clear" : "at";
   call.expiryMs = options.expiryMs;
   call.want = "record";
   call.wantReceipt = true;

@@ -10,7 +10,7 @@ import {
   type NamespaceInfo,
   type Topology,
 } from "@kvorum/core";
-import { utf8 } from "../../session/arguments.ts";
+import { utf8 } from "../../protocol/arguments.ts";
 import type { Session } from "../../session/session.ts";
 
 const ECHO_BYTES_MAX = 64;

@@ -6,6 +6,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { newAccount } from "../../../access/account.ts";
 import { wordsOf } from "../../../access/rules.ts";
 import { temporaryDirectory } from "../../../storage/temporary-directory.fixture.ts";
+import { digestOf } from "../../../programs/lua/engine.ts";
 import { array, expectConversation, NULL, OK } from "../../conversation.fixture.ts";
 import { bulk, request, startFrontend, TestClient, type TestFrontend } from "../../resp-server.fixture.ts";
 
@@ -172,7 +173,12 @@ test("forbidding a command of Redis forbids kvorum's own for the same, and scrip
     ["acl setuser joe +kv.del", OK],
     ["acl dryrun joe kv.del a", OK],
     ["auth joe pw", OK],
-    [["eval", release, "1", "lock", "me"], `-NOPERM ${denied("del")}\r\n`],
+    ["set lock me", OK],
+    [
+      ["eval", release, "1", "lock", "me"],
+      `-ERR The user executing the script can't run this command or subcommand script: ${digestOf(Buffer.from(release))}, on @user_script:1.\r\n`,
+    ],
+    ["get lock", bulk("me")],
   ]);
 });
 

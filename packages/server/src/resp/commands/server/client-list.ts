@@ -1,7 +1,7 @@
 /** CLIENT LIST, INFO and KILL: the connections of this member. */
 import type { Bytes } from "@kvorum/core";
-import { argument, latin1, wholeNumber } from "../../session/arguments.ts";
-import { isWord } from "../../session/command-table.ts";
+import { argument, latin1, wholeNumber } from "../../protocol/arguments.ts";
+import { isWord } from "../../protocol/command-table.ts";
 import { decimalOf } from "../../protocol/decimal.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { Session } from "../../session/session.ts";

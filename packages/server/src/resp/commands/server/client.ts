@@ -1,8 +1,8 @@
 /** CLIENT: information about connections. */
 import type { Bytes } from "@kvorum/core";
-import { argument, isNameText, latin1 } from "../../session/arguments.ts";
+import { argument, isNameText, latin1 } from "../../protocol/arguments.ts";
 import type { Command } from "../../session/command.ts";
-import { isWord } from "../../session/command-table.ts";
+import { isWord } from "../../protocol/command-table.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { Session } from "../../session/session.ts";
 import { container } from "../../session/subcommands.ts";

@@ -1,6 +1,6 @@
 /** CLUSTER: the topology in the form that Redis Cluster clients expect. */
 import { SLOTS, localMembers, slotOf, type MemberInfo } from "@kvorum/core";
-import { argument } from "../../session/arguments.ts";
+import { argument } from "../../protocol/arguments.ts";
 import type { Command } from "../../session/command.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { ReplyValue } from "../../protocol/reply-writer.ts";

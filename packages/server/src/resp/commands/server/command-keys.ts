@@ -1,6 +1,7 @@
 /** COMMAND GETKEYS and GETKEYSANDFLAGS: which arguments of a command are keys, and what it does to them. */
 import type { Bytes } from "@kvorum/core";
-import { keyFlags } from "../../../access/key-flags.ts";
+import { keyFlags, keysAmong } from "../../../access/key-flags.ts";
+import { fitsArity } from "../../../programs/commands/key-command.ts";
 import type { CommandInfo } from "../../session/command-info.ts";
 import { findCommand } from "../../session/dispatch.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
@@ -40,17 +41,10 @@ function keysAsked(session: Session, slot: ReplySlot, args: readonly Bytes[]): A
     slot.error(wrong);
     return null;
   }
-  const keys: Bytes[] = [];
-  const last = found.lastKey < 0 ? words.length + found.lastKey : found.lastKey;
-  for (let i = found.firstKey; i <= last; i += found.step) {
-    const key = words[i];
-    if (key !== undefined) keys.push(key);
-  }
-  return { found, keys };
+  return { found, keys: keysAmong(found, words) };
 }
 
-function wrongRequest({ firstKey, arity }: CommandInfo, count: number): string {
-  if (firstKey === 0) return "ERR The command has no key arguments";
-  const fits = arity >= 0 ? count === arity : count >= -arity;
-  return fits ? "" : "ERR Invalid number of arguments specified for command";
+function wrongRequest(found: CommandInfo, count: number): string {
+  if (found.firstKey === 0) return "ERR The command has no key arguments";
+  return fitsArity(found, count) ? "" : "ERR Invalid number of arguments specified for command";
 }

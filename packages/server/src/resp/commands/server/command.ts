@@ -1,9 +1,9 @@
 /** COMMAND: describes the commands, in the form of Redis 7. */
 import type { Bytes } from "@kvorum/core";
-import { argument, latin1 } from "../../session/arguments.ts";
+import { argument, latin1 } from "../../protocol/arguments.ts";
 import type { Command } from "../../session/command.ts";
 import type { CommandInfo } from "../../session/command-info.ts";
-import { isWord, type CommandTable } from "../../session/command-table.ts";
+import { isWord, type CommandTable } from "../../protocol/command-table.ts";
 import { categoriesOf } from "../../../access/categories.ts";
 import { globMatches } from "../../../access/glob.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
@@ -98,9 +98,9 @@ function writeInfo(out: ReplyWriter, each: CommandInfo): void {
   out.text(each.name);
   out.integer(each.arity);
   writeWords(out, each.flags);
-  out.integer(each.firstKey);
-  out.integer(each.lastKey);
-  out.integer(each.step);
+  // Keys whose number is an argument have no fixed positions. Clients see the flag `movablekeys`, and ask with GETKEYS.
+  for (const position of [each.firstKey, each.lastKey, each.step])
+    out.integer(each.keyCountAt > 0 ? 0 : position);
   writeWords(
     out,
     categoriesOf(each).map((category) => `@${category}`),

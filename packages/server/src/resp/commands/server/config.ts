@@ -1,6 +1,6 @@
 /** The CONFIG command. CONFIG GET returns the values in effect; no parameter can be set at run time. */
 import type { Bytes } from "@kvorum/core";
-import { argument, latin1 } from "../../session/arguments.ts";
+import { argument, latin1 } from "../../protocol/arguments.ts";
 import type { Command } from "../../session/command.ts";
 import { globMatches } from "../../../access/glob.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";

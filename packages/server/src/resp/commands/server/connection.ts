@@ -1,16 +1,15 @@
-/** PING, ECHO, HELLO, AUTH, SELECT, QUIT, RESET, READONLY, READWRITE and ASKING, and the guard against HTTP requests. */
+/** HELLO, AUTH, SELECT, QUIT, RESET, READONLY, READWRITE and ASKING, and the guard against HTTP requests. */
 import type { Bytes } from "@kvorum/core";
-import { argument, isNameText, latin1 } from "../../session/arguments.ts";
+import { argument, isNameText, latin1 } from "../../protocol/arguments.ts";
 import { defaultNamespace } from "../../session/cluster-view.ts";
 import { command, type Command } from "../../session/command.ts";
-import { isWord } from "../../session/command-table.ts";
+import { isWord } from "../../protocol/command-table.ts";
 import { decimalOf } from "../../protocol/decimal.ts";
-import { wrongArity } from "../../session/dispatch.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import { firstDefaults } from "../../session/request-defaults.ts";
 import type { Session } from "../../session/session.ts";
 import { auth, logIn } from "./login.ts";
-import { REDIS_VERSION } from "./redis-version.ts";
+import { REDIS_VERSION } from "../../protocol/redis-version.ts";
 
 export const BAD_CLIENT_NAME = "ERR Client names cannot contain spaces, newlines or special characters.";
 
@@ -18,24 +17,6 @@ const flags: readonly string[] = ["noscript", "loading", "stale", "fast"];
 const group = "connection";
 
 export const CONNECTION_COMMANDS: readonly Command[] = [
-  command({
-    name: "ping",
-    arity: -1,
-    flags: ["fast"],
-    group,
-    summary: "Answer PONG, or the argument",
-    isStateless: true,
-    run: ping,
-  }),
-  command({
-    name: "echo",
-    arity: 2,
-    flags: ["loading", "stale", "fast"],
-    group,
-    summary: "Answer the argument",
-    isStateless: true,
-    run: (_session, slot, args) => slot.value(argument(args, 1)),
-  }),
   command({
     name: "hello",
     arity: -1,
@@ -109,17 +90,6 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
   ),
 ];
 
-function ping(_session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
-  if (args.length > 2) {
-    slot.error(wrongArity("ping"));
-    return;
-  }
-  const out = slot.begin();
-  if (args.length === 1) out.simple("PONG");
-  else out.bulk(argument(args, 1));
-  slot.end();
-}
-
 function select(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   const index = decimalOf(argument(args, 1));
   if (index === 0) {
@@ -131,7 +101,7 @@ function select(session: Session, slot: ReplySlot, args: readonly Bytes[]): void
 
 function reset(session: Session, slot: ReplySlot): void {
   const { member } = session.frontend;
-  session.inMulti = false;
+  session.transaction.end();
   session.protocol = 2;
   session.name = "";
   session.namespace = defaultNamespace(member.topology).id;

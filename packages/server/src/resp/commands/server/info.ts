@@ -2,12 +2,12 @@
 import { cpuUsage, memoryUsage, pid, platform, version } from "node:process";
 import { availableParallelism, arch } from "node:os";
 import type { Bytes } from "@kvorum/core";
-import { latin1 } from "../../session/arguments.ts";
+import { latin1 } from "../../protocol/arguments.ts";
 import { command, type Command } from "../../session/command.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { ServerContext, Session } from "../../session/session.ts";
 import { commandStats, errorReplies, errorStats, latencyStats, type InfoLine } from "./info-statistics.ts";
-import { REDIS_VERSION } from "./redis-version.ts";
+import { REDIS_VERSION } from "../../protocol/redis-version.ts";
 
 type Section = (frontend: ServerContext, session: Session) => readonly InfoLine[];
 

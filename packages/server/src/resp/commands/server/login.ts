@@ -1,7 +1,7 @@
 /** AUTH, and the AUTH option of HELLO. No other command of the connection starts while its password is being checked. */
 import type { Bytes } from "@kvorum/core";
 import { DEFAULT_USER } from "../../../access/account.ts";
-import { argument, latin1 } from "../../session/arguments.ts";
+import { argument, latin1 } from "../../protocol/arguments.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { Session } from "../../session/session.ts";
 

@@ -1,14 +1,14 @@
 /** MEMORY USAGE, which `redis-cli --memkeys` calls for every key. */
 import type { Bytes } from "@kvorum/core";
-import { argument } from "../../session/arguments.ts";
+import { argument } from "../../protocol/arguments.ts";
 import { fillRead } from "../../session/calls.ts";
 import type { Command } from "../../session/command.ts";
-import { isWord } from "../../session/command-table.ts";
+import { isWord } from "../../protocol/command-table.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { Session } from "../../session/session.ts";
 import { container } from "../../session/subcommands.ts";
 import { decimalOf } from "../../protocol/decimal.ts";
-import { NOT_AN_INTEGER } from "../data/expiry-time.ts";
+import { NOT_AN_INTEGER } from "../../../programs/commands/expiry-time.ts";
 
 const since = "4.0.0";
 

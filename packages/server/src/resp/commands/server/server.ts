@@ -1,8 +1,8 @@
-/** TIME, FLUSHALL, FLUSHDB. */
+/** FLUSHALL and FLUSHDB. */
 import type { Bytes } from "@kvorum/core";
-import { argument } from "../../session/arguments.ts";
+import { argument } from "../../protocol/arguments.ts";
 import { command, type Command } from "../../session/command.ts";
-import { isWord } from "../../session/command-table.ts";
+import { isWord } from "../../protocol/command-table.ts";
 import { Flush } from "../../keyspace/flush.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { Session } from "../../session/session.ts";
@@ -10,18 +10,6 @@ import type { Session } from "../../session/session.ts";
 const group = "server";
 
 export const SERVER_COMMANDS: readonly Command[] = [
-  command({
-    name: "time",
-    arity: 1,
-    flags: ["loading", "stale", "fast"],
-    group,
-    since: "2.6.0",
-    summary: "Get the member's clock, by which expiry is judged: seconds since 1970, and microseconds",
-    run({ frontend }, slot) {
-      const nowMs = Math.floor(frontend.member.nowMs());
-      slot.value([String(Math.floor(nowMs / 1000)), String((nowMs % 1000) * 1000)]);
-    },
-  }),
   ...["flushall", "flushdb"].map((name) =>
     command({
       name,
@@ -30,7 +18,6 @@ export const SERVER_COMMANDS: readonly Command[] = [
       group,
       summary: "Delete every key of the namespace, one by one, if the configuration says allowFlush",
       effect: "write",
-      looksFirst: true,
       run: (session, slot, args) => flush(session, slot, args, name.toUpperCase()),
     }),
   ),

@@ -1,6 +1,6 @@
 /** CLUSTER COUNTKEYSINSLOT and GETKEYSINSLOT, for any slot. */
 import { SLOTS, slotCursor, type Bytes } from "@kvorum/core";
-import { argument } from "../../session/arguments.ts";
+import { argument } from "../../protocol/arguments.ts";
 import { decimalOf } from "../../protocol/decimal.ts";
 import { replyKeyCount, replyKeyList } from "../../keyspace/key-list.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";

@@ -1,12 +1,16 @@
 /**
- * MULTI, EXEC, DISCARD, WATCH and UNWATCH. kvorum has no transactions, and a client that sends `MULTI` expects all or
- * nothing, so every command up to `EXEC` is refused and `EXEC` fails.
- *
- * `MULTI` itself succeeds, because every client then behaves as when Redis refuses to queue a command. If `MULTI`
- * failed, some clients would leave the transaction open or replies unread.
+ * MULTI, EXEC, DISCARD, WATCH and UNWATCH. A transaction on one key is atomic and linearizable. One on several keys is refused,
+ * unless the namespace allows it to run as a batch (ADR 73).
  */
-import { command, type Command } from "../../session/command.ts";
-import { WITHOUT_MULTI } from "../../session/dispatch.ts";
+import { type Bytes, bytesEqual, fingerprintOf } from "@kvorum/core";
+import { runBatch } from "../../keyspace/batch.ts";
+import { withScripts } from "../../keyspace/with-scripts.ts";
+import { type Command, command } from "../../session/command.ts";
+import type { Claim } from "../../session/command-info.ts";
+import { callerOf, fillConditional } from "../../session/conditional-call.ts";
+import { CLAIMED_KEYS_MAX, severalKeysRefusal } from "../../session/dispatch.ts";
+import type { ReplySlot } from "../../session/reply-slot.ts";
+import type { Session } from "../../session/session.ts";
 
 const shared = {
   group: "transactions",
@@ -14,20 +18,23 @@ const shared = {
   duringMulti: true,
 } as const;
 
+/** Why WATCH is limited: if two clients watched a and b, and each wrote the other one, both would succeed. */
+const ONE_WATCH =
+  "only one key can be watched, and it must be the transaction's only key, because keys are decided one by one";
+
 export const TRANSACTION_COMMANDS: readonly Command[] = [
   command({
     ...shared,
     name: "multi",
     arity: 1,
     since: "1.2.0",
-    summary: "Refuse all commands until EXEC or DISCARD: there are no transactions",
-    run(session, slot) {
-      if (session.inMulti) {
-        slot.error("ERR MULTI calls can not be nested");
-        return;
+    summary: "Queue all commands until EXEC or DISCARD",
+    run({ transaction }, slot) {
+      if (transaction.isOpen) slot.error("ERR MULTI calls can not be nested");
+      else {
+        transaction.commands = [];
+        slot.ok();
       }
-      session.inMulti = true;
-      slot.ok();
     },
   }),
   command({
@@ -36,45 +43,122 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
     arity: 1,
     flags: ["noscript", "loading", "stale"],
     since: "1.2.0",
-    summary: "End what MULTI began with an error; nothing was run",
-    run(session, slot) {
-      const text = `EXECABORT Transaction discarded: there are no transactions here, and nothing was run; ${WITHOUT_MULTI}`;
-      slot.error(session.inMulti ? text : "ERR EXEC without MULTI");
-      session.inMulti = false;
-    },
+    summary: "Run the queued commands; those on one key are atomic",
+    claim: claimOfExec,
+    run: exec,
   }),
   command({
     ...shared,
     name: "discard",
     arity: 1,
     since: "2.0.0",
-    summary: "End what MULTI began; nothing was run",
-    run(session, slot) {
-      if (session.inMulti) slot.ok();
-      else slot.error("ERR DISCARD without MULTI");
-      session.inMulti = false;
+    summary: "Drop the queued commands",
+    run({ transaction }, slot) {
+      if (!transaction.isOpen) slot.error("ERR DISCARD without MULTI");
+      else {
+        transaction.end();
+        slot.ok();
+      }
     },
   }),
   command({
     ...shared,
     name: "watch",
     arity: -2,
+    firstKey: 1,
+    lastKey: -1,
+    step: 1,
     since: "2.2.0",
-    summary: "Refused: there are no transactions; conditional writes do what it is for",
-    run: (session, slot) =>
-      slot.error(
-        session.inMulti
-          ? "ERR WATCH inside MULTI is not allowed"
-          : "ERR WATCH is for transactions, and there are none here; to write only if a key has not changed use SET key value IFEQ old, or KV.PUT with IFCONTEXT",
-      ),
+    summary: "Make the next EXEC fail if this one key changes until then",
+    effect: "read",
+    claim({ transaction }, claim) {
+      // A GET behind WATCH in a pipeline must not read the key first.
+      claim.access = transaction.isOpen ? "none" : "exclusive";
+      return 0;
+    },
+    run: watch,
   }),
   command({
     ...shared,
     name: "unwatch",
     arity: 1,
     since: "2.2.0",
-    summary: "Accepted: no key is ever watched",
+    summary: "Forget the watched key",
     duringMulti: false,
-    run: (_session, slot) => slot.ok(),
+    run({ transaction }, slot) {
+      transaction.watched = null;
+      slot.ok();
+    },
   }),
 ];
+
+/**
+ * WATCH is a serial read. A plain read could return a write that only one replica has, which the GET after it may miss: EXEC would
+ * then find the key as it was watched, and succeed with a result that was computed from an older value.
+ */
+function watch(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
+  const { transaction, frontend } = session;
+  const watched = transaction.isOpen ? null : transaction.watch(session.namespace, args.slice(1));
+  if (watched === null) slot.error("ERR WATCH inside MULTI is not allowed");
+  else if (watched.hasOthers) slot.error(`ERR ${ONE_WATCH}`);
+  else if (watched.fingerprint !== null) slot.ok();
+  else {
+    fillConditional(slot.conditionalCall, session, watched.key).want = "record";
+    slot.conditional(frontend.member, (asked, { read }) => {
+      const versions = read?.versions() ?? [];
+      watched.fingerprint = fingerprintOf(versions, read?.nowMs ?? 0);
+      if (versions.length === 0) watched.absentMs = read?.nowMs ?? 0;
+      asked.ok();
+    });
+  }
+}
+
+function claimOfExec({ transaction, frontend }: Session, claim: Claim): number {
+  const { commands, keys, watched, bytes } = transaction;
+  const all = watched === null ? [...keys.values()] : [...keys.values(), watched.key];
+  if (commands === null || all.length === 0) return 0;
+  const isWrite = commands.some((each) => each.command.effect === "write" && each.command.firstKey > 0);
+  const isOneSmall = keys.size === 1 && watched === null && bytes < frontend.member.limits.bulkBytesMin / 2;
+  claim.access = !isWrite ? "read" : isOneSmall ? "conditional" : "exclusive";
+  claim.keys = all.length > CLAIMED_KEYS_MAX ? null : all;
+  return Math.min(keys.size, commands.filter((each) => each.command.carriesValues).length);
+}
+
+function exec(session: Session, slot: ReplySlot): void {
+  const { transaction, frontend } = session;
+  const { commands, watched } = transaction;
+  if (commands === null) {
+    slot.error("ERR EXEC without MULTI");
+    return;
+  }
+  const error = abortText(session);
+  transaction.end();
+  const { member } = frontend;
+  // A key that had no record may have been set and deleted since, and then forgotten. That takes at least `recordAgeMsMax`.
+  const isUnknown =
+    watched !== null &&
+    (watched.fingerprint === null || member.nowMs() - watched.absentMs > member.limits.recordAgeMsMax / 2);
+  if (error !== "") slot.error(error);
+  else if (isUnknown) {
+    slot.begin().nullArray();
+    slot.end();
+  } else {
+    const caller = commands.some((each) => each.command.group === "scripting") ? callerOf(session) : null;
+    withScripts(session, slot, commands, (scope, resolved) =>
+      runBatch(scope, slot, { commands, resolved, caller, watch: watched }),
+    );
+  }
+}
+
+/** The error with which EXEC refuses the whole transaction, or "". */
+function abortText(session: Session): string {
+  const { hasFailed, keys, watched } = session.transaction;
+  if (hasFailed) return "EXECABORT Transaction discarded because of previous errors.";
+  const isOther = (key: Bytes): boolean => watched !== null && !bytesEqual(key, watched.key);
+  if (
+    watched !== null &&
+    (watched.hasOthers || watched.namespace !== session.namespace || [...keys.values()].some(isOther))
+  )
+    return `EXECABORT Transaction discarded because ${ONE_WATCH}; nothing was written`;
+  return keys.size > 1 ? severalKeysRefusal(session, "EXECABORT the transaction") : "";
+}

@@ -1,6 +1,6 @@
 /** Parses command arguments. */
 import { assert, type Bytes } from "@kvorum/core";
-import { decimalOf } from "../protocol/decimal.ts";
+import { decimalOf } from "./decimal.ts";
 
 /** Returns an argument that the arity check guarantees to exist. */
 export function argument(args: readonly Bytes[], index: number): Bytes {

@@ -1,25 +1,26 @@
-/** Parses the options of SET. A relative expiry is converted to an absolute time with the member's clock. */
-import { EMPTY_BYTES, type Bytes, type ConditionKind, type MemberApi } from "@kvorum/core";
-import { isWord } from "../../session/command-table.ts";
-import { EXPIRY_UNITS, expiryTime, type ExpiryUnit } from "./expiry-time.ts";
+/** Parses the options of SET. A relative expiry is converted to an absolute time. */
+import { EMPTY_BYTES, type Bytes } from "@kvorum/core";
+import { argument } from "../../resp/protocol/arguments.ts";
+import { isWord } from "../../resp/protocol/command-table.ts";
+import { EXPIRY_UNITS, type ExpiryClock, expiryTime, type ExpiryUnit } from "./expiry-time.ts";
+
+export type SetCondition = "none" | "absent" | "present" | "value" | "not-value" | "digest" | "not-digest";
 
 export interface SetOptions {
   /** Error reply, including its code; empty if the options are valid. */
   error: string;
   /** Expiry as Unix time in ms; 0 for no expiry. */
   expiryMs: number;
-  /** Whether the given expiry is already in the past. */
-  expired: boolean;
   /** KEEPTTL: the new value keeps the expiry of the old value. */
   keepsTtl: boolean;
-  condition: ConditionKind;
+  condition: SetCondition;
   /** The value or digest that the condition compares with. */
   operand: Bytes;
   /** GET: the reply is the old value. */
   returnsOld: boolean;
 }
 
-const COMPARISONS: readonly (readonly [word: string, condition: ConditionKind])[] = [
+const COMPARISONS: readonly (readonly [word: string, condition: SetCondition])[] = [
   ["ifeq", "value"],
   ["ifne", "not-value"],
   ["ifdeq", "digest"],
@@ -27,15 +28,14 @@ const COMPARISONS: readonly (readonly [word: string, condition: ConditionKind])[
 ];
 
 /** Maps the options `IFEQ`, `IFNE`, `IFDEQ` and `IFDNE` to their conditions. Null for any other word. */
-export function comparisonOf(word: Bytes): ConditionKind | null {
+export function comparisonOf(word: Bytes): SetCondition | null {
   return COMPARISONS.find(([name]) => isWord(word, name))?.[1] ?? null;
 }
 
-export function parseSetOptions(member: MemberApi, args: readonly Bytes[]): SetOptions {
+export function parseSetOptions(clock: ExpiryClock, args: readonly Bytes[]): SetOptions {
   const options: SetOptions = {
     error: "",
     expiryMs: 0,
-    expired: false,
     keepsTtl: false,
     condition: "none",
     operand: EMPTY_BYTES,
@@ -68,20 +68,22 @@ export function parseSetOptions(member: MemberApi, args: readonly Bytes[]): SetO
     }
   }
   if (unit === null || amount === null) return options;
-  const { error, expiryMs } = expiryTime(member, unit, amount, "set", "refused");
+  const { error, expiryMs } = expiryTime(clock, unit, amount, "set", "refused");
   options.error = error;
   options.expiryMs = expiryMs;
-  options.expired = error === "" && expiryMs <= member.nowMs();
   return options;
 }
 
-/** Whether SET with these arguments may read the key before writing. True for every option except EX and PX. */
-export function setLooksFirst(args: readonly Bytes[]): boolean {
-  for (let i = 3; i < args.length; i++) {
-    const word = args[i];
-    if (word === undefined) break;
-    if (isWord(word, "ex") || isWord(word, "px")) i++;
-    else return true;
+/**
+ * How SET with these arguments writes. Without options, or with a relative expiry, it is a plain `overwrite`. An absolute expiry
+ * may have passed, which makes it a delete that reads first. Every other option needs the current value.
+ */
+export function accessOfSet(args: readonly Bytes[]): "overwrite" | "exclusive" | "conditional" {
+  let access: "overwrite" | "exclusive" = "overwrite";
+  for (let i = 3; i < args.length; i += 2) {
+    const word = argument(args, i);
+    if (isWord(word, "exat") || isWord(word, "pxat")) access = "exclusive";
+    else if (!isWord(word, "ex") && !isWord(word, "px")) return "conditional";
   }
-  return false;
+  return access;
 }

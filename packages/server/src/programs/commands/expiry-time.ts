@@ -1,11 +1,17 @@
 /** Parses the expiry arguments of commands (relative or absolute, seconds or milliseconds) into Unix times in ms. */
-import type { Bytes, MemberApi } from "@kvorum/core";
-import { latin1 } from "../../session/arguments.ts";
-import { decimalOf } from "../../protocol/decimal.ts";
+import type { Bytes, Limits } from "@kvorum/core";
+import { latin1 } from "../../resp/protocol/arguments.ts";
+import { decimalOf } from "../../resp/protocol/decimal.ts";
 
 export type ExpiryUnit = "ex" | "px" | "exat" | "pxat";
 
 export const EXPIRY_UNITS: readonly ExpiryUnit[] = ["ex", "px", "exat", "pxat"];
+
+/** The time from which a relative expiry counts, in ms since 1970, and the limit on it. */
+export interface ExpiryClock {
+  readonly nowMs: number;
+  readonly limits: Pick<Limits, "ttlMsMax">;
+}
 
 export interface ExpiryTime {
   /** Error reply, including its code; empty if the time is valid. */
@@ -24,7 +30,7 @@ export const NOT_AN_INTEGER = "ERR value is not an integer or out of range";
  * for error replies.
  */
 export function expiryTime(
-  member: MemberApi,
+  { nowMs, limits }: ExpiryClock,
   unit: ExpiryUnit,
   text: Bytes,
   name: string,
@@ -34,12 +40,11 @@ export function expiryTime(
   if (Number.isNaN(amount)) return refused(NOT_AN_INTEGER);
   const invalid = `ERR invalid expire time in '${name}' command`;
   if (amount <= 0 && past === "refused") return refused(invalid);
-  const nowMs = member.nowMs();
   const unitMs = unit === "ex" || unit === "exat" ? 1000 : 1;
   const fromMs = unit === "ex" || unit === "px" ? nowMs : 0;
   if (!Number.isSafeInteger(amount) && overflows(text, unitMs, fromMs)) return refused(invalid);
   const expiryMs = fromMs + amount * unitMs;
-  const { ttlMsMax } = member.limits;
+  const { ttlMsMax } = limits;
   if (expiryMs - nowMs > ttlMsMax)
     return refused(`${invalid}: the limit is ${ttlMsMax} ms from now (ttlMsMax)`);
   return { error: "", expiryMs };

@@ -1,0 +1,39 @@
+/**
+ * Programs are changes of one key that are computed from its value: INCR, HSET, a transaction, a script (ADR 73). Core sends a
+ * program to the key's proposer as opaque bytes, runs it there through this port, and replicates the result.
+ */
+import type { Bytes } from "../base/bytes.ts";
+import type { ValueType } from "../model/value-type.ts";
+
+/** The live value of a key. */
+export interface Held {
+  readonly type: ValueType;
+  readonly value: Bytes;
+  /** When the value expires, in ms since 1970; 0 if it never does. */
+  readonly expiryMs: number;
+}
+
+export interface Applied {
+  /** What to store. Null deletes the key, and `same` writes nothing. */
+  readonly after: Held | null | "same";
+  /**
+   * Whether `after` continues the old value's life, as INCR does, and so takes on a concurrent change of the expiry. If false, it
+   * overrides such a change, as SET does (ADR 56).
+   */
+  readonly keepsLife: boolean;
+  /** Whether the result depends on the old value or its expiry, and so is undefined if the key has several siblings. */
+  readonly isDerived: boolean;
+  /** The answer for the client, including errors of the program. */
+  readonly reply: Bytes;
+  /** Estimated CPU time of the run, in µs. A proposer ends a batch when these add up, so that other work gets its turn. */
+  readonly costUs: number;
+}
+
+export interface Programs {
+  /**
+   * Runs `program` on the value of `key` (null if it has none) at `nowMs`, in ms since 1970. Must not throw, and must have no side
+   * effects on data: a proposer may run a program several times, and discards all results but the one that Paxos chooses. For
+   * the same reason, two runs need not give the same result.
+   */
+  run(program: Bytes, key: Bytes, before: Held | null, nowMs: number): Applied;
+}

@@ -1,0 +1,48 @@
+/** The smallest useful implementation of `Programs`, for the simulator and for tests. A program is the text `verb operand`. */
+import type { Bytes } from "../base/bytes.ts";
+import { latin1Decode, latin1Encode } from "../base/utf8.ts";
+import type { Held, Programs } from "./programs.ts";
+
+/**
+ * - `increment n` replies with the sum. A new counter has the type `hash`, so that every run moves typed values around.
+ * - `append text` replies with the new length.
+ * - `expire-if-none ms` and `expire-if-earlier ms` set the expiry as EXPIRE NX and GT do, and reply 1 if they did, else 0.
+ * - `burn µs` increments by 1, and claims to have taken that long.
+ */
+type Verb = "increment" | "append" | "expire-if-none" | "expire-if-earlier" | "burn";
+
+/** The fields of a `ConditionalRequest` that runs a toy program. */
+export function toyChange(verb: Verb, operand: string | number = 1): { change: "apply"; value: Bytes } {
+  return { change: "apply", value: latin1Encode(`${verb} ${operand}`) };
+}
+
+export const TOY_PROGRAMS: Programs = {
+  run(program, _key, before) {
+    const text = latin1Decode(program);
+    const space = text.indexOf(" ");
+    const [verb, operand] = [text.slice(0, space), text.slice(space + 1)];
+    const [after, reply] = verb === "burn" ? step("increment", "1", before) : step(verb, operand, before);
+    const costUs = verb === "burn" ? Number(operand) : 0;
+    return { after, reply: latin1Encode(String(reply)), keepsLife: true, isDerived: true, costUs };
+  },
+};
+
+function step(verb: string, operand: string, before: Held | null): [after: Held | "same", reply: number] {
+  const old = before === null ? "" : latin1Decode(before.value);
+  if (verb === "append") {
+    const value = latin1Encode(old + operand);
+    return [{ type: "string", expiryMs: 0, ...before, value }, value.length];
+  }
+  if (verb === "increment") {
+    const sum = Number(old) + Number(operand);
+    return [{ type: "hash", expiryMs: 0, ...before, value: latin1Encode(String(sum)) }, sum];
+  }
+  const expiryMs = Number(operand);
+  if (
+    before === null ||
+    before.expiryMs >= expiryMs ||
+    (before.expiryMs === 0) !== (verb === "expire-if-none")
+  )
+    return ["same", 0];
+  return [{ ...before, expiryMs }, 1];
+}

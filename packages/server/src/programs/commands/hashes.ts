@@ -1,0 +1,129 @@
+/** Commands on hashes, with Redis's rules and error texts. */
+import { type Bytes, addDecimals } from "@kvorum/core";
+import { argument, latin1 } from "../../resp/protocol/arguments.ts";
+import { isWord } from "../../resp/protocol/command-table.ts";
+import { OK, type Reply } from "../../resp/protocol/reply.ts";
+import { listed, lookUp, namesOf, removeAll, sample, scan } from "./collections.ts";
+import {
+  type KeyCommand,
+  SYNTAX_ERROR,
+  bigIntegerAt,
+  fail,
+  integerAt,
+  keyCommands,
+  wrongArity,
+} from "./key-command.ts";
+import type { KeyState } from "./key-state.ts";
+import { decimalSum, integerSum } from "./strings.ts";
+
+export const HASH_COMMANDS: readonly KeyCommand[] = keyCommands("hash", {
+  "hget 3 2.0.0 readonly fast": {
+    summary: "Get the value of a field",
+    carriesValues: true,
+    apply: (key, args) => valueOf(key, argument(args, 2)),
+  },
+  "hmget -3 2.0.0 readonly fast": {
+    summary: "Get the values of the given fields",
+    carriesValues: true,
+    apply: (key, args) => valuesOf(key, args.slice(2)),
+  },
+  "hgetall 2 2.0.0 readonly": {
+    summary: "Get all fields and values",
+    carriesValues: true,
+    apply: (key) => ({ map: listed(key, "hash").flat() }),
+  },
+  "hkeys 2 2.0.0 readonly": {
+    summary: "Get all fields",
+    carriesValues: true,
+    apply: (key) => namesOf(listed(key, "hash")),
+  },
+  "hvals 2 2.0.0 readonly": {
+    summary: "Get all values",
+    carriesValues: true,
+    apply: (key) => listed(key, "hash").map((entry) => argument(entry, 1)),
+  },
+  "hlen 2 2.0.0 readonly fast": { summary: "Count the fields", apply: (key) => key.entries("hash").size },
+  "hexists 3 2.0.0 readonly fast": {
+    summary: "Tell whether a field exists",
+    apply: (key, args) => Number(valueOf(key, argument(args, 2)) !== null),
+  },
+  "hstrlen 3 3.2.0 readonly fast": {
+    summary: "Get the length of a field's value",
+    apply: (key, args) => valueOf(key, argument(args, 2))?.length ?? 0,
+  },
+  "hrandfield -2 6.2.0 readonly": { summary: "Get random fields", carriesValues: true, apply: randomFields },
+  "hscan -3 2.8.0 readonly": {
+    summary: "Get the fields that match a pattern, in one page",
+    carriesValues: true,
+    apply: (key, args) => scan(key, "hash", args),
+  },
+  "hset -4 2.0.0 write denyoom fast": {
+    summary: "Set fields, and count the new ones",
+    apply: (key, args) => setAll(key, args.slice(2), "hset"),
+  },
+  "hmset -4 2.0.0 write denyoom fast": {
+    summary: "Set fields",
+    apply(key, args) {
+      setAll(key, args.slice(2), "hmset");
+      return OK;
+    },
+  },
+  "hsetnx 4 2.0.0 write denyoom fast": {
+    summary: "Set a field if it does not exist",
+    apply: (key, args) => (valueOf(key, argument(args, 2)) === null ? setAll(key, args.slice(2)) : 0),
+  },
+  "hdel -3 2.0.0 write fast": {
+    summary: "Delete fields, and the key with the last one",
+    apply: (key, args) => removeAll(key, "hash", args.slice(2)),
+  },
+  "hincrby 4 2.0.0 write denyoom fast": {
+    summary: "Increment the number that a field holds",
+    apply(key, args) {
+      const [field, step] = [argument(args, 2), bigIntegerAt(args, 3)];
+      const sum = integerSum(valueOf(key, field), step, "ERR hash value is not an integer");
+      setAll(key, [field, Buffer.from(sum.toString())]);
+      return sum;
+    },
+  },
+  "hincrbyfloat 4 2.6.0 write denyoom fast": {
+    summary: "Add a decimal fraction to the number that a field holds",
+    apply(key, args) {
+      const [field, step] = [argument(args, 2), argument(args, 3)];
+      const checked = addDecimals(step, step);
+      if (checked === "invalid") fail("ERR value is not a valid float");
+      if (checked === "infinite") fail("ERR value is NaN or Infinity");
+      const sum = decimalSum(key, valueOf(key, field), step, "ERR hash value is not a float");
+      setAll(key, [field, sum]);
+      return sum;
+    },
+  },
+});
+
+function valueOf(key: KeyState, field: Bytes): Bytes | null {
+  return lookUp(key.entries("hash"), field)?.[1] ?? null;
+}
+
+function valuesOf(key: KeyState, fields: readonly Bytes[]): Reply {
+  const values = fields.map((field) => valueOf(key, field));
+  // A field may be named many times, so the reply can be far larger than the hash.
+  key.charge(values.reduce((sum, value) => sum + (value?.length ?? 0), 0) / 200);
+  return values;
+}
+
+/** Sets fields and values, given in turns. Returns the number of new fields. */
+function setAll(key: KeyState, pairs: readonly Bytes[], command = "hset"): number {
+  if (pairs.length % 2 !== 0) fail(wrongArity(command));
+  const entries = key.entries("hash");
+  const before = entries.size;
+  for (let i = 0; i < pairs.length; i += 2) entries.set(latin1(argument(pairs, i)), pairs.slice(i, i + 2));
+  key.store("hash", entries);
+  return entries.size - before;
+}
+
+function randomFields(key: KeyState, args: readonly Bytes[]): Reply {
+  if (args.length === 2) return namesOf(sample(key, "hash", 1))[0] ?? null;
+  const count = integerAt(args, 2);
+  if (args.length > 4 || (args.length === 4 && !isWord(argument(args, 3), "withvalues"))) fail(SYNTAX_ERROR);
+  const drawn = sample(key, "hash", count);
+  return args.length === 4 ? { pairs: drawn } : namesOf(drawn);
+}

@@ -1,0 +1,212 @@
+/** One key as commands see it while they run: a working copy of its value, which knows what was read and changed. */
+import {
+  type Applied,
+  type Bytes,
+  EMPTY_BYTES,
+  type Held,
+  type Limits,
+  OUTCOMES,
+  type ValueType,
+  decodeItems,
+  encodeItems,
+} from "@kvorum/core";
+import { latin1 } from "../../resp/protocol/arguments.ts";
+
+/** An error reply of one command, which has changed nothing. The message begins with the error code. */
+export class CommandError extends Error {}
+
+/**
+ * An error that Redis would not have, such as a limit. It ends the whole transaction or script, and nothing is written: neither
+ * was made to go on after it.
+ */
+export class Abort extends Error {}
+
+export const WRONG_TYPE = `${OUTCOMES.WRONGTYPE.resp} ${OUTCOMES.WRONGTYPE.text}`;
+
+/** A hash or a set, in order of insertion. The key is a field or member as Latin-1, and the entry is `[field, value]` or `[member]`. */
+export type Entries = Map<string, readonly Bytes[]>;
+type CollectionType = Exclude<ValueType, "string">;
+
+/** Most CPU time for all commands of one transaction, in µs. They run without yielding to the event loop. */
+const COST_US_MAX = 50_000;
+/** CPU time for decoding or encoding one field or member, in µs. */
+export const ENTRY_US = 0.5;
+
+export class KeyState {
+  /** The time by which commands judge expiry, in ms since 1970. */
+  readonly nowMs: number;
+  readonly limits: Limits;
+  /** Estimated CPU time of the commands so far. */
+  costUs = 0;
+  readonly #before: Held | null;
+  #held: Held | null;
+  /** The decoded hash or set. If not null, it replaces the value in `#held`. */
+  #entries: Entries | null = null;
+  #isChanged = false;
+  /** Whether the old value has been deleted or overwritten, and whether its expiry has gone with it. */
+  #isReplaced = false;
+  #isNewLife = false;
+  #isDerived = false;
+  #isExpiryRead = false;
+
+  constructor(before: Held | null, nowMs: number, limits: Limits) {
+    this.#before = before;
+    this.#held = before;
+    this.nowMs = nowMs;
+    this.limits = limits;
+  }
+
+  /** The type of the value, or null if there is none. */
+  get type(): ValueType | null {
+    return this.#held?.type ?? null;
+  }
+
+  get exists(): boolean {
+    return this.#held !== null;
+  }
+
+  /** When the value expires, in ms since 1970. 0 if it never does, or if there is none. */
+  get expiryMs(): number {
+    this.#isExpiryRead ||= !this.#isNewLife;
+    this.#derive();
+    return this.#held?.expiryMs ?? 0;
+  }
+
+  /** The value of any type, encoded as it is stored. */
+  get held(): Held | null {
+    this.#derive();
+    return this.#encoded();
+  }
+
+  /** The string, or null if there is no value. Throws `WRONGTYPE`. */
+  string(): Bytes | null {
+    this.#derive();
+    return this.newestString();
+  }
+
+  /** Like `string`, but among siblings it takes the newest. For a reply that decides nothing, as that of GETSET. */
+  newestString(): Bytes | null {
+    this.#expect("string");
+    return this.#held?.value ?? null;
+  }
+
+  /** The hash or set; empty if there is no value. To change it, modify it and pass it to `store`. Throws `WRONGTYPE`. */
+  entries(type: CollectionType): Entries {
+    this.#expect(type);
+    this.#derive();
+    if (this.#held === null) return new Map();
+    if (this.#entries === null) {
+      this.#entries = entriesOf(this.#held);
+      this.charge(this.#entries.size * ENTRY_US);
+    }
+    return this.#entries;
+  }
+
+  /** Stores a changed hash or set, and keeps the expiry. An empty one deletes the key. */
+  store(type: CollectionType, entries: Entries): void {
+    if (entries.size === 0) {
+      this.delete();
+      return;
+    }
+    this.update(EMPTY_BYTES, type);
+    this.#entries = entries;
+  }
+
+  /** Stores a new value, and keeps the expiry. */
+  update(value: Bytes, type: ValueType = "string"): void {
+    this.#held = { type, value, expiryMs: this.#held?.expiryMs ?? 0 };
+    this.#entries = null;
+    this.#isChanged = true;
+    this.#isReplaced = true;
+  }
+
+  /** Stores a new value with a new expiry: 0 for none. One that has passed deletes the key. */
+  replace(value: Bytes, expiryMs: number, type: ValueType = "string"): void {
+    this.delete();
+    this.update(value, type);
+    if (expiryMs !== 0) this.expire(expiryMs);
+  }
+
+  /** Sets the expiry of an existing value. A time that has passed deletes the key. */
+  expire(expiryMs: number): void {
+    if (expiryMs <= this.nowMs) this.delete();
+    else this.#setExpiry(expiryMs);
+  }
+
+  persist(): void {
+    this.#setExpiry(0);
+  }
+
+  delete(): void {
+    this.#isChanged ||= this.#held !== null;
+    this.#held = null;
+    this.#entries = null;
+    this.#isReplaced = true;
+    this.#isNewLife = true;
+  }
+
+  /** Adds to `costUs`. Call it before expensive work: it throws `Abort` beyond the limit. */
+  charge(us: number): void {
+    this.costUs += us;
+    if (this.costUs > COST_US_MAX)
+      throw new Abort(
+        `LIMIT the commands on this key would take more than ${COST_US_MAX / 1000} ms, the limit; nothing was written; send fewer or smaller ones`,
+      );
+  }
+
+  /** What the commands have made of the key. Throws `Abort` if a hash or set has grown beyond the limit. */
+  result(reply: Bytes): Applied {
+    const after = this.#isChanged ? this.#encoded() : "same";
+    const most = Math.min(this.limits.collectionBytesMax, this.limits.valueBytesMax);
+    if (after !== null && after !== "same" && after.type !== "string") {
+      const { type, value } = after;
+      // A value that is already too large, because the limit was lowered or it was restored, may still shrink.
+      if (value.length > Math.max(most, this.#before?.type === type ? this.#before.value.length : 0))
+        throw new Abort(
+          `TOOLARGE the ${type} would take ${value.length} bytes, the limit is ${most} (collectionBytesMax); nothing was written; spread it over several keys`,
+        );
+    }
+    // Commands that have read the expiry are ordered before a concurrent EXPIRE, even if they replace the value.
+    const keepsLife = !this.#isNewLife || this.#isExpiryRead;
+    return { after, keepsLife, isDerived: this.#isDerived, reply, costUs: this.costUs };
+  }
+
+  #encoded(): Held | null {
+    if (this.#held === null || this.#entries === null) return this.#held;
+    this.costUs += this.#entries.size * ENTRY_US;
+    return { ...this.#held, value: encodeItems(itemsOf(this.#entries)) };
+  }
+
+  #setExpiry(expiryMs: number): void {
+    if (this.#held === null) return;
+    this.#derive();
+    this.#held = { ...this.#held, expiryMs };
+    this.#isChanged = true;
+  }
+
+  #derive(): void {
+    this.#isDerived ||= !this.#isReplaced;
+  }
+
+  #expect(type: ValueType): void {
+    if (this.#held !== null && this.#held.type !== type) throw new CommandError(WRONG_TYPE);
+  }
+}
+
+/** All fields and values in turns, or all members. */
+export function itemsOf(entries: Entries): Bytes[] {
+  const items: Bytes[] = [];
+  for (const entry of entries.values()) items.push(...entry);
+  return items;
+}
+
+export function entriesOf({ type, value }: Pick<Held, "type" | "value">): Entries {
+  const items = decodeItems(value);
+  const width = type === "hash" ? 2 : 1;
+  if (items === null || items.length % width !== 0)
+    throw new CommandError(`ERR the value of this key is not a well-formed ${type}; delete it`);
+  const entries: Entries = new Map();
+  for (let i = 0; i < items.length; i += width)
+    entries.set(latin1(items[i] ?? EMPTY_BYTES), items.slice(i, i + width));
+  return entries;
+}

@@ -1,0 +1,127 @@
+/** Commands on sets, with Redis's rules and error texts. */
+import type { Bytes } from "@kvorum/core";
+import { argument, latin1, wholeNumber } from "../../resp/protocol/arguments.ts";
+import { isWord } from "../../resp/protocol/command-table.ts";
+import type { Reply } from "../../resp/protocol/reply.ts";
+import { listed, lookUp, namesOf, removeAll, sample, scan } from "./collections.ts";
+import { type KeyCommand, SYNTAX_ERROR, fail, integerAt, keyCommands } from "./key-command.ts";
+import { ENTRY_US, type Entries, type KeyState } from "./key-state.ts";
+
+export const SET_COMMANDS: readonly KeyCommand[] = keyCommands("set", {
+  "scard 2 1.0.0 readonly fast": { summary: "Count the members", apply: (key) => key.entries("set").size },
+  "sismember 3 1.0.0 readonly fast": {
+    summary: "Tell whether a member exists",
+    apply: (key, args) => has(key, argument(args, 2)),
+  },
+  "smismember -3 6.2.0 readonly fast": {
+    summary: "Tell for each of the given members whether it exists",
+    apply: (key, args) => args.slice(2).map((member) => has(key, member)),
+  },
+  "smembers 2 1.0.0 readonly": {
+    summary: "Get all members",
+    carriesValues: true,
+    apply: (key) => ({ set: listed(key, "set").flat() }),
+  },
+  "srandmember -2 1.0.0 readonly": {
+    summary: "Get random members",
+    carriesValues: true,
+    apply(key, args) {
+      if (args.length > 3) fail(SYNTAX_ERROR);
+      const drawn = namesOf(sample(key, "set", args.length === 2 ? 1 : integerAt(args, 2)));
+      return args.length === 2 ? (drawn[0] ?? null) : drawn;
+    },
+  },
+  "sscan -3 2.8.0 readonly": {
+    summary: "Get the members that match a pattern, in one page",
+    carriesValues: true,
+    apply: (key, args) => scan(key, "set", args),
+  },
+  "sadd -3 1.0.0 write denyoom fast": {
+    summary: "Add members, and count the new ones",
+    apply(key, args) {
+      const entries = key.entries("set");
+      const before = entries.size;
+      for (const member of args.slice(2)) entries.set(latin1(member), [member]);
+      if (entries.size > before) key.store("set", entries);
+      return entries.size - before;
+    },
+  },
+  "srem -3 1.0.0 write fast": {
+    summary: "Remove members, and the key with the last one",
+    apply: (key, args) => removeAll(key, "set", args.slice(2)),
+  },
+  "spop -2 1.0.0 write fast": {
+    summary: "Remove random members, and get them",
+    carriesValues: true,
+    apply: pop,
+  },
+  "sunion -2 1.0.0 readonly": combining("Get the members that any of the sets has", (sets) => ({
+    set: [...new Map(sets.flatMap((set) => [...set])).values()].flat(),
+  })),
+  "sinter -2 1.0.0 readonly": combining("Get the members that all of the sets have", (sets) => ({
+    set: filtered(sets, true),
+  })),
+  "sdiff -2 1.0.0 readonly": combining("Get the members that only the first of the sets has", (sets) => ({
+    set: filtered(sets, false),
+  })),
+  "sintercard -3 7.0.0 readonly movablekeys": {
+    ...combining("Count the members that all of the sets have", (sets, args) =>
+      Math.min(limitOf(args), filtered(sets, true).length),
+    ),
+    firstKey: 2,
+    keyCountAt: 1,
+  },
+});
+
+function has(key: KeyState, member: Bytes): number {
+  return Number(lookUp(key.entries("set"), member) !== undefined);
+}
+
+function pop(key: KeyState, args: readonly Bytes[]): Reply {
+  if (args.length > 3) fail(SYNTAX_ERROR);
+  const count = args.length === 2 ? 1 : wholeNumber(argument(args, 2), 0, Infinity);
+  if (Number.isNaN(count)) fail("ERR value is out of range, must be positive");
+  const drawn = namesOf(sample(key, "set", count));
+  removeAll(key, "set", drawn);
+  return args.length === 2 ? (drawn[0] ?? null) : { set: drawn };
+}
+
+/** Defines a read of several sets. In a transaction or script all its keys are the same, so two of them stand for any number. */
+function combining(
+  summary: string,
+  ofSets: NonNullable<KeyCommand["ofSets"]>,
+): Pick<KeyCommand, "summary" | "apply"> & Partial<KeyCommand> {
+  const apply = (key: KeyState, args: readonly Bytes[]): Reply => {
+    const set = key.entries("set");
+    key.charge(2 * set.size * ENTRY_US);
+    return ofSets(args.length === 2 ? [set] : [set, set], args);
+  };
+  return { summary, lastKey: -1, carriesValues: true, ofSets, apply };
+}
+
+/** The members of the first set that all others have (`isShared`), or that none of them has. */
+function filtered([first, ...others]: readonly Entries[], isShared: boolean): Bytes[] {
+  const kept = new Map(first);
+  for (const other of others) {
+    for (const name of isShared ? kept.keys() : other.keys())
+      if (!isShared || !other.has(name)) kept.delete(name);
+  }
+  return [...kept.values()].flat();
+}
+
+/** Validates the arguments of SINTERCARD, and returns its `LIMIT`. */
+function limitOf(args: readonly Bytes[]): number {
+  const keys = wholeNumber(argument(args, 1), 1, Infinity);
+  if (Number.isNaN(keys)) fail("ERR numkeys should be greater than 0");
+  if (keys > args.length - 2) fail("ERR Number of keys can't be greater than number of args");
+  let limit = 0;
+  for (let i = 2 + keys; i < args.length; i += 2) {
+    const value = args[i + 1];
+    limit =
+      value !== undefined && isWord(argument(args, i), "limit")
+        ? wholeNumber(value, 0, Infinity)
+        : fail(SYNTAX_ERROR);
+    if (Number.isNaN(limit)) fail("ERR LIMIT can't be negative");
+  }
+  return limit === 0 ? Infinity : limit;
+}

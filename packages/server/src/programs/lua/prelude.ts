@@ -1,0 +1,126 @@
+/**
+ * Lua code that runs once, while the libraries are still writable. It removes the engine's differences from Redis,
+ * most of which come from its 32-bit integers, and defines how a script is run.
+ */
+import { REDIS_VERSION } from "../../resp/protocol/redis-version.ts";
+
+/** The first element of each table in a result says what the other elements are. */
+export const TAGS = { list: 0, map: 1, set: 2, double: 3, raised: 4, syntax: 5 } as const;
+
+/** Runs the script that is the last but one of `ARGV`. The last is a seed for `math.random`, or empty to only compile it. */
+export const RUN = "return redis.__run()";
+
+export const PRELUDE = String.raw`
+local format, try = string.format, redis.pcall
+
+local function isLong(value)
+  local number = tonumber(value)
+  return number and (number > 2147483647 or number < -2147483648)
+end
+
+-- The engine's string.format cuts integers to 32 bits, which would break every timestamp in ms.
+function string.format(pattern, ...)
+  local values, count, index, hasLong = {...}, select('#', ...), 0, false
+  for i = 1, count do hasLong = hasLong or isLong(values[i]) end
+  if not hasLong then return format(pattern, ...) end
+  pattern = pattern:gsub('%%([-+ #0]*)(%d*)(%.?%d*)(.)', function(flags, width, precision, kind)
+    if kind == '%' then return end
+    index = index + 1
+    if not (kind:find('[diuxX]') and isLong(values[index])) then return end
+    local whole = math.modf(values[index])
+    if kind ~= 'x' and kind ~= 'X' then
+      values[index] = whole
+      return '%' .. flags:gsub('#', '') .. width .. '.0f'
+    end
+    local digits = format('%' .. kind .. '%08' .. kind, math.floor(whole / 2^32) % 2^32, whole % 2^32):gsub('^0+', '')
+    if flags:find('0') then digits = ('0'):rep((tonumber(width) or 0) - #digits) .. digits end
+    values[index] = digits
+    return '%' .. (flags:match('-') or '') .. width .. 's'
+  end)
+  return format(pattern, unpack(values, 1, count))
+end
+
+-- So do tonumber with a base, and struct. The latter is refused rather than rewritten.
+local parse = tonumber
+function tonumber(text, base)
+  if base == nil then return parse(text) end
+  local number = parse(text, base)
+  if number ~= 4294967295 or base == 10 then return number end
+  number = 0
+  for digit in tostring(text):gsub('^%s*0[xX]', ''):gmatch('%w') do number = number * base + parse(digit, base) end
+  return number
+end
+for _, name in ipairs({'pack', 'unpack', 'size'}) do
+  local original = struct[name]
+  struct[name] = function(pattern, ...)
+    if tostring(pattern):find('[lLT]') or tostring(pattern):find('[iI][5-9]') then error('struct has integers of at most 4 bytes here', 2) end
+    return original(pattern, ...)
+  end
+end
+
+-- Redis passes numbers to commands with 17 digits, the engine with 14.
+local function command(...)
+  local values, count = {...}, select('#', ...)
+  for i = 1, count do
+    local kind = type(values[i])
+    if kind == 'number' then values[i] = format('%.17g', values[i])
+    elseif kind ~= 'string' then return {err = 'ERR Lua redis lib command arguments must be strings or integers'} end
+  end
+  return try(unpack(values, 1, count))
+end
+
+local failure, failureLine
+redis.pcall = command
+function redis.call(...)
+  local reply = command(...)
+  if type(reply) ~= 'table' or not reply.err then return reply end
+  failure, failureLine = reply.err, select(2, pcall(error, '', 3)):match(':(%d+):')
+  error(failure, 0)
+end
+
+function redis.replicate_commands() return true end
+function redis.set_repl() end
+redis.REPL_NONE, redis.REPL_AOF, redis.REPL_SLAVE, redis.REPL_REPLICA, redis.REPL_ALL = 0, 1, 2, 2, 3
+redis.REDIS_VERSION = '${REDIS_VERSION}'
+redis.REDIS_VERSION_NUM = ${REDIS_VERSION.split(".").reduce((sum, part) => sum * 256 + Number(part), 0)}
+
+-- Copies a reply into plain, tagged tables. The engine reads a reply outside any pcall and without checking its stack, so it must
+-- meet neither a metatable nor a deep nesting.
+local function plain(value, depth)
+  local kind = type(value)
+  if kind == 'string' or kind == 'number' or kind == 'boolean' then return value end
+  if kind ~= 'table' then return false end
+  if depth > 24 then return {err = 'ERR reached lua stack limit'} end
+  local err, ok, double = rawget(value, 'err'), rawget(value, 'ok'), rawget(value, 'double')
+  if type(err) == 'string' then return {err = err} end
+  if type(ok) == 'string' then return {ok = ok} end
+  if type(double) == 'number' then return {${TAGS.double}, format('%.17g', double)} end
+  local map, set = rawget(value, 'map'), rawget(value, 'set')
+  local copy = {type(map) == 'table' and ${TAGS.map} or type(set) == 'table' and ${TAGS.set} or ${TAGS.list}}
+  if copy[1] == ${TAGS.list} then
+    for i, each in ipairs(value) do copy[i + 1] = plain(each, depth + 1) end
+    return copy
+  end
+  for key, each in pairs(copy[1] == ${TAGS.map} and map or set) do
+    copy[#copy + 1] = plain(key, depth + 1)
+    if copy[1] == ${TAGS.map} then copy[#copy + 1] = plain(each, depth + 1) end
+  end
+  return copy
+end
+
+function redis.__run()
+  local seed = table.remove(ARGV)
+  local script, problem = loadstring(table.remove(ARGV), '@user_script')
+  if not script then return {${TAGS.syntax}, problem} end
+  if seed == '' then return nil end
+  math.randomseed(seed)
+  local isDone, result = pcall(script)
+  if isDone and result == nil then return nil end
+  if isDone then return plain(result, 1) end
+  if result ~= nil and result == failure then return {${TAGS.raised}, failure, failureLine or '1'} end
+  local text = type(result) == 'table' and rawget(result, 'err')
+  if type(text) ~= 'string' then text = 'ERR ' .. ((type(result) == 'string' or type(result) == 'number') and result or 'unknown error') end
+  text = text:gsub('__RLUA_E__:global%-read:(.*)', "Script attempted to access nonexistent global variable '%1'")
+  return {${TAGS.raised}, text, text:match('user_script:(%d+):') or '1'}
+end
+`;

@@ -1,0 +1,51 @@
+/**
+ * The format of a program: a list of Redis commands on one key. One command is a list of one, a transaction a longer one, and a
+ * script an `EVAL` in the list (ADR 73). A program is a list of items (`encodeItems`): a header, then each command's arguments.
+ */
+import { type Bytes, EMPTY_BYTES, decodeItems, encodeItems } from "@kvorum/core";
+import { latin1 } from "../resp/protocol/arguments.ts";
+import type { Protocol } from "../resp/protocol/reply-writer.ts";
+
+/** The user for whom a script runs. Rights are checked where the client is connected, so they travel with the script. */
+export interface Caller {
+  readonly user: string;
+  /** Names of the commands that the user may not run. */
+  readonly denied: readonly string[];
+}
+
+export interface Program {
+  /** The protocol in which the replies are encoded. */
+  readonly protocol: Protocol;
+  /** Null if no command is a script. */
+  readonly caller: Caller | null;
+  readonly commands: readonly (readonly Bytes[])[];
+}
+
+const HEADERS = { 2: Buffer.from("2"), 3: Buffer.from("3") };
+const MINUS = 0x2d;
+
+export function encodeProgram({ protocol, caller, commands }: Program): Bytes {
+  const header =
+    caller === null
+      ? HEADERS[protocol]
+      : Buffer.from(`${protocol} ${caller.denied.join()} ${caller.user}`, "latin1");
+  return encodeItems([header, ...commands.map(encodeItems)]);
+}
+
+export function decodeProgram(bytes: Bytes): Program {
+  const [header = EMPTY_BYTES, ...commands] = decodeItems(bytes) ?? [];
+  const protocol = header[0] === HEADERS[3][0] ? 3 : 2;
+  const [, denied, ...user] = header.length > 1 ? latin1(header).split(" ") : [];
+  const caller = denied === undefined ? null : { user: user.join(" "), denied: denied.split(",") };
+  return { protocol, caller, commands: commands.map((command) => decodeItems(command) ?? []) };
+}
+
+/** The answer of a program that was aborted. A list of replies cannot begin like it: its first would have 700 MB. */
+export function encodeAbort(text: string): Bytes {
+  return Buffer.from(`-${text}`, "latin1");
+}
+
+/** Decodes a program's answer: the reply of each command in RESP, or the error text with which the whole was aborted. */
+export function decodeAnswer(answer: Bytes): Bytes[] | string {
+  return answer[0] === MINUS ? latin1(answer.subarray(1)) : (decodeItems(answer) ?? []);
+}

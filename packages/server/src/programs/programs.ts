@@ -1,0 +1,73 @@
+/** Core's port `Programs`: runs Redis commands and scripts on the value of one key. */
+import {
+  type Applied,
+  type Bytes,
+  type Held,
+  type Limits,
+  type Programs,
+  copyBytes,
+  encodeItems,
+  programBytesMax,
+} from "@kvorum/core";
+import { argument } from "../resp/protocol/arguments.ts";
+import { type Reply, writeReply } from "../resp/protocol/reply.ts";
+import { type Protocol, ReplyWriter } from "../resp/protocol/reply-writer.ts";
+import { Abort, ENTRY_US, KeyState } from "./commands/key-state.ts";
+import { KEY_COMMANDS } from "./commands/table.ts";
+import { type Program, decodeProgram, encodeAbort } from "./program.ts";
+import { ScriptRunner, applyCommand } from "./script-runner.ts";
+
+export class RedisPrograms implements Programs {
+  readonly scripts = new ScriptRunner();
+  readonly #limits: Limits;
+  readonly #writer = new ReplyWriter();
+
+  constructor(limits: Limits) {
+    this.#limits = limits;
+  }
+
+  run(program: Bytes, name: Bytes, before: Held | null, nowMs: number): Applied {
+    return this.apply(decodeProgram(program), name, before, nowMs);
+  }
+
+  /** Like `run`, for a program that is run where it was made, because it only reads. */
+  apply({ protocol, caller, commands }: Program, name: Bytes, before: Held | null, nowMs: number): Applied {
+    const key = new KeyState(before, nowMs, this.#limits);
+    const most = programBytesMax(this.#limits);
+    try {
+      let bytes = 0;
+      const replies = commands.map((args) => {
+        key.charge(args.length * ENTRY_US);
+        const command = KEY_COMMANDS.find(argument(args, 0));
+        let reply: Reply = { error: "ERR unknown command" };
+        if (command !== null) reply = applyCommand(command, key, args);
+        else if (caller !== null) reply = this.scripts.run(key, name, args, caller);
+        const encoded = this.#encoded(reply, protocol);
+        bytes += encoded.length;
+        if (bytes <= most) return encoded;
+        throw new Abort(
+          `TOOLARGE the replies take more than ${most} bytes, the limit (twice valueBytesMax, and 128 KiB); nothing was written`,
+        );
+      });
+      return key.result(encodeItems(replies));
+    } catch (error) {
+      if (!(error instanceof Abort)) throw error;
+      return {
+        after: "same",
+        keepsLife: true,
+        isDerived: false,
+        reply: encodeAbort(error.message),
+        costUs: key.costUs,
+      };
+    }
+  }
+
+  #encoded(reply: Reply, protocol: Protocol): Bytes {
+    const out = this.#writer.begin(protocol);
+    writeReply(out, reply);
+    out.finish();
+    const encoded = copyBytes(out.bytes.subarray(out.from, out.end));
+    out.forget();
+    return encoded;
+  }
+}

@@ -1,0 +1,143 @@
+/** Runs a Lua script on one key: its `redis.call`, its rights and its limits. */
+import { type Bytes, bytesEqual } from "@kvorum/core";
+import { keysAmong } from "../access/key-flags.ts";
+import { isRedisOnly } from "../access/redis-only.ts";
+import { argument, latin1 } from "../resp/protocol/arguments.ts";
+import { isWord } from "../resp/protocol/command-table.ts";
+import { decimalOf } from "../resp/protocol/decimal.ts";
+import { OK, type Reply } from "../resp/protocol/reply.ts";
+import { type KeyCommand, callsOf, fitsArity, wrongArity } from "./commands/key-command.ts";
+import { Abort, CommandError, type KeyState } from "./commands/key-state.ts";
+import { KEY_COMMANDS } from "./commands/table.ts";
+import { Allowance, SCRIPT_FUEL_MAX } from "./lua/allowance.ts";
+import { FUEL_PER_US, LuaEngine, MEMORY_BYTES, type ScriptCall, ScriptStopped } from "./lua/engine.ts";
+import type { Caller } from "./program.ts";
+
+export const SCRIPT_BYTES_MAX = 64 * 1024;
+
+/** The beginnings of two errors that the frontend counts for `kvorum status`. The first is followed by a name in quotes. */
+export const NOT_IN_SCRIPTS = "ERR a script cannot call";
+export const ONE_KEY_IN_SCRIPTS = "ERR a script can use only one key, which it must be given in KEYS";
+
+const BUSY =
+  "BUSY long scripts of this user have used up their share of the member's time; nothing was written; retry in 100 ms";
+const LIMITS: Readonly<Record<ScriptStopped["lack"], string>> = {
+  fuel: `took more than ${SCRIPT_FUEL_MAX} steps`,
+  memory: `needed more than ${MEMORY_BYTES} bytes of memory`,
+  stack: "nested deeper than its stack allows",
+};
+
+/** Runs one command, and returns its error as a reply. A command on several keys must name the same key each time. */
+export function applyCommand(command: KeyCommand, key: KeyState, args: readonly Bytes[]): Reply {
+  try {
+    if (command.eachKey === undefined) return command.apply(key, args);
+    const replies = callsOf(command, args)?.map((call) => command.apply(key, call));
+    if (replies === undefined) return { error: wrongArity(command.name) };
+    if (command.eachKey === "sum") return replies.filter((reply) => reply === 1).length;
+    return command.eachKey === "ok" ? OK : replies;
+  } catch (error) {
+    if (error instanceof CommandError) return { error: error.message };
+    throw error;
+  }
+}
+
+export class ScriptRunner {
+  #engine: LuaEngine | null = null;
+  readonly #allowances = new Map<string, Allowance>();
+
+  /** Starts Lua now instead of at the first script, when its 50 ms would delay clients. */
+  warmUp(): LuaEngine {
+    this.#engine ??= new LuaEngine();
+    return this.#engine;
+  }
+
+  /** Runs `EVAL` or `EVAL_RO`, whose number of keys has been validated. `name` is the key. Throws `Abort`. */
+  run(key: KeyState, name: Bytes, args: readonly Bytes[], caller: Caller): Reply {
+    const count = decimalOf(argument(args, 2));
+    const { text, isReadOnly } = withoutShebang(argument(args, 1));
+    const mayWrite = !isReadOnly && isWord(argument(args, 0), "eval");
+    const command = (called: readonly Bytes[]): Reply => {
+      const before = key.costUs;
+      const reply = call(key, count === 0 ? null : name, called, caller, mayWrite);
+      // The cost moves to the script's fuel, and comes back with it.
+      const costUs = key.costUs - before;
+      key.costUs = before;
+      this.#engine?.charge(costUs);
+      return reply;
+    };
+    const keys = Array.from({ length: count }, () => name);
+    return this.#metered(key, caller.user, { text, keys, args: args.slice(3 + count), command });
+  }
+
+  /** Compiles a script without running it. Returns an error reply, or null. `key` only takes the cost. Throws `Abort`. */
+  compile(key: KeyState, script: Bytes, user: string): Reply {
+    return this.#metered(key, user, { text: withoutShebang(script).text, keys: [], args: [], command: null });
+  }
+
+  #metered(key: KeyState, user: string, script: Omit<ScriptCall, "fuel">): Reply {
+    const allowance = this.#allowances.get(user) ?? new Allowance();
+    this.#allowances.set(user, allowance);
+    const fuel = allowance.fuelFor(script.text, key.nowMs);
+    if (fuel === 0) throw new Abort(BUSY);
+    const engine = this.warmUp();
+    try {
+      return engine.run({ ...script, fuel });
+    } catch (error) {
+      if (!(error instanceof ScriptStopped)) throw error;
+      if (error.lack === "fuel" && fuel < SCRIPT_FUEL_MAX) throw new Abort(BUSY);
+      throw new Abort(
+        `LIMIT the script ${LIMITS[error.lack]}, the limit, and was stopped; nothing was written`,
+      );
+    } finally {
+      allowance.onRun(script.text, engine.used);
+      key.costUs += engine.used / FUEL_PER_US;
+    }
+  }
+}
+
+/** Turns Redis 7's first line `#!lua flags=…` into a comment. Of its flags, only `no-writes` has a meaning here. */
+function withoutShebang(text: Bytes): { text: Bytes; isReadOnly: boolean } {
+  if (text[0] !== 0x23 || text[1] !== 0x21) return { text, isReadOnly: false };
+  const source = latin1(text);
+  return { text: Buffer.from(`--${source.slice(2)}`, "latin1"), isReadOnly: /^.*no-writes/.test(source) };
+}
+
+/** Runs a `redis.call`. `name` is the script's key, or null if it has none. */
+function call(
+  key: KeyState,
+  name: Bytes | null,
+  args: readonly Bytes[],
+  { denied }: Caller,
+  mayWrite: boolean,
+): Reply {
+  const [word] = args;
+  if (word === undefined)
+    return { error: "ERR Please specify at least one argument for this redis lib call" };
+  const command = KEY_COMMANDS.find(word);
+  if (command === null) {
+    const shown = latin1(word.subarray(0, 32)).toLowerCase();
+    if (isRedisOnly(shown) || FOR_CLIENTS.has(shown))
+      throw new Abort(`${NOT_IN_SCRIPTS} '${shown}' here; nothing was written`);
+    return { error: "ERR Unknown Redis command called from script" };
+  }
+  if (!fitsArity(command, args.length))
+    return { error: "ERR Wrong number of args calling Redis command from script" };
+  if (denied.includes(command.name))
+    return { error: "ERR The user executing the script can't run this command or subcommand" };
+  if (command.effect === "write" && !mayWrite)
+    return { error: "ERR Write commands are not allowed from read-only scripts." };
+  if (keysAmong(command, args).some((each) => name === null || !bytesEqual(each, name)))
+    throw new Abort(`${ONE_KEY_IN_SCRIPTS}, because keys are decided one by one; nothing was written`);
+  const most = key.limits.valueBytesMax;
+  const large = args.find(({ length }) => length > most);
+  if (large !== undefined)
+    throw new Abort(
+      `TOOLARGE value is ${large.length} bytes, the limit is ${most} (valueBytesMax); nothing was written`,
+    );
+  return applyCommand(command, key, args);
+}
+
+/** Commands that Redis allows in scripts and kvorum offers only to clients, because they are not about one key. */
+const FOR_CLIENTS: ReadonlySet<string> = new Set(
+  "copy dbsize flushall flushdb info keys randomkey rename renamenx scan select".split(" "),
+);

@@ -1,0 +1,102 @@
+/** What a connection has queued since MULTI, and the key that it watches. `commands/server/transactions.ts` runs them. */
+import { type Bytes, type NamespaceId, bytesEqual, copyBytes } from "@kvorum/core";
+import { keysAmong } from "../../access/key-flags.ts";
+import { KEY_COMMANDS } from "../../programs/commands/table.ts";
+import type { RespLimits } from "../../config/limits.ts";
+import { argument, latin1 } from "../protocol/arguments.ts";
+import { ARGUMENT_COST_BYTES } from "../protocol/parser.ts";
+import type { CommandInfo } from "./command-info.ts";
+
+export interface QueuedCommand {
+  readonly command: CommandInfo;
+  readonly args: readonly Bytes[];
+}
+
+export interface Watch {
+  readonly namespace: NamespaceId;
+  readonly key: Bytes;
+  /** The key's state at WATCH (`fingerprintOf`). Null until it has been read, and if that has failed. */
+  fingerprint: Bytes | null;
+  /** If the key had no record, when that was read, in ms since 1970. Otherwise `Infinity`. */
+  absentMs: number;
+  /** Whether the client has asked to watch another key too. */
+  hasOthers: boolean;
+}
+
+export class Transaction {
+  /** Null outside MULTI. */
+  commands: QueuedCommand[] | null = null;
+  /** The different keys of `commands`, by their Latin-1 text. */
+  readonly keys = new Map<string, Bytes>();
+  /** Memory that `commands` hold. */
+  bytes = 0;
+  /** Whether a command was refused since MULTI, after which EXEC runs nothing. */
+  hasFailed = false;
+  watched: Watch | null = null;
+
+  get isOpen(): boolean {
+    return this.commands !== null;
+  }
+
+  /** Queues a command. Returns an error reply if it cannot be part of a transaction, else "". */
+  add(command: CommandInfo, args: readonly Bytes[], { commandBytesMax, keysMax }: RespLimits): string {
+    const { name, group, keyCountAt } = command;
+    const known = KEY_COMMANDS.find(argument(args, 0));
+    if (known === null && name !== "unwatch" && !(group === "scripting" && keyCountAt > 0))
+      return `ERR '${name}' cannot be part of a transaction here; send it outside MULTI`;
+    const copies = args.map((arg) => copyBytes(arg));
+    const keys = new Map(keysAmong(command, copies).map((key) => [latin1(key), key]));
+    if (keys.size > 1 && known?.eachKey === undefined)
+      return `ERR '${name}' can have only one key in a transaction, because keys are decided one by one`;
+    for (const [text, key] of keys) this.keys.set(text, key);
+    if (this.keys.size > keysMax)
+      return `TOOLARGE the transaction has more than ${keysMax} keys, the limit (keysMax)`;
+    this.bytes += args.reduce((sum, arg) => sum + arg.length + ARGUMENT_COST_BYTES, 0);
+    if (this.bytes > commandBytesMax)
+      return `TOOLARGE the transaction takes more than ${commandBytesMax} bytes, the limit (commandBytesMax)`;
+    this.commands?.push({ command, args: copies });
+    // Keep nothing of a transaction that has failed: the client may go on sending for ever.
+    if (this.hasFailed) this.#drop();
+    return "";
+  }
+
+  /** Registers the keys of a WATCH, before they are read. */
+  watch(namespace: NamespaceId, [first, ...others]: readonly Bytes[]): Watch | null {
+    if (first === undefined) return null;
+    const watch = (this.watched ??= {
+      namespace,
+      key: copyBytes(first),
+      fingerprint: null,
+      absentMs: Infinity,
+      hasOthers: false,
+    });
+    watch.hasOthers ||=
+      namespace !== watch.namespace || [first, ...others].some((key) => !bytesEqual(key, watch.key));
+    return watch;
+  }
+
+  /**
+   * Called for every command that is refused without running. A client may send a whole transaction before it reads a reply, so
+   * EXEC must not succeed after a part of it, or its WATCH, was refused.
+   */
+  onRefused(name: string, namespace: NamespaceId, args: readonly Bytes[]): void {
+    if (name === "exec") this.end();
+    else if (this.isOpen) {
+      this.hasFailed = true;
+      this.#drop();
+    } else if (name === "watch") this.watch(namespace, args.slice(1));
+  }
+
+  end(): void {
+    this.#drop();
+    this.commands = null;
+    this.hasFailed = false;
+    this.watched = null;
+  }
+
+  #drop(): void {
+    this.commands &&= [];
+    this.keys.clear();
+    this.bytes = 0;
+  }
+}
