@@ -11,8 +11,6 @@ interface Action {
   readonly operation: Operation;
   /** The exception granted to this operation. "none" unless another client's write overlaps it. */
   readonly exception: Exception;
-  /** True if a `stale-ttl` script overlaps this operation, and may therefore miss its change of the TTL. */
-  readonly isMissable: boolean;
   /** This operation's bit in `State.placed`. 0 unless a later command of the same pipeline must be ordered after it. */
   readonly bit: bigint;
   /** The bits of the commands in the same pipeline that must be ordered before this operation. */
@@ -21,28 +19,19 @@ interface Action {
 
 interface State extends KeyState {
   readonly placed: bigint;
-  /** Earlier TTLs that `isMissable` operations have replaced, and that a `stale-ttl` script may still see. */
-  readonly missed: readonly number[];
 }
 
 export class Judge {
   readonly #reference = new Reference();
   readonly #model: SequentialModel<State, Action> = {
-    initial: { ...ABSENT, placed: 0n, missed: [] },
-    step: ({ value, units, placed, missed }, { operation, exception, isMissable, bit, after }) => {
+    initial: { ...ABSENT, placed: 0n },
+    step: ({ value, units, placed }, { operation, exception, bit, after }) => {
       if ((placed & after) !== after) return [];
       const isExcused = exception === "answer" && !operation.reply.startsWith(ERROR);
-      const seen = exception === "stale-ttl" && value !== null ? [units, ...missed] : [units];
-      return seen.flatMap((seenUnits) => {
-        const { reply, state } = this.#reference.step({ value, units: seenUnits }, operation.call);
-        if (reply !== operation.reply && !isExcused) return [];
-        // If the command changed nothing, keep the real TTL rather than the stale one that it may have seen.
-        const next = state.value === value && state.units === seenUnits ? { value, units } : state;
-        const isMissed = isMissable && next.value === value && next.units !== units;
-        return [{ ...next, placed: placed | bit, missed: isMissed ? [...missed, units] : missed }];
-      });
+      const { reply, state } = this.#reference.step({ value, units }, operation.call);
+      return reply === operation.reply || isExcused ? [{ ...state, placed: placed | bit }] : [];
     },
-    key: ({ value, units, placed, missed }) => `${placed} ${missed.join()} ${units} ${value}`,
+    key: ({ value, units, placed }) => `${placed} ${units} ${value}`,
     isReadOnly: ({ operation, bit }) => !operation.call.sample.isWrite && bit === 0n,
     outcome: () => undefined,
     mayGrowInto: () => true,
@@ -86,8 +75,6 @@ function timed(operations: readonly Operation[], isStrict: boolean) {
         invokedUs <= other.endedUs,
     );
     const exception = isStrict || writes.length === 0 ? "none" : call.sample.exception;
-    const isMissable =
-      exception === "answer" && writes.some((other) => other.call.sample.exception === "stale-ttl");
     const isEarly = exception === "early";
     const hasFollower = operations.slice(index + 1).some((other) => other.batch === batch);
     const bit = hasFollower && !isEarly ? 1n << BigInt(index) : 0n;
@@ -104,7 +91,7 @@ function timed(operations: readonly Operation[], isStrict: boolean) {
       invokedUs,
       // A plain read may see an overlapping write early. Model that by extending the read to the end of the write.
       endedUs: isEarly ? Math.max(endedUs, ...writes.map((write) => write.endedUs)) : endedUs,
-      action: { operation, exception, isMissable, bit, after },
+      action: { operation, exception, bit, after },
     };
   });
 }

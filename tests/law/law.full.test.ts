@@ -5,7 +5,7 @@
 import { describe, expect, test } from "vitest";
 import { loadPatchedCore } from "../../packages/sim/src/mutants/patched-core.ts";
 import { crash, lag, stutter } from "./disturbances.fixture.ts";
-import { SAMPLES, STARTS } from "./samples.fixture.ts";
+import { FAMILIES, HASHES, SAMPLES, SETS } from "./samples.fixture.ts";
 import { type Trial, expectNone, violationsOf } from "./virtual-law.fixture.ts";
 
 /** Offset added to every seed, to explore other runs: `KVORUM_LAW_SEED=1000 npm test -- --only law.full`. */
@@ -23,24 +23,29 @@ const KINDS: readonly (Omit<Trial, "seed"> & { readonly kind: string })[] = [
   { kind: "uneven links", skewMs: 50, disturb: lag },
 ];
 
+const inEachFamily: typeof violationsOf = (trial, plansOf) =>
+  FAMILIES.flatMap((family) => violationsOf({ ...trial, family }, plansOf));
+
 describe.each(KINDS.map((kind, index) => ({ ...kind, seed: SEED + index })))("$kind", (trial) => {
   // Each pair runs on every second kind of cluster, each time from a different initial state.
   test("pairs, at two members at once", () => {
-    const violations = violationsOf(trial, (planner) =>
+    const violations = inEachFamily(trial, (planner) =>
       planner.pairs
         .filter((_, at) => (at + trial.seed) % 2 === 0)
-        .map((pair, at) => planner.race(pair, STARTS[(at + (trial.seed >> 1)) % STARTS.length])),
+        .map((pair, at) =>
+          planner.race(pair, planner.starts[(at + (trial.seed >> 1)) % planner.starts.length]),
+        ),
     );
     expectNone(violations);
   });
 
   test("three or four clients with random commands", () => {
-    expectNone(violationsOf(trial, (planner) => Array.from({ length: 150 }, () => planner.crowd())));
+    expectNone(inEachFamily(trial, (planner) => Array.from({ length: 80 }, () => planner.crowd())));
   });
 });
 
 test("all pairs in a pipeline take effect in their order", () => {
-  const violations = violationsOf({ seed: SEED, skewMs: 50 }, (planner) =>
+  const violations = inEachFamily({ seed: SEED, skewMs: 50 }, (planner) =>
     planner.pairs.map(([first, second]) => planner.pipeline([first, second, first])),
   );
   expectNone(violations);
@@ -48,7 +53,7 @@ test("all pairs in a pipeline take effect in their order", () => {
 
 test("one client in a region that does not decide sees its own writes, for all pairs", () => {
   const trial = { seed: SEED, skewMs: 50, members: 8, regions: 2, asked: [5, 6, 7, 8] };
-  const violations = violationsOf(trial, (planner) =>
+  const violations = inEachFamily(trial, (planner) =>
     planner.pairs.map(([first, second]) => planner.pipeline([first, second, first])),
   );
   expectNone(violations);
@@ -75,4 +80,46 @@ test.each([
     Array.from({ length: 150 }, () => planner.crowd(samples)),
   );
   expect(violations).not.toEqual([]);
+});
+
+test.each([
+  {
+    bug: "EXPIRE drops the type",
+    file: "version/reconcile.js",
+    find: "{ ...version, expiryMs, term: { life",
+    replace: "{ ...version, type: undefined, expiryMs, term: { life",
+    family: SETS,
+  },
+  {
+    bug: "a program that changes nothing answers without a majority",
+    file: "coordinator/cas/proposal-operation.js",
+    find: "const isRead = this.jobs.every((job) => job.isRead);",
+    replace: `const isRead = this.jobs.every((job) => job.isRead);
+      const plan = this.decided(this.#own);
+      if (!isRead && !plan.needsRound) return this.#answer(plan);`,
+    family: SETS,
+  },
+  {
+    bug: "the reply of an attempt that lost is sent",
+    file: "coordinator/cas/proposal-operation.js",
+    find: "answerAll(this.parts, plan, this.#endCommit());",
+    replace: `const verdicts = plan.verdicts.map((verdict, i) => ({ ...verdict, bytes: (plan.jobs[i].proposed[0] ?? verdict).bytes }));
+      answerAll(this.parts, { ...plan, verdicts }, this.#endCommit());`,
+    family: HASHES,
+  },
+  {
+    bug: "a program runs again after its attempt was chosen",
+    file: "coordinator/cas/plan.js",
+    find: "if (outcome !== null)",
+    replace: "if (false)",
+    family: HASHES,
+  },
+])("planted: $bug", async ({ family, ...patch }) => {
+  const trial = { seed: 1, skewMs: 50, disturb: lag, family, code: await loadPatchedCore([patch]) };
+  const samples = family.samples.filter(({ words }) =>
+    /^(EXPIRE|SADD|SREM|HINCRBY|EVAL)$/.test(words[0] ?? ""),
+  );
+  expect(
+    violationsOf(trial, (planner) => Array.from({ length: 150 }, () => planner.crowd(samples))),
+  ).not.toEqual([]);
 });

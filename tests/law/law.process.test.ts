@@ -10,7 +10,7 @@ import { RedisServer, redisServerVersion } from "../processes/redis-server.fixtu
 import { Planner } from "./plans.fixture.ts";
 import { type History, Player } from "./play.fixture.ts";
 import { LIMITER_TTL, type Limited, counted, limit } from "./recipes.fixture.ts";
-import { SAMPLES, SIBLINGS } from "./samples.fixture.ts";
+import { FAMILIES, SIBLINGS } from "./samples.fixture.ts";
 import { Line, type Site } from "./site.fixture.ts";
 import { JUDGE, expectNone } from "./virtual-law.fixture.ts";
 
@@ -58,18 +58,21 @@ async function expectWhileAnswering(silences: () => number, check: () => Promise
 async function expectLawful(site: Site, system: "redis" | "kvorum", silences = () => 0): Promise<void> {
   const members = Array.from({ length: site.members }, (_, index) => index + 1);
   const isRedis = system === "redis";
-  const samples = SAMPLES.filter(({ isInRedis }) => isInRedis || !isRedis);
-  const planner = new Planner(new Prng(1), {
-    members,
-    spreadUs: 4_000,
-    samples,
-    last: isRedis ? [] : [SIBLINGS],
+  const plans = FAMILIES.flatMap((family) => {
+    const samples = family.samples.filter(({ isInRedis }) => isInRedis || !isRedis);
+    const planner = new Planner(new Prng(1), {
+      ...family,
+      samples,
+      members,
+      spreadUs: 4_000,
+      last: isRedis ? [] : [SIBLINGS],
+    });
+    return [
+      // For kvorum, run only every fifth pair: real processes are slow, and `law.full.test.ts` covers all pairs on the same code.
+      ...planner.pairs.filter((_, at) => isRedis || at % 5 === 0).map((pair) => planner.race(pair)),
+      ...Array.from({ length: 40 }, () => planner.crowd()),
+    ];
   });
-  const plans = [
-    // For kvorum, run only every fourth pair: real processes are slow, and `law.full.test.ts` covers all pairs on the same code.
-    ...planner.pairs.filter((_, at) => isRedis || at % 4 === 0).map((pair) => planner.race(pair)),
-    ...Array.from({ length: 100 }, () => planner.crowd()),
-  ];
   const player = new Player(site);
   while (plans.length > 0) {
     const some = plans.splice(0, 128);

@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from "vitest";
 import type { Operation } from "./play.fixture.ts";
-import { KEY_COMMANDS, SAMPLES, SIBLINGS, type Sample, sample } from "./samples.fixture.ts";
+import { FAMILIES, KEY_COMMANDS, SAMPLES, SIBLINGS, type Sample, sample } from "./samples.fixture.ts";
 import { JUDGE, expectNone, violationsOf } from "./virtual-law.fixture.ts";
 
 test("every command on keys has a sample", () => {
@@ -17,9 +17,11 @@ test("every command on keys has a sample", () => {
 
 test("every write beside each kind of write, at two members at once", () => {
   const kinds = ["SET $key $value", "DEL $key", "EXPIRE $key $s", "INCR $key"].map(named);
-  const violations = violationsOf({ seed: 1, skewMs: 50 }, (planner) =>
-    SAMPLES.filter(({ isWrite }) => isWrite).flatMap((write) =>
-      kinds.map((kind) => planner.race([write, kind])),
+  const violations = FAMILIES.flatMap((family) =>
+    violationsOf({ seed: 1, skewMs: 50, family }, (planner) =>
+      family.samples
+        .filter(({ isWrite }) => isWrite)
+        .flatMap((write) => kinds.map((kind) => planner.race([write, kind]))),
     ),
   );
   expectNone(violations);
@@ -58,7 +60,6 @@ describe("the judge", () => {
   }
 
   const INCR_BESIDE_SET = ["2-5 INCR $key -> 2", '2-5 SET $key $value -> "OK"'];
-  const EXTEND = "EVALSHA $extend 1 $key 5 10000000000 0";
   const SLOW_SET = '2-9 SET $key $value -> "OK"';
 
   test("accepts either order of commands that overlap", () => {
@@ -92,15 +93,6 @@ describe("the judge", () => {
   test.each([
     ["two deletes that both answer 1", ["2-5 DEL $key -> 1", "2-5 DEL $key -> 1"]],
     ["plain reads that go back during a write", [SLOW_SET, '3-4 GET $key -> "700"', '5-6 GET $key -> "1"']],
-    [
-      "a script that misses a new time to live",
-      [
-        '2-3 SET $key 5 EX 200000 -> "OK"',
-        `4-7 ${EXTEND} -> 1`,
-        "4-7 EXPIRE $key $s -> 1",
-        "8-9 PTTL $key -> 102",
-      ],
-    ],
   ])("excuses %s, unless it is strict", (_, lines) => {
     expect([isLawful(lines), isLawful(lines, "strict")]).toEqual([true, false]);
   });

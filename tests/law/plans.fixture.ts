@@ -1,6 +1,6 @@
 /** Generates test plans: which client sends which commands on one key, to which member, and when. */
 import type { Prng } from "@kvorum/core";
-import { type Call, GET, PTTL, STARTS, type Sample, sample } from "./samples.fixture.ts";
+import { type Call, type Family, PTTL, type Sample } from "./samples.fixture.ts";
 
 /** Commands that a client sends as one pipeline, `pauseUs` after the replies to its previous batch. */
 export interface Batch {
@@ -16,15 +16,11 @@ export interface Client {
 /** A list of phases that run in sequence. The clients within a phase run concurrently. */
 export type Plan = readonly (readonly Client[])[];
 
-/** A final write that exposes hidden damage: siblings make `INCR` fail, and a stale causal context would hide its result. */
-const AFTERWARDS = sample("INCR $key");
-
-export interface PlannerChoices {
+export interface PlannerChoices extends Family {
   /** The members that clients connect to. */
   readonly members: readonly number[];
   /** Maximum pause before a batch. A value of a few round trips makes every kind of overlap likely. */
   readonly spreadUs: number;
-  readonly samples: readonly Sample[];
   /** The final read, which checks for siblings. Empty for Redis. */
   readonly last: readonly Sample[];
 }
@@ -36,6 +32,10 @@ export class Planner {
   constructor(random: Prng, choices: PlannerChoices) {
     this.#random = random;
     this.#choices = choices;
+  }
+
+  get starts(): Family["starts"] {
+    return this.#choices.starts;
   }
 
   /** Every unordered pair of samples with at least one write, including a write paired with itself. */
@@ -51,7 +51,7 @@ export class Planner {
   }
 
   /** Two clients at different members send one command each, at about the same time. */
-  race(pair: readonly Sample[], start = this.pick(STARTS)): Plan {
+  race(pair: readonly Sample[], start = this.pick(this.starts)): Plan {
     return this.#plan(
       start,
       pair.map((each) => [[each]]),
@@ -59,7 +59,7 @@ export class Planner {
   }
 
   /** A single client sends the commands in one pipeline. */
-  pipeline(samples: readonly Sample[], start = this.pick(STARTS)): Plan {
+  pipeline(samples: readonly Sample[], start = this.pick(this.starts)): Plan {
     return this.#plan(start, [[samples]]);
   }
 
@@ -71,14 +71,14 @@ export class Planner {
     const few = some(3, 6, () => this.pick(samples));
     const batch = (): Sample[] => some(1, this.pick([1, 1, 3]), () => this.pick(few));
     return this.#plan(
-      this.pick(STARTS),
+      this.pick(this.starts),
       some(3, 4, () => some(2, 3, batch)),
     );
   }
 
   /** Builds a plan: set up the key with `start`, run the clients, then read the key before and after one more write. */
   #plan(start: readonly Sample[], clients: readonly (readonly (readonly Sample[])[])[]): Plan {
-    const { members, spreadUs, last } = this.#choices;
+    const { members, spreadUs, read, write, last } = this.#choices;
     // Number the calls in random order. The numbers determine TTLs, so `GT` and `LT` are sometimes true and sometimes false.
     const count = start.length + clients.flat(2).length;
     const numbers = this.#shuffled(Array.from({ length: count }, (_, index) => index + 1));
@@ -93,7 +93,7 @@ export class Planner {
       member: places[index % places.length] ?? 0,
       batches: batches.map((batch) => ({ pauseUs: pauseUs(), calls: batch.map(callOf) })),
     }));
-    return [...before, together, ...[GET, PTTL, AFTERWARDS, PTTL, ...last].map(alone)];
+    return [...before, together, ...[read, PTTL, write, PTTL, ...last].map(alone)];
   }
 
   #shuffled<T>(items: readonly T[]): T[] {

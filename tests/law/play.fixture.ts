@@ -1,6 +1,6 @@
 /** Executes plans against a `Site`, and records the history of requests and replies that the clients saw. */
 import type { Batch, Client, Plan } from "./plans.fixture.ts";
-import { type Call, EXPIRING, meaningOf, wordsOf } from "./samples.fixture.ts";
+import { type Call, EXPIRING, commandsOf, meaningOf } from "./samples.fixture.ts";
 import type { Line, Site } from "./site.fixture.ts";
 
 export interface Operation {
@@ -70,9 +70,15 @@ export class Player {
     const send = (line: Line, { calls }: Batch, next: () => void): void => {
       const batch = this.#batches++;
       const [invokedUs, wallMs] = [site.nowUs(), site.wallMs()];
-      const commands = calls.map((call) => wordsOf(call, key, wallMs));
-      line.send(commands, (text, index) => {
-        const call = calls[index] as Call;
+      const commands = calls.map((call) => commandsOf(call, key, wallMs));
+      // For each reply, the index of the call that it ends; -1 within a call.
+      const ends = commands.flatMap((some, index) =>
+        some.map((_, at) => (at === some.length - 1 ? index : -1)),
+      );
+      line.send(commands.flat(), (text, at) => {
+        const index = ends[at] ?? -1;
+        const call = calls[index];
+        if (call === undefined) return;
         const reply = meaningOf(call.sample, text, wallMs);
         operations.push({ call, member, batch, invokedUs, endedUs: site.nowUs(), reply });
         // Continue at least 1 µs later, so that the next operation starts strictly after this one has ended.

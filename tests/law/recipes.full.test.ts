@@ -1,7 +1,9 @@
 /** Runs common Redis usage patterns in virtual time, and checks their results and how many fsyncs they cost. */
 import { describe, expect, test } from "vitest";
+import { type Reply, readReply } from "../processes/raw-replies.fixture.ts";
 import { crash, lag, stutter } from "./disturbances.fixture.ts";
 import { LIMITER_TTL, byCount, counted, limit, type Limited } from "./recipes.fixture.ts";
+import type { Line } from "./site.fixture.ts";
 import { VirtualSite } from "./virtual-site.fixture.ts";
 
 const OK = "+OK\r\n";
@@ -43,6 +45,90 @@ test.each([
     expect(replies.flat().toSorted(byCount)).toEqual(counted(100));
     expect(replies).toEqual(replies.map((own) => own.toSorted(byCount)));
   }
+});
+
+describe.each([
+  { kind: "a member stutters", disturb: stutter },
+  { kind: "a member crashes", disturb: crash },
+  { kind: "links are uneven", disturb: lag },
+  { kind: "they are in two regions", members: 6, regions: 2 },
+])("four clients, while $kind", ({ disturb, ...choices }) => {
+  /** Lets each client run `step` ten times in a row, and returns what the steps have reported, sorted. */
+  function tenEach(step: (line: Line, done: (count: string) => void) => void): string[] {
+    const site = new VirtualSite({ seed: 1, skewMs: 50, ...choices });
+    const lines = [1, 2, 3, 4].map((member) => site.connect(member));
+    disturb?.(site);
+    const counts: string[] = [];
+    site.run<void>((done) => {
+      const again = (line: Line, left: number): void =>
+        step(line, (count) => {
+          if (counts.push(count) === 40) done();
+          else if (left > 1) again(line, left - 1);
+        });
+      for (const line of lines) again(line, 10);
+    });
+    return counts.toSorted(byCount);
+  }
+
+  test("count exactly with WATCH, GET and a transaction", () => {
+    const step = (line: Line, done: (count: string) => void): void =>
+      line.send(
+        [
+          ["WATCH", "n"],
+          ["GET", "n"],
+        ],
+        (reply, index) => {
+          if (index === 0) return;
+          const next = Number(readReply(reply)) + 1;
+          line.send([["MULTI"], ["SET", "n", String(next)], ["EXEC"]], (end, at) => {
+            if (at === 2 && end === NIL) step(line, done);
+            else if (at === 2) done(end === `*1\r\n${OK}` ? `:${next}\r\n` : end);
+          });
+        },
+      );
+    expect(tenEach(step)).toEqual(counted(40));
+  });
+
+  test("count exactly with a script, which takes effect once", () => {
+    const script =
+      "local n = (redis.call('hget', KEYS[1], 'n') or 0) + 1 redis.call('hset', KEYS[1], 'n', n) return n";
+    expect(tenEach((line, done) => line.send([["EVAL", script, "1", "h"]], done))).toEqual(counted(40));
+  });
+});
+
+test("a script that one member has loaded is known to the others, in both regions, until SCRIPT FLUSH", () => {
+  const site = new VirtualSite({ seed: 1, members: 6, regions: 2 });
+  const ask = (member: number, ...words: string[]): Reply =>
+    readReply(site.ask(site.connect(member), [words])[0] ?? "");
+  const digest = ask(4, "SCRIPT", "LOAD", "return redis.call('incr', KEYS[1])");
+  if (typeof digest !== "string") throw new Error("SCRIPT LOAD returns a digest");
+  expect([1, 5].map((member) => ask(member, "EVALSHA", digest, "1", "n"))).toEqual([1, 2]);
+  // A command behind one that has to fetch its script does not overtake it.
+  const pipeline = [
+    ["EVALSHA", digest, "1", "n"],
+    ["INCR", "n"],
+    ["EVALSHA", digest, "1", "n"],
+  ];
+  expect(site.ask(site.connect(6), pipeline)).toEqual(counted(5).slice(2));
+  expect(ask(1, "SCRIPT", "FLUSH")).toBe("OK");
+  expect([1, 2, 3].map((member) => ask(member, "SCRIPT", "EXISTS", digest))).toEqual([[0], [0], [0]]);
+});
+
+test("changes of a large hash are decided in batches that leave time for other work", () => {
+  const site = new VirtualSite({ seed: 1, members: 1 });
+  const line = site.connect(1);
+  const fields = Array.from({ length: 4_000 }, (_, index) => [`f${index}`, "v"]);
+  site.ask(line, [["HSET", "large", ...fields.flat()]]);
+  const syncs = (): number => site.world.member(1).process?.api?.status().storage.syncs ?? NaN;
+  const before = syncs();
+  expect(
+    site.ask(
+      line,
+      Array.from({ length: 60 }, () => ["HINCRBY", "large", "n", "1"]),
+    ),
+  ).toEqual(counted(60));
+  // Each takes an estimated 4 ms, so three make a batch, which takes two fsyncs.
+  expect(syncs() - before).toBeGreaterThanOrEqual(40);
 });
 
 describe("two regions", () => {

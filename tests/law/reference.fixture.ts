@@ -2,15 +2,17 @@
  * The sequential model against which concurrent histories are checked. Instead of reimplementing Redis, it sets up a
  * key's state on a one-member cluster, runs the command alone, and reads the state back.
  *
- * This is sound because in Redis a key's state is only its value and its TTL. If a command depended on more, such as
- * the kind of the preceding write, histories from the different `STARTS` would disagree with the model.
+ * This is sound because in Redis a key's state is only its type, its value and its TTL. If a command depended on more, such as
+ * the kind of the preceding write, histories from different initial states would disagree with the model.
  * `law.process.test.ts` confirms that the model matches Redis, by checking histories of a real Redis against it.
  */
-import { type Call, ERROR, GET, PTTL, UNIT_MS, meaningOf, wordsOf } from "./samples.fixture.ts";
+import { type Call, ERROR, PTTL, UNIT_MS, commandsOf, meaningOf, wordsOf } from "./samples.fixture.ts";
+import { readReply } from "../processes/raw-replies.fixture.ts";
 import type { Line } from "./site.fixture.ts";
 import { VirtualSite } from "./virtual-site.fixture.ts";
 
 export interface KeyState {
+  /** The command that creates the value, without its key, such as `HSET f 5`. */
   readonly value: string | null;
   /** The TTL in multiples of `UNIT_MS`. Negative if the key has no TTL or does not exist. */
   readonly units: number;
@@ -42,17 +44,32 @@ export class Reference {
     const ask = (words: readonly string[]): string => this.#site.ask(this.#line, [words])[0] ?? "";
     const replyTo = (asked: Call): string => {
       const nowMs = this.#site.wallMs();
-      return meaningOf(asked.sample, ask(wordsOf(asked, key, nowMs)), nowMs);
+      return meaningOf(asked.sample, commandsOf(asked, key, nowMs).map(ask).at(-1) ?? "", nowMs);
     };
-    if (value !== null) ask(["SET", key, value, ...(units < 0 ? [] : ["PX", String(units * UNIT_MS)])]);
+    const [create, ...contents] = value?.split(" ") ?? [];
+    if (create !== undefined) ask([create, key, ...contents]);
+    if (units >= 0) ask(["PEXPIRE", key, String(units * UNIT_MS)]);
     const reply = replyTo(call);
-    if (reply.startsWith(ERROR) && !/CONDITION|not an integer|not a valid float/.test(reply))
+    if (reply.startsWith(ERROR) && !/CONDITION|WRONGTYPE|not an integer|not a valid float/.test(reply))
       throw new Error(`the sample ${call.sample.words.join(" ")} fails by itself: ${reply}`);
     const after = {
-      value: JSON.parse(replyTo({ sample: GET, number: 0 })) as string | null,
+      value: valueOf(key, ask),
       units: Number(replyTo({ sample: PTTL, number: 0 })),
     };
     // Treat a TTL below one unit as expired. Only `EXPIRING` sets such a TTL, and histories wait until it has passed.
     return { reply, state: after.units === 0 || after.units === ABSENT.units ? ABSENT : after };
   }
+}
+
+/** Reads a value back in the form of `KeyState.value`, with fields and members sorted. */
+function valueOf(key: string, ask: (words: readonly string[]) => string): string | null {
+  const type = readReply(ask(["TYPE", key]));
+  const contents = readReply(ask([type === "hash" ? "HGETALL" : type === "set" ? "SMEMBERS" : "GET", key]));
+  if (contents === null) return null;
+  if (typeof contents !== "object") return `SET ${contents}`;
+  const entries = Array.isArray(contents) ? contents.map((member) => [member]) : Object.entries(contents);
+  return `${type === "hash" ? "HSET" : "SADD"} ${entries
+    .map((entry) => entry.filter((word) => typeof word === "string").join(" "))
+    .toSorted()
+    .join(" ")}`;
 }

@@ -2,6 +2,7 @@
  * Sample calls of every command that takes keys. Linearizability is checked for all pairs of samples, and `law.test.ts` fails if a
  * command has none. A sample does not specify its command's behaviour: `reference.fixture.ts` finds that by running it.
  */
+import { digestOf } from "../../packages/server/src/programs/lua/engine.ts";
 import { COMMANDS } from "../../packages/server/src/resp/commands/table.ts";
 import type { Command } from "../../packages/server/src/resp/session/command.ts";
 import { type Reply, readReply } from "../processes/raw-replies.fixture.ts";
@@ -18,14 +19,13 @@ export const UNIT_MS = 100_000_000;
  *
  * - `early`: a read without repair may show that write before other commands see it.
  * - `answer`: the effect is linearizable, but the reply may correspond to a different order.
- * - `stale-ttl`: a script may use the TTL from before that write, if the write changes only the TTL.
  */
-export type Exception = "none" | "early" | "answer" | "stale-ttl";
+export type Exception = "none" | "early" | "answer";
 
 export interface Sample {
   /**
    * The command and its arguments. The placeholders `$key`, `$value` and, for a TTL, `$s`, `$ms`, `$at-s` or `$at-ms`
-   * are filled in for each call.
+   * are filled in for each call. A `;` separates commands that are sent together, of which only the last reply counts.
    */
   readonly words: readonly string[];
   readonly command: Command;
@@ -51,25 +51,37 @@ export const KEY_COMMANDS: readonly Command[] = COMMANDS.commands
 /** Builds a sample from a space-separated command. A word that is a key of `SCRIPTS` stands for that script. */
 export function sample(text: string, traits: Partial<Sample> = {}): Sample {
   const words = text.split(" ");
-  const names = [words[0], `${words[0]}|${words[1]}`].map((name) => name?.toLowerCase());
-  const command = KEY_COMMANDS.find(({ name }) => names.includes(name));
+  const commands = text.split(" ; ").flatMap((each) => {
+    const [first, second] = each.toLowerCase().split(" ");
+    return KEY_COMMANDS.filter(({ name }) => name === first || name === `${first}|${second}`);
+  });
+  const [command] = commands;
   if (command === undefined) throw new Error(`${text} is no command on keys`);
-  const isWrite = traits.isWrite ?? command.effect === "write";
+  const isWrite = traits.isWrite ?? commands.some(({ effect }) => effect === "write");
   const isInRedis = command.group !== "kvorum" && Number.parseFloat(command.since) <= 7;
   const exception = isWrite ? "none" : "early";
   return { words, command, isWrite, exception, isInRedis, meaning: (reply) => reply, ...traits };
 }
+
+const LIMIT =
+  'local n = redis.call("incr", KEYS[1]) if n == 1 then redis.call("pexpire", KEYS[1], ARGV[1]) end return n';
+const GETTER = 'return redis.call("get", KEYS[1])';
 
 const SCRIPTS: Readonly<Record<string, string>> = {
   $release:
     'if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) else return 0 end',
   $renew:
     'if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("pexpire", KEYS[1], ARGV[2]) else return 0 end',
-  // SHA-1 digests of lock libraries' scripts that need several conditional writes.
-  $extend: "a4e8783852e6b949f9ef3a97212805108459a890",
-  $obtain: "80a1b5f2cfccec3b7119ba7721d2127682b691a7",
-  $left: "6484da7d58920897fdc22b7f9afd1a3d47524ea8",
-  "$renew-or-acquire": "b6b55c439e02c6f52ffb8be7ec8c0d0ac816ea79",
+  $extend:
+    'local left = redis.call("pttl", KEYS[1]) if left < 0 then return 0 end return redis.call("pexpire", KEYS[1], left + ARGV[1])',
+  $replace:
+    'local left = redis.call("pttl", KEYS[1]) return redis.call("set", KEYS[1], ARGV[1], "px", left > 0 and left or ARGV[2])',
+  $limit: LIMIT,
+  "$limit-sha": digestOf(Buffer.from(LIMIT)),
+  $get: GETTER,
+  "$get-sha": digestOf(Buffer.from(GETTER)),
+  $rotate:
+    'local old = redis.call("hget", KEYS[1], "f") redis.call("hset", KEYS[1], "f", ARGV[1], "g", old or 0) return old',
 };
 
 /** Returns a call's arguments with the placeholders filled in. `nowMs` is in ms since 1970. */
@@ -86,6 +98,16 @@ export function wordsOf({ sample: { words }, number }: Call, key: string, nowMs:
     "$at-ms": Math.round(nowMs + ms),
   };
   return words.map((word) => (word.startsWith("$") ? String(filled[word] ?? SCRIPTS[word]) : word));
+}
+
+/** Like `wordsOf`, with each of the call's commands by itself. */
+export function commandsOf(call: Call, key: string, nowMs: number): string[][] {
+  const commands: string[][] = [[]];
+  for (const word of wordsOf(call, key, nowMs)) {
+    if (word === ";") commands.push([]);
+    else commands.at(-1)?.push(word);
+  }
+  return commands;
 }
 
 export const ERROR = "error: ";
@@ -110,10 +132,15 @@ function field(reply: Reply | undefined, name: string): Reply | undefined {
   return typeof reply === "object" && reply !== null && !Array.isArray(reply) ? reply[name] : undefined;
 }
 
+/** The bytes of a hash or set, which begin with a length, depend on the order of insertion. The reference does not keep that. */
+function inAnyOrder(value: Reply | undefined): Reply | undefined {
+  return typeof value === "string" && value.startsWith("\0") ? value.split("").toSorted().join("") : value;
+}
+
 /** Extracts the values from a `KV.GET` reply. A tombstone next to another version also counts as a sibling. */
 function values(reply: Reply): unknown {
   const versions = field(reply, "versions");
-  const live = Array.isArray(versions) ? versions.map((version) => field(version, "value")) : [];
+  const live = Array.isArray(versions) ? versions.map((version) => inAnyOrder(field(version, "value"))) : [];
   const tombstones = Number(field(reply, "tombstones"));
   return live.length + tombstones > 1 ? { siblings: live, tombstones } : live;
 }
@@ -129,8 +156,18 @@ export const PTTL = sample("PTTL $key", time(1, "now"));
 export const SIBLINGS = sample("KV.GET $key", { meaning: values });
 export const SIBLINGS_ANYWHERE = sample("KV.GET $key R all", { meaning: values });
 
-/** The samples. Conditional commands compare with 5, the initial value in most histories. */
-export const SAMPLES: readonly Sample[] = [
+/** Samples that are checked beside each other, with the states in which their histories begin, and the calls that end them. */
+export interface Family {
+  readonly samples: readonly Sample[];
+  /** Command sequences that put a key into each of the initial states of a history. */
+  readonly starts: readonly (readonly Sample[])[];
+  readonly read: Sample;
+  /** A final write that exposes hidden damage: siblings make it fail, and a stale causal context would hide its result. */
+  readonly write: Sample;
+}
+
+/** Conditional commands compare with 5, the initial value in most histories. */
+const STRING_SAMPLES: readonly Sample[] = [
   GET,
   PTTL,
   sample("MGET $key $other"),
@@ -201,18 +238,20 @@ export const SAMPLES: readonly Sample[] = [
   sample("KV.DEL $key IFVALUE 5", EXISTED),
   sample("EVAL $release 1 $key 5"),
   sample("EVAL $renew 1 $key 5 $ms"),
-  sample("EVALSHA $renew-or-acquire 1 $key 5 $ms", OURS),
-  sample("EVALSHA $obtain 1 $key 57 1 $ms", OURS),
   // Extend by more than any other TTL, so that `GT` and `LT` never compare expiry times that differ only by clock readings.
-  sample(`EVALSHA $extend 1 $key 5 ${100 * UNIT_MS} 0`, { ...OURS, exception: "stale-ttl" }),
-  sample("EVALSHA $left 1 $key 5", { ...OURS, ...EXACT_READ, ...time(1, "now") }),
+  sample(`EVAL $extend 1 $key ${100 * UNIT_MS}`),
+  sample("EVAL $replace 1 $key $value $ms"),
+  sample("SCRIPT LOAD $limit ; EVALSHA $limit-sha 1 $key $ms"),
+  sample("EVAL_RO $get 1 $key", EXACT_READ),
+  sample("SCRIPT LOAD $get ; EVALSHA_RO $get-sha 1 $key", EXACT_READ),
+  sample("MULTI ; INCR $key ; EXPIRE $key $s ; GET $key ; EXEC"),
+  sample("WATCH $key ; UNWATCH", EXACT_READ),
 ];
 
 /** Sets a key that has expired when the next command is sent, because the player waits `Site.expiryUs` after it. */
 export const EXPIRING = sample("SET $key 5 PX 1");
 
-/** Command sequences that put a key into each of the initial states of a history. */
-export const STARTS: readonly (readonly Sample[])[] = [
+const STRING_STARTS: Family["starts"] = [
   [],
   [sample("SET $key 5")],
   [sample("SET $key 5 PX $ms")],
@@ -222,3 +261,97 @@ export const STARTS: readonly (readonly Sample[])[] = [
   [sample("INCR $key"), sample("DEL $key")],
   [EXPIRING],
 ];
+
+export const STRINGS: Family = {
+  samples: STRING_SAMPLES,
+  starts: STRING_STARTS,
+  read: GET,
+  write: sample("INCR $key"),
+};
+
+/** The order of fields and members is not specified. */
+function sorted(reply: Reply): unknown {
+  if (Array.isArray(reply)) return reply.map((each) => JSON.stringify(sorted(each))).toSorted();
+  return typeof reply === "object" && reply !== null ? Object.entries(reply).map(String).toSorted() : reply;
+}
+
+const UNORDERED = { meaning: sorted } as const;
+
+/** Builds the family of a type. `fill` creates a value of it. Commands of other types stand for their kind. */
+function collection(fill: string, read: Sample, write: Sample, samples: readonly Sample[]): Family {
+  const others = [
+    "TYPE $key",
+    "SET $key $value",
+    "DEL $key",
+    "EXPIRE $key $s",
+    "PERSIST $key",
+    "INCR $key",
+    "EXPIRE $key $s NX",
+  ];
+  return {
+    samples: [
+      read,
+      write,
+      PTTL,
+      ...samples,
+      ...STRING_SAMPLES.filter(({ words }) => others.includes(words.join(" "))),
+    ],
+    starts: [
+      [],
+      [sample(fill)],
+      [sample(fill), sample("PEXPIRE $key $ms")],
+      [sample(fill), sample("DEL $key")],
+      [EXPIRING],
+    ],
+    read,
+    write,
+  };
+}
+
+export const HASHES = collection(
+  "HSET $key f 5",
+  sample("HGETALL $key", UNORDERED),
+  sample("HINCRBY $key f 1"),
+  [
+    sample("HGET $key f"),
+    sample("HMGET $key f g"),
+    sample("HKEYS $key", UNORDERED),
+    sample("HVALS $key", UNORDERED),
+    sample("HLEN $key"),
+    sample("HEXISTS $key g"),
+    sample("HSTRLEN $key f"),
+    sample("HRANDFIELD $key 9", UNORDERED),
+    sample("HSCAN $key 0", UNORDERED),
+    sample("HSET $key g $value"),
+    sample("HMSET $key f $value g 1"),
+    sample("HSETNX $key f $value"),
+    sample("HDEL $key f"),
+    sample("HINCRBYFLOAT $key g 10"),
+    sample("EVAL $rotate 1 $key $value"),
+    sample("MULTI ; DEL $key ; HSET $key f $value ; PEXPIRE $key $ms ; EXEC"),
+    sample("MULTI ; HGET $key f ; HLEN $key ; EXEC", EXACT_READ),
+  ],
+);
+
+export const SETS = collection(
+  "SADD $key a",
+  sample("SMEMBERS $key", UNORDERED),
+  sample("SADD $key $value"),
+  [
+    sample("SCARD $key"),
+    sample("SISMEMBER $key a"),
+    sample("SMISMEMBER $key a b"),
+    sample("SRANDMEMBER $key 99", UNORDERED),
+    sample("SSCAN $key 0", UNORDERED),
+    sample("SUNION $key $other", UNORDERED),
+    sample("SINTER $key", UNORDERED),
+    sample("SDIFF $key $other", UNORDERED),
+    sample("SINTERCARD 1 $key"),
+    sample("SADD $key a b"),
+    sample("SREM $key a"),
+    sample("SPOP $key 99", UNORDERED),
+  ],
+);
+
+export const FAMILIES: readonly Family[] = [STRINGS, HASHES, SETS];
+export const SAMPLES: readonly Sample[] = FAMILIES.flatMap(({ samples }) => samples);

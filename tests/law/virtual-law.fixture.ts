@@ -4,7 +4,7 @@ import { expect } from "vitest";
 import { Judge } from "./judge.fixture.ts";
 import { type Plan, Planner } from "./plans.fixture.ts";
 import { Player } from "./play.fixture.ts";
-import { SAMPLES, SIBLINGS, SIBLINGS_ANYWHERE } from "./samples.fixture.ts";
+import { type Family, SIBLINGS, SIBLINGS_ANYWHERE, STRINGS } from "./samples.fixture.ts";
 import { type VirtualChoices, VirtualSite } from "./virtual-site.fixture.ts";
 
 /** Number of histories that run concurrently, each on its own key. Sharing heartbeats and fsyncs makes the test faster. */
@@ -16,6 +16,8 @@ export const JUDGE = new Judge();
 export interface Trial extends VirtualChoices {
   /** The members that clients connect to. Default: all. */
   readonly asked?: readonly number[];
+  /** Default: the strings. */
+  readonly family?: Family;
   /** Starts injecting faults. Called before the histories begin. */
   readonly disturb?: (site: VirtualSite) => void;
 }
@@ -26,7 +28,7 @@ export function violationsOf(trial: Trial, plansOf: (planner: Planner) => readon
   const { seed, asked = site.world.ids, delayUs = 300, syncUs = 500 } = trial;
   // With faults a member may be down, so the final read cannot ask all replicas.
   const last = [trial.disturb === undefined ? SIBLINGS_ANYWHERE : SIBLINGS];
-  const choices = { members: asked, spreadUs: 8 * delayUs + 4 * syncUs, samples: SAMPLES, last };
+  const choices = { ...(trial.family ?? STRINGS), members: asked, spreadUs: 8 * delayUs + 4 * syncUs, last };
   const plans = plansOf(new Planner(new Prng(seed).fork("plans"), choices));
   trial.disturb?.(site);
   const player = new Player(site);

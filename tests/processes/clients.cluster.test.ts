@@ -226,12 +226,15 @@ describe.each([2, 3] as const)("ioredis, RESP%d", (protocol) => {
     }
   });
 
-  test("a transaction fails and has changed nothing", async () => {
+  test("a transaction runs on one key, and on two fails without changing anything", async () => {
     const client = single(1);
     const key = `transacted-${protocol}`;
     await client.set(key, "1");
-    await expect(client.multi().incr(key).exec()).rejects.toThrow(/^EXECABORT .*nothing was run/);
-    expect(await client.get(key)).toBe("1");
+    expect(await client.multi().incr(key).exec()).toEqual([[null, 2]]);
+    await expect(client.multi().incr(key).incr("other").exec()).rejects.toThrow(
+      /^EXECABORT .*nothing was written/,
+    );
+    expect(await client.get(key)).toBe("2");
   });
 });
 
@@ -267,14 +270,17 @@ describe.each([2, 3] as const)("node-redis, RESP%d", (RESP) => {
     await expect(client.sendCommand(["nosuch"])).rejects.toThrow("unknown command");
   });
 
-  test("a transaction fails and has changed nothing", async () => {
+  test("a transaction runs on one key, and on two fails without changing anything", async () => {
     const client = createClient({ url: `redis://127.0.0.1:${cluster.port(1)}`, RESP });
     await client.connect();
     onTestFinished(() => client.destroy());
     const key = `node-transacted-${RESP}`;
     await client.set(key, "1");
-    await expect(client.multi().incr(key).exec()).rejects.toThrow(/'incr' was not run/);
-    expect(await client.get(key)).toBe("1");
+    expect(await client.multi().incr(key).exec()).toEqual([2]);
+    await expect(client.multi().incr(key).incr("other").exec()).rejects.toThrow(
+      /^EXECABORT .*nothing was written/,
+    );
+    expect(await client.get(key)).toBe("2");
   });
 
   test("as a cluster", async () => {

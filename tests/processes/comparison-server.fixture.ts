@@ -1,10 +1,11 @@
 /** Connection and server commands that `redis-comparison.process.test.ts` sends to both Redis and kvorum. */
-import { differs, equal, like, raw, type Step } from "./comparison-step.fixture.ts";
+import { differs, equal, like, pipeline, raw, type Step } from "./comparison-step.fixture.ts";
 
 const IF_HELD = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call";
 const RELEASE = `${IF_HELD}('del', KEYS[1]) else return 0 end`;
 const RENEW = `${IF_HELD}('pexpire', KEYS[1], ARGV[2]) else return 0 end`;
 
+const ONE_KEY = "keys are decided one by one, and the error says so";
 const SELF = "it says what this server is";
 const LATER_WORDS = "the words are those of Redis 7.2, which name the user";
 const RULES = "rules name namespaces, and no channels";
@@ -227,9 +228,81 @@ const transactions: readonly Step[] = [
     "multi 1",
     "watch",
   ),
+  ...equal("multi", "exec", "exec", "multi", "reset", "exec"),
+  ...equal(
+    "multi",
+    "set k 1",
+    "incr k",
+    "hget k f",
+    "ping",
+    "echo e",
+    "unwatch",
+    "mget k k",
+    "del k k",
+    "exec",
+  ),
+  ...equal("multi", "mset k 1 k", "mset k 1 k 2", "exists k k", "get k", "expire k 100", "persist k", "exec"),
+  ...equal("multi", "get k", "strlen k", "exec", "multi", "incr k", "discard", "get k"),
+  ...equal("multi", "incr k", "nosuch", "incr k", "exec", "get k", "multi", "incr", "exec"),
+  ...equal("multi", "del k", "hset k f 1", "hgetall k", "sadd k m", "type k", "hdel k f", "exists k", "exec"),
+  ...equal(
+    "multi",
+    ["eval", "return redis.call('incr', KEYS[1])", "1", "k"],
+    ["eval", "error('no')", "0"],
+    "evalsha 00 0",
+    "get k",
+    "exec",
+  ),
+  // WATCH notices changes that the same connection makes, too.
+  ...[
+    "get k",
+    "set k 1",
+    "incr k",
+    "expire k 100",
+    "persist k",
+    "del k",
+    "del k",
+    "sadd k m",
+    "sadd k m",
+    "spop k",
+  ].flatMap((between) => equal("watch k", "watch k", between, "multi", "exists k", "exec")),
+  ...equal("watch k", "set k 1", "del k", "multi", "set k 2", "exec", "get k"),
+  ...equal("watch k", "set k 1", "unwatch", "multi", "incr k", "exec", "watch k", "multi", "exec"),
+  ...equal(
+    "watch k",
+    "incr k",
+    "multi",
+    "exec",
+    "watch k",
+    "incr k",
+    "multi",
+    "discard",
+    "multi",
+    "incr k",
+    "exec",
+  ),
+  pipeline(
+    "watch k",
+    "get k",
+    "multi",
+    "incr k",
+    "exec",
+    "multi",
+    "incr k",
+    "exec",
+    "set k 1",
+    "multi",
+    "incr k",
+    "exec",
+    "get k",
+  ),
+  ...equal("multi", "set k 1", "set l 2"),
+  ...differs(ONE_KEY, "exec", "watch k l"),
+  ...equal("unwatch", "watch l", "multi", "set k 1"),
+  ...differs(ONE_KEY, "exec"),
   ...equal("multi"),
-  ...differs("there are no transactions, and nothing is run", "set k v", "exec", "watch k"),
-  ...equal("exec", "multi", "reset", "exec"),
+  ...differs("only commands on keys can be part of a transaction", "dbsize"),
+  ...equal("discard"),
 ];
 
 const scripts: readonly Step[] = [
@@ -246,7 +319,6 @@ const scripts: readonly Step[] = [
   ...equal("set k v", ["eval", RELEASE, "1", "k", "w"], ["eval", RELEASE, "1", "k", "v"], "exists k"),
   ...equal("set k v", ["script", "load", RENEW], ["eval", RENEW, "1", "k", "w", "5"], "ttl k"),
   ...equal(["eval", RENEW, "1", "k", "v", "-5"], "exists k"),
-  ...differs("only scripts of locks are run", ["eval", "return 1", "0"], ["eval", RENEW, "1", "k", "v", "x"]),
 ];
 
 const inline: readonly Step[] = [

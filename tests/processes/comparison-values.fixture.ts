@@ -7,12 +7,12 @@ const ONE_KEY = "several keys are not decided together, so MSETNX takes one, and
 const EXACT = "fractions are added exactly, where Redis shows the last digits of an 80-bit float";
 const LONGER = "a value has a limit of its own";
 
-const EVERY_BYTE = String.fromCharCode(...Array.from({ length: 256 }, (_, byte) => byte));
+export const EVERY_BYTE = String.fromCharCode(...Array.from({ length: 256 }, (_, byte) => byte));
 
 /** Strings that Redis rejects as integers. The last is one above the largest 64-bit integer. */
-const NO_INTEGERS = ["+1", "01", "-0", "1.0", "1e3", "0x10", '""', "x", "--1", "9223372036854775808"];
+export const NO_INTEGERS = ["+1", "01", "-0", "1.0", "1e3", "0x10", '""', "x", "--1", "9223372036854775808"];
 
-function withEach(before: string, words: readonly string[], after = ""): string[] {
+export function withEach(before: string, words: readonly string[], after = ""): string[] {
   return words.map((word) => `${before} ${word}${after === "" ? "" : ` ${after}`}`);
 }
 

@@ -89,7 +89,7 @@ function texted(reply: Reply): string {
   return reply;
 }
 
-/** Parses one complete RESP3 reply into JSON-like values. Throws on an error reply, a non-string map key or an unsupported type. */
+/** Parses one complete RESP3 reply into JSON-like values. Throws on an error reply (unless it is inside a list), a non-string map key or an unsupported type. */
 export function readReply(text: string): Reply {
   let at = 0;
   const read = (): Reply => {
@@ -99,6 +99,9 @@ export function readReply(text: string): Reply {
     switch (type) {
       case "+":
         return line;
+      case "-":
+        if (text.startsWith("-")) throw new Error(`is an error: ${line}`);
+        return `error: ${line}`;
       case ":":
         return Number(line);
       case "#":

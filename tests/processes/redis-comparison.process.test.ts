@@ -7,6 +7,7 @@ import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { LAST_WORDS, SERVER_SCRIPTS } from "./comparison-server.fixture.ts";
 import type { Step } from "./comparison-step.fixture.ts";
+import { TYPE_SCRIPTS } from "./comparison-types.fixture.ts";
 import { VALUE_SCRIPTS } from "./comparison-values.fixture.ts";
 import { RawConnection, request } from "./raw-replies.fixture.ts";
 import { RedisServer, redisServerVersion } from "./redis-server.fixture.ts";
@@ -79,9 +80,6 @@ const UNLIKE: ReadonlyMap<string, string> = new Map([
   ["command|getkeys", "as in Redis 7.2: commands without arguments may be asked about"],
   ["command|getkeysandflags", "as in Redis 7.2: commands without arguments may be asked about"],
   ["dbsize", "it asks every member, and is not fast"],
-  ["eval", "scripts have one key"],
-  ["evalsha", "scripts have one key"],
-  ["watch", "it is refused, whatever its keys"],
 ]);
 
 describe.skipIf(!hasRedis)("beside a real redis-server", () => {
@@ -118,7 +116,7 @@ describe.skipIf(!hasRedis)("beside a real redis-server", () => {
   }
 
   describe.each([2, 3])("RESP%d", (protocol) => {
-    test.each([...VALUE_SCRIPTS, ...SERVER_SCRIPTS])("%s", async (_name, steps) => {
+    test.each([...VALUE_SCRIPTS, ...TYPE_SCRIPTS, ...SERVER_SCRIPTS])("%s", async (_name, steps) => {
       expect(await compare(steps, protocol)).toEqual([]);
     });
   });

@@ -55,7 +55,7 @@ def pipelines(client):
     for index in range(count):
         pipe.get(f"py:p{index}")
     same(pipe.execute(), [True] * count + [str(index).encode() for index in range(count)])
-    pipe = client.pipeline(transaction=False).set("py:x", 1).hset("py:h", "f", "v").get("py:x")
+    pipe = client.pipeline(transaction=False).set("py:x", 1).lpush("py:l", "v").get("py:x")
     done, failed, read = pipe.execute(raise_on_error=False)
     same([done, type(failed), read], [True, redis.ResponseError, b"1"])
     found = list(client.scan_iter(match="py:p*", count=500))
@@ -64,14 +64,10 @@ def pipelines(client):
 
 def transactions(client):
     client.set("py:n", 1)
-    for attempt, words in [
-        (lambda: client.pipeline().incr("py:n").execute(), "pipeline(transaction=False)"),
-        (lambda: client.transaction(lambda pipe: pipe.incr("py:n"), "py:n"), "IFEQ"),
-        (lambda: client.eval("return redis.call('incr', KEYS[1])", 1, "py:n"), "nothing was written"),
-        (lambda: client.register_script("return redis.call('incr', KEYS[1])")(["py:n"]), "nothing was written"),
-    ]:
-        refused(attempt, words)
-    same(client.get("py:n"), b"1")
+    same(client.pipeline().incr("py:n").get("py:n").execute(), [2, b"2"])
+    same(client.register_script("return redis.call('incr', KEYS[1])")(["py:n"]), 3)
+    refused(lambda: client.pipeline().incr("py:n").incr("py:other").execute(), "--several-keys batch")
+    same(client.get("py:n"), b"3")
 
 
 def locks(client, other):
@@ -97,7 +93,7 @@ def errors(client):
     for attempt, words in [
         (lambda: client.incr("py:text"), "not an integer"),
         (lambda: client.msetnx({"py:m1": 1, "py:m2": 2}), "MSETNX"),
-        (lambda: client.hset("py:h", "f", "v"), "unknown command"),
+        (lambda: client.lpush("py:l", "v"), "unknown command"),
         (lambda: client.set("k" * 4097, "v"), "TOOLARGE key is 4097 bytes"),
         (lambda: client.set("py:large", b"v" * 1048577), "TOOLARGE value is 1048577 bytes"),
         (lambda: redis.Redis(port=PORTS[0], db=1).ping(), "KV.USE"),

@@ -11,9 +11,29 @@ import { runProgram } from "../processes/run-program.ts";
  * - `set-if`: a write on condition that the key exists.
  * - `get-serial`: a read that is linearizable with conditional writes.
  * - `incr`: all connections increment one key.
+ * - `hset`: a write of one field of a small hash.
+ * - `limiter`: all connections run the script of rate-limiter-flexible on one key.
  * - `set-hot`: all connections overwrite one key.
  */
-export type RespOperation = "set" | "set-os" | "set-if" | "get" | "get-serial" | "incr" | "set-hot";
+export type RespOperation =
+  | "set"
+  | "set-os"
+  | "set-if"
+  | "get"
+  | "get-serial"
+  | "incr"
+  | "set-hot"
+  | "hset"
+  | "limiter";
+
+/** On one line, because `redis-benchmark` repeats the command in its CSV output. */
+const LIMITER = [
+  "redis.call('set', KEYS[1], 0, 'EX', ARGV[2], 'NX')",
+  "local consumed = redis.call('incrby', KEYS[1], ARGV[1])",
+  "local ttl = redis.call('pttl', KEYS[1])",
+  "if ttl == -1 then redis.call('expire', KEYS[1], ARGV[2]) ttl = 1000 * ARGV[2] end",
+  "return {consumed, ttl}",
+].join(" ");
 
 export interface RespLoad {
   readonly operation: RespOperation;
@@ -72,6 +92,10 @@ export function benchmarkWords(
       return [...flags, "KV.GET", key, "SERIAL"];
     case "incr":
       return [...flags, "INCR", "hot"];
+    case "hset":
+      return [...flags, "HSET", `hash-${key}`, "field", value];
+    case "limiter":
+      return [...flags, "EVAL", LIMITER, "1", "hot-limit", "1", "60"];
     case "set-hot":
       return [...flags, "SET", "hot-value", value];
     case "set-os":

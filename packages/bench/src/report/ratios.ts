@@ -43,6 +43,18 @@ export const RATIO_GOALS: readonly RatioGoal[] = [
     aim: 1,
   },
   {
+    name: "HSET of a small hash ÷ conditional SET",
+    over: "kvorum/hset/256/1/spread",
+    under: "kvorum/set-if/256/1/spread",
+    must: 0.8,
+  },
+  {
+    name: "a limiter's script ÷ INCR, on one key",
+    over: "kvorum/limiter/256/1/spread",
+    under: "kvorum/incr/256/1/spread",
+    must: 0.5,
+  },
+  {
     name: "serial read ÷ quorum read",
     over: "kvorum/get-serial/256/1/spread",
     under: "kvorum/get/256/1/spread",

@@ -51,6 +51,8 @@ const KVORUM_PROMISES: Promises = {
   get: "2 of 3 read",
   "get-serial": "2 of 3 read, linearizable",
   incr: "2 of 3, fsynced, one key, conditional",
+  hset: "2 of 3, fsynced, conditional",
+  limiter: "2 of 3, fsynced, one key, conditional",
 };
 
 const PROMISES: Readonly<Record<SystemName, Promises>> = {
@@ -82,8 +84,10 @@ const RESP_ROWS: Readonly<Partial<Record<SystemName, readonly Shape[]>>> = {
     ["set-os", SHORT, 1, "spread"],
     ["set-os", SHORT, 1, "slots"],
     ["set-if", SHORT, 1, "spread"],
+    ["hset", SHORT, 1, "spread"],
     ["set-hot", SHORT, 1, "spread"],
     ["incr", SHORT, 1, "spread"],
+    ["limiter", SHORT, 1, "spread"],
     ["get", SHORT, 1, "spread"],
     ["get", SHORT, 1, "slots"],
     ["get", SHORT, DEEP, "spread"],

@@ -54,8 +54,8 @@ export class ScriptRunner {
   /** Runs `EVAL` or `EVAL_RO`, whose number of keys has been validated. `name` is the key. Throws `Abort`. */
   run(key: KeyState, name: Bytes, args: readonly Bytes[], caller: Caller): Reply {
     const count = decimalOf(argument(args, 2));
-    const { text, isReadOnly } = withoutShebang(argument(args, 1));
-    const mayWrite = !isReadOnly && isWord(argument(args, 0), "eval");
+    const text = argument(args, 1);
+    const mayWrite = !saysNoWrites(text) && isWord(argument(args, 0), "eval");
     const command = (called: readonly Bytes[]): Reply => {
       const before = key.costUs;
       const reply = call(key, count === 0 ? null : name, called, caller, mayWrite);
@@ -71,7 +71,7 @@ export class ScriptRunner {
 
   /** Compiles a script without running it. Returns an error reply, or null. `key` only takes the cost. Throws `Abort`. */
   compile(key: KeyState, script: Bytes, user: string): Reply {
-    return this.#metered(key, user, { text: withoutShebang(script).text, keys: [], args: [], command: null });
+    return this.#metered(key, user, { text: script, keys: [], args: [], command: null });
   }
 
   #metered(key: KeyState, user: string, script: Omit<ScriptCall, "fuel">): Reply {
@@ -95,11 +95,9 @@ export class ScriptRunner {
   }
 }
 
-/** Turns Redis 7's first line `#!lua flags=…` into a comment. Of its flags, only `no-writes` has a meaning here. */
-function withoutShebang(text: Bytes): { text: Bytes; isReadOnly: boolean } {
-  if (text[0] !== 0x23 || text[1] !== 0x21) return { text, isReadOnly: false };
-  const source = latin1(text);
-  return { text: Buffer.from(`--${source.slice(2)}`, "latin1"), isReadOnly: /^.*no-writes/.test(source) };
+/** Reads Redis 7's optional first line `#!lua flags=…`. Of its flags, only `no-writes` has a meaning here. */
+function saysNoWrites(text: Bytes): boolean {
+  return text[0] === 0x23 && /^#!.*no-writes/.test(latin1(text));
 }
 
 /** Runs a `redis.call`. `name` is the script's key, or null if it has none. */

@@ -110,17 +110,20 @@ end
 
 function redis.__run()
   local seed = table.remove(ARGV)
-  local script, problem = loadstring(table.remove(ARGV), '@user_script')
+  local source = table.remove(ARGV)
+  local script, problem = loadstring(source:sub(1, 2) == '#!' and '--' .. source or source, '@user_script')
   if not script then return {${TAGS.syntax}, problem} end
   if seed == '' then return nil end
   math.randomseed(seed)
   local isDone, result = pcall(script)
   if isDone and result == nil then return nil end
   if isDone then return plain(result, 1) end
-  if result ~= nil and result == failure then return {${TAGS.raised}, failure, failureLine or '1'} end
+  -- The line of a tail call, such as return redis.call(...), is not known.
+  local line = source:find('\n', 1, true) and '?' or '1'
+  if result ~= nil and result == failure then return {${TAGS.raised}, failure, failureLine or line} end
   local text = type(result) == 'table' and rawget(result, 'err')
   if type(text) ~= 'string' then text = 'ERR ' .. ((type(result) == 'string' or type(result) == 'number') and result or 'unknown error') end
   text = text:gsub('__RLUA_E__:global%-read:(.*)', "Script attempted to access nonexistent global variable '%1'")
-  return {${TAGS.raised}, text, text:match('user_script:(%d+):') or '1'}
+  return {${TAGS.raised}, text, text:match('user_script:(%d+):') or line}
 end
 `;
