@@ -53,8 +53,11 @@ export type { Address, MemberAddresses, MemberId, MemberInfo } from "./model/mem
 export {
   CONFLICT_POLICIES,
   type ConflictPolicy,
+  DATABASE_MAX,
   type NamespaceId,
   type NamespaceInfo,
+  type NamespaceSettings,
+  SEVERAL_KEYS,
   SYSTEM_NAMESPACE,
 } from "./model/namespace.ts";
 export type { Epoch, PreferenceList, Topology } from "./model/topology.ts";

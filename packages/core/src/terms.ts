@@ -1,7 +1,7 @@
 /** Constants that clients share with members. A command line that imports only these starts faster than with all of core. */
 export { OUTCOMES } from "./base/outcome.ts";
 export { DEFAULT_LIMITS, VALUE_BYTES_CEILING } from "./config/limits.ts";
-export { CONFLICT_POLICIES, type ConflictPolicy } from "./model/namespace.ts";
+export { CONFLICT_POLICIES, type ConflictPolicy, SEVERAL_KEYS } from "./model/namespace.ts";
 export { SLOTS } from "./ring/slot.ts";
 export { WEIGHT_MAX } from "./ring/topology-problems.ts";
 export { PROCESSES_MAX, entryOf, membersNamed, processName } from "./model/processes.ts";

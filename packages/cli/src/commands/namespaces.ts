@@ -1,10 +1,11 @@
-/** `kvorum namespace list | create | decides | regions`. */
+/** `kvorum namespace list | create | set | decides | regions`. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, Option } from "commander";
-import { CONFLICT_POLICIES, DEFAULT_LIMITS } from "@kvorum/core/terms";
+import { CONFLICT_POLICIES, DEFAULT_LIMITS, SEVERAL_KEYS } from "@kvorum/core/terms";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
+import { usage } from "../shell/failure.ts";
 import { wholeNumber, withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { serversToAsk } from "./servers.ts";
 import { placeText } from "../output/region-waits.ts";
@@ -16,7 +17,12 @@ const CREATE_MS = 60_000;
 const TAKEOVER_MS = 10_000;
 const LOOK_EVERY_MS = 200;
 
-interface CreateOptions extends CommonOptions {
+interface SetOptions extends CommonOptions {
+  readonly severalKeys?: string;
+  readonly database?: string;
+}
+
+interface CreateOptions extends SetOptions {
   readonly policy: string;
   readonly n?: number;
   readonly regions?: string;
@@ -32,7 +38,7 @@ export function addNamespaces(program: Command, terminal: Terminal): void {
       if (options.json === true) return printJson(terminal, json);
       terminal.out(listText(namespaces));
     });
-  withCommonOptions(namespace.command("create"))
+  withSettingOptions(namespace.command("create"))
     .summary("create one in the running cluster")
     .description(
       "creates a namespace that all members have from then on; one that is as asked for already is no error",
@@ -61,6 +67,7 @@ export function addNamespaces(program: Command, terminal: Terminal): void {
         policy,
         ...(n === undefined ? [] : ["N", String(n)]),
         ...(regions === undefined ? [] : ["REGIONS", regions]),
+        ...settingWords(options),
       ];
       const { value, json } = await askAdmin(servers, CREATE_MS, "CREATE-NAMESPACE", words);
       if (wantsJson === true) return printJson(terminal, json);
@@ -69,7 +76,44 @@ export function addNamespaces(program: Command, terminal: Terminal): void {
         `namespace ${value.name} is there, with the policy ${value.policy} and ${value.n} replicas${where}\n`,
       );
     });
+  addSet(namespace, terminal);
   addChanges(namespace, terminal);
+}
+
+function withSettingOptions(command: Command): Command {
+  return withCommonOptions(command)
+    .addOption(
+      new Option(
+        "--several-keys <what>",
+        "what becomes of MULTI, RENAME and COPY on several keys; a batch is atomic only for each key",
+      ).choices(SEVERAL_KEYS),
+    )
+    .option("--database <number>", "the number by which SELECT chooses it: 1 or more, or none");
+}
+
+function settingWords({ severalKeys, database }: SetOptions): string[] {
+  return [
+    ...(severalKeys === undefined ? [] : ["SEVERAL-KEYS", severalKeys]),
+    ...(database === undefined ? [] : ["DATABASE", database]),
+  ];
+}
+
+function addSet(namespace: Command, terminal: Terminal): void {
+  withSettingOptions(namespace.command("set"))
+    .summary("allow batches of several keys, or give it a number")
+    .description("changes settings of a namespace at all members; those that are not named stay as they are")
+    .argument("<name>")
+    .action(async (name: string, options: SetOptions) => {
+      const words = settingWords(options);
+      if (words.length === 0)
+        throw usage("name a setting: --several-keys or --database; nothing was changed");
+      const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
+      const { value, json } = await askAdmin(servers, CREATE_MS, "SET-NAMESPACE", [name, ...words]);
+      if (options.json === true) return printJson(terminal, json);
+      const keys = value.severalKeys === "batch" ? "runs several keys as a batch" : "refuses several keys";
+      const number = value.database === null ? "has no database number" : `is database ${value.database}`;
+      terminal.out(`namespace ${name} ${keys}, and ${number}\n`);
+    });
 }
 
 function addChanges(namespace: Command, terminal: Terminal): void {
@@ -115,19 +159,33 @@ const DOES: Readonly<Record<string, string>> = {
 function listText(namespaces: AdminAnswers["NAMESPACES"]): string {
   const hasRegions = namespaces.some(({ decides }) => decides !== "");
   const isApart = namespaces.some(({ regions }) => regions !== null);
-  const rows = namespaces.map(({ id, name, policy, n, regions, decides, before, change }) => {
-    const region = before === "" ? decides : `${decides}, after ${before}`;
-    const names = regions?.map((each) =>
-      each === change?.region ? `${each} (${DOES[change.state]})` : each,
-    );
-    const left = change?.state === "clears" ? [`${change.region} (${DOES["clears"]})`] : [];
-    const all = regions?.length === 0 ? ["none: lost"] : [...(names ?? ["all"]), ...left];
-    const places = isApart ? [all.join(", ")] : [];
-    return [String(id), name, policy, String(n), ...places, ...(hasRegions ? [region] : [])];
-  });
+  const hasSettings = namespaces.some(
+    ({ severalKeys, database }) => severalKeys === "batch" || database !== null,
+  );
+  const rows = namespaces.map(
+    ({ id, name, policy, n, severalKeys, database, regions, decides, before, change }) => {
+      const settings = hasSettings ? [severalKeys, String(database ?? "")] : [];
+      const region = before === "" ? decides : `${decides}, after ${before}`;
+      const names = regions?.map((each) =>
+        each === change?.region ? `${each} (${DOES[change.state]})` : each,
+      );
+      const left = change?.state === "clears" ? [`${change.region} (${DOES["clears"]})`] : [];
+      const all = regions?.length === 0 ? ["none: lost"] : [...(names ?? ["all"]), ...left];
+      const places = isApart ? [all.join(", ")] : [];
+      return [String(id), name, policy, String(n), ...settings, ...places, ...(hasRegions ? [region] : [])];
+    },
+  );
   const places = isApart ? ["regions"] : [];
   return table(
-    ["id", "namespace", "policy", "replicas", ...places, ...(hasRegions ? ["decides"] : [])],
+    [
+      "id",
+      "namespace",
+      "policy",
+      "replicas",
+      ...(hasSettings ? ["several keys", "database"] : []),
+      ...places,
+      ...(hasRegions ? ["decides"] : []),
+    ],
     rows,
   );
 }

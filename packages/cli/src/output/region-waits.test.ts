@@ -6,6 +6,8 @@ const carts = {
   name: "carts",
   policy: "strong",
   n: 3,
+  severalKeys: "refuse" as const,
+  database: null,
   regions: null,
   decides: "us",
   before: "",

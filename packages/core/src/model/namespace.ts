@@ -62,6 +62,8 @@ export interface NamespaceInfo {
    * If absent, they are refused.
    */
   readonly severalKeys?: "batch";
+  /** The number by which Redis's `SELECT` chooses the namespace: 1 to `DATABASE_MAX`, unique in the cluster. */
+  readonly database?: number;
   /** The region that decides conditional writes. If absent, the cluster's first region decides. */
   readonly decision?: Decision;
   /**
@@ -71,4 +73,27 @@ export interface NamespaceInfo {
   readonly regions?: readonly number[];
   /** The addition or removal of a region that is in progress. If absent, all the namespace's regions serve it. */
   readonly change?: NamespaceRegionChange;
+}
+
+export const DATABASE_MAX = 0xffff;
+
+export const SEVERAL_KEYS = ["refuse", "batch"] as const;
+
+/** New values for the settings of a namespace that can change at run time. An absent one stays as it is. */
+export interface NamespaceSettings {
+  readonly severalKeys?: (typeof SEVERAL_KEYS)[number] | undefined;
+  /** 0 for no number. */
+  readonly database?: number | undefined;
+}
+
+/** Returns `info` with `settings` applied; `info` itself if it has them already. */
+export function withSettings(info: NamespaceInfo, settings: NamespaceSettings): NamespaceInfo {
+  const { severalKeys: keysBefore = "refuse", database: databaseBefore = 0, ...rest } = info;
+  const { severalKeys = keysBefore, database = databaseBefore } = settings;
+  if (severalKeys === keysBefore && database === databaseBefore) return info;
+  return {
+    ...rest,
+    ...(severalKeys === "batch" ? { severalKeys } : {}),
+    ...(database === 0 ? {} : { database }),
+  };
 }

@@ -7,7 +7,7 @@
  */
 import { compareTexts } from "../base/text-order.ts";
 import { DEFAULT_LIMITS, type Limits } from "../config/limits.ts";
-import type { NamespaceInfo } from "../model/namespace.ts";
+import { type NamespaceInfo, withSettings } from "../model/namespace.ts";
 import type { Topology } from "../model/topology.ts";
 import { allocate } from "./allocator.ts";
 import { candidatesOf } from "./domains.ts";
@@ -55,12 +55,9 @@ export function formTopology(lists: TopologyLists, limits: Limits = DEFAULT_LIMI
 
 function numbered(wishes: readonly NamespaceWish[]): NamespaceInfo[] {
   const sorted = wishes.toSorted((a, b) => compareTexts(rank(a.name), rank(b.name)));
-  return sorted.map(({ name, policy, n }, at) => ({
-    id: at + 1,
-    name,
-    policy: policyNamed(policy) ?? "siblings",
-    n,
-  }));
+  return sorted.map(({ name, policy, n, ...settings }, at) =>
+    withSettings({ id: at + 1, name, policy: policyNamed(policy) ?? "siblings", n }, settings),
+  );
 }
 
 /** Sort key of a namespace. `default` maps to the empty string, which no real name is, so that it sorts first. */

@@ -1,6 +1,6 @@
 /** Parses the canonical text of a topology. The text may come from a peer, so any text that is not canonical is refused. */
 import type { MemberAddresses, MemberFuture, MemberId, MemberInfo } from "../model/member.ts";
-import type { NamespaceInfo } from "../model/namespace.ts";
+import { type NamespaceInfo, withSettings } from "../model/namespace.ts";
 import type { JournalReader, Move, MoveStage, PreferenceList, Region, Topology } from "../model/topology.ts";
 import { policyNamed } from "./topology-problems.ts";
 import {
@@ -43,6 +43,8 @@ export function readTopology(
     const [kind = "", first = ""] = words;
     if (kind === "member") members.push(readMember(words, addressesOf));
     else if (kind === "namespace") namespaces.push(readNamespace(words));
+    else if (kind === "settings")
+      namespaces.push(...namespaces.splice(-1).map((info) => readSettings(info, words)));
     else if (kind === "reader") readers.push({ name: first, region: words[2] ?? "" });
     else settings.set(kind, first);
   }
@@ -141,6 +143,11 @@ function readNamespace([
   if (from === undefined) return { ...known, decision: decides };
   const members = ready === "" ? [] : ready.split(",").map(Number);
   return { ...known, decision: { ...decides, from: Number(from), ready: members } };
+}
+
+function readSettings(info: NamespaceInfo, [, , keys, number]: readonly string[]): NamespaceInfo {
+  const severalKeys = keys === "batch" ? keys : "refuse";
+  return withSettings(info, { severalKeys, database: number === "none" ? 0 : Number(number) });
 }
 
 function readNamespaceRegionChange(text: string): Pick<NamespaceInfo, "change"> {

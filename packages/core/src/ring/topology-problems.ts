@@ -1,11 +1,16 @@
 /** Explains why members or namespaces do not form a valid topology, and what to change. */
 import type { Limits } from "../config/limits.ts";
 import type { Address, MemberInfo } from "../model/member.ts";
-import { CONFLICT_POLICIES, type ConflictPolicy } from "../model/namespace.ts";
+import {
+  CONFLICT_POLICIES,
+  type ConflictPolicy,
+  DATABASE_MAX,
+  type NamespaceSettings,
+} from "../model/namespace.ts";
 import { candidatesOf } from "./domains.ts";
 import { printable } from "./topology-text.ts";
 
-export interface NamespaceWish {
+export interface NamespaceWish extends NamespaceSettings {
   readonly name: string;
   /** The policy as configured, not yet validated as a `ConflictPolicy`. */
   readonly policy: string;
@@ -191,7 +196,8 @@ function regionProblems(
 function namespaceProblems({ namespaces }: TopologyLists, limits: Limits): TopologyProblem[] {
   const problems: TopologyProblem[] = [];
   const names = new Set<string>();
-  for (const [index, { name, policy, n }] of namespaces.entries()) {
+  const databases = new Map<number, string>();
+  for (const [index, { name, policy, n, database = 0 }] of namespaces.entries()) {
     const at = (field: string): At => ["namespaces", index, field];
     const title = `namespace ${printable(name)}`;
     problems.push(...nameProblem(at("name"), "namespace name", name));
@@ -202,6 +208,12 @@ function namespaceProblems({ namespaces }: TopologyLists, limits: Limits): Topol
       problems.push({ at: at("policy"), text });
     }
     problems.push(...numberProblem(at("n"), `${title}: n`, n, 1, limits.replicasMax));
+    if (database === 0) continue;
+    problems.push(...numberProblem(at("database"), `${title}: database`, database, 1, DATABASE_MAX));
+    const other = databases.get(database);
+    if (other !== undefined)
+      problems.push({ at: at("database"), text: `${other} and ${title} are both database ${database}` });
+    databases.set(database, title);
   }
   if (!names.has("default"))
     problems.push({ at: ["namespaces"], text: "the namespace default is missing; every cluster has one" });

@@ -52,6 +52,14 @@ test("the canonical text is this, for ever", () => {
   ]);
 });
 
+test("settings of a namespace have a line of their own, and a difference in them is named", () => {
+  const theirs = text({ namespaces: [{ ...DEFAULT, database: 2 }] });
+  expect(theirs).toContain("\nnamespace 1 default siblings 3\nsettings default refuse 2\n");
+  expect(describeDifference(text(), theirs)).toEqual([
+    expect.stringMatching(/^namespace default: database .*none.*2/),
+  ]);
+});
+
 test("any change to what is agreed changes the digest", () => {
   const changes: Partial<Topology>[] = [
     {},

@@ -45,7 +45,7 @@ export function headText(topology: Omit<Topology, "digest">): string {
     ...(decidesSince === 0 ? [] : [`decides-since ${decidesSince}`]),
     ...(announced === "" ? [] : [`announced ${announced}`]),
     ...topology.members.map(memberLine),
-    ...topology.namespaces.map(namespaceLine),
+    ...topology.namespaces.flatMap((info) => [namespaceLine(info), ...settingsLines(info)]),
     ...(topology.readers ?? []).map(({ name, region }) => `reader ${name} ${region}`),
   ];
   return lines.join("\n");
@@ -67,6 +67,12 @@ function namespaceLine({ id, name, policy, n, decision, regions, change }: Names
   if (decision === undefined) return places === "" ? line : `${line} -${places}`;
   const { region, since, run, from, ready = [] } = decision;
   return `${line} ${region}:${since}:${run}${from === undefined ? "" : `:${from}:${ready.join()}`}${places}`;
+}
+
+/** The line that follows a namespace's own if any of its settings is not the default. */
+function settingsLines({ name, severalKeys, database }: NamespaceInfo): string[] {
+  if (severalKeys === undefined && database === undefined) return [];
+  return [`settings ${name} ${severalKeys ?? "refuse"} ${database ?? "none"}`];
 }
 
 function placeChangeText(change: NamespaceRegionChange | undefined): string {
@@ -106,7 +112,14 @@ export function describeDifference(mine: string, theirs: string): string[] {
   }
   const differences = [...different("", SETTINGS, here.settings, there.settings)];
   differences.push(...differentEntries("member", MEMBER_FIELDS, here.members, there.members));
-  differences.push(...differentEntries("namespace", NAMESPACE_FIELDS, here.namespaces, there.namespaces));
+  differences.push(
+    ...differentEntries(
+      "namespace",
+      [...NAMESPACE_SETTINGS, ...NAMESPACE_FIELDS],
+      here.namespaces,
+      there.namespaces,
+    ),
+  );
   // Placement is derived from the settings, members and namespaces, so report it only if those are equal.
   if (differences.length === 0) differences.push(...differentPlacement(here, there));
   const more = differences.length - DIFFERENCES_MAX;
@@ -119,6 +132,7 @@ export function describeDifference(mine: string, theirs: string): string[] {
 
 const SETTINGS = ["cluster", "epoch", "partitions"];
 const MEMBER_FIELDS = ["name", "host", "zone", "region", "weight", "state"];
+const NAMESPACE_SETTINGS = ["severalKeys", "database"];
 const NAMESPACE_FIELDS = ["policy", "n", "decision", "regions", "change"];
 
 interface Entry {
@@ -154,8 +168,11 @@ function parse(text: string): Parsed | null {
     if (kind === "member" && [0, 1].includes(MEMBER_FIELDS.length - 1 - rest.length)) {
       members.set(first, { title: `${first} (${second})`, values: [second, ...rest] });
     } else if (kind === "namespace" && [0, 1, 2, 3].includes(NAMESPACE_FIELDS.length - rest.length)) {
-      namespaces.set(second, { title: second, values: rest });
+      namespaces.set(second, { title: second, values: ["refuse", "none", ...rest] });
       namespaceIds.push(`${first} ${second}`);
+    } else if (kind === "settings" && namespaces.has(first) && rest.length === 1) {
+      const others = namespaces.get(first)?.values.slice(NAMESPACE_SETTINGS.length) ?? [];
+      namespaces.set(first, { title: first, values: [second, ...rest, ...others] });
     } else if (kind === "list" && second !== "" && [0, 2, 3].includes(rest.length)) {
       const move = rest.length === 0 || rest[1] === "-" ? "" : `, move ${rest[1]}`;
       lists.push(`replicas ${first}, fallbacks ${second}${move}${where}`);

@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import type { OutcomeCode } from "../base/outcome.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import type { MemberId } from "../model/member.ts";
-import { SYSTEM_NAMESPACE } from "../model/namespace.ts";
+import { type NamespaceSettings, SYSTEM_NAMESPACE } from "../model/namespace.ts";
 import { isRecordKey } from "../storage/keyspace.ts";
 import { TestCluster } from "./cluster.fixture.ts";
 import { propose } from "./conditional.fixture.ts";
@@ -37,6 +37,32 @@ it("a namespace that one member creates can be used at all of them at once", () 
   expect(cluster.set(1, "k", "v", { namespace: 2 }).code).toBe("OK");
   expect(cluster.set(3, "k", "w", { namespace: 2 }).code).toBe("OK");
   expect(cluster.set(3, "k", "w", { namespace: 3 }).text).toBe("there is no such namespace");
+});
+
+it("settings reach all members, and two namespaces never get the same database number", () => {
+  const cluster = new TestCluster(3);
+  create(cluster, 1, "carts");
+  cluster.run(100);
+  const ends: string[] = [];
+  const set = (at: MemberId, namespace: number, settings: NamespaceSettings): void =>
+    cluster
+      .at(at)
+      .member?.changeMembers({ kind: "set", namespace, settings }, 2_000, (code) => ends.push(code));
+  const settingsAt = (at: MemberId) =>
+    cluster
+      .at(at)
+      .member?.topology.namespaces.map(
+        ({ severalKeys = "refuse", database = 0 }) => `${severalKeys} ${database}`,
+      );
+  set(1, 1, { database: 1 });
+  set(2, 2, { database: 1 });
+  cluster.run(1_000);
+  expect(ends.toSorted()).toEqual(["INVALID", "OK"]);
+  set(1, 1, { database: 0 });
+  set(2, 2, { database: 5 });
+  set(3, 2, { severalKeys: "batch" });
+  cluster.run(1_000);
+  for (const id of [1, 2, 3]) expect(settingsAt(id)).toEqual(["refuse 0", "batch 5"]);
 });
 
 it("members that create at the same time get both, each with an id of its own", () => {

@@ -10,13 +10,18 @@ import {
   memberOf,
   unknownAddresses,
 } from "../model/member.ts";
-import type { NamespaceInfo } from "../model/namespace.ts";
+import {
+  type NamespaceId,
+  type NamespaceInfo,
+  type NamespaceSettings,
+  withSettings,
+} from "../model/namespace.ts";
 import type { PreferenceList, Topology } from "../model/topology.ts";
 import { readTopology } from "../ring/read-topology.ts";
 import { type Lists, fromAll, regionNames, regionsWith, withLists } from "../ring/regions.ts";
 import { topologyFault } from "../ring/topology-fault.ts";
 import { policyNamed, topologyProblems } from "../ring/topology-problems.ts";
-import { type PlacedWish, listProblem, regionIdsOf } from "./namespace-regions.ts";
+import { type PlacedWish, listProblem, regionIdsOf, withInfo } from "./namespace-regions.ts";
 import { lastIdOf, printable, topologyDigest, topologyText } from "../ring/topology-text.ts";
 
 /** The next topology, or the reason why the change was refused. */
@@ -130,9 +135,15 @@ export function withNamespace(topology: Topology, wish: PlacedWish, limits: Limi
   if (taken !== undefined && !isLost) {
     const places = placesOf(topology, taken);
     const what = places === "" ? "neither" : "none of it";
-    const text = `there is a namespace ${wish.name} already, with the policy ${taken.policy} and n ${taken.n}${places}; ${what} can be changed`;
+    const hint =
+      withSettings(taken, wish) === taken
+        ? ""
+        : `; change its settings with: kvorum namespace set ${wish.name}`;
+    const text = `there is a namespace ${wish.name} already, with the policy ${taken.policy} and n ${taken.n}${places}; ${what} can be changed${hint}`;
     return { ok: false, text };
   }
+  const conflict = databaseConflict(namespaces, wish);
+  if (conflict !== null) return conflict;
   const lists = {
     cluster,
     members,
@@ -149,7 +160,10 @@ export function withNamespace(topology: Topology, wish: PlacedWish, limits: Limi
     return { ok: false, text };
   }
   const id = topology.namespaces.reduce((highest, namespace) => Math.max(highest, namespace.id), 0) + 1;
-  const created = { id, name: wish.name, policy: policyNamed(wish.policy) ?? "siblings", n: wish.n };
+  const created = withSettings(
+    { id, name: wish.name, policy: policyNamed(wish.policy) ?? "siblings", n: wish.n },
+    wish,
+  );
   if (wish.regions === undefined)
     return { ok: true, topology: followedBy(topology, { namespaces: [...namespaces, created] }) };
   const regions = regionIdsOf(topology, wish.regions);
@@ -161,10 +175,40 @@ export function withNamespace(topology: Topology, wish: PlacedWish, limits: Limi
   return { ok: true, topology: followedBy(topology, { namespaces: [...namespaces, placed] }) };
 }
 
-/** Whether an existing namespace has the name, policy, n and regions that `wish` asks for. */
+/** Returns the next topology, in which the namespace has `settings`. Null if it has them already. */
+export function withNamespaceSettings(
+  topology: Topology,
+  namespace: NamespaceId,
+  settings: NamespaceSettings,
+): NextTopology | null {
+  const { namespaces } = topology;
+  const info = namespaces.find(({ id }) => id === namespace);
+  if (info === undefined) return { ok: false, text: "there is no such namespace" };
+  const next = withSettings(info, settings);
+  if (next === info) return null;
+  return (
+    databaseConflict(
+      namespaces.filter((each) => each !== info),
+      settings,
+    ) ?? { ok: true, topology: followedBy(topology, { namespaces: withInfo(namespaces, next) }) }
+  );
+}
+
+function databaseConflict(
+  others: readonly NamespaceInfo[],
+  { database = 0 }: NamespaceSettings,
+): NextTopology | null {
+  const { name } = others.find((each) => each.database === database) ?? {};
+  if (name === undefined) return null;
+  const text = `namespace ${name} is database ${database} already; nothing was changed; choose another number, or first: kvorum namespace set ${name} --database none`;
+  return { ok: false, text };
+}
+
+/** Whether an existing namespace has the name, policy, n, settings and regions that `wish` asks for. */
 export function isAsWished(topology: Topology, info: NamespaceInfo, wish: PlacedWish): boolean {
   const { name, policy, n, regions } = info;
-  if (name !== wish.name || policy !== wish.policy || n !== wish.n) return false;
+  if (name !== wish.name || policy !== wish.policy || n !== wish.n || withSettings(info, wish) !== info)
+    return false;
   if (regions === undefined || wish.regions === undefined) return regions === wish.regions;
   const wished = new Set(wish.regions);
   const places = regionsWith(topology, info);

@@ -1,7 +1,7 @@
 /** Topology changes that an operator can request: members, their weights, partition moves, and regions. */
 import type { Limits } from "../config/limits.ts";
 import type { MemberId, MemberInfo } from "../model/member.ts";
-import type { NamespaceId, NamespaceInfo } from "../model/namespace.ts";
+import type { NamespaceId, NamespaceInfo, NamespaceSettings } from "../model/namespace.ts";
 import type { Epoch, JournalReader, PreferenceList, Region, Topology } from "../model/topology.ts";
 import { hostCount } from "../ring/domains.ts";
 import { type Lists, fencedIn, fromAll, listsOfAll, localMembers, seenFrom } from "../ring/regions.ts";
@@ -12,7 +12,13 @@ import { listsAfterLoss, withoutMove } from "./lost-replicas.ts";
 import { lackingIn } from "./namespace-regions.ts";
 import { withPlaces } from "./namespace-region-change.ts";
 import { decidedAlone, withRegion, withoutRegion } from "./region-change.ts";
-import { type MemberWish, type NextTopology, followedBy, withMember } from "./succession.ts";
+import {
+  type MemberWish,
+  type NextTopology,
+  followedBy,
+  withMember,
+  withNamespaceSettings,
+} from "./succession.ts";
 
 export type TopologyRequest =
   /** Adds a member. `replaces` names a member that is lost for good and whose place the new one takes, or is null. */
@@ -33,6 +39,8 @@ export type TopologyRequest =
   | { readonly kind: "decide"; readonly namespace: NamespaceId; readonly region: string }
   /** Sets the regions, by name, that hold the namespace. */
   | { readonly kind: "place"; readonly namespace: NamespaceId; readonly regions: readonly string[] }
+  /** Changes settings of the namespace. */
+  | { readonly kind: "set"; readonly namespace: NamespaceId; readonly settings: NamespaceSettings }
   /** Adds or removes the named region. */
   | { readonly kind: "add-region"; readonly region: string }
   | { readonly kind: "remove-region"; readonly region: string }
@@ -61,6 +69,7 @@ export function afterChange(
   if (change.kind === "split") return withPartitions(topology, change.partitions, limits);
   if (change.kind === "decide") return withDecision(topology, change.namespace, change.region);
   if (change.kind === "place") return withPlaces(topology, change.namespace, change.regions);
+  if (change.kind === "set") return withNamespaceSettings(topology, change.namespace, change.settings);
   if (change.kind === "add-region") return withRegion(topology, change.region, limits);
   if (change.kind === "remove-region") return withoutRegion(topology, change.region);
   if (change.kind === "add") return withAdded(topology, change.wish, change.replaces, limits);

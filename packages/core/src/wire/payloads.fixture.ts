@@ -124,6 +124,7 @@ function fullTopology(plain: Topology): Required<Topology> {
     name: "carts",
     policy: "strong",
     severalKeys: "batch",
+    database: 1,
     n: 3,
     decision: { region: 1, since: 4, run: 5, from: 2, ready: [1, 3] },
     regions: [1, 2],

@@ -2,6 +2,8 @@
 import { z } from "zod";
 import {
   CONFLICT_POLICIES,
+  DATABASE_MAX,
+  SEVERAL_KEYS,
   DEFAULT_LIMITS,
   PROCESSES_MAX,
   VALUE_BYTES_CEILING,
@@ -50,6 +52,8 @@ const namespace = z.strictObject({
   name,
   policy: z.enum(CONFLICT_POLICIES).default("siblings"),
   n: z.int().min(1).max(DEFAULT_LIMITS.replicasMax).default(3),
+  severalKeys: z.enum(SEVERAL_KEYS).optional(),
+  database: z.int().min(1).max(DATABASE_MAX).optional(),
 });
 
 /** Core limits that the configuration may set. Each range is chosen to stay consistent with the other limits. */

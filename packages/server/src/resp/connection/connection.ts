@@ -184,7 +184,9 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     const isStranger = rights?.isKnown === false;
     this.#limits = isStranger ? strangerLimits : limits;
     this.#parser.believe(this.#limits, isStranger);
-    if (rights === null || rights.mayUse(this.namespace, member.topology)) return;
+    // Stay in a selected database even if the user may not use it: its commands must fail, not reach other keys.
+    if (rights === null || this.choice.database !== 0 || rights.mayUse(this.namespace, member.topology))
+      return;
     const own = member.topology.namespaces.find(({ id }) => rights.mayUse(id, member.topology));
     if (own !== undefined) this.namespace = own.id;
   }

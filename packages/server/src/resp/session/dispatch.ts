@@ -78,7 +78,7 @@ export function severalKeysRefusal(
   const { name = "", severalKeys } =
     frontend.member.topology.namespaces.find(({ id }) => id === namespace) ?? {};
   if (severalKeys === "batch") return "";
-  return `${subject} has several keys, and only one key at a time is atomic here; nothing was written; if a batch is enough, allow it: kvorum namespaces set ${name} --several-keys batch`;
+  return `${subject} has several keys, and only one key at a time is atomic here; nothing was written; if a batch is enough, allow it: kvorum namespace set ${name} --several-keys batch`;
 }
 
 /** Text of a `NOPERM` error, worded as in Redis. */

@@ -2,18 +2,25 @@
  * Keeps a connection's commands from reaching a keyspace that its client did not ask for. Many clients send `SELECT 1`
  * when they connect and ignore an error, and a pipeline is sent before any reply is read. After a refused `SELECT` or
  * `KV.USE`, commands on keys are therefore refused too, until the client makes a choice that succeeds.
+ *
+ * Database 0 is the namespace that the connection has without `SELECT`: its user's default one, or that of `KV.USE`. So a library
+ * that sends `SELECT 0` on its own does not undo the application's `KV.USE`.
  */
-import type { Bytes } from "@kvorum/core";
+import type { Bytes, NamespaceId } from "@kvorum/core";
 import { decimalOf } from "../protocol/decimal.ts";
 import type { CommandInfo } from "./command-info.ts";
 
 const REFUSALS = {
   select:
-    "ERR this connection has asked for a database that it did not get, so nothing was done; use database 0 (SELECT 0), or a namespace (KV.USE)",
+    "ERR this connection has asked for a database that it did not get, so nothing was done; choose one that exists (SELECT), or a namespace (KV.USE)",
   use: "ERR this connection has asked for a namespace that it did not get, so nothing was done; choose one with KV.USE",
 };
 
 export class KeyspaceChoice {
+  /** The number of the last `SELECT` that succeeded. */
+  database = 0;
+  /** The namespace of database 0 while another database is selected; otherwise null. */
+  home: NamespaceId | null = null;
   #unmet: keyof typeof REFUSALS | null = null;
 
   /**
@@ -24,17 +31,21 @@ export class KeyspaceChoice {
     const wanted = args[1];
     if (wanted === undefined) return;
     if (name === "kv.use") this.#unmet = "use";
-    // Every connection is in database 0, so a refused SELECT 0 leaves it where its client believes it to be.
-    else if (name === "select" && decimalOf(wanted) !== 0) this.#unmet ??= "select";
+    // A refused SELECT of the current database leaves the connection where its client believes it to be.
+    else if (name === "select" && decimalOf(wanted) !== this.database) this.#unmet ??= "select";
   }
 
-  /** `SELECT 0` has succeeded. It keeps the namespace, so it does not make up for a refused `KV.USE`. */
-  onSelected(): void {
-    if (this.#unmet === "select") this.#unmet = null;
+  /** `SELECT` has succeeded in the namespace `before`. Database 0 names no namespace, so it does not make up for a refused `KV.USE`. */
+  onSelected(database: number, before: NamespaceId): void {
+    this.database = database;
+    this.home = database === 0 ? null : (this.home ?? before);
+    if (database !== 0 || this.#unmet === "select") this.#unmet = null;
   }
 
   /** `KV.USE` or `RESET` has succeeded. */
   onChosen(): void {
+    this.database = 0;
+    this.home = null;
     this.#unmet = null;
   }
 

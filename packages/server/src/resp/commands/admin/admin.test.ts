@@ -46,18 +46,28 @@ test("members and namespaces", async () => {
       name: "default",
       policy: "siblings",
       n: 3,
+      severalKeys: "refuse",
+      database: null,
       regions: null,
       decides: "",
       before: "",
       change: null,
     },
   ]);
-  const carts = { id: 2, name: "carts", policy: "siblings", n: 3, regions: null };
+  const carts = {
+    id: 2,
+    name: "carts",
+    policy: "siblings",
+    n: 3,
+    severalKeys: "refuse",
+    database: null,
+    regions: null,
+  };
   expect(await json(frontend, "CREATE-NAMESPACE", "carts", "POLICY", "siblings", "N", "3")).toEqual(carts);
   await expectConversation(frontend, [
     [
       "KV.ADMIN CREATE-NAMESPACE",
-      "-ERR KV.ADMIN CREATE-NAMESPACE takes a name, then POLICY, N and REGIONS if wanted, each with a value\r\n",
+      "-ERR KV.ADMIN CREATE-NAMESPACE takes a name, then POLICY, N, REGIONS, SEVERAL-KEYS and DATABASE if wanted, each with a value\r\n",
     ],
     ["KV.ADMIN CREATE-NAMESPACE carts N three", "-ERR N must be a number from 1 to 7\r\n"],
     [
@@ -71,6 +81,28 @@ test("members and namespaces", async () => {
     [
       "KV.ADMIN DECIDE-NAMESPACE nothing eu",
       "-ERR there is no namespace of this name; KV.ADMIN NAMESPACES lists them\r\n",
+    ],
+  ]);
+});
+
+test("SET-NAMESPACE passes on only the settings that it names", async () => {
+  const frontend = await startFrontend();
+  await json(frontend, "SET-NAMESPACE", "default", "several-keys", "BATCH");
+  await json(frontend, "SET-NAMESPACE", "default", "DATABASE", "none");
+  expect(frontend.member.asked).toEqual(
+    [{ severalKeys: "batch" }, { database: 0 }].map((settings) =>
+      JSON.stringify({ kind: "set", namespace: 1, settings }),
+    ),
+  );
+  const usage =
+    "-ERR KV.ADMIN SET-NAMESPACE takes the name of a namespace, then SEVERAL-KEYS or DATABASE or both, each with a value\r\n";
+  await expectConversation(frontend, [
+    ["KV.ADMIN SET-NAMESPACE default", usage],
+    ["KV.ADMIN SET-NAMESPACE default POLICY lww", usage],
+    ["KV.ADMIN SET-NAMESPACE default SEVERAL-KEYS atomic", "-ERR SEVERAL-KEYS must be batch or refuse\r\n"],
+    [
+      "KV.ADMIN CREATE-NAMESPACE carts DATABASE 0",
+      "-ERR DATABASE must be a number from 1 to 65535, or none; 0 is each user's default namespace\r\n",
     ],
   ]);
 });

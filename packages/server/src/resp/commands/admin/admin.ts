@@ -53,6 +53,7 @@ const CHANGING = new Set([
   "CREATE-NAMESPACE",
   "DECIDE-NAMESPACE",
   "PLACE-NAMESPACE",
+  "SET-NAMESPACE",
   "ADD-REGION",
   "REMOVE-REGION",
   "ADD-MEMBER",
@@ -95,7 +96,7 @@ const VERBS: ReadonlyMap<string, Verb> = new Map<string, Verb>([
       run: ({ frontend }, slot, _word, words) => createNamespace(frontend.member, slot, words),
     },
   ],
-  ...(["DECIDE-NAMESPACE", "PLACE-NAMESPACE"] as const).map((name): [string, Verb] => [
+  ...(["DECIDE-NAMESPACE", "PLACE-NAMESPACE", "SET-NAMESPACE"] as const).map((name): [string, Verb] => [
     name,
     {
       word: "many",

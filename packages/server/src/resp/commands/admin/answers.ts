@@ -76,6 +76,9 @@ const namespace = z.object({
   name: text,
   policy: text,
   n: number,
+  severalKeys: z.enum(["refuse", "batch"]),
+  /** The number for `SELECT`; null if it has none. */
+  database: number.nullable(),
   regions: list(text).nullable(),
 });
 
@@ -349,6 +352,7 @@ export const ADMIN_ANSWERS = {
   "REMOVE-MEMBER": moves,
   "RESUME-MOVES": moves,
   RING: ring,
+  "SET-NAMESPACE": decided,
   "ABANDON-MEMBERS": moves,
   "SPLIT-PARTITIONS": moves,
   COMPACT: compaction,

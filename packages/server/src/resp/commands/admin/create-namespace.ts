@@ -1,5 +1,6 @@
 /**
- * `KV.ADMIN CREATE-NAMESPACE name [POLICY policy] [N replicas] [REGIONS eu,us]`. Replies once all members have the new namespace.
+ * `KV.ADMIN CREATE-NAMESPACE name [POLICY policy] [N replicas] [REGIONS eu,us]`, and the settings of `SET-NAMESPACE`.
+ * Replies once all members have the new namespace.
  */
 import type { Bytes, MemberApi } from "@kvorum/core";
 import { argument, utf8, wholeNumber } from "../../protocol/arguments.ts";
@@ -7,11 +8,11 @@ import { defaultNamespace } from "../../session/cluster-view.ts";
 import { isWord } from "../../protocol/command-table.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import { replyAnswer } from "./admin-copies.ts";
-import { namespaceAnswer } from "./namespaces-of.ts";
+import { namespaceAnswer, settingsOf } from "./namespaces-of.ts";
 import { changeTimeoutMs } from "./change-timeout.ts";
 
 const USAGE =
-  "ERR KV.ADMIN CREATE-NAMESPACE takes a name, then POLICY, N and REGIONS if wanted, each with a value";
+  "ERR KV.ADMIN CREATE-NAMESPACE takes a name, then POLICY, N, REGIONS, SEVERAL-KEYS and DATABASE if wanted, each with a value";
 
 export function createNamespace(member: MemberApi, slot: ReplySlot, words: readonly Bytes[]): void {
   const { replicasMax } = member.limits;
@@ -19,18 +20,28 @@ export function createNamespace(member: MemberApi, slot: ReplySlot, words: reado
   let policy = "siblings";
   let { n } = defaultNamespace(member.topology);
   let regions: readonly string[] | null = null;
+  const others: Bytes[] = [];
   if (words.length % 2 === 0) return slot.error(USAGE);
   for (let i = 1; i < words.length; i += 2) {
     const value = argument(words, i + 1);
     if (isWord(argument(words, i), "policy")) policy = utf8(value);
     else if (isWord(argument(words, i), "n")) n = wholeNumber(value, 1, replicasMax);
     else if (isWord(argument(words, i), "regions")) regions = utf8(value).split(",");
-    else return slot.error(USAGE);
+    else others.push(argument(words, i), value);
   }
+  const settings = settingsOf(others, USAGE);
+  if (typeof settings === "string") return slot.error(settings);
   if (Number.isNaN(n)) return slot.error(`ERR N must be a number from 1 to ${replicasMax}`);
   slot.createNamespace(
     member,
-    { name: utf8(argument(words, 0)), policy, n, ...(regions === null ? {} : { regions }), timeoutMs },
+    {
+      name: utf8(argument(words, 0)),
+      policy,
+      n,
+      ...settings,
+      ...(regions === null ? {} : { regions }),
+      timeoutMs,
+    },
     (waiting, created) => {
       replyAnswer(waiting, "CREATE-NAMESPACE", namespaceAnswer(member, created));
     },

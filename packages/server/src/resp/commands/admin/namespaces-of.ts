@@ -1,16 +1,21 @@
 /**
  * The `KV.ADMIN` verbs for namespaces. `NAMESPACES` lists them. `DECIDE-NAMESPACE name region` makes that region decide
  * the namespace's conditional writes. `PLACE-NAMESPACE name eu,us` keeps the namespace in exactly these regions.
+ * `SET-NAMESPACE name [SEVERAL-KEYS batch|refuse] [DATABASE n|none]` changes its settings.
  */
 import {
   type Bytes,
   type MemberApi,
   type TopologyRequest,
   type NamespaceInfo,
+  type NamespaceSettings,
+  DATABASE_MAX,
+  SEVERAL_KEYS,
   decisionOf,
   regionsWith,
 } from "@kvorum/core";
-import { argument, utf8 } from "../../protocol/arguments.ts";
+import { argument, utf8, wholeNumber } from "../../protocol/arguments.ts";
+import { isWord } from "../../protocol/command-table.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import { replyAnswer } from "./admin-copies.ts";
 import type { AdminAnswers } from "./answers.ts";
@@ -24,8 +29,16 @@ export function namespaceAnswer(
   { topology }: MemberApi,
   info: NamespaceInfo,
 ): AdminAnswers["CREATE-NAMESPACE"] {
-  const { id, name, policy, n, regions } = info;
-  return { id, name, policy, n, regions: regions === undefined ? null : regionsWith(topology, info) };
+  const { id, name, policy, n, severalKeys = "refuse", database = null, regions } = info;
+  return {
+    id,
+    name,
+    policy,
+    n,
+    severalKeys,
+    database,
+    regions: regions === undefined ? null : regionsWith(topology, info),
+  };
 }
 
 function answerOf(member: MemberApi, info: NamespaceInfo): AdminAnswers["NAMESPACES"][number] {
@@ -50,10 +63,30 @@ function answerOf(member: MemberApi, info: NamespaceInfo): AdminAnswers["NAMESPA
 const USAGES = {
   "DECIDE-NAMESPACE": "the names of a namespace and of a region",
   "PLACE-NAMESPACE": "the name of a namespace, and those of all its regions with commas between them",
+  "SET-NAMESPACE": "the name of a namespace, then SEVERAL-KEYS or DATABASE or both, each with a value",
 } as const;
 
+/** Parses pairs of a setting and its value. Returns an error reply if a value is invalid, and `usage` for any other word. */
+export function settingsOf(words: readonly Bytes[], usage: string): NamespaceSettings | string {
+  let severalKeys: NamespaceSettings["severalKeys"];
+  let database: NamespaceSettings["database"];
+  if (words.length % 2 !== 0) return usage;
+  for (let i = 0; i < words.length; i += 2) {
+    const value = argument(words, i + 1);
+    if (isWord(argument(words, i), "several-keys")) {
+      severalKeys = SEVERAL_KEYS.find((each) => isWord(value, each));
+      if (severalKeys === undefined) return "ERR SEVERAL-KEYS must be batch or refuse";
+    } else if (isWord(argument(words, i), "database")) {
+      database = isWord(value, "none") ? 0 : wholeNumber(value, 1, DATABASE_MAX);
+      if (Number.isNaN(database))
+        return `ERR DATABASE must be a number from 1 to ${DATABASE_MAX}, or none; 0 is each user's default namespace`;
+    } else return usage;
+  }
+  return { severalKeys, database };
+}
+
 /**
- * Runs DECIDE-NAMESPACE or PLACE-NAMESPACE, and replies once all reachable members know of the change. Data is copied
+ * Runs a verb that changes a namespace, and replies once all reachable members know of the change. Data is copied
  * afterwards, while the other region is reachable.
  */
 export function changeNamespace(
@@ -62,7 +95,10 @@ export function changeNamespace(
   verb: keyof typeof USAGES,
   words: readonly Bytes[],
 ): void {
-  if (words.length !== 2) return slot.error(`ERR KV.ADMIN ${verb} takes ${USAGES[verb]}`);
+  const usage = `ERR KV.ADMIN ${verb} takes ${USAGES[verb]}`;
+  if (verb === "SET-NAMESPACE" ? words.length < 3 : words.length !== 2) return slot.error(usage);
+  const settings = verb === "SET-NAMESPACE" ? settingsOf(words.slice(1), usage) : null;
+  if (typeof settings === "string") return slot.error(settings);
   const name = utf8(argument(words, 0));
   const find = (): NamespaceInfo | undefined => member.topology.namespaces.find((each) => each.name === name);
   const namespace = find()?.id;
@@ -70,9 +106,11 @@ export function changeNamespace(
     return slot.error("ERR there is no namespace of this name; KV.ADMIN NAMESPACES lists them");
   const region = utf8(argument(words, 1));
   const change: TopologyRequest =
-    verb === "DECIDE-NAMESPACE"
-      ? { kind: "decide", namespace, region }
-      : { kind: "place", namespace, regions: region.split(",") };
+    settings !== null
+      ? { kind: "set", namespace, settings }
+      : verb === "DECIDE-NAMESPACE"
+        ? { kind: "decide", namespace, region }
+        : { kind: "place", namespace, regions: region.split(",") };
   slot.change(
     (ended) => member.changeMembers(change, changeTimeoutMs(member), ended),
     () => {

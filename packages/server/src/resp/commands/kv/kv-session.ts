@@ -4,7 +4,7 @@ import { argument } from "../../protocol/arguments.ts";
 import { command, type Command } from "../../session/command.ts";
 import { isWord } from "../../protocol/command-table.ts";
 import { wrongArity } from "../../../programs/commands/key-command.ts";
-import { absence, keyReplicas, namespaceNamed } from "./namespaces.ts";
+import { namespaceToUse } from "./namespaces.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import { firstDefaults, replicasText } from "../../session/request-defaults.ts";
 import type { Session } from "../../session/session.ts";
@@ -69,21 +69,9 @@ function use(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
     slot.error(wrongArity("kv.use"));
     return;
   }
-  const found = namespaceNamed(session, argument(args, 1));
+  const found = namespaceToUse(session, argument(args, 1));
   if (typeof found === "string") {
     slot.error(found);
-    return;
-  }
-  const away = absence(session.frontend.member, found.id);
-  if (away !== "") {
-    slot.error(away);
-    return;
-  }
-  const most = keyReplicas(topology, found.id);
-  if (Math.max(session.defaults.r, session.defaults.w) > most) {
-    slot.error(
-      `ERR KV.DEFAULTS of this connection ask for more replicas than keys of '${found.name}' have (${most})`,
-    );
     return;
   }
   session.namespace = found.id;

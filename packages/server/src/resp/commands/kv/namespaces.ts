@@ -35,6 +35,20 @@ export function namespaceNamed({ frontend, user }: Session, name: Bytes): Namesp
   return `ERR no namespace '${shown}'; this cluster has ${listed.join(", ")}${more}`;
 }
 
+/** Looks up a namespace that the connection wants to change to. Returns an error reply if it cannot be used from here. */
+export function namespaceToUse(session: Session, name: Bytes): NamespaceInfo | string {
+  const found = namespaceNamed(session, name);
+  return typeof found === "string" ? found : obstacle(session, found) || found;
+}
+
+/** Returns an error reply if the connection's region or its `KV.DEFAULTS` rule out the namespace, and "" if not. */
+export function obstacle({ frontend: { member }, defaults }: Session, { id, name }: NamespaceInfo): string {
+  const away = absence(member, id);
+  const most = keyReplicas(member.topology, id);
+  if (away !== "" || Math.max(defaults.r, defaults.w) <= most) return away;
+  return `ERR KV.DEFAULTS of this connection ask for more replicas than keys of '${name}' have (${most})`;
+}
+
 /** Returns an error reply if this member's region does not store the namespace, and "" if it does. */
 export function absence({ id, topology }: MemberApi, namespace: NamespaceId): string {
   const info = topology.namespaces.find((each) => each.id === namespace);

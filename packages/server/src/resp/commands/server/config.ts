@@ -59,7 +59,7 @@ function parameters({ member, limits, port }: ServerContext): ReadonlyMap<string
     ["appendonly", "yes"],
     ["client-output-buffer-limit", clientLimit],
     ["cluster-enabled", "yes"],
-    ["databases", "1"],
+    ["databases", String(1 + Math.max(...member.topology.namespaces.map(({ database = 0 }) => database)))],
     ["maxclients", String(limits.connectionsMax)],
     ["maxmemory", "0"],
     ["maxmemory-policy", "noeviction"],

@@ -1,6 +1,9 @@
 import { expect, test } from "vitest";
-import { NULL, OK, expectConversation, expectReplies } from "../../conversation.fixture.ts";
-import { TestClient, bulk, startFrontend } from "../../resp-server.fixture.ts";
+import { NULL, OK, array, expectConversation, expectReplies } from "../../conversation.fixture.ts";
+import { TestClient, bulk, request, startFrontend, type TestFrontend } from "../../resp-server.fixture.ts";
+
+const NO_NUMBER =
+  "-ERR DB index is out of range: no namespace has this number; create one: kvorum namespace create db1 --database 1; or number one: kvorum namespace set NAME --database 1\r\n";
 
 test("ping, echo, select, quit", () =>
   expectReplies([
@@ -11,7 +14,7 @@ test("ping, echo, select, quit", () =>
     [["echo", "\0\xff\r\n"], bulk("\0\xff\r\n")],
     ["echo", "-ERR wrong number of arguments for 'echo' command\r\n"],
     ["select 0", OK],
-    ["select 1", "-ERR DB index is out of range: there is only 0; KV.USE chooses a namespace\r\n"],
+    ["select 1", NO_NUMBER],
     ["asking", OK],
     ["select x", "-ERR value is not an integer or out of range\r\n"],
     ["readonly", OK],
@@ -20,14 +23,14 @@ test("ping, echo, select, quit", () =>
   ]));
 
 const NO_DATABASE =
-  "-ERR this connection has asked for a database that it did not get, so nothing was done; use database 0 (SELECT 0), or a namespace (KV.USE)\r\n";
+  "-ERR this connection has asked for a database that it did not get, so nothing was done; choose one that exists (SELECT), or a namespace (KV.USE)\r\n";
 const NO_NAMESPACE =
   "-ERR this connection has asked for a namespace that it did not get, so nothing was done; choose one with KV.USE\r\n";
 
 test("after a refused SELECT or KV.USE no command reaches a key, until a choice succeeds", () =>
   expectReplies([
     ["set k first", OK],
-    ["select 1", "-ERR DB index is out of range: there is only 0; KV.USE chooses a namespace\r\n"],
+    ["select 1", NO_NUMBER],
     ...["set k second", "get k", "del k", "kv.put k v", "scan 0", "dbsize", "flushdb"].map(
       (command) => [command, NO_DATABASE] as const,
     ),
@@ -44,6 +47,72 @@ test("after a refused SELECT or KV.USE no command reaches a key, until a choice 
     ["kv.use default", OK],
     ["get k", bulk("first")],
   ]));
+
+async function withDatabases(): Promise<TestFrontend> {
+  const frontend = await startFrontend();
+  const { topology } = frontend.member;
+  const like = { policy: "siblings", n: 3 } as const;
+  const more = [
+    { ...like, id: 2, name: "cache", database: 1 },
+    { ...like, id: 3, name: "carts" },
+    { ...like, id: 4, name: "lost", database: 7, regions: [] },
+  ];
+  frontend.member.topology = { ...topology, namespaces: [...topology.namespaces, ...more] };
+  return frontend;
+}
+
+test("SELECT chooses a namespace by its number, and 0 returns to the connection's own", async () =>
+  expectConversation(await withDatabases(), [
+    ["select 1", OK],
+    ["kv.use", bulk("cache")],
+    ["select 0", OK],
+    ["kv.use", bulk("default")],
+    ["kv.use carts", OK],
+    ["select 1", OK],
+    ["select 1", OK],
+    ["select 0", OK],
+    ["kv.use", bulk("carts")],
+    ["select 1", OK],
+    ["reset", "+RESET\r\n"],
+    ["select 0", OK],
+    ["kv.use", bulk("default")],
+    ["select -1", "-ERR DB index is out of range\r\n"],
+    ["config get databases", array(bulk("databases"), bulk("8"))],
+  ]));
+
+test("a refused SELECT 0 does not let commands reach the database before it", async () =>
+  expectConversation(await withDatabases(), [
+    ["select 1", OK],
+    ["select 0 0", "-ERR wrong number of arguments for 'select' command\r\n"],
+    ["get k", NO_DATABASE],
+    ["select 1", OK],
+    ["get k", NULL],
+  ]));
+
+test("a user without rights for a database neither gets it nor is moved out of it unasked", async () =>
+  expectConversation(await withDatabases(), [
+    ["acl setuser joe on nopass ~* +@all resetnamespaces namespace:carts", OK],
+    ["select 1", OK],
+    ["auth joe any", OK],
+    ["get k", "-NOPERM No permissions to access this namespace; KV.USE chooses another\r\n"],
+    ["select 0", OK],
+    ["kv.use", bulk("carts")],
+    ["select 1", "-NOPERM User joe has no permissions to access database 1\r\n"],
+    ["get k", NO_DATABASE],
+  ]));
+
+test("INFO and CLIENT LIST name the databases, and the commands in MULTI", async () => {
+  const { port } = await withDatabases();
+  const [client, other] = [await TestClient.connect(port), await TestClient.connect(port)];
+  const said = ["set a 1", "select 1", "set a 1", "info keyspace", "multi", "get a"];
+  client.send(Buffer.concat(said.map((words) => request(...words.split(" ")))));
+  const replies = await client.until((text) => text.includes("QUEUED"));
+  expect(replies.match(/db\d+(?=:keys)/g)).toEqual(["db0", "db1"]);
+  other.send(request("client", "list"));
+  expect(await other.until((text) => text.endsWith("\n\r\n"))).toMatch(/flags=x db=1 .* multi=1 /);
+  other.send(request("select", "7"));
+  expect(await other.until((text) => text.includes("-ERR"))).toContain("lost");
+});
 
 test("quit answers what came before, and nothing after", async () => {
   const frontend = await startFrontend();

@@ -1,5 +1,5 @@
 /** HELLO, AUTH, SELECT, QUIT, RESET, READONLY, READWRITE and ASKING, and the guard against HTTP requests. */
-import type { Bytes } from "@kvorum/core";
+import { type Bytes, DATABASE_MAX, type NamespaceId } from "@kvorum/core";
 import { argument, isNameText, latin1 } from "../../protocol/arguments.ts";
 import { defaultNamespace } from "../../session/cluster-view.ts";
 import { command, type Command } from "../../session/command.ts";
@@ -8,6 +8,7 @@ import { decimalOf } from "../../protocol/decimal.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import { firstDefaults } from "../../session/request-defaults.ts";
 import type { Session } from "../../session/session.ts";
+import { obstacle } from "../kv/namespaces.ts";
 import { auth, logIn } from "./login.ts";
 import { REDIS_VERSION } from "../../protocol/redis-version.ts";
 
@@ -39,7 +40,7 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
     arity: 2,
     flags: ["loading", "stale", "fast"],
     group,
-    summary: "Only 0; KV.USE chooses a namespace",
+    summary: "Choose the namespace that has this database number",
     run: select,
   }),
   command({
@@ -91,12 +92,30 @@ export const CONNECTION_COMMANDS: readonly Command[] = [
 ];
 
 function select(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
-  const index = decimalOf(argument(args, 1));
-  if (index === 0) {
-    session.choice.onSelected();
-    slot.ok();
-  } else if (Number.isNaN(index)) slot.error("ERR value is not an integer or out of range");
-  else slot.error("ERR DB index is out of range: there is only 0; KV.USE chooses a namespace");
+  const { choice, namespace } = session;
+  const database = decimalOf(argument(args, 1));
+  const found = database === 0 ? (choice.home ?? namespace) : namespaceNumbered(session, database);
+  if (typeof found === "string") return slot.error(found);
+  session.namespace = found;
+  choice.onSelected(database, namespace);
+  // The user may have changed since the connection left database 0, and may have another default namespace.
+  session.become(session.user);
+  slot.ok();
+}
+
+/** Returns the namespace that has the number `database`, or an error reply if there is none or the connection cannot use it. */
+function namespaceNumbered(session: Session, database: number): NamespaceId | string {
+  const { frontend, user } = session;
+  const { topology } = frontend.member;
+  if (Number.isNaN(database)) return "ERR value is not an integer or out of range";
+  if (database < 0 || database > DATABASE_MAX) return "ERR DB index is out of range";
+  const found = topology.namespaces.find((each) => each.database === database);
+  if (found === undefined) {
+    return `ERR DB index is out of range: no namespace has this number; create one: kvorum namespace create db${database} --database ${database}; or number one: kvorum namespace set NAME --database ${database}`;
+  }
+  if (user.rights?.mayUse(found.id, topology) === false)
+    return `NOPERM User ${user.name} has no permissions to access database ${database}`;
+  return obstacle(session, found) || found.id;
 }
 
 function reset(session: Session, slot: ReplySlot): void {

@@ -1,11 +1,12 @@
 /** INFO: the sections that tools read, in Redis's form. */
 import { cpuUsage, memoryUsage, pid, platform, version } from "node:process";
 import { availableParallelism, arch } from "node:os";
-import type { Bytes } from "@kvorum/core";
+import type { Bytes, NamespaceId } from "@kvorum/core";
 import { latin1 } from "../../protocol/arguments.ts";
 import { command, type Command } from "../../session/command.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { ServerContext, Session } from "../../session/session.ts";
+import { absence } from "../kv/namespaces.ts";
 import { commandStats, errorReplies, errorStats, latencyStats, type InfoLine } from "./info-statistics.ts";
 import { REDIS_VERSION } from "../../protocol/redis-version.ts";
 
@@ -53,18 +54,53 @@ function info(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
     replyTexts(slot, texts);
     return;
   }
-  const replyWith = (waiting: ReplySlot, keys: number): void =>
-    replyTexts(waiting, [...texts, sectionText("Keyspace", keyspace(keys))]);
-  // If the key count fails, still reply with the other sections.
-  session.frontend.counts.ask(session, slot, replyWith, (waiting) => replyWith(waiting, 0));
+  replyWithKeyspace(session, slot, texts);
 }
 
+/** INFO begins no further count of keys after this time. Clients send it to connect, and each count may wait for a silent member. */
+const COUNTS_MS = 1_000;
+
 /**
- * Builds the Keyspace section in Redis's exact format, because clients parse it. Keys with an expiry are not counted,
- * so `expires` is always 0.
+ * Appends the Keyspace section in Redis's exact format, because clients parse it. Keys with an expiry are not counted,
+ * so `expires` is always 0. A database whose count fails is left out.
  */
-function keyspace(keys: number): readonly InfoLine[] {
-  return keys === 0 ? [] : [["db0", `keys=${keys},expires=0,avg_ttl=0`]];
+function replyWithKeyspace(session: Session, slot: ReplySlot, texts: readonly string[]): void {
+  const { id, frontend } = session;
+  const endMs = frontend.nowMs() + COUNTS_MS;
+  const open = databasesOf(session);
+  const counted: (readonly [database: number, keys: number])[] = [];
+  const next = (): void => {
+    const [database, namespace] = open.shift() ?? [];
+    if (database === undefined || namespace === undefined || frontend.nowMs() > endMs) {
+      const lines = counted
+        .toSorted(([a], [b]) => a - b)
+        .map(([number, keys]): InfoLine => [`db${number}`, `keys=${keys},expires=0,avg_ttl=0`]);
+      return replyTexts(slot, [...texts, sectionText("Keyspace", lines)]);
+    }
+    const onCounted = (_: ReplySlot, keys: number): void => {
+      if (keys > 0) counted.push([database, keys]);
+      next();
+    };
+    frontend.counts.ask({ id, namespace }, slot, onCounted, next);
+  };
+  next();
+}
+
+/** The connection's database, then the others that it could select. */
+function databasesOf({
+  frontend: { member },
+  user,
+  choice,
+  namespace,
+}: Session): (readonly [number, NamespaceId])[] {
+  const others = member.topology.namespaces
+    .filter(({ id }) => user.rights?.mayUse(id, member.topology) !== false && absence(member, id) === "")
+    .flatMap(({ id, database }) =>
+      [id === choice.home ? 0 : undefined, database].flatMap((number) =>
+        number === undefined || number === choice.database ? [] : [[number, id] as const],
+      ),
+    );
+  return [[choice.database, namespace], ...others];
 }
 
 function sectionText(name: string, lines: readonly InfoLine[]): string {
