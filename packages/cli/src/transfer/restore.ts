@@ -80,7 +80,10 @@ export async function restore(
   };
   const job = await claim(link, archive, targets, options.prefix ?? "", at, instantOf);
   const restorer = new Restorer(link, archive, catalogue, job, options);
-  for (const target of targets) restorer.add(target.source, await namespaceFor(link, target));
+  for (const target of targets) {
+    restorer.add(target.source, await namespaceFor(link, target));
+    await restoreSettings(link, target, terminal);
+  }
   const age = `${exactText(job.atMs)}, ${durationText(Math.max(0, link.nowMs() - job.atMs))} ago`;
   terminal.err(
     `restoring ${targets.map(({ source, name }) => (name === source.name ? name : `${source.name} into ${name}`)).join(", ")} as of ${age}\n`,
@@ -165,6 +168,33 @@ async function namespaceFor(link: RegionLink, { source, name }: Target): Promise
   // A cluster has only the numbers of replicas that it was formed with.
   const n = existing.some((namespace) => namespace.n === source.n) ? ["N", String(source.n)] : [];
   return link.persist(() => link.admin("CREATE-NAMESPACE", name, "POLICY", source.policy, ...n));
+}
+
+/**
+ * Gives the target the settings of its source, unless it has some of its own. That includes `default`, which a new cluster has
+ * already. A copy under another name does not get the database number: clients that select it mean the original.
+ */
+async function restoreSettings(
+  link: RegionLink,
+  { source, name }: Target,
+  terminal: Terminal,
+): Promise<void> {
+  const { allowsBatches } = source;
+  const database = name === source.name ? source.database : 0;
+  if (!allowsBatches && database === 0) return;
+  const existing = await link.admin("NAMESPACES");
+  const target = existing.find((namespace) => namespace.name === name);
+  if (target?.severalKeys !== "refuse" || target.database !== null) return;
+  const holder = existing.find((namespace) => namespace.database === database);
+  if (holder !== undefined)
+    terminal.err(
+      `${name} was database ${database}, which is ${holder.name} here; give it a number with: kvorum namespace set ${name} --database NUMBER\n`,
+    );
+  const number = database === 0 || holder !== undefined ? "none" : String(database);
+  const severalKeys = allowsBatches ? "batch" : "refuse";
+  await link.persist(() =>
+    link.admin("SET-NAMESPACE", name, "SEVERAL-KEYS", severalKeys, "DATABASE", number),
+  );
 }
 
 export function valueOf({ value, expiryMs }: Version): Value {

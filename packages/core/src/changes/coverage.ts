@@ -41,6 +41,9 @@ interface Blindness {
 }
 
 export interface FollowedNamespace extends Pick<NamespaceInfo, "id" | "name" | "policy" | "n"> {
+  /** The namespace's latest settings, for a restore. `database` is 0 if it has no number. */
+  readonly allowsBatches: boolean;
+  readonly database: number;
   /** Whether the namespace is restricted to some regions. */
   readonly isBound: boolean;
   /** Since when the region may not have served it; `NEVER` while it does. */
@@ -82,7 +85,16 @@ export const coverageState = fields<CoverageState>({
   holes: list(fields<Blindness>({ member: u32, from: moment, toStamp: u64 }), ITEMS_MAX),
   gaps: gapList,
   namespaces: list(
-    fields<FollowedNamespace>({ id: u16, name: text, policy, n: u8, isBound: bool, absentMs: u64 }),
+    fields<FollowedNamespace>({
+      id: u16,
+      name: text,
+      policy,
+      n: u8,
+      allowsBatches: bool,
+      database: u16,
+      isBound: bool,
+      absentMs: u64,
+    }),
     ITEMS_MAX,
   ),
 });
@@ -234,6 +246,8 @@ export class Coverage {
         name,
         policy: kind,
         n,
+        allowsBatches: info.severalKeys === "batch",
+        database: info.database ?? 0,
         isBound: info.regions !== undefined,
         absentMs: isServed ? NEVER : absentMs,
       };
