@@ -52,7 +52,7 @@ const namespace = z.strictObject({
   name,
   policy: z.enum(CONFLICT_POLICIES).default("siblings"),
   n: z.int().min(1).max(DEFAULT_LIMITS.replicasMax).default(3),
-  severalKeys: z.enum(SEVERAL_KEYS).optional(),
+  severalKeys: z.enum(SEVERAL_KEYS).default("refuse"),
   database: z.int().min(1).max(DATABASE_MAX).optional(),
 });
 
