@@ -14,7 +14,7 @@ const NEWER = "this is of Redis 7.2, whose commands are offered; the Redis besid
 const NOT_OFFERED = "it is not offered, and the error says so";
 const OWN = "our own commands are among them, and others are missing";
 const SHORT = "documentation is short: summary, since, group";
-const ONE_DATABASE = "there are namespaces instead of databases, and the error says so";
+const ONE_DATABASE = "a database is a namespace that was given a number, and the error says how";
 const CLUSTER = "every kvorum is a cluster, this Redis is none";
 const STRINGS = "values are strings of bytes: commands of other types are unknown";
 const VALUES = "the values are this server's own";
@@ -30,8 +30,8 @@ const connection: readonly Step[] = [
     ["echo", "\0\xff\r\n"],
     "echo a b",
   ),
-  ...equal("select", "select 0", "select x", "select 99999999999999999999", "select 0 1"),
-  ...differs(ONE_DATABASE, "select 1", "select -1", "select 99"),
+  ...equal("select", "select 0", "select x", "select 99999999999999999999", "select 0 1", "select -1"),
+  ...differs(ONE_DATABASE, "select 1", "select 99"),
   ...equal("auth", "auth secret", "auth a b c", "auth default secret", "auth someone secret"),
   ...differs(SELF, "hello"),
   ...equal("hello 1", "hello 4", "hello x", "hello 3 foo", "hello 3 setname", "hello 2 auth a"),
@@ -182,6 +182,23 @@ const config: readonly Step[] = [
   ...equal("mset k v l w m x", "flushall", "exists k l m", "scan 0", "get k"),
   ...equal("set k v", "flushdb", "get k", "flushdb async", "flushall SYNC", "flushdb ASYNC"),
   ...equal("dbsize x"),
+  ...equal(
+    "slowlog",
+    "slowlog reset",
+    "slowlog get 0",
+    "slowlog get -2",
+    "slowlog get x",
+    "slowlog get 1 2",
+    "slowlog len 1",
+  ),
+  ...equal(
+    "latency",
+    "latency history fork",
+    "latency reset fork",
+    "latency histogram nosuch",
+    "latency latest 1",
+  ),
+  ...like(VALUES, "slowlog len"),
 ];
 
 const unknown: readonly Step[] = [
@@ -211,7 +228,7 @@ const unknown: readonly Step[] = [
     "setbit k 1 1",
   ),
   ...differs(NOT_OFFERED, "subscribe c", "publish c m", "rename k l", "copy k l", "dump k"),
-  ...differs(NOT_OFFERED, "role", "wait 0 0", "lolwut", "latency doctor", "slowlog len"),
+  ...differs(NOT_OFFERED, "role", "wait 0 0", "lolwut", "latency doctor"),
 ];
 
 const transactions: readonly Step[] = [

@@ -17,11 +17,12 @@ const COMMANDS = `
   cluster|saveconfig cluster|set-config-epoch cluster|setslot cluster|slaves copy debug dump failover fcall
   fcall_ro function geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro
   geosearch geosearchstore getbit hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat
-  hpexpiretime hpttl hsetex httl lastsave latency lcs lindex linsert llen lmove lmpop lolwut lpop lpos lpush
+  hpexpiretime hpttl hsetex httl lastsave latency|doctor latency|graph lcs lindex linsert llen lmove lmpop
+  lolwut lpop lpos lpush
   lpushx lrange lrem lset ltrim memory|doctor memory|malloc-stats memory|purge memory|stats migrate module monitor
   move object pfadd pfcount pfdebug pfmerge pfselftest psubscribe psync publish pubsub punsubscribe rename
   renamenx replconf replicaof restore restore-asking role rpop rpoplpush rpush rpushx save script|debug
-  script|kill sdiffstore setbit shutdown sinterstore slaveof slowlog smove sort sort_ro spublish ssubscribe
+  script|kill sdiffstore setbit shutdown sinterstore slaveof smove sort sort_ro spublish ssubscribe
   subscribe sunionstore sunsubscribe swapdb sync unsubscribe wait waitaof xack xadd xautoclaim xclaim xdel xgroup
   xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim zadd zcard zcount zdiff zdiffstore zincrby
   zinter zintercard zinterstore zlexcount zmpop zmscore zpopmax zpopmin zrandmember zrange zrangebylex

@@ -19,6 +19,7 @@ import { DATA_COMMANDS } from "./data/routes.ts";
 import { SCRIPT_COMMANDS } from "./scripts/scripts.ts";
 import { SCAN_COMMANDS } from "./data/scan.ts";
 import { SERVER_COMMANDS } from "./server/server.ts";
+import { LATENCY_COMMAND, SLOWLOG_COMMAND } from "./server/slowlog.ts";
 import { TRANSACTION_COMMANDS } from "./server/transactions.ts";
 
 export const COMMANDS = new CommandTable([
@@ -41,5 +42,7 @@ export const COMMANDS = new CommandTable([
   FEED_COMMAND,
   HOTKEYS_COMMAND,
   INFO_COMMAND,
+  LATENCY_COMMAND,
   MEMORY_COMMAND,
+  SLOWLOG_COMMAND,
 ]);

@@ -8,6 +8,7 @@ import { Rarely } from "../../observability/rarely.ts";
 import { TurnClock } from "../../observability/turn-clock.ts";
 import type { CommandInfo } from "./command-info.ts";
 import type { CommandTable } from "../protocol/command-table.ts";
+import { SlowLog } from "./slow-log.ts";
 
 /** Counter row for unknown commands and protocol errors. */
 export const NO_COMMAND_ROW = 0;
@@ -39,6 +40,7 @@ export interface CommandCounts {
 
 export class CommandMeter {
   readonly clock: TurnClock;
+  readonly slowLog = new SlowLog();
   readonly #slowMs: number;
   readonly #events: Events;
   readonly #names: readonly string[];
@@ -63,6 +65,11 @@ export class CommandMeter {
     this.#counts = new Float64Array(names.length * COLUMNS);
     this.#rejected = new Float64Array(names.length);
     this.#latencies = new FixedHistogram(names.length);
+  }
+
+  /** The duration from which a command counts as slow; 0 if none does. */
+  get slowMs(): number {
+    return this.#slowMs === Infinity ? 0 : this.#slowMs;
   }
 
   /** Number of commands that took `slowMs` or longer. */
@@ -120,9 +127,10 @@ export class CommandMeter {
 
   #tellSlow(row: number, column: number, tookMs: number, nowMs: number): void {
     this.#slow++;
+    const command = this.#names[row] ?? "unknown";
+    this.slowLog.add(command, tookMs);
     const others = this.#rarely.admit(nowMs);
     if (others === null) return;
-    const command = this.#names[row] ?? "unknown";
     const outcome = CODES.find((code) => OUTCOMES[code].wire === column) ?? "INVALID";
     const took = Math.round(tookMs);
     this.#events.event("warn", "slow-request", `${command} took ${took} ms and ended in ${outcome}`, {

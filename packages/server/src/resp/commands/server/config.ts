@@ -5,6 +5,7 @@ import type { Command } from "../../session/command.ts";
 import { globMatches } from "../../../access/glob.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { ServerContext, Session } from "../../session/session.ts";
+import { SLOW_ENTRIES_MAX } from "../../session/slow-log.ts";
 import { container } from "../../session/subcommands.ts";
 
 const ECHO_BYTES_MAX = 128;
@@ -52,7 +53,7 @@ export const CONFIG_COMMAND: Command = container({
   ],
 });
 
-function parameters({ member, limits, port }: ServerContext): ReadonlyMap<string, string> {
+function parameters({ member, limits, port, meter }: ServerContext): ReadonlyMap<string, string> {
   const clientLimit = `normal ${limits.outputBytesMax} 0 0`;
   return new Map([
     ["appendfsync", "always"],
@@ -60,6 +61,7 @@ function parameters({ member, limits, port }: ServerContext): ReadonlyMap<string
     ["client-output-buffer-limit", clientLimit],
     ["cluster-enabled", "yes"],
     ["databases", String(1 + Math.max(...member.topology.namespaces.map(({ database = 0 }) => database)))],
+    ["latency-monitor-threshold", String(meter.slowMs)],
     ["maxclients", String(limits.connectionsMax)],
     ["maxmemory", "0"],
     ["maxmemory-policy", "noeviction"],
@@ -67,6 +69,8 @@ function parameters({ member, limits, port }: ServerContext): ReadonlyMap<string
     ["proto-max-bulk-len", String(member.limits.valueBytesMax)],
     ["requirepass", ""],
     ["save", ""],
+    ["slowlog-log-slower-than", String(meter.slowMs === 0 ? -1 : meter.slowMs * 1000)],
+    ["slowlog-max-len", String(SLOW_ENTRIES_MAX)],
     ["tcp-keepalive", "300"],
     ["timeout", String(Math.ceil(limits.idleMsMax / 1000))],
   ]);

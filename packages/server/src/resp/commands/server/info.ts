@@ -182,6 +182,7 @@ function stats({ member, statistics }: ServerContext): readonly InfoLine[] {
     ["total_error_replies", errorReplies(statistics.commands())],
     ["total_net_input_bytes", counted.bytesIn],
     ["total_net_output_bytes", counted.bytesOut],
+    ["evicted_keys", 0],
     ["keyspace_hits", counted.readHits],
     ["keyspace_misses", counted.readMisses],
     ["gets", counters.gets],
