@@ -192,3 +192,20 @@ test("bad objects, keys, times and targets are refused by name, and nothing wron
     "another cluster",
   );
 });
+
+test("a restore into a new cluster brings back the settings of namespaces", async () => {
+  const source = await Site.start("--members", "1");
+  await source.run("namespace set default --several-keys batch");
+  await source.run("namespace create cache --database 1");
+  await source.begin(RUN).says(COMPLETE);
+  await source.backedUp(1);
+  const target = await Site.start("--members", "1");
+  await target.run(`restore --from ${source.shop.path("archive")} --at latest`);
+  await target.run(`restore --from ${source.shop.path("archive")} --at latest --namespace cache --into copy`);
+  const client = await target.client(1);
+  expect(JSON.parse(String(await client.call("KV.ADMIN", "NAMESPACES")))).toMatchObject([
+    { name: "default", severalKeys: "batch", database: null },
+    { name: "cache", severalKeys: "refuse", database: 1 },
+    { name: "copy", severalKeys: "refuse", database: null },
+  ]);
+});
