@@ -10,6 +10,7 @@ import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { serversToAsk } from "./servers.ts";
 import { type Level, groupedBy, levelOf } from "../output/places.ts";
 import { withoutBackup } from "../output/readers.ts";
+import { refusedTexts } from "../output/refused.ts";
 import { regionWaits } from "../output/region-waits.ts";
 import { repeat } from "../output/repeat.ts";
 import { sharedHosts } from "../output/shared-hosts.ts";
@@ -86,6 +87,7 @@ async function look(options: StatusOptions, terminal: Terminal): Promise<Look> {
       wrong: [...health.wrong, ...placement.wrong, ...problems],
       look: [...health.look, ...placement.look],
       next: next.map(adviceText),
+      refused: refusedTexts(seen.flatMap(({ status }) => status?.refused ?? [])),
       well: health.well ?? [],
     },
   };
@@ -139,12 +141,16 @@ async function watch(options: StatusOptions, terminal: Terminal): Promise<void> 
   });
 }
 
-function jsonOf(seen: readonly Answered[], { wrong, look: toLookAt, next = [] }: Health): object {
+function jsonOf(
+  seen: readonly Answered[],
+  { wrong, look: toLookAt, next = [], refused = [] }: Health,
+): object {
   return {
     healthy: wrong.length === 0,
     wrong,
     look: toLookAt,
     next,
+    refused,
     members: seen.map(({ member, raw, error }) => ({
       id: member.id,
       name: member.name,
@@ -166,11 +172,11 @@ interface TextOptions {
 /** Formats the status as human-readable text. */
 export function statusText(
   seen: readonly Seen[],
-  { wrong, look: toLookAt, next = [], well = [] }: Health,
+  { wrong, look: toLookAt, next = [], refused = [], well = [] }: Health,
   { wide = false, members = false, before = [] }: TextOptions = {},
 ): string {
   const level = members ? null : levelOf(seen.map(({ member }) => member));
-  const findings = Object.entries({ wrong, next, look: toLookAt, well })
+  const findings = Object.entries({ wrong, next, look: toLookAt, refused, well })
     .flatMap(([kind, texts]) =>
       (level === null ? texts : shortened(texts)).map((text) => `${wrapped(`  ${kind}: `, text)}\n`),
     )

@@ -38,6 +38,7 @@ const whole: StatusRow = {
     exchanges: [],
     regions: [],
   },
+  refused: [],
   release: "0.1.0",
   process: {
     uptimeMs: 100_000,

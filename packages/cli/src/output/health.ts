@@ -22,6 +22,8 @@ export interface Health {
   readonly look: readonly string[];
   /** Advice on what to do about members that do not answer. */
   readonly next?: readonly string[];
+  /** Commands that clients were refused lately. They are no fault of the cluster. */
+  readonly refused?: readonly string[];
   /** How far the backups are that need no attention. */
   readonly well?: readonly string[];
 }

@@ -2,6 +2,8 @@
 import type { Budgets } from "../admission/budget.ts";
 import { CLOSE_REASONS, REFUSE_REASONS, type Disconnects } from "../admission/disconnects.ts";
 import type { RespLimits } from "../config/limits.ts";
+import { REFUSAL_REASONS } from "../observability/refused.ts";
+import type { RefusedCommands } from "../resp/session/refused-commands.ts";
 import type { WalkQueues } from "../resp/session/session.ts";
 import { family, single, type Family, type Sample } from "../observability/family.ts";
 
@@ -10,9 +12,16 @@ export interface ClientMetricsSources {
   readonly budgets: Budgets;
   readonly walks: WalkQueues;
   readonly disconnects: Disconnects;
+  readonly refused: RefusedCommands;
 }
 
-export function clientMetrics({ limits, budgets, walks, disconnects }: ClientMetricsSources): Family[] {
+export function clientMetrics({
+  limits,
+  budgets,
+  walks,
+  disconnects,
+  refused,
+}: ClientMetricsSources): Family[] {
   const { unfinished, inFlight, output, reading } = budgets;
   const held = { unfinished, in_flight: inFlight, output, reading };
   const { pages, lists, counts } = walks;
@@ -35,6 +44,12 @@ export function clientMetrics({ limits, budgets, walks, disconnects }: ClientMet
       "counter",
       "Client connections that the member closed, by the limit they passed or by what happened",
       CLOSE_REASONS.map((reason) => ({ labels: { reason }, value: disconnects.count(reason) })),
+    ),
+    family(
+      ["resp", "commandsRefused"],
+      "counter",
+      "Commands that Redis would have run, by the reason; kvorum status names them and says what to do",
+      REFUSAL_REASONS.map((reason) => ({ labels: { reason }, value: refused.total(reason) })),
     ),
     family(
       ["resp", "heldBytes"],

@@ -33,6 +33,7 @@ import type { Flushable, Resumable } from "../admission/turn-end.ts";
 import type { FrontendStats } from "./session/frontend-stats.ts";
 import { KnownScripts } from "./session/known-scripts.ts";
 import { RedisPrograms } from "../programs/programs.ts";
+import { RefusedCommands } from "./session/refused-commands.ts";
 import { SharedCounts } from "./session/shared-counts.ts";
 import { Statistics } from "./session/statistics.ts";
 import type { DoorMaker } from "../tls/client-door.ts";
@@ -115,6 +116,7 @@ export class RespServer implements CommandContext {
     bytesOut: 0,
   };
   readonly meter: CommandMeter;
+  readonly refused = new RefusedCommands(() => this.nowMs());
   readonly statistics: Statistics;
   readonly disconnects: Disconnects;
   startedMs = Date.now();

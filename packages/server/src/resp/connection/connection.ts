@@ -562,7 +562,10 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     if (this.transaction.isOpen && !found.duringMulti) {
       const error = this.transaction.add(found, args, this.#limits);
       if (error === "") this.#slotFor(found).reply(QUEUED);
-      else this.#refuse(error, found);
+      else {
+        if (!error.startsWith("TOOLARGE")) this.frontend.refused.add("transaction", found.name);
+        this.#refuse(error, found);
+      }
       return true;
     }
     const keys = keyCount(found, args);

@@ -66,8 +66,10 @@ export function runProgram(
 ): void {
   const reply = (asked: ReplySlot, result: Pick<ConditionalResult, "bytes" | "read">): void => {
     const replies = repliesOf(session, key ?? EMPTY_BYTES, program, result);
-    if (typeof replies === "string") asked.error(replies);
-    else asked.encoded(replies[0] ?? EMPTY_BYTES);
+    if (typeof replies === "string") {
+      session.frontend.refused.addScriptError(replies);
+      asked.error(replies);
+    } else asked.encoded(replies[0] ?? EMPTY_BYTES);
   };
   if (key === null) reply(slot, NO_RESULT);
   else {

@@ -47,8 +47,15 @@ export function refusal(session: Asking, found: CommandInfo | null, request: Req
   if (text === "" && user.rights !== null && found !== null)
     text = denial(session, user.rights, found, request.args);
   if (text === "" && found?.effect !== "none") text = choice.refusal;
-  if (text !== "") frontend.meter.rejected(found?.row ?? NO_COMMAND_ROW);
+  if (text !== "") countRejected(session, found, request.args);
   return text;
+}
+
+function countRejected({ frontend, user }: Asking, found: CommandInfo | null, args: readonly Bytes[]): void {
+  frontend.meter.rejected(found?.row ?? NO_COMMAND_ROW);
+  const isUnknown = found === null ? args.length > 0 : found.subcommands !== null && args.length > 1;
+  // A client that has not logged in must not be able to put anything into the status.
+  if (isUnknown && user.rights?.isKnown !== false) frontend.refused.addUnknown(found?.name ?? null, args);
 }
 
 type Asking = Pick<Session, "frontend" | "user" | "namespace" | "address" | "choice">;
@@ -69,7 +76,7 @@ function denial(
 
 /**
  * Returns "" if the connection's namespace allows commands that would be atomic over several keys in Redis to run as a batch.
- * Otherwise returns the error reply, which begins with `subject`.
+ * Otherwise counts a refusal and returns the error reply, which begins with `subject`.
  */
 export function severalKeysRefusal(
   { frontend, namespace }: Pick<Session, "frontend" | "namespace">,
@@ -78,6 +85,7 @@ export function severalKeysRefusal(
   const { name = "", severalKeys } =
     frontend.member.topology.namespaces.find(({ id }) => id === namespace) ?? {};
   if (severalKeys === "batch") return "";
+  frontend.refused.add("several-keys", name);
   return `${subject} has several keys, and only one key at a time is atomic here; nothing was written; if a batch is enough, allow it: kvorum namespace set ${name} --several-keys batch`;
 }
 

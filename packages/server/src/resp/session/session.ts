@@ -25,6 +25,7 @@ import type { Transaction } from "./transaction.ts";
 import type { RedisPrograms } from "../../programs/programs.ts";
 import type { SharedCounts } from "./shared-counts.ts";
 import type { Protocol, ReplyWriter } from "../protocol/reply-writer.ts";
+import type { RefusedCommands } from "./refused-commands.ts";
 import type { RequestDefaults } from "./request-defaults.ts";
 import type { Statistics } from "./statistics.ts";
 import type { Flushable, TurnEnd } from "../../admission/turn-end.ts";
@@ -111,6 +112,7 @@ export interface ServerContext extends TurnEnd {
   readonly events: Events;
   readonly stats: FrontendStats;
   readonly meter: CommandMeter;
+  readonly refused: RefusedCommands;
   readonly statistics: Statistics;
   readonly writer: ReplyWriter;
   readonly slots: SlotPool;

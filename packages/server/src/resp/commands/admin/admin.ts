@@ -20,6 +20,7 @@ import {
 } from "@kvorum/core";
 import { readiness } from "../../../http/readiness.ts";
 import type { HostStatus } from "../../../observability/host-status.ts";
+import type { Refusal } from "../../../observability/refused.ts";
 import { argument, latin1, utf8 } from "../../protocol/arguments.ts";
 import { audit } from "../../session/audit.ts";
 import { defaultNamespace } from "../../session/cluster-view.ts";
@@ -43,6 +44,7 @@ type AdminStatus = MemberStatus & {
   readonly release: string;
   readonly process: HostStatus;
   readonly clients: FrontendStats;
+  readonly refused: readonly Refusal[];
 };
 
 type AdminRun = AdminAnswers["RING"]["runs"][number];
@@ -254,8 +256,14 @@ function restartSafe({ frontend: { member, host } }: Session, slot: ReplySlot, w
   }
 }
 
-function statusOf({ member, release, host, stats }: ServerContext): AdminStatus {
-  return { ...member.status(), release, process: host(), clients: stats };
+function statusOf({ member, release, host, stats, refused }: ServerContext): AdminStatus {
+  return {
+    ...member.status(),
+    release,
+    process: host(),
+    clients: stats,
+    refused: refused.recent(member.topology),
+  };
 }
 
 function ringOf({ topology }: MemberApi): AdminAnswers["RING"] {

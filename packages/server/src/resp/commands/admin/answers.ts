@@ -3,6 +3,9 @@
  * validates replies with them. Addresses are `host:port`; fields ending in `Ms` are milliseconds.
  */
 import { z } from "zod";
+import { REFUSAL_REASONS } from "../../../observability/refused.ts";
+
+export { REFUSED_MINUTES } from "../../../observability/refused.ts";
 
 /** Array schema whose inferred type is read-only, for both the server and the CLI. */
 function list<T extends z.ZodType>(item: T): z.ZodReadonly<z.ZodArray<T>> {
@@ -212,6 +215,8 @@ const status = z.object({
   /** The backups and feeds of the member's region, as they have reported since it started. Times are since 1970; 0 means never. */
   backups: list(z.object({ name: text, completeMs: number, drilledMs: number })),
   feeds: list(z.object({ name: text, completeMs: number })),
+  /** The commands that the member has refused lately. `observability/refused.ts` explains the fields. */
+  refused: list(z.object({ reason: z.enum(REFUSAL_REASONS), subject: text, count: number })),
   release: text,
   process: z.object({
     pid: number,

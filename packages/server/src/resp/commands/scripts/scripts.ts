@@ -83,6 +83,7 @@ function running(name: string, summary: string): Command {
     run(session, slot, args) {
       const [key = null, ...others] = keysAmong(found, args);
       if (key !== null && others.some((other) => !bytesEqual(other, key))) {
+        session.frontend.refused.add("script-keys");
         slot.error(
           `${ONE_KEY_IN_SCRIPTS}, because keys are decided one by one; this one was given ${others.length + 1}; nothing was written`,
         );

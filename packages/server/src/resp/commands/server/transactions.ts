@@ -100,8 +100,10 @@ function watch(session: Session, slot: ReplySlot, args: readonly Bytes[]): void 
   const { transaction, frontend } = session;
   const watched = transaction.isOpen ? null : transaction.watch(session.namespace, args.slice(1));
   if (watched === null) slot.error("ERR WATCH inside MULTI is not allowed");
-  else if (watched.hasOthers) slot.error(`ERR ${ONE_WATCH}`);
-  else if (watched.fingerprint !== null) slot.ok();
+  else if (watched.hasOthers) {
+    frontend.refused.add("watch");
+    slot.error(`ERR ${ONE_WATCH}`);
+  } else if (watched.fingerprint !== null) slot.ok();
   else {
     fillConditional(slot.conditionalCall, session, watched.key).want = "record";
     slot.conditional(frontend.member, (asked, { read }) => {
@@ -158,7 +160,9 @@ function abortText(session: Session): string {
   if (
     watched !== null &&
     (watched.hasOthers || watched.namespace !== session.namespace || [...keys.values()].some(isOther))
-  )
+  ) {
+    if (!watched.hasOthers) session.frontend.refused.add("watch");
     return `EXECABORT Transaction discarded because ${ONE_WATCH}; nothing was written`;
+  }
   return keys.size > 1 ? severalKeysRefusal(session, "EXECABORT the transaction") : "";
 }

@@ -1,0 +1,28 @@
+/** What a member reports of the commands that it has refused because kvorum differs from Redis. */
+
+export const REFUSED_MINUTES = 10;
+
+/**
+ * The reasons, and the subject that each is counted by:
+ *
+ * - `several-keys`: a transaction, RENAME or COPY on several keys; the namespace.
+ * - `database`: SELECT of a number that no namespace has; the number.
+ * - `unknown`, `transaction`, `script-command`: not offered at all, in MULTI, or in a script; the command.
+ * - `watch`, `script-keys`: WATCH or a script on several keys; no subject.
+ */
+export const REFUSAL_REASONS = [
+  "several-keys",
+  "database",
+  "unknown",
+  "transaction",
+  "watch",
+  "script-keys",
+  "script-command",
+] as const;
+
+export interface Refusal {
+  readonly reason: (typeof REFUSAL_REASONS)[number];
+  /** Empty for all that are not told apart. */
+  readonly subject: string;
+  readonly count: number;
+}

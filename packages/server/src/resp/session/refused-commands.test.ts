@@ -1,0 +1,75 @@
+import { expect, test } from "vitest";
+import { TestClient, type TestFrontend, request, startFrontend } from "../resp-server.fixture.ts";
+
+/** Sends the commands on a new connection, and returns the member's recent refusals. */
+async function refusedAfter(
+  { port, server, member }: TestFrontend,
+  ...said: (string | string[])[]
+): Promise<string[]> {
+  const client = await TestClient.connect(port);
+  const commands = [...said, "quit"].map((words) => (typeof words === "string" ? words.split(" ") : words));
+  client.send(Buffer.concat(commands.map((words) => request(...words))));
+  await client.untilEnd();
+  return server.refused
+    .recent(member.topology)
+    .map(({ reason, subject, count }) => `${reason} ${subject} ${count}`);
+}
+
+test("each kind of refusal is counted once, by a name and never by an argument", async () => {
+  const zadd = ["eval", "return redis.call('zadd', KEYS[1], 1, 'm')", "1", "a"];
+  const said = [
+    ["lpush l v", "LPUSH l v", "client tracking on", "my-password"],
+    ["multi", "set a 1", "set b 1", "exec"],
+    ["multi", "dbsize", "exec"],
+    ["watch a b", "multi", "exec", "watch a", "multi", "set b 1", "exec"],
+    [
+      ["eval", "return 1", "2", "a", "b"],
+      ["eval", "return redis.call('get', 'b')", "1", "a"],
+    ],
+    [zadd, "multi", zadd, "exec"],
+    ["select 3", "get a"],
+  ];
+  expect(await refusedAfter(await startFrontend(), ...said.flat())).toEqual([
+    "several-keys default 1",
+    "database 3 1",
+    "unknown lpush 2",
+    "unknown client|tracking 1",
+    "unknown  1",
+    "transaction dbsize 1",
+    "watch  2",
+    "script-keys  2",
+    "script-command zadd 2",
+  ]);
+});
+
+test("probes, ordinary errors and clients that have not logged in are not counted", async () => {
+  const probes = ["role", "client capa redirect", "sentinel masters", "module list", "cluster links"];
+  const others = ["subscribe __Booksleeve_MasterChanged", "config set save 1", "get", "select x"];
+  expect(await refusedAfter(await startFrontend(), ...probes, ...others)).toEqual([]);
+  expect(
+    await refusedAfter(await startFrontend({ firstPassword: "secret" }), "lpush l v", "select 1"),
+  ).toEqual([]);
+});
+
+test("names are bounded, and make room after ten minutes; the total stays", async () => {
+  let nowMs = 0;
+  const frontend = await startFrontend({ nowMs: () => nowMs });
+  const refused = await refusedAfter(frontend, ...Array.from({ length: 100 }, (_, at) => `json.x${at}`));
+  expect([refused.length, refused.at(-1)]).toEqual([17, "unknown  84"]);
+  nowMs = 11 * 60_000;
+  expect(await refusedAfter(frontend, "zadd z 1 m")).toEqual(["unknown zadd 1"]);
+  expect(frontend.server.refused.total("unknown")).toBe(101);
+});
+
+test("advice that has been followed is not repeated", async () => {
+  const frontend = await startFrontend();
+  expect(await refusedAfter(frontend, "multi", "del a b", "exec", "select 1")).toHaveLength(2);
+  const { topology } = frontend.member;
+  const namespaces = topology.namespaces.map((info) => ({
+    ...info,
+    severalKeys: "batch" as const,
+    database: 1,
+  }));
+  frontend.member.topology = { ...topology, namespaces };
+  expect(await refusedAfter(frontend, "select 1", "multi", "del a b", "exec")).toEqual([]);
+});

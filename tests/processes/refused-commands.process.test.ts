@@ -1,0 +1,61 @@
+/** Follows the advice of `kvorum status` for a cache that wants database 1 and batches, and takes the settings through a restart. */
+import { writeFileSync } from "node:fs";
+import { claimPorts, installedPackage } from "@kvorum/testkit";
+import { Redis } from "ioredis";
+import { afterAll, expect, onTestFinished, test } from "vitest";
+import { Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
+
+const shop = new Workshop((await installedPackage()).launcher);
+const ports = await claimPorts();
+afterAll(() => {
+  shop.dispose();
+  ports.release();
+});
+
+const [resp, http, peer] = [1, 101, 201].map((offset) => `127.0.0.1:${ports.base + offset}`);
+const server = ["--server", resp ?? ""];
+
+/** Writes two keys as caches do, and resolves to whether that worked. */
+async function isStored(db: number): Promise<boolean> {
+  const client = new Redis(ports.base + 1, "127.0.0.1", { db, maxRetriesPerRequest: null });
+  client.on("error", () => undefined);
+  onTestFinished(() => client.disconnect());
+  await client
+    .multi()
+    .set("a", "1")
+    .set("b", "2")
+    .exec()
+    .catch(() => null);
+  return (await client.get("b").catch(() => null)) === "2";
+}
+
+/** The command at the end of the first piece of advice, without `kvorum`. Empty if nothing was refused. */
+async function advised(): Promise<string> {
+  const { code, out } = await shop.run("status", "--json", ...server);
+  expect(code).toBe(0);
+  const { refused } = JSON.parse(out) as { refused: string[] };
+  return refused[0]?.split(": kvorum ")[1] ?? refused.join();
+}
+
+test("the advice of status makes a cache work", async () => {
+  const lines = [
+    "cluster: orchard",
+    `members: [{ id: 1, name: m1, host: h1, resp: "${resp}", http: "${http}", peer: "${peer}" }]`,
+    "namespaces: [{ name: pages, severalKeys: batch, database: 2 }]",
+  ];
+  writeFileSync(shop.path("m1.yaml"), lines.join("\n"));
+  const start = ["start", "--config", "m1.yaml", "--dir", shop.path("m1")];
+  const member = shop.begin(start);
+  await shop.init(server);
+  expect(await isStored(2)).toBe(true);
+  for (const advice of ["namespace create db1 --database 1", "namespace set db1 --several-keys batch"]) {
+    expect(await isStored(1)).toBe(false);
+    expect(await advised()).toBe(advice);
+    expect(await shop.run(...advice.split(" "), ...server)).toMatchObject({ code: 0 });
+  }
+  expect(await advised()).toBe("");
+  await member.stop("SIGTERM");
+  shop.begin(start);
+  expect(await isStored(1)).toBe(true);
+  expect((await shop.run("namespace", "list", ...server)).out).toMatch(/db1 .* batch +1\n/);
+});
