@@ -61,7 +61,7 @@ function countRejected({ frontend, user }: Asking, found: CommandInfo | null, ar
 type Asking = Pick<Session, "frontend" | "user" | "namespace" | "address" | "choice">;
 
 /** Checks the user's rights. Returns the `NOAUTH` or `NOPERM` error reply, or "" if the command is allowed. */
-function denial(
+export function denial(
   { frontend, user, namespace, address }: Asking,
   rights: Rights,
   found: CommandInfo,

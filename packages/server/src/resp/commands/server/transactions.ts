@@ -8,7 +8,7 @@ import { withScripts } from "../../keyspace/with-scripts.ts";
 import { type Command, command } from "../../session/command.ts";
 import type { Claim } from "../../session/command-info.ts";
 import { callerOf, fillConditional } from "../../session/conditional-call.ts";
-import { CLAIMED_KEYS_MAX, severalKeysRefusal } from "../../session/dispatch.ts";
+import { CLAIMED_KEYS_MAX, denial, severalKeysRefusal } from "../../session/dispatch.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { Session } from "../../session/session.ts";
 
@@ -154,8 +154,14 @@ function exec(session: Session, slot: ReplySlot): void {
 
 /** The error with which EXEC refuses the whole transaction, or "". */
 function abortText(session: Session): string {
-  const { hasFailed, keys, watched } = session.transaction;
+  const { hasFailed, commands, keys, watched } = session.transaction;
   if (hasFailed) return "EXECABORT Transaction discarded because of previous errors.";
+  // The user's rights may have changed since the commands were queued.
+  const { rights } = session.user;
+  for (const each of commands ?? []) {
+    const denied = rights === null ? "" : denial(session, rights, each.command, each.args);
+    if (denied !== "") return denied;
+  }
   const isOther = (key: Bytes): boolean => watched !== null && !bytesEqual(key, watched.key);
   if (
     watched !== null &&
