@@ -1,48 +1,6 @@
 import { expect, test } from "vitest";
-import { runSeed } from "../runs/run-seed.ts";
 import { MUTANTS } from "./list.ts";
-import { applyPatch, loadPatchedCore, patched } from "./patched-core.ts";
-import { runsFor } from "./search.ts";
-
-/** Selected mutants with the checkers that must catch them, so that every checker has one. The full test suite runs all mutants. */
-const SEEN_BY: Readonly<Record<string, readonly string[]>> = {
-  "a pause makes old requests new": ["deadlines"],
-  "ceiling forgotten": ["stops"],
-  "clock from the future adopted": ["expiry"],
-  "clock read past its port": ["guard"],
-  "context ignored": ["visibility"],
-  "corrupt record fetched from one replica": ["disks"],
-  "deleted keys are counted": ["counts"],
-  "hint counted as replica": ["placement", "quorum", "resurrection"],
-  "loser goes without an entry": ["durability"],
-  "a retry does not know its own": ["linearizability"],
-  "read waits for its repairs": ["liveness"],
-  "scan asks one replica": ["walks"],
-  "scrub passes over corruption": ["scrub"],
-  "sum keeps what was replaced": ["convergence"],
-  "tail trusted without its sum": ["invented", "sets"],
-  "token of another key": ["tokens"],
-  "wiped member counts at once": ["recovery"],
-};
-/** Checkers that fail only in scripted schedules (`schedules/planted.test.ts`), or only together with other checkers. */
-const SEEN_ELSEWHERE = ["agreement", "assertion", "monotonic"];
-
-test.each(Object.entries(SEEN_BY))("%s is seen by %j", async (name, checkers) => {
-  const mutant = MUTANTS.find((one) => one.name === name) ?? expect.unreachable();
-  const code = await loadPatchedCore(mutant.patches);
-  const blind = new Set(checkers);
-  for (const { seed, ...choices } of runsFor(mutant)) {
-    for (const { checker } of runSeed(seed, { ...choices, code }).violations) blind.delete(checker);
-    if (blind.size === 0) break;
-  }
-  expect([...blind]).toEqual([]);
-});
-
-test("every checker that a planted bug names is tested here", () => {
-  const named = new Set(MUTANTS.flatMap(({ checkers }) => checkers));
-  for (const checker of [...Object.values(SEEN_BY).flat(), ...SEEN_ELSEWHERE]) named.delete(checker);
-  expect([...named]).toEqual([]);
-});
+import { applyPatch, patched } from "./patched-core.ts";
 
 test("every planted bug fits into core as it is", () => {
   for (const { patches } of MUTANTS)
@@ -54,21 +12,4 @@ test("a patch must fit in exactly one place", () => {
   expect(applyPatch("if (x) a();", patch)).toBe("if (x) b();");
   expect(() => applyPatch("a(); a();", patch)).toThrow("2 places");
   expect(() => applyPatch("c();", patch)).toThrow("0 places");
-});
-
-test("a door that core used is named, with the member whose code it was, even if core caught the error", async () => {
-  for (const [name, door] of [
-    ["clock read past its port", "Date.now()"],
-    ["chance drawn past its port", "Math.random()"],
-  ]) {
-    const mutant = MUTANTS.find((one) => one.name === name);
-    const code = await loadPatchedCore(mutant?.patches ?? []);
-    const { text } = runSeed(1, { code }).violations.find(({ checker }) => checker === "guard") ?? {
-      text: "",
-    };
-    const [first, second] = text.split("\n");
-    const member = /^the code of member ([1-9]) threw$/.exec(first ?? "")?.[1] ?? "nobody";
-    expect(second).toContain(`GuardError: member ${member} used ${door}; core `);
-    expect(text).toMatch(/minter\.[jt]s:/);
-  }
 });

@@ -3,7 +3,7 @@ import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
 import { Totals } from "../commands/many.ts";
 import { SOMETIMES } from "./coverage.ts";
-import { runSeed } from "./run-seed.ts";
+import { type SeedReport, runSeed } from "./run-seed.ts";
 
 const SEEDS = 45;
 
@@ -20,4 +20,35 @@ test(`${SEEDS} seeds are long enough to mean something, have several classes of 
   expect(classes / SEEDS).toBeGreaterThanOrEqual(2);
   const unmet = SOMETIMES.filter((name) => !totals.happened.has(name));
   expect(unmet.length).toBeLessThan(SOMETIMES.length / 5);
+});
+
+test("a region of two keeps its members until the cluster has started", () => {
+  expect(runSeed(603_519, { code: core }).violations).toEqual([]);
+});
+
+test("a timeout at one of two proposers does not say that nothing was written", () => {
+  expect(runSeed(1_042, { code: core }).violations).toEqual([]);
+});
+
+test("two runs of a seed are the same run, traced or not; two seeds are not", () => {
+  const first = runSeed(3, { code: core });
+  let lines = 0;
+  const second = runSeed(3, { code: core, tracer: () => void lines++ });
+  expect(second.checkpoints).toEqual(first.checkpoints);
+  expect(second.digest).toBe(first.digest);
+  expect(second.events).toBe(first.events);
+  expect(lines).toBeGreaterThan(1000);
+  expect(runSeed(21, { code: core }).digest).not.toBe(first.digest);
+});
+
+test("without a class of faults, the workload and the other faults are drawn as before", () => {
+  const drawn = runSeed(8, { code: core });
+  const calmer = runSeed(8, { code: core, change: (options) => ({ ...options, faults: [] }) });
+  const beginning = ({ operations }: SeedReport) =>
+    operations
+      .slice(0, 5)
+      .map(({ client, kind, key, replicas, invokedUs }) => [client, kind, key, replicas, invokedUs]);
+  expect(drawn.options.faults.length).toBeGreaterThan(0);
+  expect(beginning(calmer)).toEqual(beginning(drawn));
+  expect(calmer.digest).not.toBe(drawn.digest);
 });
