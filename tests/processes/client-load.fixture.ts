@@ -141,14 +141,18 @@ function textOf(error: unknown): string {
 
 /**
  * Drops the errors that a busy machine can cause, if the members' logs confirm the cause. A process that is not scheduled for long
- * is suspected to be dead, which fails requests. A read may miss a write that a fallback holds for a slow replica.
+ * is suspected to be dead, which fails requests. A read may miss a write that a fallback holds for a slow replica. A
+ * client that is not scheduled for a second misses its time to move away from a stopping member, and loses its connection.
  */
 export function notExcused(errors: readonly string[], logs: string): readonly string[] {
   const isSuspected = logs.includes("peer-suspect");
   const hasFallbackWrites = logs.includes("fallback-write");
+  const isLate = logs.includes("clients-late");
   return errors.filter(
     (text) =>
-      !(isSuspected && /QUORUM|went silent/.test(text)) && !(hasFallbackWrites && text.endsWith(LATE)),
+      !(isLate && text.endsWith("Socket closed unexpectedly")) &&
+      !(isSuspected && /QUORUM|went silent/.test(text)) &&
+      !(hasFallbackWrites && text.endsWith(LATE)),
   );
 }
 

@@ -43,8 +43,11 @@ export interface RunningMember {
   callAt(peer: MemberId, address: Address): void;
 }
 
-/** Time that clients get to move to another member during a stop. A whole stop takes under two seconds on an idle machine. */
-const CLIENTS_LEAVE_MS = 800;
+/**
+ * Time that clients get to move to another member during a stop. It must exceed the second that the `MOVING` notice promises. A
+ * whole stop takes under two seconds on an idle machine.
+ */
+const CLIENTS_LEAVE_MS = 1_200;
 /** Longest wait for connections to close during a stop, because a hung peer keeps its end open. */
 const LEAVE_MS = 500;
 /**

@@ -69,3 +69,14 @@ test("a request that has come in half is waited for, and answered", async () => 
   client.socket.destroy();
   await left;
 });
+
+test("a client that is too slow to move loses its connection, and the log says so", async () => {
+  const frontend = await startFrontend();
+  const client = await TestClient.connect(frontend.port);
+  client.send("HELLO 3\r\nCLIENT MAINT_NOTIFICATIONS on moving-endpoint-type internal-ip\r\n");
+  await client.until((text) => text.endsWith(OK));
+  await frontend.server.leave(1);
+  expect(frontend.events).toEqual([expect.stringMatching(/^clients-late: 1 connections/)]);
+  await frontend.server.close(0);
+  expect(await client.untilEnd()).toContain("MOVING");
+});

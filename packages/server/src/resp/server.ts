@@ -210,7 +210,12 @@ export class RespServer implements CommandContext {
       connection.leave(others[connection.id % others.length]?.resp ?? null);
     this.#door?.close();
     return new Promise((resolve) => {
-      const timer = setTimeout(resolve, msMax);
+      const timer = setTimeout(() => {
+        const { size } = this.#connections;
+        const text = `${size} connections have not left within ${msMax} ms of the stop; requests that they send now may fail`;
+        this.events.event("warn", "clients-late", text, { connections: size });
+        resolve();
+      }, msMax);
       this.#server.close(() => {
         clearTimeout(timer);
         resolve();
