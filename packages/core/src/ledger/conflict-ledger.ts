@@ -185,6 +185,7 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
         kind,
         dot: loser.dot,
         versionKind: loser.kind,
+        type: loser.type,
         expiryMs: loser.expiryMs,
         value: loser.value,
         winner,

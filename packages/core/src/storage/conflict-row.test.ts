@@ -64,3 +64,7 @@ test("keys name places, in their order, in a space of their own", () => {
   expect(placeOfConflictKey(recordKey(1, 1, latin1Encode("123456")))).toBeNull();
   expect(placeOfConflictKey(new Uint8Array([0x18, 1]))).toBeNull();
 });
+
+test.each([5, 4])("the type is kept, with the value or with its digest (limit %i)", (most) => {
+  expect(decodeConflict(encodeConflict({ ...lost, type: "hash" }, most))?.type).toBe("hash");
+});

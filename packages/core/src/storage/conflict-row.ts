@@ -1,8 +1,8 @@
 /**
  * Encoding of a conflict ledger entry, used both on disk and between members:
  *
- *     crc u32 (CRC-32C of the rest), format u8 (1), kind u8, namespace u16, instant u64 (HLC),
- *     loser: member u32, start u64, clock u64, version kind u8, expiry u64, length of its value u32,
+ *     crc u32 (CRC-32C of the rest), format u8 (2), kind u8, namespace u16, instant u64 (HLC),
+ *     loser: member u32, start u64, clock u64, version kind u8, type u8, expiry u64, length of its value u32,
  *     winner: member u32, start u64, clock u64, then the key (u16 length),
  *     then u8: 1 and the value (u32 length), or 0 and the value's 16-byte digest
  */
@@ -12,7 +12,8 @@ import { type Bytes, copyBytes } from "../base/bytes.ts";
 import { crc32c } from "../base/crc32c.ts";
 import { digest16 } from "../base/hash.ts";
 import type { NamespaceId } from "../model/namespace.ts";
-import type { Dot, VersionKind } from "../version/dot.ts";
+import { VALUE_TYPES, type ValueType } from "../model/value-type.ts";
+import { type Dot, type VersionKind, typeOf } from "../version/dot.ts";
 
 /**
  * Why a version was dropped.
@@ -33,6 +34,8 @@ export interface Conflict {
   readonly kind: ConflictKind;
   readonly dot: Dot;
   readonly versionKind: VersionKind;
+  /** The type of the value. As in a `Version`, decoding leaves it out for a string. */
+  readonly type?: ValueType | undefined;
   readonly expiryMs: number;
   readonly valueBytes: number;
   /** The dropped value; null if it was too large to keep, in which case `digest` is set. */
@@ -42,7 +45,7 @@ export interface Conflict {
   readonly winner: Dot;
 }
 
-const FORMAT = 1;
+const FORMAT = 2;
 const KINDS: readonly ConflictKind[] = ["concurrent", "overwritten"];
 const VERSION_KINDS: readonly VersionKind[] = ["value", "tombstone"];
 const SUM_BYTES = 4;
@@ -63,6 +66,7 @@ export function encodeConflict(
   writer.u64(conflict.instant);
   writeDot(writer, conflict.dot);
   writer.u8(VERSION_KINDS.indexOf(conflict.versionKind));
+  writer.u8(VALUE_TYPES.indexOf(typeOf(conflict)));
   writer.u64(conflict.expiryMs);
   writer.u32(value.length);
   writeDot(writer, conflict.winner);
@@ -87,15 +91,20 @@ export function decodeConflict(row: Bytes): Conflict | null {
   const instant = reader.u64();
   const dot = readDot(reader);
   const versionKind = VERSION_KINDS[reader.u8()];
+  const type = VALUE_TYPES[reader.u8()];
   const expiryMs = reader.u64();
   const valueBytes = reader.u32();
   const winner = readDot(reader);
   const key = copyBytes(reader.bytes(reader.u16()));
   const isKept = reader.u8() === 1;
   const rest = copyBytes(reader.bytes(isKept ? reader.u32() : DIGEST_BYTES));
-  if (!reader.complete || kind === undefined || versionKind === undefined) return null;
+  if (!reader.complete || kind === undefined || versionKind === undefined || type === undefined) return null;
   if (isKept && rest.length !== valueBytes) return null;
-  const kept = { value: isKept ? rest : null, digest: isKept ? null : rest };
+  const kept = {
+    value: isKept ? rest : null,
+    digest: isKept ? null : rest,
+    ...(type === "string" ? {} : { type }),
+  };
   return { instant, namespace, key, kind, dot, versionKind, expiryMs, valueBytes, ...kept, winner };
 }
 

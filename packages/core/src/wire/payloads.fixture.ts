@@ -74,6 +74,7 @@ export function payloadSamples(): Record<string, string> {
     kind: "overwritten",
     dot: dotOf(1),
     versionKind: "value",
+    type: "set",
     expiryMs: FUTURE_MS,
     value: latin1Encode("apples"),
     winner: dotOf(2),

@@ -130,6 +130,7 @@ function entryValue(entry: FoundConflict, namespace: string): ReplyValue {
     kind,
     dot: dotText(dot),
     version: versionKind,
+    type: entry.type,
     expires_ms: expiryMs,
     bytes: valueBytes,
     ...(value === null ? { digest: Buffer.from(digest ?? []).toString("hex") } : { value }),
