@@ -183,3 +183,13 @@ describe("a peer that asks for a page", () => {
     expect(page(cluster, 1, 0).code).toBe("OK");
   });
 });
+
+it("a scan for a type returns the keys whose newest value has it", () => {
+  const cluster = new TestCluster(3);
+  setAll(cluster, ["text", "retyped"]);
+  for (const key of ["hash", "retyped"]) cluster.wait(cluster.put(1, key, "items", { type: "hash" }));
+  const found = (["string", "hash", "set"] as const).map((type) =>
+    walk(cluster, 2, { type }).keys.toSorted(),
+  );
+  expect(found).toEqual([["text"], ["hash", "retyped"], []]);
+});

@@ -49,6 +49,7 @@ import {
   type Version,
   bytesEqual,
   fingerprintOf,
+  typeOf,
 } from "@kvorum/core";
 import { changeOf, conditionHolds } from "@kvorum/core/testing";
 
@@ -254,10 +255,13 @@ export class MemoryMember implements MemberApi {
   }
 
   /** Scans keys ordered by slot, then by name. A key's cursor is its slot's cursor plus its index within the slot. */
-  scan({ cursor, slotEnd, count }: ScanRequest, handler: ScanHandler, tag: number): void {
+  scan({ cursor, slotEnd, count, type }: ScanRequest, handler: ScanHandler, tag: number): void {
     this.asked.push(`scan ${cursor} count ${count}`);
     const failure = this.failures.get("*");
-    const live = [...this.#records].filter(([, versions]) => versions.some((each) => this.#isLive(each)));
+    const live = [...this.#records].filter(([, versions]) => {
+      const newest = versions.find((each) => this.#isLive(each));
+      return newest !== undefined && (type ?? typeOf(newest)) === typeOf(newest);
+    });
     const perSlot = new Map<number, number>();
     const places = live
       .map(([name]) => name)

@@ -182,6 +182,8 @@ export interface ScanRequest {
   readonly slotEnd: number;
   /** Target number of keys, at least 1. Only a hint: a result may have more or fewer. */
   readonly count: number;
+  /** If set, only keys whose newest live value has this type are returned. */
+  readonly type?: ValueType | undefined;
   readonly timeoutMs: number;
 }
 

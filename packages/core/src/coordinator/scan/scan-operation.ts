@@ -11,8 +11,9 @@ import { QUORUM } from "../../quorum/needed.ts";
 import { WATCH_AFTER_MS } from "../../replica/probes.ts";
 import type { ScanPageHandler } from "../../replica/scan-server.ts";
 import { bucketStart, keyOfRecordKey, slotOfRecordKey, slotStart } from "../../storage/keyspace.ts";
+import { typeOf } from "../../version/dot.ts";
 import { liveWinnerOf } from "../../version/last-writer.ts";
-import { hasLive } from "../../version/record.ts";
+import { hasLive, newestLive } from "../../version/record.ts";
 import { encodeScan } from "../../wire/encode.ts";
 import { type ScanRow, readScanRows } from "../../wire/scan-rows.ts";
 import { GetOperation } from "../read/get-operation.ts";
@@ -341,8 +342,14 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     this.#collector.offer(storageKey);
   }
 
+  /** Whether the key has a live value, of the requested type if there is one. */
   #isLive(head: Bytes | null, nowMs: number): boolean {
     const isLww = this.parts.placement.policyOf(this.#request.namespace) === "lww";
+    const { type } = this.#request;
+    if (type !== undefined) {
+      const live = isLww ? liveWinnerOf(head, nowMs) : newestLive(head, nowMs);
+      return live !== null && typeOf(live) === type;
+    }
     return isLww ? liveWinnerOf(head, nowMs) !== null : hasLive(head, nowMs);
   }
 

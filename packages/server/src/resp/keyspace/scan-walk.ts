@@ -17,8 +17,8 @@ export interface WalkPlan {
   ended?(): void;
 }
 
-/** The range of a scan (start cursor and end slot) and its page size. */
-export type Way = Pick<ScanRequest, "cursor" | "slotEnd" | "count">;
+/** The range of a scan (start cursor and end slot), its page size, and the type that it looks for. */
+export type Way = Pick<ScanRequest, "cursor" | "slotEnd" | "count" | "type">;
 
 /** Time limit for all pages of a command, including queueing: as a duration, and as a deadline on the frontend's clock. */
 export interface WalkTime {
@@ -48,7 +48,7 @@ export class ScanWalk implements ScanHandler, Walker {
     this.#frontend = scope.frontend;
     this.#owner = scope.id;
     this.#slot = slot;
-    this.#request = { namespace: scope.namespace, slotEnd: way.slotEnd, count: way.count };
+    this.#request = { namespace: scope.namespace, slotEnd: way.slotEnd, count: way.count, type: way.type };
     this.#cursor = way.cursor;
     this.#plan = plan;
     this.#time = time;

@@ -207,3 +207,14 @@ test("keys of a slot", async () => {
   ]);
   expect(frontend.member.asked.at(-1)).toBe(`scan ${slotCursor(16_383)} count 1000`);
 });
+
+test("SCAN with TYPE returns the keys of that type", async () => {
+  await expectConversation(await startWith("text"), [
+    ["hset h f v", ":1\r\n"],
+    ["sadd s m", ":1\r\n"],
+    ["scan 0 type string", array(bulk("0"), array(bulk("text")))],
+    ["scan 0 type HASH", array(bulk("0"), array(bulk("h")))],
+    ["scan 0 type set", array(bulk("0"), array(bulk("s")))],
+    ["scan 0 type zset", EMPTY_PAGE],
+  ]);
+});

@@ -1,5 +1,5 @@
 /** SCAN, KEYS, DBSIZE, RANDOMKEY: the keys of the whole namespace, from any member. */
-import { SCAN_CURSOR_MAX, SLOTS, type Bytes } from "@kvorum/core";
+import { SCAN_CURSOR_MAX, SLOTS, VALUE_TYPES, type Bytes, type ValueType } from "@kvorum/core";
 import { argument, latin1, wholeNumber } from "../../protocol/arguments.ts";
 import { command, type Command } from "../../session/command.ts";
 import { isWord } from "../../protocol/command-table.ts";
@@ -73,19 +73,19 @@ export const SCAN_COMMANDS: readonly Command[] = [
 interface ScanOptions {
   pattern: string | null;
   count: number;
-  isOfStrings: boolean;
+  /** Undefined for any type. Null for one that no value has here, such as `list`. */
+  type: ValueType | null | undefined;
   error: string;
 }
 
 function scan(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   const cursor = wholeNumber(argument(args, 1), 0, SCAN_CURSOR_MAX);
-  const { pattern, count, isOfStrings, error } = scanOptions(args);
+  const { pattern, count, type, error } = scanOptions(args);
   if (Number.isNaN(cursor) || error !== "") {
     slot.error(Number.isNaN(cursor) ? "ERR invalid cursor" : error);
     return;
   }
-  if (!isOfStrings) {
-    // Every value is a string, so any other TYPE matches no key.
+  if (type === null) {
     replyPage(slot, [], 0);
     return;
   }
@@ -96,7 +96,7 @@ function scan(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   new ScanWalk(
     session,
     slot,
-    { cursor, slotEnd: SLOTS, count },
+    { cursor, slotEnd: SLOTS, count, type },
     walkTime(session, frontend.member.limits.timeoutMsDefault),
     {
       take(live, after) {
@@ -114,7 +114,7 @@ function replyPage(slot: ReplySlot, keysFound: readonly Bytes[], cursor: number)
 }
 
 function scanOptions(args: readonly Bytes[]): ScanOptions {
-  const options: ScanOptions = { pattern: null, count: COUNT_DEFAULT, isOfStrings: true, error: "" };
+  const options: ScanOptions = { pattern: null, count: COUNT_DEFAULT, type: undefined, error: "" };
   for (let i = 2; i < args.length && options.error === ""; i += 2) {
     const value = args[i + 1];
     if (value === undefined) options.error = "ERR syntax error";
@@ -132,7 +132,7 @@ function readOption(options: ScanOptions, option: Bytes, value: Bytes): void {
     if (Number.isNaN(count)) options.error = "ERR value is not an integer or out of range";
     else if (count < 1) options.error = "ERR syntax error";
     options.count = Math.min(count, COUNT_MAX);
-  } else if (isWord(option, "type")) options.isOfStrings = isWord(value, "string");
+  } else if (isWord(option, "type")) options.type = VALUE_TYPES.find((type) => isWord(value, type)) ?? null;
   else options.error = "ERR syntax error";
 }
 
