@@ -345,7 +345,7 @@ function explanationOf(
     member,
     name: names.get(member) ?? "",
     code,
-    versions: versions.map(({ dot, kind, expiryMs }) => ({ dot: dotText(dot), kind, expiryMs })),
+    versions: versions.map(({ dot, kind, type, expiryMs }) => ({ dot: dotText(dot), kind, type, expiryMs })),
     context: context.map(dotText),
     acceptor,
   }));

@@ -271,12 +271,15 @@ const ring = z.object({
   runs: list(run),
 });
 
-/** A key's record as one replica holds it. Dots (write ids) are formatted `member.start.clock`; `expiryMs` 0 means no expiry. */
+/**
+ * A key's record as one replica holds it. Dots (write ids) are formatted `member.start.clock`; `expiryMs` 0 means no expiry. Only a
+ * hash or set has a `type`.
+ */
 const view = z.object({
   member: number,
   name: text,
   code: text,
-  versions: list(z.object({ dot: text, kind: text, expiryMs: number })),
+  versions: list(z.object({ dot: text, kind: text, type: text.optional(), expiryMs: number })),
   context: list(text),
   /** The replica's Paxos acceptor state for the key. Null if the replica did not report it. */
   acceptor: z.object({ promised: text, accepted: text, unfinished: z.boolean() }).nullable(),
@@ -363,7 +366,7 @@ export const ADMIN_ANSWERS = {
   COMPACT: compaction,
   COMPACTION: compaction,
   STATUS: status,
-  /** The topology as text, the name of the replying member's region, the id of the cluster, its time since 1970, and two limits. */
+  /** The topology as text, the name of the replying member's region, the id of the cluster, its time since 1970, and its limits. */
   TOPOLOGY: z.object({
     text,
     region: text,
@@ -371,6 +374,7 @@ export const ADMIN_ANSWERS = {
     nowMs: number,
     keyBytesMax: number,
     valueBytesMax: number,
+    collectionBytesMax: number,
   }),
   "ADD-BACKUP": readers,
   "REMOVE-BACKUP": readers,

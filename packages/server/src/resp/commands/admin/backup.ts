@@ -11,6 +11,7 @@ import {
   readJournal,
   topologyText,
 } from "@kvorum/core";
+import { collectionBytesMax } from "../../../programs/commands/stored-form.ts";
 import { argument, utf8 } from "../../protocol/arguments.ts";
 import { type Command, command } from "../../session/command.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
@@ -78,6 +79,7 @@ export function topologyOf(member: MemberApi): AdminAnswers["TOPOLOGY"] {
     nowMs: member.nowMs(),
     keyBytesMax,
     valueBytesMax,
+    collectionBytesMax: collectionBytesMax(member.limits),
   };
 }
 

@@ -1,5 +1,5 @@
 /** KV.FEED: the states of the keys that change in the connection's namespace. See docs/backup.md. */
-import { type Bytes, EMPTY_BYTES, type FeedPage, SLOTS, dotText } from "@kvorum/core";
+import { type Bytes, EMPTY_BYTES, type FeedPage, SLOTS } from "@kvorum/core";
 import { PATTERN_CHARS_MAX, globMatchesKey } from "../../../access/glob.ts";
 import type { ReplyValue } from "../../protocol/reply-writer.ts";
 import { argument, latin1, wholeNumber } from "../../protocol/arguments.ts";
@@ -8,6 +8,7 @@ import type { Command } from "../../session/command.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { Session } from "../../session/session.ts";
 import { container } from "../../session/subcommands.ts";
+import { versionValue } from "./kv.ts";
 
 const COUNT_DEFAULT = 100;
 const COUNT_MAX = 1_000;
@@ -101,14 +102,7 @@ function matches(pattern: Bytes, key: Bytes): boolean {
 function pageValue({ cursor, events }: FeedPage): ReplyValue {
   return {
     cursor,
-    events: events.map(({ key, versions }) => ({
-      key,
-      versions: versions.map(({ value, dot, expiryMs }) => ({
-        value,
-        dot: dotText(dot),
-        expires_ms: expiryMs === 0 ? undefined : expiryMs,
-      })),
-    })),
+    events: events.map(({ key, versions }) => ({ key, versions: versions.map(versionValue) })),
   };
 }
 

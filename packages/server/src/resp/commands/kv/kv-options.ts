@@ -4,12 +4,14 @@ import {
   EACH_QUORUM,
   EMPTY_BYTES,
   QUORUM,
+  VALUE_TYPES,
   type Bytes,
   type ConditionKind,
   type Durability,
   type FallbackUse,
   type MemberApi,
   type ReadRepair,
+  type ValueType,
 } from "@kvorum/core";
 import { argument, latin1, wholeNumber } from "../../protocol/arguments.ts";
 import { isWord } from "../../protocol/command-table.ts";
@@ -23,6 +25,7 @@ export type KvOption =
   | "durability"
   | "ttl"
   | "pxat"
+  | "type"
   | "fallbacks"
   | "timeout"
   | "repair"
@@ -47,6 +50,7 @@ export interface KvOptions {
   fallbacks: FallbackUse;
   /** Expiry as Unix time in ms; 0 for no expiry. */
   expiryMs: number;
+  type: ValueType;
   timeoutMs: number;
   repair: ReadRepair;
   /** `serial` asks for a serial read, and `condition` for a conditional write. A majority of the replicas decides both. */
@@ -85,6 +89,7 @@ export function parseKvOptions(
     durability: defaults.durability,
     fallbacks: defaults.fallbacks,
     expiryMs: 0,
+    type: "string",
     timeoutMs: defaults.timeoutMs,
     repair: "after",
     serial: false,
@@ -144,6 +149,8 @@ function readOption(
     case "pxat":
       options.expiryMs = wholeNumber(value, 1, Number.MAX_SAFE_INTEGER);
       return Number.isNaN(options.expiryMs) ? "ERR PXAT must be a positive number of ms since 1970" : "";
+    case "type":
+      return readType(options, value);
     case "repair":
       return readRepair(options, value);
     case "timeout":
@@ -187,6 +194,12 @@ function readRepair(options: KvOptions, value: Bytes): string {
   const found = REPAIRS.find((repair) => isWord(value, repair));
   if (found !== undefined) options.repair = found;
   return found === undefined ? "ERR REPAIR must be before, after or none" : "";
+}
+
+function readType(options: KvOptions, value: Bytes): string {
+  const found = VALUE_TYPES.find((type) => isWord(value, type));
+  if (found !== undefined) options.type = found;
+  return found === undefined ? "ERR TYPE must be string, hash or set" : "";
 }
 
 function readFallbacks(options: KvOptions, value: Bytes): string {

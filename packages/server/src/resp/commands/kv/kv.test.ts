@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { DEFAULT_LIMITS } from "@kvorum/core";
-import { OK, array } from "../../conversation.fixture.ts";
+import { OK, array, expectConversation } from "../../conversation.fixture.ts";
 import { NOW_MS } from "../../memory-member.fixture.ts";
 import { TestClient, bulk, request, startFrontend, type TestFrontend } from "../../resp-server.fixture.ts";
 
@@ -249,7 +249,7 @@ test("wrong options are refused before anything is asked", async () => {
     [`kv.put k v ttl ${ttlMsMax + 1}`, `ERR TTL must be a number of ms from 1 to ${ttlMsMax} (ttlMsMax)`],
     [
       "kv.put k v ifnothing",
-      "ERR unknown option 'ifnothing'; known are CONTEXT, W, DURABILITY, FALLBACKS, TIMEOUT, IFCONTEXT, IFVALUE, TTL, PXAT, IFABSENT, IFPRESENT",
+      "ERR unknown option 'ifnothing'; known are CONTEXT, W, DURABILITY, FALLBACKS, TIMEOUT, IFCONTEXT, IFVALUE, TTL, PXAT, IFABSENT, IFPRESENT, TYPE",
     ],
     [
       "kv.del k ttl 1",
@@ -288,4 +288,42 @@ test("a read that says R is a plain one in every namespace, and only that one", 
   client.send(Buffer.concat([request("KV.GET", "k", "R", "1"), request("KV.GET", "k"), request("GET", "k")]));
   await client.until(() => frontend.member.gets.length === 3);
   expect(frontend.member.gets.map(({ plain }) => plain)).toEqual([true, false, false]);
+});
+
+describe("types", () => {
+  const stored = (...items: string[]): string =>
+    items.map((item) => `\0\0\0${String.fromCharCode(item.length)}${item}`).join("");
+
+  async function replyTo({ port }: TestFrontend, ...words: string[]): Promise<string> {
+    const client = await TestClient.connect(port);
+    client.send(Buffer.concat([request(...words), request("quit")]));
+    return client.untilEnd();
+  }
+
+  test.each([[[]], [["ifabsent"]], [["context", "c"]]])(
+    "KV.PUT %j stores a hash, and other commands show its type",
+    async (options) => {
+      const frontend = await startFrontend();
+      await replyTo(frontend, "kv.put", "k", stored("f", "v"), "type", "HASH", ...options);
+      await expectConversation(frontend, [["hget k f", bulk("v")]]);
+      const type = bulk("type") + bulk("hash");
+      expect(await replyTo(frontend, "kv.get", "k")).toContain(bulk(stored("f", "v")) + type);
+      expect(await replyTo(frontend, "kv.explain", "k")).toContain(type);
+      expect(await replyTo(frontend, "kv.admin", "explain", "k")).toContain('"type":"hash"');
+    },
+  );
+
+  test.each([
+    ["list", stored("a"), "ERR TYPE must be string, hash or set"],
+    ["set", "", "ERR the value is not a well-formed set"],
+    ["set", "text", "ERR the value is not a well-formed set"],
+    ["set", stored("a", "a"), "ERR the value is not a well-formed set"],
+    ["hash", stored("f", "v", "g"), "ERR the value is not a well-formed hash"],
+    ["hash", stored("f", "v", "f", "w"), "ERR the value is not a well-formed hash"],
+    ["set", stored("x".repeat(29)), "TOOLARGE the set takes 33 bytes, the limit is 32 (collectionBytesMax)"],
+  ])("KV.PUT refuses the %s %j", async (type, value, error) => {
+    const frontend = await startFrontend({ limits: { collectionBytesMax: 32 } });
+    expect(await replyTo(frontend, "kv.put", "k", value, "type", type)).toContain(`-${error}`);
+    expect(frontend.member.asked).toEqual([]);
+  });
 });

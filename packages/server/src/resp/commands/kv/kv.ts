@@ -10,6 +10,7 @@ import {
   type Receipt,
   type Version,
 } from "@kvorum/core";
+import { collectionRefusal } from "../../../programs/commands/stored-form.ts";
 import { argument } from "../../protocol/arguments.ts";
 import { command, type Command } from "../../session/command.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
@@ -35,7 +36,7 @@ const WRITE_OPTIONS: readonly KvOption[] = [
   "ifvalue",
 ];
 const DELETE_OPTIONS: readonly KvOption[] = [...WRITE_OPTIONS, "ifpresent"];
-const PUT_OPTIONS: readonly KvOption[] = [...WRITE_OPTIONS, "ttl", "pxat", "ifabsent", "ifpresent"];
+const PUT_OPTIONS: readonly KvOption[] = [...WRITE_OPTIONS, "ttl", "pxat", "ifabsent", "ifpresent", "type"];
 const EXPLAIN_OPTIONS: readonly KvOption[] = ["timeout"];
 
 export const KV_COMMANDS: readonly Command[] = [
@@ -107,15 +108,16 @@ function replyVersions(slot: ReplySlot, result: GetResult): void {
   const all = result.versions();
   const live = all.filter((version) => isLive(version, result.nowMs));
   slot.value({
-    versions: live.map(({ value, dot, expiryMs }) => ({
-      value,
-      dot: dotText(dot),
-      expires_ms: expiryMs === 0 ? undefined : expiryMs,
-    })),
+    versions: live.map(versionValue),
     tombstones: all.filter(({ kind }) => kind === "tombstone").length,
     context: result.token(),
     receipt: { r: result.r, answered: result.answered, epoch: result.epoch },
   });
+}
+
+/** A live version in a reply. A hash or set is in its stored form, which KV.PUT takes back. */
+export function versionValue({ value, type, dot, expiryMs }: Version): ReplyValue {
+  return { value, type, dot: dotText(dot), expires_ms: expiryMs === 0 ? undefined : expiryMs };
 }
 
 function isLive({ kind, expiryMs }: Version, nowMs: number): boolean {
@@ -142,10 +144,12 @@ function write(
 ): void {
   const { member } = session.frontend;
   const options = parseKvOptions(session, args, from, known);
-  if (options.error !== "") {
-    slot.error(options.error);
+  const error = options.error || collectionRefusal(options.type, slot.putCall.value, member.limits);
+  if (error !== "") {
+    slot.error(error);
     return;
   }
+  slot.putCall.type = options.type === "string" ? undefined : options.type;
   if (options.condition !== "none") {
     writeIf(session, slot, args, options, reply);
     return;
@@ -174,6 +178,7 @@ function writeIf(
   call.operand = options.operand;
   call.change = slot.putCall.kind === "delete" ? "delete" : "put";
   call.value = slot.putCall.value;
+  call.type = slot.putCall.type;
   call.expiryMs = options.expiryMs;
   call.want = "record";
   call.wantReceipt = true;
@@ -226,9 +231,10 @@ function viewValue({ member, code, versions, context, acceptor }: ReplicaView): 
   return {
     member,
     code,
-    versions: versions.map(({ dot, kind, expiryMs }) => ({
+    versions: versions.map(({ dot, kind, type, expiryMs }) => ({
       dot: dotText(dot),
       kind,
+      type,
       expires_ms: expiryMs === 0 ? undefined : expiryMs,
     })),
     context: context.map(dotText),
