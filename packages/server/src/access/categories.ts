@@ -17,6 +17,7 @@ const DANGEROUS = new Set([
   "keys",
   "kv.conflicts",
   "kv.hotkeys",
+  "restore",
   "script|flush",
 ]);
 

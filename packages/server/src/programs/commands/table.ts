@@ -1,6 +1,7 @@
 /** All commands that can be part of a transaction or a script. */
 import { argument } from "../../resp/protocol/arguments.ts";
 import { CommandTable } from "../../resp/protocol/command-table.ts";
+import { DUMP_COMMANDS } from "./dump.ts";
 import { HASH_COMMANDS } from "./hashes.ts";
 import { type KeyCommand, fail, keyCommands, wrongArity } from "./key-command.ts";
 import { GENERIC_COMMANDS } from "./keys.ts";
@@ -29,6 +30,7 @@ const KEYLESS_COMMANDS: readonly KeyCommand[] = [
 export const KEY_COMMANDS = new CommandTable([
   ...KEYLESS_COMMANDS,
   ...GENERIC_COMMANDS,
+  ...DUMP_COMMANDS,
   ...STRING_COMMANDS,
   ...HASH_COMMANDS,
   ...SET_COMMANDS,
