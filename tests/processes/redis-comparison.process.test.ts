@@ -5,12 +5,14 @@
 import { LocalCluster } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { DUMPED_VALUES, DUMP_SCRIPTS } from "./comparison-dump.fixture.ts";
 import { LAST_WORDS, SERVER_SCRIPTS } from "./comparison-server.fixture.ts";
 import type { Step } from "./comparison-step.fixture.ts";
 import { TYPE_SCRIPTS } from "./comparison-types.fixture.ts";
 import { VALUE_SCRIPTS } from "./comparison-values.fixture.ts";
 import { RawConnection, request } from "./raw-replies.fixture.ts";
 import { RedisServer, redisServerVersion } from "./redis-server.fixture.ts";
+import { clientAt, contentsOf } from "./site.fixture.ts";
 
 const hasRedis = redisServerVersion().startsWith("7.");
 
@@ -116,7 +118,7 @@ describe.skipIf(!hasRedis)("beside a real redis-server", () => {
   }
 
   describe.each([2, 3])("RESP%d", (protocol) => {
-    test.each([...VALUE_SCRIPTS, ...TYPE_SCRIPTS, ...SERVER_SCRIPTS])("%s", async (_name, steps) => {
+    test.each([...VALUE_SCRIPTS, ...TYPE_SCRIPTS, ...SERVER_SCRIPTS, ...DUMP_SCRIPTS])("%s", async (_name, steps) => {
       expect(await compare(steps, protocol)).toEqual([]);
     });
   });
@@ -131,6 +133,25 @@ describe.skipIf(!hasRedis)("beside a real redis-server", () => {
     expect(common.length).toBeGreaterThan(50);
     const unlike = common.filter((name) => theirs.get(name) !== ours.get(name));
     expect(unlike).toEqual([...UNLIKE.keys()]);
+  });
+
+  test("payloads of DUMP go from Redis to kvorum and back, in each of its encodings", async () => {
+    const [there, here] = [clientAt(redis.port), clientAt(cluster.port(1))];
+    await Promise.all([
+      there.flushall(),
+      here.flushall(),
+      there.config("SET", "hash-max-listpack-value", 20_000),
+    ]);
+    for (const [at, [encoding, name, ...words]] of DUMPED_VALUES.entries()) {
+      await there.call(name, `${at}`, ...words);
+      expect([at, await there.object("ENCODING", `${at}`)]).toEqual([at, encoding]);
+      await here.restore(`${at}`, 0, await there.dumpBuffer(`${at}`));
+    }
+    const wanted = await contentsOf(there);
+    expect(await contentsOf(here)).toEqual(wanted);
+    await there.flushall();
+    for (const key of Object.keys(wanted)) await there.restore(key, 0, await here.dumpBuffer(key));
+    expect(await contentsOf(there)).toEqual(wanted);
   });
 
   test("the statistics of INFO are in Redis's form", async () => {

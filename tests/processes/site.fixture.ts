@@ -87,10 +87,23 @@ export function clientAt(port: number, options: object = {}): Redis {
 /** Reads all keys with commands that Redis has too, so that the code under test has no part in the comparison. */
 export async function contentsOf(client: Redis): Promise<Contents> {
   const entryOf = async (key: Buffer): Promise<[string, string][]> => {
-    const [value, expiryMs] = await Promise.all([client.getBuffer(key), client.pexpiretime(key)]);
-    return value === null ? [] : [[key.toString("latin1"), `${value.toString("latin1")} until ${expiryMs}`]];
+    const [value, expiryMs] = await Promise.all([valueText(client, key), client.pexpiretime(key)]);
+    return value === null ? [] : [[key.toString("latin1"), `${value} until ${expiryMs}`]];
   };
   return Object.fromEntries((await Promise.all((await client.keysBuffer("*")).map(entryOf))).flat());
+}
+
+/** A string as it is, and a hash or set as its type and its sorted entries. Null if the key has gone. */
+async function valueText(client: Redis, key: Buffer): Promise<string | null> {
+  const type = await client.type(key);
+  if (type !== "hash" && type !== "set") return (await client.getBuffer(key))?.toString("latin1") ?? null;
+  const entries =
+    type === "set"
+      ? (await client.smembersBuffer(key)).map((member) => member.toString("latin1"))
+      : Object.entries(await client.hgetallBuffer(key)).map(
+          ([field, value]) => `${field}=${value.toString("latin1")}`,
+        );
+  return entries.length === 0 ? null : `${type} ${entries.toSorted().join()}`;
 }
 
 /** An instant that no write is near, as the commands take it. */
@@ -101,18 +114,20 @@ export async function quietInstant(): Promise<string> {
   return instant;
 }
 
-type Store = Pick<Redis, "set" | "del" | "incr" | "pexpireat">;
+type Store = Pick<Redis, "set" | "del" | "incr" | "pexpireat" | "hset" | "sadd">;
 
-/** Writes, deletes, counts and sets expiries until `work` has ended. Each command is repeated until it succeeds. */
+/** Writes strings, hashes and sets, deletes, counts and sets expiries until `work` has ended. Each command is repeated until it succeeds. */
 export async function underLoad(store: Store, work: () => Promise<unknown>): Promise<void> {
   const state = { isOver: false, steps: 0 };
   const step = (writer: number): Promise<unknown> => {
-    const [key, kind] = [`key:${writer}:${Math.floor(Math.random() * 500)}`, state.steps++ % 8];
+    const [key, kind] = [`key:${writer}:${Math.floor(Math.random() * 500)}`, state.steps++ % 10];
     const laterMs = Date.now() + 86_400_000;
     if (kind === 0) return store.del(key);
     if (kind === 1) return store.pexpireat(key, laterMs);
     if (kind === 2) return store.incr(`count:${writer}`);
     if (kind === 3) return store.set(key, `brief ${laterMs}`, "PX", 100);
+    if (kind === 8) return store.hset(`hash:${writer}`, key, laterMs);
+    if (kind === 9) return store.sadd(`set:${writer}`, key);
     return kind === 4
       ? store.set(key, `lasting ${laterMs}`, "PXAT", laterMs)
       : store.set(key, `plain ${laterMs}`);

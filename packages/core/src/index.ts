@@ -89,7 +89,7 @@ export { SLOTS, slotOf } from "./ring/slot.ts";
 export { WEIGHT_MAX } from "./ring/topology-problems.ts";
 export { claimedOf, contextMaxClock } from "./version/causal-context.ts";
 export { contextDominates } from "./version/causal-context.ts";
-export { contextOf, hasLive, isRecord, versionsOf } from "./version/record.ts";
+export { contextOf, hasLive, isLiveVersion, isRecord, versionsOf } from "./version/record.ts";
 export { msOfHlc } from "./version/hlc.ts";
 export { dotText, minterOf, typeOf, type Dot, type Version, type VersionKind } from "./version/dot.ts";
 export type { MovePlan } from "./topology/balance.ts";

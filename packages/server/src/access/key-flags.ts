@@ -37,10 +37,17 @@ const KEY_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
   ...each("hdel srem", ["RW", "delete"]),
   ...each("append hsetnx sadd", ["RW", "insert"]),
   ...each("hmset hset", ["RW", "update"]),
-  ...each("getdel spop", ["RW", "access", "delete"]),
+  ...each("getdel rename renamenx spop", ["RW", "access", "delete"]),
   ...each("expire expireat persist pexpire pexpireat setrange", ["RW", "update"]),
   ...each("msetnx setnx", ["OW", "insert"]),
-  ...each("mset psetex set setex", ["OW", "update"]),
+  ...each("mset psetex restore set setex", ["OW", "update"]),
+  ...each("copy", ["RO", "access"]),
+]);
+
+/** Flags of the second key, for commands that use it differently from the first. */
+const DESTINATION_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
+  ...each("copy rename", ["OW", "update"]),
+  ...each("renamenx", ["OW", "insert"]),
 ]);
 
 /**
@@ -54,11 +61,14 @@ const READS_AND_WRITES = ["RW", "access", "update"];
 const READING_OPTION = /^(get|ifd?(eq|ne))$/i;
 const OPTION_BYTES_MAX = 5;
 
-/** Returns the key flags of one call. `args` is the whole command, including its name. */
+/** Returns the flags of a call's key number `index`, from 0. `args` is the whole command, including its name. */
 export function keyFlags(
   command: { readonly name: string; readonly effect: string },
   args: readonly Bytes[],
+  index: number,
 ): readonly string[] {
+  const ofDestination = index === 1 ? DESTINATION_FLAGS.get(command.name) : undefined;
+  if (ofDestination !== undefined) return ofDestination;
   if (command.name === "set" && args.length > 3 && args.slice(3).some(isReadingOption))
     return READS_AND_WRITES;
   return KEY_FLAGS.get(command.name) ?? (command.effect === "write" ? READS_AND_WRITES : READS);

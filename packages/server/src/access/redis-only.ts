@@ -14,20 +14,19 @@ const COMMANDS = `
   client|unblock client|unpause cluster|addslots cluster|addslotsrange cluster|bumpepoch
   cluster|count-failure-reports cluster|delslots cluster|delslotsrange cluster|failover cluster|flushslots
   cluster|forget cluster|links cluster|meet cluster|myshardid cluster|replicas cluster|replicate cluster|reset
-  cluster|saveconfig cluster|set-config-epoch cluster|setslot cluster|slaves copy debug dump failover fcall
-  fcall_ro function geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro
-  geosearch geosearchstore getbit hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat
-  hpexpiretime hpttl hsetex httl lastsave latency|doctor latency|graph lcs lindex linsert llen lmove lmpop
-  lolwut lpop lpos lpush
-  lpushx lrange lrem lset ltrim memory|doctor memory|malloc-stats memory|purge memory|stats migrate module monitor
-  move object pfadd pfcount pfdebug pfmerge pfselftest psubscribe psync publish pubsub punsubscribe rename
-  renamenx replconf replicaof restore restore-asking role rpop rpoplpush rpush rpushx save script|debug
-  script|kill sdiffstore setbit shutdown sinterstore slaveof smove sort sort_ro spublish ssubscribe
-  subscribe sunionstore sunsubscribe swapdb sync unsubscribe wait waitaof xack xadd xautoclaim xclaim xdel xgroup
-  xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim zadd zcard zcount zdiff zdiffstore zincrby
-  zinter zintercard zinterstore zlexcount zmpop zmscore zpopmax zpopmin zrandmember zrange zrangebylex
-  zrangebyscore zrangestore zrank zrem zremrangebylex zremrangebyrank zremrangebyscore zrevrange zrevrangebylex
-  zrevrangebyscore zrevrank zscan zscore zunion zunionstore`;
+  cluster|saveconfig cluster|set-config-epoch cluster|setslot cluster|slaves debug failover fcall fcall_ro
+  function geoadd geodist geohash geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch
+  geosearchstore getbit hexpire hexpireat hexpiretime hgetdel hgetex hpersist hpexpire hpexpireat hpexpiretime
+  hpttl hsetex httl lastsave latency|doctor latency|graph lcs lindex linsert llen lmove lmpop lolwut lpop lpos
+  lpush lpushx lrange lrem lset ltrim memory|doctor memory|malloc-stats memory|purge memory|stats migrate module
+  monitor move object pfadd pfcount pfdebug pfmerge pfselftest psubscribe psync publish pubsub punsubscribe
+  replconf replicaof restore-asking role rpop rpoplpush rpush rpushx save script|debug script|kill sdiffstore
+  setbit shutdown sinterstore slaveof smove sort sort_ro spublish ssubscribe subscribe sunionstore sunsubscribe
+  swapdb sync unsubscribe wait waitaof xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread
+  xreadgroup xrevrange xsetid xtrim zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard zinterstore
+  zlexcount zmpop zmscore zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank zrem
+  zremrangebylex zremrangebyrank zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore
+  zunion zunionstore`;
 
 const NAMES: ReadonlySet<string> = new Set([
   ...COMMANDS.trim().split(/\s+/),

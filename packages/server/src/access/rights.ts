@@ -86,10 +86,11 @@ export class Rights {
     if (firstKey === 0)
       return effect === "write" || SHOWING_ALL.has(name) || name.startsWith("kv.feed|") ? "key" : null;
     const end = firstKey + keyCount(command, args) * step;
-    const reads = keyFlags(command, args).includes("access");
     for (let at = firstKey; at < end; at += step) {
       const key = args[at];
-      if (key !== undefined && !this.#mayTouch(key, reads, effect === "write")) return "key";
+      const flags = keyFlags(command, args, (at - firstKey) / step);
+      if (key !== undefined && !this.#mayTouch(key, flags.includes("access"), !flags.includes("RO")))
+        return "key";
     }
     return null;
   }

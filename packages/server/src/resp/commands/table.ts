@@ -15,6 +15,7 @@ import { INFO_COMMAND } from "./server/info.ts";
 import { KV_COMMANDS } from "./kv/kv.ts";
 import { KV_SESSION_COMMANDS } from "./kv/kv-session.ts";
 import { MEMORY_COMMAND } from "./server/memory.ts";
+import { RENAME_COMMANDS } from "./data/rename.ts";
 import { DATA_COMMANDS } from "./data/routes.ts";
 import { SCRIPT_COMMANDS } from "./scripts/scripts.ts";
 import { SCAN_COMMANDS } from "./data/scan.ts";
@@ -27,6 +28,7 @@ export const COMMANDS = new CommandTable([
   ...DATA_COMMANDS,
   ...KV_COMMANDS,
   ...KV_SESSION_COMMANDS,
+  ...RENAME_COMMANDS,
   ...SCAN_COMMANDS,
   ...SCRIPT_COMMANDS,
   ...SERVER_COMMANDS,

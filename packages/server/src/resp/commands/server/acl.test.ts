@@ -247,3 +247,23 @@ test("another member hears of users by itself", async () => {
     ["get a", NULL],
   ]);
 });
+
+test("COPY only reads its source, RENAME also writes it, and neither reads its destination", async () => {
+  const denied = "-NOPERM No permissions to access a key\r\n";
+  await expectConversation(await closed(), [
+    [login, OK],
+    [`acl setuser ann on >${PASSWORD.replace(" ", "-")} +@all %R~read %W~write ~both`, OK],
+    [`auth ann ${PASSWORD.replace(" ", "-")}`, OK],
+    ["copy read write x", "-ERR syntax error\r\n"],
+    ["copy write both", denied],
+    ["copy both read", denied],
+    ["rename read write", denied],
+    ["renamenx write both", denied],
+    [
+      "rename both write",
+      "-ERR RENAME has several keys, and only one key at a time is atomic here; nothing was written; if a batch is enough, allow it: kvorum namespaces set default --several-keys batch\r\n",
+    ],
+    ["dump write", denied],
+    ["restore write 0 x", "-ERR DUMP payload version or checksum are wrong\r\n"],
+  ]);
+});

@@ -15,10 +15,11 @@ export function getKeys(session: Session, slot: ReplySlot, args: readonly Bytes[
 export function getKeysAndFlags(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   const keys = keysAsked(session, slot, args);
   if (keys === null) return;
-  const flags = keyFlags(keys.found, args.slice(2));
+  const words = args.slice(2);
   const out = slot.begin();
   out.array(keys.keys.length);
-  for (const key of keys.keys) {
+  for (const [index, key] of keys.keys.entries()) {
+    const flags = keyFlags(keys.found, words, index);
     out.array(2);
     out.bulk(key);
     out.set(flags.length);
