@@ -13,15 +13,25 @@ const copy = new Redis(copyUrl);
 const fieldsOf = (flat) =>
   Object.fromEntries(flat.flatMap((name, at) => (at % 2 ? [] : [[name, flat[at + 1]]])));
 
+/** A hash or set comes as its items, each after its length in four bytes. */
+function itemsOf(value) {
+  const items = [];
+  for (let at = 0; at < value.length;) items.push(value.subarray(at + 4, (at += 4 + value.readUInt32BE(at))));
+  return items;
+}
+
 async function follow(store) {
   // A read without a cursor continues after the last ACK.
   for (let from = []; ;) {
     const page = fieldsOf(await store.callBuffer("KV.FEED", "READ", FEED, ...from, "BLOCK", 1000));
-    const writes = copy.pipeline();
+    const writes = copy.multi();
     for (const { key, versions } of page.events.map(fieldsOf)) {
       const [newest] = versions.map(fieldsOf);
-      if (newest === undefined) writes.del(key);
-      else writes.set(key, newest.value, ...(newest.expires_ms ? ["PXAT", newest.expires_ms] : []));
+      writes.del(key);
+      if (newest === undefined) continue;
+      if (newest.type === undefined) writes.set(key, newest.value);
+      else writes.call(String(newest.type) === "hash" ? "HSET" : "SADD", key, ...itemsOf(newest.value));
+      if (newest.expires_ms) writes.pexpireat(key, newest.expires_ms);
     }
     for (const [error] of await writes.exec()) if (error) throw error;
     // Acknowledge only what the copy has: after a crash before this line, the same keys come again.

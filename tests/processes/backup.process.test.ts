@@ -90,6 +90,28 @@ test("a backup outlives kills, a replaced member, a split and an absent archive,
   expect(await target.contents(4, "earlier")).toEqual(earlier);
 });
 
+test("an undo and a history keep types, also where the bytes are the same", async () => {
+  const site = await Site.start();
+  const client = await site.client(1);
+  await site.begin(RUN).says(COMPLETE);
+  await client.hset("user", "name", "ann");
+  await client.expire("user", 86_400);
+  for (const key of ["tags", "retyped"]) await client.sadd(key, "a", "b");
+  const [from, before] = [await quietInstant(), await site.contents(1)];
+  await client.set("user", "a string");
+  for (const key of ["tags", "retyped"]) await client.del(key);
+  const to = await quietInstant();
+  await client.hset("retyped", "a", "b");
+  await site.backedUp(1);
+  expect(await site.run("backup history user --from archive")).toContain('hash {"name": "ann"}');
+  await site.run(`restore --from archive --at ${from} --into before`);
+  expect(await site.contents(2, "before")).toEqual(before);
+  expect(await site.run(`restore --from archive --undo ${from}..${to} --yes`)).toContain(
+    "1 keys have changed since",
+  );
+  expect(await site.contents(2)).toEqual({ ...before, retyped: "hash a=b until -1" });
+});
+
 test("two disks that are lost unread make a gap, which is refused and then closed", async () => {
   const site = await Site.start();
   const first = site.begin(RUN);

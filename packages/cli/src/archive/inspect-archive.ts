@@ -15,7 +15,7 @@ import {
 } from "@kvorum/core";
 import type { RegionLink } from "../client/region-link.ts";
 import { bufferOf, promised } from "../client/tasks.ts";
-import { exactText, instantText, jsonValue, shownBytes } from "../output/printable.ts";
+import { exactText, instantText, jsonValue, shownValue } from "../output/printable.ts";
 import { progressOf } from "../output/progress.ts";
 import { table } from "../output/table.ts";
 import { EXIT, type ExitCode, Failure } from "../shell/failure.ts";
@@ -153,8 +153,8 @@ export async function printHistory(
       terminal,
       states.map(({ atMs, versions }) => ({
         atMs,
-        versions: versions.map(({ value, dot, expiryMs }) => ({
-          ...jsonValue(bufferOf(value)),
+        versions: versions.map(({ value, type, dot, expiryMs }) => ({
+          ...jsonValue(bufferOf(value), type),
           dot: dotText(dot),
           expiryMs,
         })),
@@ -165,10 +165,10 @@ export async function printHistory(
     const rows = states.flatMap(({ atMs, versions }) =>
       versions.length === 0
         ? [[exactText(atMs), "", "(deleted)"]]
-        : versions.map(({ value, expiryMs }, at) => [
+        : versions.map(({ value, type = "string", expiryMs }, at) => [
             at === 0 ? exactText(atMs) : "  and its sibling",
             expiryMs === 0 ? "never" : instantText(expiryMs),
-            shownBytes(value, 60),
+            shownValue(value, type, 60),
           ]),
     );
     terminal.out(table(["since", "expires", "value"], rows));

@@ -1,4 +1,5 @@
 /** Typed access to the maps in `KV.*` replies, which RESP2 sends as flat lists of names and values. */
+import { VALUE_TYPES, type ValueType } from "@kvorum/core/terms";
 import type { Reply } from "./connection.ts";
 import { JsonError } from "../shell/json.ts";
 
@@ -32,6 +33,13 @@ export class ReplyMap {
     const value = this.#values.get(name);
     if (!Buffer.isBuffer(value)) throw new JsonError(`${this.#what}.${name}`, "a text");
     return value;
+  }
+
+  /** The field `type` of a version, which a string does not have. */
+  valueType(): ValueType {
+    const type = this.isNull("type") ? "string" : VALUE_TYPES.find((each) => each === this.text("type"));
+    if (type === undefined) throw new JsonError(`${this.#what}.type`, "a type of values");
+    return type;
   }
 
   isNull(name: string): boolean {

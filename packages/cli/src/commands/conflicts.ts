@@ -2,7 +2,7 @@
 import type { Command } from "commander";
 import { ask } from "../client/ask.ts";
 import { wholeNumber, withCommonOptions, type CommonOptions } from "../shell/options.ts";
-import { instantText, jsonKey, jsonValue, shownBytes } from "../output/printable.ts";
+import { instantText, jsonKey, jsonValue, shownBytes, shownValue } from "../output/printable.ts";
 import { ReplyMap } from "../client/reply-map.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
 import { serversToAsk } from "./servers.ts";
@@ -52,6 +52,7 @@ function pageOf(reply: ReplyMap) {
     kind: entry.text("kind"),
     dot: entry.text("dot"),
     version: entry.text("version"),
+    type: entry.valueType(),
     expiryMs: entry.number("expires_ms"),
     bytes: entry.number("bytes"),
     value: entry.isNull("value") ? null : entry.bytes("value"),
@@ -62,10 +63,10 @@ function pageOf(reply: ReplyMap) {
 }
 
 function jsonOf({ conflicts, unasked, cursor }: Page): unknown {
-  const plain = conflicts.map(({ key, value, digest, ...rest }) => ({
+  const plain = conflicts.map(({ key, type, value, digest, ...rest }) => ({
     ...rest,
     ...jsonKey(key),
-    ...(value === null ? { digest } : jsonValue(value)),
+    ...(value === null ? { ...(type === "string" ? {} : { type }), digest } : jsonValue(value, type)),
   }));
   return { conflicts: plain, unasked, cursor };
 }
@@ -87,7 +88,8 @@ function textOf({ conflicts, unasked, cursor }: Page): string {
   return lines.join("\n");
 }
 
-function droppedText({ version, value, bytes }: Page["conflicts"][number]): string {
+function droppedText({ version, type, value, bytes }: Page["conflicts"][number]): string {
   if (version === "tombstone") return "(a delete)";
-  return value === null ? `(${bytes} bytes)` : shownBytes(value, SHOWN_CHARS_MAX);
+  if (value !== null) return shownValue(value, type, SHOWN_CHARS_MAX);
+  return `${type === "string" ? "" : `${type} `}(${bytes} bytes)`;
 }

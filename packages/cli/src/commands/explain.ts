@@ -58,10 +58,10 @@ function ballotsText(views: readonly ViewRow[]): string {
 
 function viewRows({ name, code, versions }: ViewRow): string[][] {
   if (versions.length === 0) return [[name, code === "OK" ? "nothing" : outcomeText(code)]];
-  return versions.map(({ dot, kind, expiryMs }, index) => [
+  return versions.map(({ dot, kind, type, expiryMs }, index) => [
     index === 0 ? name : "",
     dot,
-    kind,
+    type ?? kind,
     expiryText(expiryMs),
   ]);
 }

@@ -32,7 +32,7 @@ export function addTransfers(program: Command, terminal: Terminal, done: (code: 
       "redis://[USER:PASSWORD@]HOST[:PORT][/DB], rediss://…, a file, or - for standard input",
     )
     .option("--follow", "then copy every change of Redis too, until Ctrl-C")
-    .option("--skip-unsupported", "go on although Redis has keys that are no strings, or too large")
+    .option("--skip-unsupported", "go on although Redis has keys of other types, or too large ones")
     .action(async (source: string, options: CommonOptions & ImportOptions) => {
       if (!/^rediss?:\/\//.test(source)) {
         if (options.follow === true || options.skipUnsupported === true)

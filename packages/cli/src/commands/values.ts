@@ -5,7 +5,7 @@ import { ask } from "../client/ask.ts";
 import { EXIT, Failure, usage, type ExitCode } from "../shell/failure.ts";
 import { readInput } from "../shell/input.ts";
 import { replicasWanted, wholeNumber, withKeyOptions, type KeyOptions } from "../shell/options.ts";
-import { expiryText, jsonValue, shownBytes } from "../output/printable.ts";
+import { expiryText, jsonValue, shownValue } from "../output/printable.ts";
 import { ReplyMap } from "../client/reply-map.ts";
 import { serversToAsk } from "./servers.ts";
 import { table } from "../output/table.ts";
@@ -128,6 +128,7 @@ async function get(key: string, options: GetOptions, terminal: Terminal): Promis
   const reply = new ReplyMap(await send(terminal, options, "KV.GET", [key, ...words], true), "the answer");
   const versions = reply.maps("versions").map((version) => ({
     bytes: version.bytes("value"),
+    type: version.valueType(),
     dot: version.text("dot"),
     expiryMs: version.optionalNumber("expires_ms"),
   }));
@@ -137,7 +138,11 @@ async function get(key: string, options: GetOptions, terminal: Terminal): Promis
     printJson(terminal, {
       key,
       found: versions.length > 0,
-      versions: versions.map(({ bytes, dot, expiryMs }) => ({ ...jsonValue(bytes), dot, expiryMs })),
+      versions: versions.map(({ bytes, type, dot, expiryMs }) => ({
+        ...jsonValue(bytes, type),
+        dot,
+        expiryMs,
+      })),
       tombstones: reply.number("tombstones"),
       context,
       receipt: {
@@ -155,16 +160,24 @@ async function get(key: string, options: GetOptions, terminal: Terminal): Promis
     );
   } else if (versions.length > 1) {
     const where = options.namespace === undefined ? "" : ` --namespace ${options.namespace}`;
-    const rows = versions.map(({ bytes, expiryMs }) => [shownBytes(bytes, 40), expiryText(expiryMs)]);
+    const rows = versions.map(({ bytes, type, expiryMs }) => [
+      shownValue(bytes, type, 40),
+      expiryText(expiryMs),
+    ]);
     terminal.out(
       `${key} has ${versions.length} concurrent values, newest first\n\n` +
         `${table(["value", "expires"], rows)}\n` +
-        `Resolve them with:\n  kvorum put ${key} VALUE --context ${context}${where}\n`,
+        `Resolve them with:\n  kvorum put ${key} VALUE --context ${context}${where}\n` +
+        (versions.some(({ type }) => type !== "string")
+          ? "That stores a string. KV.PUT with TYPE and CONTEXT stores a hash or set.\n"
+          : ""),
     );
   } else {
     const [only] = versions;
     if (only === undefined) terminal.err(`${key} is absent\n`);
-    else terminal.out(options.raw === true ? only.bytes : Buffer.concat([only.bytes, Buffer.from("\n")]));
+    else if (options.raw === true) terminal.out(only.bytes);
+    else if (only.type === "string") terminal.out(Buffer.concat([only.bytes, Buffer.from("\n")]));
+    else terminal.out(`${shownValue(only.bytes, only.type, Infinity)}\n`);
   }
   return versions.length > 0 ? EXIT.yes : EXIT.no;
 }

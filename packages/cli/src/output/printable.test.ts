@@ -1,5 +1,6 @@
+import { encodeItems } from "@kvorum/core";
 import { expect, test } from "vitest";
-import { expiryText, jsonValue, shownBytes } from "./printable.ts";
+import { expiryText, jsonValue, shownBytes, shownValue } from "./printable.ts";
 
 test("text is shown on one line, without what a terminal would obey, and cut where it gets long", () => {
   expect(shownBytes(Buffer.from("värde 🍏"), 60)).toBe("värde 🍏");
@@ -19,4 +20,15 @@ test("in JSON bytes are text where they can be, so that both come back as they w
 test("an expiry is an instant, or never", () => {
   expect(expiryText(0)).toBe("never");
   expect(expiryText(1_700_000_000_123)).toBe("2023-11-14T22:13:20Z");
+});
+
+test("a hash or set is shown by its items", () => {
+  const stored = (...items: string[]): Buffer =>
+    Buffer.from(encodeItems(items.map((item) => Buffer.from(item, "latin1"))));
+  expect(shownValue(stored("a", 'x"\n', "b", "\x7f"), "hash", 60)).toBe(
+    String.raw`hash {"a": "x\"\n", "b": "\u{7f}"}`,
+  );
+  expect(shownValue(stored("apple", "pear"), "set", 10)).toBe('set {"apple", "... (17 bytes)');
+  expect(jsonValue(stored("a", "1"), "hash")).toEqual({ type: "hash", value: ["a", "1"] });
+  expect(jsonValue(stored("a", "\xff"), "set")).toEqual({ type: "set", valueBase64: ["YQ==", "/w=="] });
 });

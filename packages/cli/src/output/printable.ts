@@ -1,4 +1,5 @@
 /** Makes stored bytes safe for a terminal. */
+import { type ValueType, decodeItems } from "@kvorum/core/terms";
 
 /** Decodes UTF-8. Null if the bytes are not valid UTF-8. */
 function utf8Of(bytes: Uint8Array): string | null {
@@ -17,22 +18,48 @@ export function shownBytes(bytes: Uint8Array, charsMax: number): string {
   return shown.length <= charsMax ? shown : `${shown.slice(0, charsMax)}... (${bytes.length} bytes)`;
 }
 
+/** Like `shownBytes`, for a value of any type: `hash {"name": "ann"}`, `set {"a", "b"}`. */
+export function shownValue(bytes: Uint8Array, type: ValueType, charsMax: number): string {
+  const items = type === "string" ? null : decodeItems(bytes);
+  if (items === null) return shownBytes(bytes, charsMax);
+  const separator = (at: number): string => (at === 0 ? "" : type === "hash" && at % 2 === 1 ? ": " : ", ");
+  const shown = items.map((item, at) => separator(at) + quoted(item)).join("");
+  return shown.length <= charsMax
+    ? `${type} {${shown}}`
+    : `${type} {${shown.slice(0, charsMax)}... (${bytes.length} bytes)`;
+}
+
+function quoted(bytes: Uint8Array): string {
+  const text = utf8Of(bytes);
+  return text === null ? shownBytes(bytes, 0) : shownBytes(Buffer.from(JSON.stringify(text)), Infinity);
+}
+
 /** Escapes a character as JSON does, or as `\u{…}` if JSON leaves it alone, like the marks that reverse text direction. */
 function escaped(char: string): string {
   const short = JSON.stringify(char).slice(1, -1);
   return short === char ? `\\u{${(char.codePointAt(0) ?? 0).toString(16)}}` : short;
 }
 
-/** JSON field for a value: `{ "value": text }`, or `{ "valueBase64": … }` if it is not valid UTF-8. */
-export function jsonValue(bytes: Buffer): { value: string } | { valueBase64: string } {
-  const text = utf8Of(bytes);
-  return text === null ? { valueBase64: bytes.toString("base64") } : { value: text };
+/**
+ * JSON fields for a value: `{ "value": text }`, or `{ "valueBase64": … }` if it is not valid UTF-8. A hash or set has its `type`, and
+ * a list instead of the text: fields and values in turns, or members.
+ */
+export function jsonValue(bytes: Buffer, type: ValueType = "string"): object {
+  const items = type === "string" ? null : decodeItems(bytes);
+  if (items === null) {
+    const text = utf8Of(bytes);
+    return text === null ? { valueBase64: bytes.toString("base64") } : { value: text };
+  }
+  const texts = items.map(utf8Of);
+  return texts.includes(null)
+    ? { type, valueBase64: items.map((item) => Buffer.from(item).toString("base64")) }
+    : { type, value: texts };
 }
 
 /** JSON field for a key: `{ "key": text }`, or `{ "keyBase64": … }` if it is not valid UTF-8. */
 export function jsonKey(bytes: Buffer): { key: string } | { keyBase64: string } {
-  const shown = jsonValue(bytes);
-  return "value" in shown ? { key: shown.value } : { keyBase64: shown.valueBase64 };
+  const text = utf8Of(bytes);
+  return text === null ? { keyBase64: bytes.toString("base64") } : { key: text };
 }
 
 /** Formats an expiry time in ms since 1970; 0 means never. */

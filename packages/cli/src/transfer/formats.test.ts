@@ -1,14 +1,26 @@
 import { Readable } from "node:stream";
+import { encodeItems } from "@kvorum/core";
 import { expect, test } from "vitest";
 import { lineOf, readStates, respOf } from "./formats.ts";
 import type { KeyState, Value } from "./key-writer.ts";
 
 const EVERY_BYTE = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
-const valueOf = (value: string | Buffer, expiryMs = 0): Value => ({ value: Buffer.from(value), expiryMs });
+const valueOf = (value: string | Buffer, expiryMs = 0): Value => ({
+  type: "string",
+  value: Buffer.from(value),
+  expiryMs,
+});
+const collection = (type: "hash" | "set", items: readonly (string | Buffer)[], expiryMs = 0): Value => ({
+  type,
+  value: Buffer.from(encodeItems(items.map((item) => Buffer.from(item)))),
+  expiryMs,
+});
 const PAIRS = [
   [EVERY_BYTE, valueOf(EVERY_BYTE, 1_800_000_000_000)],
   [Buffer.from("\ufeffkä\n\u2028"), valueOf("\r\n$3\r\n\ufffd\0")],
   [Buffer.alloc(0), valueOf("")],
+  [Buffer.from("hash"), collection("hash", ["__proto__", "ä", "", ""], 1_800_000_000_000)],
+  [Buffer.from("set"), collection("set", ["1", EVERY_BYTE])],
 ] as const;
 const PLAIN = PAIRS.map(([key, value]) => ({ key, values: [value] }));
 
@@ -26,7 +38,7 @@ test.each([1, 7, 10_000])("what is exported is imported unchanged, in chunks of 
     ...PLAIN,
     {
       key: Buffer.from("siblings"),
-      values: [valueOf("oldest", 5), valueOf(EVERY_BYTE), valueOf("newest", 9)],
+      values: [valueOf("oldest", 5), valueOf(EVERY_BYTE), collection("set", ["a"]), valueOf("newest", 9)],
     },
     { key: Buffer.from("deleted"), values: [] },
   ];
@@ -63,6 +75,9 @@ test.each([
   ['{"key":"b","valueBase64":"?"}', "is not as expected: valueBase64"],
   ['{"key":"b","value":"2","expiryMs":-1}', "is not as expected: expiryMs"],
   ['{"key":"b","keyBase64":"Yg==","value":"2"}', "needs either key or keyBase64"],
+  ['{"key":"b","type":"list","value":["a"]}', "is not as expected: type"],
+  ['{"key":"b","type":"set","value":"a"}', "needs a list as the value of a set"],
+  ['{"key":"b","value":["a"]}', "needs a text as the value of a string"],
   ['{"key":"b"}', "needs either value or valueBase64"],
   ['{"key":"b","value":"2","siblings":[{}]}', "needs either value or valueBase64"],
   ['{"key":"b","value":"2","deleted":true}', "is deleted, and has a value"],
@@ -75,6 +90,8 @@ test.each([
   ["*3 $3 SET $1 b $5 2", "is truncated"],
   ["*3 $3 SET $1 bb $1 2", "is no RESP"],
   ["*3 $3 SET :1 b $1 2", "is no RESP"],
+  ["*4 $7 RESTORE $1 b $1 0 $1 x", "is not SET key value"],
+  ["*6 $7 RESTORE $1 b $1 0 $1 x $7 REPLACE $6 ABSTTL", "has a payload that is refused"],
   ["*2 $3 DEL $1 b", "is not SET key value"],
   ["*5 $3 SET $1 b $1 2 $2 EX $1 9", "is not SET key value"],
   ["*5 $3 SET $1 b $1 2 $4 PXAT $1 0", "is not SET key value"],

@@ -1,14 +1,18 @@
 /**
  * The two formats of `kvorum export` and `import`. NDJSON has a key in each line, with its newest value, and older ones under
- * `siblings`. RESP is a series of `SET` commands, as `redis-cli --pipe` takes them, and has only the newest values.
+ * `siblings`. RESP is a series of commands, as `redis-cli --pipe` takes them, and has only the newest values: `SET` for a string, and
+ * `RESTORE` for a hash or set, which replaces a key and its expiry in one step.
  */
+import { VALUE_TYPES, encodeItems } from "@kvorum/core";
+import { VALUE_BYTES_CEILING } from "@kvorum/core/terms";
+import { decodePayload, encodePayload } from "@kvorum/server/dump-payload";
 import { z } from "zod";
 import { jsonKey, jsonValue } from "../output/printable.ts";
-import { usage } from "../shell/failure.ts";
+import { usage, wordsOf } from "../shell/failure.ts";
 import { type KeyState, type Value, setCommand } from "./key-writer.ts";
 
-function shown({ value, expiryMs }: Value): object {
-  return { ...jsonValue(value), ...(expiryMs === 0 ? {} : { expiryMs }) };
+function shown({ type, value, expiryMs }: Value): object {
+  return { ...jsonValue(value, type), ...(expiryMs === 0 ? {} : { expiryMs }) };
 }
 
 export function lineOf({ key, values }: KeyState): string {
@@ -21,7 +25,11 @@ export function lineOf({ key, values }: KeyState): string {
 }
 
 export function respOf(key: Buffer, value: Value): Buffer[] {
-  const words = setCommand(key, value).map((word) => Buffer.from(word));
+  const command =
+    value.type === "string"
+      ? setCommand(key, value)
+      : ["RESTORE", key, String(value.expiryMs), encodePayload(value), "REPLACE", "ABSTTL"];
+  const words = command.map((word) => Buffer.from(word));
   return [
     Buffer.from(`*${words.length}\r\n`),
     ...words.flatMap((word) => [Buffer.from(`$${word.length}\r\n`), word, CRLF]),
@@ -35,8 +43,9 @@ const ITEM_BYTES_MAX = 64 * 1024 * 1024;
 /** UTF-8 cannot encode half of a surrogate pair, so other bytes would be stored, and different keys could become one. */
 const unicode = z.string().refine((text) => !/\p{Cs}/u.test(text), "has half of a surrogate pair");
 const valueFields = {
-  value: unicode.optional(),
-  valueBase64: z.base64().optional(),
+  type: z.enum(VALUE_TYPES).optional(),
+  value: z.union([unicode, z.array(unicode)]).optional(),
+  valueBase64: z.union([z.base64(), z.array(z.base64())]).optional(),
   expiryMs: z.int().min(0).optional(),
 };
 const line = z.strictObject({
@@ -59,7 +68,7 @@ export async function* readStates(chunks: AsyncIterable<unknown>): AsyncGenerato
   let parse: Parser | null = null;
   const refusal = (text: string) =>
     usage(
-      `${parse === parseSet ? "command" : "line"} ${count + 1} ${text}; what came before it has been written`,
+      `${parse === parseCommand ? "command" : "line"} ${count + 1} ${text}; what came before it has been written`,
       "correct it, and import the file again",
     );
   async function* ended(): AsyncGenerator<Buffer> {
@@ -69,7 +78,7 @@ export async function* readStates(chunks: AsyncIterable<unknown>): AsyncGenerato
   for await (const chunk of ended()) {
     held = Buffer.concat([held, chunk]);
     if (held.length === 0) continue;
-    parse ??= held[0] === 0x2a ? parseSet : parseLine;
+    parse ??= held[0] === 0x2a ? parseCommand : parseLine;
     const states: KeyState[] = [];
     let item = parse(held, 0);
     let at = 0;
@@ -105,24 +114,45 @@ const parseLine: Parser = (bytes, at) => {
     return `is not as expected: ${error.issues.map(({ path, message }) => [...path, message].join(": ")).join("; ")}`;
   const key = bytesOf(data.key, data.keyBase64);
   if (key === null) return "needs either key or keyBase64";
-  const values = [data, ...(data.siblings ?? [])]
-    .toReversed()
-    .map((each) => ({ value: bytesOf(each.value, each.valueBase64), expiryMs: each.expiryMs ?? 0 }));
+  const values = [data, ...(data.siblings ?? [])].toReversed().map(valueOf);
   if (data.deleted === true)
     return (data.value ?? data.valueBase64 ?? data.siblings) === undefined
       ? { end, state: { key, values: [] } }
       : "is deleted, and has a value";
-  return values.every((each): each is Value => each.value !== null)
-    ? { end, state: { key, values } }
-    : "needs either value or valueBase64";
+  return (
+    values.find((each) => typeof each === "string") ?? {
+      end,
+      state: { key, values: values.filter((each) => typeof each !== "string") },
+    }
+  );
 };
+
+/** The value that a line or a sibling describes, or the reason why it is malformed. */
+function valueOf({
+  type = "string",
+  value,
+  valueBase64,
+  expiryMs = 0,
+}: z.infer<z.ZodObject<typeof valueFields>>): Value | string {
+  const given = value ?? valueBase64;
+  if (given === undefined || (value !== undefined && valueBase64 !== undefined))
+    return "needs either value or valueBase64";
+  if (Array.isArray(given) === (type === "string"))
+    return `needs ${type === "string" ? "a text" : "a list"} as the value of a ${type}`;
+  const decoded = (text: string): Buffer => Buffer.from(text, value === undefined ? "base64" : "utf8");
+  return {
+    type,
+    value: Array.isArray(given) ? Buffer.from(encodeItems(given.map(decoded))) : decoded(given),
+    expiryMs,
+  };
+}
 
 function bytesOf(text: string | undefined, base64: string | undefined): Buffer | null {
   if ((text === undefined) === (base64 === undefined)) return null;
   return text === undefined ? Buffer.from(base64 ?? "", "base64") : Buffer.from(text);
 }
 
-const parseSet: Parser = (bytes, from) => {
+const parseCommand: Parser = (bytes, from) => {
   let at = from;
   const lengthAfter = (mark: string): number | null => {
     const end = bytes.indexOf(CRLF, at);
@@ -141,14 +171,39 @@ const parseSet: Parser = (bytes, from) => {
     words.push(bytes.subarray(at, at + length));
     at += length + CRLF.length;
   }
-  const [name, key, value, ...options] = words;
-  const expiry = options.length === 0 ? "0" : /^pxat ([1-9]\d{0,14})$/i.exec(options.join(" "))?.[1];
-  if (
-    name?.toString().toUpperCase() !== "SET" ||
-    key === undefined ||
-    value === undefined ||
-    expiry === undefined
-  )
-    return "is not SET key value [PXAT ms]; send other commands with redis-cli --pipe";
-  return { end: at, state: { key, values: [{ value, expiryMs: Number(expiry) }] } };
+  const [name, key, ...rest] = words;
+  if (key === undefined) return OTHER_COMMAND;
+  const value = VALUE_READERS.get(String(name).toUpperCase())?.(rest) ?? OTHER_COMMAND;
+  return typeof value === "string" ? value : { end: at, state: { key, values: [value] } };
 };
+
+const OTHER_COMMAND =
+  "is not SET key value [PXAT ms] or RESTORE key ms payload REPLACE ABSTTL; send other commands with redis-cli --pipe";
+/** Only bounds the memory of this process. The cluster applies its own limits to each key. */
+const PAYLOAD_LIMITS = { valueBytesMax: VALUE_BYTES_CEILING, collectionBytesMax: VALUE_BYTES_CEILING };
+
+/** For each command, a function from the words after its key to the value that it writes, or to the reason why it is refused. */
+const VALUE_READERS = new Map<string, (words: readonly Buffer[]) => Value | string>([
+  [
+    "SET",
+    ([value, ...options]) => {
+      const expiry = options.length === 0 ? "0" : /^pxat ([1-9]\d{0,14})$/i.exec(options.join(" "))?.[1];
+      return value === undefined || expiry === undefined
+        ? OTHER_COMMAND
+        : { type: "string", value, expiryMs: Number(expiry) };
+    },
+  ],
+  [
+    "RESTORE",
+    ([expiry, payload, ...options]) => {
+      if (payload === undefined || !/^\d{1,15} replace absttl$/i.test([expiry, ...options].join(" ")))
+        return OTHER_COMMAND;
+      try {
+        const { type, value } = decodePayload(payload, PAYLOAD_LIMITS);
+        return { type, value: Buffer.from(value), expiryMs: Number(String(expiry)) };
+      } catch (error) {
+        return `has a payload that is refused (${wordsOf(error)})`;
+      }
+    },
+  ],
+]);

@@ -1,6 +1,7 @@
 /**
- * `kvorum import redis://…`: counts what cannot be taken, then copies all strings with their times to live. With `--follow` it learns
- * of changes from before the copy on, and copies each changed key again. Whenever it may have missed a change, it starts over.
+ * `kvorum import redis://…`: counts what cannot be taken, then copies all strings, hashes and sets with their times to live. With
+ * `--follow` it learns of changes from before the copy on, and copies each changed key again. Whenever it may have missed a change, it
+ * starts over.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { RegionLink } from "../client/region-link.ts";
@@ -9,7 +10,7 @@ import { shownBytes } from "../output/printable.ts";
 import { EXIT, type ExitCode, Failure } from "../shell/failure.ts";
 import { type Terminal, printJson } from "../shell/terminal.ts";
 import { KeyWriter, refusalsOf } from "./key-writer.ts";
-import { RedisNode, type RedisPlace } from "./redis-source.ts";
+import { RedisNode, type RedisPlace, takenType } from "./redis-source.ts";
 import {
   type Namespace,
   anyKeyIn,
@@ -44,11 +45,11 @@ export async function importRedis(
   const copier = new Copier(link, namespace, terminal);
   const skipped = await withNodes(place, async (nodes) => {
     const count = await survey(link, nodes, place.db, options, terminal);
-    if (options.follow !== true) await copier.copy(nodes, count.total);
+    if (options.follow !== true) await copier.copy(nodes, count.total, false);
     return count.skipped;
   });
   if (options.follow === true) await copier.follow(place);
-  const { writer, changedType } = copier;
+  const { writer, untaken } = copier;
   if (options.json === true)
     printJson(terminal, { written: writer.written, skipped, refused: writer.refused });
   else
@@ -58,11 +59,11 @@ export async function importRedis(
   if (options.skipUnsupported === true) return EXIT.yes;
   terminal.err(
     refusalsOf([writer]) +
-      (changedType === null
+      (untaken === null
         ? ""
-        : `keys that are no strings have appeared, and were skipped, such as ${shownBytes(changedType, 60)}\n`),
+        : `keys of other types, or too large hashes or sets, have appeared, and were skipped, such as ${shownBytes(untaken, 60)}\n`),
   );
-  return writer.refused === 0 && changedType === null ? EXIT.yes : EXIT.refused;
+  return writer.refused === 0 && untaken === null ? EXIT.yes : EXIT.refused;
 }
 
 async function withNodes<Result>(
@@ -85,7 +86,7 @@ async function survey(
   options: ImportOptions,
   terminal: Terminal,
 ): Promise<{ total: number; skipped: number }> {
-  const { keyBytesMax, valueBytesMax } = link.cluster;
+  const { keyBytesMax, valueBytesMax, collectionBytesMax } = link.cluster;
   const reasons = new Map<string, { count: number; readonly example: Buffer }>();
   const sizes = (await Promise.all(nodes.map((node) => node.info("keyspace")))).flatMap((text) => [
     ...text.matchAll(/^db(\d+):keys=(\d+)/gm),
@@ -95,19 +96,24 @@ async function survey(
     0,
   );
   let total = 0;
+  const note = (example: Buffer, reason: string): void =>
+    void reasons.set(reason, { example, count: (reasons.get(reason)?.count ?? 0) + 1 });
   const surveyNode = async (node: RedisNode, show: (share: number, text: string) => void): Promise<void> => {
     for await (const keys of node.keys()) {
+      const collections: Buffer[] = [];
       for (const [at, { type, length }] of (await node.describe(keys)).entries()) {
-        const example = keys[at] as Buffer;
-        const size =
-          length > valueBytesMax
-            ? `with a value above ${valueBytesMax} bytes (valueBytesMax)`
-            : example.length > keyBytesMax
-              ? `with a key above ${keyBytesMax} bytes (keyBytesMax)`
-              : "";
-        const reason = ["string", "none"].includes(type) ? size : `of the type ${type}`;
-        if (reason !== "") reasons.set(reason, { example, count: (reasons.get(reason)?.count ?? 0) + 1 });
+        const key = keys[at] as Buffer;
+        if (type === "none") continue;
+        if (takenType(type) === undefined) note(key, `of the type ${type}`);
+        else if (type === "string" && length > valueBytesMax)
+          note(key, `with a value above ${valueBytesMax} bytes (valueBytesMax)`);
+        else if (key.length > keyBytesMax) note(key, `with a key above ${keyBytesMax} bytes (keyBytesMax)`);
+        else if (type !== "string") collections.push(key);
       }
+      // Redis does not tell the bytes of a hash or set, so they are read.
+      while (collections.length > 0)
+        for (const key of (await node.read(collections.splice(0, READ_KEYS), 0, collectionBytesMax)).others)
+          note(key, `with a hash or set above ${collectionBytesMax} bytes (collectionBytesMax)`);
       total += keys.length;
       show(Math.min(1, total / expected), `${total} keys counted`);
     }
@@ -144,8 +150,8 @@ class Copier {
   readonly #namespace: Namespace;
   readonly #terminal: Terminal;
   readonly writer: KeyWriter;
-  /** A key that was found to be no string, if there was one. */
-  changedType: Buffer | null = null;
+  /** A key that could not be taken when it was to be copied, if there was one. */
+  untaken: Buffer | null = null;
 
   constructor(link: RegionLink, namespace: Namespace, terminal: Terminal) {
     this.#link = link;
@@ -154,12 +160,12 @@ class Copier {
     this.writer = new KeyWriter(link, namespace);
   }
 
-  async copy(nodes: readonly RedisNode[], total: number): Promise<void> {
+  async copy(nodes: readonly RedisNode[], total: number, deletes: boolean): Promise<void> {
     let done = 0;
     await withProgress(this.#terminal, (show) =>
       allOf(nodes, async (node) => {
         for await (const keys of node.keys()) {
-          await this.#copyKeys(node, keys, false);
+          await this.#copyKeys(node, keys, deletes);
           show(Math.min(1, (done += keys.length) / total), `${done} keys`);
         }
       }),
@@ -212,7 +218,7 @@ class Copier {
         else for (const key of some) keys.add(key.toString("latin1"));
       });
     await this.#removeVanished(nodes);
-    await this.copy(nodes, await sizeOf(nodes));
+    await this.copy(nodes, await sizeOf(nodes), true);
     for (let [pingedMs, isTold] = [0, false]; ;) {
       const isLast = stop.wished;
       if (isLast || performance.now() - pingedMs > PING_EVERY_MS) {
@@ -250,17 +256,21 @@ class Copier {
         const own = keys.filter((key) => node.holds(key));
         const types = await node.describe(own);
         await this.writer.add(
-          own.filter((_, at) => types[at]?.type !== "string").map((key) => ({ key, values: [] })),
+          own.filter((_, at) => types[at]?.type === "none").map((key) => ({ key, values: [] })),
         );
       });
   }
 
-  /** Copies keys. If they have `changed`, those that are no strings now are deleted. */
-  async #copyKeys(node: RedisNode, keys: readonly Buffer[], changed: boolean): Promise<void> {
+  /** Copies keys. With `deletes`, those that have gone or cannot be taken are deleted. */
+  async #copyKeys(node: RedisNode, keys: readonly Buffer[], deletes: boolean): Promise<void> {
     for (let at = 0; at < keys.length; at += READ_KEYS) {
-      const { states, others } = await node.read(keys.slice(at, at + READ_KEYS), this.#link.nowMs());
-      this.changedType ??= others[0] ?? null;
-      await this.writer.add(changed ? states : states.filter(({ values }) => values.length > 0));
+      const { states, others } = await node.read(
+        keys.slice(at, at + READ_KEYS),
+        this.#link.nowMs(),
+        this.#link.cluster.collectionBytesMax,
+      );
+      this.untaken ??= others[0] ?? null;
+      await this.writer.add(deletes ? states : states.filter(({ values }) => values.length > 0));
     }
   }
 }

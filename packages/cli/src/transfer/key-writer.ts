@@ -1,5 +1,5 @@
 /** Writes many keys to a cluster, pipelined and spread over its members, and repeats what fails for a passing reason. */
-import { slotOf } from "@kvorum/core";
+import { type ValueType, slotOf } from "@kvorum/core";
 import type { Connection, Reply, Words } from "../client/connection.ts";
 import { CALL_MS, type RegionLink, mayPass } from "../client/region-link.ts";
 import { ReplyMap } from "../client/reply-map.ts";
@@ -7,6 +7,8 @@ import { shownBytes } from "../output/printable.ts";
 import { Failure } from "../shell/failure.ts";
 
 export interface Value {
+  readonly type: ValueType;
+  /** A hash or set is in its stored form (`encodeItems`). */
   readonly value: Buffer;
   /** In ms since 1970; 0 for never. */
   readonly expiryMs: number;
@@ -130,7 +132,7 @@ export class KeyWriter {
     const { key, values } = state;
     const newest = values.at(-1);
     if (newest === undefined || this.#hasSiblings(state)) return ["DEL", key];
-    return setCommand(key, newest);
+    return newest.type === "string" ? setCommand(key, newest) : putCommand(key, newest);
   }
 
   /** Writes with the context of the deleted key have not seen each other, so they all stay. */
@@ -149,8 +151,16 @@ export function setCommand(key: Buffer, { value, expiryMs }: Value): Words {
   return expiryMs === 0 ? ["SET", key, value] : ["SET", key, value, "PXAT", String(expiryMs)];
 }
 
-export function putCommand(key: Buffer, { value, expiryMs }: Value, ...options: string[]): Words {
-  return ["KV.PUT", key, value, ...options, ...(expiryMs === 0 ? [] : ["PXAT", String(expiryMs)])];
+export function putCommand(key: Buffer, { type, value, expiryMs }: Value, ...options: string[]): Words {
+  return [
+    "KV.PUT",
+    key,
+    value,
+    "TYPE",
+    type,
+    ...options,
+    ...(expiryMs === 0 ? [] : ["PXAT", String(expiryMs)]),
+  ];
 }
 
 /** Pipelines commands in a namespace. Connections are shared, so each pipeline chooses its own. */

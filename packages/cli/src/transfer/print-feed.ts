@@ -89,6 +89,7 @@ async function print(
     );
     const lines = page.maps("events").map((event) => {
       const values = event.maps("versions").map((version) => ({
+        type: version.valueType(),
         value: version.bytes("value"),
         expiryMs: version.optionalNumber("expires_ms"),
       }));

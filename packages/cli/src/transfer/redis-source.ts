@@ -1,9 +1,17 @@
 /** Reads keys from a Redis server, or from all masters of a Redis Cluster. */
-import { SLOTS, type SlotRange, slotOf } from "@kvorum/core";
+import {
+  ITEM_EXTRA_BYTES,
+  SLOTS,
+  type SlotRange,
+  VALUE_TYPES,
+  type ValueType,
+  encodeItems,
+  slotOf,
+} from "@kvorum/core";
 import { Redis } from "ioredis";
 import { EXIT, Failure, usage, wordsOf } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
-import type { KeyState } from "./key-writer.ts";
+import type { KeyState, Value } from "./key-writer.ts";
 
 export interface RedisPlace {
   readonly host: string;
@@ -40,6 +48,18 @@ export function redisPlaceOf(text: string, env: Terminal["env"]): RedisPlace {
 const PASSING = /^(MOVED|ASK|TRYAGAIN|CLUSTERDOWN|LOADING|MASTERDOWN|BUSY) /;
 const COMMAND_MS = 30_000;
 const SCAN_KEYS = 500;
+
+/** The commands that measure and that read a value of each type. */
+const COMMANDS = {
+  string: { length: "STRLEN", value: "GET" },
+  hash: { length: "HLEN", value: "HGETALL" },
+  set: { length: "SCARD", value: "SMEMBERS" },
+} as const;
+
+/** The type that Redis calls `name`, if kvorum has it. */
+export function takenType(name: string | undefined): ValueType | undefined {
+  return VALUE_TYPES.find((type) => type === name);
+}
 
 /** A connection to one Redis master. Every method rejects with a `Failure`, whose code is `SOURCE` if starting over may help. */
 export class RedisNode {
@@ -117,37 +137,46 @@ export class RedisNode {
     }
   }
 
-  /** The type of each key, `none` if it has gone, and the length of each string. */
+  /** The type of each key, `none` if it has gone, and its length: the bytes of a string, the fields of a hash, the members of a set. */
   async describe(keys: readonly Buffer[]): Promise<{ type: string; length: number }[]> {
-    const replies = await this.#pipeline(
-      keys.flatMap(
-        (key) =>
-          [
-            ["TYPE", key],
-            ["STRLEN", key],
-          ] as const,
-      ),
+    const types = (await this.#pipeline(keys.map((key) => ["TYPE", key]))).map(String);
+    const lengths = await this.#pipeline(
+      keys.map((key, at) => [COMMANDS[takenType(types[at]) ?? "string"].length, key]),
     );
-    return keys.map((_, at) => ({ type: String(replies[2 * at]), length: Number(replies[2 * at + 1] ?? 0) }));
+    return types.map((type, at) => ({ type, length: Number(lengths[at] ?? 0) }));
   }
 
-  /** The state of each key. One that is no string has no value, and is listed in `others` too. */
-  async read(keys: readonly Buffer[], nowMs: number): Promise<{ states: KeyState[]; others: Buffer[] }> {
-    const replies = await this.#pipeline(
-      keys.flatMap(
-        (key) =>
-          [
-            ["GET", key],
-            [this.#hasExpireTime ? "PEXPIRETIME" : "PTTL", key],
-          ] as const,
-      ),
-    );
-    const states = keys.map((key, at) => {
-      const [value, time] = [replies[2 * at], Number(replies[2 * at + 1])];
-      const expiryMs = time < 0 ? 0 : this.#hasExpireTime ? time : nowMs + time;
-      return { key, values: Buffer.isBuffer(value) && time !== -2 ? [{ value, expiryMs }] : [] };
-    });
-    return { states, others: keys.filter((_, at) => replies[2 * at] === undefined) };
+  /**
+   * The state of each key, in no order. One that cannot be taken has no value, and is listed in `others` too: it has another type, or
+   * is a hash or set of more than `collectionBytesMax`.
+   */
+  async read(
+    keys: readonly Buffer[],
+    nowMs: number,
+    collectionBytesMax: number,
+  ): Promise<{ states: KeyState[]; others: Buffer[] }> {
+    const [states, others] = [new Array<KeyState>(), new Array<Buffer>()];
+    // Most keys are strings, so that is tried first. A key comes round again whenever it has another type than expected.
+    for (let due = keys.map((key): [Buffer, ValueType] => [key, "string"]); due.length > 0;) {
+      const values = await this.#values(due, nowMs);
+      const mistaken: Buffer[] = [];
+      for (const [at, [key, type]] of due.entries()) {
+        const found = values[at];
+        if (found === undefined) mistaken.push(key);
+        else if (found === null) states.push({ key, values: [] });
+        else if (type !== "string" && found.value.length > collectionBytesMax) others.push(key);
+        else states.push({ key, values: [found] });
+      }
+      due = [];
+      for (const [at, { type, length }] of (await this.describe(mistaken)).entries()) {
+        const [key, taken] = [mistaken[at] as Buffer, type === "none" ? "string" : takenType(type)];
+        // Reading millions of members would block Redis, so their number decides first.
+        if (taken === undefined || (taken !== "string" && length * ITEM_EXTRA_BYTES > collectionBytesMax))
+          others.push(key);
+        else due.push([key, taken]);
+      }
+    }
+    return { states: [...states, ...others.map((key) => ({ key, values: [] }))], others };
   }
 
   /**
@@ -175,6 +204,32 @@ export class RedisNode {
   close(): void {
     this.#redis.disconnect();
     this.#listener?.disconnect();
+  }
+
+  /** Reads keys of expected types. A value is null if the key has gone, and undefined if it has another type. */
+  async #values(
+    keys: readonly (readonly [Buffer, ValueType])[],
+    nowMs: number,
+  ): Promise<(Value | null | undefined)[]> {
+    const replies = await this.#pipeline(
+      keys.flatMap(
+        ([key, type]) =>
+          [
+            [COMMANDS[type].value, key],
+            [this.#hasExpireTime ? "PEXPIRETIME" : "PTTL", key],
+          ] as const,
+      ),
+    );
+    return keys.map(([, type], at) => {
+      const [reply, time] = [
+        replies[2 * at] as Buffer | Buffer[] | null | undefined,
+        Number(replies[2 * at + 1]),
+      ];
+      if (reply === undefined) return undefined;
+      if (reply === null || time === -2 || (type !== "string" && reply.length === 0)) return null;
+      const value = Buffer.isBuffer(reply) ? reply : Buffer.from(encodeItems(reply));
+      return { type, value, expiryMs: time < 0 ? 0 : this.#hasExpireTime ? time : nowMs + time };
+    });
   }
 
   async #open(): Promise<void> {
@@ -218,7 +273,7 @@ export class RedisNode {
     });
   }
 
-  #guarded<Value>(promise: Promise<Value>): Promise<Value> {
+  #guarded<Result>(promise: Promise<Result>): Promise<Result> {
     return promise.catch((error: unknown) => Promise.reject(this.#failure(error)));
   }
 

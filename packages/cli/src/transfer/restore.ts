@@ -197,8 +197,8 @@ async function restoreSettings(
   );
 }
 
-export function valueOf({ value, expiryMs }: Version): Value {
-  return { value: bufferOf(value), expiryMs };
+export function valueOf({ type = "string", value, expiryMs }: Version): Value {
+  return { type, value: bufferOf(value), expiryMs };
 }
 
 /** Selects the storage keys whose key begins with `prefix`. */

@@ -235,7 +235,8 @@ class Undoer {
       ];
     }
     const lacking = before.filter(
-      ({ value }) => !current.some((each) => each.bytes("value").equals(bufferOf(value))),
+      ({ type = "string", value }) =>
+        !current.some((each) => each.valueType() === type && each.bytes("value").equals(bufferOf(value))),
     );
     const isBack = current.length === before.length - lacking.length;
     // An earlier attempt of this run was interrupted between two siblings.

@@ -69,7 +69,10 @@ export function* drill(parts: DrillParts, wanted: SlotRange): Task<Drilled> {
       if (restored === undefined || expected === undefined) return;
       const isSame =
         sameValues(restored, expected) &&
-        restored.every(({ value }, at) => bytesEqual(value, expected[at]?.value ?? EMPTY_BYTES));
+        restored.every(
+          ({ type, value }, at) =>
+            type === expected[at]?.type && bytesEqual(value, expected[at]?.value ?? EMPTY_BYTES),
+        );
       if (!sameRecord(before, after)) result.changed++;
       else if (!isSame) result.different.push(key);
       else if (restored.length > 0) result.compared++;
