@@ -9,6 +9,7 @@ import {
   SLOTS,
   type Task,
   keyOfRecordKey,
+  typeOf,
   versionsOf,
 } from "@kvorum/core";
 import { type History, type Operation, mustMeet } from "../history/history.ts";
@@ -16,7 +17,7 @@ import type { MemoryArchive } from "../workloads/backup-process.ts";
 import { beginOperation } from "../workloads/begin-operation.ts";
 import { NAMESPACE, keyText } from "../workloads/key-bytes.ts";
 import { plainRead } from "../workloads/stage.ts";
-import { readValue } from "../workloads/values.ts";
+import { readValue, typeWrittenBy } from "../workloads/values.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import { DiskKept } from "./kept.ts";
 import { Meetings } from "./meetings.ts";
@@ -59,8 +60,11 @@ export class Restored {
     const history = this.#history;
     const keys = [...new Set(history.operations.map(({ key }) => key))];
     const operations = [...history.operations];
+    const mistyped = new Set<string>();
     for (const atMs of instants) {
       const records = this.#recordsAt([atMs]);
+      for (const [key, [record = null]] of records)
+        for (const text of this.#mistyped(key, record)) mistyped.add(text);
       for (const key of keys)
         operations.push(this.#readOf(operations.length + 1, key, records.get(key)?.[0] ?? null, atMs));
     }
@@ -79,7 +83,8 @@ export class Restored {
     const meetings = new Meetings({ ...all, operations: history.operations.filter(this.#terms.isPromised) });
     return checkReads(all, meetings, new DiskKept([], [], this.#terms.policy === "lww"))
       .filter((violation) => violation.operations.some((id) => id > history.operations.length))
-      .map(({ text }) => `restored: ${text}`);
+      .map(({ text }) => `restored: ${text}`)
+      .concat([...mistyped]);
   }
 
   /** Checks that taking back the changes from `fromMs` to `toMs` would overwrite no write that was made after, and before `nowMs`. */
@@ -99,6 +104,15 @@ export class Restored {
           mustMeet(read, write, this.#history),
       );
       return later.map(({ id }) => `an undo of ${key} would overwrite #${id}`);
+    });
+  }
+
+  /** Describes each value of a restored record that has another type than its write gave it. */
+  #mistyped(key: string, record: Bytes | null): string[] {
+    return this.#code.liveValues(record, this.#terms.policy, 0).flatMap((version) => {
+      const { writer } = readValue(version.value);
+      const [found, written] = [typeOf(version), typeWrittenBy(writer)];
+      return found === written ? [] : [`restored: ${key} has a ${found}, and #${writer} wrote a ${written}`];
     });
   }
 

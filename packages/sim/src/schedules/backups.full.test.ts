@@ -90,6 +90,15 @@ function inOneJournal(code: CoreCode): readonly string[] {
   return scene.backUp().judge();
 }
 
+/** Consecutive writes have different types. Some are in the base, and some in the log. */
+function ofEachType(code: CoreCode): readonly string[] {
+  const scene = new Scene(code);
+  for (const key of ["a", "b", "c"]) scene.put(key);
+  scene.backUp();
+  for (const key of ["d", "e", "f"]) scene.put(key);
+  return scene.backUp().judge();
+}
+
 /** The journal of member 3 is read late, and has only the older of two values. */
 function oldValueLast(code: CoreCode): readonly string[] {
   const scene = new Scene(code).begin();
@@ -403,6 +412,17 @@ testPlanted([
       ),
     ],
     run: deletedTwice,
+  },
+  {
+    bug: "a restore drops the type",
+    patches: [
+      patch(
+        "backup/values.js",
+        "return shown.filter(",
+        "return shown.map(({ type, ...rest }) => rest).filter(",
+      ),
+    ],
+    run: ofEachType,
   },
   {
     bug: "a feed returns the journals' records",

@@ -29,7 +29,7 @@ import type { Asker, Stage, Wish } from "./stage.ts";
 import { NAMESPACE, keyBytes } from "./key-bytes.ts";
 import { SerialAsk } from "./serial-ask.ts";
 import type { OpenSerial, SerialRequest, SerialStage } from "./serial-stage.ts";
-import { readValue, valueOf } from "./values.ts";
+import { readValue, typeWrittenBy, valueOf } from "./values.ts";
 
 /**
  * Allowance for the clock lead that a crash loop builds up: each restart begins at the clock value that the previous
@@ -285,6 +285,7 @@ class Call implements Target, GetHandler, PutHandler, ConditionalHandler {
           operand: NOTHING,
           change: "put",
           value: valueOf(id, valueBytes),
+          type: typeWrittenBy(id),
           expiryMs,
           want: "nothing",
           wantReceipt: true,
@@ -299,6 +300,7 @@ class Call implements Target, GetHandler, PutHandler, ConditionalHandler {
       ...terms,
       kind,
       value: kind === "put" ? valueOf(operation.id, valueBytes, operation.elements) : new Uint8Array(0),
+      type: kind === "put" ? typeWrittenBy(operation.id) : undefined,
       context: context === null ? null : context.token,
       expiryMs: operation.expiryMs,
       wantReceipt: true,

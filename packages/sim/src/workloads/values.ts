@@ -2,7 +2,7 @@
  * Test values that identify the write they came from and reveal any corrupted byte. A value may also list the elements
  * of a set. Layout: id u32, count u16, checksum u32, one u32 per element, then filler derived from the id.
  */
-import type { Bytes } from "@kvorum/core";
+import { type Bytes, VALUE_TYPES, type ValueType } from "@kvorum/core";
 import type { OperationId } from "../history/history.ts";
 
 const FIXED_BYTES = 10;
@@ -27,6 +27,11 @@ export function valueOf(id: OperationId, length: number, elements: readonly numb
   elements.forEach((element, index) => view.setUint32(FIXED_BYTES + ELEMENT_BYTES * index, element));
   for (let i = fillFrom; i < value.length; i++) value[i] = fillerAt(id, i);
   return value;
+}
+
+/** The type that write `id` gives its value. Core never looks inside a value, so any bytes may have any type. */
+export function typeWrittenBy(id: OperationId): ValueType {
+  return VALUE_TYPES[id % VALUE_TYPES.length] ?? "string";
 }
 
 export function readValue(value: Bytes): ReadValue {
