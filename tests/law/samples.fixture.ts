@@ -43,10 +43,10 @@ export interface Call {
   readonly number: number;
 }
 
-/** Every command and subcommand that takes keys. */
+/** Every command and subcommand that takes keys, except those that are several steps on two keys, and so claim no atomicity. */
 export const KEY_COMMANDS: readonly Command[] = COMMANDS.commands
   .flatMap((command) => command.subcommands?.commands ?? [command])
-  .filter(({ firstKey }) => firstKey > 0);
+  .filter(({ firstKey, lastKey }) => firstKey > 0 && lastKey <= firstKey);
 
 /** Builds a sample from a space-separated command. A word that is a key of `SCRIPTS` stands for that script. */
 export function sample(text: string, traits: Partial<Sample> = {}): Sample {
@@ -76,6 +76,8 @@ const SCRIPTS: Readonly<Record<string, string>> = {
     'local left = redis.call("pttl", KEYS[1]) if left < 0 then return 0 end return redis.call("pexpire", KEYS[1], left + ARGV[1])',
   $replace:
     'local left = redis.call("pttl", KEYS[1]) return redis.call("set", KEYS[1], ARGV[1], "px", left > 0 and left or ARGV[2])',
+  // The string 10, from the documentation of DUMP.
+  $dumped: "\x00\xc0\n\n\x00n\x9fWE\x0e\xaec\xbb",
   $limit: LIMIT,
   "$limit-sha": digestOf(Buffer.from(LIMIT)),
   $get: GETTER,
@@ -236,6 +238,8 @@ const STRING_SAMPLES: readonly Sample[] = [
   sample("SETRANGE $key 0 9"),
   sample("KV.PUT $key $value IFABSENT", RECEIPT),
   sample("KV.DEL $key IFVALUE 5", EXISTED),
+  sample("RESTORE $key $ms $dumped REPLACE"),
+  sample("DUMP $key", OURS),
   sample("EVAL $release 1 $key 5"),
   sample("EVAL $renew 1 $key 5 $ms"),
   // Extend by more than any other TTL, so that `GT` and `LT` never compare expiry times that differ only by clock readings.

@@ -118,9 +118,12 @@ describe.skipIf(!hasRedis)("beside a real redis-server", () => {
   }
 
   describe.each([2, 3])("RESP%d", (protocol) => {
-    test.each([...VALUE_SCRIPTS, ...TYPE_SCRIPTS, ...SERVER_SCRIPTS, ...DUMP_SCRIPTS])("%s", async (_name, steps) => {
-      expect(await compare(steps, protocol)).toEqual([]);
-    });
+    test.each([...VALUE_SCRIPTS, ...TYPE_SCRIPTS, ...SERVER_SCRIPTS, ...DUMP_SCRIPTS])(
+      "%s",
+      async (_name, steps) => {
+        expect(await compare(steps, protocol)).toEqual([]);
+      },
+    );
   });
 
   test("every command that both have takes as many arguments, has its keys there, and says so", async () => {

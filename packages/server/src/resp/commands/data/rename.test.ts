@@ -33,7 +33,7 @@ async function halfWay({ member, port }: TestFrontend): Promise<TestClient> {
 
 test("two keys are refused by default, and the same key twice is not", () => {
   const refused = (name: string): string =>
-    `-ERR ${name} has several keys, and only one key at a time is atomic here; nothing was written; if a batch is enough, allow it: kvorum namespaces set default --several-keys batch\r\n`;
+    `-ERR ${name} has several keys, and only one key at a time is atomic here; nothing was written; if a batch is enough, allow it: kvorum namespace set default --several-keys batch\r\n`;
   return expectReplies([
     ["rename a a", NO_KEY],
     ["renamenx a a", NO_KEY],

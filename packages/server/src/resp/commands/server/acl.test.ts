@@ -261,7 +261,7 @@ test("COPY only reads its source, RENAME also writes it, and neither reads its d
     ["renamenx write both", denied],
     [
       "rename both write",
-      "-ERR RENAME has several keys, and only one key at a time is atomic here; nothing was written; if a batch is enough, allow it: kvorum namespaces set default --several-keys batch\r\n",
+      "-ERR RENAME has several keys, and only one key at a time is atomic here; nothing was written; if a batch is enough, allow it: kvorum namespace set default --several-keys batch\r\n",
     ],
     ["dump write", denied],
     ["restore write 0 x", "-ERR DUMP payload version or checksum are wrong\r\n"],
