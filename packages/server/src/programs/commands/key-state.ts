@@ -194,13 +194,13 @@ export class KeyState {
 }
 
 /** All fields and values in turns, or all members. */
-export function itemsOf(entries: Entries): Bytes[] {
+function itemsOf(entries: Entries): Bytes[] {
   const items: Bytes[] = [];
   for (const entry of entries.values()) items.push(...entry);
   return items;
 }
 
-export function entriesOf({ type, value }: Pick<Held, "type" | "value">): Entries {
+function entriesOf({ type, value }: Pick<Held, "type" | "value">): Entries {
   const items = decodeItems(value);
   const width = type === "hash" ? 2 : 1;
   if (items === null || items.length % width !== 0)
