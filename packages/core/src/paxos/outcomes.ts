@@ -75,6 +75,13 @@ export class Outcomes {
     return this.#members.get(asker)?.byId.get(id) ?? null;
   }
 
+  /** Whether a request that the member has sent after `id` has changed the key. */
+  hasWriteAfter(asker: MemberId, id: number): boolean {
+    return [...(this.#members.get(asker)?.byId ?? [])].some(
+      ([other, { clock }]) => other > id && clock !== 0,
+    );
+  }
+
   add(asker: MemberId, id: number, outcome: Outcome): void {
     const isKept = this.#hasRoomFor(outcome.bytes?.length ?? 0);
     this.#of(asker).byId.set(id, isKept ? outcome : { ...outcome, bytes: null, isLeftOut: true });

@@ -124,6 +124,23 @@ function largeAnswerIsLost(k: OneKey): readonly string[] {
   return k.wrong;
 }
 
+/** A failed condition's large reply is lost. The next proposer computes it anew, unless the pipeline has since changed the key. */
+function largeRefusalIsLost(isFollowed: boolean): (k: OneKey) => readonly string[] {
+  return (k) => {
+    k.hold(A, X, /CONDITIONAL_DONE/);
+    const write = k.request("v".repeat(5_000));
+    const refused = k.request("new", { condition: "absent", want: "before", follows: write });
+    k.propose(X, write);
+    const reply = k.propose(X, refused);
+    if (isFollowed) k.propose(X, k.request("later", { follows: refused }));
+    k.pass(10);
+    k.world.member(A).kill();
+    const { code, value } = k.ended(reply);
+    k.expect("SET NX GET", `${code} ${value.length}`, isFollowed ? "QUORUM 0" : "CONDITION 5000");
+    return k.wrong;
+  };
+}
+
 /**
  * A has decided the increment, but X has not received the answer. Then another region takes over, whose acceptors have
  * no record of the outcome. The increment must not be applied again.
@@ -193,6 +210,16 @@ testPlanted([
     bug: "an answer that was left out of the outcomes is repeated as nil",
     patches: [patch(PLAN, "if (!outcome.isLeftOut)", "if (true)")],
     run: onOneKey(largeAnswerIsLost),
+  },
+  {
+    bug: "a lost reply is not computed anew",
+    patches: [patch(PLAN, "outcomes.hasWriteAfter(asker, asking.id)", "true")],
+    run: onOneKey(largeRefusalIsLost(false)),
+  },
+  {
+    bug: "a lost reply is computed after a later write of its pipeline",
+    patches: [patch(PLAN, "outcomes.hasWriteAfter(asker, asking.id)", "false")],
+    run: onOneKey(largeRefusalIsLost(true)),
   },
   {
     bug: "a request that may have taken effect is sent to another region",

@@ -64,7 +64,10 @@ export function planOf(
     const { carried, mustRecord } = job.asking;
     if (carried !== null && carried.length > 0) record = mergeRecords(record, carried);
     const known = job.isRead ? null : knownVerdict(job, outcomes, rules);
-    const verdict = known ?? judge(record, job.request, rules);
+    const verdict =
+      known === REPLY_LOST
+        ? judgedAgain(record, job, outcomes, rules)
+        : (known ?? judge(record, job.request, rules));
     if (verdict === null) break;
     verdicts.push(verdict);
     costUs += verdict.costUs ?? 0;
@@ -94,17 +97,30 @@ function knownVerdict(job: ConditionalJob, outcomes: Outcomes, rules: BatchRules
   return after === 0 || outcomes.isOver(asker, after) || outcomes.find(asker, after) !== null ? null : EARLY;
 }
 
-const ANSWER_LOST = "its answer, too large to be recorded, was lost with the member that decided it";
+const ANSWER_LOST = "its answer, too large to be recorded, was lost with a member that failed or was slow";
 /** The text of a `QUORUM` after which a retry succeeds at once. */
-export const REFUSAL_LOST = `the condition did not hold, and ${ANSWER_LOST}; nothing was written; retry`;
+export const REFUSAL_LOST = `the request changed nothing, and ${ANSWER_LOST}; nothing was written; retry`;
+const REPLY_LOST = unwritten("QUORUM", REFUSAL_LOST);
 
 function repeated(job: ConditionalJob, outcome: Outcome): Verdict {
   const own = job.proposed.find(({ clock }) => clock !== 0 && clock === outcome.clock);
   if (own !== undefined) return own;
   if (!outcome.isLeftOut) return { ...outcome, written: null };
-  return outcome.clock === 0
-    ? unwritten("QUORUM", REFUSAL_LOST)
-    : unwritten("UNKNOWN", `the write took effect, and ${ANSWER_LOST}; read the key`);
+  return outcome.clock === 0 ? REPLY_LOST : unwritten("UNKNOWN", `the write took effect, and ${ANSWER_LOST}`);
+}
+
+/**
+ * Computes anew the lost reply of a request that has changed nothing. The client is still waiting, so now is as good an instant as
+ * the first, unless a later command of its pipeline has taken effect. The request must not write now: the first reply may yet arrive.
+ */
+function judgedAgain(
+  record: Bytes | null,
+  { request, asker, asking }: ConditionalJob,
+  outcomes: Outcomes,
+  rules: BatchRules,
+): Verdict {
+  const verdict = outcomes.hasWriteAfter(asker, asking.id) ? null : judge(record, request, rules);
+  return verdict?.clock === 0 ? verdict : REPLY_LOST;
 }
 
 function unwritten(code: OutcomeCode, text: string): Verdict {
