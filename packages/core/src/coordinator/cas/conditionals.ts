@@ -30,12 +30,9 @@ const QUEUE_FULL: Refusal = {
   text: "too many conditional writes wait for this key (conditionalQueueMax), or for all keys together (operationsMax); nothing was written; retry after 50 ms",
 };
 
-/**
- * Whether a request may use the disk's reserved space, because it stores no new client value (see `replica/admission.ts`). A program
- * is admitted too, and refused later if it turns out to store one.
- */
+/** Whether a request may use the disk's reserved space, because it stores no new client value (see `replica/admission.ts`). */
 function isRelief({ namespace, change }: ConditionalRequest): boolean {
-  return namespace === SYSTEM_NAMESPACE || (change !== "put" && change !== "touch");
+  return namespace === SYSTEM_NAMESPACE || change === "delete" || change === "none";
 }
 
 export class Conditionals implements AskHost {

@@ -121,7 +121,6 @@ export abstract class ProposalFrame extends CoordinatorOperation {
     return planOf(base, outcomes, this.jobs, {
       limits,
       programs,
-      isDiskFull: this.parts.writable(false) === "DISKFULL",
       policy: placement.policyOf(namespace),
       scope: { cluster: clusterHash, namespace },
       // This time is no earlier than that of any replica that answered: clocks are adopted from incoming frames.

@@ -38,8 +38,6 @@ import { changeOf, conditionHolds } from "./conditional-change.ts";
 export interface BatchRules {
   readonly limits: Limits;
   readonly programs: Programs;
-  /** Whether the disk is down to its reserve, which only deletes may use. */
-  readonly isDiskFull: boolean;
   readonly policy: ConflictPolicy;
   readonly scope: TokenScope;
   /** The time used to judge expiry, in ms since 1970. */
@@ -100,8 +98,6 @@ export function judge(
   if (siblings > 1 && applied.isDerived) return { ...refused("CONFLICT", siblingsText(siblings)), costUs };
   if (after === "same" || (after === null && live === null))
     return { ...unwritten, bytes: change === "apply" ? reply : found(record, request, live), costUs };
-  // Only now is it known whether a program deletes the key or stores a value.
-  if (change === "apply" && after !== null && rules.isDiskFull) return { ...refused("DISKFULL"), costUs };
   const clock = rules.mint(latestClock(record));
   if (clock === 0) return null;
   const version = versionOf(applied, live, casDot(clock, rules.run), baseOf(record, clock, rules));
