@@ -213,6 +213,9 @@ const lua: readonly Step[] = [
       "return setmetatable({1}, {__index = {2, 3}})[3]",
       "return loadstring(string.dump(function() return 1 end))",
       "#!lua\nreturn 1",
+      "#!lua flags=no-write\nreturn 1",
+      "return {string.format('%x %08X %d %05d %.3d %d', bit.bxor(0xdeadbeef, 1), bit.bnot(0), -5, -5, -5, -0.5), string.format('%u %o', 2^32, 8)}",
+      "redis.setresp(3) return type(redis.call('hget', KEYS[1], 'none'))",
     ),
   ),
   ...equal(
@@ -272,7 +275,12 @@ const lua: readonly Step[] = [
   ),
   ...differs(
     "it is not offered",
-    ...evals("return redis.pcall('lrange', KEYS[1], 0, 1)", "return struct.size('I8')"),
+    ...evals(
+      "return redis.pcall('lrange', KEYS[1], 0, 1)",
+      "return struct.size('I8')",
+      "return struct.pack('I4', 2^32)",
+      "return string.format('%o', -1)",
+    ),
   ),
 ];
 

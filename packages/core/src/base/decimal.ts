@@ -12,6 +12,8 @@ const PLACES = 17;
 /** Largest decimal exponent of an 80-bit float. Redis treats larger numbers as infinite. */
 const EXPONENT_MAX = 4_932;
 const BINARY_EXPONENT_MAX = 16_384;
+/** As in Redis. It has room for every sum, so that a result can be added to again. */
+const TEXT_BYTES_MAX = 5 * 1024;
 
 /** Parses a 64-bit integer. Null if it is out of range or not canonical (a plus sign, leading zeros, "-0", spaces). */
 export function parseInt64(bytes: Bytes): bigint | null {
@@ -39,7 +41,7 @@ const INFINITE = /^[+-]?inf(inity)?$/i;
 
 /** Parses the same formats as `strtold`, which Redis uses, except `nan`. */
 function parseNumber(bytes: Bytes): Decimal | NoSum {
-  if (bytes.length > 512) return "invalid";
+  if (bytes.length >= TEXT_BYTES_MAX) return "invalid";
   const text = latin1Decode(bytes);
   if (INFINITE.test(text)) return "infinite";
   return parseDecimal(text) ?? parseHexadecimal(text) ?? "invalid";

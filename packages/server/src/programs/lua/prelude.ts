@@ -13,9 +13,10 @@ export const RUN = "return redis.__run()";
 export const PRELUDE = String.raw`
 local format, try = string.format, redis.pcall
 
+-- Negative numbers count too: the engine turns them into 0 for the unsigned formats.
 local function isLong(value)
   local number = tonumber(value)
-  return number and (number > 2147483647 or number < -2147483648)
+  return number and (number > 2147483647 or number < 0)
 end
 
 -- The engine's string.format cuts integers to 32 bits, which would break every timestamp in ms.
@@ -26,8 +27,10 @@ function string.format(pattern, ...)
   pattern = pattern:gsub('%%([-+ #0]*)(%d*)(%.?%d*)(.)', function(flags, width, precision, kind)
     if kind == '%' then return end
     index = index + 1
-    if not (kind:find('[diuxX]') and isLong(values[index])) then return end
+    if not (kind:find('[diouxX]') and isLong(values[index])) then return end
     local whole = math.modf(values[index])
+    if kind:find('[di]') and whole >= -2147483648 and whole <= 2147483647 then return end
+    if kind == 'o' or (kind == 'u' and whole < 0) then error('%' .. kind .. ' takes only numbers from 0 to 2^31 here', 0) end
     if kind ~= 'x' and kind ~= 'X' then
       values[index] = whole
       return '%' .. flags:gsub('#', '') .. width .. '.0f'
@@ -54,11 +57,20 @@ for _, name in ipairs({'pack', 'unpack', 'size'}) do
   local original = struct[name]
   struct[name] = function(pattern, ...)
     if tostring(pattern):find('[lLT]') or tostring(pattern):find('[iI][5-9]') then error('struct has integers of at most 4 bytes here', 2) end
+    for _, value in ipairs(name == 'pack' and not tostring(pattern):find('[dfcs]') and {...} or {}) do
+      if math.abs(parse(value) or 0) >= 2^32 then error('struct has integers of at most 4 bytes here', 2) end
+    end
     return original(pattern, ...)
   end
 end
 
--- Redis passes numbers to commands with 17 digits, the engine with 14.
+local protocol, setresp = 2, redis.setresp
+function redis.setresp(version)
+  setresp(version)
+  protocol = parse(version)
+end
+
+-- Redis passes numbers to commands with 17 digits, the engine with 14. And in RESP3, its null is nil rather than false.
 local function command(...)
   local values, count = {...}, select('#', ...)
   for i = 1, count do
@@ -66,7 +78,9 @@ local function command(...)
     if kind == 'number' then values[i] = format('%.17g', values[i])
     elseif kind ~= 'string' then return {err = 'ERR Lua redis lib command arguments must be strings or integers'} end
   end
-  return try(unpack(values, 1, count))
+  local reply = try(unpack(values, 1, count))
+  if reply == false and protocol == 3 then return nil end
+  return reply
 end
 
 local failure, failureLine
@@ -95,6 +109,9 @@ local function plain(value, depth)
   if type(err) == 'string' then return {err = err} end
   if type(ok) == 'string' then return {ok = ok} end
   if type(double) == 'number' then return {${TAGS.double}, format('%.17g', double)} end
+  local verbatim = rawget(value, 'verbatim_string')
+  local text = type(verbatim) == 'table' and rawget(verbatim, 'string') or rawget(value, 'big_number')
+  if type(text) == 'string' then return text end
   local map, set = rawget(value, 'map'), rawget(value, 'set')
   local copy = {type(map) == 'table' and ${TAGS.map} or type(set) == 'table' and ${TAGS.set} or ${TAGS.list}}
   if copy[1] == ${TAGS.list} then
@@ -108,10 +125,18 @@ local function plain(value, depth)
   return copy
 end
 
+local FLAGS = ' no-writes allow-oom allow-stale no-cluster allow-cross-slot-keys '
+
 function redis.__run()
   local seed = table.remove(ARGV)
   local source = table.remove(ARGV)
-  local script, problem = loadstring(source:sub(1, 2) == '#!' and '--' .. source or source, '@user_script')
+  local shebang = source:match('^#![^\n]*')
+  if shebang then
+    for word in shebang:gsub('^#!lua', ''):gsub('flags=', ''):gmatch('[^%s,]+') do
+      if not FLAGS:find(' ' .. word .. ' ', 1, true) then return {err = 'ERR Unexpected flag in script shebang: ' .. word} end
+    end
+  end
+  local script, problem = loadstring(shebang and '--' .. source or source, '@user_script')
   if not script then return {${TAGS.syntax}, problem} end
   if seed == '' then return nil end
   math.randomseed(seed)
@@ -123,7 +148,7 @@ function redis.__run()
   if result ~= nil and result == failure then return {${TAGS.raised}, failure, failureLine or line} end
   local text = type(result) == 'table' and rawget(result, 'err')
   if type(text) ~= 'string' then text = 'ERR ' .. ((type(result) == 'string' or type(result) == 'number') and result or 'unknown error') end
-  text = text:gsub('__RLUA_E__:global%-read:(.*)', "Script attempted to access nonexistent global variable '%1'")
+  text = text:gsub('kvorum:%d+: ', ''):gsub('__RLUA_E__:global%-read:(.*)', "Script attempted to access nonexistent global variable '%1'")
   return {${TAGS.raised}, text, text:match('user_script:(%d+):') or line}
 end
 `;
