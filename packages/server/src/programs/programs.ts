@@ -10,6 +10,7 @@ import {
   programBytesMax,
 } from "@kvorum/core";
 import { argument } from "../resp/protocol/arguments.ts";
+import { isWord } from "../resp/protocol/command-table.ts";
 import { type Reply, writeReply } from "../resp/protocol/reply.ts";
 import { type Protocol, ReplyWriter } from "../resp/protocol/reply-writer.ts";
 import { Abort, ENTRY_US, KeyState } from "./commands/key-state.ts";
@@ -38,10 +39,12 @@ export class RedisPrograms implements Programs {
       let bytes = 0;
       const replies = commands.map((args) => {
         key.charge(args.length * ENTRY_US);
-        const command = KEY_COMMANDS.find(argument(args, 0));
+        const word = argument(args, 0);
+        const command = KEY_COMMANDS.find(word);
         let reply: Reply = { error: "ERR unknown command" };
         if (command !== null) reply = applyCommand(command, key, args);
-        else if (caller !== null) reply = this.scripts.run(key, name, args, caller);
+        else if (caller !== null && (isWord(word, "eval") || isWord(word, "eval_ro")))
+          reply = this.scripts.run(key, name, args, caller);
         const encoded = this.#encoded(reply, protocol);
         bytes += encoded.length;
         if (bytes <= most) return encoded;

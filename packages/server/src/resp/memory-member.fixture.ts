@@ -55,46 +55,8 @@ import { changeOf, conditionHolds } from "@kvorum/core/testing";
 
 import { RedisPrograms } from "../programs/programs.ts";
 import { AgreedValue } from "./agreed-value.fixture.ts";
+import { TEST_EXCHANGE, TEST_HINTS, TEST_REGION } from "./canned-status.fixture.ts";
 import { NO_CHANGES } from "./no-changes.fixture.ts";
-
-/** Canned anti-entropy statistics for member 2, which `status` reports. */
-const TEST_EXCHANGE: MemberStatus["maintenance"]["exchanges"][number] = {
-  peer: 2,
-  name: "member-2",
-  partitions: 16,
-  inSync: 15,
-  verifiedAgeMs: 90_000,
-  exchanges: 9,
-  different: 5,
-  repaired: 4,
-  bytes: 2_000,
-  lastCode: "OK",
-};
-
-const TEST_HINTS: MemberStatus["maintenance"]["hints"][number] = {
-  target: 2,
-  references: 7,
-  copies: 1,
-  bytes: 900,
-  oldestMs: 4_000,
-  noted: 12,
-  delivered: 4,
-  refused: 0,
-  lastCode: "QUORUM",
-};
-
-const TEST_REGION: MemberStatus["maintenance"]["regions"][number] = {
-  name: "us",
-  keys: 3,
-  bytes: 90,
-  oldestMs: 2_000,
-  delivered: 5,
-  lastCode: "OK",
-  exchanges: 2,
-  different: 1,
-  repaired: 1,
-  exchangedBytes: 700,
-};
 
 export const NOW_MS = 1_800_000_000_000;
 

@@ -150,7 +150,7 @@ export class KeyState {
     this.costUs += us;
     if (this.costUs > COST_US_MAX)
       throw new Abort(
-        `LIMIT the commands on this key would take more than ${COST_US_MAX / 1000} ms, the limit; nothing was written; send fewer or smaller ones`,
+        `LIMIT the work on this key would take more than ${COST_US_MAX / 1000} ms, the limit; nothing was written; ask for less at a time`,
       );
   }
 
@@ -160,7 +160,7 @@ export class KeyState {
     const most = Math.min(this.limits.collectionBytesMax, this.limits.valueBytesMax);
     if (after !== null && after !== "same" && after.type !== "string") {
       const { type, value } = after;
-      // A value that is already too large, because the limit was lowered or it was restored, may still shrink.
+      // A value that is already too large, because the limit was lowered, may still shrink.
       if (value.length > Math.max(most, this.#before?.type === type ? this.#before.value.length : 0))
         throw new Abort(
           `TOOLARGE the ${type} would take ${value.length} bytes, the limit is ${most} (collectionBytesMax); nothing was written; spread it over several keys`,

@@ -251,7 +251,7 @@ export function integerSum(before: Bytes | null, step: bigint, invalid: string):
 export function decimalSum(key: KeyState, before: Bytes | null, step: Bytes, invalid: string): Bytes {
   const sum = addDecimals(before ?? ZERO, step);
   // An exponent can make numbers of thousands of digits.
-  key.charge(/[ep]/i.test(latin1(step)) || (before?.length ?? 0) > 40 ? 500 : 5);
+  key.charge(/[ep]/i.test(latin1(step)) || (before?.length ?? 0) + step.length > 80 ? 500 : 5);
   if (sum === "infinite") return fail("ERR increment would produce NaN or Infinity");
   return sum === "invalid" ? fail(invalid) : sum;
 }

@@ -60,7 +60,9 @@ export function runBatch(
       protocol: slot.protocol,
       caller,
       commands: [],
-      isWrite: false,
+      // A transaction that shares its key with earlier conditional writes of the pipeline must follow them through the proposer,
+      // even if its own writes have turned out to be errors.
+      isWrite: slot.access === "conditional",
       replies: [],
     };
     parts.set(name, part);

@@ -69,7 +69,7 @@ function copy(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
     else {
       const database = decimalOf(argument(args, i));
       if (Number.isNaN(database)) return slot.error(NOT_AN_INTEGER);
-      if (database !== 0)
+      if (database !== session.choice.database)
         return slot.error(
           "ERR COPY stays in the connection's database here; nothing was written; use DUMP and RESTORE",
         );
