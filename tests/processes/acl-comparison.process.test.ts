@@ -155,6 +155,6 @@ test("ioredis with db: 1 gets errors, and database 0 keeps its value", async () 
   await first.set("shared", "of 0");
   const second = connect(cluster.port(1), 1).on("error", () => undefined);
   await expect(second.set("shared", "of 1")).rejects.toThrow("asked for a database that it did not get");
-  await expect(second.get("shared")).rejects.toThrow("use database 0");
+  await expect(second.get("shared")).rejects.toThrow("choose one that exists");
   expect(await first.get("shared")).toBe("of 0");
 });

@@ -96,7 +96,7 @@ def errors(client):
         (lambda: client.lpush("py:l", "v"), "unknown command"),
         (lambda: client.set("k" * 4097, "v"), "TOOLARGE key is 4097 bytes"),
         (lambda: client.set("py:large", b"v" * 1048577), "TOOLARGE value is 1048577 bytes"),
-        (lambda: redis.Redis(port=PORTS[0], db=1).ping(), "KV.USE"),
+        (lambda: redis.Redis(port=PORTS[0], db=1).ping(), "--database 1"),
     ]:
         refused(attempt, words)
     same(client.ping(), True)

@@ -17,7 +17,7 @@ interface Example {
   readonly reply: Reply;
 }
 
-/** Parses the `resp` code blocks: `> command`, then the reply as JSON. "(a receipt)" stands for the first example's reply. */
+/** Parses the `resp` code blocks: `> command`, then the reply as JSON. "(a receipt)" stands for the first reply of KV.PUT. */
 function examples(): Example[] {
   let receipt: Reply = null;
   const whole = (_name: string, value: Reply): Reply => (value === "(a receipt)" ? receipt : value);
@@ -31,7 +31,7 @@ function examples(): Example[] {
       .map((part) => {
         const lineEnd = part.indexOf("\n");
         const reply = JSON.parse(part.slice(lineEnd), whole) as Reply;
-        receipt ??= reply;
+        if (part.startsWith("KV.PUT")) receipt ??= reply;
         return { words: part.slice(0, lineEnd).split(" "), reply };
       }),
   );

@@ -54,7 +54,7 @@ test("nothing is made twice, whoever finishes it", () => {
         expect([i, said(ask), times]).toEqual([
           i,
           said(ask),
-          isOpen ? Math.min(times, 1) : said(ask) === "OK" ? 1 : 0,
+          isOpen ? Math.min(times, 1) : said(ask).startsWith("OK") ? 1 : 0,
         ]);
       }
     }),

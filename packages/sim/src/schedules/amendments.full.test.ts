@@ -178,12 +178,12 @@ testPlanted([
   },
   {
     bug: "SET XX stays in the life of the old value",
-    patches: [patch(VERDICT, '(request.expiry === "keep" || request.change === "touch")', "true")],
+    patches: [patch(VERDICT, "keepsLife && live !== null", "live !== null")],
     run: onOneKey(expireWithinSetIfPresent),
   },
   {
     bug: "EXPIRE GT begins a new life",
-    patches: [patch(VERDICT, ' || request.change === "touch"', "")],
+    patches: [patch(VERDICT, "keepsLife && live !== null", "false")],
     run: onOneKey(expireWithinExpireIfGreater),
   },
   {

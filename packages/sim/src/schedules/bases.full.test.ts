@@ -124,9 +124,7 @@ testPlanted([
   },
   {
     bug: "a conditional write stands at its own clock",
-    patches: [
-      patch(VERDICT, "= baseOf(record, clock, rules)", "= { clock, member: 0, region: rules.region }"),
-    ],
+    patches: [patch(VERDICT, "baseOf(record, clock, rules))", "{ clock, member: 0, region: rules.region })")],
     run: onOneKey(deleteWithinIncrement),
   },
   {

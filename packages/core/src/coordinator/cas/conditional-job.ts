@@ -142,7 +142,8 @@ export class LocalConditionalHandler implements ConditionalEndHandler {
     const parts = this.#parts;
     const isFailure = code !== "OK" && code !== "CONDITION";
     if (isFailure && this.#request.namespace !== SYSTEM_NAMESPACE) countFailure(parts.counters, code);
-    const isRecord = this.#request.want === "record" && outcome.receipt === null;
+    const { want, change } = this.#request;
+    const isRecord = want === "record" && change !== "apply" && outcome.receipt === null;
     this.#handler.onConditional(this.#tag, {
       code,
       text,
