@@ -153,7 +153,7 @@ const RECEIPT = { meaning: () => "receipt" } as const;
 const EXISTED: Partial<Sample> = { meaning: (reply) => field(reply, "existed") };
 const EXACT_READ = { isWrite: false, exception: "none" } as const;
 
-export const GET = sample("GET $key");
+const GET = sample("GET $key");
 export const PTTL = sample("PTTL $key", time(1, "now"));
 export const SIBLINGS = sample("KV.GET $key", { meaning: values });
 export const SIBLINGS_ANYWHERE = sample("KV.GET $key R all", { meaning: values });

@@ -118,14 +118,12 @@ function awaitsInit(member: Member): boolean {
 
 async function assemble(parts: StartParts): Promise<RunningMember> {
   const { config, log, turn, opened, credentials, isStopAsked } = parts;
-  const { storage } = opened;
+  const [{ storage }, { certificates }, overrides] = [opened, credentials, config.peerOverrides];
   const disk = new FreeDisk(config.dir);
   const names = new NameLookup();
-  const { certificates } = credentials;
-  const overrides = config.peerOverrides;
-  const onRefused = refusals(log, "peers");
   let member: Member | null = null;
   const isFar = farTest(config, () => member?.topology ?? config.topology);
+  const onRefused = refusals(log, "peers");
   const transport = new TcpTransport({ ...credentials, turn, overrides, names, onRefused, isFar });
   const alarm = new TimerAlarm(systemClock, () => {
     try {
@@ -138,8 +136,7 @@ async function assemble(parts: StartParts): Promise<RunningMember> {
   turn.add(() => (member === null ? storage.onTurnEnd() : member.onTurnEnd()));
   turn.add(() => transport.flush());
   turn.add(bufferCollector());
-  const programs = new RedisPrograms(config.limits);
-  programs.scripts.warmUp();
+  const programs = startPrograms(config);
   const booted = await boot(turn, {
     self: config.self,
     topology: config.topology,
@@ -241,6 +238,12 @@ async function leaveCluster({ opened, turn, transport, booted, frontends, end }:
   await within(LEAVE_MS, transport.stop());
   end();
   await settled(opened);
+}
+
+function startPrograms({ limits }: MemberConfig): RedisPrograms {
+  const programs = new RedisPrograms(limits);
+  programs.scripts.warmUp();
+  return programs;
 }
 
 function boot(turn: Turn, parts: BootParts): Promise<Member> {

@@ -10,7 +10,7 @@ interface Wording {
   readonly what: string;
   /** Formats a subject. Absent if the reason has none. */
   readonly named?: (subject: string) => string;
-  /** What to do about the most frequent subject. */
+  /** Advice on the most frequent subject. */
   readonly advice: (subject: string) => string;
 }
 

@@ -81,7 +81,7 @@ describe("decimal fractions", () => {
     " 1",
     "1 ",
     "1e999999",
-    "1".repeat(600),
+    "1".repeat(6_000),
   ])("%j is none", (text) => {
     expect(sum(text, "1")).toBe("invalid");
     expect(sum("1", text)).toBe("invalid");

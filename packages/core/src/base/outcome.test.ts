@@ -26,6 +26,7 @@ const PUBLISHED: readonly (readonly [
   [13, "INVALID", "ERR", 400, "definite", false],
   [14, "CONFLICT", "CONFLICT", 409, "definite", false],
   [15, "CONDITION", "CONDITION", 412, "definite", false],
+  [16, "WRONGTYPE", "WRONGTYPE", 409, "definite", false],
 ];
 
 test.each(PUBLISHED)("%d is %s", (wire, code, resp, http, definite, retriable) => {
@@ -39,7 +40,7 @@ test("the table holds nothing that is not published, and no number twice", () =>
   expect(new Set(numbers).size).toBe(numbers.length);
 });
 
-test.each([-1, 16, 255, 0.5, NaN])("%d is the number of no outcome", (wire) => {
+test.each([-1, 17, 255, 0.5, NaN])("%d is the number of no outcome", (wire) => {
   expect(outcomeOfWire(wire)).toBeNull();
 });
 

@@ -16,7 +16,10 @@ test("the alert on writes whose outcome is unknown names all commands that write
   const named = new RegExp(`^(?:${writes.replaceAll(".", "\\.")})$`);
   const found = COMMANDS.commands.filter(({ name }) => named.test(name));
   expect(found.length).toBeGreaterThan(10);
-  expect(found).toEqual(COMMANDS.commands.filter(({ effect }) => effect === "write"));
+  // EXEC has no effect of its own, but writes what was queued.
+  expect(found).toEqual(
+    COMMANDS.commands.filter(({ name, effect }) => effect === "write" || name === "exec"),
+  );
 });
 
 test("every metric that the page for operators names is on the page for Prometheus", async () => {

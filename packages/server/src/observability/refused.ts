@@ -1,4 +1,4 @@
-/** What a member reports of the commands that it has refused because kvorum differs from Redis. */
+/** A member's report of the commands that it has refused because kvorum differs from Redis. */
 
 export const REFUSED_MINUTES = 10;
 

@@ -31,7 +31,7 @@ const LIMITS: Readonly<Record<ScriptStopped["lack"], string>> = {
 export function applyCommand(command: KeyCommand, key: KeyState, args: readonly Bytes[]): Reply {
   try {
     if (command.eachKey === undefined) return command.apply(key, args);
-    const replies = callsOf(command, args)?.map((call) => command.apply(key, call));
+    const replies = callsOf(command, args)?.map((each) => command.apply(key, each));
     if (replies === undefined) return { error: wrongArity(command.name) };
     if (command.eachKey === "sum") return replies.filter((reply) => reply === 1).length;
     return command.eachKey === "ok" ? OK : replies;

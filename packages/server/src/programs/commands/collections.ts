@@ -36,10 +36,13 @@ export function removeAll(key: KeyState, type: "hash" | "set", names: readonly B
   return removed;
 }
 
+function below(bound: number): number {
+  return Math.floor(Math.random() * bound);
+}
+
 /** Draws `count` different entries, or all if there are fewer. With a negative count, it draws that many with replacement. */
 export function sample(key: KeyState, type: "hash" | "set", count: number): Entry[] {
   const all = listed(key, type);
-  const below = (bound: number): number => Math.floor(Math.random() * bound);
   if (count >= all.length || all.length === 0) return all;
   if (count >= 0) return Array.from({ length: count }, () => all.splice(below(all.length), 1).flat());
   key.charge(-count * ENTRY_US);

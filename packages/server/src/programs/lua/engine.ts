@@ -120,7 +120,7 @@ export class LuaEngine {
     this.#wasm = wasm;
     this.#memory = Buffer.from(wasm.memory.buffer);
     wasm[FUEL].value = FUEL_MAX;
-    wasm.__wasm_call_ctors();
+    wasm["__wasm_call_ctors"]();
     // No `print` and no `os`, as in Redis 7.2. The engine's own limit of instructions is put out of reach.
     wasm.set_compat(0);
     wasm.set_limits(FUEL_MAX, 0, 0);
@@ -206,7 +206,7 @@ export class LuaEngine {
         const stack = wasm[STACK].value;
         this.charge(HOST_CALL_US / 4);
         try {
-          wasm.__indirect_function_table.get(index)(a, b);
+          wasm["__indirect_function_table"].get(index)(a, b);
         } catch (error) {
           if (error !== LONG_JUMP) throw error;
           wasm[STACK].value = stack;

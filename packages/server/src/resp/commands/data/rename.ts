@@ -142,7 +142,7 @@ function failure({ code, text }: Outcome, state: string): Reply {
   return { error: failureText(code, `${state}: ${text === "" ? OUTCOMES[code].text : text}`) };
 }
 
-/** What a step needs of a `ConditionalResult`, which is valid only during its callback. */
+/** The fields that a step needs of a `ConditionalResult`, which is valid only during its callback. */
 interface Outcome {
   readonly code: OutcomeCode;
   readonly text: string;

@@ -9,19 +9,17 @@ import type { Session } from "../../session/session.ts";
 
 const group = "server";
 
-export const SERVER_COMMANDS: readonly Command[] = [
-  ...["flushall", "flushdb"].map((name) =>
-    command({
-      name,
-      arity: -1,
-      flags: ["write"],
-      group,
-      summary: "Delete every key of the namespace, one by one, if the configuration says allowFlush",
-      effect: "write",
-      run: (session, slot, args) => flush(session, slot, args, name.toUpperCase()),
-    }),
-  ),
-];
+export const SERVER_COMMANDS: readonly Command[] = ["flushall", "flushdb"].map((name) =>
+  command({
+    name,
+    arity: -1,
+    flags: ["write"],
+    group,
+    summary: "Delete every key of the namespace, one by one, if the configuration says allowFlush",
+    effect: "write",
+    run: (session, slot, args) => flush(session, slot, args, name.toUpperCase()),
+  }),
+);
 
 /** Runs FLUSHALL or FLUSHDB. `ASYNC` and `SYNC` are accepted and ignored: the reply always comes after the keys are deleted. */
 function flush(session: Session, slot: ReplySlot, args: readonly Bytes[], name: string): void {

@@ -1,4 +1,4 @@
-/** What differs from Redis, and what happens in failures. The rest is compared with Redis itself. */
+/** Tests the differences from Redis, and failures. The rest is compared with Redis itself. */
 import { expect, test } from "vitest";
 import { OK, array, expectConversation } from "../../conversation.fixture.ts";
 import { TestClient, type TestFrontend, bulk, startFrontend } from "../../resp-server.fixture.ts";
@@ -42,7 +42,7 @@ test("a batch runs the commands of each key together, and answers in the order o
     array(OK, "+PONG\r\n", ":2\r\n", array("$-1\r\n", bulk("2"), bulk("2")), ":2\r\n", ":1\r\n", "$-1\r\n"),
   );
   expect(frontend.member.asked).toEqual(
-    [..."abc"].map((key) => `conditional none apply ${key}`).concat("conditional none none d"),
+    ["a", "b", "c"].map((key) => `conditional none apply ${key}`).concat("conditional none none d"),
   );
 });
 
