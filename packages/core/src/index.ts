@@ -184,3 +184,4 @@ export { VALUE_TYPES, type ValueType } from "./model/value-type.ts";
 export type { Applied, Held, Programs } from "./ports/programs.ts";
 export { TOY_PROGRAMS, toyChange } from "./ports/toy-programs.ts";
 export { fingerprintOf } from "./version/fingerprint.ts";
+export { tagOfToken } from "./version/context-token.ts";

@@ -5,7 +5,7 @@ import type { MemberConfig } from "./config/member-config.ts";
 import type { Credentials } from "./credentials.ts";
 import { DataSize } from "./environment/data-size.ts";
 import type { FreeDisk } from "./environment/free-disk.ts";
-import { HttpAccess } from "./http/http-access.ts";
+import { Gate } from "./http/gate.ts";
 import { HttpServer } from "./http/server.ts";
 import type { Listen } from "./listen.ts";
 import { hostStatus, type HostStatus } from "./observability/host-status.ts";
@@ -38,6 +38,7 @@ interface FrontendParts {
 export class Frontends {
   readonly #config: MemberConfig;
   readonly #resp: RespServer;
+  readonly #gate: Gate;
   readonly #http: HttpServer;
   readonly #data: DataSize;
   readonly #loop: LoopWatch;
@@ -86,8 +87,9 @@ export class Frontends {
     this.#data = data;
     this.#loop = loop;
     this.#resp = resp;
-    const access = new HttpAccess(resp.users, resp.logins);
-    this.#http = new HttpServer({ member, events: log, metrics, access, certificates, door: doorOf("http") });
+    this.#gate = new Gate(resp);
+    const http = { member, events: log, metrics, certificates, limits: { requestMs: limits.requestMsMax } };
+    this.#http = new HttpServer({ ...http, gate: this.#gate, door: doorOf("http") });
   }
 
   /** Opens the HTTP port. Called early in startup, so that health probes and metrics work before the member takes clients. */
@@ -104,11 +106,11 @@ export class Frontends {
   }
 
   /**
-   * Drains RESP clients before a planned stop, closing each connection between two requests where possible. Waits at
-   * most `msMax`. HTTP stays open and reports that the member is leaving.
+   * Drains clients before a planned stop, closing each connection between two requests where possible. Waits at
+   * most `msMax`. The HTTP port stays open and reports that the member is leaving.
    */
-  leave(msMax: number): Promise<void> {
-    return this.#resp.leave(msMax);
+  async leave(msMax: number): Promise<void> {
+    await Promise.all([this.#resp.leave(msMax), this.#gate.leave(msMax)]);
   }
 
   /** Stops the watchers and closes both servers. RESP requests in flight are answered first. */

@@ -42,6 +42,19 @@ export function encodeToken(scope: TokenScope, key: Bytes, { claims, dots, isDel
   return base64urlEncode(bytes);
 }
 
+/**
+ * Reduces a token of this member's own making to its dots. The result is equal for all who have seen the same values, which makes
+ * it an entity tag. It serves as the condition of a conditional write, which compares only dots.
+ */
+export function tagOfToken(token: string): string {
+  const whole = base64urlDecode(token);
+  if (whole === null || whole.length < FIXED + 4) return token;
+  const bytes = whole.subarray(0, FIXED + readU16(whole, 1) * ENTRY_BYTES + 4);
+  writeU16(bytes, 3, 0);
+  writeU32(bytes, bytes.length - 4, crc32c(bytes, 0, bytes.length - 4));
+  return base64urlEncode(bytes);
+}
+
 /** Decodes a token. Returns null if it is malformed, or was issued for another key, namespace or cluster. */
 export function decodeToken(scope: TokenScope, key: Bytes, token: string): SeenContext | null {
   const bytes = base64urlDecode(token);

@@ -1,3 +1,5 @@
+import type { CloseReason } from "./disconnects.ts";
+
 /**
  * A memory limit that all connections share, for one purpose. At the limit, new work waits or is refused, or the
  * connection that holds the most bytes is closed.
@@ -67,4 +69,16 @@ export class Accounts {
     this.inFlight = new Account(budgets.inFlight);
     this.unsent = new Account(budgets.output);
   }
+}
+
+/** A client that holds memory of the shared `Budgets`. When one is exceeded, the client that holds most of it is closed. */
+export interface Holder {
+  /** Bytes of requests that have not begun. */
+  readonly unfinishedBytes: number;
+  readonly unsentBytes: number;
+  /** Monotonic time since which the client has accepted none of its replies. `Infinity` if none is waiting. */
+  readonly stuckMs: number;
+  /** Drops the requests that have not begun, replies with the error `text`, and closes the connection. */
+  refuseUnfinished(reason: CloseReason, text: string): void;
+  closeNow(reason: CloseReason, text: string): void;
 }

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { isOwnHost } from "./host-check.ts";
+import { isFromForeignPage, isOwnHost } from "./host-check.ts";
 
 test.each([
   "127.0.0.1",
@@ -10,7 +10,7 @@ test.each([
   "LOCALHOST",
   "10.0.0.7:80",
   "Apple:1",
-])("%s is ours", (host) => expect(isOwnHost(host, new Set(["apple"]))).toBe(true));
+])("%s is ours", (host) => expect(isOwnHost(host, (name) => name === "apple")).toBe(true));
 
 test.each([
   undefined,
@@ -23,4 +23,17 @@ test.each([
   "[evil]",
   "::1",
   "a b",
-])("%s is not", (host) => expect(isOwnHost(host, new Set(["apple"]))).toBe(false));
+])("%s is not", (host) => expect(isOwnHost(host, (name) => name === "apple")).toBe(false));
+
+test.each([
+  [{}, false],
+  [{ "sec-fetch-site": "none" }, false],
+  [{ "sec-fetch-site": "same-origin", origin: "https://behind.proxy" }, false],
+  [{ origin: "http://localhost:7501" }, false],
+  [{ "sec-fetch-site": "same-site" }, true],
+  [{ "sec-fetch-site": "cross-site" }, true],
+  [{ origin: "http://localhost:3000" }, true],
+  [{ origin: "null" }, true],
+])("a request with %j is from a foreign page: %s", (headers, isForeign) =>
+  expect(isFromForeignPage({ host: "localhost:7501", ...headers })).toBe(isForeign),
+);

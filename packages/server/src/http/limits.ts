@@ -1,18 +1,23 @@
-/** Limits of the HTTP frontend, stricter than Node's defaults. */
+/** Limits of the HTTP frontend, stricter than Node's defaults. A client of `/v1` is also subject to the limits of RESP clients. */
 export interface HttpLimits {
-  /** Connections beyond this number are closed immediately. */
-  readonly connectionsMax: number;
+  /**
+   * Connections that have not passed the gate: those of monitoring, and those that have not sent a request yet. A further one closes
+   * the oldest, so that holding connections open keeps nobody out.
+   */
+  readonly outsideMax: number;
   /** Time allowed for a request's headers to arrive, from the connect or from the previous request. */
   readonly headersMs: number;
   /** Time allowed for the whole request to arrive. */
   readonly requestMs: number;
-  /** Keep-alive timeout: how long a connection may be idle between requests. */
+  /** Keep-alive timeout: how long a connection may be idle between requests. Above the 60 s of common load balancers. */
   readonly idleMs: number;
-  /** Socket inactivity timeout, which applies in any state of the connection. */
+  /** Socket inactivity timeout during a request, which ends a client that does not read its response. */
   readonly silentMs: number;
   /** How often Node checks connections against `headersMs` and `requestMs`. */
   readonly lookEveryMs: number;
-  readonly requestsPerConnectionMax: number;
+  /** Pipelined requests of one connection that may wait for their turn. */
+  readonly pipelinedMax: number;
+  /** Room for the longest key, percent-encoded, beside the longest context. */
   readonly headerBytesMax: number;
   readonly headersMax: number;
   /** How long the `/metrics` response is cached, so that frequent scraping adds no work. */
@@ -20,14 +25,14 @@ export interface HttpLimits {
 }
 
 export const HTTP_LIMITS: HttpLimits = {
-  connectionsMax: 256,
+  outsideMax: 1_024,
   headersMs: 5_000,
-  requestMs: 10_000,
-  idleMs: 5_000,
-  silentMs: 30_000,
+  requestMs: 30_000,
+  idleMs: 72_000,
+  silentMs: 90_000,
   lookEveryMs: 1_000,
-  requestsPerConnectionMax: 1_000,
-  headerBytesMax: 8 * 1024,
-  headersMax: 64,
+  pipelinedMax: 64,
+  headerBytesMax: 48 * 1024,
+  headersMax: 100,
   metricsKeptMs: 200,
 };

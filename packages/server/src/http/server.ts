@@ -1,25 +1,34 @@
-/** The read-only HTTP frontend: health, readiness and metrics. Its errors are logged and never propagate to the member. */
-import type { IncomingMessage, Server } from "node:http";
+/** The HTTP frontend: keys, health, readiness and metrics. Its errors are logged and never propagate to the member. */
+import { once } from "node:events";
+import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import { fastify, type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
+import {
+  fastify,
+  type FastifyError,
+  type FastifyInstance,
+  type FastifyReply,
+  type FastifyRequest,
+} from "fastify";
 import type { Events, MemberApi } from "@kvorum/core";
 import { EXPOSITION_TYPE } from "../observability/exposition.ts";
 import { Rarely } from "../observability/rarely.ts";
 import type { Certificates } from "../tls/certificates.ts";
 import type { DoorMaker } from "../tls/client-door.ts";
-import type { HttpAccess } from "./http-access.ts";
-import { isOwnHost } from "./host-check.ts";
+import type { Gate } from "./gate.ts";
+import { isFromForeignPage, isOwnHost } from "./host-check.ts";
+import { addKeyRoutes, shieldKey } from "./key-routes.ts";
 import { HTTP_LIMITS, type HttpLimits } from "./limits.ts";
-import { PROBLEM_TYPE, problemText } from "./problem.ts";
+import { addOpenApi } from "./openapi.ts";
+import { PROBLEM_TYPE, Problem } from "./problem.ts";
 import { readiness } from "./readiness.ts";
+import { closeLingering, refuseBrokenRequest } from "./sockets.ts";
 
 export interface HttpServerOptions {
   readonly member: MemberApi;
   readonly events: Events;
+  readonly gate: Gate;
   /** Renders the body of `/metrics`. */
   readonly metrics: () => Promise<string>;
-  /** Authenticates requests for metrics and readiness details. If omitted, everybody may read them. */
-  readonly access?: HttpAccess;
   /** This member's certificates. `/readyz` reports a restart as unsafe while their files are unusable. */
   readonly certificates?: Pick<Certificates, "status"> | null;
   /** Terminates TLS in front of the HTTP server. Null for plain HTTP. */
@@ -27,22 +36,32 @@ export interface HttpServerOptions {
   readonly limits?: Partial<HttpLimits>;
 }
 
-const METHODS = "GET, HEAD";
-const PATHS: readonly string[] = ["/healthz", "/metrics", "/readyz"];
+const METHODS = ["GET", "HEAD", "PUT", "POST", "DELETE"] as const;
 const PATHS_TEXT =
-  "here are /healthz (does it live?), /readyz (may it get traffic?) and /metrics (for Prometheus)";
+  "there is nothing at this path; here are / (the console), /v1/kv/NAMESPACE/KEY, /openapi.json, /healthz, /readyz and /metrics";
+
+/** Headers of every response, unless its route replaces them. They keep a browser from running or embedding a stored value. */
+const SAFE_HEADERS = {
+  "cache-control": "no-store",
+  "x-content-type-options": "nosniff",
+  "cross-origin-resource-policy": "same-origin",
+};
 
 export class HttpServer {
   readonly #member: MemberApi;
   readonly #events: Events;
   readonly #metrics: () => Promise<string>;
   readonly #limits: HttpLimits;
-  readonly #access: HttpAccess | null;
+  readonly #gate: Gate;
   readonly #certificates: Pick<Certificates, "status"> | null;
   readonly #door: ReturnType<DoorMaker> | null;
   readonly #app: FastifyInstance;
   readonly #rarely = new Rarely();
-  /** Number of connections dropped because `connectionsMax` was reached. */
+  /** The connections that have not passed the gate, oldest first. */
+  readonly #outside = new Set<Socket>();
+  /** The requests of each connection whose responses have not been sent, oldest first. */
+  readonly #unanswered = new WeakMap<Socket, IncomingMessage[]>();
+  /** Number of connections closed because of `outsideMax`. */
   refused = 0;
   #kept: Promise<string> | null = null;
   #keptUntilMs = 0;
@@ -52,7 +71,7 @@ export class HttpServer {
     this.#events = options.events;
     this.#metrics = options.metrics;
     this.#limits = { ...HTTP_LIMITS, ...options.limits };
-    this.#access = options.access ?? null;
+    this.#gate = options.gate;
     this.#certificates = options.certificates ?? null;
     this.#app = this.#compose();
     this.#door = options.door ? putBehind(options.door, this.#app.server) : null;
@@ -81,82 +100,149 @@ export class HttpServer {
     const app = fastify({
       logger: false,
       forceCloseConnections: true,
-      bodyLimit: 1,
       connectionTimeout: limits.silentMs,
       keepAliveTimeout: limits.idleMs,
       requestTimeout: limits.requestMs,
-      maxRequestsPerSocket: limits.requestsPerConnectionMax,
       http: {
-        headersTimeout: limits.headersMs,
+        headersTimeout: Math.min(limits.headersMs, limits.requestMs),
         connectionsCheckingInterval: limits.lookEveryMs,
         maxHeaderSize: limits.headerBytesMax,
       },
-      clientErrorHandler: (_error, socket) => refuseBrokenRequest(socket),
+      routerOptions: { maxParamLength: 6 * limits.headerBytesMax },
+      rewriteUrl: ({ url = "" }) => shieldKey(url),
+      clientErrorHandler: ({ code }, socket) =>
+        refuseBrokenRequest(code, socket, limits, this.#unanswered.get(socket)?.[0]?.complete === true),
       frameworkErrors: (_error, _request, reply) => {
-        sendProblem(reply, 400, "the address of the request cannot be read");
+        sendProblem(reply, new Problem(400, "the address of the request cannot be read"));
       },
     });
-    this.#bound(app.server);
-    app.addHook("onRequest", async (request, reply) => this.#screen(request, reply));
+    app.server.maxHeadersCount = limits.headersMax;
+    app.server.on("error", (error) => this.#tell(error));
+    app.server.on("connection", (socket) => this.#onConnection(socket));
+    app.removeAllContentTypeParsers();
+    app.addHook("onRequest", (request, reply) => this.#onRequest(request, reply));
+    app.setErrorHandler((error: FastifyError, _request, reply) => sendProblem(reply, this.#problemOf(error)));
+    addOpenApi(app);
+    app.register(async (v1) => this.#addV1(v1), { prefix: "/v1" });
     app.get("/healthz", async (_request, reply) => reply.type("text/plain").send("ok\n"));
     app.get("/readyz", async (request, reply) =>
-      this.#sendReadiness(request, reply, await this.#isKnown(request)),
+      this.#sendReadiness(request, reply, await this.#gate.mayMonitor(request.raw)),
     );
     app.get("/metrics", async (request, reply) => {
-      if (await this.#isKnown(request)) return reply.type(EXPOSITION_TYPE).send(await this.#page());
-      void reply.header("www-authenticate", 'Basic realm="kvorum"');
-      return sendProblem(reply, 401, "this page needs the name and password of a user that may run INFO");
-    });
-    // Fallback only: `#screen` has already answered requests for unknown paths.
-    app.setNotFoundHandler(async (_request, reply) => sendProblem(reply, 404, PATHS_TEXT));
-    app.setErrorHandler(async (error, _request, reply) => {
-      this.#tell(error);
-      return sendProblem(reply, 500, "this page could not be made; the log of the member says why");
+      if (await this.#gate.mayMonitor(request.raw))
+        return reply.type(EXPOSITION_TYPE).send(await this.#page());
+      throw Problem.of("NOAUTH this page needs the name and password of a user that may run INFO");
     });
     return app;
   }
 
-  #bound(server: Server): void {
-    server.maxConnections = this.#limits.connectionsMax;
-    server.maxHeadersCount = this.#limits.headersMax;
-    server.on("drop", () => this.refused++);
-    server.on("error", (error) => this.#tell(error));
+  /** Adds the routes whose requests pass the gate. Their handlers run commands with `gate.clientOf(request.raw).call`. */
+  #addV1(v1: FastifyInstance): void {
+    const gate = this.#gate;
+    v1.addHook("onSend", ({ raw }, _reply, payload, done) => {
+      const isBody = typeof payload === "string" || Buffer.isBuffer(payload);
+      if (isBody && gate.has(raw.socket)) gate.clientOf(raw).onSend(payload.length);
+      done();
+    });
+    addKeyRoutes(v1, gate, this.#member.limits);
   }
 
-  /** Rejects a request with a wrong host, path or method, or with a body, before any of the body is read. */
-  #screen(request: FastifyRequest, reply: FastifyReply): FastifyReply | undefined {
-    void reply.headers({ "cache-control": "no-store", "x-content-type-options": "nosniff" });
-    const path = request.url.split("?", 1)[0] ?? "";
-    const hosts = this.#member.topology.members.flatMap(({ peer, resp, http }) => [peer, resp, http]);
-    const names = new Set(hosts.map(({ host }) => host.toLowerCase()));
-    if (!isOwnHost(request.headers.host, names))
-      return sendProblem(
-        reply,
-        421,
-        "ask by an IP address, by localhost, or by a name that the configuration has",
-      );
-    if (!PATHS.includes(path)) return sendProblem(reply, 404, `there is nothing at this path; ${PATHS_TEXT}`);
-    if (request.method !== "GET" && request.method !== "HEAD") {
-      void reply.header("allow", METHODS);
-      return sendProblem(reply, 405, `${path} can be read, with ${METHODS}`);
+  #onConnection(socket: Socket): void {
+    const outside = this.#outside;
+    for (const oldest of outside) {
+      if (outside.size < this.#limits.outsideMax) break;
+      outside.delete(oldest);
+      oldest.destroy();
+      this.refused++;
     }
-    if (hasBody(request.raw)) return sendProblem(reply, 413, "a request has no body here");
-    return undefined;
+    outside.add(socket);
+    socket.once("close", () => outside.delete(socket));
+    // Node calls this after a response with `Connection: close`.
+    socket.destroySoon = () => closeLingering(socket);
+  }
+
+  /** Checks a request before any of its body is read, and lets it wait until the connection's earlier requests are answered. */
+  async #onRequest(request: FastifyRequest, reply: FastifyReply): Promise<void> {
+    const { raw } = request;
+    const isGated = request.routeOptions.url?.startsWith("/v1/") === true;
+    const age = this.#gate.arrival();
+    void reply.headers(SAFE_HEADERS);
+    this.#enqueue(raw, reply.raw);
+    this.#screen(request, reply, isGated);
+    // Node runs pipelined requests at once, and hands the socket to a response when those before it have been sent.
+    if (reply.raw.socket === null) await once(reply.raw, "socket");
+    if (!isGated) return;
+    if (raw.socket.writableEnded) throw new Problem(400, "the connection has been closed");
+    await this.#gate.admit(raw, reply.raw, age);
+    this.#outside.delete(raw.socket);
+  }
+
+  #enqueue(request: IncomingMessage, response: ServerResponse): void {
+    const { pipelinedMax } = this.#limits;
+    const unanswered = this.#unanswered.get(request.socket) ?? [];
+    if (unanswered.length > pipelinedMax) {
+      response.setHeader("connection", "close");
+      throw new Problem(429, `at most ${pipelinedMax} requests may wait on one connection`, "OVERLOADED");
+    }
+    unanswered.push(request);
+    this.#unanswered.set(request.socket, unanswered);
+    response.once("finish", () => unanswered.shift());
+  }
+
+  /** Throws `Problem` for a request with a wrong host, origin, path or method, or with a body where none belongs. */
+  #screen({ headers, method, url, is404, raw }: FastifyRequest, reply: FastifyReply, isGated: boolean): void {
+    // Where clients must log in, DNS rebinding gains nothing, and a load balancer may use any name.
+    if (!this.#gate.isClosed && !isOwnHost(headers.host, (name) => this.#isMemberHost(name)))
+      throw new Problem(421, "ask by an IP address, by localhost, or by a name that the configuration has");
+    if (isGated && isFromForeignPage(headers))
+      throw new Problem(403, "web pages of other origins may not use this API", "NOPERM");
+    if (is404) {
+      const [path = ""] = url.split("?", 1);
+      const allowed = METHODS.filter(
+        (each) => this.#app.findRoute({ method: each, url: path }) !== null,
+      ).join(", ");
+      if (allowed === "") throw new Problem(404, PATHS_TEXT);
+      void reply.header("allow", allowed);
+      throw new Problem(405, `this path takes ${allowed}`);
+    }
+    if (method !== "PUT" && method !== "POST" && hasBody(raw))
+      throw new Problem(413, `a ${method} request has no body here`, "TOOLARGE");
+  }
+
+  #isMemberHost(name: string): boolean {
+    return this.#member.topology.members.some(({ peer, resp, http }) =>
+      [peer, resp, http].some(({ host }) => host.toLowerCase() === name),
+    );
+  }
+
+  #problemOf(error: FastifyError): Problem {
+    if (error instanceof Problem) return error;
+    const { validation: [issue] = [], validationContext, statusCode = 500, message } = error;
+    if (issue !== undefined) {
+      const name = issue.instancePath.slice(1).replaceAll("/", ".");
+      return new Problem(400, `${name === "" ? validationContext : name}: ${issue.message?.slice(0, 200)}`);
+    }
+    if (statusCode === 415)
+      return new Problem(415, "Content-Type must be valid, and application/json for a batch");
+    if (statusCode < 500) return new Problem(statusCode, message);
+    this.#tell(error);
+    return new Problem(
+      500,
+      "this request has met a fault; the log of the member says which",
+      "UNKNOWN",
+      false,
+    );
   }
 
   #sendReadiness(request: FastifyRequest, reply: FastifyReply, isKnown: boolean): FastifyReply {
     const wanted = new URLSearchParams(request.url.split("?")[1] ?? "").get("for") ?? "traffic";
     if (wanted !== "traffic" && wanted !== "restart")
-      return sendProblem(reply, 400, "for is traffic (the default) or restart");
+      throw new Problem(400, "for is traffic (the default) or restart");
     const found = readiness(this.#member, wanted, this.#certificates?.status());
     return reply
       .code(found.ready ? 200 : 503)
       .type("application/json")
       .send(`${JSON.stringify(isKnown ? found : { ready: found.ready, for: wanted })}\n`);
-  }
-
-  async #isKnown(request: FastifyRequest): Promise<boolean> {
-    return this.#access === null || this.#access.mayRead(request.headers.authorization, request.ip);
   }
 
   /** The body of `/metrics`, cached for `metricsKeptMs`. */
@@ -177,35 +263,21 @@ export class HttpServer {
   }
 }
 
-function sendProblem(reply: FastifyReply, status: number, detail: string): FastifyReply {
-  // Close the connection, so that an unread body of the rejected request is never read.
-  if (status !== 404 && status !== 500) void reply.header("connection", "close");
-  const more = status === 404 ? { paths: PATHS } : {};
+function sendProblem(reply: FastifyReply, problem: Problem): FastifyReply {
+  const { raw } = reply.request;
+  // Close the connection, so that the rest of a refused body is not parsed.
+  if (hasBody(raw) && !raw.complete) void reply.header("connection", "close");
+  if (problem.status === 401) void reply.header("www-authenticate", 'Basic realm="kvorum", charset="UTF-8"');
+  if (problem.status === 503) void reply.header("retry-after", 1);
   return reply
-    .code(status)
+    .code(problem.status)
     .type(PROBLEM_TYPE)
-    .send(problemText(status, detail, more));
+    .send(`${JSON.stringify(problem)}\n`);
 }
 
 function hasBody({ headers }: IncomingMessage): boolean {
   const length = headers["content-length"];
   return headers["transfer-encoding"] !== undefined || (length !== undefined && length !== "0");
-}
-
-/**
- * Answers a malformed, slow or oversized request with 400. Writes to the socket directly, because Node has no request
- * object for it.
- */
-function refuseBrokenRequest(socket: Socket): void {
-  if (!socket.writable) {
-    socket.destroy();
-    return;
-  }
-  const body = problemText(400, "the request is broken, too slow or too large");
-  const head = `HTTP/1.1 400 Bad Request\r\ncontent-type: ${PROBLEM_TYPE}\r\ncontent-length: ${Buffer.byteLength(body)}`;
-  socket.end(`${head}\r\nconnection: close\r\n\r\n${body}`);
-  // Destroy the socket shortly after, in case the client never closes its side.
-  setTimeout(() => socket.destroy(), 500).unref();
 }
 
 /**

@@ -41,7 +41,7 @@ export function metricsText({ member, resp, http, loop, host, carried }: MetricS
     single(
       ["http", "connectionsRefused"],
       "counter",
-      "HTTP connections closed at once because there were too many",
+      "HTTP connections closed because too many had sent no request for keys",
       http.refused,
     ),
     wireFamily(member, carried()),

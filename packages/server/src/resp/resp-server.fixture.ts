@@ -38,7 +38,7 @@ export function testHost(): HostStatus {
   return hostStatus({ release: "0.0.0-test", disk: sized, data: sized, loop: { stalls: 0 }, insecure: true });
 }
 
-interface FrontendParts {
+export interface FrontendParts {
   readonly id?: number;
   readonly limits?: Partial<Limits>;
   readonly resp?: Partial<RespLimits>;

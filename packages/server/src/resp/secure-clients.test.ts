@@ -6,11 +6,11 @@ import { connect as connectTls, type ConnectionOptions } from "node:tls";
 import { expect, onTestFinished, test } from "vitest";
 import { newAccount } from "../access/account.ts";
 import type { TlsConfig } from "../config/tls-config.ts";
+import { Gate } from "../http/gate.ts";
 import { HttpServer } from "../http/server.ts";
 import { clientDoor, type DoorMaker } from "../tls/client-door.ts";
 import { TestAuthority } from "../tls/certificates.fixture.ts";
-import { MemoryMember } from "./memory-member.fixture.ts";
-import { startFrontend } from "./resp-server.fixture.ts";
+import { makeFrontend, startFrontend } from "./resp-server.fixture.ts";
 
 type Choice = Pick<TlsConfig, "mode" | "clientCertificates">;
 
@@ -120,7 +120,8 @@ test("HTTP is spoken over TLS, and without it when both are allowed", async () =
   for (const mode of ["require", "prefer"] as const) {
     const { ca, door } = await stand({ ...REQUIRED, mode });
     const events = { event: () => undefined, fatal: () => undefined };
-    const server = new HttpServer({ member: new MemoryMember(), events, metrics: async () => "", door });
+    const { member, server: resp } = makeFrontend();
+    const server = new HttpServer({ member, events, gate: new Gate(resp), metrics: async () => "", door });
     const port = await server.listen("127.0.0.1", 0);
     const status = new Promise((resolve) => {
       get({ host: "127.0.0.1", port, path: "/healthz", ca, agent: false }, ({ statusCode }) =>

@@ -3,6 +3,7 @@
  * and sends replies, with one write per connection.
  */
 import { createServer, type AddressInfo, type Server, type Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import { assert, localMembers, type Events, type MemberApi } from "@kvorum/core";
 import { systemClock } from "../environment/system-clock.ts";
 import type { HostStatus } from "../observability/host-status.ts";
@@ -13,7 +14,7 @@ import { Logins } from "../access/logins.ts";
 import { Users } from "../access/users.ts";
 import { BlockPool } from "../admission/block-pool.ts";
 import type { Compactor } from "../storage/space-reclaimer.ts";
-import { Budget, type Budgets } from "../admission/budget.ts";
+import { Budget, type Budgets, type Holder } from "../admission/budget.ts";
 import { Disconnects, type CloseReason } from "../admission/disconnects.ts";
 import { ClusterView, defaultNamespace } from "./session/cluster-view.ts";
 import { SlotMasters } from "./session/slot-redirect.ts";
@@ -21,7 +22,7 @@ import { CommandMeter } from "./session/command-meter.ts";
 import { COMMANDS } from "./commands/table.ts";
 import { Connection } from "./connection/connection.ts";
 import { FairShare } from "../admission/fair-share.ts";
-import { destroyAfter } from "./connection/destroy-after.ts";
+import { destroyAfter } from "../transport/destroy-after.ts";
 import { respLimits, strangerLimits, type RespLimits } from "../config/limits.ts";
 import { SlotPool } from "./session/reply-slot.ts";
 import { ReadAhead } from "../admission/read-ahead.ts";
@@ -125,6 +126,8 @@ export class RespServer implements CommandContext {
   readonly #server: Server;
   readonly #door: ReturnType<DoorMaker> | null;
   readonly #connections = new Set<Connection>();
+  /** The connections on which HTTP requests run, each with the client that holds their bodies and responses. */
+  readonly #local = new Map<Connection, Holder>();
   #nextId = 1;
   #turnedAway = 0;
   #sweeper: NodeJS.Timeout | null = null;
@@ -207,7 +210,7 @@ export class RespServer implements CommandContext {
       ({ id }) => id !== this.member.id && this.member.reachable(id),
     );
     for (const connection of this.#connections)
-      connection.leave(others[connection.id % others.length]?.resp ?? null);
+      if (!this.#local.has(connection)) connection.leave(others[connection.id % others.length]?.resp ?? null);
     this.#door?.close();
     return new Promise((resolve) => {
       const timer = setTimeout(() => {
@@ -266,6 +269,21 @@ export class RespServer implements CommandContext {
 
   sessions(): Iterable<Session> {
     return this.#connections;
+  }
+
+  /**
+   * Opens a connection over `pipe` for the client at `socket`, which speaks HTTP. It counts like any other, and so does the memory
+   * of `holder`. Returns an error reply if there is no room.
+   */
+  openLocal(pipe: Duplex, socket: Socket, holder: Holder): Session | string {
+    if (this.port === 0) return "LOADING this member is starting; ask another one";
+    if (!this.#hasRoom()) {
+      this.disconnects.refused("connectionsMax", this.#fullText, addressOf(socket));
+      return `OVERLOADED ${this.#fullText}; nothing was done`;
+    }
+    const connection = this.#open(pipe, socket);
+    this.#local.set(connection, holder);
+    return connection;
   }
 
   arm(): void {
@@ -339,31 +357,43 @@ export class RespServer implements CommandContext {
     }
   }
 
-  #greediest(bytesOf: (connection: Connection) => number): Connection | null {
+  #greediest(bytesOf: (holder: Holder) => number): Holder | null {
     let most = 0;
-    let greediest: Connection | null = null;
-    for (const connection of this.#connections) {
-      const bytes = bytesOf(connection);
+    let greediest: Holder | null = null;
+    for (const holder of [...this.#connections, ...this.#local.values()]) {
+      const bytes = bytesOf(holder);
       if (bytes <= most) continue;
       most = bytes;
-      greediest = connection;
+      greediest = holder;
     }
     return greediest;
   }
 
   #onSocket(socket: Socket): void {
+    if (this.#hasRoom()) this.#open(socket, socket);
+    else this.#turnAway(socket);
+  }
+
+  /** Counts a new client, and returns whether `connectionsMax` admits it. */
+  #hasRoom(): boolean {
+    const hasRoom = this.#connections.size < this.limits.connectionsMax;
     this.stats.connectionsReceived++;
-    if (this.#connections.size >= this.limits.connectionsMax) {
-      this.stats.connectionsRefused++;
-      this.#turnAway(socket);
-      return;
-    }
+    if (!hasRoom) this.stats.connectionsRefused++;
+    return hasRoom;
+  }
+
+  get #fullText(): string {
+    return `there are ${this.limits.connectionsMax} connections, the limit (connectionsMax)`;
+  }
+
+  #open(stream: Duplex, socket: Socket): Connection {
     const namespace = defaultNamespace(this.member.topology).id;
     const guest = certifiedUser(socket, this.member.topology.cluster, this.users) ?? this.users.guest;
     const onGone = (gone: Connection): void => this.#onGone(gone);
-    const connection = new Connection(this, socket, this.#nextId++, namespace, guest, onGone);
+    const connection = new Connection(this, stream, socket, this.#nextId++, namespace, guest, onGone);
     this.#connections.add(connection);
     this.stats.connections++;
+    return connection;
   }
 
   /**
@@ -373,9 +403,7 @@ export class RespServer implements CommandContext {
   #turnAway(socket: Socket): void {
     socket.on("error", () => undefined);
     const isTold = this.#turnedAway < this.limits.turnedAwayMax;
-    const text = `there are ${this.limits.connectionsMax} connections, the limit (connectionsMax)`;
-    const address = `${socket.remoteAddress ?? ""}:${socket.remotePort ?? 0}`;
-    this.disconnects.refused(isTold ? "connectionsMax" : "turnedAwayMax", text, address);
+    this.disconnects.refused(isTold ? "connectionsMax" : "turnedAwayMax", this.#fullText, addressOf(socket));
     if (!isTold) {
       socket.destroy();
       return;
@@ -393,6 +421,7 @@ export class RespServer implements CommandContext {
 
   #onGone(connection: Connection): void {
     if (this.#connections.delete(connection)) this.stats.connections--;
+    this.#local.delete(connection);
     this.walks.lists.forget(connection.id);
     this.walks.pages.forget(connection.id);
     this.counts.forget(connection.id);
@@ -400,8 +429,12 @@ export class RespServer implements CommandContext {
 }
 
 /** Returns a function that gives a connection's unsent bytes if its client has read nothing since `sinceMs`, and 0 otherwise. */
-function unreadSince(sinceMs: number): (connection: Connection) => number {
+function unreadSince(sinceMs: number): (connection: Holder) => number {
   return (connection) => (connection.stuckMs <= sinceMs ? connection.unsentBytes : 0);
+}
+
+function addressOf({ remoteAddress = "", remotePort = 0 }: Socket): string {
+  return `${remoteAddress}:${remotePort}`;
 }
 
 function portOf(server: Server): number {

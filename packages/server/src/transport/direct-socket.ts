@@ -5,6 +5,7 @@
  */
 import { writeSync } from "node:fs";
 import { Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import { TLSSocket } from "node:tls";
 
 /** Maximum size of one read, the same as in Node's streams. */
@@ -30,7 +31,7 @@ function isHandle(handle: unknown): handle is Handle {
   return typeof handle.fd === "number" && handle.fd >= 0 && typeof handle.useUserBuffer === "function";
 }
 
-function handleOf(socket: Socket): Handle | null {
+function handleOf(socket: Duplex): Handle | null {
   const handle: unknown = Reflect.get(socket, "_handle");
   return !(socket instanceof TLSSocket) && isHandle(handle) ? handle : null;
 }
@@ -39,7 +40,7 @@ function handleOf(socket: Socket): Handle | null {
  * Delivers the socket's input to `onBytes` instead of `data` events. The bytes are valid only until the callback returns. `pause`,
  * `resume` and other events work as before. Returns false if this is not possible; the caller must then listen for `data`.
  */
-export function readDirectly(socket: Socket, onBytes: (bytes: Uint8Array) => void): boolean {
+export function readDirectly(socket: Duplex, onBytes: (bytes: Uint8Array) => void): boolean {
   const handle = handleOf(socket);
   // Do not switch while the stream has buffered data, which direct reads would overtake.
   if (handle === null || BUFFER === undefined || CALLBACK === undefined || socket.readableLength > 0)
@@ -55,10 +56,10 @@ export function readDirectly(socket: Socket, onBytes: (bytes: Uint8Array) => voi
 export class DirectWriter {
   /** Bytes written directly. The socket's own `bytesWritten` does not include them. */
   bytesWritten = 0;
-  readonly #socket: Socket;
+  readonly #socket: Duplex;
   readonly #fd: number;
 
-  constructor(socket: Socket) {
+  constructor(socket: Duplex) {
     this.#socket = socket;
     this.#fd = handleOf(socket)?.fd ?? -1;
   }

@@ -5,6 +5,7 @@
  */
 import { Buffer } from "node:buffer";
 import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import { type Address, type Bytes, type NamespaceId, PAUSED, RequestAge } from "@kvorum/core";
 import { Accounts } from "../../admission/budget.ts";
 import type { CloseReason } from "../../admission/disconnects.ts";
@@ -44,7 +45,7 @@ import type { Session } from "../session/session.ts";
 import { SlotRedirect } from "../session/slot-redirect.ts";
 import type { CommandContext } from "../session/command.ts";
 import type { Flushable, Resumable } from "../../admission/turn-end.ts";
-import { destroyAfter } from "./destroy-after.ts";
+import { destroyAfter } from "../../transport/destroy-after.ts";
 import { type Backlog, SendPattern } from "../../admission/send-pattern.ts";
 import { TurnShare } from "../../admission/turn-shares.ts";
 import { DirectWriter, READ_BYTES, readDirectly } from "../../transport/direct-socket.ts";
@@ -80,7 +81,7 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   wantsMoves: Session["wantsMoves"] = "no";
   /** Whether the socket has been destroyed. Results that arrive later are dropped. */
   closed = false;
-  readonly #socket: Socket;
+  readonly #socket: Duplex;
   readonly #onClosed: (connection: Connection) => void;
   /** Limits of this connection. They are stricter until the client has logged in. */
   #limits: RespLimits;
@@ -125,9 +126,11 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
   #lingerBytes = 0;
   #last: Command | null = null;
 
+  /** `socket` carries the commands and replies. `ends` is the client's socket, which is the same unless the client speaks HTTP. */
   constructor(
     frontend: CommandContext,
-    socket: Socket,
+    socket: Duplex,
+    ends: Socket,
     id: number,
     namespace: NamespaceId,
     guest: User,
@@ -137,8 +140,8 @@ export class Connection implements Session, SlotOwner, Resumable, Flushable, Rea
     this.frontend = frontend;
     this.namespace = namespace;
     this.defaults = firstDefaults(frontend.member.limits);
-    this.address = `${socket.remoteAddress ?? ""}:${socket.remotePort ?? 0}`;
-    this.localAddress = `${socket.localAddress ?? ""}:${socket.localPort ?? 0}`;
+    this.address = `${ends.remoteAddress ?? ""}:${ends.remotePort ?? 0}`;
+    this.localAddress = `${ends.localAddress ?? ""}:${ends.localPort ?? 0}`;
     this.writer = frontend.writer;
     this.#socket = socket;
     this.#onClosed = onClosed;

@@ -1,7 +1,7 @@
-import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
 
 /** Destroys the socket after `ms`, unless it has closed by then. */
-export function destroyAfter(socket: Socket, ms: number): void {
+export function destroyAfter(socket: Duplex, ms: number): void {
   const timer = setTimeout(() => socket.destroy(), ms).unref();
   socket.once("close", () => clearTimeout(timer));
 }

@@ -1,0 +1,263 @@
+/** HTTP clients meet the users, rights, limits and budgets of RESP clients. tests/processes/http-keys.process.test.ts has real members. */
+import { Validator } from "@seriousme/openapi-schema-validator";
+import { expect, test } from "vitest";
+import { ReplyReader } from "../resp/protocol/reply-reader.ts";
+import { TestClient, settle } from "../resp/resp-server.fixture.ts";
+import { answerTo, get, raw, startHttp } from "./http-server.fixture.ts";
+
+const KEY = "/v1/kv/default/a";
+const MIB = 1024 * 1024;
+
+function head(method: string, path: string, ...headers: string[]): string {
+  return [`${method} ${path} HTTP/1.1`, "Host: localhost", ...headers, "", ""].join("\r\n");
+}
+
+async function problemOf(asked: Promise<Response>): Promise<string> {
+  const response = await asked;
+  expect(response.headers.get("content-type")).toContain("application/problem+json");
+  const { status, code, outcome, detail } = (await response.json()) as Record<string, string>;
+  expect(response.status).toBe(status);
+  return `${status} ${code} ${outcome}: ${detail}`;
+}
+
+function batch(port: number, body: unknown): Promise<Response> {
+  const text = typeof body === "string" ? body : JSON.stringify({ operations: body });
+  return get(port, "/v1/kv/default", {
+    method: "POST",
+    body: text,
+    headers: { "content-type": "application/json" },
+  });
+}
+
+test("replies are read however they are split", () => {
+  const text = "%2\r\n+a\r\n*3\r\n$4\r\nx\r\ny\r\n:-7\r\n_\r\n$1\r\nb\r\n#t\r\n-ERR no\r\n$0\r\n\r\n";
+  const wanted = [{ a: [Buffer.from("x\r\ny"), -7, null], b: true }, { text: "ERR no" }, Buffer.alloc(0)];
+  for (let size = 1; size <= text.length; size++) {
+    const reader = new ReplyReader();
+    const pieces = text.match(new RegExp(`.{1,${size}}`, "gs")) ?? [];
+    expect(pieces.flatMap((piece) => reader.push(Buffer.from(piece)))).toEqual(wanted);
+  }
+});
+
+test("a request has the rights that its user has at that moment", async () => {
+  const { port, resp } = await startHttp({}, { firstPassword: "secret" });
+  await resp.users.start();
+  const admin = await TestClient.connect(resp.port);
+  const setUser = (rules: string): Promise<string> => admin.ask(`ACL SETUSER ann ${rules}\r\n`, "+OK\r\n");
+  await admin.ask("AUTH secret\r\n", "+OK\r\n");
+  expect(await setUser("on >pw %R~a* +@all")).toBe("+OK\r\n");
+  // All requests share one connection, as behind a proxy.
+  const { socket, text } = await raw(port, "");
+  const statusOf = async (method: string, path: string, login?: string): Promise<string> => {
+    const from = text().length;
+    socket.write(head(method, path, ...(login === undefined ? [] : [`Authorization: Basic ${btoa(login)}`])));
+    await expect.poll(() => text().slice(from), { interval: 2, timeout: 60_000 }).toMatch(/\}\n$/);
+    return /"status":(\d+).*"code":"(\w+)"/.exec(text().slice(from))?.slice(1).join(" ") ?? "";
+  };
+  expect(await statusOf("GET", KEY)).toBe("401 NOAUTH");
+  expect(await statusOf("GET", KEY, "ann:pw")).toBe("404 NOTFOUND");
+  expect(await statusOf("GET", KEY)).toBe("401 NOAUTH");
+  expect(await statusOf("DELETE", KEY, "ann:pw")).toBe("403 NOPERM");
+  expect(await statusOf("DELETE", KEY, ":secret")).toBe("404 NOTFOUND");
+  expect(await statusOf("GET", "/v1/kv/default/b", "ann:pw")).toBe("403 NOPERM");
+  await setUser("-get");
+  expect(await statusOf("GET", KEY, "ann:pw")).toBe("403 NOPERM");
+  await setUser("+@all <pw");
+  expect(await statusOf("GET", KEY, "ann:pw")).toBe("401 WRONGPASS");
+  expect(resp.accessLog.entries.map(({ reason }) => reason)).toEqual(
+    expect.arrayContaining(["auth", "key", "command"]),
+  );
+});
+
+test("a refused namespace never lets a write reach the previous one", async () => {
+  const { port, member } = await startHttp();
+  const puts = [KEY, "/v1/kv/nosuch/b", "/v1/kv/nosuch/c", "/v1/kv/default/d"].map((path) =>
+    head("PUT", path),
+  );
+  const answer = await answerTo(port, puts.join("") + head("GET", "/healthz", "Connection: close"));
+  expect(answer.match(/(?<=HTTP\/1\.1 )\d+|no namespace/g)).toEqual([
+    "204",
+    "400",
+    "no namespace",
+    "400",
+    "no namespace",
+    "204",
+    "200",
+  ]);
+  expect(member.asked).toEqual(["put a", "put d"]);
+});
+
+test("only a write that may have happened has an unknown outcome", async () => {
+  const { port, member, resp } = await startHttp();
+  member.failures.set("a", { code: "TIMEOUT", text: "late" }).set("b", { code: "QUORUM", text: "few" });
+  expect(await problemOf(get(port, KEY, { method: "PUT" }))).toBe("504 TIMEOUT unknown: late");
+  expect(await problemOf(get(port, KEY))).toBe("504 TIMEOUT not-written: late");
+  expect(await problemOf(get(port, "/v1/kv/default/b", { method: "PUT" }))).toBe(
+    "503 QUORUM not-written: few",
+  );
+  member.answering = "held";
+  member.failures.clear();
+  const killed = problemOf(get(port, "/v1/kv/default/c", { method: "PUT" }));
+  await expect.poll(() => member.asked).toContain("put c");
+  (await TestClient.connect(resp.port)).send("CLIENT KILL TYPE normal\r\n");
+  expect(await killed).toMatch(/^504 UNKNOWN unknown/);
+});
+
+test("a write that waited during a pause for longer than its deadline is refused", async () => {
+  const { port, member } = await startHttp();
+  member.late = 6_000;
+  const { socket, all } = await raw(
+    port,
+    head("PUT", KEY, "Content-Length: 1", "Expect: 100-continue", "Connection: close"),
+  );
+  await new Promise((resolve) => socket.once("data", resolve));
+  member.late = 0;
+  socket.write("v");
+  expect(await all).toMatch(/503 .*was paused/s);
+  expect(member.asked).toEqual([]);
+});
+
+test.each<[string, RequestInit, RegExp]>([
+  [`${KEY}?ttl=5`, { method: "PUT" }, /^400 .*Unrecognized key: "ttl"/],
+  [`${KEY}?ttlMs=soon`, { method: "PUT" }, /^400 .*ttlMs: must be a number/],
+  [`${KEY}?r=9`, {}, /^400 .*a number from 1 to 3/],
+  [`${KEY}?w=1`, { method: "PUT", headers: { "if-match": "*" } }, /^400 .*w does not go with a precondition/],
+  [KEY, { method: "PUT", headers: { "if-match": "bare" } }, /^400 .*if-match: must be \*, or entity tags/],
+  [KEY, { method: "PUT", body: "v", headers: { "content-encoding": "gzip" } }, /^415 /],
+  [KEY, { method: "PUT", body: "v", headers: { "content-range": "bytes 0-0/2" } }, /^400 .*whole/],
+  [
+    KEY,
+    { method: "PUT", body: Buffer.alloc(8 * MIB) },
+    /^413 TOOLARGE .*the limit is 1048576 \(valueBytesMax\)/,
+  ],
+  [KEY, { method: "PUT", headers: { origin: "https://evil.example" } }, /^403 .*other origins/],
+  [KEY, { method: "POST" }, /^405 .*GET, HEAD, PUT, DELETE/],
+  [`${KEY}%zz`, {}, /^400 .*%25/],
+  [KEY + "%ff".repeat(4_096), {}, /^413 TOOLARGE .*keyBytesMax/],
+  ["/v1/kv/default/", { method: "PUT" }, /^400 .*key: is empty/],
+  ["/v1/kv/default", { method: "POST", body: "{}" }, /^415 .*application\/json/],
+])("%s with %j is refused", async (path, init, wanted) => {
+  const { port, member, events } = await startHttp();
+  const problem = await problemOf(get(port, path, init));
+  expect(problem).toMatch(wanted);
+  expect(problem).toContain("not-written");
+  expect([member.asked, events]).toEqual([[], []]);
+});
+
+test.each<[unknown, RegExp]>([
+  ["{", /^400 .*not JSON/],
+  [`{"operations":[${"{},".repeat(100_000)}{}]}`, /^413 .*256 operations/],
+  [
+    [
+      { op: "put", key: "a", value: "v" },
+      { op: "put", key: "b" },
+    ],
+    /^400 .*operations\.1: needs either value/,
+  ],
+  [[{ op: "get", key: "\ud800" }], /^400 .*operations\.0\.key: .*base64/],
+  [[{ op: "delete", key: "a", ttlMs: 1 }], /^400 .*ttlMs/],
+])("a bad batch runs none of its operations (%#)", async (body, wanted) => {
+  const { port, member } = await startHttp();
+  expect(await problemOf(batch(port, body))).toMatch(wanted);
+  expect(member.asked).toEqual([]);
+});
+
+test("the response to a batch is bounded", async () => {
+  const { port } = await startHttp();
+  await get(port, KEY, { method: "PUT", body: "v".repeat(MIB) });
+  const response = await batch(
+    port,
+    [1, 2, 3].map(() => ({ op: "get", key: "a" })),
+  );
+  expect(await response.json()).toMatchObject({
+    results: [{ status: 200 }, { status: 200 }, { code: "TOOLARGE" }],
+  });
+});
+
+test("a body in tiny chunks is refused", async () => {
+  const { port, member } = await startHttp();
+  const answer = await answerTo(
+    port,
+    head("PUT", KEY, "Transfer-Encoding: chunked") + "1\r\nv\r\n".repeat(2_000),
+  );
+  expect(answer).toMatch(/^HTTP\/1\.1 400 .*send larger ones/s);
+  expect(member.asked).toEqual([]);
+});
+
+test("a body that does not come in time is refused, and its memory is freed", async () => {
+  const { port, resp } = await startHttp({ requestMs: 100 });
+  expect(await answerTo(port, `${head("PUT", KEY, "Content-Length: 9")}half`)).toMatch(/^HTTP\/1\.1 408 /);
+  await expect
+    .poll(() => [resp.budgets.unfinished.bytes, resp.stats.connections], { timeout: 60_000 })
+    .toEqual([0, 0]);
+});
+
+test("unfinished bodies count in the budget of all clients, and the largest pays", async () => {
+  const { port, resp } = await startHttp(
+    {},
+    { resp: { unfinishedTotalBytesMax: 2 * MIB, commandBytesMax: 2 * MIB } },
+  );
+  const modest = await TestClient.connect(resp.port);
+  modest.send("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2\r\nv");
+  const half = head("PUT", KEY, `Content-Length: ${MIB}`) + "v".repeat(MIB - 1);
+  const greedy = [await raw(port, half), await raw(port, half)];
+  expect(await Promise.race(greedy.map(({ all }) => all))).toMatch(
+    /^HTTP\/1\.1 503 .*unfinishedTotalBytesMax/s,
+  );
+  expect(await modest.ask("v\r\n", "+OK\r\n")).toBe("+OK\r\n");
+});
+
+test("a client that pipelines and reads nothing holds one response, which counts in the budget", async () => {
+  const { port, resp, member } = await startHttp();
+  await get(port, KEY, { method: "PUT", body: "v".repeat(MIB) });
+  const { socket, all } = await raw(port, "");
+  socket.pause().write(head("GET", KEY).repeat(200));
+  const isStuck = async (): Promise<boolean> => {
+    const before = member.gets.length;
+    await settle();
+    return member.gets.length === before && resp.budgets.output.bytes === MIB;
+  };
+  await expect.poll(isStuck, { timeout: 60_000 }).toBe(true);
+  expect(member.gets.length).toBeLessThan(60);
+  await get(port, KEY, { method: "PUT", body: "v" });
+  socket.resume();
+  expect((await all).match(/HTTP\/1\.1 \d+/g)).toEqual([
+    ...Array<string>(65).fill("HTTP/1.1 200"),
+    "HTTP/1.1 429",
+  ]);
+  await expect.poll(() => resp.budgets.output.bytes).toBe(0);
+});
+
+test("connections of both kinds share connectionsMax, and monitoring goes on beyond it", async () => {
+  const { port, resp } = await startHttp({}, { resp: { connectionsMax: 1 } });
+  await (await TestClient.connect(resp.port)).ask("PING\r\n", "+PONG\r\n");
+  expect(await problemOf(get(port, KEY))).toMatch(/^503 OVERLOADED not-written: .*connectionsMax/);
+  expect((await get(port, "/metrics")).status).toBe(200);
+});
+
+test("a planned stop answers the request under way, and sends new clients elsewhere", async () => {
+  const { port, gate, resp } = await startHttp();
+  const { socket, all } = await raw(port, `${head("PUT", KEY, "Content-Length: 2")}v`);
+  await expect.poll(() => resp.stats.connections).toBe(1);
+  const left = Promise.all([gate.leave(60_000), resp.leave(60_000)]);
+  expect(await problemOf(get(port, KEY))).toMatch(/^503 LOADING not-written/);
+  socket.write("v");
+  expect(await all).toMatch(/^HTTP\/1\.1 204 .*connection: close/is);
+  await left;
+});
+
+test("/openapi.json is valid, and has the parameters that requests are checked for", async () => {
+  const { port } = await startHttp();
+  const document = (await (await get(port, "/openapi.json")).json()) as {
+    paths: Record<string, Record<string, { parameters: { name: string }[] }>>;
+  };
+  expect(await new Validator().validate(document)).toEqual({ valid: true });
+  const { "/v1/kv/{namespace}/{key}": key = {}, "/v1/kv/{namespace}": several = {} } = document.paths;
+  expect([Object.keys(key), Object.keys(several)]).toEqual([
+    ["get", "head", "put", "delete"],
+    ["get", "post"],
+  ]);
+  expect(key["put"]?.parameters.map(({ name }) => name)).toEqual(
+    expect.arrayContaining(["w", "ttlMs", "if-match"]),
+  );
+});

@@ -1,0 +1,126 @@
+/** Admits HTTP requests as RESP clients are admitted: the same users, rights, limits and budgets (ADR 75). */
+import { once } from "node:events";
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Socket } from "node:net";
+import { RequestAge } from "@kvorum/core";
+import type { Account } from "../access/account.ts";
+import type { User } from "../access/users.ts";
+import { type Frontend, GateClient } from "./gate-client.ts";
+import { Problem } from "./problem.ts";
+
+/** Before a planned stop, a client gets this long to send one more request, whose response tells it to go. */
+const AT_REST_MS = 100;
+
+interface Admitted {
+  readonly client: GateClient;
+  /** The last `Authorization` header that was right, and the account as it was then. Saves a check while neither changes. */
+  login: { readonly header: string | undefined; readonly account: Account } | null;
+}
+
+export class Gate {
+  readonly #frontend: Frontend;
+  readonly #admitted = new Map<Socket, Admitted>();
+  #isLeaving = false;
+
+  constructor(frontend: Frontend) {
+    this.#frontend = frontend;
+  }
+
+  /** Whether clients must log in. */
+  get isClosed(): boolean {
+    return this.#frontend.users.isClosed;
+  }
+
+  /** Notes how long a request that arrives now may have waited unread. Call it before anything is awaited. */
+  arrival(): RequestAge {
+    const age = new RequestAge();
+    age.onRead(this.#frontend.nowMs(), this.#frontend.member.lateMs(), true);
+    return age;
+  }
+
+  /**
+   * Logs a request in, as the user of its `Authorization` header, else of its client certificate, else as `default` if that needs no
+   * password. Rejects with `Problem`.
+   */
+  async admit(
+    { socket, headers }: IncomingMessage,
+    response: ServerResponse,
+    age: RequestAge,
+  ): Promise<void> {
+    const admitted = this.#admitted.get(socket) ?? this.#open(socket);
+    const { client, login } = admitted;
+    const { session } = client;
+    client.begin(response, age);
+    const header = headers.authorization;
+    if (login === null || header !== login.header || session.user.account !== login.account) {
+      admitted.login = null;
+      client.become(header === undefined ? session.guest : await this.#logIn(header, session.address));
+      admitted.login = { header, account: session.user.account };
+    }
+    const { rights, account } = session.user;
+    if (rights?.isKnown === false || !account.isOn)
+      throw Problem.of("NOAUTH send a user's name and password (Authorization: Basic)");
+  }
+
+  /** The client of a request that was admitted. Throws `Problem` if it has gone. */
+  clientOf({ socket }: IncomingMessage): GateClient {
+    const admitted = this.#admitted.get(socket);
+    if (admitted === undefined) throw new Problem(400, "the connection has been closed");
+    return admitted.client;
+  }
+
+  has(socket: Socket): boolean {
+    return this.#admitted.has(socket);
+  }
+
+  /**
+   * Whether a request may read metrics and the details of readiness, as `INFO` would show them. It takes no place among the clients,
+   * so that monitoring works while the member is full, starting or leaving.
+   */
+  async mayMonitor({ socket, headers: { authorization } }: IncomingMessage): Promise<boolean> {
+    if (!this.isClosed) return true;
+    if (authorization === undefined) return false;
+    const user = await this.#logIn(authorization, `${socket.remoteAddress ?? ""}:http`).catch(() => null);
+    const [row = 0] = this.#frontend.users.catalogue.rowsOf("info") ?? [];
+    return user !== null && user.rights?.mayRun(row) !== false;
+  }
+
+  /** Drains clients before a planned stop: admits no new ones, and closes each connection with a response. Waits at most `msMax`. */
+  async leave(msMax: number): Promise<void> {
+    this.#isLeaving = true;
+    const leave = (isAtRest: boolean): void => {
+      for (const { client } of this.#admitted.values()) client.leave(isAtRest);
+    };
+    leave(false);
+    const timer = setTimeout(() => leave(true), AT_REST_MS);
+    const signal = AbortSignal.timeout(msMax);
+    for (const socket of this.#admitted.keys())
+      await once(socket, "close", { signal }).catch(() => undefined);
+    clearTimeout(timer);
+  }
+
+  #open(socket: Socket): Admitted {
+    if (this.#isLeaving || socket.destroyed)
+      throw Problem.of("LOADING this member is stopping; ask another one");
+    const admitted = { client: new GateClient(this.#frontend, socket), login: null };
+    this.#admitted.set(socket, admitted);
+    socket.once("close", () => this.#admitted.delete(socket));
+    return admitted;
+  }
+
+  async #logIn(header: string, address: string): Promise<User> {
+    const [, encoded = ""] = /^Basic +([A-Za-z0-9+/=]{1,2048})$/i.exec(header) ?? [];
+    const text = Buffer.from(encoded, "base64").toString("latin1");
+    const colon = text.indexOf(":");
+    if (colon < 0)
+      throw Problem.of("NOAUTH the Authorization header must be Basic, with NAME:PASSWORD in base64");
+    // An empty name means `default`, as in the address of a Redis server.
+    const user = await this.#frontend.logins.check(
+      text.slice(0, colon) || "default",
+      text.slice(colon + 1),
+      address,
+    );
+    if (typeof user === "string") throw Problem.of(user);
+    return user;
+  }
+}

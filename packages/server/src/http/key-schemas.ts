@@ -1,0 +1,136 @@
+/** The schemas that check requests for keys. `/openapi.json` is made from them, so their descriptions are for users. */
+import { VALUE_TYPES } from "@kvorum/core";
+import { z } from "zod";
+
+export const OPERATIONS_MAX = 256;
+
+const REPLICAS = /^(one|quorum|each_quorum|all|[1-9]\d?)$/;
+const replicas = z.string().regex(REPLICAS, "must be one, quorum, each_quorum, all or a number of replicas");
+
+/** A whole number in an address. */
+const digits = z.coerce.number<number>({ error: "must be a number" }).int().min(1);
+
+const namespace = z.string().max(256).describe("A namespace. Every cluster has `default`.");
+const context = z
+  .string()
+  .regex(/^[\w-]+$/, "must be a context as a read or write has returned it")
+  .describe(
+    "The context of an earlier read or write. This write replaces exactly the versions that it covers.",
+  );
+const precondition = z
+  .string()
+  .regex(/^(\*|(W\/)?"[^"]*"([ \t]*,[ \t]*(W\/)?"[^"]*")*)$/, "must be *, or entity tags in double quotes");
+
+const timeoutMs = digits.describe("Deadline in milliseconds; 5,000 unless configured otherwise.");
+const reading = {
+  r: replicas.describe("Replicas that must answer; `quorum` by default."),
+  repair: z
+    .enum(["after", "before", "none"])
+    .describe("When stale replicas are updated; `after` by default."),
+  timeoutMs,
+};
+const deleting = {
+  w: replicas.describe("Replicas that must hold the write; `quorum` by default."),
+  durability: z.enum(["fsync", "os"]).describe("`os` does not wait for the disk; `fsync` by default."),
+  fallbacks: z
+    .enum(["allow", "deny"])
+    .describe("Whether other members may stand in for absent replicas; `allow` by default."),
+  timeoutMs,
+};
+const putting = {
+  ...deleting,
+  ttlMs: digits.describe("Time to live in milliseconds."),
+  type: z.enum(VALUE_TYPES).describe("For a hash or set, the value is its stored form."),
+};
+const SERIAL = "Makes the read linearizable.";
+
+export const NAMESPACE_PATH = z.object({ namespace });
+export const KEY_PATH = z.object({
+  namespace,
+  key: z
+    .string()
+    .min(1, "is empty; a listing has no slash after the namespace, and only a batch reaches the empty key")
+    .describe("Any bytes, percent-encoded. Slashes may stay as they are."),
+});
+
+export const READ_QUERY = z.strictObject({ ...reading, serial: z.stringbool().describe(SERIAL) }).partial();
+export const PUT_QUERY = z.strictObject(putting).partial();
+export const DELETE_QUERY = z.strictObject(deleting).partial();
+export const LIST_QUERY = z
+  .strictObject({
+    cursor: z
+      .string()
+      .regex(/^\d+$/, "must be the cursor of an earlier page")
+      .describe("From the previous page, of any member."),
+    match: z.string().describe("A pattern as for Redis's SCAN, such as `user:*`."),
+    count: digits.describe("About how many keys are looked at; 100 by default."),
+    type: z.enum(VALUE_TYPES),
+  })
+  .partial();
+
+const preconditions = { "if-match": precondition, "if-none-match": precondition };
+export const READ_HEADERS = z.looseObject(preconditions).partial();
+export const WRITE_HEADERS = z.looseObject({ ...preconditions, "kvorum-context": context }).partial();
+
+export type ReadOptions = z.output<typeof READ_QUERY>;
+export type WriteOptions = z.output<typeof PUT_QUERY> & { readonly context?: string | undefined };
+
+/** In JSON, bytes are text if they are valid UTF-8, and otherwise base64 under another name. */
+const wellFormed = z
+  .string()
+  .refine((each) => !/\p{Surrogate}/u.test(each), "has half of a surrogate pair; use base64");
+const base64 = z.base64();
+const key = { key: wellFormed, keyBase64: base64 };
+const value = { value: wellFormed, valueBase64: base64 };
+
+/** In JSON, a number of replicas may also be a number. */
+const someReplicas = z.union([replicas, z.int().min(1).transform(String)]);
+const ifMatch = z.string().regex(/^(\*|"[^"]*")$/, "must be *, or one entity tag with its double quotes");
+const writing = { ...key, w: someReplicas, context, ifMatch };
+
+function operation<Op extends string, Shape extends z.ZodRawShape>(op: Op, shape: Shape) {
+  return z
+    .strictObject(shape)
+    .partial()
+    .extend({ op: z.literal(op) });
+}
+
+const OPERATION = z
+  .discriminatedUnion("op", [
+    operation("get", { ...key, ...reading, r: someReplicas, serial: z.boolean().describe(SERIAL) }),
+    operation("put", { ...putting, ...writing, ...value, ifNoneMatch: z.literal("*") }),
+    operation("delete", { ...deleting, ...writing }),
+  ])
+  .refine((each) => "key" in each !== "keyBase64" in each, "needs either key or keyBase64")
+  .refine(
+    (each) => each.op !== "put" || "value" in each !== "valueBase64" in each,
+    "needs either value or valueBase64",
+  )
+  .refine(
+    (each) => !("ifMatch" in each && "ifNoneMatch" in each),
+    "cannot have both ifMatch and ifNoneMatch",
+  );
+
+export type Operation = z.output<typeof OPERATION>;
+
+export const BATCH = z.strictObject({ operations: z.array(OPERATION).min(1).max(OPERATIONS_MAX) });
+
+const version = z
+  .object({
+    ...z.object(value).partial().shape,
+    type: z.enum(["hash", "set"]).optional(),
+    dot: z.string().describe("Identifies the write."),
+    expiresMs: z.int().optional().describe("Milliseconds since 1970."),
+  })
+  .meta({ id: "Version" });
+
+export const SIBLINGS = z.object({ versions: z.array(version).describe("The newest first."), context });
+export const KEY_PAGE = z.object({
+  keys: z.array(z.object(key).partial()),
+  cursor: z.string().nullable().describe("Null after the last page. A page before the last may be empty."),
+});
+export const BATCH_RESULT = SIBLINGS.partial().extend({
+  status: z.int().describe("As if the operation had been a request of its own."),
+  etag: z.string().optional(),
+  receipt: z.record(z.string(), z.unknown()).optional(),
+});

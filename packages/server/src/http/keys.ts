@@ -1,0 +1,181 @@
+/** Reads and writes of keys for HTTP requests, as KV commands, with the preconditions of RFC 9110, section 13. */
+import { type Bytes, tagOfToken } from "@kvorum/core";
+import { z } from "zod";
+import type { GateClient } from "./gate-client.ts";
+import type { ReadOptions, WriteOptions } from "./key-schemas.ts";
+import { Problem } from "./problem.ts";
+
+/** A key, and the client that asks for it. */
+export interface Target {
+  readonly client: GateClient;
+  readonly namespace: string;
+  readonly key: Bytes;
+}
+
+/** The values of `If-Match` and `If-None-Match`: `*`, or a list of entity tags. */
+export interface Preconditions {
+  readonly ifMatch?: string | undefined;
+  readonly ifNoneMatch?: string | undefined;
+}
+
+const bytes = z.instanceof(Buffer);
+const text = bytes.transform(String);
+const ids = z.array(z.number());
+
+const FOUND = z.object({
+  versions: z.array(
+    z.object({ value: bytes, type: text.optional(), dot: text, expires_ms: z.number().optional() }),
+  ),
+  context: text,
+  receipt: z.object({ r: z.number(), answered: ids, epoch: z.number() }),
+});
+const WRITTEN = z.object({
+  context: text,
+  dot: text,
+  coordinator: z.number(),
+  w: z.number(),
+  replicas: ids,
+  fallbacks: ids,
+  fsynced: z.number(),
+  zones: z.array(text),
+  regions: z.array(text),
+  epoch: z.number(),
+});
+const DELETED = z.object({ existed: z.number(), receipt: WRITTEN.nullable() });
+const PAGE = z.tuple([text, z.array(bytes)]);
+
+export type Found = z.output<typeof FOUND>;
+
+export interface Written {
+  /** 201 if the key is known to have been created, 404 if a delete found no value, else 204. */
+  readonly status: 201 | 204 | 404;
+  /** Null if a delete had nothing to write. */
+  readonly receipt: z.output<typeof WRITTEN> | null;
+}
+
+/** Rounds of reading and writing for preconditions that no single conditional write expresses. */
+const ROUNDS_MAX = 8;
+
+export async function read({ client, namespace, key }: Target, options: ReadOptions): Promise<Found> {
+  const { r, repair, serial, timeoutMs } = options;
+  const words = [...wordsOf({ r, repair, timeout: timeoutMs }), ...(serial === true ? ["SERIAL"] : [])];
+  return FOUND.parse(await client.call(namespace, ["KV.GET", key, ...words]));
+}
+
+/** A page of keys, and the cursor of the next one; null after the last. */
+export async function list(
+  client: GateClient,
+  namespace: string,
+  { cursor = "0", ...options }: Readonly<Record<string, string | number | undefined>>,
+): Promise<{ keys: Buffer[]; cursor: string | null }> {
+  const [next, keys] = PAGE.parse(
+    await client.call(namespace, ["SCAN", String(cursor), ...wordsOf(options)]),
+  );
+  return { keys, cursor: next === "0" ? null : next };
+}
+
+/** Writes `value`, or deletes the key if that is null. With a precondition it is a conditional write. Rejects with `Problem`. */
+export async function write(
+  target: Target,
+  value: Bytes | null,
+  options: WriteOptions & Preconditions,
+): Promise<Written> {
+  const { ifMatch, ifNoneMatch, timeoutMs } = options;
+  if (ifMatch === undefined && ifNoneMatch === undefined) return send(target, value, options, []);
+  const plain = (["w", "durability", "fallbacks", "context"] as const).find(
+    (name) => options[name] !== undefined,
+  );
+  if (plain !== undefined)
+    throw new Problem(
+      400,
+      `${plain} does not go with a precondition: a majority of the replicas decides, fsynced`,
+    );
+  const condition = conditionOf(options, value === null);
+  if (condition !== null) return (await sendIf(target, value, options, condition)) ?? failed();
+  for (let round = 0; round < ROUNDS_MAX; round++) {
+    const found = await read(target, { serial: true, timeoutMs });
+    if (unmet(found, options) !== null) failed();
+    const written = await sendIf(
+      target,
+      value,
+      options,
+      found.versions.length === 0 && value !== null ? ["IFABSENT"] : ["IFCONTEXT", found.context],
+    );
+    if (written !== null) return written;
+  }
+  throw Problem.of(
+    "CONFLICT the key keeps changing; nothing was written; send one entity tag in If-Match, and no other precondition",
+  );
+}
+
+/** The options of KV.PUT or KV.DEL that mean the same as the preconditions; null if there are none such. */
+function conditionOf({ ifMatch, ifNoneMatch }: Preconditions, isDelete: boolean): string[] | null {
+  if (ifMatch === undefined) return ifNoneMatch === "*" && !isDelete ? ["IFABSENT"] : null;
+  if (ifNoneMatch !== undefined) return null;
+  if (ifMatch === "*") return ["IFPRESENT"];
+  const [, tag] = /^"([^"]*)"$/.exec(ifMatch) ?? [];
+  return tag === undefined ? null : ["IFCONTEXT", tag];
+}
+
+/** Returns the precondition that does not hold for what a read has found, or null if all hold (RFC 9110, 13.2.2). */
+export function unmet(
+  { versions, context }: Found,
+  { ifMatch, ifNoneMatch }: Preconditions,
+): keyof Preconditions | null {
+  const matches = (header: string, isWeakEnough: boolean): boolean =>
+    versions.length > 0 &&
+    (header === "*" ||
+      [...header.matchAll(/(W\/)?("[^"]*")/g)].some(
+        ([, weak, tag]) => (isWeakEnough || weak === undefined) && tag === etagOf(context),
+      ));
+  if (ifMatch !== undefined && !matches(ifMatch, false)) return "ifMatch";
+  return ifNoneMatch !== undefined && matches(ifNoneMatch, true) ? "ifNoneMatch" : null;
+}
+
+export function etagOf(context: string): string {
+  return `"${tagOfToken(context)}"`;
+}
+
+export function failed(): never {
+  throw Problem.of(
+    "CONDITION the precondition does not hold; nothing was written; read the key for its current ETag",
+  );
+}
+
+/** Resolves to null if the condition does not hold. A tag that is not of this key matches nothing. */
+async function sendIf(
+  target: Target,
+  value: Bytes | null,
+  options: WriteOptions,
+  condition: readonly string[],
+): Promise<Written | null> {
+  try {
+    return await send(target, value, options, condition);
+  } catch (error) {
+    if (error instanceof Problem && ["CONDITION", "BADCONTEXT"].includes(error.code)) return null;
+    throw error;
+  }
+}
+
+async function send(
+  { client, namespace, key }: Target,
+  value: Bytes | null,
+  { w, durability, fallbacks, context, ttlMs, type, timeoutMs }: WriteOptions,
+  condition: readonly string[],
+): Promise<Written> {
+  const timeout = client.timeLeftMs(timeoutMs);
+  const words = [...wordsOf({ w, durability, fallbacks, context, ttl: ttlMs, type, timeout }), ...condition];
+  if (value === null) {
+    const { existed, receipt } = DELETED.parse(await client.call(namespace, ["KV.DEL", key, ...words]));
+    return { status: existed === 0 ? 404 : 204, receipt };
+  }
+  const receipt = WRITTEN.parse(await client.call(namespace, ["KV.PUT", key, value, ...words]));
+  return { status: condition[0] === "IFABSENT" ? 201 : 204, receipt };
+}
+
+function wordsOf(options: Readonly<Record<string, string | number | undefined>>): string[] {
+  const words: string[] = [];
+  for (const [name, value] of Object.entries(options))
+    if (value !== undefined) words.push(name, String(value));
+  return words;
+}

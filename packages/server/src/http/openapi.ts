@@ -1,0 +1,46 @@
+/** Makes the routes' zod schemas check requests, and describes those routes at `/openapi.json`. */
+import { fastifySwagger } from "@fastify/swagger";
+import type { FastifyInstance } from "fastify";
+import { jsonSchemaTransform, jsonSchemaTransformObject, validatorCompiler } from "fastify-type-provider-zod";
+import { RELEASE } from "../release.ts";
+
+const header = (description: string): object => ({ description, schema: { type: "string" } });
+
+/** The headers of a response for one key. */
+const KEY_HEADERS = {
+  ETag: header("Names the key's current values, for If-Match and If-None-Match."),
+  "Kvorum-Context": header("For the header of the same name in the next write."),
+  "Kvorum-Receipt": header("Which replicas took part, as a dictionary of structured fields (RFC 9651)."),
+};
+
+/** Must be called before the routes are added. */
+export function addOpenApi(app: FastifyInstance): void {
+  app.setValidatorCompiler(validatorCompiler);
+  // Responses are not checked: their schemas only describe them.
+  app.setSerializerCompiler(() => (data) => JSON.stringify(data));
+  app.register(fastifySwagger, {
+    openapi: {
+      openapi: "3.1.0",
+      info: { title: "kvorum", version: RELEASE, description: "Keys over HTTP, at any member." },
+      components: { securitySchemes: { user: { type: "http", scheme: "basic" } } },
+      security: [{ user: [] }, {}],
+    },
+    exposeHeadRoutes: true,
+    transform(route) {
+      const { schema, url } = jsonSchemaTransform(route);
+      if (schema?.operationId === undefined) return { schema: { hide: true }, url };
+      if (!url.endsWith(":key")) return { schema, url };
+      const responses = Object.entries(schema.response ?? {}) as [string, object][];
+      const response = Object.fromEntries(
+        responses.map(([status, each]) => [status, { ...each, headers: KEY_HEADERS }]),
+      );
+      // The value has no schema that checks it, because any bytes are right.
+      const body = {
+        content: { "application/octet-stream": { schema: { type: "string", format: "binary" } } },
+      };
+      return { schema: { ...schema, response, ...(route.route.method === "PUT" ? { body } : {}) }, url };
+    },
+    transformObject: jsonSchemaTransformObject,
+  });
+  app.get("/openapi.json", async () => app.swagger());
+}
