@@ -10,8 +10,8 @@ const FIRST = 22_800;
 const APART = 300;
 const BLOCKS = 23;
 
-/** A local cluster uses base + n, base + 100 + n and base + 200 + n for its member n. */
-const USED = [0, 100, 200].flatMap((kind) => [1, 2, 3, 4, 5].map((id) => kind + id));
+/** A local cluster uses base + n, base + 100 + n and base + 200 + n for its member n, and base + 100 for its console. */
+const USED = [0, 100, 200].flatMap((kind) => [1, 2, 3, 4, 5].map((id) => kind + id)).concat(100);
 
 export interface PortBlock {
   /** The ports from `base + 1` to `base + 299` are free for the holder. */

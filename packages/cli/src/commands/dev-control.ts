@@ -64,7 +64,7 @@ export function addDevControl(dev: Command, terminal: Terminal, done: (code: Exi
     });
   withOptions(dev.command("partition <link>"))
     .usage("A:B [options]")
-    .description("cut the link between two members, such as 1:2, or a region off")
+    .description("cut the link between two members, such as 1:2, or cut one off")
     .option("--one-way", "only what A sends to B vanishes")
     .addHelpText("after", afterPartition)
     .action(async (link: string, _: unknown, command: Command) => {
@@ -95,10 +95,12 @@ function withOptions(command: Command): Command {
 const REGIONS = /^(?!member-)[A-Za-z][\w.-]*(?::(?!member-)[A-Za-z][\w.-]*)?$/;
 
 function checkLink(link: string): void {
-  if (REGIONS.test(link)) return;
+  if (REGIONS.test(link) || /^(?:member-)?[1-9][0-9]?$/.test(link)) return;
   const [, first, second] = /^(?:member-)?([1-9][0-9]?):(?:member-)?([1-9][0-9]?)$/.exec(link) ?? [];
   if (first === undefined)
-    throw usage(`${link} is not a link; name two members, such as 1:2, or a region, such as region-1`);
+    throw usage(
+      `${link} is not a link; name two members, such as 1:2, or one member or region, such as region-1`,
+    );
   if (first === second)
     throw usage(
       `${link} names one member twice`,

@@ -15,6 +15,7 @@ interface DevOptions {
   readonly namespace?: readonly DevNamespace[];
   readonly dir: string;
   readonly clean?: boolean;
+  readonly demo?: boolean;
   readonly portBase?: number;
   readonly allowFlush?: boolean;
   readonly secure?: boolean;
@@ -25,6 +26,7 @@ export function addDev(program: Command, terminal: Terminal, done: (code: ExitCo
     .command("dev")
     .summary("run a cluster on this machine until Ctrl-C")
     .description("run a cluster on this machine, until Ctrl-C; the data is kept")
+    .option("--demo", "run a small load on the keys demo:*, for the console to show")
     .option("--members <n>", "how many members in each region (3)", wholeNumber(1, MEMBERS_MAX))
     .option("--zones <n>", "spread over how many zones (3)", wholeNumber(1, MEMBERS_MAX))
     .option("--regions <n>", "how many regions (1)", wholeNumber(1, DEFAULT_LIMITS.regionsMax))
@@ -48,6 +50,7 @@ export function addDev(program: Command, terminal: Terminal, done: (code: ExitCo
       const code = await runDev({
         dir: options.dir,
         clean: options.clean === true,
+        demo: options.demo === true,
         wishes: {
           members: options.members ?? null,
           zones: options.zones ?? null,

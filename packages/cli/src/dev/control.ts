@@ -22,7 +22,7 @@ export interface MemberRequest {
 /** Request to cut or heal a link `A:B`. With `oneWay`, only traffic from A to B is cut. */
 export interface LinkRequest {
   readonly verb: "partition" | "heal";
-  /** Two members or regions as `A:B`, or a single region. For `heal`, empty means every link. */
+  /** Two members or regions as `A:B`, or a single member or region. For `heal`, empty means every link. */
   readonly link: string;
   readonly oneWay: boolean;
 }

@@ -75,7 +75,7 @@ export class MemberLinks {
   }
 
   /**
-   * Cuts the link `A:B` in both directions, or with `isOneWay` only from A to B. A single region name cuts that region
+   * Cuts the link `A:B` in both directions, or with `isOneWay` only from A to B. A single member or region is cut
    * off from all others.
    */
   cut(link: string, isOneWay: boolean): Promise<Verdict> {
@@ -174,19 +174,20 @@ export class MemberLinks {
     const [first = "", second = ""] = link.split(":");
     const from = this.#find(first);
     const others = this.#plans.filter((plan) => from?.members.includes(plan) !== true);
-    const isRegion = from !== null && from.name === first && second === "";
-    const to = isRegion ? { name: "the other regions", members: others } : this.#find(second);
+    const isSingle = second === "";
+    const kind = this.#plans.some(({ region }) => region === first) ? "region" : "member";
+    const to = isSingle ? { name: `the other ${kind}s`, members: others } : this.#find(second);
     if (from === null || to === null) {
       const unknown = from === null ? first : second;
       const names = [...new Set(this.#plans.map(({ region }) => region))];
       const regions = names.length > 1 ? `; the regions are ${names.join(", ")}` : "";
       return refusal(`there is no member ${unknown}: they are numbered 1 to ${this.#plans.length}${regions}`);
     }
-    if (to.members.length === 0) return refusal("there is one region, and nothing to cut it off from");
+    if (to.members.length === 0) return refusal(`there is one ${kind}, and nothing to cut it off from`);
     if (from.members.some((plan) => to.members.includes(plan)))
       return refusal(`${link} names one member twice; say whom it is to be cut off from`);
     const [a, b] = [from, to].map(({ members, name }) => (members.length === 1 ? members[0]?.id : name));
-    return { ok: true, from, to, name: isRegion ? from.name : `${a}:${b}` };
+    return { ok: true, from, to, name: isSingle ? from.name : `${a}:${b}` };
   }
 
   /** Resolves a member's number or name, or a region's name, to a link end. Null if it is unknown. */

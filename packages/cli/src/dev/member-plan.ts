@@ -40,6 +40,11 @@ function regionOf({ members, regions, addedTo }: DevSettings, index: number): st
   return addedTo[index - members] || `region-${1 + ((index - members) % regions)}`;
 }
 
+/** The port of the console's own address, which stays up when members fail. */
+export function consolePort({ portBase }: DevSettings): number {
+  return portBase + 100;
+}
+
 export function portsOf(plan: MemberPlan): WantedPort[] {
   return [
     { port: plan.respPort, use: `redis of ${plan.name}` },

@@ -1,10 +1,12 @@
 /** `kvorum dev`: runs a cluster on this machine until it is stopped. */
 import { EXIT, Failure, type ExitCode } from "../shell/failure.ts";
+import { ConsoleServer } from "./console-server.ts";
+import { DemoLoad } from "./demo-load.ts";
 import { listenControl, type ControlRequest } from "./control.ts";
 import { DevDirectory } from "./dev-directory.ts";
 import { readDevFile, type DevFileView } from "./dev-file.ts";
-import { planMembers, portsOf, writeConfig, type MemberPlan } from "./member-plan.ts";
-import { takenPorts } from "./ports.ts";
+import { consolePort, planMembers, portsOf, writeConfig, type MemberPlan } from "./member-plan.ts";
+import { takenPorts, type WantedPort } from "./ports.ts";
 import { secure } from "./security.ts";
 import { keepSettings, settle, type DevSettings, type DevWishes } from "./settings.ts";
 import { StopWish } from "./stop-wish.ts";
@@ -14,6 +16,8 @@ import { welcome } from "./welcome.ts";
 export interface DevOptions {
   readonly dir: string;
   readonly clean: boolean;
+  /** Whether to run a small load, for the console to show. */
+  readonly demo: boolean;
   readonly wishes: DevWishes;
   /** Writes to the terminal. */
   readonly print: (text: string) => void;
@@ -41,12 +45,7 @@ export async function runDev(options: DevOptions): Promise<ExitCode> {
       `kvorum: starting ${plans.length} ${plans.length === 1 ? "member" : "members"} in ${directory.root}\n`,
     );
     supervisor = new Supervisor(directory, settings, plans, (line) => options.print(`kvorum: ${line}\n`));
-    return await supervise(
-      supervisor,
-      wish,
-      () => welcome(directory, settings, plans, supervisor?.pids() ?? []),
-      options.print,
-    );
+    return await supervise(supervisor, { directory, settings, plans }, wish, options);
   } finally {
     await closeControl(control);
   }
@@ -64,7 +63,7 @@ async function prepare(
   if (options.clean) directory.clean();
   const settings = settle(directory, options.wishes);
   const plans = planMembers(settings);
-  await refuseTakenPorts(plans);
+  await refuseTakenPorts([...plans.flatMap(portsOf), { port: consolePort(settings), use: "the console" }]);
   keepSettings(directory, settings);
   await secure(directory, settings, plans);
   for (const plan of plans) writeConfig(directory, settings, plans, plan);
@@ -82,8 +81,8 @@ async function untilEnded(previous: DevFileView, wish: StopWish): Promise<void> 
   }
 }
 
-async function refuseTakenPorts(plans: readonly MemberPlan[]): Promise<void> {
-  const [taken] = await takenPorts(plans.flatMap(portsOf));
+async function refuseTakenPorts(wanted: readonly WantedPort[]): Promise<void> {
+  const [taken] = await takenPorts(wanted);
   if (taken === undefined) return;
   throw new Failure(
     EXIT.refused,
@@ -93,19 +92,36 @@ async function refuseTakenPorts(plans: readonly MemberPlan[]): Promise<void> {
   );
 }
 
-/** Starts the members and runs until a signal asks for a stop. */
+/** Starts the members and the console's address, and runs until a signal asks for a stop. */
 async function supervise(
   supervisor: Supervisor,
+  {
+    directory,
+    settings,
+    plans,
+  }: { directory: DevDirectory; settings: DevSettings; plans: readonly MemberPlan[] },
   wish: StopWish,
-  greeting: () => string,
-  print: (text: string) => void,
+  { print, demo }: DevOptions,
 ): Promise<ExitCode> {
+  let load: DemoLoad | null = null;
+  const web = new ConsoleServer({
+    directory,
+    supervisor,
+    isSecure: settings.secure,
+    load: () => load?.counts ?? null,
+  });
+  await web.listen(consolePort(settings));
+  const stop = (): Promise<void> => {
+    load?.stop();
+    web.close();
+    return supervisor.stop();
+  };
   const stopped = new Promise<void>((resolve, reject) => {
     wish.tell((count) => {
       // A second signal kills the members at once, which is safe for their data.
       if (count > 1) return supervisor.killNow();
       print("\nkvorum: stopping the members\n");
-      supervisor.stop().then(resolve, reject);
+      stop().then(resolve, reject);
     });
   });
   process.once("exit", () => supervisor.killNow());
@@ -119,10 +135,13 @@ async function supervise(
   // our own signal.
   if (wrong !== null) await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY_MS));
   if (wrong !== null && !supervisor.stopping) {
-    await supervisor.stop();
+    await stop();
     throw new Failure(EXIT.refused, "START", wrong);
   }
-  if (!supervisor.stopping) print(greeting());
+  if (!supervisor.stopping) {
+    if (demo) load = new DemoLoad(() => supervisor.servers());
+    print(welcome(directory, settings, plans, supervisor.pids()));
+  }
   await stopped;
   print("kvorum: stopped; the data is kept, and kvorum dev finds it again\n");
   return EXIT.yes;

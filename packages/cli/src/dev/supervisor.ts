@@ -7,7 +7,7 @@ import { joinCluster } from "../client/join.ts";
 import { wordsOf } from "../shell/failure.ts";
 import type { ControlAnswer, ControlRequest, LinkRequest, MemberRequest } from "./control.ts";
 import type { DevDirectory } from "./dev-directory.ts";
-import { removeDevFile, writeDevFile } from "./dev-file.ts";
+import { type Cut, type DevMemberState, removeDevFile, writeDevFile } from "./dev-file.ts";
 import { Guard } from "./guard.ts";
 import { MemberChild, type ChildHandler, type Verdict } from "./member-child.ts";
 import { foundIfNew, untilMet } from "./meet.ts";
@@ -62,7 +62,7 @@ export class Supervisor implements ChildHandler, LinksHandler {
     const verdicts = await Promise.all(this.#children.map((child) => child.start()));
     const failed = verdicts.filter(({ ok }, i) => !ok && this.#children[i]?.isRemoved !== true);
     if (failed.length > 0) return failed.map(({ text }) => text).join("\n");
-    const servers = this.#children.filter(({ isRemoved }) => !isRemoved).map(({ plan }) => respOf(plan));
+    const servers = this.servers();
     try {
       await foundIfNew(servers);
     } catch (error) {
@@ -92,6 +92,25 @@ export class Supervisor implements ChildHandler, LinksHandler {
 
   pids(): number[] {
     return this.#children.map((child) => child.pid);
+  }
+
+  /** The addresses at which the members take Redis clients, whether or not they run. */
+  servers(): string[] {
+    return this.#children.filter(({ isRemoved }) => !isRemoved).map(({ plan }) => respOf(plan));
+  }
+
+  /** The members and cuts, for the console. `isolated` names the members that cuts keep from a majority of their region. */
+  state(): { members: (MemberPlan & { state: DevMemberState })[]; cuts: Cut[]; isolated: string[] } {
+    const members = this.#children
+      .filter(({ isRemoved }) => !isRemoved)
+      .map(({ plan, state }) => ({ ...plan, state }));
+    const { cuts } = this.#links;
+    const isolated = members.filter(({ id, region }) => {
+      const near = members.filter((other) => other.region === region);
+      const lost = near.filter((other) => cuts.some(({ from, to }) => from === id && to === other.id));
+      return 2 * lost.length >= near.length;
+    });
+    return { members, cuts, isolated: isolated.map(({ name }) => name) };
   }
 
   answer(request: ControlRequest): Promise<ControlAnswer> {

@@ -2,7 +2,7 @@
 import { resolve } from "node:path";
 import { indent, table } from "../output/table.ts";
 import type { DevDirectory } from "./dev-directory.ts";
-import type { MemberPlan } from "./member-plan.ts";
+import { consolePort, type MemberPlan } from "./member-plan.ts";
 import type { DevSettings } from "./settings.ts";
 
 /** The command as the user typed it, for the examples. npm and npx set `npm_command` for their child processes. */
@@ -34,12 +34,17 @@ export function welcome(
   const cut = plans.length > 1 ? [`  ${command} dev partition ${link}${where}   # and dev heal`] : [];
   const tls = settings.secure ? `--tls --cacert ${caFile} ` : "";
   const login = settings.secure ? [`  export REDISCLI_AUTH=$(cat ${directory.passwordFile})`] : [];
-  const web = settings.secure ? `--cacert ${caFile} https` : "http";
+  const web = settings.secure ? `--cacert ${caFile} -u default:$REDISCLI_AUTH https` : "http";
   const count = plans.length === 1 ? "1 member" : `${plans.length} members`;
   return [
     `kvorum: ${count} of ${settings.cluster} up, data in ${root}`,
     "",
     indent(table([...ADDRESSES, ...(settings.regions > 1 ? ["region"] : []), "zone", "pid"], rows)),
+    `The console: ${settings.secure ? "https" : "http"}://127.0.0.1:${consolePort(settings)}/`,
+    ...(settings.secure
+      ? [`  (trust ${caFile}; log in as default, with the password in ${directory.passwordFile})`]
+      : []),
+    "",
     "Try, in another terminal:",
     ...login,
     `  redis-cli ${tls}-p ${first} set greeting hello`,
@@ -48,7 +53,7 @@ export function welcome(
     ...cut,
     `  ${command} status${where}`,
     `  ${command} explain greeting${where}`,
-    `  curl ${web}://127.0.0.1:${first + 100}/readyz    # and /healthz, /metrics`,
+    `  curl ${web}://127.0.0.1:${first + 100}/v1/kv/default/greeting`,
     "",
     "Ctrl-C stops every member and keeps the data.",
     "",

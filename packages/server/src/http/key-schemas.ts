@@ -54,8 +54,8 @@ export const KEY_PATH = z.object({
 });
 
 export const READ_QUERY = z.strictObject({ ...reading, serial: z.stringbool().describe(SERIAL) }).partial();
-export const PUT_QUERY = z.strictObject(putting).partial();
-export const DELETE_QUERY = z.strictObject(deleting).partial();
+export const PUT_QUERY = optional(putting);
+export const DELETE_QUERY = optional(deleting);
 export const LIST_QUERY = z
   .strictObject({
     cursor: z
@@ -88,18 +88,19 @@ const someReplicas = z.union([replicas, z.int().min(1).transform(String)]);
 const ifMatch = z.string().regex(/^(\*|"[^"]*")$/, "must be *, or one entity tag with its double quotes");
 const writing = { ...key, w: someReplicas, context, ifMatch };
 
-function operation<Op extends string, Shape extends z.ZodRawShape>(op: Op, shape: Shape) {
-  return z
-    .strictObject(shape)
-    .partial()
-    .extend({ op: z.literal(op) });
+function optional<Shape extends z.ZodRawShape>(shape: Shape) {
+  return z.strictObject(shape).partial();
 }
 
 const OPERATION = z
   .discriminatedUnion("op", [
-    operation("get", { ...key, ...reading, r: someReplicas, serial: z.boolean().describe(SERIAL) }),
-    operation("put", { ...putting, ...writing, ...value, ifNoneMatch: z.literal("*") }),
-    operation("delete", { ...deleting, ...writing }),
+    optional({ ...key, ...reading, r: someReplicas, serial: z.boolean().describe(SERIAL) }).extend({
+      op: z.literal("get"),
+    }),
+    optional({ ...putting, ...writing, ...value, ifNoneMatch: z.literal("*") }).extend({
+      op: z.literal("put"),
+    }),
+    optional({ ...deleting, ...writing }).extend({ op: z.literal("delete") }),
   ])
   .refine((each) => "key" in each !== "keyBase64" in each, "needs either key or keyBase64")
   .refine(

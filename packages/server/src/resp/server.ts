@@ -38,6 +38,7 @@ import { RefusedCommands } from "./session/refused-commands.ts";
 import { SharedCounts } from "./session/shared-counts.ts";
 import { Statistics } from "./session/statistics.ts";
 import type { DoorMaker } from "../tls/client-door.ts";
+import { relieve } from "../admission/relief.ts";
 import { ResumeQueue } from "../admission/resume-queue.ts";
 import { TurnShares } from "../admission/turn-shares.ts";
 import { WalkQueue } from "../admission/walk-queue.ts";
@@ -71,8 +72,6 @@ export interface RespServerOptions {
 const TOO_MANY = "-ERR max number of clients reached\r\n";
 const KEEP_ALIVE_MS = 300_000;
 const CLOSE_GRACE_MS = 300;
-/** When unsent replies exhaust the shared budget, clients that have read nothing for this long are closed first. */
-const DEAF_MS = 1_000;
 /** Interval of the timeout sweep, and so the most by which a timeout is noticed late. */
 const SWEEP_MS = 500;
 
@@ -128,6 +127,7 @@ export class RespServer implements CommandContext {
   readonly #connections = new Set<Connection>();
   /** The connections on which HTTP requests run, each with the client that holds their bodies and responses. */
   readonly #local = new Map<Connection, Holder>();
+  readonly #holders = (): Holder[] => [...this.#connections, ...this.#local.values()];
   #nextId = 1;
   #turnedAway = 0;
   #sweeper: NodeJS.Timeout | null = null;
@@ -246,7 +246,7 @@ export class RespServer implements CommandContext {
   /** Runs at the end of each event-loop turn: enforces the memory budgets, sends replies and resumes waiting connections. */
   flush(): void {
     this.meter.onTurnEnd();
-    this.#relieve();
+    relieve(this, this.#holders);
     this.shares.end();
     this.reads.endTurn();
     const nowMs = this.nowMs();
@@ -328,47 +328,6 @@ export class RespServer implements CommandContext {
     }
   }
 
-  /**
-   * While a shared memory budget is exceeded, closes the connection that holds the most of it. For unsent replies, only
-   * clients with a socket write pending from an earlier turn qualify, and clients stalled for `DEAF_MS` go first.
-   */
-  #relieve(): void {
-    const { unfinished, output } = this.budgets;
-    while (unfinished.isOver) {
-      const greediest = this.#greediest((connection) => connection.unfinishedBytes);
-      if (greediest === null) break;
-      greediest.refuseUnfinished(
-        "unfinishedTotalBytesMax",
-        `OVERLOADED requests of all clients that wait to begin hold more than ${unfinished.bytesMax} bytes, the limit ` +
-          `(unfinishedTotalBytesMax), and those of this client hold most, ${greediest.unfinishedBytes} bytes; ` +
-          "none of them was run; send fewer before you read replies",
-      );
-    }
-    while (output.isOver || this.reads.isStarved) {
-      const nowMs = this.nowMs();
-      let greediest = this.#greediest(unreadSince(nowMs - DEAF_MS));
-      if (output.isOver) greediest ??= this.#greediest(unreadSince(nowMs));
-      if (greediest === null) break;
-      greediest.closeNow(
-        "outputTotalBytesMax",
-        `unsent replies of all clients are ${output.bytes} bytes, the limit is ${output.bytesMax} ` +
-          `(outputTotalBytesMax), and this client has left most, ${greediest.unsentBytes} bytes`,
-      );
-    }
-  }
-
-  #greediest(bytesOf: (holder: Holder) => number): Holder | null {
-    let most = 0;
-    let greediest: Holder | null = null;
-    for (const holder of [...this.#connections, ...this.#local.values()]) {
-      const bytes = bytesOf(holder);
-      if (bytes <= most) continue;
-      most = bytes;
-      greediest = holder;
-    }
-    return greediest;
-  }
-
   #onSocket(socket: Socket): void {
     if (this.#hasRoom()) this.#open(socket, socket);
     else this.#turnAway(socket);
@@ -426,11 +385,6 @@ export class RespServer implements CommandContext {
     this.walks.pages.forget(connection.id);
     this.counts.forget(connection.id);
   }
-}
-
-/** Returns a function that gives a connection's unsent bytes if its client has read nothing since `sinceMs`, and 0 otherwise. */
-function unreadSince(sinceMs: number): (connection: Holder) => number {
-  return (connection) => (connection.stuckMs <= sinceMs ? connection.unsentBytes : 0);
 }
 
 function addressOf({ remoteAddress = "", remotePort = 0 }: Socket): string {

@@ -1,0 +1,173 @@
+/**
+ * The console's address under `kvorum dev`. It passes the page's requests on to a member that runs, so that the page outlives any
+ * member, and it answers `/dev/…` itself. Members have no code for these controls, so no real cluster can be made to obey them.
+ */
+import { createHash, timingSafeEqual } from "node:crypto";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import * as http from "node:http";
+import * as https from "node:https";
+import { join } from "node:path";
+import { buffer } from "node:stream/consumers";
+import { PROBLEM_TYPE, Problem, isFromForeignPage, isOwnHost } from "@kvorum/server/http-checks";
+import { z } from "zod";
+import { wordsOf } from "../shell/failure.ts";
+import { MEMBER_VERBS, type ControlAnswer } from "./control.ts";
+import type { LoadCounts } from "./demo-load.ts";
+import type { DevDirectory } from "./dev-directory.ts";
+import type { Supervisor } from "./supervisor.ts";
+
+const ACTION = z.object({
+  verb: z.enum([...MEMBER_VERBS, "isolate", "heal", "add"]),
+  member: z.string().default(""),
+});
+const ACTION_BYTES_MAX = 1_024;
+/** How long a member has to answer before the next is asked, and how often its state is checked meanwhile. */
+const PATIENCE_MS = 10_000;
+const LOOK_EVERY_MS = 50;
+
+export interface ConsoleParts {
+  readonly directory: DevDirectory;
+  readonly isSecure: boolean;
+  readonly supervisor: Supervisor;
+  /** The counts of the demo's load; null if none runs. */
+  readonly load: () => LoadCounts | null;
+}
+
+export class ConsoleServer {
+  readonly #parts: ConsoleParts;
+  readonly #server: http.Server;
+  readonly #agent: http.Agent;
+  /** The member that answered last. It is asked again, because it remembers the history of members that have died. */
+  #favourite = 0;
+
+  constructor(parts: ConsoleParts) {
+    this.#parts = parts;
+    const { certificatesDir, caFile } = parts.directory;
+    const serve: http.RequestListener = (request, response) => {
+      this.#answer(request, response).catch((error: unknown) => {
+        const problem = error instanceof Problem ? error : new Problem(400, wordsOf(error));
+        send(response, problem.status, PROBLEM_TYPE, problem);
+      });
+    };
+    const own = (ending: string): Buffer => readFileSync(join(certificatesDir, `member-1.${ending}`));
+    this.#server = parts.isSecure
+      ? https.createServer({ cert: own("pem"), key: own("key") }, serve)
+      : http.createServer(serve);
+    this.#agent = parts.isSecure
+      ? new https.Agent({ keepAlive: true, ca: readFileSync(caFile) })
+      : new http.Agent({ keepAlive: true });
+  }
+
+  async listen(port: number): Promise<void> {
+    await once(this.#server.listen(port, "127.0.0.1"), "listening");
+  }
+
+  close(): void {
+    this.#server.close().closeAllConnections();
+    this.#agent.destroy();
+  }
+
+  async #answer(request: http.IncomingMessage, response: http.ServerResponse): Promise<void> {
+    const { method, url = "", headers } = request;
+    if (!isOwnHost(headers.host, () => false)) throw new Problem(421, "ask by an IP address or by localhost");
+    if (!url.startsWith("/dev/")) return this.#passOn(request, response);
+    if (isFromForeignPage(headers))
+      throw new Problem(403, "web pages of other origins may not use these controls", "NOPERM");
+    this.#checkOwner(headers.authorization);
+    const { supervisor, load } = this.#parts;
+    if (method === "GET" && url === "/dev/state")
+      return send(response, 200, "application/json", { ...supervisor.state(), load: load() });
+    if (method !== "POST" || url !== "/dev/action")
+      throw new Problem(404, "here are GET /dev/state and POST /dev/action");
+    // A foreign page cannot send this type without asking first (CORS), even in a browser that sends no Origin.
+    if (
+      headers["content-type"] !== "application/json" ||
+      !(Number(headers["content-length"]) <= ACTION_BYTES_MAX)
+    )
+      throw new Problem(415, `an action is application/json of at most ${ACTION_BYTES_MAX} bytes`);
+    const { ok, text } = await this.#act(ACTION.parse(JSON.parse(String(await buffer(request)))));
+    send(response, 200, "application/json", { ok, text });
+  }
+
+  /** With `--secure`, the controls are for whoever can read the directory's password. No member is asked, since none may be alive. */
+  #checkOwner(authorization = ""): void {
+    const { isSecure, directory } = this.#parts;
+    if (!isSecure) return;
+    const login = `default:${readFileSync(directory.passwordFile, "utf8").trim()}`;
+    if (!timingSafeEqual(digestOf(authorization), digestOf(`Basic ${btoa(login)}`)))
+      throw Problem.of(
+        `${authorization === "" ? "NOAUTH" : "NOPERM"} the controls are for the user default, with the first password`,
+      );
+  }
+
+  #act({ verb, member }: z.output<typeof ACTION>): Promise<ControlAnswer> {
+    const { supervisor } = this.#parts;
+    if (verb === "add") return supervisor.answer({ verb, region: "" });
+    if (verb !== "isolate" && verb !== "heal") return supervisor.answer({ verb, member });
+    return supervisor.answer({ verb: verb === "heal" ? verb : "partition", link: member, oneWay: false });
+  }
+
+  async #passOn(request: http.IncomingMessage, response: http.ServerResponse): Promise<void> {
+    const { supervisor } = this.#parts;
+    const { members, isolated } = supervisor.state();
+    if (request.method !== "GET")
+      throw new Problem(
+        405,
+        `this port is the console's; write at a member's, such as ${members[0]?.httpPort}`,
+      );
+    const rank = ({ id, name }: (typeof members)[number]): number =>
+      isolated.includes(name) ? 2 : Number(id !== this.#favourite);
+    let refusal: Passed | null = null;
+    for (const member of members.toSorted((a, b) => rank(a) - rank(b))) {
+      const isUp = (): boolean =>
+        supervisor.state().members.some(({ id, state }) => id === member.id && state === "up");
+      const passed = isUp() ? await this.#ask(member.httpPort, request, isUp).catch(() => null) : null;
+      if (passed?.status === 503) refusal = passed;
+      if (passed === null || passed.status === 503) continue;
+      this.#favourite = member.id;
+      return void response.writeHead(passed.status, passed.headers).end(passed.body);
+    }
+    if (refusal === null) throw Problem.of("LOADING no member answers; start one");
+    response.writeHead(refusal.status, refusal.headers).end(refusal.body);
+  }
+
+  /** Sends a request to a member. Rejects as soon as the member is no longer up. */
+  async #ask(port: number, { url, headers }: http.IncomingMessage, isUp: () => boolean): Promise<Passed> {
+    const options = {
+      host: "127.0.0.1",
+      servername: "",
+      port,
+      path: url,
+      headers,
+      agent: this.#agent,
+      timeout: PATIENCE_MS,
+    };
+    const asked = (this.#parts.isSecure ? https : http).get(options);
+    asked.on("timeout", () => asked.destroy()).on("error", () => undefined);
+    const timer = setInterval(() => isUp() || asked.destroy(), LOOK_EVERY_MS);
+    try {
+      const [answer] = (await once(asked, "response")) as [http.IncomingMessage];
+      const { connection: _, "keep-alive": __, ...kept } = answer.headers;
+      return { status: answer.statusCode ?? 502, headers: kept, body: await buffer(answer) };
+    } finally {
+      clearInterval(timer);
+    }
+  }
+}
+
+interface Passed {
+  readonly status: number;
+  readonly headers: http.IncomingHttpHeaders;
+  readonly body: Buffer;
+}
+
+function digestOf(text: string): Buffer {
+  return createHash("sha256").update(text).digest();
+}
+
+function send(response: http.ServerResponse, status: number, type: string, body: object): void {
+  response
+    .writeHead(status, { "content-type": type, "cache-control": "no-store" })
+    .end(`${JSON.stringify(body)}\n`);
+}

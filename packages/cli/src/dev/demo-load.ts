@@ -1,0 +1,105 @@
+/**
+ * The small load of `kvorum dev --demo`: reads and writes of the keys `demo:N`, a few of them hot. It behaves like an application
+ * with several addresses: a request that one member does not answer, or refuses, is repeated at the next. That is harmless for these
+ * reads and writes. A request has failed when no member has served it.
+ */
+import { Connection, Unanswered, type Words } from "../client/connection.ts";
+import { wordsOf } from "../shell/failure.ts";
+
+export interface LoadCounts {
+  requests: number;
+  /** Requests that needed a second member. */
+  repeated: number;
+  failed: number;
+  perSecond: number;
+  lastError: string;
+}
+
+const KEYS = 5_000;
+const EVERY_MS = 20;
+/** Requests begun every `EVERY_MS`, of which the first is a write. */
+const AT_ONCE = 4;
+const IN_FLIGHT_MAX = 1_000;
+/** How long a member has to answer, and how long it is asked last after it has failed to. */
+const PATIENCE_MS = 1_000;
+const SHUNNED_MS = 2_000;
+
+export class DemoLoad {
+  readonly counts: LoadCounts = { requests: 0, repeated: 0, failed: 0, perSecond: 0, lastError: "" };
+  readonly #servers: () => readonly string[];
+  readonly #connections = new Map<string, Promise<Connection>>();
+  readonly #shunnedUntilMs = new Map<string, number>();
+  readonly #timers: readonly NodeJS.Timeout[];
+  #begun = 0;
+  #isStopped = false;
+
+  /** Starts the load. `servers` returns the addresses of all members, whatever their state: an application would not know it. */
+  constructor(servers: () => readonly string[]) {
+    this.#servers = servers;
+    let before = 0;
+    const measure = (): void => {
+      this.counts.perSecond = this.counts.requests - before;
+      before = this.counts.requests;
+    };
+    this.#timers = [setInterval(() => this.#beginSome(), EVERY_MS), setInterval(measure, 1_000)];
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const timer of this.#timers) clearInterval(timer);
+    for (const server of this.#connections.keys()) this.#disconnect(server);
+  }
+
+  #beginSome(): void {
+    for (let at = 0; at < AT_ONCE && this.#begun - this.counts.requests < IN_FLIGHT_MAX; at++) {
+      // Key N is chosen about N times less often than key 1 (Zipf's law).
+      const key = `demo:${Math.floor(KEYS ** Math.random())}`;
+      void this.#request(at === 0 ? ["SET", key, `written at ${new Date().toISOString()}`] : ["GET", key]);
+    }
+  }
+
+  async #request(words: Words): Promise<void> {
+    const all = this.#servers();
+    const first = this.#begun++ % all.length;
+    const isShunned = (server: string): number =>
+      Number((this.#shunnedUntilMs.get(server) ?? 0) > performance.now());
+    const servers = [...all.slice(first), ...all.slice(0, first)].toSorted(
+      (a, b) => isShunned(a) - isShunned(b),
+    );
+    let error = "";
+    for (const server of servers) {
+      if (this.#isStopped) return;
+      if (server === servers[1]) this.counts.repeated++;
+      error = await this.#ask(server, words);
+      if (error === "") break;
+    }
+    this.counts.requests++;
+    if (error === "") return;
+    this.counts.failed++;
+    this.counts.lastError = error;
+  }
+
+  /** Resolves to an error text, or to "" on success. */
+  async #ask(server: string, [name, ...words]: Words): Promise<string> {
+    const opened = this.#connections.get(server) ?? Connection.open(server);
+    this.#connections.set(server, opened);
+    const connection = await opened.catch(wordsOf);
+    try {
+      if (typeof connection === "string") throw new Unanswered(server, "cannot be reached", false);
+      await connection.call(PATIENCE_MS, name, ...words);
+      return "";
+    } catch (error) {
+      this.#shunnedUntilMs.set(server, performance.now() + SHUNNED_MS);
+      if (error instanceof Unanswered && this.#connections.get(server) === opened) this.#disconnect(server);
+      return wordsOf(error);
+    }
+  }
+
+  #disconnect(server: string): void {
+    void this.#connections.get(server)?.then(
+      (connection) => connection.close(),
+      () => undefined,
+    );
+    this.#connections.delete(server);
+  }
+}

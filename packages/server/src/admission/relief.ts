@@ -1,0 +1,57 @@
+/** Enforces the shared memory budgets, at the cost of the clients that hold most of them. */
+import type { Budgets, Holder } from "./budget.ts";
+import type { ReadQueue } from "./read-queue.ts";
+
+/** When unsent replies exhaust the shared budget, clients that have read nothing for this long are closed first. */
+const DEAF_MS = 1_000;
+
+interface Shared {
+  readonly budgets: Budgets;
+  readonly reads: Pick<ReadQueue, "isStarved">;
+  readonly nowMs: () => number;
+}
+
+/**
+ * While a shared memory budget is exceeded, closes the connection that holds the most of it. For unsent replies, only
+ * clients with a socket write pending from an earlier turn qualify, and clients stalled for `DEAF_MS` go first.
+ */
+export function relieve({ budgets, reads, nowMs }: Shared, holders: () => readonly Holder[]): void {
+  const { unfinished, output } = budgets;
+  while (unfinished.isOver) {
+    const greediest = greediestOf(holders(), (holder) => holder.unfinishedBytes);
+    if (greediest === null) break;
+    greediest.refuseUnfinished(
+      "unfinishedTotalBytesMax",
+      `OVERLOADED requests of all clients that wait to begin hold more than ${unfinished.bytesMax} bytes, the limit ` +
+        `(unfinishedTotalBytesMax), and those of this client hold most, ${greediest.unfinishedBytes} bytes; ` +
+        "none of them was run; send fewer before you read replies",
+    );
+  }
+  while (output.isOver || reads.isStarved) {
+    let greediest = greediestOf(holders(), unreadSince(nowMs() - DEAF_MS));
+    if (output.isOver) greediest ??= greediestOf(holders(), unreadSince(nowMs()));
+    if (greediest === null) break;
+    greediest.closeNow(
+      "outputTotalBytesMax",
+      `unsent replies of all clients are ${output.bytes} bytes, the limit is ${output.bytesMax} ` +
+        `(outputTotalBytesMax), and this client has left most, ${greediest.unsentBytes} bytes`,
+    );
+  }
+}
+
+function greediestOf(holders: readonly Holder[], bytesOf: (holder: Holder) => number): Holder | null {
+  let most = 0;
+  let greediest: Holder | null = null;
+  for (const holder of holders) {
+    const bytes = bytesOf(holder);
+    if (bytes <= most) continue;
+    most = bytes;
+    greediest = holder;
+  }
+  return greediest;
+}
+
+/** Returns a function that gives a client's unsent bytes if it has read nothing since `sinceMs`, and 0 otherwise. */
+function unreadSince(sinceMs: number): (holder: Holder) => number {
+  return (holder) => (holder.stuckMs <= sinceMs ? holder.unsentBytes : 0);
+}
