@@ -25,7 +25,7 @@ const UNUSED = [
   /^(?!licen[cs]e|notice|readme).*\.(md|markdown)$/i,
   /^(test|bench|benchmark)\.js$/,
   /^tsconfig.*\.json$/,
-  /^(\.github|benchmarks?|docs|examples?|fixtures|integration|spec|tests?)$/,
+  /^(\.github|benchmarks?|docs|examples?|fixtures|integration|tests?)$/,
 ];
 /** Documents for developers of kvorum, which the package leaves out. */
 const INTERNAL_PAGES = new Set(["adr", "simulator.md"]);

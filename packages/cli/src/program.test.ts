@@ -120,7 +120,7 @@ describe("wrong usage ends with 2 and says what would be right", () => {
     [["dev", "kill", "all"], "all is not a member; say 2 or member-2"],
     [["dev", "kill", "0"], "0 is not a member"],
     [["dev", "partition"], "missing required argument 'link'"],
-    [["dev", "partition", "1"], "1 is not a link; name two members, such as 1:2"],
+    [["dev", "partition", "0"], "0 is not a link; name two members, such as 1:2"],
     [["dev", "partition", "1:2:3"], "1:2:3 is not a link"],
     [["dev", "partition", "2:member-2"], "2:member-2 names one member twice"],
     [["dev", "heal", "1:1"], "name the other member too, such as 1:2"],

@@ -10,6 +10,7 @@ import { runProgram } from "../processes/run-program.ts";
  * - `set-os`: a write that is acknowledged once the operating systems have it, without fsync.
  * - `set-if`: a write on condition that the key exists.
  * - `get-serial`: a read that is linearizable with conditional writes.
+ * - `get-http`: a read over HTTP, which `http-load.ts` runs instead.
  * - `incr`: all connections increment one key.
  * - `hset`: a write of one field of a small hash.
  * - `limiter`: all connections run the script of rate-limiter-flexible on one key.
@@ -21,6 +22,7 @@ export type RespOperation =
   | "set-if"
   | "get"
   | "get-serial"
+  | "get-http"
   | "incr"
   | "set-hot"
   | "hset"
@@ -101,7 +103,7 @@ export function benchmarkWords(
     case "set-os":
       return [...flags, ...osWords.map((word) => (word === "KEY" ? key : word === "VALUE" ? value : word))];
     default:
-      throw new BenchFailure("LOAD", `there is no operation ${String(load.operation)}`);
+      throw new BenchFailure("LOAD", `there is no operation ${load.operation}`);
   }
 }
 

@@ -55,6 +55,12 @@ export const RATIO_GOALS: readonly RatioGoal[] = [
     must: 0.5,
   },
   {
+    name: "GET over HTTP ÷ GET over RESP",
+    over: "kvorum/get-http/256/1/spread",
+    under: "kvorum/get/256/1/spread",
+    must: 0.4,
+  },
+  {
     name: "serial read ÷ quorum read",
     over: "kvorum/get-serial/256/1/spread",
     under: "kvorum/get/256/1/spread",

@@ -47,7 +47,7 @@ const STILL_FASTER = 1.03;
 /** Writes per key when filling a store for reads. Keys are chosen at random, so about 1 in 20 is still never written. */
 const FILLS = 3;
 const FILL_DEPTH = 16;
-const READS_KEYS: ReadonlySet<RespOperation> = new Set(["get", "get-serial", "set-if"] as const);
+const READS_KEYS: ReadonlySet<RespOperation> = new Set(["get", "get-http", "get-serial", "set-if"] as const);
 
 interface Running {
   readonly row: Row;

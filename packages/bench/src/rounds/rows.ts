@@ -49,6 +49,7 @@ const KVORUM_PROMISES: Promises = {
   "set-if": "2 of 3, fsynced, conditional",
   "set-hot": "2 of 3, fsynced, one key",
   get: "2 of 3 read",
+  "get-http": "2 of 3 read",
   "get-serial": "2 of 3 read, linearizable",
   incr: "2 of 3, fsynced, one key, conditional",
   hset: "2 of 3, fsynced, conditional",
@@ -91,6 +92,7 @@ const RESP_ROWS: Readonly<Partial<Record<SystemName, readonly Shape[]>>> = {
     ["get", SHORT, 1, "spread"],
     ["get", SHORT, 1, "slots"],
     ["get", SHORT, DEEP, "spread"],
+    ["get-http", SHORT, 1, "spread"],
     ["get-serial", SHORT, 1, "spread"],
   ],
   baseline: [

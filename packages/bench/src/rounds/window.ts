@@ -1,5 +1,6 @@
 /** A window is one measurement of one row: a few seconds of load, and the CPU time that the servers used for it. */
 import { CHECK_PERF_SECONDS, runCheckPerf, runEtcdBenchmark } from "../closed-loop/etcd-load.ts";
+import { runHttpLoad } from "../closed-loop/http-load.ts";
 import { runRespLoad, type Throughput } from "../closed-loop/redis-benchmark.ts";
 import { BenchFailure } from "../processes/failure.ts";
 import { cqlOf, pidsOf, type System } from "../systems/system.ts";
@@ -55,6 +56,7 @@ function run(load: RowLoad, system: System, operations: number, tools: LoadTools
   const { ports, connectWords = [] } = system;
   switch (load.kind) {
     case "resp":
+      if (load.operation === "get-http") return runHttpLoad(load, system.httpPorts ?? [], operations);
       return runRespLoad(load, ports, operations, { connectWords, osWords: OS_WORDS });
     case "cql":
       return cqlOf(system).run(load, operations);

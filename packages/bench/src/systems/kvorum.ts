@@ -42,6 +42,7 @@ export class KvorumCluster implements Cluster {
   readonly version: string;
   readonly ports: number[];
   readonly peerPorts: readonly number[];
+  readonly httpPorts: readonly number[];
   readonly #allPorts: readonly number[];
   readonly #ground: Ground;
   readonly #entry: string;
@@ -85,6 +86,7 @@ export class KvorumCluster implements Cluster {
     this.#allPorts = ports;
     this.ports = ports.filter((_, i) => i % PORTS === 0);
     this.peerPorts = ports.filter((_, i) => i % PORTS === 1);
+    this.httpPorts = ports.filter((_, i) => i % PORTS === 2);
     this.#ground = ground;
     this.#environmentOf = environmentOf;
     this.#flags = flags;

@@ -32,6 +32,8 @@ export interface System {
   readonly version: string;
   /** The ports for clients. For Redis Cluster, only those of the masters. */
   readonly ports: readonly number[];
+  /** The ports for keys over HTTP, for kvorum only. */
+  readonly httpPorts?: readonly number[];
   /** Every server process of the system. */
   readonly processes: readonly ServerProcess[];
   /** Extra connection flags for `redis-benchmark`, such as `--tls`. */
