@@ -15,6 +15,7 @@ const names: Readonly<Record<Name, string>> = {
   testkit: "@kvorum/testkit",
   server: "@kvorum/server",
   cli: "kvorum",
+  client: "@kvorum/client",
   sim: "@kvorum/sim",
   bench: "@kvorum/bench",
 };

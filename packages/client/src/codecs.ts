@@ -1,0 +1,52 @@
+import { isUtf8 } from "node:buffer";
+
+/** A key: a string, which is stored as UTF-8, or any bytes. Scans and feeds return bytes only if they are not UTF-8. */
+export type Key = string | Uint8Array;
+
+/** Converts between values and stored bytes. If `decode` throws, the read fails with `DECODE`. */
+export interface Codec<T> {
+  readonly encode: (value: T) => string | Uint8Array;
+  readonly decode: (stored: Uint8Array) => T;
+}
+
+const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+/** Strings, as UTF-8. Other bytes are refused, because writing them back would change them. */
+export const text: Codec<string> = { encode: (value) => value, decode: (stored) => utf8.decode(stored) };
+
+/** Any bytes. Each value that is read has memory of its own. */
+export const bytes: Codec<Uint8Array> = {
+  encode: (value) => value,
+  decode: (stored) => new Uint8Array(stored),
+};
+
+/** JSON. `check` validates what is read, for example a schema's `parse`; without it, the type `T` is taken on trust. */
+export function json<T>(check: (parsed: unknown) => T = (parsed) => parsed as T): Codec<T> {
+  return {
+    encode(value) {
+      const encoded: string | undefined = JSON.stringify(value);
+      if (encoded === undefined) throw new TypeError(`JSON cannot hold ${typeof value}; nothing was written`);
+      return encoded;
+    },
+    decode: (stored) => check(JSON.parse(utf8.decode(stored))),
+  };
+}
+
+export function keyOf(stored: Uint8Array): Key {
+  return isUtf8(stored) ? text.decode(stored) : bytes.decode(stored);
+}
+
+/** An argument of a command. */
+export type Word = string | number | Buffer;
+
+/** Bytes are copied, because a request may be sent again after the caller has reused their memory. */
+export function wordOf(data: string | Uint8Array): Word {
+  return typeof data === "string" ? data : Buffer.from(data);
+}
+
+/** The names and values of those options that are set. */
+export function optionWords(options: Readonly<Record<string, number | Key | undefined>>): Word[] {
+  return Object.entries(options).flatMap(([name, value]) =>
+    value === undefined ? [] : [name, typeof value === "number" ? value : wordOf(value)],
+  );
+}

@@ -1,0 +1,162 @@
+/** One connection to one member. It never reconnects, queues or resends, so it knows whether a command has left. */
+import { Redis } from "ioredis";
+import type { Word } from "./codecs.ts";
+import { KvorumError, errorOfReply, refusal } from "./errors.ts";
+import type { ConnectOptions } from "./options.ts";
+
+/** The start of the notice that a member pushes a second before a planned stop. */
+const MOVING = Buffer.from(">4\r\n$6\r\nMOVING\r\n");
+/** A member that has said nothing for this long may have hung meanwhile. Half way there, a request makes the client ping it. */
+const FRESH_MS = 250;
+/** A connection is given up no sooner, however short the timeouts of calls are: a new one needs a handshake and a login. */
+const GIVE_UP_MS_MIN = 5_000;
+
+export type Settings = ConnectOptions & { readonly timeoutMs: number };
+
+export function hostAndPort(address: string): { host: string; port: number } {
+  const [, host, port] = /^\[?([^/@[\]]+?)\]?:(\d{1,5})$/.exec(address) ?? [];
+  if (host === undefined) throw refusal("ERR", "a seed is host:port, such as db-1:7401, and no URL");
+  return { host, port: Number(port) };
+}
+
+export class Connection {
+  readonly address: string;
+  /** Resolves when the connection takes commands, or to the reason why it never will. */
+  readonly opened: Promise<KvorumError | null>;
+  /** Resolves when the socket is closed. */
+  readonly ended: Promise<void>;
+  readonly #redis: Redis;
+  readonly #timeoutMs: number;
+  #isPrepared = false;
+  #isRetired = false;
+  #isMoving = false;
+  #pending = 0;
+  /** When the member last sent anything, and since when it owes an answer without having sent anything. */
+  #heardMs = 0;
+  #owesSinceMs = 0;
+  /** The latest deadline of all that was sent. */
+  #neededUntilMs: number;
+
+  /** `onAnswer` is called after each answer, because the connection may be usable again. */
+  constructor(
+    address: string,
+    { username, password, tls, namespace, timeoutMs }: Settings,
+    onAnswer?: () => void,
+  ) {
+    this.address = address;
+    this.#timeoutMs = Math.max(timeoutMs, GIVE_UP_MS_MIN);
+    this.#neededUntilMs = performance.now() + this.#timeoutMs;
+    this.#redis = new Redis({
+      ...hostAndPort(address),
+      username,
+      password,
+      tls,
+      replyMapping: "resp3",
+      lazyConnect: true,
+      retryStrategy: null,
+      enableOfflineQueue: false,
+      autoResendUnfulfilledCommands: false,
+      enableReadyCheck: false,
+      disableClientInfo: true,
+      connectTimeout: 0,
+      disconnectTimeout: 0,
+    });
+    this.ended = new Promise((resolve) => this.#redis.once("end", resolve));
+    this.opened = this.#open(namespace, onAnswer);
+  }
+
+  /** Whether the login and the choice of the namespace have succeeded, and the member is not about to stop. */
+  get isOpen(): boolean {
+    return this.#isPrepared && !this.#isRetired && !this.#isMoving && this.#redis.stream.writable;
+  }
+
+  /**
+   * Whether the member is known to be alive: it has answered lately, or has owed an answer for less than `patienceMs`.
+   * Pings a member that has been idle.
+   */
+  checkAlive(nowMs: number, patienceMs: number): boolean {
+    if (!this.isOpen) return false;
+    const isFresh = nowMs - this.#heardMs < FRESH_MS + patienceMs;
+    // KV.USE without an argument serves as the ping, because every user may run it.
+    if (this.#pending === 0 && nowMs - this.#heardMs > FRESH_MS / 2)
+      this.send(["KV.USE"]).catch(() => undefined);
+    return isFresh && (this.#pending === 0 || nowMs - this.#owesSinceMs < patienceMs);
+  }
+
+  /** Sends a command, and keeps the connection for it at least until `untilMs`. Errors have the outcome of a write. */
+  async send([name, ...words]: readonly Word[], untilMs = 0): Promise<unknown> {
+    if (!this.isOpen) throw refusal("UNAVAILABLE", `the connection to ${this.address} is closed`);
+    const nowMs = performance.now();
+    if (this.#pending++ === 0) this.#owesSinceMs = nowMs;
+    this.#neededUntilMs = Math.max(this.#neededUntilMs, untilMs, nowMs + this.#timeoutMs);
+    try {
+      const reply = await this.#redis.callBuffer(String(name), words);
+      if (this.#isMoving && quotesNotice(reply)) this.#isMoving = false;
+      return reply;
+    } catch (error) {
+      if (isReply(error)) throw errorOfReply(error.message);
+      throw new KvorumError("UNKNOWN", "unknown", `UNKNOWN ${this.address} was lost before it answered`);
+    } finally {
+      this.#pending--;
+    }
+  }
+
+  /** Takes no more commands, and lets `tend` close the connection when all are answered. */
+  retire(): void {
+    this.#isRetired = true;
+  }
+
+  /** Closes the connection if its work is done, or if all who waited for its member have given up. */
+  tend(nowMs: number): void {
+    const isIdle = this.#isPrepared && this.#pending === 0;
+    if (isIdle ? !this.isOpen : nowMs > this.#neededUntilMs) this.close();
+  }
+
+  close(): void {
+    this.#isRetired = true;
+    if (this.#redis.status !== "end") this.#redis.disconnect();
+  }
+
+  async #open(namespace: string | undefined, onAnswer?: () => void): Promise<KvorumError | null> {
+    let reason: unknown;
+    this.#redis.on("error", (error) => (reason ??= error));
+    try {
+      await this.#redis.connect();
+      this.#redis.stream.on("data", (chunk: Buffer) => {
+        this.#heardMs = this.#owesSinceMs = performance.now();
+        // ioredis drops pushed messages that it does not know, so the notice is looked for in the raw bytes.
+        this.#isMoving ||= chunk.includes(MOVING);
+        onAnswer?.();
+      });
+      await Promise.all([
+        namespace === undefined ? null : this.#redis.call("KV.USE", namespace),
+        // A user without this right still works, but a planned stop may then cut off a write.
+        this.#redis
+          .call("CLIENT", "MAINT_NOTIFICATIONS", "on", "moving-endpoint-type", "none")
+          .catch(noReply),
+      ]);
+      this.#isPrepared = true;
+      return null;
+    } catch (error) {
+      const cause = reason ?? (this.#isRetired ? `no answer within ${this.#timeoutMs} ms` : error);
+      this.close();
+      // An error of ioredis lists the command's arguments, and so the password. Only its text is kept.
+      const why = cause instanceof Error ? cause.message : String(cause);
+      return isReply(cause) ? errorOfReply(why) : refusal("UNAVAILABLE", `${this.address}: ${why}`);
+    }
+  }
+}
+
+function isReply(error: unknown): error is Error {
+  return error instanceof Error && error.name === "ReplyError";
+}
+
+function noReply(error: unknown): void {
+  if (!isReply(error)) throw error;
+}
+
+/** Whether a key or value in the reply has the bytes of the notice, which were then no notice. */
+function quotesNotice(reply: unknown): boolean {
+  if (Buffer.isBuffer(reply)) return reply.includes(MOVING);
+  return typeof reply === "object" && reply !== null && Object.values(reply).some(quotesNotice);
+}

@@ -1,0 +1,150 @@
+/** Finds the members of a region, keeps connections to some of them, and chooses a live one for each request. */
+import { Connection, hostAndPort, type Settings } from "./connection.ts";
+import { type KvorumError, refusal, unless } from "./errors.ts";
+
+/** Any member serves any key, so a client of a large cluster needs only a sample of them. */
+const CONNECTIONS_MAX = 8;
+const TEND_EVERY_MS = 100;
+const DISCOVER_EVERY_MS = 5_000;
+/** The mean wait after an attempt to connect has failed. */
+const REDIAL_MS = 500;
+/** The bounds of how long a member may owe an answer before it counts as silent. */
+const PATIENCE_MS_MIN = 50;
+const PATIENCE_MS_MAX = 1_000;
+
+export class Members {
+  readonly settings: Settings;
+  /** Each is called once, when a member may have become usable. */
+  readonly waiting = new Set<() => void>();
+  /** Why the last attempt to connect has failed. */
+  failure = refusal("UNAVAILABLE", "no member answers");
+  /** The connections that requests share, by address, and all that are not closed yet. */
+  readonly #shared = new Map<string, Connection>();
+  readonly #all = new Set<Connection>();
+  readonly #redialMs = new Map<string, number>();
+  #listed: readonly string[];
+  #discoverMs = Infinity;
+  #timer: NodeJS.Timeout | undefined;
+  #turn = 0;
+  /** The smoothed time of an answer and its mean deviation, as TCP keeps them (RFC 6298). */
+  #meanMs = 0;
+  #deviationMs = 0;
+
+  constructor(settings: Settings) {
+    if (settings.seeds.length === 0) throw refusal("ERR", "seeds needs the address of at least one member");
+    settings.seeds.forEach(hostAndPort);
+    this.settings = settings;
+    this.#listed = settings.seeds;
+  }
+
+  /** Resolves when one seed is connected. Rejects when all have failed, with a member's refusal if there is one. */
+  async start(): Promise<void> {
+    this.#timer = setInterval(() => this.#tend(), TEND_EVERY_MS);
+    const attempts = [...new Set(this.#listed)].map(async (address) => {
+      const failure = await this.#dial(address).opened;
+      if (failure !== null) throw failure;
+    });
+    try {
+      await Promise.any(attempts);
+    } catch (error) {
+      await this.close();
+      const failures = (error as AggregateError).errors as KvorumError[];
+      const reasons = failures.map(({ message }) => message.replace("UNAVAILABLE ", "")).join("; ");
+      throw (
+        failures.find(({ code }) => code !== "UNAVAILABLE") ??
+        refusal("UNAVAILABLE", `no seed can be reached: ${reasons}`)
+      );
+    }
+    if (this.settings.discover !== false) this.#discoverMs = 0;
+    this.#tend();
+  }
+
+  /** How long an answer may take before another member is asked. */
+  get patienceMs(): number {
+    return Math.min(Math.max(this.#meanMs + 4 * this.#deviationMs, PATIENCE_MS_MIN), PATIENCE_MS_MAX);
+  }
+
+  /** Learns from the time of an answer. It is capped, so that one member's late answers do not hide its next silence. */
+  onAnswer(tookMs: number): void {
+    const error = Math.min(tookMs, 2 * this.patienceMs) - this.#meanMs;
+    this.#meanMs += error / 8;
+    this.#deviationMs += (Math.abs(error) - this.#deviationMs) / 4;
+  }
+
+  /** The connections whose members are known to be alive. Each call begins with another one, to spread the load. */
+  alive(): Connection[] {
+    const nowMs = performance.now();
+    const { patienceMs } = this;
+    const alive = [...this.#shared.values()].filter((each) => each.checkAlive(nowMs, patienceMs));
+    return [...alive.splice(this.#turn++ % (alive.length || 1)), ...alive];
+  }
+
+  /** Opens a connection that no other request shares. `close` closes it too. */
+  open(address: string, onAnswer?: () => void): Connection {
+    const connection = new Connection(address, this.settings, onAnswer);
+    this.#all.add(connection);
+    void connection.ended.then(() => this.#all.delete(connection));
+    return connection;
+  }
+
+  async close(): Promise<void> {
+    clearInterval(this.#timer);
+    for (const connection of this.#all) connection.close();
+    await Promise.all([...this.#all].map(({ ended }) => ended));
+  }
+
+  #dial(address: string): Connection {
+    const connection = this.open(address, () => this.#wake());
+    this.#shared.set(address, connection);
+    void connection.opened.then((failure) => {
+      this.failure = failure ?? refusal("UNAVAILABLE", "no member answers");
+      this.#wake();
+    });
+    void Promise.all([connection.opened, connection.ended]).then(([failure]) => {
+      this.#shared.delete(address);
+      const waitMs = failure === null ? 0 : REDIAL_MS * (0.5 + Math.random());
+      this.#redialMs.set(address, performance.now() + waitMs);
+    });
+    return connection;
+  }
+
+  #wake(): void {
+    for (const wake of this.waiting) wake();
+  }
+
+  #tend(): void {
+    this.#wake();
+    const nowMs = performance.now();
+    const listed = new Set(this.#listed);
+    const isServed = [...this.#shared.values()].some(({ address, isOpen }) => isOpen && listed.has(address));
+    // Seeds that are not listed, such as other names of members, are used only while no listed member is connected.
+    const wanted = isServed ? listed : new Set([...listed, ...this.settings.seeds]);
+    for (const [address, connection] of this.#shared) if (!wanted.has(address)) connection.retire();
+    for (const connection of this.#all) connection.tend(nowMs);
+    const dueMs = (address: string): number => this.#redialMs.get(address) ?? 0;
+    const due = [...wanted].filter((address) => !this.#shared.has(address) && dueMs(address) <= nowMs);
+    for (const address of due.sort((a, b) => dueMs(a) - dueMs(b)))
+      if (this.#shared.size < CONNECTIONS_MAX) this.#dial(address);
+    // A failed discovery leaves the known members in place, and the next one asks another member.
+    if (nowMs >= this.#discoverMs) this.#discover(nowMs).catch(() => undefined);
+  }
+
+  async #discover(nowMs: number): Promise<void> {
+    const [connection] = this.alive();
+    if (connection === undefined) return;
+    this.#discoverMs = nowMs + DISCOVER_EVERY_MS;
+    const nodes = await unless("NOPERM", null, connection.send(["CLUSTER", "NODES"]));
+    if (nodes === null) this.#discoverMs = Infinity;
+    else this.#listed = shuffled(addressesIn((nodes as Buffer).toString()));
+  }
+}
+
+/** The client addresses in a reply of `CLUSTER NODES`, which lists the region of the member that was asked. */
+function addressesIn(nodes: string): string[] {
+  return [...nodes.matchAll(/^\S+ ([^\s/@]+:\d+)@/gm)].map(([, address = ""]) => address);
+}
+
+function shuffled(addresses: readonly string[]): string[] {
+  const drawn = addresses.map((address) => ({ address, lot: Math.random() }));
+  return drawn.sort((a, b) => a.lot - b.lot).map(({ address }) => address);
+}

@@ -1,0 +1,88 @@
+import type { ConnectionOptions } from "node:tls";
+import type { Key } from "./codecs.ts";
+
+export interface ConnectOptions {
+  /** Addresses of members of one region, as `host:port` or `[IPv6]:port`. One is enough if it is up. */
+  readonly seeds: readonly string[];
+  /** False uses only the seeds, as behind a proxy. By default the client asks for the region's members every 5 s. */
+  readonly discover?: boolean;
+  readonly username?: string;
+  readonly password?: string;
+  /** Turns TLS on: `{ ca }`, and `cert` and `key` for a client certificate. */
+  readonly tls?: ConnectionOptions;
+  /** Default: `default`, or the user's only namespace. */
+  readonly namespace?: string;
+  /** The time for each call; 5,000 by default. Connecting and a page of a feed get as much, but at least 5,000. */
+  readonly timeoutMs?: number;
+}
+
+export interface CallOptions {
+  /** The time for the whole call, with all its attempts. In a scan, for each page. */
+  readonly timeoutMs?: number;
+  /** Ends the call with `ABORTED`. A write that was already sent is not taken back: its outcome is `unknown`. */
+  readonly signal?: AbortSignal;
+}
+
+/** A number of replicas. `each_quorum` is a majority in each region. Default: `quorum`. */
+export type Quorum = "one" | "quorum" | "all" | "each_quorum" | number;
+
+export interface ReadQuorum {
+  readonly r?: Quorum;
+  /** When stale replicas are updated, relative to the reply. Default: `after`. */
+  readonly repair?: "after" | "before" | "none";
+}
+
+export interface WriteQuorum {
+  readonly w?: Quorum;
+  /** `os` does not wait for the disks. Default: `fsync`. */
+  readonly durability?: "fsync" | "os";
+  /** Whether other members may stand in for absent replicas. Default: `allow`. */
+  readonly fallbacks?: "allow" | "deny";
+}
+
+/** A read with a quorum, or a linearizable (`serial`) one. */
+export type GetOptions = CallOptions &
+  (
+    | (ReadQuorum & { readonly serial?: false })
+    | { readonly serial: true; readonly r?: never; readonly repair?: never }
+  );
+
+export interface DeleteOptions extends CallOptions, WriteQuorum {
+  /** From a read or a receipt: only the versions that it covers are replaced. Without it, the current value is. */
+  readonly context?: string;
+}
+
+/** A time to live, or the instant of expiry in ms since 1970. With neither, the value does not expire. */
+export type Expiry =
+  | { readonly ttlMs?: number; readonly expiresMs?: never }
+  | { readonly expiresMs: number; readonly ttlMs?: never };
+
+export type PutOptions = DeleteOptions & Expiry;
+
+/** The key has no value, has one, has exactly these encoded bytes, or is unchanged since the read of this context. */
+export type Condition<T> = "absent" | "present" | { readonly value: T } | { readonly context: string };
+
+/** `applied` is false if the condition did not hold. Nothing was written then. */
+export type Conditional<Result> = ({ readonly applied: true } & Result) | { readonly applied: false };
+
+export interface UpdateOptions extends CallOptions {
+  /** The new time to live. `keep`, the default, keeps the expiry that was read: of siblings, the latest. */
+  readonly ttlMs?: number | "keep" | "none";
+}
+
+export interface ScanOptions extends CallOptions {
+  /** A pattern as in Redis, such as `user:*`. */
+  readonly match?: Key;
+  readonly type?: "string" | "hash" | "set";
+  /** About how many keys a page examines. Default: 100. */
+  readonly count?: number;
+}
+
+export interface CreateFeedOptions extends CallOptions {
+  /** A pattern as in Redis, such as `user:*`. */
+  readonly match?: Key;
+  /** The first and last slot, from 0 to 16,383, to divide the keys among several feeds. */
+  readonly slots?: readonly [first: number, last: number];
+  /** Whether the feed begins with all keys that exist. */
+  readonly snapshot?: boolean;
+}

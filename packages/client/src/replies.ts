@@ -1,0 +1,127 @@
+/** The results of requests, and how they are made from the replies of the KV commands (docs/resp.md). */
+import type { Codec } from "./codecs.ts";
+import { refusal } from "./errors.ts";
+
+export interface Version<T> {
+  readonly value: T;
+  /** Identifies the write. */
+  readonly dot: string;
+  /** The instant of expiry in ms since 1970, or undefined if the value does not expire. */
+  readonly expiresMs: number | undefined;
+}
+
+/** Two or more concurrent versions, the newest first. */
+type Siblings<T> = readonly [Version<T>, Version<T>, ...Version<T>[]];
+
+/** What a key holds. There is no `value` to reach before `kind` has been checked. */
+export type State<T> =
+  | { readonly kind: "absent" }
+  | ({ readonly kind: "value" } & Version<T>)
+  | { readonly kind: "siblings"; readonly siblings: Siblings<T> };
+
+interface ReadFacts {
+  /** Pass it to the next write, which then replaces exactly the versions that were read. */
+  readonly context: string;
+  /** The number of deletes that no later write has replaced. Beside a value, they were concurrent with it. */
+  readonly tombstones: number;
+  /** The ids of the replicas that answered (none for a serial read), and the version of the topology. */
+  readonly receipt: { readonly r: number; readonly answered: readonly number[]; readonly epoch: number };
+}
+
+export type Read<T> = State<T> & ReadFacts;
+
+/** Merges the values of siblings, the newest first, into one. */
+export type Resolver<T> = (values: readonly [T, T, ...T[]]) => T;
+
+/** A read whose siblings are merged. `value` is undefined if the key is absent. */
+export interface Resolved<T> extends ReadFacts {
+  readonly value: T | undefined;
+}
+
+/** Says where a write is. Members are named by their ids. */
+export interface Receipt {
+  /** Covers this write and what it replaced. */
+  readonly context: string;
+  /** Identifies the write. For a conditional write it is `cas.N`, where N is a fencing token. */
+  readonly dot: string;
+  readonly coordinator: number;
+  readonly w: number;
+  readonly replicas: readonly number[];
+  /** Members that hold the write in place of absent replicas. Reads may miss it until those are back. */
+  readonly fallbacks: readonly number[];
+  /** How many members have the write on disk. */
+  readonly fsynced: number;
+  readonly zones: readonly string[];
+  readonly regions: readonly string[];
+  /** The version of the topology. */
+  readonly epoch: number;
+}
+
+export interface Deleted {
+  /** Whether there was a value. Two concurrent deletes without a condition may both find it. */
+  readonly existed: boolean;
+  /** Null if there was nothing to delete. */
+  readonly receipt: Receipt | null;
+}
+
+export interface VersionReply {
+  readonly value: Buffer;
+  readonly dot: Buffer;
+  readonly type?: Buffer;
+  readonly expires_ms?: number;
+}
+
+export function stateOf<T>(versions: readonly VersionReply[], codec: Codec<T>): State<T> {
+  const [first, second, ...more] = versions.map((version) => versionOf(version, codec));
+  if (first === undefined) return { kind: "absent" };
+  if (second === undefined) return { kind: "value", ...first };
+  return { kind: "siblings", siblings: [first, second, ...more] };
+}
+
+function versionOf<T>({ value, dot, type, expires_ms }: VersionReply, codec: Codec<T>): Version<T> {
+  if (type !== undefined)
+    throw refusal("WRONGTYPE", `the key holds a ${String(type)}; read it with a Redis client`);
+  try {
+    return { value: codec.decode(value), dot: String(dot), expiresMs: expires_ms };
+  } catch (cause) {
+    throw refusal("DECODE", `the codec refuses the value (${String(cause)}); read it as bytes`, { cause });
+  }
+}
+
+export function readOf<T>(reply: unknown, codec: Codec<T>): Read<T> {
+  const { versions, context, tombstones, receipt } = reply as ReadFacts & { versions: VersionReply[] };
+  return { ...stateOf(versions, codec), context: textOf(context), tombstones, receipt: { ...receipt } };
+}
+
+export function receiptOf(reply: unknown): Receipt {
+  const receipt = reply as Receipt;
+  const { context, dot, zones, regions } = receipt;
+  const texts = { zones: zones.map(textOf), regions: regions.map(textOf) };
+  return { ...receipt, context: textOf(context), dot: textOf(dot), ...texts };
+}
+
+export function deletedOf(reply: unknown): Deleted {
+  const { existed, receipt } = reply as { existed: number; receipt: unknown };
+  return { existed: existed === 1, receipt: receipt === null ? null : receiptOf(receipt) };
+}
+
+/** All strings of a reply arrive as bytes. */
+function textOf(field: unknown): string {
+  return (field as Buffer).toString();
+}
+
+/** The one value of a key, or undefined if it is absent. Throws `CONFLICT` for siblings without a resolver. */
+export function valueOf<T>(state: State<T>, resolve: Resolver<T> | undefined): T | undefined {
+  if (state.kind !== "siblings") return state.kind === "value" ? state.value : undefined;
+  const [first, second, ...more] = state.siblings;
+  if (resolve === undefined)
+    throw refusal("CONFLICT", `the key has ${state.siblings.length} siblings; pass resolve to merge them`);
+  return resolve([first.value, second.value, ...more.map(({ value }) => value)]);
+}
+
+/** The instant at which the last version expires, or undefined if one never does or there is none. */
+export function lastExpiryMs(state: State<unknown>): number | undefined {
+  if (state.kind !== "siblings") return state.kind === "value" ? state.expiresMs : undefined;
+  const last = Math.max(...state.siblings.map(({ expiresMs }) => expiresMs ?? Infinity));
+  return last === Infinity ? undefined : last;
+}

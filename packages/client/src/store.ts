@@ -1,0 +1,290 @@
+import { type Codec, type Key, type Word, keyOf, optionWords, text, wordOf } from "./codecs.ts";
+import { refusal, unless } from "./errors.ts";
+import { type FeedEvent, type FeedOptions, FeedReader } from "./feed.ts";
+import { Members } from "./members.ts";
+import type {
+  CallOptions,
+  Condition,
+  Conditional,
+  ConnectOptions,
+  CreateFeedOptions,
+  DeleteOptions,
+  Expiry,
+  GetOptions,
+  PutOptions,
+  ReadQuorum,
+  ScanOptions,
+  UpdateOptions,
+  WriteQuorum,
+} from "./options.ts";
+import {
+  type Deleted,
+  type Read,
+  type Receipt,
+  type Resolved,
+  type Resolver,
+  deletedOf,
+  lastExpiryMs,
+  readOf,
+  receiptOf,
+  valueOf,
+} from "./replies.ts";
+import { type Deadline, Requests, backoffMs, sleep } from "./requests.ts";
+
+const TIMEOUT_MS_DEFAULT = 5_000;
+/** The first wait after an update has lost a race: about the time of a conditional write. */
+const CONTENTION_MS = 5;
+
+/** Returned by the function of an update: delete the key. */
+export const REMOVE: unique symbol = Symbol("REMOVE");
+/** Returned by the function of an update: write nothing. */
+export const KEEP: unique symbol = Symbol("KEEP");
+
+type Next<T> = T | typeof REMOVE | typeof KEEP;
+
+/** Computes a key's next value from its current one, which is undefined if the key is absent. */
+export type Change<T> = (current: T | undefined) => Next<T> | Promise<Next<T>>;
+
+export interface Updated<T> {
+  /** The value after the update; undefined if there is none. */
+  readonly value: T | undefined;
+  /** Null if nothing had to be written. */
+  readonly receipt: Receipt | null;
+}
+
+/**
+ * Connects to a cluster, and resolves to a store of strings when one seed has answered. Rejects with `UNAVAILABLE`,
+ * or with a member's refusal: `NOAUTH`, `WRONGPASS`, `NOPERM`, or `ERR` for an unknown namespace.
+ */
+export async function connect(options: ConnectOptions): Promise<Store<string>> {
+  const members = new Members({ ...options, timeoutMs: options.timeoutMs ?? TIMEOUT_MS_DEFAULT });
+  await members.start();
+  return new Store(new Requests(members), text);
+}
+
+/** The keys of one namespace, with values of the type `T`. Requests reject with `KvorumError`. */
+export class Store<T> {
+  readonly #requests: Requests;
+  readonly #codec: Codec<T>;
+
+  constructor(requests: Requests, codec: Codec<T>) {
+    this.#requests = requests;
+    this.#codec = codec;
+  }
+
+  /** The same keys with another codec, such as `bytes` or `json()`. Both stores share their connections. */
+  as<U>(codec: Codec<U>): Store<U> {
+    return new Store(this.#requests, codec);
+  }
+
+  /**
+   * Reads a key. With `resolve`, siblings are merged for the caller, but stay stored until a write replaces them.
+   * Rejects with `WRONGTYPE` for a hash or set, and with `DECODE` if the codec refuses a value.
+   */
+  get(key: Key, options: GetOptions & { readonly resolve: Resolver<T> }): Promise<Resolved<T>>;
+  get(key: Key, options?: GetOptions & { readonly resolve?: never }): Promise<Read<T>>;
+  async get(
+    key: Key,
+    options: GetOptions & { readonly resolve?: Resolver<T> } = {},
+  ): Promise<Read<T> | Resolved<T>> {
+    const read = await this.#read(wordOf(key), options, this.#requests.deadline(options));
+    if (options.resolve === undefined) return read;
+    const { context, tombstones, receipt } = read;
+    return { value: valueOf(read, options.resolve), context, tombstones, receipt };
+  }
+
+  /** Writes a value. Pass the `context` of a read, so that versions which it did not see stay as siblings. */
+  async put(key: Key, value: T, options: PutOptions = {}): Promise<Receipt> {
+    const words = ["KV.PUT", wordOf(key), this.#encode(value), ...writeWords(options)];
+    return receiptOf(
+      await this.#write([...words, ...expiryWords(options)], this.#requests.deadline(options)),
+    );
+  }
+
+  /** Deletes a key. A concurrent write survives. */
+  async delete(key: Key, options: DeleteOptions = {}): Promise<Deleted> {
+    const words = ["KV.DEL", wordOf(key), ...writeWords(options)];
+    return deletedOf(await this.#write(words, this.#requests.deadline(options)));
+  }
+
+  /** Writes a value if the condition holds; linearizable. `{ value }` rejects with `CONFLICT` if there are siblings. */
+  async putIf(
+    key: Key,
+    value: T,
+    condition: Condition<T>,
+    options: CallOptions & Expiry = {},
+  ): Promise<Conditional<{ readonly receipt: Receipt }>> {
+    const words = ["KV.PUT", wordOf(key), this.#encode(value), ...expiryWords(options)];
+    const writing = this.#write(
+      [...words, ...this.#conditionWords(condition)],
+      this.#requests.deadline(options),
+    );
+    const reply = await unless("CONDITION", null, writing);
+    return reply === null ? { applied: false } : { applied: true, receipt: receiptOf(reply) };
+  }
+
+  /** Deletes a key if the condition holds; linearizable. */
+  async deleteIf(
+    key: Key,
+    condition: Exclude<Condition<T>, "absent">,
+    options: CallOptions = {},
+  ): Promise<Conditional<Deleted>> {
+    const words = ["KV.DEL", wordOf(key), ...this.#conditionWords(condition)];
+    const reply = await unless("CONDITION", null, this.#write(words, this.#requests.deadline(options)));
+    return reply === null ? { applied: false } : { applied: true, ...deletedOf(reply) };
+  }
+
+  /**
+   * Changes a value atomically; linearizable, so it needs a majority of the replicas. If another write comes between
+   * the read and the write, `change` is called again: it should have no side effects. Rejects with `CONDITION` if that
+   * goes on until the deadline, and with `CONFLICT` for siblings without `resolve`. After an `unknown` outcome, the
+   * change has happened once or not at all.
+   */
+  async update(
+    key: Key,
+    change: Change<T>,
+    options: UpdateOptions & { readonly resolve?: Resolver<T> } = {},
+  ): Promise<Updated<T>> {
+    const name = wordOf(key);
+    const deadline = this.#requests.deadline(options);
+    for (let losses = 0; ; losses++) {
+      const startMs = performance.now();
+      const read = await this.#read(name, { serial: true }, deadline);
+      const current = valueOf(read, options.resolve);
+      const next = await change(current);
+      if (next === KEEP) return { value: current, receipt: null };
+      const how = this.#conditionWords(read.kind === "absent" ? "absent" : { context: read.context });
+      const updated = await unless(
+        "CONDITION",
+        null,
+        this.#replace(name, read, next, how, options, deadline),
+      );
+      if (updated !== null) return updated;
+      const waitMs = backoffMs(losses, CONTENTION_MS);
+      const roundMs = performance.now() - startMs;
+      if (performance.now() + waitMs + roundMs >= deadline.lastStartMs) {
+        const limit = `${losses + 1} times within ${deadline.timeoutMs} ms (timeoutMs)`;
+        throw refusal("CONDITION", `other writes came first ${limit}; nothing was written; try again`);
+      }
+      await sleep(waitMs, deadline.signal);
+    }
+  }
+
+  /**
+   * Changes a value without agreement: reads, merges siblings with `resolve`, calls `change` once, and replaces what
+   * it has read. Concurrent updates become siblings, which the next read merges. With `r` and `w` of `one`, it works
+   * at a member that is cut off from all others. Needs a namespace with the policy `siblings`.
+   */
+  async updateMerging(
+    key: Key,
+    change: Change<T>,
+    options: UpdateOptions & ReadQuorum & WriteQuorum & { readonly resolve: Resolver<T> },
+  ): Promise<Updated<T>> {
+    const name = wordOf(key);
+    const deadline = this.#requests.deadline(options);
+    const read = await this.#read(name, options, deadline);
+    const current = valueOf(read, options.resolve);
+    const next = await change(current);
+    if (next === KEEP) return { value: current, receipt: null };
+    return this.#replace(
+      name,
+      read,
+      next,
+      writeWords({ ...options, context: read.context }),
+      options,
+      deadline,
+    );
+  }
+
+  /** Yields each key that exists during the whole scan exactly once, also if members fail meanwhile. */
+  async *scan(options: ScanOptions = {}): AsyncGenerator<Key, void> {
+    const filter = optionWords({ MATCH: options.match, TYPE: options.type, COUNT: options.count });
+    let cursor = "0";
+    do {
+      const request = { words: ["SCAN", cursor, ...filter], effect: "read", isTimed: false } as const;
+      const reply = await this.#requests.run(request, this.#requests.deadline(options));
+      const [next, keys] = reply as [Buffer, Buffer[]];
+      yield* keys.map(keyOf);
+      cursor = next.toString();
+    } while (cursor !== "0");
+  }
+
+  /** Creates a feed of the changes from now on. Resolves to false, and changes nothing, if the name is taken. */
+  async createFeed(name: string, options: CreateFeedOptions = {}): Promise<boolean> {
+    const words = ["KV.FEED", "CREATE", name, ...optionWords({ MATCH: options.match })];
+    if (options.slots !== undefined) words.push("SLOTS", ...options.slots);
+    if (options.snapshot === true) words.push("SNAPSHOT");
+    const creating = this.#write(words, this.#requests.deadline(options), false);
+    return (await unless("CONFLICT", null, creating)) !== null;
+  }
+
+  /** Removes a feed, so that members keep no journals for it. Resolves to false if there was none. */
+  async dropFeed(name: string, options: CallOptions = {}): Promise<boolean> {
+    return (await this.#write(["KV.FEED", "DROP", name], this.#requests.deadline(options), false)) === 1;
+  }
+
+  /**
+   * Yields the state of each key that changes, at least once, until `close`. A page of events is acknowledged when
+   * the consumer asks for the event after its last, so whatever was not finished comes again to the next reader.
+   * Rejects with `GAP` if changes were missed, and with `CONFLICT` if another reader has taken over.
+   */
+  feed(name: string, options: FeedOptions = {}): AsyncGenerator<FeedEvent<T>, void> {
+    return new FeedReader(this.#requests, name, options).events(this.#codec);
+  }
+
+  /** Refuses new requests, waits for those under way, ends feeds, and closes the connections of all stores from `as`. */
+  close(): Promise<void> {
+    return this.#requests.close();
+  }
+
+  async #read(key: Word, how: ReadQuorum & { serial?: boolean }, deadline: Deadline): Promise<Read<T>> {
+    const words = ["KV.GET", key, ...optionWords({ R: how.r, REPAIR: how.repair })];
+    if (how.serial === true) words.push("SERIAL");
+    return readOf(await this.#requests.run({ words, effect: "read", isTimed: true }, deadline), this.#codec);
+  }
+
+  #write(words: readonly Word[], deadline: Deadline, isTimed = true): Promise<unknown> {
+    return this.#requests.run({ words, effect: "write", isTimed }, deadline);
+  }
+
+  /** The write of an update. `how` has its condition, or its context and quorum. */
+  async #replace(
+    key: Word,
+    read: Read<T>,
+    next: T | typeof REMOVE,
+    how: readonly Word[],
+    { ttlMs = "keep" }: UpdateOptions,
+    deadline: Deadline,
+  ): Promise<Updated<T>> {
+    if (next === REMOVE) {
+      if (read.kind === "absent") return { value: undefined, receipt: null };
+      const { receipt } = deletedOf(await this.#write(["KV.DEL", key, ...how], deadline));
+      return { value: undefined, receipt };
+    }
+    const expiry = optionWords({
+      TTL: typeof ttlMs === "number" ? ttlMs : undefined,
+      PXAT: ttlMs === "keep" ? lastExpiryMs(read) : undefined,
+    });
+    const reply = await this.#write(["KV.PUT", key, this.#encode(next), ...how, ...expiry], deadline);
+    return { value: next, receipt: receiptOf(reply) };
+  }
+
+  #encode(value: T): Word {
+    return wordOf(this.#codec.encode(value));
+  }
+
+  #conditionWords(condition: Condition<T>): Word[] {
+    if (typeof condition === "string") return [`IF${condition.toUpperCase()}`];
+    // A read has both a context and a value. Its context is the stricter condition.
+    if ("context" in condition) return ["IFCONTEXT", condition.context];
+    return ["IFVALUE", this.#encode(condition.value)];
+  }
+}
+
+function writeWords({ context, w, durability, fallbacks }: DeleteOptions): Word[] {
+  return optionWords({ CONTEXT: context, W: w, DURABILITY: durability, FALLBACKS: fallbacks });
+}
+
+function expiryWords({ ttlMs, expiresMs }: Expiry): Word[] {
+  return optionWords({ TTL: ttlMs, PXAT: expiresMs });
+}

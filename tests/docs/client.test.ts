@@ -1,0 +1,21 @@
+/** The client has no dependency on core, so it has its own table of error codes. This keeps the two in agreement. */
+import { OUTCOMES } from "@kvorum/core";
+import { expect, test } from "vitest";
+import { errorOfReply, mayPass } from "../../packages/client/src/errors.ts";
+
+test("the client knows every code of core, whether it is definite, and whether a retry may help", () => {
+  const errors = Object.values(OUTCOMES).filter(({ resp }) => resp !== "OK");
+  const judged = errors.map(({ resp }) => errorOfReply(`${resp} text`));
+  expect(judged.map((error) => [error.code, error.outcome === "not-written", mayPass(error)])).toEqual(
+    errors.map(({ resp, definite, retriable }) => [resp, definite, retriable]),
+  );
+});
+
+test("a gap ends a feed, and is not tried again", () => {
+  const error = errorOfReply("GAP feed search has missed changes");
+  expect([error.code, mayPass(error)]).toEqual(["GAP", false]);
+});
+
+test.each(["NEWCODE text", "constructor", ""])("the client takes %j for an unknown outcome", (line) => {
+  expect(errorOfReply(line)).toMatchObject({ code: "UNKNOWN", outcome: "unknown", message: line });
+});
