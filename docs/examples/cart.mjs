@@ -1,0 +1,93 @@
+// A shopping cart that is changed on both sides of a network partition (../client.md). No added item is lost, and no
+// removed item returns. Run it beside `npm start`:
+//
+//     node docs/examples/cart.mjs [port-base [folder]]     # as given to kvorum dev; by default 7400 and .kvorum
+import { execFileSync } from "node:child_process";
+import { randomUUID } from "node:crypto";
+import { KvorumError, connect, json } from "@kvorum/client";
+
+/**
+ * An observed-remove set. Each addition has an id of its own, and a removal names the ids that it has seen. A plain
+ * union of items would bring removed ones back. The ids of removals stay until the cart expires.
+ * @typedef {{ added: Record<string, string>, removed: string[] }} Cart
+ * @typedef {import("@kvorum/client").Store<Cart>} Carts
+ */
+
+const KEY = `cart:${randomUUID()}`;
+const WEEK_MS = 7 * 24 * 3600 * 1000;
+const [portBase = "7400", folder = ".kvorum"] = process.argv.slice(2);
+
+/** @param {readonly Cart[]} carts @returns {Cart} */
+function merge(carts) {
+  const removed = new Set(carts.flatMap((cart) => cart.removed));
+  const added = carts.flatMap((cart) => Object.entries(cart.added)).filter(([id]) => !removed.has(id));
+  return { added: Object.fromEntries(added), removed: [...removed] };
+}
+
+/** Merges a change into the stored cart. That is harmless to do twice, so an unknown outcome is simply tried again.
+ * @param {Carts} carts @param {(cart: Cart) => Cart} change */
+async function apply(carts, change) {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      // One replica is enough to read and to write, so that the cart works at a member that is cut off.
+      return await carts.updateMerging(KEY, (cart = merge([])) => merge([cart, change(cart)]), {
+        resolve: merge,
+        r: "one",
+        w: "one",
+        ttlMs: WEEK_MS,
+      });
+    } catch (error) {
+      if (!(error instanceof KvorumError && error.outcome === "unknown") || attempt === 5) throw error;
+    }
+  }
+}
+
+/** @param {Carts} carts @param {string} item */
+function add(carts, item) {
+  const id = randomUUID();
+  return apply(carts, () => ({ added: { [id]: item }, removed: [] }));
+}
+
+/** @param {Carts} carts @param {string} item */
+function remove(carts, item) {
+  return apply(carts, ({ added }) => ({
+    added: {},
+    removed: Object.keys(added).filter((id) => added[id] === item),
+  }));
+}
+
+/** @param {string} label @param {Carts} carts @param {"one" | "all"} r */
+async function show(label, carts, r) {
+  const { value } = await carts.get(KEY, { resolve: merge, r, repair: "before" });
+  console.log(`${label}: ${[...new Set(Object.values(value?.added ?? {}))].sort().join(", ")}`);
+}
+
+/** Each device talks to one member only, as if it could reach no other. @param {number} member @returns {Promise<Carts>} */
+async function device(member) {
+  const seeds = [`127.0.0.1:${Number(portBase) + member}`];
+  return (await connect({ seeds, discover: false, timeoutMs: 60_000 })).as(json());
+}
+
+/** @param {string[]} words */
+const dev = (...words) => execFileSync("npx", ["--no", "--", "kvorum", "dev", ...words, "--dir", folder]);
+
+const [laptop, phone] = [await device(1), await device(3)];
+await add(laptop, "apples");
+await add(laptop, "bread");
+await show("before", phone, "all");
+
+try {
+  dev("partition", "1:3");
+  dev("partition", "2:3");
+  await remove(laptop, "apples");
+  await add(laptop, "cheese");
+  await add(phone, "dates");
+  await show("laptop", laptop, "one");
+  await show("phone", phone, "one");
+} finally {
+  dev("heal");
+}
+
+console.log(`stored: ${(await laptop.get(KEY, { r: "all" })).kind}`);
+await show("after", phone, "all");
+await Promise.all([laptop.close(), phone.close()]);
