@@ -139,3 +139,4 @@ try {
 } finally {
   rmSync(stage, { recursive: true, force: true });
 }
+await import("./package-client.mjs");
