@@ -1,27 +1,9 @@
 /**
  * Collects operator advice from every member, because only the member that proposes a topology change knows that it was refused.
  */
-import type { AdminAnswers } from "@kvorum/server/admin-answers";
+import { type Advice, mergedAdvice } from "@kvorum/server/findings/advice";
 import { askAdmin } from "./ask.ts";
 import { ADMIN_MS } from "./each-member.ts";
-
-export type Advice = AdminAnswers["ADVICE"][number];
-
-/**
- * Merges the members' advice into one list. Advice about a member's own disk and proposals is taken from that member. The rest
- * comes from the member that sees the fewest peers as down, because a member that is cut off would advise giving up all the others.
- */
-function mergedAdvice(lists: readonly (readonly Advice[])[]): Advice[] {
-  const [best = []] = lists.toSorted((a, b) => missedIn(a).length - missedIn(b).length);
-  return [...best.filter((each) => !("member" in each)), ...lists.flat().filter((each) => "member" in each)];
-}
-
-/** Names of the members that `advice` reports as unreachable. */
-export function missedIn(advice: readonly Advice[]): readonly string[] {
-  return advice.flatMap((each) =>
-    each.kind === "remove-lost" || each.kind === "abandon" ? each.members : [],
-  );
-}
 
 /** Asks each of `servers` (`HOST:PORT`) for advice and merges the answers. Members that do not answer are skipped. */
 export async function adviceOfEach(servers: readonly string[]): Promise<Advice[]> {

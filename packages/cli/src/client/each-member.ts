@@ -1,12 +1,12 @@
 /** Sends the same request to every member of a cluster. */
-import type { AdminAnswers } from "@kvorum/server/admin-answers";
+import type { MemberRow } from "@kvorum/server/admin-answers";
 import { askAdmin } from "./ask.ts";
 import { EXIT, Failure, wordsOf } from "../shell/failure.ts";
 
 /** Timeout for `KV.ADMIN` commands. Longer than a member waits for its peers. */
 export const ADMIN_MS = 10_000;
 
-export type MemberRow = AdminAnswers["MEMBERS"][number];
+export type { MemberRow };
 
 /** Result of asking one member. `answer` is null if the request failed. */
 export interface Told<T> {

@@ -8,7 +8,7 @@ import { wholeNumber, withCommonOptions, type CommonOptions } from "../shell/opt
 import { serversToAsk } from "./servers.ts";
 import { table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
-import { bytesText, shortText } from "../output/units.ts";
+import { bytesText, shortText } from "@kvorum/server/findings/units";
 
 interface BudgetOptions extends CommonOptions {
   readonly rate?: number;

@@ -2,7 +2,7 @@
 import type { Command } from "commander";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS, type MemberRow } from "../client/each-member.ts";
-import { bytesText } from "../output/units.ts";
+import { bytesText } from "@kvorum/server/findings/units";
 import { EXIT, type ExitCode, usage, wordsOf } from "../shell/failure.ts";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";

@@ -8,7 +8,7 @@ import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { serversToAsk } from "./servers.ts";
 import { table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
-import { durationText } from "../output/units.ts";
+import { durationText } from "@kvorum/server/findings/units";
 
 type MaintenanceRow = AdminAnswers["EXCHANGES"];
 type ExchangeRow = MaintenanceRow["exchanges"][number];

@@ -9,7 +9,7 @@ import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { serversToAsk } from "./servers.ts";
 import { table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
-import { bytesText, durationText } from "../output/units.ts";
+import { bytesText, durationText } from "@kvorum/server/findings/units";
 
 interface HintsOptions extends CommonOptions {
   readonly watch?: true;

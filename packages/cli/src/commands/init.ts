@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
 import { foundCluster } from "../client/found.ts";
-import { sharedHosts } from "../output/shared-hosts.ts";
+import { sharedHosts } from "@kvorum/server/findings/shared-hosts";
 import { EXIT, Failure } from "../shell/failure.ts";
 import { wholeNumber, withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";

@@ -1,7 +1,8 @@
 /** `kvorum moves`: shows, waits for, pauses and resumes partition moves between members. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
-import { type Advice, adviceOnMoves } from "../client/advice.ts";
+import type { Advice } from "@kvorum/server/findings/advice";
+import { adviceOnMoves } from "../client/advice.ts";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
 import { isMoved, movesLine, movesText, obstacles, unfinished } from "../output/moves.ts";

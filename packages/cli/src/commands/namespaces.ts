@@ -8,7 +8,7 @@ import { ADMIN_MS } from "../client/each-member.ts";
 import { usage } from "../shell/failure.ts";
 import { wholeNumber, withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { serversToAsk } from "./servers.ts";
-import { placeText } from "../output/region-waits.ts";
+import { placeText } from "@kvorum/server/findings/region-waits";
 import { table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
 

@@ -13,7 +13,7 @@ import { changeMembers, withChangeOptions, type ChangeOptions } from "./member-c
 import { serversToAsk } from "./servers.ts";
 import { table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
-import { bytesText, durationText } from "../output/units.ts";
+import { bytesText, durationText } from "@kvorum/server/findings/units";
 
 export type PartitionRow = AdminAnswers["PARTITIONS"]["partitions"][number];
 

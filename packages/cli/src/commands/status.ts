@@ -1,22 +1,18 @@
 /** `kvorum status`: prints the cluster's problems, then one line for each member, host or zone. */
 import type { Command } from "commander";
-import { adviceOfEach, missedIn } from "../client/advice.ts";
+import { adviceOfEach } from "../client/advice.ts";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS, noAnswer, tellEach, type MemberRow } from "../client/each-member.ts";
 import { EXIT, Failure, type ExitCode } from "../shell/failure.ts";
-import { adviceText } from "../output/advice.ts";
-import { healthOf, serves, type Health, type Seen, type StatusRow } from "../output/health.ts";
+import { type Placement, findingsOf } from "@kvorum/server/findings/findings";
+import { serves, type Health, type Seen, type StatusRow } from "@kvorum/server/findings/health";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { serversToAsk } from "./servers.ts";
-import { type Level, groupedBy, levelOf } from "../output/places.ts";
-import { withoutBackup } from "../output/readers.ts";
-import { refusedTexts } from "../output/refused.ts";
-import { regionWaits } from "../output/region-waits.ts";
+import { type Level, groupedBy, levelOf } from "@kvorum/server/findings/places";
 import { repeat } from "../output/repeat.ts";
-import { sharedHosts } from "../output/shared-hosts.ts";
 import { indent, table } from "../output/table.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
-import { bytesText, durationText, shortText } from "../output/units.ts";
+import { bytesText, durationText, shortText } from "@kvorum/server/findings/units";
 import { wrapped } from "../output/wrap.ts";
 
 /** A member's status, together with the raw JSON that it sent. */
@@ -66,56 +62,22 @@ async function look(options: StatusOptions, terminal: Terminal): Promise<Look> {
   const seen = members.map(({ member, answer, error }): Answered => {
     return { member, raw: answer?.raw ?? null, status: answer?.status ?? null, error };
   });
-  const health = healthOf(seen);
   const answering = seen.flatMap(({ member, status }) => (status === null ? [] : [member.resp]));
   const [placement, advice] = await Promise.all([
-    placementOf(
-      answering.slice(0, 1),
-      told.map(({ member }) => member),
-      seen.flatMap(({ member, status }) => (status?.backups.length ? [member.region] : [])),
-    ),
+    placementOf(answering.slice(0, 1)),
     adviceOfEach(answering),
   ]);
-  // Advice on unreachable members goes into `next`. Drop it if such a member answers us: it is not lost, whatever its peers see.
-  const isAnswering = (name: string): boolean =>
-    seen.some(({ member, status }) => member.name === name && status !== null);
-  const problems = advice.filter((each) => missedIn([each]).length === 0).map(adviceText);
-  const next = advice.filter((each) => missedIn([each]).length > 0 && !missedIn([each]).some(isAnswering));
-  return {
-    seen,
-    health: {
-      wrong: [...health.wrong, ...placement.wrong, ...problems],
-      look: [...health.look, ...placement.look],
-      next: next.map(adviceText),
-      refused: refusedTexts(seen.flatMap(({ status }) => status?.refused ?? [])),
-      well: health.well ?? [],
-    },
-  };
+  return { seen, health: findingsOf(seen, placement, advice) };
 }
 
-/**
- * Finds problems with the placement of keys on regions and hosts. `backedUp` are the regions that have a backup. Ignores failed requests, because a silent member is
- * reported elsewhere.
- */
-async function placementOf(
-  servers: readonly string[],
-  members: readonly MemberRow[],
-  backedUp: readonly string[],
-): Promise<Health> {
+/** Ignores failed requests, because a silent member is reported elsewhere. */
+async function placementOf(servers: readonly string[]): Promise<Placement> {
   try {
     const namespaces = await askAdmin(servers, ADMIN_MS, "NAMESPACES");
     const regions = await askAdmin(servers, ADMIN_MS, "REGIONS");
-    const waits = regionWaits(namespaces.value, regions.value);
-    const shared = sharedHosts(members, namespaces.value).map(
-      (text) =>
-        `${text}; add a member on another host. If the host is a mistake, remove that member (kvorum member remove NAME), then let it join with the right host and an empty directory`,
-    );
-    return {
-      wrong: waits.wrong,
-      look: [...shared, ...waits.look, ...withoutBackup(namespaces.value, backedUp)],
-    };
+    return { namespaces: namespaces.value, regions: regions.value };
   } catch {
-    return { wrong: [], look: [] };
+    return { namespaces: [], regions: [] };
   }
 }
 

@@ -1,9 +1,8 @@
 /** Formats the pending partition moves between members. */
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
-import type { Advice } from "../client/advice.ts";
-import { adviceText } from "./advice.ts";
+import { type Advice, adviceText } from "@kvorum/server/findings/advice";
 import { table } from "./table.ts";
-import { bytesText, durationText } from "./units.ts";
+import { bytesText, durationText } from "@kvorum/server/findings/units";
 
 type Moves = AdminAnswers["MOVES"];
 

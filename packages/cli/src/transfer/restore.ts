@@ -26,7 +26,7 @@ import {
 import type { RegionLink } from "../client/region-link.ts";
 import { awaited, bufferOf, promised } from "../client/tasks.ts";
 import { exactText } from "../output/printable.ts";
-import { durationText } from "../output/units.ts";
+import { durationText } from "@kvorum/server/findings/units";
 import { EXIT, type ExitCode, usage } from "../shell/failure.ts";
 import { type Terminal, printJson } from "../shell/terminal.ts";
 import { type KeyState, KeyWriter, type Value, refusalsOf } from "./key-writer.ts";

@@ -5,8 +5,6 @@
 import { z } from "zod";
 import { REFUSAL_REASONS } from "../../../observability/refused.ts";
 
-export { REFUSED_MINUTES } from "../../../observability/refused.ts";
-
 /** Array schema whose inferred type is read-only, for both the server and the CLI. */
 function list<T extends z.ZodType>(item: T): z.ZodReadonly<z.ZodArray<T>> {
   return z.array(item).readonly();
@@ -399,3 +397,4 @@ export const ADMIN_ANSWERS = {
 
 export type AdminVerb = keyof typeof ADMIN_ANSWERS;
 export type AdminAnswers = { readonly [V in AdminVerb]: z.output<(typeof ADMIN_ANSWERS)[V]> };
+export type MemberRow = AdminAnswers["MEMBERS"][number];

@@ -1,5 +1,5 @@
 /** Describes unfinished hand-overs between regions, and their effect on requests. */
-import type { AdminAnswers } from "@kvorum/server/admin-answers";
+import type { AdminAnswers } from "../resp/commands/admin/answers.ts";
 import type { Health } from "./health.ts";
 
 type NamespaceRegionChange = NonNullable<AdminAnswers["NAMESPACES"][number]["change"]>;

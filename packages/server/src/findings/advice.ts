@@ -1,6 +1,8 @@
 /** Renders the members' advice as text and commands for the operator. `core/src/moves/advice.ts` decides what to advise. */
 import { entryOf } from "@kvorum/core/terms";
-import type { Advice } from "../client/advice.ts";
+import type { AdminAnswers } from "../resp/commands/admin/answers.ts";
+
+export type Advice = AdminAnswers["ADVICE"][number];
 
 /** Returns a paragraph that names the problem and the next step. */
 export function adviceText(advice: Advice): string {
@@ -35,4 +37,20 @@ export function adviceText(advice: Advice): string {
     case "step-refused":
       return `${advice.member} cannot get the next step of a change decided, and keeps trying. ${advice.code}: ${advice.text}`;
   }
+}
+
+/**
+ * Merges the members' advice into one list. Advice about a member's own disk and proposals is taken from that member. The rest
+ * comes from the member that sees the fewest peers as down, because a member that is cut off would advise giving up all the others.
+ */
+export function mergedAdvice(lists: readonly (readonly Advice[])[]): Advice[] {
+  const [best = []] = lists.toSorted((a, b) => missedIn(a).length - missedIn(b).length);
+  return [...best.filter((each) => !("member" in each)), ...lists.flat().filter((each) => "member" in each)];
+}
+
+/** Names of the members that `advice` reports as unreachable. */
+export function missedIn(advice: readonly Advice[]): readonly string[] {
+  return advice.flatMap((each) =>
+    each.kind === "remove-lost" || each.kind === "abandon" ? each.members : [],
+  );
 }

@@ -1,7 +1,12 @@
 import { expect, test } from "vitest";
-import { memberRow } from "../client/member-row.fixture.ts";
 import { sharedHosts } from "./shared-hosts.ts";
 
+const memberRow = (id: number, place: { host: string; region?: string; state?: string }) => ({
+  name: `m${id}`,
+  region: "eu",
+  state: "stays",
+  ...place,
+});
 const on = (hosts: string) => hosts.split(" ").map((host, at) => memberRow(at + 1, { host }));
 
 test.each([

@@ -1,6 +1,5 @@
 /** Finds problems in the status of all members, the most urgent first. */
-import type { AdminAnswers } from "@kvorum/server/admin-answers";
-import type { MemberRow } from "../client/each-member.ts";
+import type { AdminAnswers, MemberRow } from "../resp/commands/admin/answers.ts";
 import { groupedBy, levelOf } from "./places.ts";
 import { readersOf } from "./readers.ts";
 import { bytesText, durationText } from "./units.ts";

@@ -1,13 +1,15 @@
 /** Finds members that share a `host` where that costs keys a replica, as when a line of the member list was copied. */
 import { entryOf } from "@kvorum/core/terms";
-import type { MemberRow } from "../client/each-member.ts";
+import type { MemberRow } from "../resp/commands/admin/answers.ts";
+
+type Placed = Pick<MemberRow, "name" | "state" | "region" | "host">;
 
 /**
  * Returns one clause for each region whose keys would have more replicas if every member had its own host. Does not
  * report a cluster that merely has too few members, or shared hosts while there are still enough hosts.
  */
 export function sharedHosts(
-  members: readonly MemberRow[],
+  members: readonly Placed[],
   namespaces: readonly { readonly n: number }[],
 ): string[] {
   const wanted = Math.max(...namespaces.map(({ n }) => n));
@@ -24,7 +26,7 @@ export function sharedHosts(
   });
 }
 
-function groupsOf(members: readonly MemberRow[], field: "region" | "host"): MemberRow[][] {
+function groupsOf(members: readonly Placed[], field: "region" | "host"): Placed[][] {
   const values = new Set(members.map((member) => member[field]));
   return [...values].map((value) => members.filter((member) => member[field] === value));
 }

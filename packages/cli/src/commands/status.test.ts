@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { memberRow } from "../client/member-row.fixture.ts";
-import { statusText } from "../commands/status.ts";
-import { healthOf, type Seen, type StatusRow } from "./health.ts";
+import { statusText } from "./status.ts";
+import { healthOf, type Seen, type StatusRow } from "@kvorum/server/findings/health";
 
 const NOW_MS = 1_700_000_000_000;
 

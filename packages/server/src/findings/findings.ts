@@ -1,0 +1,41 @@
+/** Everything that `kvorum status` and the console say about a cluster. Both call this, so they cannot disagree. */
+import type { AdminAnswers } from "../resp/commands/admin/answers.ts";
+import { type Advice, adviceText, missedIn } from "./advice.ts";
+import { type Health, type Seen, healthOf } from "./health.ts";
+import { withoutBackup } from "./readers.ts";
+import { refusedTexts } from "./refused.ts";
+import { regionWaits } from "./region-waits.ts";
+import { sharedHosts } from "./shared-hosts.ts";
+
+export interface Placement {
+  readonly namespaces: AdminAnswers["NAMESPACES"];
+  readonly regions: AdminAnswers["REGIONS"];
+}
+
+export function findingsOf(
+  seen: readonly Seen[],
+  { namespaces, regions }: Placement,
+  advice: readonly Advice[],
+): Required<Health> {
+  const { wrong, look, well = [] } = healthOf(seen);
+  const waits = regionWaits(namespaces, regions);
+  const members = seen.map(({ member }) => member);
+  const shared = sharedHosts(members, namespaces).map(
+    (text) =>
+      `${text}; add a member on another host. If the host is a mistake, remove that member (kvorum member remove NAME), then let it join with the right host and an empty directory`,
+  );
+  const backedUp = seen.flatMap(({ member, status }) => (status?.backups.length ? [member.region] : []));
+  // Advice on unreachable members goes into `next`. Drop it if such a member answers us: it is not lost, whatever its peers see.
+  const answering = new Set(seen.flatMap(({ member, status }) => (status === null ? [] : [member.name])));
+  const problems = advice.filter((each) => missedIn([each]).length === 0);
+  const next = advice.filter(
+    (each) => !problems.includes(each) && !missedIn([each]).some((name) => answering.has(name)),
+  );
+  return {
+    wrong: [...wrong, ...waits.wrong, ...problems.map(adviceText)],
+    next: next.map(adviceText),
+    look: [...look, ...shared, ...waits.look, ...withoutBackup(namespaces, backedUp)],
+    refused: refusedTexts(seen.flatMap(({ status }) => status?.refused ?? [])),
+    well,
+  };
+}
