@@ -65,8 +65,9 @@ export type { BudgetStatus } from "./control/budget.ts";
 export { RequestAge } from "./control/request-age.ts";
 export type { EventFields, EventLevel, Events } from "./ports/events.ts";
 export type { Durability, Storage, StorageSizes, StorageHandler } from "./ports/storage.ts";
-export { ALL, EACH_QUORUM, QUORUM } from "./quorum/needed.ts";
+export { ALL, EACH_QUORUM, QUORUM, replicasNeeded } from "./quorum/needed.ts";
 export {
+  electorateOf,
   replicasOf,
   partitionOfSlot,
   preferenceListOf,

@@ -1,5 +1,6 @@
 /** The interface of a member for frontends and the command line. `Member` implements it. */
 import type { Bytes } from "../base/bytes.ts";
+import type { Reports } from "../calls/reports.ts";
 import type { Changes } from "../changes/changes.ts";
 import type { ReadersStatus } from "../changes/journal-server.ts";
 import type { Limits } from "../config/limits.ts";
@@ -42,6 +43,7 @@ export interface MemberApi {
   readonly hotRequests: Pick<HotRequests, "hottest">;
   /** Backups, feeds and exports. */
   readonly changes: Changes;
+  readonly reports: Reports;
   /** Reads a key. Like `put`, it calls the handler exactly once, by the request's deadline and possibly before returning. */
   get(request: GetRequest, handler: GetHandler, tag: number): void;
   put(request: PutRequest, handler: PutHandler, tag: number): void;

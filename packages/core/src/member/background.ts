@@ -7,6 +7,7 @@ import { Exchange } from "../antientropy/exchange.ts";
 import type { SharingParts } from "../antientropy/shared-partitions.ts";
 import { SyncLog } from "../antientropy/sync-log.ts";
 import { SyncScheduler, type SyncSchedulerParts } from "../antientropy/sync-scheduler.ts";
+import { reportsOver } from "../calls/reports.ts";
 import { JournalServer } from "../changes/journal-server.ts";
 import { ExpiredServer } from "../forgetting/expired-server.ts";
 import { ExpiredValues } from "../forgetting/expired-values.ts";
@@ -66,7 +67,8 @@ export function backgroundOf(
     isRecovering,
     freeDiskBytes: coordination.freeDiskBytes,
   });
-  calls.serve(CALLS, { ...sharing, ...delivering, ledger, placement, ...servers, journalServer });
+  const reports = reportsOver(calls);
+  calls.serve(CALLS, { ...sharing, ...delivering, ledger, placement, ...servers, journalServer, reports });
 
   const checked = { hashTrees, hints, log, forgetServer, holdings };
   const restoreCheck = new RestoreCheck({ ...common, ...stores, ...checked, calls, peers });
@@ -81,6 +83,7 @@ export function backgroundOf(
   const exposed = { log, sync, hashTrees, hints, regions, scrub, forgetServer, forgetting, journalServer };
   return {
     ...exposed,
+    reports,
     recovery,
     planner,
     holdings,

@@ -2,6 +2,7 @@
 import { fetchAcceptors } from "../antientropy/acceptor-fetch.ts";
 import { compareRecords } from "../antientropy/range-sync.ts";
 import { childSums, partitionSums, slotSums } from "../antientropy/sum-calls.ts";
+import { askForReport } from "../calls/reports.ts";
 import { readRecords } from "../changes/export-page.ts";
 import { readJournal } from "../changes/journal-call.ts";
 import { listConflicts } from "../coordinator/inspect/conflicts-call.ts";
@@ -32,4 +33,5 @@ export const CALLS = [
   hasNoStrays,
   readJournal,
   readRecords,
+  askForReport,
 ] as const;

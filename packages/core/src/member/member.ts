@@ -2,6 +2,7 @@
 import type { SlotCounts } from "../hashtree/slot-counts.ts";
 import type { Bytes } from "../base/bytes.ts";
 import { SlotTable } from "../base/slot-table.ts";
+import type { Reports } from "../calls/reports.ts";
 import { type Changes, changesOf } from "../changes/changes.ts";
 import type { Limits } from "../config/limits.ts";
 import { Budget } from "../control/budget.ts";
@@ -209,6 +210,10 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     if (this.topology.members.length === 1) this.#minter.reserve();
     if (this.#recovery.isActive) this.#state = "recovering";
     else this.#serve();
+  }
+
+  get reports(): Reports {
+    return this.#background.reports;
   }
 
   leave(): void {

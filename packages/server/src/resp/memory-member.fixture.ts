@@ -79,6 +79,11 @@ const NO_WORK = { hints: 0, readRepair: 0, recovery: 0, exchange: 0, regions: 0,
 
 export class MemoryMember implements MemberApi {
   readonly changes = NO_CHANGES;
+  /** Every member answers as this one does. */
+  readonly reports: MemberApi["reports"] = {
+    answer: () => null,
+    ask: (_member, question, ended) => ended(this.reports.answer(this.id, question)),
+  };
   readonly id: MemberId;
   readonly limits: Limits;
   topology: Topology;
