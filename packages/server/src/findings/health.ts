@@ -51,9 +51,10 @@ const TOPOLOGIES_DIFFER = "the topologies differ";
 export function healthOf(seen: readonly Seen[]): Health {
   const cause = disagreement(seen);
   const { texts, silent } = silentPlaces(seen);
+  const views = viewsOfSilent(seen);
   const effects = [
     ...texts,
-    ...seen.flatMap((one) => (silent.has(one) ? [] : wrongWith(one, seen))),
+    ...seen.flatMap((one) => (silent.has(one) ? [] : wrongWith(one, views.get(one.member.name) ?? []))),
     ...refusedLinks(seen),
     ...silentLinks(seen),
   ];
@@ -99,9 +100,9 @@ export function serves({ status }: Seen): boolean {
   return status !== null && status.recovery === "" && status.state === "serving";
 }
 
-function wrongWith({ member, status, error }: Seen, seen: readonly Seen[]): string[] {
+function wrongWith({ member, status, error }: Seen, views: readonly View[]): string[] {
   if (status === null) {
-    return [error === "" ? silence(member, seen) : `${member.name} answers: ${error}`];
+    return [error === "" ? silence(member, views) : `${member.name} answers: ${error}`];
   }
   const found: string[] = [];
   const { state, recovery, disk } = status;
@@ -126,14 +127,26 @@ function wrongWith({ member, status, error }: Seen, seen: readonly Seen[]): stri
   return found;
 }
 
+/** The link to a member, as the member `by` sees it. */
+interface View {
+  readonly by: string;
+  readonly state: string;
+  readonly reason: string;
+}
+
+/** How the others see each member that does not answer, by its name. */
+function viewsOfSilent(seen: readonly Seen[]): Map<string, View[]> {
+  const views = new Map<string, View[]>();
+  for (const { member, status } of seen) if (status === null) views.set(member.name, []);
+  for (const { member, status } of seen)
+    for (const { name, state, reason } of status?.peers ?? [])
+      views.get(name)?.push({ by: member.name, state, reason });
+  return views;
+}
+
 /** Describes a member that does not answer. Its peers' view tells a dead member from one that only the CLI cannot reach. */
-function silence({ name, resp }: MemberRow, seen: readonly Seen[]): string {
+function silence({ name, resp }: MemberRow, views: readonly View[]): string {
   const text = `${name} does not answer at ${resp}`;
-  const views = seen.flatMap(({ member, status }) =>
-    (status?.peers ?? [])
-      .filter((peer) => peer.name === name)
-      .map(({ state, reason }) => ({ by: member.name, state, reason })),
-  );
   const reachedBy = views.filter(({ state }) => state === "up").map(({ by }) => by);
   if (reachedBy.length > 0) return `${text}, but is reached by ${reachedBy.join(", ")}`;
   const rejecting = views.find(({ reason }) => reason.includes("certificate"));

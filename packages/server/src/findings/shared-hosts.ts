@@ -27,6 +27,7 @@ export function sharedHosts(
 }
 
 function groupsOf(members: readonly Placed[], field: "region" | "host"): Placed[][] {
-  const values = new Set(members.map((member) => member[field]));
-  return [...values].map((value) => members.filter((member) => member[field] === value));
+  const groups = new Map<string, Placed[]>(members.map((member) => [member[field], []]));
+  for (const member of members) groups.get(member[field])?.push(member);
+  return [...groups.values()];
 }

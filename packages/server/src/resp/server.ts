@@ -42,6 +42,9 @@ import { relieve } from "../admission/relief.ts";
 import { ResumeQueue } from "../admission/resume-queue.ts";
 import { TurnShares } from "../admission/turn-shares.ts";
 import { WalkQueue } from "../admission/walk-queue.ts";
+import { Overviews } from "../overview/overviews.ts";
+import { TrafficRecorder } from "../overview/traffic.ts";
+import { statusOf } from "./commands/admin/admin.ts";
 
 export interface RespServerOptions {
   readonly member: MemberApi;
@@ -118,6 +121,8 @@ export class RespServer implements CommandContext {
   readonly meter: CommandMeter;
   readonly refused = new RefusedCommands(() => this.nowMs());
   readonly statistics: Statistics;
+  readonly overviews: Overviews;
+  readonly #traffic: TrafficRecorder;
   readonly disconnects: Disconnects;
   startedMs = Date.now();
   port = 0;
@@ -175,6 +180,9 @@ export class RespServer implements CommandContext {
     this.disconnects = new Disconnects(options.events, this.nowMs);
     this.meter = new CommandMeter(COMMANDS, options.events, options.slowRequestMs, this.nowMs);
     this.statistics = new Statistics(this.meter, this.stats);
+    const traffic = new TrafficRecorder(this.meter, COMMANDS.commands, member);
+    this.#traffic = traffic;
+    this.overviews = new Overviews({ member, traffic, status: () => statusOf(this), arm: () => this.arm() });
     this.#turn = options.turn;
     const onClient = (socket: Socket): void => this.#onSocket(socket);
     const door = options.door?.(onClient) ?? null;
@@ -195,6 +203,7 @@ export class RespServer implements CommandContext {
         this.#server.on("error", (error) => this.events.event("error", "resp-listener", error.message, {}));
         this.startedMs = Date.now();
         this.#sweeper = setInterval(() => this.sweep(), SWEEP_MS).unref();
+        this.#traffic.start();
         this.port = portOf(this.#server);
         resolve(this.port);
       });
@@ -237,6 +246,7 @@ export class RespServer implements CommandContext {
       this.#server.close(() => {
         clearTimeout(timer);
         if (this.#sweeper !== null) clearInterval(this.#sweeper);
+        this.#traffic.stop();
         this.users.stop();
         resolve();
       });

@@ -114,6 +114,8 @@ export interface ServerContext extends TurnEnd {
   readonly meter: CommandMeter;
   readonly refused: RefusedCommands;
   readonly statistics: Statistics;
+  /** Gathers the replies of `KV.ADMIN OVERVIEW` and `HISTORY`, whose types belong to a higher layer. */
+  readonly overviews: { overview(): Promise<object>; history(spanMs: number): Promise<object> };
   readonly writer: ReplyWriter;
   readonly slots: SlotPool;
   readonly blocks: BlockPool;

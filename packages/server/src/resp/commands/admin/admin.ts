@@ -36,6 +36,7 @@ import { addMember, changeMembers, moves } from "./change-members.ts";
 import { createNamespace } from "./create-namespace.ts";
 import { membersOf } from "./members-of.ts";
 import { changeNamespace, namespacesOf } from "./namespaces-of.ts";
+import { replyHistory, replyOverview } from "./overview.ts";
 import { changeRegions, regionsOf } from "./regions-of.ts";
 import { exchangesOf, hintsOf, replyAnswer, replyPartitions, replyVerified } from "./admin-copies.ts";
 
@@ -183,6 +184,8 @@ const VERBS: ReadonlyMap<string, Verb> = new Map<string, Verb>([
     { word: "many", run: ({ frontend }, slot, _, words) => changeReader(frontend.member, slot, name, words) },
   ]),
   ["NOTE", { word: "many", run: ({ frontend }, slot, _, words) => replyNote(frontend.member, slot, words) }],
+  ["OVERVIEW", { word: "never", run: replyOverview }],
+  ["HISTORY", { word: "always", run: replyHistory }],
   ["COMPACT", { word: "never", run: compact }],
   [
     "COMPACTION",
@@ -256,7 +259,7 @@ function restartSafe({ frontend: { member, host } }: Session, slot: ReplySlot, w
   }
 }
 
-function statusOf({ member, release, host, stats, refused }: ServerContext): AdminStatus {
+export function statusOf({ member, release, host, stats, refused }: ServerContext): AdminStatus {
   return {
     ...member.status(),
     release,

@@ -306,6 +306,54 @@ const difference = z.object({
   corrupt: ids,
 });
 
+const hotKeys = list(z.object({ namespace: text, keyBase64: text, perSecond: number }));
+const texts = list(text);
+
+/** The whole cluster, as the replying member has gathered it from the others. */
+const overview = z.object({
+  cluster: text,
+  epoch: number,
+  nowMs: number,
+  /** The time between two gatherings. Asking more often returns the same reply. */
+  everyMs: number,
+  /** `tight`: all keys have a quorum, but one more failure may end that. `failing`: some have none. */
+  verdict: z.object({ level: z.enum(["well", "tight", "failing"]), text, detail: text }),
+  /** As in `kvorum status`. */
+  findings: z.object({ wrong: texts, next: texts, look: texts, refused: texts, well: texts }),
+  /** `condition` is the `state` of the member's status, or `silent`. */
+  members: list(
+    member.extend({
+      condition: text,
+      readsPerSecond: number,
+      writesPerSecond: number,
+      dataBytes: number.nullable(),
+    }),
+  ),
+  namespaces: list(decided),
+  regions: list(regionState),
+  /**
+   * The ring of each region, in at most 256 equal arcs. An arc of several partitions shows the one that is worst off. `moving` is the
+   * member that is copying it in or handing it over.
+   */
+  rings: list(
+    z.object({
+      region: text,
+      partitions: number,
+      arcs: list(z.object({ replicas: ids, moving: number.nullable() })),
+    }),
+  ),
+  /** Null if nothing is to move. */
+  moves: moves.nullable(),
+  /** The writes that one region has yet to deliver to another. */
+  backlogs: list(z.object({ from: text, to: text, keys: number, bytes: number, oldestMs: number })),
+  hasBackup: z.boolean(),
+  /** Null if the user may not run `KV.HOTKEYS`. */
+  hotKeys: z.object({ reads: hotKeys, writes: hotKeys }).nullable(),
+});
+
+/** The percentiles are null without requests. */
+const traffic = z.object({ perSecond: number, p50Ms: number.nullable(), p99Ms: number.nullable() });
+
 export const ADMIN_ANSWERS = {
   /** Everything that the new member needs to start: its id, the agreed topology as text, and the addresses of the members. */
   "ADD-MEMBER": z.object({ id: number, topology: text, members: list(member) }),
@@ -325,6 +373,11 @@ export const ADMIN_ANSWERS = {
   EXCHANGES: maintenance.extend({ id: number, name: text }),
   EXPLAIN: place.extend({ equal: z.boolean(), views: list(view) }),
   HINTS: z.object({ id: number, name: text, hints: list(hint) }),
+  /** The commands on keys at all members. Each point is about the `stepMs` before `atMs`. */
+  HISTORY: z.object({
+    stepMs: number,
+    points: list(z.object({ atMs: number, reads: traffic, writes: traffic, failedPerSecond: number })),
+  }),
   /** `refusal` says why the cluster cannot be founded now. Empty if the cluster is founded. */
   INIT: z.object({ refusal: text }),
   /** Number of partitions that the member had held back after a restore, and now keeps. */
@@ -333,6 +386,7 @@ export const ADMIN_ANSWERS = {
   MEMBERS: list(member),
   MOVES: moves,
   NAMESPACES: list(decided),
+  OVERVIEW: overview,
   "PAUSE-MOVES": moves,
   /** A page of the list of partitions. `next` is the first partition of the next page; null on the last page. */
   PARTITIONS: z.object({

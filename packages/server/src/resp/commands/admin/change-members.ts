@@ -19,6 +19,7 @@ import { argument, latin1, utf8, wholeNumber } from "../../protocol/arguments.ts
 import { isWord } from "../../protocol/command-table.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import { replyAnswer } from "./admin-copies.ts";
+import type { AdminAnswers } from "./answers.ts";
 import { membersOf } from "./members-of.ts";
 import { changeTimeoutMs } from "./change-timeout.ts";
 
@@ -168,8 +169,15 @@ export function moves(member: MemberApi, slot: ReplySlot, words: readonly Bytes[
 }
 
 function replyMoves(member: MemberApi, slot: ReplySlot, change: TopologyRequest | null): void {
+  const answer = movesOf(member, change);
+  if (typeof answer === "string") slot.error(`ERR ${answer}; nothing was changed`);
+  else replyAnswer(slot, "MOVES", answer);
+}
+
+/** The pending moves, or those that `change` would cause. Returns the reason if `change` is not possible. */
+export function movesOf(member: MemberApi, change: TopologyRequest | null): AdminAnswers["MOVES"] | string {
   const plan = member.planMoves(change);
-  if (typeof plan === "string") return slot.error(`ERR ${plan}; nothing was changed`);
+  if (typeof plan === "string") return plan;
   const { topology } = member;
   const { replicas, moving, awaited, goals, partitionBytes: bytes } = plan;
   // List only the members for which the plan has a goal. Partitions move only within a region.
@@ -184,7 +192,7 @@ function replyMoves(member: MemberApi, slot: ReplySlot, change: TopologyRequest 
   // Members copy in parallel, each at most as fast as its budget allows, so the member that gains the most partitions
   // sets the minimum time.
   const most = Math.max(...members.map(({ partitions, goal }) => goal - partitions));
-  replyAnswer(slot, "MOVES", {
+  return {
     isPaused: topology.isPaused ?? false,
     replicas,
     moving,
@@ -192,7 +200,7 @@ function replyMoves(member: MemberApi, slot: ReplySlot, change: TopologyRequest 
     leastMs: Math.round((Math.max(0, most) * bytes * 1000) / member.status().budget.bytesRateMax),
     awaited: awaited.map((id) => topology.members.find((each) => each.id === id)?.name ?? String(id)),
     members,
-  });
+  };
 }
 
 function named({ topology }: MemberApi, name: string): MemberInfo | undefined {

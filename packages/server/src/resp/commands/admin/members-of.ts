@@ -1,11 +1,16 @@
-import { addressText, fromAll, type MemberApi } from "@kvorum/core";
+import { addressText, fromAll, type MemberApi, type MemberId, type PreferenceList } from "@kvorum/core";
 import type { AdminAnswers } from "./answers.ts";
 
 /** Builds the reply of `KV.ADMIN MEMBERS`: all members, as `member` sees them. */
 export function membersOf(member: MemberApi): AdminAnswers["MEMBERS"] {
   const { members } = member.topology;
-  const preferenceLists = fromAll(member.topology).flatMap((seen) => seen.preferenceLists);
-  const moving = preferenceLists.flatMap(({ move }) => (move === undefined ? [] : [move]));
+  const partitions = new Map<MemberId, number>();
+  const moving: NonNullable<PreferenceList["move"]>[] = [];
+  for (const { preferenceLists } of fromAll(member.topology))
+    for (const { replicas, move } of preferenceLists) {
+      for (const id of replicas) partitions.set(id, (partitions.get(id) ?? 0) + 1);
+      if (move !== undefined) moving.push(move);
+    }
   return members.map((info) => ({
     id: info.id,
     name: info.name,
@@ -19,7 +24,7 @@ export function membersOf(member: MemberApi): AdminAnswers["MEMBERS"] {
     reachable: member.reachable(info.id),
     self: info.id === member.id,
     state: info.state ?? "stays",
-    partitions: preferenceLists.filter(({ replicas }) => replicas.includes(info.id)).length,
+    partitions: partitions.get(info.id) ?? 0,
     arriving: moving.filter((move) => move.member === info.id && move.stage !== "draining").length,
     leaving: moving.filter((move) => move.member === info.id && move.stage === "draining").length,
   }));

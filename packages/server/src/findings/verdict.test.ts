@@ -1,0 +1,86 @@
+import type { MemberId, PreferenceList, Topology } from "@kvorum/core";
+import { expect, test } from "vitest";
+import { MemoryMember, testMember } from "../resp/memory-member.fixture.ts";
+import { type Knowledge, verdictOf } from "./verdict.ts";
+
+/** 16 partitions, each on three consecutive members. */
+function cluster(count: number, first = 1): Topology {
+  return new MemoryMember({ members: Array.from({ length: count }, (_, at) => testMember(first + at)) })
+    .topology;
+}
+
+function said(topology: Topology, away: readonly MemberId[], more: Partial<Knowledge> = {}): string {
+  const up = new Set(topology.members.map(({ id }) => id).filter((id) => !away.includes(id)));
+  const { level, text } = verdictOf(topology, {
+    self: 1,
+    isFounded: true,
+    answering: up,
+    serving: up,
+    full: new Set(),
+    ...more,
+  });
+  return `${level}: ${text}`;
+}
+
+const WELL = "well: All keys are readable and writable; one more member may fail.";
+const TIGHT = "tight: All keys are readable and writable, but no more members may fail.";
+
+test.each([
+  [3, [], WELL],
+  [3, [2], TIGHT],
+  [1, [], TIGHT],
+  // Members 2 and 6 of eight have no partition in common; 2 and 3 have a quarter of them.
+  [8, [2, 6], TIGHT],
+  [8, [2, 3], "failing: 25% of the keys have no quorum."],
+  [3, [2, 3], "failing: member-1 reaches no other member, and has no quorum."],
+])("%i members, of which %j are away", (count, away, expected) => {
+  expect(said(cluster(count), away)).toBe(expected);
+});
+
+test("members that answer may still not count", () => {
+  expect(said(cluster(3), [], { serving: new Set([1]) })).toBe("failing: The keys have no quorum.");
+  expect(said(cluster(3), [], { full: new Set([1, 2]) })).toBe(
+    "failing: All keys are readable, but the keys take no new values.",
+  );
+  expect(said(cluster(3), [], { isFounded: false })).toMatch(
+    /^failing: member-1 is in no founded cluster yet/,
+  );
+});
+
+test("the namespace with the fewest replicas decides, and is named", () => {
+  const topology = cluster(4);
+  const namespaces = [...topology.namespaces, { id: 2, name: "Cache", policy: "lww", n: 1 } as const];
+  expect(said({ ...topology, namespaces }, [])).toBe(TIGHT);
+  expect(said({ ...topology, namespaces }, [2])).toBe("failing: 25% of the keys of Cache have no quorum.");
+});
+
+test("a member that moves in counts only in the joint stage, where quorums need one more", () => {
+  const moving = (stage: "copying" | "joint"): Topology => {
+    const list: PreferenceList = {
+      replicas: [1, 2, 3],
+      fallbacks: [],
+      move: { member: 4, position: 2, stage },
+    };
+    return { ...cluster(4), preferenceLists: Array.from({ length: 16 }, () => list) };
+  };
+  expect(said(moving("copying"), [4])).toBe(WELL);
+  expect(said(moving("joint"), [])).toBe(WELL);
+  expect(said(moving("joint"), [4])).toBe(TIGHT);
+  expect(said(moving("joint"), [3, 4])).toBe("failing: The keys have no quorum.");
+});
+
+test("each region is judged by itself, and one that cannot be reached is not judged", () => {
+  const parts = Object.entries({ eu: cluster(3), us: cluster(3, 4) });
+  const topology: Topology = {
+    ...cluster(3),
+    members: parts.flatMap(([region, { members }]) => members.map((member) => ({ ...member, region }))),
+    regions: parts.map(([name, { preferenceLists }], at) => ({ id: at + 1, name, preferenceLists })),
+    region: 1,
+  };
+  expect(said(topology, [])).toBe(WELL.replace(".", " in each region."));
+  expect(said(topology, [5])).toBe(TIGHT.replace(".", " in us."));
+  expect(said(topology, [5, 6])).toBe("failing: The keys in us have no quorum.");
+  expect(said(topology, [4, 5, 6])).toBe(
+    "tight: Keys are readable and writable in eu; us cannot be reached.",
+  );
+});

@@ -1,0 +1,136 @@
+/** Says in one sentence whether all keys can be read and written with the default quorums, and how many members may still fail. */
+import {
+  type MemberId,
+  QUORUM,
+  type Topology,
+  electorateOf,
+  fromAll,
+  isIn,
+  localMembers,
+  replicasNeeded,
+} from "@kvorum/core";
+import type { AdminAnswers } from "../resp/commands/admin/answers.ts";
+
+type Verdict = AdminAnswers["OVERVIEW"]["verdict"];
+
+/** What the member `self` knows. Each set may include it. */
+export interface Knowledge {
+  readonly self: MemberId;
+  readonly isFounded: boolean;
+  readonly answering: ReadonlySet<MemberId>;
+  /** The members that answer and count in quorums. */
+  readonly serving: ReadonlySet<MemberId>;
+  /** The members whose disks take no new values. */
+  readonly full: ReadonlySet<MemberId>;
+}
+
+interface Margin {
+  /** How many more members may fail, whichever they are. Negative if some keys have no quorum. */
+  readonly spare: number;
+  /** The share of partitions without a quorum. */
+  readonly share: number;
+  /** Names the namespaces that the figures are about, if others are better off; otherwise empty. */
+  readonly of: string;
+}
+
+const ALL_WELL = "All keys are readable and writable";
+const NUMBERS = ["", "one more member", "two more members", "three more members"];
+
+export function verdictOf(topology: Topology, known: Knowledge): Verdict {
+  const name = topology.members.find(({ id }) => id === known.self)?.name ?? "This member";
+  if (!known.isFounded)
+    return failing(
+      `${name} is in no founded cluster yet, and serves no keys.`,
+      "If the cluster is new, start all members, then run: kvorum init",
+    );
+  // A region that is being added or removed serves no clients.
+  const regions = fromAll(topology).filter((view) => regionIn(view)?.change === undefined);
+  const reached = regions.filter((view) => localMembers(view).some(({ id }) => known.answering.has(id)));
+  const away = regions
+    .filter((view) => !reached.includes(view))
+    .map((view) => regionIn(view)?.name)
+    .join(", ");
+  const where = (view: Topology): string => (regions.length > 1 ? ` in ${regionIn(view)?.name}` : "");
+  const worst = (counting: ReadonlySet<MemberId>): (Margin & { where: string }) | undefined =>
+    reached.map((view) => ({ ...marginOf(view, counting), where: where(view) })).toSorted(worstFirst)[0];
+  const reads = worst(known.serving);
+  const writes =
+    known.full.size === 0 ? reads : worst(new Set([...known.serving].filter((id) => !known.full.has(id))));
+  if (
+    reads === undefined ||
+    writes === undefined ||
+    (reads.spare < 0 && known.answering.size === 1 && topology.members.length > 1)
+  )
+    return failing(
+      `${name} reaches no ${known.answering.size === 1 ? "other member" : "region that serves"}, and has no quorum.`,
+      `This is only its own view: the others are down, or ${name} is cut off and they go on without it. Ask each member directly: kvorum status`,
+    );
+  if (reads.spare < 0)
+    return failing(
+      `${reads.share === 1 ? "The keys" : shareText(reads)}${reads.of}${reads.where} have no quorum.`,
+      `As far as ${name} can see, their reads and conditional writes fail. Other writes succeed only where fallbacks stand in.`,
+    );
+  if (writes.spare < 0)
+    return failing(
+      `All keys are readable, but ${writes.share === 1 ? "the keys" : shareText(writes)}${writes.of}${writes.where} take no new values.`,
+      "Too many of their replicas have a full disk.",
+    );
+  const { spare, of } = writes;
+  const margin =
+    spare === 0 ? "no more members may fail" : `${NUMBERS[spare] ?? `${spare} more members`} may fail`;
+  if (away !== "") {
+    const text = `Keys are readable and writable in ${reached.map((view) => regionIn(view)?.name).join(", ")}; ${away} cannot be reached.`;
+    const detail = `${name} cannot tell whether ${away} is down or goes on alone. Conditional writes that are decided there, and namespaces that are only there, fail here. Here, ${margin}.`;
+    return { level: "tight", text, detail };
+  }
+  if (spare > 0)
+    return {
+      level: "well",
+      text: `${ALL_WELL}; ${margin}${regions.length > 1 ? " in each region" : ""}.`,
+      detail: "",
+    };
+  return {
+    level: "tight",
+    text: `${ALL_WELL}, but ${margin}${writes.where}.`,
+    detail: `Some keys${of} have just the replicas that a quorum needs.`,
+  };
+}
+
+function failing(text: string, detail: string): Verdict {
+  return { level: "failing", text, detail };
+}
+
+function regionIn({ regions, region }: Topology): NonNullable<Topology["regions"]>[number] | undefined {
+  return regions?.find(({ id }) => id === region);
+}
+
+function worstFirst(a: Margin, b: Margin): number {
+  return b.share - a.share || a.spare - b.spare;
+}
+
+/** Rounds so that neither a few keys nor nearly all are mistaken for none or all. */
+function shareText({ share }: Margin): string {
+  return `${Math.min(99, Math.ceil(100 * share))}% of the keys`;
+}
+
+/** The margin of the namespaces that are worst off in the region from which `view` is seen. */
+function marginOf(view: Topology, counting: ReadonlySet<MemberId>): Margin {
+  const namespaces = view.namespaces.filter((info) => isIn(info, view.region ?? 0));
+  const margins = [...new Set(namespaces.map(({ n }) => n))].map((n): Margin => {
+    const spares = view.preferenceLists.map((_, partition) => {
+      const { members, extra } = electorateOf(view, n, partition);
+      return members.filter((id) => counting.has(id)).length - replicasNeeded(QUORUM, members.length, extra);
+    });
+    const names = namespaces.filter((info) => info.n === n).map(({ name }) => name);
+    const of = ` of ${names.slice(0, 3).join(", ")}${names.length > 3 ? " and others" : ""}`;
+    return {
+      spare: Math.min(...spares),
+      share: spares.filter((spare) => spare < 0).length / spares.length,
+      of,
+    };
+  });
+  const [worst = { spare: view.replicas, share: 0, of: "" }] = margins.toSorted(worstFirst);
+  const others = margins.filter((margin) => margin !== worst);
+  if (others.every((margin) => worstFirst(margin, worst) === 0)) return { ...worst, of: "" };
+  return others.some(({ spare }) => spare < 0) ? { ...worst, of: `${worst.of}, and some others,` } : worst;
+}

@@ -1,0 +1,140 @@
+/** Makes the reply of `KV.ADMIN OVERVIEW` from the reports of the members. */
+import { type MemberApi, type MemberId, type PreferenceList, fromAll, regionNames } from "@kvorum/core";
+import { missedIn } from "../findings/advice.ts";
+import { findingsOf } from "../findings/findings.ts";
+import { type Seen, serves } from "../findings/health.ts";
+import { verdictOf } from "../findings/verdict.ts";
+import type { AdminAnswers } from "../resp/commands/admin/answers.ts";
+import { membersOf } from "../resp/commands/admin/members-of.ts";
+import { namespacesOf } from "../resp/commands/admin/namespaces-of.ts";
+import { regionsOf } from "../resp/commands/admin/regions-of.ts";
+import type { Report } from "./report.ts";
+
+type Overview = AdminAnswers["OVERVIEW"];
+type Reported = Seen & { readonly report: Report | undefined };
+
+const FINDINGS_MAX = 20;
+const ARCS_MAX = 256;
+const HOT_KEYS_MAX = 100;
+
+/** `reports` has an entry for each member that answers. */
+export function overviewOf(
+  member: MemberApi,
+  reports: ReadonlyMap<MemberId, Report>,
+): Omit<Overview, "moves" | "everyMs"> {
+  const { id: self, topology } = member;
+  const all = membersOf(member).map((row): Reported => {
+    const report = reports.get(row.id);
+    return { member: row, status: report?.status ?? null, error: "", report };
+  });
+  const seen = all.filter(({ member: { state } }) => state !== "lost" && state !== "left");
+  const ids = (holds: (one: Reported) => boolean): Set<MemberId> =>
+    new Set(seen.filter(holds).map((one) => one.member.id));
+  const serving = ids(serves);
+  const placement = { namespaces: namespacesOf(member), regions: regionsOf(member) };
+  const verdict = verdictOf(topology, {
+    self,
+    isFounded: reports.get(self)?.status.isFounded !== false,
+    answering: ids(({ status }) => status !== null).add(self),
+    serving,
+    full: ids(({ report }) => report?.advice.some(({ kind }) => kind === "free-disk") === true),
+  });
+  const { wrong, next, look, refused, well } = findingsOf(seen, placement, adviceOf(member, reports));
+  const names = regionNames(topology);
+  return {
+    cluster: topology.cluster,
+    epoch: topology.epoch,
+    nowMs: member.nowMs(),
+    verdict,
+    findings: { wrong: shortened(wrong), next: shortened(next), look: shortened(look), refused, well },
+    members: seen.map(({ member: row, report }) => ({
+      ...row,
+      condition: report?.status.state ?? "silent",
+      readsPerSecond: report?.rates.reads ?? 0,
+      writesPerSecond: report?.rates.writes ?? 0,
+      dataBytes: report?.status.process.dataBytes ?? null,
+    })),
+    ...placement,
+    rings: fromAll(topology).map(({ preferenceLists }, at) => ({
+      region: names[at] ?? "",
+      partitions: preferenceLists.length,
+      arcs: arcsOf(preferenceLists, serving),
+    })),
+    backlogs: backlogsOf(seen),
+    hasBackup: seen.some(({ status }) => status !== null && status.backups.length > 0),
+    hotKeys: { reads: hotKeysOf(member, reports, "reads"), writes: hotKeysOf(member, reports, "writes") },
+  };
+}
+
+/** Never advises giving up members that others still reach, or on the word of a member that may itself be the one cut off. */
+function adviceOf(member: MemberApi, reports: ReadonlyMap<MemberId, Report>): AdminAnswers["ADVICE"] {
+  const all = [...reports.values()];
+  const reached = new Set(
+    all.flatMap(({ status }) => status.peers.filter(({ state }) => state === "up")).map(({ name }) => name),
+  );
+  const general = member
+    .advice()
+    .filter(
+      (each) =>
+        !("member" in each) && each.kind !== "abandon" && !missedIn([each]).some((name) => reached.has(name)),
+    );
+  return [...general, ...all.flatMap(({ advice }) => advice)];
+}
+
+function shortened(texts: readonly string[]): readonly string[] {
+  if (texts.length <= FINDINGS_MAX) return texts;
+  return [
+    ...texts.slice(0, FINDINGS_MAX),
+    `and ${texts.length - FINDINGS_MAX} more; see all: kvorum status --members`,
+  ];
+}
+
+/** Where an arc stands for several partitions, it shows the one that lacks most replicas, so that no trouble is hidden. */
+function arcsOf(
+  lists: readonly PreferenceList[],
+  serving: ReadonlySet<MemberId>,
+): Overview["rings"][number]["arcs"] {
+  const width = Math.max(1, lists.length / ARCS_MAX);
+  const trouble = ({ replicas, move }: PreferenceList): number =>
+    2 * replicas.filter((id) => !serving.has(id)).length + (move === undefined ? 0 : 1);
+  return Array.from({ length: lists.length / width }, (_, arc) => {
+    const { replicas, move } = lists
+      .slice(arc * width, (arc + 1) * width)
+      .reduce((a, b) => (trouble(b) > trouble(a) ? b : a));
+    return { replicas, moving: move?.member ?? null };
+  });
+}
+
+function backlogsOf(seen: readonly Seen[]): Overview["backlogs"] {
+  const ways = new Map<string, Overview["backlogs"][number]>();
+  for (const { member, status } of seen)
+    for (const { name: to, keys, bytes, oldestMs } of status?.maintenance.regions ?? []) {
+      const way = `${member.region}\0${to}`;
+      const sum = ways.get(way) ?? { from: member.region, to, keys: 0, bytes: 0, oldestMs: 0 };
+      ways.set(way, {
+        ...sum,
+        keys: sum.keys + keys,
+        bytes: sum.bytes + bytes,
+        oldestMs: Math.max(sum.oldestMs, oldestMs),
+      });
+    }
+  return [...ways.values()];
+}
+
+type HotKeys = NonNullable<Overview["hotKeys"]>["reads"];
+
+function hotKeysOf(
+  { topology }: MemberApi,
+  reports: ReadonlyMap<MemberId, Report>,
+  kind: "reads" | "writes",
+): HotKeys {
+  const names = new Map(topology.namespaces.map(({ id, name }) => [id, name]));
+  const sums = new Map<string, HotKeys[number]>();
+  for (const { hotKeys } of reports.values())
+    for (const { namespace, keyBase64, perSecond } of hotKeys[kind]) {
+      const name = `${namespace} ${keyBase64}`;
+      const sum = perSecond + (sums.get(name)?.perSecond ?? 0);
+      sums.set(name, { namespace: names.get(namespace) ?? "", keyBase64, perSecond: sum });
+    }
+  return [...sums.values()].toSorted((a, b) => b.perSecond - a.perSecond).slice(0, HOT_KEYS_MAX);
+}

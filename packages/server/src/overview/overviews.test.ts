@@ -1,0 +1,186 @@
+import { DEFAULT_LIMITS, type MemberId, type MemberStatus, type PeerStatus } from "@kvorum/core";
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { FixedHistogram } from "../observability/fixed-histogram.ts";
+import { ADMIN_ANSWERS } from "../resp/commands/admin/answers.ts";
+import { COMMANDS } from "../resp/commands/table.ts";
+import { MemoryMember, testMember } from "../resp/memory-member.fixture.ts";
+import { testHost } from "../resp/resp-server.fixture.ts";
+import { Overviews } from "./overviews.ts";
+import { hotKeysFor, trimmed } from "./report.ts";
+import { IN_FLIGHT_MAX } from "./survey.ts";
+import { TrafficRecorder } from "./traffic.ts";
+
+beforeEach(() => void vi.useFakeTimers({ now: 1_800_000_000_000 }));
+afterEach(() => void vi.useRealTimers());
+
+const process = testHost();
+const statusOf = (status: MemberStatus) => ({ ...status, release: "1", process, refused: [] });
+
+/** Members in virtual time. A question takes a millisecond, unless its receiver is `paused`. */
+class World {
+  readonly paused = new Set<MemberId>();
+  readonly suspected = new Set<MemberId>();
+  readonly members: MemoryMember[];
+  readonly latencies: FixedHistogram[] = [];
+  readonly gatherer: Overviews;
+  asked = 0;
+  inFlight = 0;
+  inFlightMost = 0;
+
+  constructor(count: number) {
+    const infos = Array.from({ length: count }, (_, at) => testMember(at + 1));
+    this.members = infos.map(({ id }) => new MemoryMember({ id, members: infos }));
+    const [first] = this.members.map((member) => this.#start(member));
+    if (first === undefined) throw new Error("there is no member");
+    this.gatherer = first;
+  }
+
+  async answer<T>(promise: Promise<T>): Promise<T> {
+    let isDone = false;
+    void promise.finally(() => (isDone = true));
+    while (!isDone) await vi.advanceTimersByTimeAsync(10);
+    return promise;
+  }
+
+  #start(member: MemoryMember): Overviews {
+    const status = member.status();
+    const peers = (): PeerStatus[] =>
+      member.topology.members
+        .filter(({ id }) => id !== member.id)
+        .map(({ id, name }) => ({
+          id,
+          name,
+          state: this.suspected.has(id) ? "suspect" : "up",
+          reason: "",
+          roundTripMs: 1,
+          clockOffsetMs: 0,
+        }));
+    member.status = () => ({ ...status, peers: peers() });
+    member.nowMs = () => Date.now();
+    member.reports.ask = (id, question, ended) => {
+      this.asked++;
+      this.inFlightMost = Math.max(this.inFlightMost, ++this.inFlight);
+      if (this.paused.has(id)) return;
+      setTimeout(() => {
+        this.inFlight--;
+        ended(this.members[id - 1]?.reports.answer(member.id, question) ?? null);
+      }, 1);
+    };
+    const histogram = new FixedHistogram(1);
+    this.latencies.push(histogram);
+    const read = () =>
+      ["get", "kv.admin"].map((command) => ({
+        command,
+        outcomes: [],
+        rejected: 0,
+        latency: histogram.read(0),
+      }));
+    const traffic = new TrafficRecorder({ read }, COMMANDS.commands, member);
+    traffic.start();
+    return new Overviews({ member, traffic, status: () => statusOf(member.status()), arm: () => undefined });
+  }
+}
+
+test.each([0, 150, 300])(
+  "a member that is paused %i ms after a look is named within two seconds",
+  async (afterMs) => {
+    const world = new World(3);
+    let overview = ADMIN_ANSWERS.OVERVIEW.parse(await world.answer(world.gatherer.overview()));
+    expect(overview.verdict.level).toBe("well");
+    const pausedMs = Date.now() + afterMs;
+    setTimeout(() => world.paused.add(2), afterMs);
+    setTimeout(
+      () => world.suspected.add(2),
+      afterMs + DEFAULT_LIMITS.suspectAfterMs + 2 * DEFAULT_LIMITS.pingEveryMs,
+    );
+    while (overview.verdict.level === "well" && Date.now() < pausedMs + 10_000) {
+      // The page waits so long after each answer.
+      await vi.advanceTimersByTimeAsync(overview.everyMs);
+      overview = await world.answer(world.gatherer.overview());
+    }
+    expect(overview.findings.wrong).toEqual([expect.stringMatching(/^member-2 does not answer/)]);
+    expect(Date.now() - pausedMs).toBeLessThan(1_500);
+    expect(world.inFlight).toBe(1);
+  },
+);
+
+test("a slow member holds up one gathering briefly, and is silent once its report is old", async () => {
+  const world = new World(3);
+  await world.answer(world.gatherer.overview());
+  world.paused.add(3);
+  const conditionAfter = async (ms: number): Promise<string | undefined> => {
+    await vi.advanceTimersByTimeAsync(ms);
+    const beganMs = Date.now();
+    const { members } = await world.answer(world.gatherer.overview());
+    expect(Date.now() - beganMs).toBeLessThan(300);
+    return members[2]?.condition;
+  };
+  expect([await conditionAfter(500), await conditionAfter(4_000)]).toEqual(["serving", "silent"]);
+});
+
+test("viewers share one gathering with few requests in flight, and without viewers there is none", async () => {
+  const world = new World(50);
+  const [first] = await world.answer(Promise.all([world.gatherer.overview(), world.gatherer.overview()]));
+  expect(await world.gatherer.overview()).toBe(first);
+  await vi.advanceTimersByTimeAsync(3_000);
+  expect([world.asked, world.inFlightMost, first.everyMs]).toEqual([50, IN_FLIGHT_MAX, 500]);
+});
+
+test("a report of one of 1,000 members is small, whatever is wrong", () => {
+  const status = new MemoryMember().status();
+  const names = Array.from({ length: 999 }, (_, at) => `member-${at + 2}`);
+  const peers = names.map((name, id): PeerStatus => ({
+    id,
+    name,
+    state: id % 2 ? "down" : "up",
+    reason: "",
+    roundTripMs: 1,
+    clockOffsetMs: id,
+  }));
+  const exchanges = names.flatMap((name) =>
+    status.maintenance.exchanges.map((exchange) => ({ ...exchange, name })),
+  );
+  const report = trimmed(statusOf({ ...status, peers, maintenance: { ...status.maintenance, exchanges } }), [
+    "member-500",
+  ]);
+  expect(JSON.stringify(report).length).toBeLessThan(4_000);
+  expect(report.peers.map(({ name }) => name)).toEqual(
+    expect.arrayContaining(["member-3", "member-500", "member-1000"]),
+  );
+});
+
+test("hot keys do not reach a region that must not have their namespace", () => {
+  const member = new MemoryMember({ members: [1, 2].map((id) => ({ ...testMember(id), region: `r${id}` })) });
+  const { preferenceLists, namespaces } = member.topology;
+  const regions = [1, 2].map((id) => ({ id, name: `r${id}`, preferenceLists }));
+  member.topology = {
+    ...member.topology,
+    regions,
+    region: 1,
+    namespaces: namespaces.map((each) => ({ ...each, regions: [1] })),
+  };
+  member.hotKeys.reads = [{ namespace: 1, key: Buffer.from("a"), perSecond: 1 }];
+  expect([1, 2].map((asker) => hotKeysFor(member, asker).reads.length)).toEqual([1, 0]);
+});
+
+test.each([
+  [60, 2],
+  [3_600, 30],
+])(
+  "the history of %i s adds buckets, counts each request once, and keeps what a dead member did",
+  async (span, step) => {
+    const world = new World(3);
+    for (let request = 0; request < 294; request++) world.latencies[0]?.add(0, 0.7);
+    for (let request = 0; request < 6; request++) world.latencies[1]?.add(0, 70);
+    const busy = async (): Promise<unknown> => {
+      await vi.advanceTimersByTimeAsync(step * 1_000 + 500);
+      const { points } = await world.answer(world.gatherer.history(span * 1_000));
+      expect(points).toHaveLength(span / step);
+      return points.map(({ reads }) => reads).filter(({ perSecond }) => perSecond > 0);
+    };
+    const expected = [{ perSecond: 300 / step, p50Ms: 0.755, p99Ms: 75 }];
+    expect(await busy()).toEqual(expected);
+    world.suspected.add(2);
+    expect(await busy()).toEqual(expected);
+  },
+);

@@ -1,0 +1,160 @@
+/**
+ * Gathers the overview and the history of the whole cluster over the links between members, and answers the other members'
+ * questions. All viewers share one gathering, and nothing is gathered while nobody asks (ADR 76).
+ */
+import { type MemberApi, type MemberId, fromAll } from "@kvorum/core";
+import type { z } from "zod";
+import type { StatusRow } from "../findings/health.ts";
+import type { AdminAnswers } from "../resp/commands/admin/answers.ts";
+import { movesOf } from "../resp/commands/admin/change-members.ts";
+import { overviewOf } from "./overview-of.ts";
+import { LISTED_MAX, QUESTION, REPORT, type Report, SAMPLES, hotKeysFor, parsed, trimmed } from "./report.ts";
+import { Shared, Survey } from "./survey.ts";
+import { RESOLUTIONS, type Resolution, Series, type TrafficRecorder, pointOf } from "./traffic.ts";
+
+/** The time between two gatherings: so much for each member, and at least `EVERY_MS_MIN`. */
+const EVERY_MS_OF_MEMBER = 10;
+const EVERY_MS_MIN = 400;
+/** How long a gathering waits for a member whose previous report can stand in, and for any other. */
+const WAIT_MS = 250;
+const FIRST_WAIT_MS = 1_500;
+/** A report stands in for a late one for this long, beyond two intervals. */
+const STANDS_IN_MS = 3_000;
+/** Members have sampled a step this long after its end. */
+const SAMPLED_MS = 300;
+
+/** The states of a link on which no answer can be expected. */
+const SILENT = new Set(["suspect", "down", "refused"]);
+
+interface OverviewParts {
+  readonly member: MemberApi;
+  readonly status: () => StatusRow;
+  readonly traffic: Pick<TrafficRecorder, "rates" | "since">;
+  readonly arm: () => void;
+}
+
+export class Overviews {
+  readonly #parts: OverviewParts;
+  readonly #survey: Survey;
+  readonly #reports = new Map<MemberId, { readonly report: Report; readonly atMs: number }>();
+  readonly #overview = new Shared(() => this.#gather());
+  readonly #histories: Readonly<Record<Resolution, Shared<AdminAnswers["HISTORY"]>>>;
+  #wasMoving = false;
+
+  constructor(parts: OverviewParts) {
+    this.#parts = parts;
+    this.#survey = new Survey(parts.member.reports, parts.arm);
+    this.#histories = { fine: this.#historyIn("fine"), coarse: this.#historyIn("coarse") };
+    parts.member.reports.answer = (asker, text) => {
+      const question = parsed(QUESTION, text);
+      return question === null ? null : JSON.stringify(this.#answer(asker, question));
+    };
+  }
+
+  overview(): Promise<AdminAnswers["OVERVIEW"]> {
+    return this.#overview.get(this.#everyMs());
+  }
+
+  async history(spanMs: number): Promise<AdminAnswers["HISTORY"]> {
+    const { fine } = RESOLUTIONS;
+    const resolution = spanMs <= fine.steps * fine.stepMs ? "fine" : "coarse";
+    const { stepMs, points } = await this.#histories[resolution].get(2 * this.#everyMs());
+    return { stepMs, points: points.slice(-Math.ceil(spanMs / stepMs)) };
+  }
+
+  #everyMs(): number {
+    return Math.max(EVERY_MS_MIN, EVERY_MS_OF_MEMBER * this.#parts.member.topology.members.length);
+  }
+
+  #answer(asker: MemberId, question: z.output<typeof QUESTION>): Report | z.output<typeof SAMPLES> {
+    const { member, status, traffic } = this.#parts;
+    if (question.kind !== "report") return traffic.since(question.kind, question.after);
+    return {
+      status: trimmed(status(), question.missed),
+      advice: member.advice().filter((each) => "member" in each),
+      rates: traffic.rates(),
+      hotKeys: hotKeysFor(member, asker),
+    };
+  }
+
+  /** The members with a working link, and this one; and the names of the others. */
+  #links(): { linked: MemberId[]; missed: string[] } {
+    const { id: self, peers } = this.#parts.member.status();
+    return {
+      linked: [self, ...peers.filter(({ state }) => !SILENT.has(state)).map(({ id }) => id)],
+      missed: peers.filter(({ state }) => SILENT.has(state)).map(({ name }) => name),
+    };
+  }
+
+  async #gather(): Promise<AdminAnswers["OVERVIEW"]> {
+    const { member } = this.#parts;
+    const everyMs = this.#everyMs();
+    for (const [id, { atMs }] of this.#reports)
+      if (performance.now() - atMs > 2 * everyMs + STANDS_IN_MS) this.#reports.delete(id);
+    const { linked, missed } = this.#links();
+    const question = JSON.stringify({ kind: "report", missed: missed.slice(0, LISTED_MAX) });
+    await this.#survey.round(
+      linked.map((id) => ({
+        member: id,
+        question,
+        waitMs: this.#reports.has(id) ? WAIT_MS : FIRST_WAIT_MS,
+        take: (answer) => {
+          const report = parsed(REPORT, answer);
+          if (report !== null) this.#reports.set(id, { report, atMs: performance.now() });
+        },
+      })),
+    );
+    // Look at the links again: a member may have gone silent while the round waited for it.
+    const reports = this.#links().linked.flatMap((id) => {
+      const kept = this.#reports.get(id);
+      return kept === undefined ? [] : [[id, kept.report] as const];
+    });
+    return { ...overviewOf(member, new Map(reports)), moves: this.#moves(), everyMs };
+  }
+
+  /** Planning is costly in a large cluster, so it is done only from the first sign of moves until none remain. */
+  #moves(): AdminAnswers["OVERVIEW"]["moves"] {
+    const { member } = this.#parts;
+    const { topology } = member;
+    const hasSigns =
+      topology.isPaused === true ||
+      topology.members.some(({ state }) => state === "leaves") ||
+      fromAll(topology).some(({ preferenceLists }) => preferenceLists.some(({ move }) => move !== undefined));
+    const moves = hasSigns || this.#wasMoving ? movesOf(member, null) : "";
+    const pending = typeof moves !== "string" && moves.replicas + moves.moving > 0 ? moves : null;
+    this.#wasMoving = pending !== null;
+    return pending;
+  }
+
+  /** Each member is asked only for its new steps. They are added to sums that stay here, also when that member dies. */
+  #historyIn(resolution: Resolution): Shared<AdminAnswers["HISTORY"]> {
+    const { member, arm } = this.#parts;
+    const { stepMs, steps } = RESOLUTIONS[resolution];
+    const survey = new Survey(member.reports, arm);
+    const sums = new Series(resolution);
+    const newest = new Map<MemberId, number>();
+    const take = (id: MemberId, answer: string | null): void => {
+      for (const [step, sample] of parsed(SAMPLES, answer) ?? []) {
+        sums.add(step, sample);
+        newest.set(id, Math.max(step, newest.get(id) ?? 0));
+      }
+    };
+    return new Shared(async () => {
+      const end = Math.floor((member.nowMs() - SAMPLED_MS) / stepMs);
+      await survey.round(
+        this.#links().linked.map((id) => ({
+          member: id,
+          question: JSON.stringify({ kind: resolution, after: newest.get(id) ?? 0 }),
+          waitMs: FIRST_WAIT_MS,
+          take: (answer) => take(id, answer),
+        })),
+      );
+      sums.prune(end);
+      const shown = Array.from({ length: steps }, (_, at) => end - steps + at);
+      return {
+        stepMs,
+        points: shown.map((step) => ({ atMs: (step + 1) * stepMs, ...pointOf(sums.at(step), stepMs) })),
+      };
+    });
+  }
+}

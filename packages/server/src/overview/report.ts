@@ -1,0 +1,87 @@
+/** What a member tells the member that gathers an overview. Its size does not depend on the size of the cluster. */
+import { type MemberApi, type MemberId, isIn, regionOf } from "@kvorum/core";
+import { z } from "zod";
+import type { StatusRow } from "../findings/health.ts";
+import { ADMIN_ANSWERS } from "../resp/commands/admin/answers.ts";
+
+/** The most entries of any list of members in a report, and the most hot keys of each kind. */
+export const LISTED_MAX = 8;
+
+export const QUESTION = z.discriminatedUnion("kind", [
+  /** `missed` names members that the asker cannot reach, so that it learns whether others can. */
+  z.object({ kind: z.literal("report"), missed: z.array(z.string()) }),
+  z.object({ kind: z.enum(["fine", "coarse"]), after: z.number() }),
+]);
+
+const hotKeys = z.array(z.object({ namespace: z.number(), keyBase64: z.string(), perSecond: z.number() }));
+const buckets = z.array(z.number()).readonly();
+
+export const REPORT = z.object({
+  status: ADMIN_ANSWERS.STATUS,
+  /** Only the advice about the member itself. */
+  advice: ADMIN_ANSWERS.ADVICE,
+  rates: z.object({ reads: z.number(), writes: z.number() }),
+  hotKeys: z.object({ reads: hotKeys, writes: hotKeys }),
+});
+export type Report = z.output<typeof REPORT>;
+
+export const SAMPLES = z.array(
+  z.tuple([z.number(), z.object({ reads: buckets, writes: buckets, failed: z.number() })]),
+);
+
+/** Null if `text` is missing or does not fit the schema, as when another release has sent it. */
+export function parsed<T>(schema: z.ZodType<T>, text: string | null): T | null {
+  try {
+    return schema.parse(JSON.parse(text ?? ""));
+  } catch {
+    return null;
+  }
+}
+
+const first = <T>(list: readonly T[]): T[] => list.slice(0, LISTED_MAX);
+
+/** Keeps the entries of a status's lists that a finding could be about, and drops the fields that no finding reads. */
+export function trimmed(status: StatusRow, missed: readonly string[]): StatusRow {
+  const { peers, maintenance, forgetting } = status;
+  const up = new Set(peers.filter(({ state }) => state === "up").map(({ name }) => name));
+  const exchanges = maintenance.exchanges
+    .filter(({ name }) => up.has(name))
+    .toSorted((a, b) => b.verifiedAgeMs - a.verifiedAgeMs)
+    .slice(0, 2);
+  const notable = new Set([
+    ...first(missed),
+    ...[
+      ...exchanges,
+      ...first(peers.filter(({ name }) => !up.has(name))),
+      ...peers.toSorted((a, b) => b.clockOffsetMs - a.clockOffsetMs).slice(0, 2),
+    ].map(({ name }) => name),
+  ]);
+  const goals = maintenance.goals.map((goal) => ({
+    ...goal,
+    awaited: first(goal.awaited),
+    absent: first(goal.absent),
+  }));
+  return ADMIN_ANSWERS.STATUS.parse({
+    ...status,
+    peers: peers.filter(({ name }) => notable.has(name)),
+    maintenance: { ...maintenance, exchanges, goals },
+    forgetting: { ...forgetting, awaited: first(forgetting.awaited) },
+  });
+}
+
+/** Leaves out namespaces that the asker's region does not store: their keys must not reach it (ADR 37). */
+export function hotKeysFor({ topology, hotRequests }: MemberApi, asker: MemberId): Report["hotKeys"] {
+  const region = regionOf(topology, asker);
+  const shown = new Set(topology.namespaces.filter((info) => isIn(info, region)).map(({ id }) => id));
+  const hottest = (kind: "reads" | "writes"): Report["hotKeys"]["reads"] =>
+    hotRequests
+      .hottest(kind, Infinity)
+      .filter(({ namespace }) => shown.has(namespace))
+      .slice(0, LISTED_MAX)
+      .map(({ namespace, key, perSecond }) => ({
+        namespace,
+        keyBase64: Buffer.from(key).toString("base64"),
+        perSecond,
+      }));
+  return { reads: hottest("reads"), writes: hottest("writes") };
+}

@@ -1,0 +1,185 @@
+/**
+ * The last hour of requests, as counts in latency buckets for each step of time. Counts of several members can be added, and
+ * percentiles are taken from the sums: an average of percentiles would be no percentile.
+ */
+import { type MemberApi, OUTCOMES } from "@kvorum/core";
+import { BUCKET_SECONDS } from "../observability/fixed-histogram.ts";
+import type { AdminAnswers } from "../resp/commands/admin/answers.ts";
+import type { CommandInfo } from "../resp/session/command-info.ts";
+import type { CommandMeter } from "../resp/session/command-meter.ts";
+
+/** The length of a step, and how many steps are kept: five minutes in fine steps, and an hour in coarse ones. */
+export const RESOLUTIONS = {
+  fine: { stepMs: 2_000, steps: 150 },
+  coarse: { stepMs: 30_000, steps: 120 },
+} as const;
+export type Resolution = keyof typeof RESOLUTIONS;
+
+/** The requests of one step. `reads` and `writes` have a count for each latency bucket; missing counts are 0. */
+export interface Sample {
+  readonly reads: readonly number[];
+  readonly writes: readonly number[];
+  readonly failed: number;
+}
+
+const NO_REQUESTS: Sample = { reads: [], writes: [], failed: 0 };
+
+/** The errors that are the cluster's fault. A wrong argument or a condition that does not hold is an answer. */
+const FAILURES = new Set(Object.values(OUTCOMES).flatMap(({ http, resp }) => (http >= 500 ? [resp] : [])));
+
+/** Returns `a + sign * b`. */
+function combined(a: Sample, b: Sample, sign: 1 | -1): Sample {
+  const buckets = (x: readonly number[], y: readonly number[]): number[] => {
+    const sums = Array.from(
+      { length: Math.max(x.length, y.length) },
+      (_, i) => (x[i] ?? 0) + sign * (y[i] ?? 0),
+    );
+    return sums.slice(0, sums.findLastIndex((count) => count !== 0) + 1);
+  };
+  return {
+    reads: buckets(a.reads, b.reads),
+    writes: buckets(a.writes, b.writes),
+    failed: a.failed + sign * b.failed,
+  };
+}
+
+/** Samples by the number of their step, which counts from 1970, so that all members agree on it. */
+export class Series {
+  readonly #steps: number;
+  readonly #samples = new Map<number, Sample>();
+
+  constructor(resolution: Resolution) {
+    this.#steps = RESOLUTIONS[resolution].steps;
+  }
+
+  at(step: number): Sample {
+    return this.#samples.get(step) ?? NO_REQUESTS;
+  }
+
+  add(step: number, sample: Sample): void {
+    if (sample.reads.length + sample.writes.length > 0)
+      this.#samples.set(step, combined(this.at(step), sample, 1));
+  }
+
+  /** The samples of the steps above `after` and below `before`. */
+  between(after: number, before: number): [number, Sample][] {
+    return [...this.#samples].filter(([step]) => step > after && step < before);
+  }
+
+  /** Drops the samples that are too old when `step` is the current step. */
+  prune(step: number): void {
+    for (const old of this.#samples.keys()) if (old < step - this.#steps - 1) this.#samples.delete(old);
+  }
+}
+
+/** Samples the commands on keys that this member has answered, at the end of each fine step. */
+export class TrafficRecorder {
+  readonly #meter: Pick<CommandMeter, "read">;
+  readonly #clock: Pick<MemberApi, "nowMs">;
+  readonly #kinds: ReadonlyMap<string, "reads" | "writes">;
+  readonly #series = { fine: new Series("fine"), coarse: new Series("coarse") };
+  #total = NO_REQUESTS;
+  /** All steps before this time are complete. */
+  #sampledMs = 0;
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(
+    meter: Pick<CommandMeter, "read">,
+    commands: readonly CommandInfo[],
+    clock: Pick<MemberApi, "nowMs">,
+  ) {
+    this.#meter = meter;
+    this.#clock = clock;
+    // Commands without keys are left out: a feed waits on purpose, and the console should not chart itself.
+    const onKeys = commands.filter(
+      ({ firstKey, keyCountAt, name }) => firstKey + keyCountAt > 0 && name !== "kv.explain",
+    );
+    this.#kinds = new Map([
+      ...onKeys.map(({ name, effect }) => [name, effect === "write" ? "writes" : "reads"] as const),
+      ["exec", "writes"],
+    ]);
+  }
+
+  start(): void {
+    const { stepMs } = RESOLUTIONS.fine;
+    this.#timer = setTimeout(() => this.#sample(), stepMs - (this.#clock.nowMs() % stepMs)).unref();
+  }
+
+  stop(): void {
+    clearTimeout(this.#timer);
+  }
+
+  /** The complete steps above `after`. */
+  since(resolution: Resolution, after: number): [number, Sample][] {
+    return this.#series[resolution].between(
+      after,
+      Math.floor(this.#sampledMs / RESOLUTIONS[resolution].stepMs),
+    );
+  }
+
+  /** Requests per second in the latest complete step. */
+  rates(): { reads: number; writes: number } {
+    const { stepMs } = RESOLUTIONS.fine;
+    const { reads, writes } = pointOf(this.#series.fine.at(this.#sampledMs / stepMs - 1), stepMs);
+    return { reads: reads.perSecond, writes: writes.perSecond };
+  }
+
+  #sample(): void {
+    const nowMs = this.#clock.nowMs();
+    const endMs = nowMs - (nowMs % RESOLUTIONS.fine.stepMs);
+    // A timer may fire a moment before its step has ended.
+    if (endMs > this.#sampledMs) {
+      const total = this.#read();
+      for (const resolution of ["fine", "coarse"] as const) {
+        const step = Math.floor((endMs - 1) / RESOLUTIONS[resolution].stepMs);
+        this.#series[resolution].add(step, combined(total, this.#total, -1));
+        this.#series[resolution].prune(step);
+      }
+      this.#total = total;
+      this.#sampledMs = endMs;
+    }
+    this.start();
+  }
+
+  #read(): Sample {
+    let total = NO_REQUESTS;
+    for (const { command, latency, outcomes } of this.#meter.read()) {
+      const kind = this.#kinds.get(command);
+      if (kind === undefined) continue;
+      const buckets = [...latency.cumulative, latency.count].map(
+        (count, i, all) => count - (all[i - 1] ?? 0),
+      );
+      const failed = outcomes.reduce(
+        (sum, { outcome, count }) => sum + (FAILURES.has(outcome) ? count : 0),
+        0,
+      );
+      total = combined(total, { ...NO_REQUESTS, [kind]: buckets, failed }, 1);
+    }
+    return total;
+  }
+}
+
+type Point = Omit<AdminAnswers["HISTORY"]["points"][number], "atMs">;
+
+export function pointOf({ reads, writes, failed }: Sample, stepMs: number): Point {
+  const summary = (buckets: readonly number[]): Point["reads"] => {
+    const count = buckets.reduce((sum, each) => sum + each, 0);
+    const [p50Ms, p99Ms] = [percentileMs(buckets, 0.5 * count), percentileMs(buckets, 0.99 * count)];
+    return { perSecond: (count * 1_000) / stepMs, p50Ms, p99Ms };
+  };
+  return { reads: summary(reads), writes: summary(writes), failedPerSecond: (failed * 1_000) / stepMs };
+}
+
+/** The duration of the request of this rank, interpolated within its bucket as Prometheus does. Null without requests. */
+function percentileMs(buckets: readonly number[], rank: number): number | null {
+  let below = 0;
+  for (const [i, count] of buckets.entries()) {
+    if (count > 0 && below + count >= rank) {
+      const from = BUCKET_SECONDS[i - 1] ?? 0;
+      const to = BUCKET_SECONDS[i] ?? from;
+      return Math.round(1e6 * (from + ((to - from) * (rank - below)) / count)) / 1_000;
+    }
+    below += count;
+  }
+  return null;
+}
