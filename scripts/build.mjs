@@ -4,6 +4,7 @@ import { fileURLToPath } from "node:url";
 import { spawn } from "node:child_process";
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { bundleConsole } from "./house/bundle-console.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
@@ -19,6 +20,7 @@ function sweep(name) {
 }
 
 for (const name of readdirSync(join(root, "packages"))) sweep(name);
+await bundleConsole(root);
 const compiler = join(root, "node_modules", "typescript", "bin", "tsc");
 const compiling = spawn(process.execPath, [compiler, "-b"], { cwd: root, stdio: "inherit" });
 const notice = setTimeout(() => {

@@ -14,6 +14,7 @@ const names: Readonly<Record<Name, string>> = {
   core: "@kvorum/core",
   testkit: "@kvorum/testkit",
   server: "@kvorum/server",
+  console: "@kvorum/console",
   cli: "kvorum",
   client: "@kvorum/client",
   sim: "@kvorum/sim",

@@ -22,7 +22,7 @@ export function listFiles(folder = "."): string[] {
 }
 
 export function isCode(path: string): boolean {
-  return /\.(ts|js|mjs)$/.test(path);
+  return /\.(tsx?|js|mjs)$/.test(path);
 }
 
 /** Code that only tests run: `x.test.ts`, shared suites `x.conformance.ts`, helpers `x.fixture.ts`, `src/testing.ts`. */

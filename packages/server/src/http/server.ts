@@ -14,6 +14,7 @@ import { EXPOSITION_TYPE } from "../observability/exposition.ts";
 import { Rarely } from "../observability/rarely.ts";
 import type { Certificates } from "../tls/certificates.ts";
 import type { DoorMaker } from "../tls/client-door.ts";
+import { addConsoleFiles, addConsoleRoutes } from "./console-routes.ts";
 import type { Gate } from "./gate.ts";
 import { isFromForeignPage, isOwnHost } from "./host-check.ts";
 import { addKeyRoutes, shieldKey } from "./key-routes.ts";
@@ -123,6 +124,7 @@ export class HttpServer {
     app.addHook("onRequest", (request, reply) => this.#onRequest(request, reply));
     app.setErrorHandler((error: FastifyError, _request, reply) => sendProblem(reply, this.#problemOf(error)));
     addOpenApi(app);
+    addConsoleFiles(app);
     app.register(async (v1) => this.#addV1(v1), { prefix: "/v1" });
     app.get("/healthz", async (_request, reply) => reply.type("text/plain").send("ok\n"));
     app.get("/readyz", async (request, reply) =>
@@ -145,6 +147,7 @@ export class HttpServer {
       done();
     });
     addKeyRoutes(v1, gate, this.#member.limits);
+    addConsoleRoutes(v1, gate);
   }
 
   #onConnection(socket: Socket): void {

@@ -1,0 +1,70 @@
+/** The web console: its files, which need no login, and the answers that it asks for through the gate. */
+import { createHash } from "node:crypto";
+import { readFile } from "node:fs/promises";
+import { gunzipSync } from "node:zlib";
+import type { FastifyInstance } from "fastify";
+import type { ZodTypeProvider } from "fastify-type-provider-zod";
+import { z } from "zod";
+import type { Gate } from "./gate.ts";
+import { keyAnswerOf } from "./key-page.ts";
+
+/** Where the build puts the files. The path holds from `src` too. */
+const FOLDER = new URL("../../dist/console/", import.meta.url);
+
+const FILES = {
+  "index.html": "text/html",
+  "console.js": "text/javascript",
+  "console.css": "text/css",
+  "icon.svg": "image/svg+xml",
+};
+
+/** The page may load only its own files. With Trusted Types, the browser also refuses to take any string for markup. */
+const POLICY =
+  "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; " +
+  "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
+
+export function addConsoleFiles(app: FastifyInstance): void {
+  for (const [name, type] of Object.entries(FILES)) {
+    let file: Awaited<ReturnType<typeof load>> | undefined;
+    app.get(name === "index.html" ? "/" : `/${name}`, async ({ headers }, reply) => {
+      const { packed, plain, etag } = (file ??= await load(name));
+      void reply.headers({
+        etag,
+        "cache-control": "no-cache",
+        vary: "accept-encoding",
+        "content-security-policy": POLICY,
+      });
+      if (headers["if-none-match"] === etag) return reply.code(304).send();
+      void reply.type(`${type}; charset=utf-8`);
+      const takesGzip = /\bgzip\b(?!;\s*q=0(?![.\d]*[1-9]))/.test(headers["accept-encoding"] ?? "");
+      return takesGzip ? reply.header("content-encoding", "gzip").send(packed) : reply.send(plain);
+    });
+  }
+}
+
+async function load(name: string): Promise<{ packed: Buffer; plain: Buffer; etag: string }> {
+  const packed = await readFile(new URL(`${name}.gz`, FOLDER));
+  // A weak tag, because it stands for both encodings.
+  return {
+    packed,
+    plain: gunzipSync(packed),
+    etag: `W/"${createHash("sha256").update(packed).digest("base64url")}"`,
+  };
+}
+
+export function addConsoleRoutes(v1: FastifyInstance, gate: Gate): void {
+  const routes = v1.withTypeProvider<ZodTypeProvider>();
+  routes.get("/console/overview", async ({ raw }, reply) =>
+    reply.type("application/json").send(await gate.clientOf(raw).call(null, ["KV.ADMIN", "OVERVIEW"])),
+  );
+  const span = z.object({ seconds: z.string() });
+  routes.get("/console/history", { schema: { querystring: span } }, async ({ raw, query }, reply) =>
+    reply
+      .type("application/json")
+      .send(await gate.clientOf(raw).call(null, ["KV.ADMIN", "HISTORY", query.seconds])),
+  );
+  const key = z.object({ namespace: z.string(), key: z.base64() });
+  routes.get("/console/key", { schema: { querystring: key } }, ({ raw, query }) =>
+    keyAnswerOf(gate.clientOf(raw), query.namespace, Buffer.from(query.key, "base64")),
+  );
+}

@@ -1,0 +1,43 @@
+/** The answer of `/v1/console/key`. A part that could not be read is replaced by its error. */
+export interface KeyAnswer {
+  readonly place: {
+    readonly slot: number;
+    readonly partition: number;
+    readonly fallbacks: readonly number[];
+    readonly equal: boolean;
+    readonly views: readonly {
+      readonly member: number;
+      readonly code: string;
+      readonly versions: readonly { readonly dot: string; readonly kind: string }[];
+      readonly acceptor?: { readonly unfinished: boolean } | undefined;
+    }[];
+  };
+  readonly versions:
+    | string
+    | readonly { readonly value: ShownValue; readonly dot: string; readonly expiresMs: number }[];
+  readonly ledger:
+    | string
+    | {
+        readonly entries: readonly LedgerEntry[];
+        readonly unasked: readonly number[];
+        readonly hasMore: boolean;
+      };
+}
+
+/** The beginning of a value. `parts` are base64: a string, the members of a set, or the fields and values of a hash in turn. */
+export interface ShownValue {
+  readonly type: string;
+  readonly bytes: number;
+  readonly parts: readonly string[];
+  readonly isCut: boolean;
+}
+
+/** A dropped version, and the members that have logged it. `value` is a description if the ledger has no value. */
+export interface LedgerEntry {
+  readonly atMs: number;
+  readonly members: readonly number[];
+  readonly kind: string;
+  readonly dot: string;
+  readonly winner: string;
+  readonly value: ShownValue | string;
+}

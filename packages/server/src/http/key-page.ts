@@ -1,0 +1,108 @@
+/** Collects what the console shows of a key, from KV.EXPLAIN, KV.GET and KV.CONFLICTS. */
+import { type Bytes, decodeItems } from "@kvorum/core";
+import { z } from "zod";
+import type { GateClient } from "./gate-client.ts";
+import type { KeyAnswer, LedgerEntry, ShownValue } from "./key-answer.ts";
+import { read } from "./keys.ts";
+import { Problem } from "./problem.ts";
+
+const SHOWN_BYTES_MAX = 2_048;
+const SHOWN_ITEMS_MAX = 100;
+
+const bytes = z.instanceof(Buffer);
+const text = bytes.transform(String);
+const number = z.number();
+
+const PLACE = z.object({
+  slot: number,
+  partition: number,
+  fallbacks: z.array(number),
+  equal: z.boolean(),
+  views: z.array(
+    z.object({
+      member: number,
+      code: text,
+      versions: z.array(z.object({ dot: text, kind: text })),
+      acceptor: z.object({ unfinished: z.boolean() }).optional(),
+    }),
+  ),
+});
+
+const CONFLICTS = z.object({
+  conflicts: z.array(
+    z.object({
+      at_ms: number,
+      member: number,
+      kind: text,
+      dot: text,
+      winner: text,
+      version: text,
+      bytes: number,
+      type: text.optional(),
+      value: bytes.optional(),
+    }),
+  ),
+  unasked: z.array(number),
+  cursor: text,
+});
+
+/** Rejects with `Problem` if the key cannot be explained. The other parts may fail alone: replicas matter most without a quorum. */
+export async function keyAnswerOf(client: GateClient, namespace: string, key: Bytes): Promise<KeyAnswer> {
+  const place = PLACE.parse(await client.call(namespace, ["KV.EXPLAIN", key]));
+  // No read repair: the page would remove the difference that it is about to show.
+  const versions = await read({ client, namespace, key }, { repair: "none" }).then(
+    (found) =>
+      found.versions.map(({ value, type, dot, expires_ms: expiresMs = 0 }) => ({
+        value: shown(value, type),
+        dot,
+        expiresMs,
+      })),
+    errorText,
+  );
+  const ledger = await client
+    .call(namespace, ["KV.CONFLICTS", "KEY", key])
+    .then((reply) => ledgerOf(CONFLICTS.parse(reply)), errorText);
+  return { place, versions, ledger };
+}
+
+function errorText(error: unknown): string {
+  if (error instanceof Problem) return `${error.code} ${error.message}`;
+  throw error;
+}
+
+/** Several replicas log the same version, so their entries are merged. */
+function ledgerOf({ conflicts, unasked, cursor }: z.output<typeof CONFLICTS>): KeyAnswer["ledger"] {
+  const entries = new Map<string, LedgerEntry>();
+  for (const { at_ms: atMs, member, kind, dot, winner, version, bytes: size, type, value } of conflicts) {
+    const members = [...(entries.get(dot)?.members ?? []), member].toSorted((a, b) => a - b);
+    const dropped = version === "value" ? value && shown(value, type) : version;
+    entries.set(dot, {
+      atMs,
+      members,
+      kind,
+      dot,
+      winner,
+      value: dropped ?? `${size} bytes, of which only a digest is kept`,
+    });
+  }
+  return { entries: [...entries.values()], unasked, hasMore: cursor !== "" };
+}
+
+function shown(value: Buffer, type = "string"): ShownValue {
+  const items = (type === "string" ? null : decodeItems(value)) ?? [value];
+  const first = items.slice(0, SHOWN_ITEMS_MAX);
+  const bytesMax = Math.max(128, Math.floor(SHOWN_BYTES_MAX / first.length));
+  return {
+    type,
+    bytes: value.length,
+    parts: first.map((item) => Buffer.from(beginningOf(item, bytesMax)).toString("base64")),
+    isCut: first.length < items.length || first.some(({ length }) => length > bytesMax),
+  };
+}
+
+/** Does not cut within a UTF-8 character, which would make text look like binary data. */
+function beginningOf(item: Bytes, bytesMax: number): Bytes {
+  let end = bytesMax;
+  while (end > bytesMax - 3 && (item[end] ?? 0) >> 6 === 0b10) end--;
+  return item.subarray(0, end);
+}
