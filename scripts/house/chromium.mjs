@@ -1,0 +1,16 @@
+// Starts the Chromium on the PATH, for the test of the console and for its picture.
+import { existsSync } from "node:fs";
+import { delimiter, join } from "node:path";
+import { chromium } from "playwright-core";
+
+export const CHROMIUM = (process.env["PATH"] ?? "")
+  .split(delimiter)
+  .flatMap((folder) => ["chromium", "chromium-browser", "google-chrome"].map((name) => join(folder, name)))
+  .find((path) => existsSync(path));
+
+/** @param {number} timeout */
+export function launchChromium(timeout) {
+  if (CHROMIUM === undefined)
+    throw new Error("chromium is not on the PATH; on Debian: apt-get install chromium");
+  return chromium.launch({ executablePath: CHROMIUM, args: ["--disable-gpu", "--disable-quic"], timeout });
+}

@@ -1,0 +1,196 @@
+/**
+ * The console of the installed package, in Chromium. `overview/overviews.test.ts` checks in virtual time how soon a paused member is
+ * named; here only conditions are awaited.
+ */
+import { readFileSync } from "node:fs";
+import { ADMIN_ANSWERS } from "@kvorum/server/admin-answers";
+import { HANG_MS, claimPorts, eventually, installedPackage } from "@kvorum/testkit";
+import axe from "axe-core";
+import { Redis } from "ioredis";
+import type { Browser, Locator, Page } from "playwright-core";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { CHROMIUM, launchChromium } from "../../scripts/house/chromium.mjs";
+import { thousandMembers } from "./console.fixture.ts";
+
+const WELL = "All keys are readable and writable; one more member may fail.";
+
+describe.skipIf(CHROMIUM === undefined)("the console (skipped unless chromium is on the PATH)", () => {
+  let shop: Workshop;
+  let dev: Running;
+  let browser: Browser;
+  let base = 0;
+
+  beforeAll(async () => {
+    const ports = await claimPorts();
+    base = ports.base;
+    shop = new Workshop((await installedPackage()).launcher);
+    browser = await launchChromium(HANG_MS);
+    dev = await shop.dev("--demo", "--port-base", String(base));
+    return () => ports.release();
+  });
+
+  afterAll(async () => {
+    await browser.close();
+    shop.dispose();
+  });
+
+  /** Opens the console of a member, or with 0 that of `kvorum dev`. The test fails if the page throws or asks another host. */
+  async function open(member: number, scheme = "http"): Promise<Page> {
+    const page = await browser.newPage({ ignoreHTTPSErrors: true });
+    const origin = `${scheme}://127.0.0.1:${base + 100 + member}/`;
+    const faults: string[] = [];
+    page.setDefaultTimeout(HANG_MS);
+    page.on("pageerror", ({ message }) => faults.push(message));
+    page.on(
+      "console",
+      (message) => void (/Content Security|Trusted/.test(message.text()) && faults.push(message.text())),
+    );
+    page.on("request", (request) => void (request.url().startsWith(origin) || faults.push(request.url())));
+    onTestFinished(async () => {
+      await page.close();
+      expect(faults).toEqual([]);
+    });
+    await page.goto(origin);
+    return page;
+  }
+
+  const headline = (page: Page, name: string): Promise<void> =>
+    page.getByRole("heading", { level: 1, name }).waitFor();
+  const card = (page: Page, name: string): Locator => page.getByRole("region", { name, exact: true });
+  const press = (page: Page, name: string): Promise<void> =>
+    page.getByRole("button", { name, exact: true }).click();
+
+  /** Checks the page with axe in both colour schemes, and that it fits a narrow screen. */
+  async function expectAccessible(page: Page): Promise<void> {
+    await page.evaluate(axe.source);
+    for (const [colorScheme, width] of [
+      ["light", 1_280],
+      ["dark", 360],
+    ] as const) {
+      await page.emulateMedia({ colorScheme });
+      await page.setViewportSize({ width, height: 800 });
+      const violations =
+        "axe.run().then(({ violations }) => violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`))";
+      expect(await page.evaluate(violations)).toEqual([]);
+      expect(await page.evaluate("document.documentElement.scrollWidth")).toBeLessThanOrEqual(width);
+    }
+  }
+
+  test("names a paused member, and forgets it when it is back", async () => {
+    const page = await open(0);
+    await headline(page, WELL);
+    await card(page, "Most read keys").getByRole("link").first().waitFor();
+    await card(page, "Requests")
+      .getByText(/\d ms$/)
+      .first()
+      .waitFor();
+    await press(page, "Pause");
+    const finding = card(page, "Needs attention").getByText("member-3 does not answer");
+    await finding.waitFor();
+    await headline(page, "no more members may fail");
+    await page.getByText("kvorum member remove member-3 --lost", { exact: true }).waitFor();
+    await expectAccessible(page);
+    await press(page, "Resume");
+    await finding.waitFor({ state: "detached" });
+    await headline(page, WELL);
+    await page.getByText(/failed of [\d,]+ requests/).waitFor();
+  });
+
+  test("shows the moves to a new member until they end", async () => {
+    const page = await open(0);
+    // Paused moves cannot end before the page has shown them.
+    await eventually(async () => expect((await shop.run("moves", "pause")).code).toBe(0));
+    await press(page, "Add a member");
+    await card(page, "Moves").getByText("member-4 0 →").waitFor();
+    await expectAccessible(page);
+    await eventually(async () => expect((await shop.run("moves", "resume")).code).toBe(0));
+    await card(page, "Moves").waitFor({ state: "detached" });
+    await page.getByRole("row", { name: /member-4.* serving .* 128 / }).waitFor();
+  });
+
+  test("says when its member is gone, and recovers; that of kvorum dev goes on", async () => {
+    const [own, proxied] = [await open(1), await open(0)];
+    await headline(own, WELL);
+    await proxied.getByLabel("Try to break it").selectOption("member-1");
+    await press(proxied, "Kill");
+    await headline(own, "member-1, which serves this page, does not answer.");
+    await card(proxied, "Needs attention").getByText("member-1 does not answer").waitFor();
+    await press(proxied, "Start");
+    await headline(own, WELL);
+    expect(await own.getByRole("button", { name: "Kill" }).count()).toBe(0);
+  });
+
+  test("shows a key by keyboard alone, and takes nothing in it for markup", async () => {
+    const markup = `"><img src=x onerror=alert(1)></pre><script>alert(2)</script>`;
+    const key = Buffer.concat([Buffer.from(`${markup}/+#`), Buffer.of(0, 0xff)]);
+    const client = new Redis(base + 2);
+    onTestFinished(() => client.disconnect());
+    const writeSiblings = async (...values: string[]): Promise<void> => {
+      const [, , , , , context] = (await eventually(() => client.call("KV.GET", key))) as string[];
+      for (const value of values)
+        await eventually(() => client.call("KV.PUT", key, value, "CONTEXT", context ?? "", "W", "all"));
+    };
+    await writeSiblings(`a${markup}`, `b${markup}`);
+    await eventually(() => client.set(key, "plain"));
+    await writeSiblings(`c${markup}`, `d${"long".repeat(2_000)}`);
+
+    const page = await open(2);
+    await headline(page, "All keys are readable");
+    for (const name of ["Tab", "Tab"]) await page.keyboard.press(name);
+    await page.keyboard.type(`${markup}/+#\\x00\\xff\n`);
+    await headline(page, `${markup}/+#\\x00\\xff`);
+    await page.getByRole("region", { name: "siblings" }).getByText(`c${markup}`).first().waitFor();
+    await card(page, "Conflict ledger").getByText(`a${markup}`).first().waitFor();
+    expect(await card(page, "Replicas").getByRole("row").count()).toBe(4);
+    expect(await page.locator("main img, main script").count()).toBe(0);
+    await expectAccessible(page);
+  });
+
+  test("shows 1,000 members by zone, with those that need attention first", async () => {
+    const real: unknown = await (await fetch(`http://127.0.0.1:${base + 102}/v1/console/overview`)).json();
+    const json = thousandMembers(ADMIN_ANSWERS.OVERVIEW.parse(real));
+    const page = await open(2);
+    await page.route("**/overview", (route) => route.fulfill({ json: { ...json, everyMs: 10_000 } }));
+    const rows = card(page, "Ring of us").getByRole("row");
+    await rows.getByText("m-801").waitFor();
+    expect(await rows.count()).toBe(5);
+    await expectAccessible(page);
+    await card(page, "Ring of us").locator("summary").first().press("Enter");
+    await rows.nth(150).waitFor();
+  });
+
+  test("asks for a login, names a missing right, and logs out", async () => {
+    await dev.stop();
+    dev = await shop.dev("--secure", "--dir", "secure", "--port-base", String(base));
+    const password = readFileSync(shop.path("secure", "password"), "utf8").trim();
+    const admin = new Redis({
+      port: base + 1,
+      host: "127.0.0.1",
+      password,
+      tls: { rejectUnauthorized: false },
+    });
+    onTestFinished(() => admin.disconnect());
+    await eventually(() => admin.call("ACL", "SETUSER", "app", "on", ">pässword", "+get", "~*"));
+    const page = await open(1, "https");
+    const logIn = async (user: string, secret: string): Promise<void> => {
+      await page.getByLabel("User").fill(user);
+      await page.getByLabel("Password").fill(secret);
+      await page.keyboard.press("Enter");
+    };
+    await logIn("default", "wrong");
+    await page.getByRole("alert").getByText("password is wrong").waitFor();
+    await expectAccessible(page);
+    await logIn("app", "pässword");
+    await page.getByText("needs the right to run KV.ADMIN").waitFor();
+    await press(page, "Log out");
+    await logIn("default", password);
+    await headline(page, WELL);
+    await page.reload();
+    await headline(page, WELL);
+    expect(await page.context().cookies()).toEqual([]);
+    await press(page, "Log out");
+    await headline(page, "Log in");
+    expect(await page.evaluate("sessionStorage.length")).toBe(0);
+  });
+});
