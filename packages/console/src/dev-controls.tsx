@@ -11,8 +11,9 @@ interface DevState {
   readonly isolated: readonly string[];
   readonly load: {
     readonly requests: number;
+    readonly repeated: number;
     readonly failed: number;
-    readonly lastError: string | null;
+    readonly lastError: string;
   } | null;
 }
 
@@ -73,9 +74,10 @@ export function DevControls(): JSX.Element | null {
             For a load, start with <code>--demo</code>
           </span>
         ) : (
-          <span class="load" title={load.lastError ?? ""}>
+          <span class="load" title={load.lastError}>
             <Status tone={load.failed === 0 ? "well" : "tight"}>
               <b>{countText(load.failed)} failed</b> of {countText(load.requests)} requests
+              {load.repeated > 0 && `, ${countText(load.repeated)} repeated`}
             </Status>
           </span>
         )}

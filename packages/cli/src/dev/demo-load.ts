@@ -11,7 +11,6 @@ export interface LoadCounts {
   /** Requests that needed a second member. */
   repeated: number;
   failed: number;
-  perSecond: number;
   lastError: string;
 }
 
@@ -20,33 +19,29 @@ const EVERY_MS = 20;
 /** Requests begun every `EVERY_MS`, of which the first is a write. */
 const AT_ONCE = 4;
 const IN_FLIGHT_MAX = 1_000;
-/** How long a member has to answer, and how long it is asked last after it has failed to. */
-const PATIENCE_MS = 1_000;
+/** How long each member has to answer in the first round, and in the second, which is for a machine so busy that all are slow. */
+const PATIENCES_MS = [1_000, 6_000];
+/** A member that has failed a request is asked last for this long. */
 const SHUNNED_MS = 2_000;
 
 export class DemoLoad {
-  readonly counts: LoadCounts = { requests: 0, repeated: 0, failed: 0, perSecond: 0, lastError: "" };
+  readonly counts: LoadCounts = { requests: 0, repeated: 0, failed: 0, lastError: "" };
   readonly #servers: () => readonly string[];
   readonly #connections = new Map<string, Promise<Connection>>();
   readonly #shunnedUntilMs = new Map<string, number>();
-  readonly #timers: readonly NodeJS.Timeout[];
+  readonly #timer: NodeJS.Timeout;
   #begun = 0;
   #isStopped = false;
 
   /** Starts the load. `servers` returns the addresses of all members, whatever their state: an application would not know it. */
   constructor(servers: () => readonly string[]) {
     this.#servers = servers;
-    let before = 0;
-    const measure = (): void => {
-      this.counts.perSecond = this.counts.requests - before;
-      before = this.counts.requests;
-    };
-    this.#timers = [setInterval(() => this.#beginSome(), EVERY_MS), setInterval(measure, 1_000)];
+    this.#timer = setInterval(() => this.#beginSome(), EVERY_MS);
   }
 
   stop(): void {
     this.#isStopped = true;
-    for (const timer of this.#timers) clearInterval(timer);
+    clearInterval(this.#timer);
     for (const server of this.#connections.keys()) this.#disconnect(server);
   }
 
@@ -67,10 +62,11 @@ export class DemoLoad {
       (a, b) => isShunned(a) - isShunned(b),
     );
     let error = "";
-    for (const server of servers) {
+    const attempts = PATIENCES_MS.flatMap((patienceMs) => servers.map((server) => ({ server, patienceMs })));
+    for (const [at, { server, patienceMs }] of attempts.entries()) {
       if (this.#isStopped) return;
-      if (server === servers[1]) this.counts.repeated++;
-      error = await this.#ask(server, words);
+      if (at === 1) this.counts.repeated++;
+      error = await this.#ask(server, patienceMs, words);
       if (error === "") break;
     }
     this.counts.requests++;
@@ -80,17 +76,18 @@ export class DemoLoad {
   }
 
   /** Resolves to an error text, or to "" on success. */
-  async #ask(server: string, [name, ...words]: Words): Promise<string> {
-    const opened = this.#connections.get(server) ?? Connection.open(server);
+  async #ask(server: string, patienceMs: number, [name, ...words]: Words): Promise<string> {
+    const opened = this.#connections.get(server) ?? Connection.open(server, patienceMs);
     this.#connections.set(server, opened);
     const connection = await opened.catch(wordsOf);
     try {
       if (typeof connection === "string") throw new Unanswered(server, "cannot be reached", false);
-      await connection.call(PATIENCE_MS, name, ...words);
+      await connection.call(patienceMs, name, ...words);
       return "";
     } catch (error) {
       this.#shunnedUntilMs.set(server, performance.now() + SHUNNED_MS);
-      if (error instanceof Unanswered && this.#connections.get(server) === opened) this.#disconnect(server);
+      if (error instanceof Unanswered && !error.isSilent && this.#connections.get(server) === opened)
+        this.#disconnect(server);
       return wordsOf(error);
     }
   }

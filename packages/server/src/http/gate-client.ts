@@ -10,7 +10,6 @@ import type { Logins } from "../access/logins.ts";
 import type { User, Users } from "../access/users.ts";
 import { Accounts, type Budgets, type Holder } from "../admission/budget.ts";
 import type { CloseReason } from "../admission/disconnects.ts";
-import type { RespLimits } from "../config/limits.ts";
 import { ByteCollector } from "../resp/protocol/byte-collector.ts";
 import { ErrorReply, type ReadReply, ReplyReader } from "../resp/protocol/reply-reader.ts";
 import { Problem } from "./problem.ts";
@@ -18,7 +17,7 @@ import { Problem } from "./problem.ts";
 /** The parts of the RESP frontend that HTTP clients share. */
 export interface Frontend {
   readonly member: MemberApi;
-  readonly limits: RespLimits;
+  readonly release: string;
   readonly budgets: Budgets;
   readonly users: Users;
   readonly logins: Logins;

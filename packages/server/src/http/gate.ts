@@ -26,6 +26,10 @@ export class Gate {
     this.#frontend = frontend;
   }
 
+  get release(): string {
+    return this.#frontend.release;
+  }
+
   /** Whether clients must log in. */
   get isClosed(): boolean {
     return this.#frontend.users.isClosed;

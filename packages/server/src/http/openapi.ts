@@ -2,7 +2,6 @@
 import { fastifySwagger } from "@fastify/swagger";
 import type { FastifyInstance } from "fastify";
 import { jsonSchemaTransform, jsonSchemaTransformObject, validatorCompiler } from "fastify-type-provider-zod";
-import { RELEASE } from "../release.ts";
 
 const header = (description: string): object => ({ description, schema: { type: "string" } });
 
@@ -14,14 +13,14 @@ const KEY_HEADERS = {
 };
 
 /** Must be called before the routes are added. */
-export function addOpenApi(app: FastifyInstance): void {
+export function addOpenApi(app: FastifyInstance, release: string): void {
   app.setValidatorCompiler(validatorCompiler);
   // Responses are not checked: their schemas only describe them.
   app.setSerializerCompiler(() => (data) => JSON.stringify(data));
   app.register(fastifySwagger, {
     openapi: {
       openapi: "3.1.0",
-      info: { title: "kvorum", version: RELEASE, description: "Keys over HTTP, at any member." },
+      info: { title: "kvorum", version: release, description: "Keys over HTTP, at any member." },
       components: { securitySchemes: { user: { type: "http", scheme: "basic" } } },
       security: [{ user: [] }, {}],
     },

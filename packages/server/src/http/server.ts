@@ -123,7 +123,7 @@ export class HttpServer {
     app.removeAllContentTypeParsers();
     app.addHook("onRequest", (request, reply) => this.#onRequest(request, reply));
     app.setErrorHandler((error: FastifyError, _request, reply) => sendProblem(reply, this.#problemOf(error)));
-    addOpenApi(app);
+    addOpenApi(app, this.#gate.release);
     addConsoleFiles(app);
     app.register(async (v1) => this.#addV1(v1), { prefix: "/v1" });
     app.get("/healthz", async (_request, reply) => reply.type("text/plain").send("ok\n"));
