@@ -405,3 +405,36 @@ test("with TLS, a restricted user works in its namespace, and a refused login or
   await expect(open({ ...login, namespace: "none" })).rejects.toMatchObject({ outcome: "not-written" });
   await expect(open({ ...login, tls: {} })).rejects.toThrow(/^UNAVAILABLE .*certificate/);
 });
+
+test("a client keeps to one region, queues its updates of a key, and ends those that hang", async () => {
+  const two = await LocalCluster.start({ members: 1, regions: 2, options: ["--wan-latency-ms", "100"] });
+  onTestFinished(() => two.dispose());
+  const store = await open({
+    seeds: [1, 2].map((member) => `127.0.0.1:${two.port(member)}`),
+    discover: false,
+  });
+  const regions = new Set<string>();
+  for (const round of numbers(20)) {
+    regions.add((await store.put("own", `${round}`)).regions.join());
+    await pause(50);
+  }
+  expect(regions.size).toBe(1);
+
+  let calls = 0;
+  const counters = store.as(json<number>());
+  const count = (before = 0): number => (calls++, before + 1);
+  await Promise.all(numbers(20).map(() => counters.update("count", count)));
+  expect(calls).toBe(20);
+
+  const never = (): Promise<number> => new Promise(() => undefined);
+  await expect(counters.update("count", never, { timeoutMs: 1_000 })).rejects.toMatchObject(
+    refused("TIMEOUT"),
+  );
+  await expect(counters.update("count", never, { signal: AbortSignal.timeout(500) })).rejects.toMatchObject(
+    refused("ABORTED"),
+  );
+  await expect(store.put("\ud800", "v")).rejects.toMatchObject(refused("ERR"));
+  const last = counters.update("count", (before) => pause(100).then(() => count(before)));
+  await store.close();
+  expect((await last).value).toBe(21);
+});

@@ -1,4 +1,5 @@
 import { isUtf8 } from "node:buffer";
+import { refusal } from "./errors.ts";
 
 /** A key: a string, which is stored as UTF-8, or any bytes. Scans and feeds return bytes only if they are not UTF-8. */
 export type Key = string | Uint8Array;
@@ -41,7 +42,13 @@ export type Word = string | number | Buffer;
 
 /** Bytes are copied, because a request may be sent again after the caller has reused their memory. */
 export function wordOf(data: string | Uint8Array): Word {
-  return typeof data === "string" ? data : Buffer.from(data);
+  if (data instanceof Uint8Array) return Buffer.from(data);
+  // UTF-8 cannot hold half of a surrogate pair, so different strings would become the same bytes.
+  if (typeof data === "string" && !/\p{Surrogate}/u.test(data)) return data;
+  throw refusal(
+    "ERR",
+    "keys and values must be bytes or well-formed strings; store.as(json()) takes other values",
+  );
 }
 
 /** The names and values of those options that are set. */

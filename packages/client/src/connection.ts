@@ -37,11 +37,15 @@ export class Connection {
   /** The latest deadline of all that was sent. */
   #neededUntilMs: number;
 
-  /** `onAnswer` is called after each answer, because the connection may be usable again. */
+  /**
+   * `onAnswer` is called after each answer, because the connection may be usable again. `checkNodes` gets the member's reply to
+   * `CLUSTER NODES` before any request is sent, and throws to refuse the member.
+   */
   constructor(
     address: string,
     { username, password, tls, namespace, timeoutMs }: Settings,
     onAnswer?: () => void,
+    checkNodes?: (nodes: string) => void,
   ) {
     this.address = address;
     this.#timeoutMs = Math.max(timeoutMs, GIVE_UP_MS_MIN);
@@ -62,7 +66,7 @@ export class Connection {
       disconnectTimeout: 0,
     });
     this.ended = new Promise((resolve) => this.#redis.once("end", resolve));
-    this.opened = this.#open(namespace, onAnswer);
+    this.opened = this.#open(namespace, onAnswer, checkNodes);
   }
 
   /** Whether the login and the choice of the namespace have succeeded, and the member is not about to stop. */
@@ -117,7 +121,11 @@ export class Connection {
     if (this.#redis.status !== "end") this.#redis.disconnect();
   }
 
-  async #open(namespace: string | undefined, onAnswer?: () => void): Promise<KvorumError | null> {
+  async #open(
+    namespace: string | undefined,
+    onAnswer?: () => void,
+    checkNodes?: (nodes: string) => void,
+  ): Promise<KvorumError | null> {
     let reason: unknown;
     this.#redis.on("error", (error) => (reason ??= error));
     try {
@@ -130,6 +138,8 @@ export class Connection {
       });
       await Promise.all([
         namespace === undefined ? null : this.#redis.call("KV.USE", namespace),
+        checkNodes &&
+          this.#redis.call("CLUSTER", "NODES").then((nodes) => checkNodes(String(nodes)), noReply),
         // A user without this right still works, but a planned stop may then cut off a write.
         this.#redis
           .call("CLIENT", "MAINT_NOTIFICATIONS", "on", "moving-endpoint-type", "none")
@@ -142,9 +152,19 @@ export class Connection {
       this.close();
       // An error of ioredis lists the command's arguments, and so the password. Only its text is kept.
       const why = cause instanceof Error ? cause.message : String(cause);
-      return isReply(cause) ? errorOfReply(why) : refusal("UNAVAILABLE", `${this.address}: ${why}`);
+      if (isReply(cause))
+        return errorOfReply(why.startsWith("NOAUTH") ? "NOAUTH the member needs a password" : why);
+      return refusal("UNAVAILABLE", `${this.address}: ${plainReason(why)}`);
     }
   }
+}
+
+/** Adds the likely cause to those errors of ioredis that do not name one. */
+function plainReason(why: string): string {
+  if (why.startsWith("Unknown RESP type")) return "it does not speak RESP; is this the member's HTTP port?";
+  return why.startsWith("Connection is closed")
+    ? "it closed the connection; if it speaks TLS, set the option tls"
+    : why;
 }
 
 function isReply(error: unknown): error is Error {

@@ -23,6 +23,7 @@ export class Members {
   readonly #all = new Set<Connection>();
   readonly #redialMs = new Map<string, number>();
   #listed: readonly string[];
+  #regionIds: ReadonlySet<string> = new Set();
   #discoverMs = Infinity;
   #timer: NodeJS.Timeout | undefined;
   #turn = 0;
@@ -31,7 +32,8 @@ export class Members {
   #deviationMs = 0;
 
   constructor(settings: Settings) {
-    if (settings.seeds.length === 0) throw refusal("ERR", "seeds needs the address of at least one member");
+    if (typeof settings.seeds !== "object" || settings.seeds.length === 0)
+      throw refusal("ERR", "seeds needs a list with the address of at least one member");
     settings.seeds.forEach(hostAndPort);
     this.settings = settings;
     this.#listed = settings.seeds;
@@ -81,7 +83,10 @@ export class Members {
 
   /** Opens a connection that no other request shares. `close` closes it too. */
   open(address: string, onAnswer?: () => void): Connection {
-    const connection = new Connection(address, this.settings, onAnswer);
+    const { seeds } = this.settings;
+    const checkNodes =
+      seeds.length > 1 && seeds.includes(address) ? (nodes: string) => this.#keepToRegion(nodes) : undefined;
+    const connection = new Connection(address, this.settings, onAnswer, checkNodes);
     this.#all.add(connection);
     void connection.ended.then(() => this.#all.delete(connection));
     return connection;
@@ -106,6 +111,17 @@ export class Members {
       this.#redialMs.set(address, performance.now() + waitMs);
     });
     return connection;
+  }
+
+  /**
+   * Throws if a member's list of its region has nobody in common with the previous list. Requests that alternated between regions would
+   * not see their own writes.
+   */
+  #keepToRegion(nodes: string): void {
+    const ids = nodes.match(/^\S+/gm) ?? [];
+    if (this.#regionIds.size > 0 && !ids.some((id) => this.#regionIds.has(id)))
+      throw new Error("it is in another region than the seed that answered first");
+    this.#regionIds = new Set(ids);
   }
 
   #wake(): void {
@@ -135,7 +151,10 @@ export class Members {
     this.#discoverMs = nowMs + DISCOVER_EVERY_MS;
     const nodes = await unless("NOPERM", null, connection.send(["CLUSTER", "NODES"]));
     if (nodes === null) this.#discoverMs = Infinity;
-    else this.#listed = shuffled(addressesIn((nodes as Buffer).toString()));
+    else {
+      this.#keepToRegion((nodes as Buffer).toString());
+      this.#listed = shuffled(addressesIn((nodes as Buffer).toString()));
+    }
   }
 }
 

@@ -46,10 +46,36 @@ export function sleep(ms: number, signal?: AbortSignal, ...wakers: Set<() => voi
   });
 }
 
+/** Waits for a step before a write, which `subject` names. Rejects with `TIMEOUT` or `ABORTED` if the call ends first. */
+export async function within<T>(
+  { untilMs, timeoutMs, signal }: Deadline,
+  subject: string,
+  step: T | Promise<T>,
+): Promise<T> {
+  const wakers = new Set<() => void>();
+  let isSettled = false;
+  void Promise.allSettled([step]).then(() => {
+    isSettled = true;
+    for (const wake of wakers) wake();
+  });
+  while (!isSettled) {
+    if (signal?.aborted === true)
+      throw refusal("ABORTED", "by the signal; nothing was written", { cause: signal.reason });
+    const leftMs = untilMs - performance.now();
+    if (leftMs <= 0)
+      throw refusal("TIMEOUT", `${subject} took more than ${timeoutMs} ms (timeoutMs); nothing was written`);
+    await sleep(leftMs, signal, wakers);
+  }
+  return step;
+}
+
 export class Requests {
   readonly members: Members;
   isClosed = false;
   readonly #running = new Set<Promise<unknown>>();
+  /** The deadlines of updates, by which their requests are recognised; and for each key, the end of its latest update. */
+  readonly #updating = new WeakSet<Deadline>();
+  readonly #lastUpdates = new Map<string, Promise<void>>();
 
   constructor(members: Members) {
     this.members = members;
@@ -62,9 +88,33 @@ export class Requests {
   }
 
   /** Resolves to the first reply. Rejects with a `KvorumError`. */
-  async run(request: Request, deadline: Deadline): Promise<unknown> {
+  run(request: Request, deadline: Deadline): Promise<unknown> {
+    const attempts = (): Promise<unknown> => new Attempts(this.members, request, deadline).run();
+    return this.#updating.has(deadline) ? attempts() : this.#call(attempts);
+  }
+
+  /**
+   * Runs the requests of an update as one call, which `close` waits for. It begins after this client's earlier updates of the key:
+   * they would only make each other start over.
+   */
+  update<T>(key: Word, deadline: Deadline, work: () => Promise<T>): Promise<T> {
+    const name = Buffer.from(typeof key === "number" ? String(key) : key).toString("latin1");
+    return this.#call(() => {
+      const before = this.#lastUpdates.get(name);
+      this.#updating.add(deadline);
+      const result =
+        before === undefined ? work() : within(deadline, "earlier updates of the key", before).then(work);
+      const ended = Promise.allSettled([before, result]).then(() => {
+        if (this.#lastUpdates.get(name) === ended) this.#lastUpdates.delete(name);
+      });
+      this.#lastUpdates.set(name, ended);
+      return result;
+    });
+  }
+
+  async #call<T>(work: () => Promise<T>): Promise<T> {
     if (this.isClosed) throw refusal("CLOSED", "the client is closed; connect again");
-    const running = new Attempts(this.members, request, deadline).run();
+    const running = work();
     this.#running.add(running);
     try {
       return await running;

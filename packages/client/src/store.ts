@@ -29,7 +29,7 @@ import {
   receiptOf,
   valueOf,
 } from "./replies.ts";
-import { type Deadline, Requests, backoffMs, sleep } from "./requests.ts";
+import { type Deadline, Requests, backoffMs, sleep, within } from "./requests.ts";
 
 const TIMEOUT_MS_DEFAULT = 5_000;
 /** The first wait after an update has lost a race: about the time of a conditional write. */
@@ -147,11 +147,20 @@ export class Store<T> {
   ): Promise<Updated<T>> {
     const name = wordOf(key);
     const deadline = this.#requests.deadline(options);
+    return this.#requests.update(name, deadline, () => this.#update(name, change, options, deadline));
+  }
+
+  async #update(
+    name: Word,
+    change: Change<T>,
+    options: UpdateOptions & { readonly resolve?: Resolver<T> },
+    deadline: Deadline,
+  ): Promise<Updated<T>> {
     for (let losses = 0; ; losses++) {
       const startMs = performance.now();
       const read = await this.#read(name, { serial: true }, deadline);
       const current = valueOf(read, options.resolve);
-      const next = await change(current);
+      const next = await within(deadline, "the function of the update", change(current));
       if (next === KEEP) return { value: current, receipt: null };
       const how = this.#conditionWords(read.kind === "absent" ? "absent" : { context: read.context });
       const updated = await unless(
@@ -182,18 +191,20 @@ export class Store<T> {
   ): Promise<Updated<T>> {
     const name = wordOf(key);
     const deadline = this.#requests.deadline(options);
-    const read = await this.#read(name, options, deadline);
-    const current = valueOf(read, options.resolve);
-    const next = await change(current);
-    if (next === KEEP) return { value: current, receipt: null };
-    return this.#replace(
-      name,
-      read,
-      next,
-      writeWords({ ...options, context: read.context }),
-      options,
-      deadline,
-    );
+    return this.#requests.update(name, deadline, async () => {
+      const read = await this.#read(name, options, deadline);
+      const current = valueOf(read, options.resolve);
+      const next = await within(deadline, "the function of the update", change(current));
+      if (next === KEEP) return { value: current, receipt: null };
+      return this.#replace(
+        name,
+        read,
+        next,
+        writeWords({ ...options, context: read.context }),
+        options,
+        deadline,
+      );
+    });
   }
 
   /** Yields each key that exists during the whole scan exactly once, also if members fail meanwhile. */

@@ -156,6 +156,8 @@ export class GateClient implements Holder {
     const tooLarge = (size: string): Problem =>
       Problem.of(`TOOLARGE the body is ${size} bytes, the limit is ${bytesMax} (${limit})`);
     if (expected > bytesMax) return Promise.reject(tooLarge(String(expected)));
+    if (request.headers.expect !== undefined && request.httpVersion !== "1.0")
+      this.#response?.writeContinue();
     const body = new ByteCollector();
     let pieces = 0;
     return new Promise((resolve, reject) => {

@@ -1,9 +1,11 @@
 /** HTTP clients meet the users, rights, limits and budgets of RESP clients. tests/processes/http-keys.process.test.ts has real members. */
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { Validator } from "@seriousme/openapi-schema-validator";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { ReplyReader } from "../resp/protocol/reply-reader.ts";
 import { TestClient, settle } from "../resp/resp-server.fixture.ts";
 import { answerTo, get, raw, startHttp } from "./http-server.fixture.ts";
+import { Intake } from "./intake.ts";
 
 const KEY = "/v1/kv/default/a";
 const MIB = 1024 * 1024;
@@ -155,6 +157,13 @@ test.each<[unknown, RegExp]>([
     /^400 .*operations\.1: needs either value/,
   ],
   [[{ op: "get", key: "\ud800" }], /^400 .*operations\.0\.key: .*base64/],
+  [
+    [
+      { op: "delete", key: "a" },
+      { op: "delete", key: "b", w: 1, ifMatch: "*" },
+    ],
+    /^400 .*beside any of w/,
+  ],
   [[{ op: "delete", key: "a", ttlMs: 1 }], /^400 .*ttlMs/],
 ])("a bad batch runs none of its operations (%#)", async (body, wanted) => {
   const { port, member } = await startHttp();
@@ -211,7 +220,7 @@ test("a client that pipelines and reads nothing holds one response, which counts
   const { port, resp, member } = await startHttp();
   await get(port, KEY, { method: "PUT", body: "v".repeat(MIB) });
   const { socket, all } = await raw(port, "");
-  socket.pause().write(head("GET", KEY).repeat(200));
+  socket.pause().end(head("GET", KEY).repeat(200));
   const isStuck = async (): Promise<boolean> => {
     const before = member.gets.length;
     await settle();
@@ -221,11 +230,53 @@ test("a client that pipelines and reads nothing holds one response, which counts
   expect(member.gets.length).toBeLessThan(60);
   await get(port, KEY, { method: "PUT", body: "v" });
   socket.resume();
-  expect((await all).match(/HTTP\/1\.1 \d+/g)).toEqual([
-    ...Array<string>(65).fill("HTTP/1.1 200"),
-    "HTTP/1.1 429",
-  ]);
+  expect((await all).match(/HTTP\/1\.1 \d+/g)).toEqual(Array<string>(200).fill("HTTP/1.1 200"));
   await expect.poll(() => resp.budgets.output.bytes).toBe(0);
+});
+
+test("a flood of pipelined requests without a login gets one answer in each turn", async () => {
+  const { port, gate } = await startHttp({}, { firstPassword: "secret" });
+  const [admitted, parsed] = [vi.spyOn(gate, "admit"), vi.spyOn(Intake.prototype, "add")];
+  onTestFinished(() => parsed.mockRestore());
+  const { all } = await raw(port, head("GET", KEY).repeat(300) + "no request");
+  const most = { inTurn: 0, ahead: 0 };
+  for (let before = 0; before < 300; before = admitted.mock.calls.length) {
+    await nextTurn();
+    most.inTurn = Math.max(most.inTurn, admitted.mock.calls.length - before);
+    most.ahead = Math.max(most.ahead, parsed.mock.calls.length - admitted.mock.calls.length);
+  }
+  // The test's own turn may fall between two of the server's, and a new slice may begin there.
+  expect(most.inTurn).toBeLessThanOrEqual(2);
+  expect(most.ahead).toBeLessThanOrEqual(32);
+  expect((await all).match(/(?<=HTTP\/1\.1 )\d+/g)).toEqual([...Array<string>(300).fill("401"), "400"]);
+});
+
+test.each([
+  ["a half-close", head("PUT", KEY), ["204"]],
+  ["garbage", `${head("PUT", KEY)}\0\0`, ["204"]],
+  ["a request after the last", head("PUT", KEY, "Connection: close") + head("DELETE", KEY), ["204"]],
+])("a write that has run is answered although %s follows", async (_what, text, statuses) => {
+  const { port, member } = await startHttp();
+  member.answering = "later";
+  const { socket, all } = await raw(port, text);
+  socket.end();
+  expect((await all).match(/(?<=^HTTP\/1\.1 )\d+/gm)).toEqual(statuses);
+  expect(member.asked).toEqual(["put a"]);
+});
+
+test("a body is not asked for when the headers have decided already", async () => {
+  const { port } = await startHttp();
+  const answer = await answerTo(port, head("PUT", KEY, `Content-Length: ${2 * MIB}`, "Expect: 100-continue"));
+  expect(answer).toMatch(/^HTTP\/1\.1 413 /);
+});
+
+test("a listing matches any bytes, and control characters come as base64", async () => {
+  const { port } = await startHttp();
+  for (const key of ["%FFk", "%25FFk", "%01k"]) await get(port, `/v1/kv/default/${key}`, { method: "PUT" });
+  const listed = async (match: string): Promise<unknown> =>
+    (await get(port, `/v1/kv/default?match=${match}`)).json();
+  expect(await listed("%FF*")).toMatchObject({ keys: [{ keyBase64: "/2s=" }] });
+  expect(await listed("%01*")).toMatchObject({ keys: [{ keyBase64: "AWs=" }] });
 });
 
 test("connections of both kinds share connectionsMax, and monitoring goes on beyond it", async () => {

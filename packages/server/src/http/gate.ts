@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import { RequestAge } from "@kvorum/core";
+import type { RequestAge } from "@kvorum/core";
 import type { Account } from "../access/account.ts";
 import type { User } from "../access/users.ts";
 import { type Frontend, GateClient } from "./gate-client.ts";
@@ -35,11 +35,9 @@ export class Gate {
     return this.#frontend.users.isClosed;
   }
 
-  /** Notes how long a request that arrives now may have waited unread. Call it before anything is awaited. */
-  arrival(): RequestAge {
-    const age = new RequestAge();
-    age.onRead(this.#frontend.nowMs(), this.#frontend.member.lateMs(), true);
-    return age;
+  /** Notes in `age` how long the input that has just been read may have waited. */
+  onRead(age: RequestAge, isDrained: boolean): void {
+    age.onRead(this.#frontend.nowMs(), this.#frontend.member.lateMs(), isDrained);
   }
 
   /**

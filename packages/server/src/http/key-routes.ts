@@ -119,7 +119,7 @@ function addSingles(scope: FastifyInstance, gate: Gate): void {
 
 function percentDecoded(text: string): Buffer {
   const latin1 = text.replaceAll(/%([\da-f]{2})?/gi, (_all, hex: string | undefined) => {
-    if (hex === undefined) throw new Problem(400, "a % in a key must be written as %25");
+    if (hex === undefined) throw new Problem(400, "a % in a key or pattern must be written as %25");
     return String.fromCodePoint(Number.parseInt(hex, 16));
   });
   return Buffer.from(latin1, "latin1");
@@ -181,8 +181,11 @@ function versionJson({ value, type, dot, expires_ms: expiresMs }: Found["version
   return { ...bytesJson("value", value), type, dot, expiresMs };
 }
 
+/** Control characters also make base64, because JSON would take six bytes for each. */
 function bytesJson(name: string, bytes: Buffer): Record<string, string> {
-  return isUtf8(bytes) ? { [name]: bytes.toString() } : { [`${name}Base64`]: bytes.toString("base64") };
+  const text = isUtf8(bytes) ? bytes.toString() : null;
+  const isText = text !== null && !/[^\P{Cc}\t\n\r]/u.test(text);
+  return isText ? { [name]: text } : { [`${name}Base64`]: bytes.toString("base64") };
 }
 
 function addSeveral(scope: FastifyInstance, gate: Gate, bytesMax: number): void {
@@ -192,11 +195,14 @@ function addSeveral(scope: FastifyInstance, gate: Gate, bytesMax: number): void 
     NAMESPACE,
     { exposeHeadRoute: false, schema: { ...DOCUMENTED.LIST, params, querystring: schemas.LIST_QUERY } },
     async (request) => {
-      const { keys, cursor } = await list(
-        gate.clientOf(request.raw),
-        request.params.namespace,
-        request.query,
-      );
+      // Take the pattern from the address, because the parsed parameters cannot hold bytes that are not UTF-8.
+      const [, pattern] = /[?&]match=([^&]*)/.exec(request.url) ?? [];
+      const match =
+        pattern === undefined ? request.query.match : percentDecoded(pattern.replaceAll("+", " "));
+      const { keys, cursor } = await list(gate.clientOf(request.raw), request.params.namespace, {
+        ...request.query,
+        match,
+      });
       return { keys: keys.map((key) => bytesJson("key", key)), cursor };
     },
   );
@@ -206,6 +212,8 @@ function addSeveral(scope: FastifyInstance, gate: Gate, bytesMax: number): void 
     { schema: { ...DOCUMENTED.BATCH, params, querystring, body: schemas.BATCH } },
     async (request) => {
       const client = gate.clientOf(request.raw);
+      // Refuse an unknown or forbidden namespace once, for the whole batch.
+      await client.call(request.params.namespace, ["KV.USE"]);
       const room = { bytes: bytesMax, bytesMax };
       const results = request.body.operations.map((operation) => {
         const target = {
@@ -285,26 +293,42 @@ function itemsIn(json: Bytes): number {
 const BYTES = z.string().meta({ contentMediaType: BYTES_TYPE, format: "binary" });
 const empty = (description: string): z.ZodType => z.undefined().describe(description);
 const FAILURES = { default: { description: "An error.", content: { [PROBLEM_TYPE]: { schema: PROBLEM } } } };
+const problem = (description: string): object => ({ ...FAILURES.default, description });
+const KEY_FAILURES = {
+  404: problem("The key has no value."),
+  412: problem("A precondition does not hold."),
+  ...FAILURES,
+};
 const READ_RESPONSES = {
   200: { description: "The value.", content: { [BYTES_TYPE]: { schema: BYTES } } },
   300: schemas.SIBLINGS.describe("Concurrent writes have left several values. Write one with this context."),
   304: empty("The value is the one that If-None-Match names."),
-  ...FAILURES,
+  ...KEY_FAILURES,
 };
 
 /** What `/openapi.json` says about each route, beside the schemas that check its requests. */
 const DOCUMENTED: Readonly<Record<"GET" | "HEAD" | "PUT" | "DELETE" | "LIST" | "BATCH", object>> = {
   GET: { operationId: "get", summary: "Read a key", response: READ_RESPONSES },
-  HEAD: { operationId: "head", summary: "Read the headers of a key", response: READ_RESPONSES },
+  HEAD: {
+    // The library appends `-head`.
+    operationId: "get",
+    summary: "Read the headers of a key",
+    response: { 200: empty("There is one value."), default: empty("As for GET, without a body.") },
+  },
   PUT: {
     operationId: "put",
     summary: "Write a key",
-    response: { 201: empty("Created, under If-None-Match: *."), 204: empty("Written."), ...FAILURES },
+    response: {
+      201: empty("Created, under If-None-Match: *."),
+      204: empty("Written."),
+      412: KEY_FAILURES[412],
+      ...FAILURES,
+    },
   },
   DELETE: {
     operationId: "delete",
     summary: "Delete a key",
-    response: { 204: empty("Deleted."), ...FAILURES },
+    response: { 204: empty("Deleted."), ...KEY_FAILURES },
   },
   LIST: {
     operationId: "list",

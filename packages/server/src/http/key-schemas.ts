@@ -4,11 +4,14 @@ import { z } from "zod";
 
 export const OPERATIONS_MAX = 256;
 
+/** The options that a conditional write does not take. */
+export const PLAIN_OPTIONS = ["w", "durability", "fallbacks", "context"] as const;
+
 const REPLICAS = /^(one|quorum|each_quorum|all|[1-9]\d?)$/;
 const replicas = z.string().regex(REPLICAS, "must be one, quorum, each_quorum, all or a number of replicas");
 
 /** A whole number in an address. */
-const digits = z.coerce.number<number>({ error: "must be a number" }).int().min(1);
+const digits = z.coerce.number<number>({ error: "must be a number above 0" }).int().min(1);
 
 const namespace = z.string().max(256).describe("A namespace. Every cluster has `default`.");
 const context = z
@@ -19,7 +22,7 @@ const context = z
   );
 const precondition = z
   .string()
-  .regex(/^(\*|(W\/)?"[^"]*"([ \t]*,[ \t]*(W\/)?"[^"]*")*)$/, "must be *, or entity tags in double quotes");
+  .regex(/^(\*|[ \t,]*((W\/)?"[^"]*"[ \t,]*)+)$/, "must be *, or entity tags in double quotes");
 
 const timeoutMs = digits.describe("Deadline in milliseconds; 5,000 unless configured otherwise.");
 const reading = {
@@ -53,7 +56,15 @@ export const KEY_PATH = z.object({
     .describe("Any bytes, percent-encoded. Slashes may stay as they are."),
 });
 
-export const READ_QUERY = z.strictObject({ ...reading, serial: z.stringbool().describe(SERIAL) }).partial();
+export const READ_QUERY = z
+  .strictObject({
+    ...reading,
+    serial: z
+      .enum(["true", "false"])
+      .describe(SERIAL)
+      .transform((text) => text === "true"),
+  })
+  .partial();
 export const PUT_QUERY = optional(putting);
 export const DELETE_QUERY = optional(deleting);
 export const LIST_QUERY = z
@@ -72,10 +83,14 @@ const preconditions = { "if-match": precondition, "if-none-match": precondition 
 export const READ_HEADERS = z.looseObject(preconditions).partial();
 export const WRITE_HEADERS = z.looseObject({ ...preconditions, "kvorum-context": context }).partial();
 
-export type ReadOptions = z.output<typeof READ_QUERY>;
-export type WriteOptions = z.output<typeof PUT_QUERY> & { readonly context?: string | undefined };
+type Replicas = string | number | undefined;
+export type ReadOptions = Omit<z.output<typeof READ_QUERY>, "r"> & { readonly r?: Replicas };
+export type WriteOptions = Omit<z.output<typeof PUT_QUERY>, "w"> & {
+  readonly w?: Replicas;
+  readonly context?: string | undefined;
+};
 
-/** In JSON, bytes are text if they are valid UTF-8, and otherwise base64 under another name. */
+/** In JSON, bytes are text, or base64 under another name. */
 const wellFormed = z
   .string()
   .refine((each) => !/\p{Surrogate}/u.test(each), "has half of a surrogate pair; use base64");
@@ -84,7 +99,7 @@ const key = { key: wellFormed, keyBase64: base64 };
 const value = { value: wellFormed, valueBase64: base64 };
 
 /** In JSON, a number of replicas may also be a number. */
-const someReplicas = z.union([replicas, z.int().min(1).transform(String)]);
+const someReplicas = z.union([z.enum(["one", "quorum", "each_quorum", "all"]), z.int().min(1)]);
 const ifMatch = z.string().regex(/^(\*|"[^"]*")$/, "must be *, or one entity tag with its double quotes");
 const writing = { ...key, w: someReplicas, context, ifMatch };
 
@@ -107,10 +122,12 @@ const OPERATION = z
     (each) => each.op !== "put" || "value" in each !== "valueBase64" in each,
     "needs either value or valueBase64",
   )
+  .refine((each) => !("ifMatch" in each && "ifNoneMatch" in each), "cannot have both ifMatch and ifNoneMatch")
   .refine(
-    (each) => !("ifMatch" in each && "ifNoneMatch" in each),
-    "cannot have both ifMatch and ifNoneMatch",
-  );
+    (each) => !(("ifMatch" in each || "ifNoneMatch" in each) && PLAIN_OPTIONS.some((name) => name in each)),
+    `cannot have a precondition beside any of ${PLAIN_OPTIONS.join(", ")}`,
+  )
+  .describe("Needs `key` or `keyBase64`. A put also needs `value` or `valueBase64`.");
 
 export type Operation = z.output<typeof OPERATION>;
 

@@ -2,7 +2,7 @@
 import { type Bytes, tagOfToken } from "@kvorum/core";
 import { z } from "zod";
 import type { GateClient } from "./gate-client.ts";
-import type { ReadOptions, WriteOptions } from "./key-schemas.ts";
+import { PLAIN_OPTIONS, type ReadOptions, type WriteOptions } from "./key-schemas.ts";
 import { Problem } from "./problem.ts";
 
 /** A key, and the client that asks for it. */
@@ -66,7 +66,7 @@ export async function read({ client, namespace, key }: Target, options: ReadOpti
 export async function list(
   client: GateClient,
   namespace: string,
-  { cursor = "0", ...options }: Readonly<Record<string, string | number | undefined>>,
+  { cursor = "0", ...options }: Readonly<Record<string, Bytes | string | number | undefined>>,
 ): Promise<{ keys: Buffer[]; cursor: string | null }> {
   const [next, keys] = PAGE.parse(
     await client.call(namespace, ["SCAN", String(cursor), ...wordsOf(options)]),
@@ -82,9 +82,7 @@ export async function write(
 ): Promise<Written> {
   const { ifMatch, ifNoneMatch, timeoutMs } = options;
   if (ifMatch === undefined && ifNoneMatch === undefined) return send(target, value, options, []);
-  const plain = (["w", "durability", "fallbacks", "context"] as const).find(
-    (name) => options[name] !== undefined,
-  );
+  const plain = PLAIN_OPTIONS.find((name) => options[name] !== undefined);
   if (plain !== undefined)
     throw new Problem(
       400,
@@ -173,9 +171,9 @@ async function send(
   return { status: condition[0] === "IFABSENT" ? 201 : 204, receipt };
 }
 
-function wordsOf(options: Readonly<Record<string, string | number | undefined>>): string[] {
-  const words: string[] = [];
+function wordsOf(options: Readonly<Record<string, Bytes | string | number | undefined>>): (Bytes | string)[] {
+  const words: (Bytes | string)[] = [];
   for (const [name, value] of Object.entries(options))
-    if (value !== undefined) words.push(name, String(value));
+    if (value !== undefined) words.push(name, typeof value === "number" ? String(value) : value);
   return words;
 }

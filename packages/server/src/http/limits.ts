@@ -15,8 +15,6 @@ export interface HttpLimits {
   readonly silentMs: number;
   /** How often Node checks connections against `headersMs` and `requestMs`. */
   readonly lookEveryMs: number;
-  /** Pipelined requests of one connection that may wait for their turn. */
-  readonly pipelinedMax: number;
   /** Room for the longest key, percent-encoded, beside the longest context. */
   readonly headerBytesMax: number;
   readonly headersMax: number;
@@ -31,7 +29,6 @@ export const HTTP_LIMITS: HttpLimits = {
   idleMs: 72_000,
   silentMs: 90_000,
   lookEveryMs: 1_000,
-  pipelinedMax: 64,
   headerBytesMax: 48 * 1024,
   headersMax: 100,
   metricsKeptMs: 200,

@@ -3,13 +3,15 @@ import { fastifySwagger } from "@fastify/swagger";
 import type { FastifyInstance } from "fastify";
 import { jsonSchemaTransform, jsonSchemaTransformObject, validatorCompiler } from "fastify-type-provider-zod";
 
-const header = (description: string): object => ({ description, schema: { type: "string" } });
+const header = (description: string): object => ({ description, type: "string" });
 
 /** The headers of a response for one key. */
 const KEY_HEADERS = {
   ETag: header("Names the key's current values, for If-Match and If-None-Match."),
   "Kvorum-Context": header("For the header of the same name in the next write."),
   "Kvorum-Receipt": header("Which replicas took part, as a dictionary of structured fields (RFC 9651)."),
+  "Kvorum-Expires-Ms": header("Of a read: when the value expires, in milliseconds since 1970."),
+  "Kvorum-Type": header("Of a read: `hash` or `set`; absent for a string."),
 };
 
 /** Must be called before the routes are added. */
@@ -41,5 +43,8 @@ export function addOpenApi(app: FastifyInstance, release: string): void {
     },
     transformObject: jsonSchemaTransformObject,
   });
-  app.get("/openapi.json", async () => app.swagger());
+  let text: string | undefined;
+  app.get("/openapi.json", async (_request, reply) =>
+    reply.type("application/json").send((text ??= JSON.stringify(app.swagger()))),
+  );
 }

@@ -94,7 +94,14 @@ test.each([
   ["a body", "GET /healthz HTTP/1.1\r\nHost: localhost\r\nContent-Length: 50\r\n\r\nhello", 413],
   ["a body in chunks", "GET /healthz HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n", 413],
   ["another's name", "GET /healthz HTTP/1.1\r\nHost: evil.example\r\nConnection: close\r\n\r\n", 421],
-  ["no name", "GET /healthz HTTP/1.0\r\n\r\n", 421],
+  ["no name", "GET /healthz HTTP/1.1\r\nConnection: close\r\n\r\n", 400],
+  ["two names", "GET /healthz HTTP/1.0\r\nHost: localhost\r\nHost: b\r\n\r\n", 400],
+  ["an unknown expectation", "GET /healthz HTTP/1.0\r\nExpect: much\r\n\r\n", 417],
+  [
+    "a compressed transfer",
+    "PUT /v1/kv/default/a HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: gzip, chunked\r\n\r\n",
+    501,
+  ],
   ["a way up", "GET /x/%2e%2e/healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n", 404],
   ["a broken address", "GET /%zz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n", 400],
   [
@@ -133,6 +140,7 @@ test("who sends nothing, or headers by the byte, is let go of", async () => {
 test("a connection is not kept for longer than it is used", async () => {
   const { port } = await startHttp({ idleMs: 50 });
   expect(await answerTo(port, "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")).toContain("ok\n");
+  expect(await answerTo(port, "GET /healthz HTTP/1.0\r\n\r\n")).toContain("ok\n");
 });
 
 test("connections that ask for nothing keep nobody out, and push out no client of keys", async () => {

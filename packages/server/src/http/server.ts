@@ -2,6 +2,7 @@
 import { once } from "node:events";
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import {
   fastify,
   type FastifyError,
@@ -17,12 +18,12 @@ import type { DoorMaker } from "../tls/client-door.ts";
 import { addConsoleFiles, addConsoleRoutes } from "./console-routes.ts";
 import type { Gate } from "./gate.ts";
 import { isFromForeignPage, isOwnHost } from "./host-check.ts";
+import { Intake } from "./intake.ts";
 import { addKeyRoutes, shieldKey } from "./key-routes.ts";
 import { HTTP_LIMITS, type HttpLimits } from "./limits.ts";
 import { addOpenApi } from "./openapi.ts";
 import { PROBLEM_TYPE, Problem } from "./problem.ts";
 import { readiness } from "./readiness.ts";
-import { closeLingering, refuseBrokenRequest } from "./sockets.ts";
 
 export interface HttpServerOptions {
   readonly member: MemberApi;
@@ -60,8 +61,7 @@ export class HttpServer {
   readonly #rarely = new Rarely();
   /** The connections that have not passed the gate, oldest first. */
   readonly #outside = new Set<Socket>();
-  /** The requests of each connection whose responses have not been sent, oldest first. */
-  readonly #unanswered = new WeakMap<Socket, IncomingMessage[]>();
+  readonly #intakes = new WeakMap<Socket, Intake>();
   /** Number of connections closed because of `outsideMax`. */
   refused = 0;
   #kept: Promise<string> | null = null;
@@ -108,18 +108,16 @@ export class HttpServer {
         headersTimeout: Math.min(limits.headersMs, limits.requestMs),
         connectionsCheckingInterval: limits.lookEveryMs,
         maxHeaderSize: limits.headerBytesMax,
+        requireHostHeader: false,
       },
       routerOptions: { maxParamLength: 6 * limits.headerBytesMax },
       rewriteUrl: ({ url = "" }) => shieldKey(url),
-      clientErrorHandler: ({ code }, socket) =>
-        refuseBrokenRequest(code, socket, limits, this.#unanswered.get(socket)?.[0]?.complete === true),
+      clientErrorHandler: ({ code }, socket) => this.#intakes.get(socket)?.refuse(code, limits),
       frameworkErrors: (_error, _request, reply) => {
         sendProblem(reply, new Problem(400, "the address of the request cannot be read"));
       },
     });
-    app.server.maxHeadersCount = limits.headersMax;
-    app.server.on("error", (error) => this.#tell(error));
-    app.server.on("connection", (socket) => this.#onConnection(socket));
+    this.#adjust(app.server);
     app.removeAllContentTypeParsers();
     app.addHook("onRequest", (request, reply) => this.#onRequest(request, reply));
     app.setErrorHandler((error: FastifyError, _request, reply) => sendProblem(reply, this.#problemOf(error)));
@@ -150,6 +148,22 @@ export class HttpServer {
     addConsoleRoutes(v1, gate);
   }
 
+  #adjust(server: Server): void {
+    server.maxHeadersCount = this.#limits.headersMax;
+    // Answer a client that has closed its side after its request. Otherwise Node would drop the response to a write that has run.
+    Reflect.set(server, "httpAllowHalfOpen", true);
+    server.on("error", (error) => this.#tell(error));
+    server.on("connection", (socket) => this.#onConnection(socket));
+    server.prependListener("request", (request, response) =>
+      this.#intakes.get(request.socket)?.add(request, response),
+    );
+    // Leave `Expect` to the routes, which ask for the body only after the request has passed its checks.
+    for (const event of ["checkContinue", "checkExpectation"] as const)
+      server.on(event, (request: IncomingMessage, response: ServerResponse) =>
+        server.emit("request", request, response),
+      );
+  }
+
   #onConnection(socket: Socket): void {
     const outside = this.#outside;
     for (const oldest of outside) {
@@ -160,42 +174,31 @@ export class HttpServer {
     }
     outside.add(socket);
     socket.once("close", () => outside.delete(socket));
-    // Node calls this after a response with `Connection: close`.
-    socket.destroySoon = () => closeLingering(socket);
+    this.#intakes.set(socket, new Intake(socket, (age, isDrained) => this.#gate.onRead(age, isDrained)));
   }
 
   /** Checks a request before any of its body is read, and lets it wait until the connection's earlier requests are answered. */
   async #onRequest(request: FastifyRequest, reply: FastifyReply): Promise<void> {
     const { raw } = request;
     const isGated = request.routeOptions.url?.startsWith("/v1/") === true;
-    const age = this.#gate.arrival();
     void reply.headers(SAFE_HEADERS);
-    this.#enqueue(raw, reply.raw);
+    // Node would run pipelined requests at once. It hands the socket to a response when those before it have been sent.
+    if (reply.raw.socket === null) await once(reply.raw, "socket").then(() => nextTurn());
+    checkFraming(raw);
     this.#screen(request, reply, isGated);
-    // Node runs pipelined requests at once, and hands the socket to a response when those before it have been sent.
-    if (reply.raw.socket === null) await once(reply.raw, "socket");
     if (!isGated) return;
-    if (raw.socket.writableEnded) throw new Problem(400, "the connection has been closed");
-    await this.#gate.admit(raw, reply.raw, age);
+    const intake = this.#intakes.get(raw.socket);
+    if (intake === undefined || raw.socket.writableEnded)
+      throw new Problem(400, "the connection has been closed");
+    await this.#gate.admit(raw, reply.raw, intake.age);
     this.#outside.delete(raw.socket);
-  }
-
-  #enqueue(request: IncomingMessage, response: ServerResponse): void {
-    const { pipelinedMax } = this.#limits;
-    const unanswered = this.#unanswered.get(request.socket) ?? [];
-    if (unanswered.length > pipelinedMax) {
-      response.setHeader("connection", "close");
-      throw new Problem(429, `at most ${pipelinedMax} requests may wait on one connection`, "OVERLOADED");
-    }
-    unanswered.push(request);
-    this.#unanswered.set(request.socket, unanswered);
-    response.once("finish", () => unanswered.shift());
   }
 
   /** Throws `Problem` for a request with a wrong host, origin, path or method, or with a body where none belongs. */
   #screen({ headers, method, url, is404, raw }: FastifyRequest, reply: FastifyReply, isGated: boolean): void {
     // Where clients must log in, DNS rebinding gains nothing, and a load balancer may use any name.
-    if (!this.#gate.isClosed && !isOwnHost(headers.host, (name) => this.#isMemberHost(name)))
+    // A request without a name (HTTP/1.0) is not a browser's.
+    if (!this.#gate.isClosed && !isOwnHost(headers.host ?? "localhost", (name) => this.#isMemberHost(name)))
       throw new Problem(421, "ask by an IP address, by localhost, or by a name that the configuration has");
     if (isGated && isFromForeignPage(headers))
       throw new Problem(403, "web pages of other origins may not use this API", "NOPERM");
@@ -276,6 +279,17 @@ function sendProblem(reply: FastifyReply, problem: Problem): FastifyReply {
     .code(problem.status)
     .type(PROBLEM_TYPE)
     .send(`${JSON.stringify(problem)}\n`);
+}
+
+/** Throws `Problem` for what RFC 9112 forbids or this server does not offer, and Node's parser lets through. */
+function checkFraming({ headers, rawHeaders, httpVersion }: IncomingMessage): void {
+  const hosts = rawHeaders.filter((name, at) => at % 2 === 0 && name.toLowerCase() === "host").length;
+  if (hosts > 1 || (hosts === 0 && httpVersion !== "1.0"))
+    throw new Problem(400, "a request needs one Host header");
+  if ((headers["transfer-encoding"]?.toLowerCase() ?? "chunked") !== "chunked")
+    throw new Problem(501, "the only Transfer-Encoding here is chunked");
+  if ((headers.expect?.toLowerCase() ?? "100-continue") !== "100-continue")
+    throw new Problem(417, "the only Expect here is 100-continue");
 }
 
 function hasBody({ headers }: IncomingMessage): boolean {

@@ -1,0 +1,125 @@
+/**
+ * Stands between a socket and Node's HTTP parser. Node parses all that it has read at once: thousands of pipelined requests, which cost
+ * seconds and hundreds of megabytes if a few connections do it. So the parser gets small slices, and none while a complete request
+ * waits for its response. The rest stays in the socket, which is then not read (backpressure).
+ */
+import { type IncomingMessage, STATUS_CODES, type ServerResponse } from "node:http";
+import type { Socket } from "node:net";
+import { RequestAge } from "@kvorum/core";
+import { destroyAfter } from "../transport/destroy-after.ts";
+import type { HttpLimits } from "./limits.ts";
+import { PROBLEM_TYPE, Problem } from "./problem.ts";
+
+/** A slice holds at most 32 requests. Within a body, slices are larger. */
+const SLICE_BYTES = 512;
+const BODY_SLICE_BYTES = 4_096;
+
+const LINGER_MS = 1_000;
+const LINGER_BYTES_MAX = 16 * 1024 * 1024;
+
+export class Intake {
+  /** How long the connection's requests may have waited unread during a pause of this process. */
+  readonly age = new RequestAge();
+  readonly #socket: Socket;
+  readonly #parse: (slice: Buffer) => void;
+  /** The requests whose responses have not been sent, oldest first. */
+  readonly #unanswered: IncomingMessage[] = [];
+  #isHolding = false;
+  /** The answer to input that the parser has given up on. It is sent after those to the requests before that input. */
+  #refusal: Problem | null = null;
+
+  /** Node's server must have taken the socket already. `onRead` updates `age`; `isDrained` says that no earlier input waits. */
+  constructor(socket: Socket, onRead: (age: RequestAge, isDrained: boolean) => void) {
+    this.#socket = socket;
+    [this.#parse] = socket.listeners("data") as [(slice: Buffer) => void];
+    // Adding a listener also makes Node stop reading the socket directly into its parser.
+    socket.removeAllListeners("data").on("data", (chunk: Buffer) => {
+      onRead(this.age, !this.#isHolding && this.#unanswered.length === 0);
+      this.#feed(chunk);
+    });
+    // Node calls this after a response with `Connection: close`.
+    socket.destroySoon = () => this.#closeLingering();
+  }
+
+  /** Notes a request that the parser has found. */
+  add(request: IncomingMessage, response: ServerResponse): void {
+    this.#unanswered.push(request);
+    response.once("finish", () => {
+      this.#unanswered.shift();
+      // Go on in the next turn, so that other clients come in between.
+      if (this.#isHolding || this.#refusal !== null) setImmediate(() => this.#goOn());
+    });
+  }
+
+  /** Answers input that the parser has given up on with the error `code`, and closes the connection. */
+  refuse(code: string, limits: HttpLimits): void {
+    this.#refusal ??= problemOf(code, limits);
+    this.#goOn();
+  }
+
+  get #isBusy(): boolean {
+    return this.#unanswered[0]?.complete === true;
+  }
+
+  #feed(chunk: Buffer): void {
+    const socket = this.#socket;
+    let at = 0;
+    // Node sets `_paused` while too much output waits, and throws if its parser gets input then. It resumes the socket itself.
+    while (
+      at < chunk.length &&
+      !this.#isBusy &&
+      this.#refusal === null &&
+      Reflect.get(socket, "_paused") !== true
+    ) {
+      if (socket.writableEnded || socket.destroyed) return;
+      const end = at + (this.#unanswered.length === 0 ? SLICE_BYTES : BODY_SLICE_BYTES);
+      this.#parse(chunk.subarray(at, end));
+      at = end;
+    }
+    this.#isHolding = at < chunk.length && !socket.writableEnded;
+    if (this.#isHolding) socket.pause().unshift(chunk.subarray(at));
+  }
+
+  #goOn(): void {
+    const socket = this.#socket;
+    if (this.#isBusy || socket.writableEnded) return;
+    if (this.#refusal === null) socket.resume();
+    else if (socket.writable) {
+      const { status } = this.#refusal;
+      const body = JSON.stringify(this.#refusal);
+      const head = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\ncontent-type: ${PROBLEM_TYPE}`;
+      socket.write(`${head}\r\ncontent-length: ${body.length}\r\nconnection: close\r\n\r\n${body}`);
+      this.#closeLingering();
+    } else socket.destroy();
+  }
+
+  /**
+   * Closes the sending side, and discards input for a moment without parsing it. Closing with unread input resets the connection, and a
+   * client that is still sending a refused body would lose the error (RFC 9112, 9.6).
+   */
+  #closeLingering(): void {
+    const socket = this.#socket;
+    if (socket.writableEnded) return;
+    let bytes = 0;
+    socket.removeAllListeners("data").on("data", (chunk: Buffer) => {
+      bytes += chunk.length;
+      if (bytes > LINGER_BYTES_MAX) socket.destroy();
+    });
+    socket.resume().end(() => destroyAfter(socket, LINGER_MS));
+  }
+}
+
+function problemOf(code: string, { headersMs, requestMs, headerBytesMax }: HttpLimits): Problem {
+  if (code === "ERR_HTTP_REQUEST_TIMEOUT")
+    return new Problem(
+      408,
+      `headers must arrive within ${headersMs} ms, and the whole request within ${requestMs} ms (requestMsMax)`,
+    );
+  if (code === "HPE_HEADER_OVERFLOW")
+    return new Problem(
+      431,
+      `the address and the headers may have ${headerBytesMax} bytes together`,
+      "TOOLARGE",
+    );
+  return new Problem(400, `this is not a request of HTTP/1.1 (${code}); Redis clients have another port`);
+}
