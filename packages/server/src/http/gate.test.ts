@@ -65,6 +65,7 @@ test("a request has the rights that its user has at that moment", async () => {
   await setUser("-get");
   expect(await statusOf("GET", KEY, "ann:pw")).toBe("403 NOPERM");
   await setUser("+@all <pw");
+  // This request repeats the previous one, so it takes the fast path.
   expect(await statusOf("GET", KEY, "ann:pw")).toBe("401 WRONGPASS");
   expect(resp.accessLog.entries.map(({ reason }) => reason)).toEqual(
     expect.arrayContaining(["auth", "key", "command"]),
@@ -262,6 +263,47 @@ test.each([
   socket.end();
   expect((await all).match(/(?<=^HTTP\/1\.1 )\d+/gm)).toEqual(statuses);
   expect(member.asked).toEqual(["put a"]);
+});
+
+test("a read that repeats its predecessor's form skips the parser, and gets the same response", async () => {
+  const { port, member } = await startHttp();
+  member.answering = "later";
+  member.failures.set("late", { code: "QUORUM", text: "few" });
+  await get(port, "/v1/kv/default/a%2Fb?ttlMs=5000", { method: "PUT", body: "value\n" });
+  const parsed = vi.spyOn(Intake.prototype, "add");
+  onTestFinished(() => parsed.mockRestore());
+  const reading = (key: string): string => head("GET", `/v1/kv/default/${key}?r=1`);
+  const lines = (text: string): string[] =>
+    text
+      .toLowerCase()
+      .split("\r\n")
+      .filter((line) => !/^(date|connection|keep-alive):/.test(line))
+      .toSorted();
+  for (const key of ["a/b", "absent", "late", "%zz"]) {
+    const alone = await raw(port, reading(key));
+    alone.socket.end();
+    const wanted = lines(await alone.all);
+    const { socket, text, all } = await raw(port, reading("first"));
+    await expect.poll(text, { interval: 2, timeout: 60_000 }).toMatch(/\}\n$/);
+    const from = text().length;
+    parsed.mockClear();
+    socket.end(reading(key));
+    expect(lines((await all).slice(from))).toEqual(wanted);
+    expect(parsed).not.toHaveBeenCalled();
+  }
+});
+
+test("the parser gets whatever follows a part of a request, also if it looks like a repeated read", async () => {
+  const { port, member } = await startHttp();
+  const smuggled = head("GET", "/v1/kv/default/b");
+  const { socket, text, all } = await raw(
+    port,
+    head("GET", KEY) + head("PUT", KEY, `Content-Length: ${smuggled.length}`),
+  );
+  await expect.poll(text, { interval: 2, timeout: 60_000 }).toMatch(/\}\n$/);
+  socket.end(smuggled);
+  await all;
+  expect(member.asked).toEqual(["get a", "put a"]);
 });
 
 test("a body is not asked for when the headers have decided already", async () => {

@@ -53,8 +53,8 @@ export async function keyAnswerOf(client: GateClient, namespace: string, key: By
   const versions = await read({ client, namespace, key }, { repair: "none" }).then(
     (found) =>
       found.versions.map(({ value, type, dot, expires_ms: expiresMs = 0 }) => ({
-        value: shown(value, type),
-        dot,
+        value: shown(value, type?.toString()),
+        dot: dot.toString(),
         expiresMs,
       })),
     errorText,

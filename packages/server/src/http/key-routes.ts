@@ -4,6 +4,7 @@ import type { Bytes, Limits } from "@kvorum/core";
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import type { ZodTypeProvider } from "fastify-type-provider-zod";
 import { z } from "zod";
+import { type Answer, jsonAnswer, problemAnswer } from "./answer.ts";
 import type { Gate } from "./gate.ts";
 import * as schemas from "./key-schemas.ts";
 import {
@@ -42,12 +43,20 @@ export function shieldKey(url: string): string {
   );
 }
 
-export function addKeyRoutes(v1: FastifyInstance, gate: Gate, { valueBytesMax }: Limits): void {
+/** Is told of each GET that has passed its checks, and how to answer the same request for another key, which is percent-encoded. */
+type OnRead = (request: FastifyRequest, readOther: (key: string) => Promise<Answer>) => void;
+
+export function addKeyRoutes(
+  v1: FastifyInstance,
+  gate: Gate,
+  { valueBytesMax }: Limits,
+  onRead: OnRead,
+): void {
   v1.register(async (scope) => {
     scope.addContentTypeParser("*", (request: FastifyRequest) =>
       bodyOf(gate, request, valueBytesMax, "valueBytesMax"),
     );
-    addSingles(scope, gate);
+    addSingles(scope, gate, onRead);
   });
   v1.register(async (scope) => {
     const bytesMax = Math.max(BATCH_BYTES_MIN, 2 * valueBytesMax);
@@ -74,7 +83,7 @@ async function bodyOf(
   return gate.clientOf(raw).readBody(raw, bytesMax, limit);
 }
 
-function addSingles(scope: FastifyInstance, gate: Gate): void {
+function addSingles(scope: FastifyInstance, gate: Gate, onRead: OnRead): void {
   const app = scope.withTypeProvider<ZodTypeProvider>();
   const targetOf = (
     { raw }: FastifyRequest,
@@ -91,12 +100,15 @@ function addSingles(scope: FastifyInstance, gate: Gate): void {
       url: KEY,
       exposeHeadRoute: false,
       schema: { ...DOCUMENTED[method], ...reading },
-      handler: async (request, reply) =>
-        sendFound(
-          reply,
-          await read(targetOf(request, request.params), request.query),
-          conditionsOf(request.headers),
-        ),
+      async handler(request, reply) {
+        const { namespace } = request.params;
+        const preconditions = conditionsOf(request.headers);
+        const answerFor = async (key: string): Promise<Answer> =>
+          foundAnswer(await read(targetOf(request, { namespace, key }), request.query), preconditions);
+        if (method === "GET") onRead(request, answerFor);
+        const { status, headers, body } = await answerFor(request.params.key);
+        return reply.code(status).headers(headers).send(body);
+      },
     });
   app.put(
     KEY,
@@ -135,20 +147,26 @@ function conditionsOf(
   };
 }
 
-function sendFound(reply: FastifyReply, found: Found, preconditions: Preconditions): FastifyReply {
+function foundAnswer(found: Found, preconditions: Preconditions): Answer {
   const { versions, context, receipt } = found;
   const [version] = versions;
-  void reply.header("kvorum-context", context).header("kvorum-receipt", dictionaryOf(receipt));
-  if (version === undefined) throw NO_VALUE;
+  const headers: Answer["headers"] = {
+    "kvorum-context": context,
+    "kvorum-receipt": `r=${receipt.r}, answered=(${receipt.answered.join(" ")}), epoch=${receipt.epoch}`,
+  };
+  if (version === undefined) return problemAnswer(NO_VALUE, headers);
+  headers["etag"] = etagOf(context);
   // Let caches keep the value, but never use it without asking.
-  void reply.header("etag", etagOf(context)).header("cache-control", "private, no-cache");
+  headers["cache-control"] = "private, no-cache";
   // Preconditions count only where the response would be a success (RFC 9110, 13.2.1).
-  if (versions.length > 1) return reply.code(300).send({ versions: versions.map(versionJson), context });
+  if (versions.length > 1) return jsonAnswer(300, headers, { versions: versions.map(versionJson), context });
   const failure = unmet(found, preconditions);
   if (failure === "ifMatch") failed();
-  if (version.expires_ms !== undefined) void reply.header("kvorum-expires-ms", version.expires_ms);
-  if (version.type !== undefined) void reply.header("kvorum-type", version.type);
-  return failure === null ? reply.type(BYTES_TYPE).send(version.value) : reply.code(304).send();
+  if (version.expires_ms !== undefined) headers["kvorum-expires-ms"] = String(version.expires_ms);
+  if (version.type !== undefined) headers["kvorum-type"] = version.type.toString();
+  if (failure !== null) return { status: 304, headers };
+  headers["content-type"] = BYTES_TYPE;
+  return { status: 200, headers, body: version.value };
 }
 
 function sendWritten(reply: FastifyReply, { status, receipt }: Written, hasValue: boolean): FastifyReply {
@@ -178,7 +196,7 @@ function itemOf(item: number | string): string {
 }
 
 function versionJson({ value, type, dot, expires_ms: expiresMs }: Found["versions"][number]): object {
-  return { ...bytesJson("value", value), type, dot, expiresMs };
+  return { ...bytesJson("value", value), type: type?.toString(), dot: dot.toString(), expiresMs };
 }
 
 /** Control characters also make base64, because JSON would take six bytes for each. */

@@ -22,13 +22,6 @@ const bytes = z.instanceof(Buffer);
 const text = bytes.transform(String);
 const ids = z.array(z.number());
 
-const FOUND = z.object({
-  versions: z.array(
-    z.object({ value: bytes, type: text.optional(), dot: text, expires_ms: z.number().optional() }),
-  ),
-  context: text,
-  receipt: z.object({ r: z.number(), answered: ids, epoch: z.number() }),
-});
 const WRITTEN = z.object({
   context: text,
   dot: text,
@@ -44,7 +37,12 @@ const WRITTEN = z.object({
 const DELETED = z.object({ existed: z.number(), receipt: WRITTEN.nullable() });
 const PAGE = z.tuple([text, z.array(bytes)]);
 
-export type Found = z.output<typeof FOUND>;
+/** The reply of KV.GET. */
+export interface Found {
+  readonly versions: readonly { value: Buffer; type?: Buffer; dot: Buffer; expires_ms?: number }[];
+  readonly context: string;
+  readonly receipt: { readonly r: number; readonly answered: readonly number[]; readonly epoch: number };
+}
 
 export interface Written {
   /** 201 if the key is known to have been created, 404 if a delete found no value, else 204. */
@@ -59,7 +57,10 @@ const ROUNDS_MAX = 8;
 export async function read({ client, namespace, key }: Target, options: ReadOptions): Promise<Found> {
   const { r, repair, serial, timeoutMs } = options;
   const words = [...wordsOf({ r, repair, timeout: timeoutMs }), ...(serial === true ? ["SERIAL"] : [])];
-  return FOUND.parse(await client.call(namespace, ["KV.GET", key, ...words]));
+  // This reply is taken on trust: a schema would cost a twentieth of a read.
+  const reply: unknown = await client.call(namespace, ["KV.GET", key, ...words]);
+  const { versions, context, receipt } = reply as Omit<Found, "context"> & { context: Buffer };
+  return { versions, context: context.toString("latin1"), receipt };
 }
 
 /** A page of keys, and the cursor of the next one; null after the last. */

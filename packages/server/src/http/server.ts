@@ -16,14 +16,16 @@ import { Rarely } from "../observability/rarely.ts";
 import type { Certificates } from "../tls/certificates.ts";
 import type { DoorMaker } from "../tls/client-door.ts";
 import { addConsoleFiles, addConsoleRoutes } from "./console-routes.ts";
+import { SAFE_HEADERS, type Answer, problemAnswer } from "./answer.ts";
 import type { Gate } from "./gate.ts";
 import { isFromForeignPage, isOwnHost } from "./host-check.ts";
 import { Intake } from "./intake.ts";
 import { addKeyRoutes, shieldKey } from "./key-routes.ts";
 import { HTTP_LIMITS, type HttpLimits } from "./limits.ts";
 import { addOpenApi } from "./openapi.ts";
-import { PROBLEM_TYPE, Problem } from "./problem.ts";
+import { Problem } from "./problem.ts";
 import { readiness } from "./readiness.ts";
+import { RepeatedRead } from "./repeated-read.ts";
 
 export interface HttpServerOptions {
   readonly member: MemberApi;
@@ -41,13 +43,6 @@ export interface HttpServerOptions {
 const METHODS = ["GET", "HEAD", "PUT", "POST", "DELETE"] as const;
 const PATHS_TEXT =
   "there is nothing at this path; here are / (the console), /v1/kv/NAMESPACE/KEY, /openapi.json, /healthz, /readyz and /metrics";
-
-/** Headers of every response, unless its route replaces them. They keep a browser from running or embedding a stored value. */
-const SAFE_HEADERS = {
-  "cache-control": "no-store",
-  "x-content-type-options": "nosniff",
-  "cross-origin-resource-policy": "same-origin",
-};
 
 export class HttpServer {
   readonly #member: MemberApi;
@@ -144,8 +139,24 @@ export class HttpServer {
       if (isBody && gate.has(raw.socket)) gate.clientOf(raw).onSend(payload.length);
       done();
     });
-    addKeyRoutes(v1, gate, this.#member.limits);
+    addKeyRoutes(v1, gate, this.#member.limits, (request, readOther) =>
+      this.#expectRepeats(request, readOther),
+    );
     addConsoleRoutes(v1, gate);
+  }
+
+  #expectRepeats({ raw, originalUrl }: FastifyRequest, readOther: (key: string) => Promise<Answer>): void {
+    const [gate, intake] = [this.#gate, this.#intakes.get(raw.socket)];
+    intake?.expect(
+      new RepeatedRead(raw, originalUrl, async (key, response) => {
+        const answer = await gate
+          .admit(raw, response, intake.age)
+          .then(() => readOther(key))
+          .catch((error: FastifyError) => problemAnswer(this.#problemOf(error)));
+        if (gate.has(raw.socket)) gate.clientOf(raw).onSend(answer.body?.length ?? 0);
+        return answer;
+      }),
+    );
   }
 
   #adjust(server: Server): void {
@@ -273,12 +284,8 @@ function sendProblem(reply: FastifyReply, problem: Problem): FastifyReply {
   const { raw } = reply.request;
   // Close the connection, so that the rest of a refused body is not parsed.
   if (hasBody(raw) && !raw.complete) void reply.header("connection", "close");
-  if (problem.status === 401) void reply.header("www-authenticate", 'Basic realm="kvorum", charset="UTF-8"');
-  if (problem.status === 503) void reply.header("retry-after", 1);
-  return reply
-    .code(problem.status)
-    .type(PROBLEM_TYPE)
-    .send(`${JSON.stringify(problem)}\n`);
+  const { status, headers, body } = problemAnswer(problem);
+  return reply.code(status).headers(headers).send(body);
 }
 
 /** Throws `Problem` for what RFC 9112 forbids or this server does not offer, and Node's parser lets through. */

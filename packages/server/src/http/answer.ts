@@ -1,0 +1,36 @@
+/** A response as data, so that it can be sent through Fastify or straight to the socket. */
+import { PROBLEM_TYPE, type Problem } from "./problem.ts";
+
+export interface Answer {
+  readonly status: number;
+  /** Names are in lower case, and values are printable ASCII. */
+  readonly headers: Record<string, string>;
+  /** Absent after 204 and 304. */
+  readonly body?: Buffer;
+}
+
+/** Headers of every response, unless it has others of these names. They keep a browser from running or embedding a stored value. */
+export const SAFE_HEADERS = {
+  "cache-control": "no-store",
+  "x-content-type-options": "nosniff",
+  "cross-origin-resource-policy": "same-origin",
+};
+
+export function jsonAnswer(
+  status: number,
+  headers: Answer["headers"],
+  body: object,
+  type = "application/json",
+): Answer {
+  return {
+    status,
+    headers: { ...headers, "content-type": type },
+    body: Buffer.from(`${JSON.stringify(body)}\n`),
+  };
+}
+
+export function problemAnswer(problem: Problem, headers: Answer["headers"] = {}): Answer {
+  if (problem.status === 401) headers["www-authenticate"] = 'Basic realm="kvorum", charset="UTF-8"';
+  if (problem.status === 503) headers["retry-after"] = "1";
+  return jsonAnswer(problem.status, headers, problem, PROBLEM_TYPE);
+}
