@@ -169,6 +169,12 @@ interface NodeRedis extends Omit<Client, "set"> {
   destroy(): void;
 }
 
+/**
+ * Without `defaults.socket`, node-redis 6.3 overwrites the options of a connection that has got `MOVED`. After its next move, that
+ * connection neither reconnects nor takes `MOVING`, and fails every request once its member has stopped (docs/resp.md, "Clients").
+ */
+export const NODE_REDIS_DEFAULTS = { defaults: { socket: {} } };
+
 /** Connects `client` and starts a load on it. */
 export async function nodeRedisLoad(name: string, client: NodeRedis): Promise<Load> {
   client.on("error", () => undefined);

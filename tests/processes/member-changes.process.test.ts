@@ -11,7 +11,7 @@ import { Cluster, Redis } from "ioredis";
 import { createCluster } from "redis";
 import { afterAll, expect, test } from "vitest";
 import { Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
-import { ioredisLoad, nodeRedisLoad, notExcused } from "./client-load.fixture.ts";
+import { NODE_REDIS_DEFAULTS, ioredisLoad, nodeRedisLoad, notExcused } from "./client-load.fixture.ts";
 import { PYTHON, hasRedisPy } from "./redis-py-found.fixture.ts";
 
 const KEYS = 500;
@@ -60,7 +60,10 @@ test("members are added and removed, and no request fails", async () => {
   const first = new Redis(port(1), HOST);
   for (let i = 0; i < KEYS; i++) await first.set(`kept-${i}`, String(i));
   const ioredis = new Cluster([1, 2, 3].map((id) => ({ host: HOST, port: port(id) })));
-  const nodeRedis = createCluster({ rootNodes: [{ socket: { host: HOST, port: port(1) } }] });
+  const nodeRedis = createCluster({
+    rootNodes: [{ socket: { host: HOST, port: port(1) } }],
+    ...NODE_REDIS_DEFAULTS,
+  });
   const loads = [ioredisLoad("ioredis", ioredis), await nodeRedisLoad("node-redis", nodeRedis)];
   const redisPy = hasRedisPy ? beginRedisPy(port(1)) : null;
   const allGoOn = () => Promise.all(loads.map((load) => load.goesOn()));

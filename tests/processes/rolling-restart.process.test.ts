@@ -6,7 +6,7 @@ import { installedPackage, LocalCluster } from "@kvorum/testkit";
 import { Cluster, Redis } from "ioredis";
 import { createClient, createCluster } from "redis";
 import { expect, test } from "vitest";
-import { type Load, ioredisLoad, nodeRedisLoad } from "./client-load.fixture.ts";
+import { NODE_REDIS_DEFAULTS, type Load, ioredisLoad, nodeRedisLoad } from "./client-load.fixture.ts";
 
 const ROUNDS = 3;
 const HOST = "127.0.0.1";
@@ -22,7 +22,7 @@ async function loadsOn(ports: readonly number[]): Promise<Load[]> {
   const socket = { host: HOST, port };
   const nodeRedis = {
     "node-redis": createClient({ socket }),
-    "node-redis cluster": createCluster({ rootNodes: [{ socket }] }),
+    "node-redis cluster": createCluster({ rootNodes: [{ socket }], ...NODE_REDIS_DEFAULTS }),
   };
   for (const [name, client] of Object.entries(nodeRedis)) loads.push(await nodeRedisLoad(name, client));
   return loads;
