@@ -44,7 +44,7 @@ export class Intake {
       if (!this.#repeat(chunk)) this.#feed(chunk);
     });
     // Node ends a half-closed connection when it knows of no running request, so tell it after a repeated read has been answered.
-    const enders = socket.listeners("end");
+    const enders = socket.listeners("end") as (() => void)[];
     socket.removeAllListeners("end").once("end", () => {
       void Promise.resolve(this.#repeating).then(() => enders.forEach((ender) => ender.call(socket)));
     });
