@@ -1,4 +1,4 @@
-/** One connection to one member. It never reconnects, queues or resends, so it knows whether a command has left. */
+/** The client's connection to a member. It never reconnects, queues or resends, so it knows whether a command has left. */
 import { Redis } from "ioredis";
 import type { Word } from "./codecs.ts";
 import { KvorumError, errorOfReply, refusal } from "./errors.ts";

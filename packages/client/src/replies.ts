@@ -13,7 +13,7 @@ export interface Version<T> {
 /** Two or more concurrent versions, the newest first. */
 type Siblings<T> = readonly [Version<T>, Version<T>, ...Version<T>[]];
 
-/** What a key holds. There is no `value` to reach before `kind` has been checked. */
+/** The state of a key: absent, one value, or siblings. There is no `value` to reach before `kind` has been checked. */
 export type State<T> =
   | { readonly kind: "absent" }
   | ({ readonly kind: "value" } & Version<T>)

@@ -13,7 +13,7 @@ import type { AdminAnswers } from "../resp/commands/admin/answers.ts";
 
 type Verdict = AdminAnswers["OVERVIEW"]["verdict"];
 
-/** What the member `self` knows. Each set may include it. */
+/** The state of the cluster as the member `self` sees it. Each set may include that member. */
 export interface Knowledge {
   readonly self: MemberId;
   readonly isFounded: boolean;

@@ -36,7 +36,7 @@ interface LocalSession {
   become(user: User): void;
 }
 
-/** What the gate needs of a response. */
+/** The part of an HTTP response that the gate uses, so that the fast path of GET can supply its own. */
 export interface Responding {
   readonly headersSent: boolean;
   setHeader(name: "connection", value: "close"): void;

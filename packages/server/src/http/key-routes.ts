@@ -324,7 +324,7 @@ const READ_RESPONSES = {
   ...KEY_FAILURES,
 };
 
-/** What `/openapi.json` says about each route, beside the schemas that check its requests. */
+/** Summaries and responses of each route for `/openapi.json`, beside the schemas that check its requests. */
 const DOCUMENTED: Readonly<Record<"GET" | "HEAD" | "PUT" | "DELETE" | "LIST" | "BATCH", object>> = {
   GET: { operationId: "get", summary: "Read a key", response: READ_RESPONSES },
   HEAD: {

@@ -8,7 +8,7 @@ import type { Socket } from "node:net";
 import { type Answer, SAFE_HEADERS } from "./answer.ts";
 import type { Responding } from "./gate-client.ts";
 
-/** What a key may consist of here: printable ASCII, without the `#` and `?` that would end it. */
+/** The characters of a key on the fast path: printable ASCII, without the `#` and `?` that would end it. */
 const KEY = /^[!"$->@-~]{1,12288}$/;
 
 /** Reads the key, which is still percent-encoded. Never rejects. */

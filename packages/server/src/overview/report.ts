@@ -1,4 +1,4 @@
-/** What a member tells the member that gathers an overview. Its size does not depend on the size of the cluster. */
+/** A member's report to the member that gathers an overview. Its size does not depend on the size of the cluster. */
 import { type MemberApi, type MemberId, isIn, regionOf } from "@kvorum/core";
 import { z } from "zod";
 import type { StatusRow } from "../findings/health.ts";
