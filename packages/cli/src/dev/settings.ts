@@ -120,10 +120,10 @@ function readSettings(directory: DevDirectory): Omit<DevSettings, "allowFlush" |
     return {
       cluster: stringOf(file["cluster"], "cluster"),
       members: numberOf(file["members"], "members"),
-      added: numberOf(file["added"] ?? 0, "added"),
-      addedTo: listOf(file["addedTo"] ?? [], "addedTo", stringOf),
+      added: numberOf(file["added"], "added"),
+      addedTo: listOf(file["addedTo"], "addedTo", stringOf),
       zones: numberOf(file["zones"], "zones"),
-      regions: numberOf(file["regions"] ?? 1, "regions"),
+      regions: numberOf(file["regions"], "regions"),
       namespaces: listOf(file["namespaces"], "namespaces", (item, what) => {
         const namespace = objectOf(item, what);
         const policy = stringOf(namespace["policy"], what);

@@ -15,7 +15,7 @@ import type { MemberId, MemberInfo } from "../model/member.ts";
 import type { NamespaceInfo, NamespaceRegionChange } from "../model/namespace.ts";
 import type { PreferenceList, Region, Topology } from "../model/topology.ts";
 
-/** First line of the text, with the format version. Format 1 included addresses. */
+/** First line of the text, with the format version. */
 const FORMAT = "kvorum topology 2";
 
 export function topologyText(topology: Omit<Topology, "digest">): string {

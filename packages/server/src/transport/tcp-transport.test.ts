@@ -175,23 +175,6 @@ test("bulk data to another region is compressed, both ways", async () => {
   await eventually(() => expect([inputs.down.length, there.down.length]).toEqual([1, 1]));
 });
 
-test("a member that does not know compressed links is called without", async () => {
-  const heard: string[] = [];
-  const { address } = await server((socket) =>
-    socket.on("data", (chunk: Buffer) => {
-      heard.push(chunk.toString("latin1"));
-      if (heard.length === 1) socket.destroy();
-    }),
-  );
-  const { transport, inputs } = make({}, new NameLookup(), () => true);
-  transport.dial(2, "bulk", address);
-  await eventually(() => expect(inputs.down).toHaveLength(1));
-  transport.dial(2, "bulk", address);
-  await eventually(() => expect(inputs.up).toHaveLength(2));
-  put(transport, 2, new Uint8Array([65, 66]));
-  await eventually(() => expect(heard.slice(1)).toEqual(["AB"]));
-});
-
 test("large and many writes of a turn arrive whole", async () => {
   const { transport, inputs } = make();
   let length = 0;

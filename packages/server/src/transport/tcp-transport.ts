@@ -86,10 +86,6 @@ export class TcpTransport implements Transport {
   readonly #dirty: TcpLink[] = [];
   /** Bytes carried by dialed links that have since closed, by peer. */
   readonly #carried = new Map<MemberId, number>();
-  /**
-   * Peers that closed a compressed link without sending anything, as another release might. They are redialed without compression.
-   */
-  readonly #unpacked = new Set<MemberId>();
   /** Read buffer shared by all dialed links. Sharing is safe because each read is consumed before the next begins. */
   readonly #readBuffer = new Uint8Array(READ_BYTES);
   readonly #server: Server;
@@ -344,9 +340,8 @@ export class TcpTransport implements Transport {
   #add(socket: Socket, peer: MemberId, lane: Lane | null, certified?: readonly string[]): TcpLink {
     const link = new TcpLink(++this.#lastId, peer, socket, this.#pool);
     this.#links.set(link.id, link);
-    const isPacked = lane === "bulk" && this.#parts.isFar?.(peer) === true && !this.#unpacked.has(peer);
+    const isPacked = lane === "bulk" && this.#parts.isFar?.(peer) === true;
     if (isPacked) link.packing = Packing.call(socket, (bytes) => this.#received(link, bytes));
-    const before = socket.bytesRead;
     if (link.stranger) this.#strangers.add(link);
     socket.on("error", (error) => {
       link.reason = error.message;
@@ -354,8 +349,6 @@ export class TcpTransport implements Transport {
     socket.once("close", () => {
       this.#links.delete(link.id);
       if (peer !== 0) this.#carried.set(peer, (this.#carried.get(peer) ?? 0) + link.carried);
-      if (isPacked && socket.bytesRead === before) this.#unpacked.add(peer);
-      else this.#unpacked.delete(peer);
       this.#strangers.delete(link);
       link.closing = true;
       this.#input((inputs) => inputs.onLinkDown(link.id, link.reason));

@@ -6,7 +6,6 @@ import * as core from "@kvorum/core";
 import { DEFAULT_LIMITS, type MemberId, SLOTS, type ScanResult, checkLimits } from "@kvorum/core";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
-import { loadPatchedCore } from "../mutants/patched-core.ts";
 import { type Script, formed } from "../storms/script.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import { testPlanted } from "./planted.fixture.ts";
@@ -151,8 +150,3 @@ testPlanted([
     run: scanAfterAbsence,
   },
 ]);
-
-test("members of an older release, which know of no gaps, are asked for rows", async () => {
-  const older = patch("replica/scan-server.js", "if (rows === 0 && namespace === null)", "if (rows === 0)");
-  expect(scanAfterAbsence(await loadPatchedCore([older]))).toEqual([]);
-});

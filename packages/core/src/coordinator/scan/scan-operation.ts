@@ -93,7 +93,7 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
   #live = 0;
   /** True if this round is a look: it fetches no rows, and only asks where the next live key may be. */
   #isLook = false;
-  /** False once looks have proved useless in this call: a member of an older release rejected one, or a look skipped nothing. */
+  /** False once looks have proved useless in this call, because one skipped nothing. */
   #mayLook = true;
   /** Error to report if too few replicas remain: `QUORUM`, unless a replica failed with `CORRUPT` or `OVERLOADED`. */
   #lossCode: OutcomeCode = "QUORUM";
@@ -271,13 +271,10 @@ export class ScanOperation extends CoordinatorOperation implements ScanPageHandl
     if (this.#answers.size === this.#asked.size) this.#merge();
   }
 
-  /**
-   * Restarts the round without the failed `member`. If it only rejected a look (older releases do), it stays and is asked for rows.
-   */
+  /** Restarts the round without the failed `member`. */
   #lose(member: MemberId, code: OutcomeCode): void {
     if (code === "CORRUPT" || (code === "OVERLOADED" && this.#lossCode === "QUORUM")) this.#lossCode = code;
-    if (code === "INVALID" && this.#isLook) this.#mayLook = this.#isLook = false;
-    else this.#lost.add(member);
+    this.#lost.add(member);
     this.#nextRound();
   }
 
