@@ -95,8 +95,7 @@ function checkComplete(tarball, places) {
 
 /** The pages for users. A link to what is not packed becomes plain text. @param {string} stage */
 function copyPages(stage) {
-  cpSync(join(root, "LICENSE"), join(stage, "LICENSE"));
-  cpSync(join(root, "README.md"), join(stage, "README.md"));
+  for (const name of ["LICENSE", "README.md", "CHANGELOG.md"]) cpSync(join(root, name), join(stage, name));
   cpSync(join(root, "docs"), join(stage, "docs"), {
     recursive: true,
     filter: (path) => !INTERNAL_PAGES.has(basename(path)),

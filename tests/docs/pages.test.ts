@@ -10,6 +10,7 @@ const pages = [
   "README.md",
   "ARCHITECTURE.md",
   "CONTRIBUTING.md",
+  "CHANGELOG.md",
   ...[...listFiles("docs"), ...listFiles("packages/core/transcripts")].filter((path) => path.endsWith(".md")),
 ];
 

@@ -1,5 +1,6 @@
 /** A local cluster of the installed package for one test of backups or transfers, and a load of writes, deletes and expiries. */
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { claimPorts, eventually, installedPackage, pause, until } from "@kvorum/testkit";
 import { Redis } from "ioredis";
@@ -19,13 +20,19 @@ export class Site {
   readonly #isSecure: boolean;
 
   /** `words` are options of `kvorum dev`. */
-  static async start(...words: string[]): Promise<Site> {
+  static start(...words: string[]): Promise<Site> {
+    return Site.startFrom(null, ...words);
+  }
+
+  /** As `start`, but first unpacks `tarball` into the working directory. */
+  static async startFrom(tarball: string | null, ...words: string[]): Promise<Site> {
     const [{ launcher }, ports] = [await installedPackage(), await claimPorts()];
     const site = new Site(new Workshop(launcher), ports.base, words.includes("--secure"));
     onTestFinished(() => {
       site.shop.dispose();
       ports.release();
     });
+    if (tarball !== null) execFileSync("tar", ["-xzf", tarball, "-C", site.shop.root]);
     await site.shop.dev("--port-base", String(ports.base), ...words);
     return site;
   }

@@ -20,7 +20,7 @@ afterAll(() => {
 
 test("the package installs offline, and its cluster takes writes", async () => {
   const { out } = await shop.run("--version");
-  expect(out).toMatch(/^[1-9]?\d+\.\d+\.\d+\n$/);
+  expect(out).toMatch(/^[1-9]?\d+\.\d+\.\d+(-beta\.\d+)?\n$/);
   expect(basename(tarball)).toBe(`kvorum-${out.trim()}.tgz`);
 
   const dev = await shop.dev("--port-base", String(ports.base));
@@ -54,7 +54,7 @@ test("every module of kvorum finds what it imports", async () => {
 });
 
 test("it has the pages for users, and nothing for tests", () => {
-  const own = ["LICENSE", "README.md", "bin", "dist", "docs", "node_modules", "package.json"];
+  const own = ["CHANGELOG.md", "LICENSE", "README.md", "bin", "dist", "docs", "node_modules", "package.json"];
   expect(readdirSync(folder).toSorted()).toEqual(own);
   expect(files).toContain("docs/examples/kvorum.service");
   expect(files.filter((name) => /\.(ts|map|test\.js|fixture\.js)$/.test(name))).toEqual([]);

@@ -33,7 +33,7 @@ describe("help and version", () => {
   test("are answers, not errors", async () => {
     expect(await kvorum("--version")).toMatchObject({
       code: 0,
-      out: textLike(/^\d+\.\d+\.\d+\n$/),
+      out: textLike(/^\d+\.\d+\.\d+(-beta\.\d+)?\n$/),
       err: "",
     });
     const help = await kvorum("--help");

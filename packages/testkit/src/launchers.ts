@@ -38,6 +38,7 @@ const INPUTS = [
   "docs",
   "README.md",
   "LICENSE",
+  "CHANGELOG.md",
 ];
 
 /** Cached installations of older builds are removed after being unused for this long, which is longer than a full test run. */

@@ -33,16 +33,30 @@ export function encoded(message: PlainMessage): string {
   return hex(writer.written());
 }
 
-/** Returns a hexadecimal SHA-256 of the current encoders' output. The bytes stored in the golden vectors are not used. */
+/** Returns a hexadecimal SHA-256 of `protocolLines`. */
 export function fingerprint(): string {
-  const facts = [
-    golden.messages.map(encoded),
-    hex(frameOf(Uint8Array.of(1), 2, 3, 4, 5, 6)),
-    [types, CONDITIONS, CHANGES, VALUE_TYPES, WANTED],
-    Object.entries(OUTCOMES).map(([code, { wire }]) => [code, wire]),
-    payloadSamples(),
-    CALLS.map(({ number, request, reply }) => [number, request.layout, reply.layout]),
-    dataReplies(),
-  ];
-  return createHash("sha256").update(JSON.stringify(facts)).digest("hex");
+  return createHash("sha256").update(protocolLines().join("\n")).digest("hex");
+}
+
+/**
+ * Describes the protocol by the current encoders' output, in one line for each message, call, code or payload. A protocol that only
+ * adds to an earlier one keeps all of its lines; `tests/releases` checks that.
+ */
+export function protocolLines(): string[] {
+  const kinds = {
+    message: golden.messages.map((message) => [message.name, message.fields, encoded(message)]),
+    frame: [hex(frameOf(Uint8Array.of(1), 2, 3, 4, 5, 6))],
+    type: types,
+    condition: Object.entries(CONDITIONS),
+    change: Object.entries(CHANGES),
+    "value type": Object.entries(VALUE_TYPES),
+    wanted: Object.entries(WANTED),
+    outcome: Object.entries(OUTCOMES).map(([code, { wire }]) => [code, wire]),
+    payload: Object.entries(payloadSamples()),
+    call: CALLS.map(({ number, request, reply }) => [number, request.layout, reply.layout]),
+    reply: dataReplies(),
+  };
+  return Object.entries(kinds).flatMap(([kind, items]) =>
+    items.map((item) => `${kind} ${JSON.stringify(item)}`),
+  );
 }

@@ -1,7 +1,8 @@
 /**
  * Members of different releases must either understand each other or refuse each other, so every change of a message needs a new
  * protocol number. `protocols.json` has a fingerprint of the messages for each number. Entries are never changed, and `-u` does not
- * touch them. `npm run protocol` runs this file in order to encode the vectors anew, raise the number and add its entry.
+ * touch them. `npm run protocol` runs this file in order to encode the vectors anew, raise the number and add its entry. The
+ * oldest number that a member speaks stays as it is: see docs/upgrading.md.
  */
 import { writeFileSync } from "node:fs";
 import { expect, test } from "vitest";
@@ -33,7 +34,7 @@ test("the messages are those recorded for this protocol number; if not, run: npm
     write("protocols.json", `${JSON.stringify([...recorded, fingerprint()], null, 2)}\n`);
     write(
       "messages.ts",
-      read("messages.ts").replaceAll(/(?<=const PROTOCOL_M(IN|AX) = )\d+/g, String(recorded.length + 1)),
+      read("messages.ts").replace(/(?<=const PROTOCOL_MAX = )\d+/, String(recorded.length + 1)),
     );
     return;
   }

@@ -1,0 +1,120 @@
+/** Upgrades: this commit must start on the data directories of every release, and restore its archives. */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { eventually, killNow, processesOf, untilTrue } from "@kvorum/testkit";
+import { expect, test } from "vitest";
+import { protocolLines } from "../../packages/core/src/wire/fingerprint.fixture.ts";
+import { PROTOCOL_MAX } from "../../packages/core/src/wire/messages.ts";
+import { RELEASE } from "../../packages/server/src/release.ts";
+import { type Contents, Site, clientAt } from "../processes/site.fixture.ts";
+import { type ReleasedProtocol, folderOf, releases } from "./releases.fixture.ts";
+
+/** The answers that clients got before the cluster was killed, in `answers.json` of the tarball. */
+interface Answers {
+  readonly namespaces: Record<string, Contents>;
+  /** The context of the key `cart`, which has two siblings. */
+  readonly context: string;
+}
+
+interface Read {
+  readonly versions: readonly { value: string }[];
+  readonly context: string;
+}
+
+const NAMESPACES = ["default", "sessions", "accounts"];
+const DECADES_MS = 90 * 365 * 86_400_000;
+
+async function contentsIn(site: Site, member: number): Promise<Answers["namespaces"]> {
+  const entries = NAMESPACES.map(async (name) => [name, await site.contents(member, name)] as const);
+  return Object.fromEntries(await Promise.all(entries));
+}
+
+async function cartIn(site: Site): Promise<{ values: string[]; context: string }> {
+  const { versions, context } = JSON.parse(await site.run("get cart --json")) as Read;
+  return { values: versions.map(({ value }) => value).toSorted(), context };
+}
+
+/** Writes each kind of value into each kind of namespace, under keys that begin with `prefix`. */
+async function writeSamples(site: Site, prefix: string): Promise<void> {
+  for (const namespace of NAMESPACES) {
+    const store = await site.client(1, namespace);
+    await store.set(`${prefix}:string`, "text");
+    await store.set(Buffer.from(`${prefix}:\0\xff`, "latin1"), Buffer.from([0, 13, 10, 255]));
+    await store.set(`${prefix}:large`, "0123456789".repeat(1_000));
+    await store.set(`${prefix}:lock`, "holder", "PX", DECADES_MS, "NX");
+    await store.set(`${prefix}:touched`, "text");
+    await store.pexpire(`${prefix}:touched`, DECADES_MS);
+    await store.incrby(`${prefix}:counter`, 41);
+    await store.hset(`${prefix}:hash`, { name: "ann", town: "Oslo" });
+    await store.sadd(`${prefix}:set`, "a", "b");
+    await store.set(`${prefix}:deleted`, "gone");
+    await store.del(`${prefix}:deleted`);
+  }
+}
+
+/** Leaves data in the engine's tables and in journals, hints for a member that is down, a joined member, a user and an archive. */
+async function record(folder: string): Promise<void> {
+  const site = await Site.start("--namespace", "sessions:lww", "--namespace", "accounts:strong");
+  const store = await site.client(1);
+  await writeSamples(site, "early");
+  await store.call("ACL", "SETUSER", "ann", "on", ">secret", "~early:*", "+get");
+  await site.run("dev add");
+  await site.run("moves --wait");
+  await site.run("compact");
+  const backup = site.begin("backup run --to archive");
+  await site.backedUp(1);
+
+  await site.run("put cart empty");
+  const { context } = await cartIn(site);
+  for (const value of ["apples", "pears"]) await store.call("KV.PUT", "cart", value, "CONTEXT", context);
+  await site.run("dev kill 3");
+  await writeSamples(site, "late");
+  await site.backedUp(1);
+  await backup.stop();
+  const answers: Answers = { namespaces: await contentsIn(site, 1), context: (await cartIn(site)).context };
+  writeFileSync(site.shop.path("answers.json"), JSON.stringify(answers));
+
+  for (const pid of processesOf(site.shop.root)) killNow(pid);
+  await untilTrue(() => processesOf(site.shop.root).length === 0);
+  mkdirSync(folder);
+  const parts = ["answers.json", "archive", ".kvorum/cluster.json", ".kvorum/data"];
+  const anonymous = ["--exclude=LOG*", "--owner=0", "--group=0", "--numeric-owner"];
+  execFileSync("tar", ["-czf", join(folder, "disk.tar.gz"), ...anonymous, "-C", site.shop.root, ...parts]);
+  const protocol: ReleasedProtocol = { protocol: PROTOCOL_MAX, lines: protocolLines() };
+  writeFileSync(join(folder, "protocol.json"), `${JSON.stringify(protocol, null, 2)}\n`);
+}
+
+const isRecording = process.env["KVORUM_RECORD_RELEASE"] === "1";
+
+if (isRecording)
+  test(`record ${RELEASE}`, async () => {
+    assert(!existsSync(folderOf(RELEASE)), `${RELEASE} is frozen; set a new version in release.ts first`);
+    await record(folderOf(RELEASE));
+    expect(existsSync(join(folderOf(RELEASE), "disk.tar.gz"))).toBe(true);
+  });
+
+test.each(isRecording ? [RELEASE] : releases)("the directories and the archive of %s", async (release) => {
+  const site = await Site.startFrom(join(folderOf(release), "disk.tar.gz"));
+  const answers = JSON.parse(readFileSync(site.shop.path("answers.json"), "utf8")) as Answers;
+  expect(Object.keys(answers.namespaces["accounts"] ?? {})).toContain("late:counter");
+  await site.run("restart-safe --wait");
+  expect(await contentsIn(site, 3)).toEqual(answers.namespaces);
+  await eventually(() => site.run("verify"));
+
+  const ann = clientAt(site.base + 4, { username: "ann", password: "secret", enableReadyCheck: false });
+  expect(await ann.get("early:string")).toBe("text");
+  await expect(ann.get("late:string")).rejects.toThrow("NOPERM");
+  const store = await site.client(2);
+  expect([await store.incr("early:counter"), await store.incr("late:counter")]).toEqual([42, 42]);
+  expect((await cartIn(site)).values).toEqual(["apples", "pears"]);
+  await store.call("KV.PUT", "cart", "both", "CONTEXT", answers.context);
+  expect((await cartIn(site)).values).toEqual(["both"]);
+
+  const empty = await Site.start("--members", "1");
+  await empty.run(`restore --from ${site.shop.path("archive")} --at latest`);
+  const restored = await contentsIn(empty, 1);
+  expect(restored).toEqual(answers.namespaces);
+  expect((await cartIn(empty)).values).toEqual(["apples", "pears"]);
+});

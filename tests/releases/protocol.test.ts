@@ -1,0 +1,22 @@
+/** Rolling upgrades: members of this commit must understand those of earlier releases, and be understood by them. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { protocolLines } from "../../packages/core/src/wire/fingerprint.fixture.ts";
+import { PROTOCOL_MIN } from "../../packages/core/src/wire/messages.ts";
+import { RELEASE } from "../../packages/server/src/release.ts";
+import { read } from "../house/sources.ts";
+import { type ReleasedProtocol, folderOf, releases } from "./releases.fixture.ts";
+
+test("this version has its fixtures (npm run freeze) and its entry in the changelog", () => {
+  expect(releases).toContain(RELEASE);
+  expect(read("CHANGELOG.md")).toContain(`\n## ${RELEASE}`);
+});
+
+test.each(releases)("the protocol of %s is still spoken, and has only been added to", (release) => {
+  const text = readFileSync(join(folderOf(release), "protocol.json"), "utf8");
+  const { protocol, lines } = JSON.parse(text) as ReleasedProtocol;
+  expect(PROTOCOL_MIN).toBeLessThanOrEqual(protocol);
+  const current = new Set(protocolLines());
+  expect(lines.filter((line) => !current.has(line))).toEqual([]);
+});
