@@ -72,6 +72,23 @@ test("a request has the rights that its user has at that moment", async () => {
   );
 });
 
+test("a foreign Host is refused once passwords are off, also in a repeated read", async () => {
+  const { port, resp } = await startHttp();
+  await resp.users.start();
+  const admin = await TestClient.connect(resp.port);
+  await admin.ask("ACL SETUSER default >secret\r\n", "+OK\r\n");
+  await admin.ask("AUTH secret\r\n", "+OK\r\n");
+  const read = head("GET", KEY, `Authorization: Basic ${btoa(":secret")}`).replace(
+    "localhost",
+    "evil.example",
+  );
+  const { socket, text, all } = await raw(port, read);
+  await expect.poll(text, { interval: 2, timeout: 60_000 }).toMatch(/\}\n$/);
+  expect(await admin.ask("ACL SETUSER default nopass\r\n", "+OK\r\n")).toBe("+OK\r\n");
+  socket.end(read);
+  expect((await all).match(/(?<=HTTP\/1\.1 )\d+/g)).toEqual(["404", "421"]);
+});
+
 test("a refused namespace never lets a write reach the previous one", async () => {
   const { port, member } = await startHttp();
   const puts = [KEY, "/v1/kv/nosuch/b", "/v1/kv/nosuch/c", "/v1/kv/default/d"].map((path) =>

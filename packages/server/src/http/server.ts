@@ -147,11 +147,16 @@ export class HttpServer {
 
   #expectRepeats({ raw, originalUrl }: FastifyRequest, readOther: (key: string) => Promise<Answer>): void {
     const [gate, intake] = [this.#gate, this.#intakes.get(raw.socket)];
+    // The Host header has not been checked if passwords were required, and they may be turned off while the connection lives.
+    const isHostUnchecked = gate.isClosed;
     intake?.expect(
       new RepeatedRead(raw, originalUrl, async (key, response) => {
         const answer = await gate
           .admit(raw, response, intake.age)
-          .then(() => readOther(key))
+          .then(() => {
+            if (isHostUnchecked) this.#checkHost(raw.headers.host);
+            return readOther(key);
+          })
           .catch((error: FastifyError) => problemAnswer(this.#problemOf(error)));
         if (gate.has(raw.socket)) gate.clientOf(raw).onSend(answer.body?.length ?? 0);
         return answer;
@@ -209,8 +214,7 @@ export class HttpServer {
   #screen({ headers, method, url, is404, raw }: FastifyRequest, reply: FastifyReply, isGated: boolean): void {
     // Where clients must log in, DNS rebinding gains nothing, and a load balancer may use any name.
     // A request without a name (HTTP/1.0) is not a browser's.
-    if (!this.#gate.isClosed && !isOwnHost(headers.host ?? "localhost", (name) => this.#isMemberHost(name)))
-      throw new Problem(421, "ask by an IP address, by localhost, or by a name that the configuration has");
+    this.#checkHost(headers.host);
     if (isGated && isFromForeignPage(headers))
       throw new Problem(403, "web pages of other origins may not use this API", "NOPERM");
     if (is404) {
@@ -224,6 +228,11 @@ export class HttpServer {
     }
     if (method !== "PUT" && method !== "POST" && hasBody(raw))
       throw new Problem(413, `a ${method} request has no body here`, "TOOLARGE");
+  }
+
+  #checkHost(host = "localhost"): void {
+    if (!this.#gate.isClosed && !isOwnHost(host, (name) => this.#isMemberHost(name)))
+      throw new Problem(421, "ask by an IP address, by localhost, or by a name that the configuration has");
   }
 
   #isMemberHost(name: string): boolean {
