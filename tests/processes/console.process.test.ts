@@ -97,6 +97,16 @@ describe.skipIf(CHROMIUM === undefined)("the console (skipped unless chromium is
     await page.getByText(/failed of [\d,]+ requests/).waitFor();
   });
 
+  test("a list of hot keys holds still while it has the focus", async () => {
+    const page = await open(0);
+    const list = card(page, "Most written keys").getByRole("list");
+    await list.getByRole("link").first().waitFor();
+    await page.evaluate(`document.querySelectorAll(".hot")[1].querySelector("li:last-child a").focus()`);
+    const before = await list.textContent();
+    for (let refreshes = 0; refreshes < 6; refreshes++) await page.waitForResponse("**/overview");
+    expect(await list.textContent()).toBe(before);
+  });
+
   test("shows the moves to a new member until they end", async () => {
     const page = await open(0);
     // Paused moves cannot end before the page has shown them.

@@ -63,9 +63,7 @@ test("a host is started, restarted, lost and replaced as one member is", async (
 
   for (const pid of [pear.pid, pidOf(pear, "pear"), pidOf(pear, "pear.p2")]) killNow(pid);
   await pear.ended;
-  await until("the host is missed", async () =>
-    (await kvorum("status")).out.includes("Start pear. If it is lost"),
-  );
+  await until("the host is missed", async () => (await kvorum("status")).out.includes("Start pear, or look"));
   expect((await kvorum("status")).out.match(/wrong: .*/g)).toEqual([
     "wrong: host rack-3 does not answer (2 members)",
   ]);

@@ -121,11 +121,16 @@ function Backlogs({ backlogs }: { backlogs: Overview["backlogs"] }): JSX.Element
 
 function HotKeys({
   title,
-  keys,
+  keys: latest,
 }: {
   title: string;
   keys: NonNullable<Overview["hotKeys"]>["reads"] | undefined;
 }): JSX.Element {
+  // The list holds still under the keyboard's focus and the pointer; otherwise a link would vanish before it can be followed.
+  const list = useRef<HTMLOListElement>(null);
+  const shown = useRef(latest);
+  if (list.current?.matches(":focus-within, :hover") !== true) shown.current = latest;
+  const keys = shown.current;
   const most = Math.ceil(keys?.[0]?.perSecond ?? 1);
   return (
     <Card title={title} aside={<span class="quiet">per second</span>}>
@@ -133,7 +138,7 @@ function HotKeys({
         <p class="quiet">This needs the right to run KV.HOTKEYS, and to read all keys.</p>
       )}
       {keys?.length === 0 && <p class="quiet">No such requests in the last second.</p>}
-      <ol class="hot">
+      <ol class="hot" ref={list}>
         {keys?.map((key) => (
           <li key={keyLink(key)} style={{ "--share": `${(100 * Math.ceil(key.perSecond)) / most}%` }}>
             <a href={keyLink(key)}>

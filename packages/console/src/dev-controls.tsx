@@ -1,6 +1,6 @@
 /** Buttons that break a local cluster. They talk to `kvorum dev`, not to a member, so they work while no member does. */
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import { Problem, ask, usePolled } from "./api.ts";
 import { Status } from "./parts.tsx";
 import { countText } from "./text.ts";
@@ -12,6 +12,7 @@ interface DevState {
   readonly load: {
     readonly requests: number;
     readonly repeated: number;
+    readonly waiting: number;
     readonly failed: number;
     readonly lastError: string;
   } | null;
@@ -20,12 +21,18 @@ interface DevState {
 const POLL_MS = 400;
 /** Adding a member waits until it has started and joined. */
 const ACTION_MS = 120_000;
+/** The answer to an action is shown only this long, because the command line may undo the action. */
+const SAID_MS = 5_000;
 
 export function DevControls(): JSX.Element | null {
   const { data, problem } = usePolled<DevState>("dev/state", () => POLL_MS);
   const [chosen, choose] = useState("");
   const [said, say] = useState("");
   const [isBusy, setBusy] = useState(false);
+  useEffect(() => {
+    const timer = setTimeout(() => say(""), SAID_MS);
+    return () => clearTimeout(timer);
+  }, [said]);
   const member = data?.members.find(({ name }) => name === chosen) ?? data?.members.at(-1);
   if (data === null || member === undefined) return null;
   const act = async (verb: string): Promise<void> => {
@@ -66,7 +73,7 @@ export function DevControls(): JSX.Element | null {
           : button("pause", "Pause", member.state === "up")}
         {data.cuts.length > 0 ? button("heal", "Heal links") : button("isolate", "Cut off")}
         {button("add", "Add a member")}
-        <span class="said quiet" role="status">
+        <span class="said quiet" role="status" title={said}>
           {problem === null ? said : "kvorum dev does not answer"}
         </span>
         {load === null ? (
@@ -75,9 +82,10 @@ export function DevControls(): JSX.Element | null {
           </span>
         ) : (
           <span class="load" title={load.lastError}>
-            <Status tone={load.failed === 0 ? "well" : "tight"}>
+            <Status tone={load.failed + load.waiting === 0 ? "well" : "tight"}>
               <b>{countText(load.failed)} failed</b> of {countText(load.requests)} requests
               {load.repeated > 0 && `, ${countText(load.repeated)} repeated`}
+              {load.waiting > 0 && `, ${countText(load.waiting)} waiting`}
             </Status>
           </span>
         )}

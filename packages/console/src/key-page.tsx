@@ -67,7 +67,7 @@ function Value({ value: { bytes, type, parts, isCut } }: { value: ShownValue }):
       <pre class="bytes">{lines.join("\n")}</pre>
       <small>
         {type}, {bytesText(bytes)}
-        {isCut && "; not all is shown"}
+        {isCut && "; only the beginning is shown, kvorum get prints all"}
       </small>
     </>
   );

@@ -53,7 +53,7 @@ function headlineOf({ data, problem, ageMs }: Polled<Overview>): {
     return {
       tone: "tight",
       text: "This user may not see the cluster.",
-      detail: `The console needs the right to run KV.ADMIN (+kv.admin). The member says: ${problem.message}`,
+      detail: `The console needs the right to run KV.ADMIN (+kv.admin); looking up a key in the field above may still work. The member says: ${problem.message}`,
     };
   if (problem !== null) {
     const other = data?.members.find((member) => !member.self && member.condition === "serving");

@@ -82,6 +82,8 @@ describe("wrong is", () => {
   test("one thing when a member is dead, however many miss it", () => {
     const dead = [gone(1), seen(2, { peers: [down(1), peer(3)] }), seen(3, { peers: [down(1), peer(2)] })];
     expect(healthOf(dead).wrong).toEqual(["m1 does not answer at 10.0.0.1:7400, nor to the other members"]);
+    const added = { ...gone(1), member: { ...memberRow(1), resp: "member-1.invalid:2" } };
+    expect(healthOf([added, ...dead.slice(1)]).wrong).toEqual(["m1 was added, but has not connected yet"]);
     expect(healthOf([gone(1), seen(2), seen(3, { peers: [down(1), peer(2)] })]).wrong).toEqual([
       "m1 does not answer at 10.0.0.1:7400, but is reached by m2",
     ]);

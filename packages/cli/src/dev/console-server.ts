@@ -97,7 +97,7 @@ export class ConsoleServer {
     const login = `default:${readFileSync(directory.passwordFile, "utf8").trim()}`;
     if (!timingSafeEqual(digestOf(authorization), digestOf(`Basic ${btoa(login)}`)))
       throw Problem.of(
-        `${authorization === "" ? "NOAUTH" : "NOPERM"} the controls are for the user default, with the first password`,
+        `${authorization === "" ? "NOAUTH" : "NOPERM"} the controls are for the user default, with the password in the cluster's file 'password'`,
       );
   }
 

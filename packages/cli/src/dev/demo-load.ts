@@ -10,6 +10,8 @@ export interface LoadCounts {
   requests: number;
   /** Requests that needed a second member. */
   repeated: number;
+  /** Requests that one member has failed, and that are still being tried at others. */
+  waiting: number;
   failed: number;
   lastError: string;
 }
@@ -25,7 +27,7 @@ const PATIENCES_MS = [1_000, 6_000];
 const SHUNNED_MS = 2_000;
 
 export class DemoLoad {
-  readonly counts: LoadCounts = { requests: 0, repeated: 0, failed: 0, lastError: "" };
+  readonly counts: LoadCounts = { requests: 0, repeated: 0, waiting: 0, failed: 0, lastError: "" };
   readonly #servers: () => readonly string[];
   readonly #connections = new Map<string, Promise<Connection>>();
   readonly #shunnedUntilMs = new Map<string, number>();
@@ -62,14 +64,20 @@ export class DemoLoad {
       (a, b) => isShunned(a) - isShunned(b),
     );
     let error = "";
+    let isRepeated = false;
     const attempts = PATIENCES_MS.flatMap((patienceMs) => servers.map((server) => ({ server, patienceMs })));
     for (const [at, { server, patienceMs }] of attempts.entries()) {
       if (this.#isStopped) return;
-      if (at === 1) this.counts.repeated++;
+      if (at === 1) {
+        isRepeated = true;
+        this.counts.repeated++;
+        this.counts.waiting++;
+      }
       error = await this.#ask(server, patienceMs, words);
       if (error === "") break;
     }
     this.counts.requests++;
+    if (isRepeated) this.counts.waiting--;
     if (error === "") return;
     this.counts.failed++;
     this.counts.lastError = error;

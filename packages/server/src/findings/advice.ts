@@ -13,7 +13,7 @@ export function adviceText(advice: Advice): string {
       const members = advice.members.filter((each) => entryOf(each) === each || !all.has(entryOf(each)));
       const name = members.length === 1 ? members.join() : "NAME";
       const each = members.length === 1 ? "If it is lost for ever" : "For each that is lost for ever";
-      return `Start ${members.join(", ")}. ${each}, start a new member with --replace ${name}, or go on without it: kvorum member remove ${name} --lost`;
+      return `Start ${members.join(", ")}, or look for a hung machine or a broken network. ${each}, start a new member with --replace ${name}, or go on without it: kvorum member remove ${name} --lost`;
     }
     case "abandon":
       return `Start ${advice.members.join(", ")}: too few members are left to decide changes. Only if none can ever return, see what would be lost: kvorum member abandon ${advice.members.join(" ")}`;

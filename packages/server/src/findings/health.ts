@@ -146,6 +146,8 @@ function viewsOfSilent(seen: readonly Seen[]): Map<string, View[]> {
 
 /** Describes a member that does not answer. Its peers' view tells a dead member from one that only the CLI cannot reach. */
 function silence({ name, resp }: MemberRow, views: readonly View[]): string {
+  // A member that has never connected has only placeholder addresses (`unknownAddresses` in core).
+  if (/\.invalid:\d+$/.test(resp)) return `${name} was added, but has not connected yet`;
   const text = `${name} does not answer at ${resp}`;
   const reachedBy = views.filter(({ state }) => state === "up").map(({ by }) => by);
   if (reachedBy.length > 0) return `${text}, but is reached by ${reachedBy.join(", ")}`;

@@ -80,6 +80,13 @@ test("each region is judged by itself, and one that cannot be reached is not jud
   expect(said(topology, [])).toBe(WELL.replace(".", " in each region."));
   expect(said(topology, [5])).toBe(TIGHT.replace(".", " in us."));
   expect(said(topology, [5, 6])).toBe("failing: The keys in us have no quorum.");
+  const detail = (...up: MemberId[]): string => {
+    const serving = new Set(up);
+    return verdictOf(topology, { self: 1, isFounded: true, answering: serving, serving, full: new Set() })
+      .detail;
+  };
+  expect(detail(1, 2, 3, 4)).toContain("Conditional writes are decided in another region.");
+  expect(detail(1, 4, 5, 6)).toContain("Conditional writes are decided there, so they fail in every region.");
   expect(said(topology, [4, 5, 6])).toBe(
     "tight: Keys are readable and writable in eu; us cannot be reached.",
   );

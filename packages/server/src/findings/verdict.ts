@@ -3,6 +3,7 @@ import {
   type MemberId,
   QUORUM,
   type Topology,
+  decisionOf,
   electorateOf,
   fromAll,
   isIn,
@@ -51,8 +52,10 @@ export function verdictOf(topology: Topology, known: Knowledge): Verdict {
     .map((view) => regionIn(view)?.name)
     .join(", ");
   const where = (view: Topology): string => (regions.length > 1 ? ` in ${regionIn(view)?.name}` : "");
-  const worst = (counting: ReadonlySet<MemberId>): (Margin & { where: string }) | undefined =>
-    reached.map((view) => ({ ...marginOf(view, counting), where: where(view) })).toSorted(worstFirst)[0];
+  const worst = (counting: ReadonlySet<MemberId>): (Margin & { view: Topology; where: string }) | undefined =>
+    reached
+      .map((view) => ({ ...marginOf(view, counting), view, where: where(view) }))
+      .toSorted(worstFirst)[0];
   const reads = worst(known.serving);
   const writes =
     known.full.size === 0 ? reads : worst(new Set([...known.serving].filter((id) => !known.full.has(id))));
@@ -68,7 +71,7 @@ export function verdictOf(topology: Topology, known: Knowledge): Verdict {
   if (reads.spare < 0)
     return failing(
       `${reads.share === 1 ? "The keys" : shareText(reads)}${reads.of}${reads.where} have no quorum.`,
-      `As far as ${name} can see, their reads and conditional writes fail. Other writes succeed only where fallbacks stand in.`,
+      `As far as ${name} can see, ${lossText(reads.view, regions.length > 1)} Plain writes succeed only where fallbacks stand in. For the next step, run: kvorum status`,
     );
   if (writes.spare < 0)
     return failing(
@@ -96,6 +99,21 @@ export function verdictOf(topology: Topology, known: Knowledge): Verdict {
   };
 }
 
+/** Says what fails while the region of `view` lacks a quorum. Conditional writes depend on the region that decides, not on the client's. */
+function lossText(view: Topology, hasOtherRegions: boolean): string {
+  if (!hasOtherRegions) return "their reads and conditional writes fail.";
+  const decided = view.namespaces.filter((info) => decisionOf(view, info).region === view.region);
+  if (decided.length === 0)
+    return "their reads fail there. Conditional writes are decided in another region.";
+  const of = decided.length === view.namespaces.length ? "" : ` of ${namesText(decided)}`;
+  return `their reads fail there. Conditional writes${of} are decided there, so they fail in every region.`;
+}
+
+function namesText(namespaces: readonly { readonly name: string }[]): string {
+  const names = namespaces.slice(0, 3).map(({ name }) => name);
+  return `${names.join(", ")}${namespaces.length > names.length ? " and others" : ""}`;
+}
+
 function failing(text: string, detail: string): Verdict {
   return { level: "failing", text, detail };
 }
@@ -121,8 +139,7 @@ function marginOf(view: Topology, counting: ReadonlySet<MemberId>): Margin {
       const { members, extra } = electorateOf(view, n, partition);
       return members.filter((id) => counting.has(id)).length - replicasNeeded(QUORUM, members.length, extra);
     });
-    const names = namespaces.filter((info) => info.n === n).map(({ name }) => name);
-    const of = ` of ${names.slice(0, 3).join(", ")}${names.length > 3 ? " and others" : ""}`;
+    const of = ` of ${namesText(namespaces.filter((info) => info.n === n))}`;
     return {
       spare: Math.min(...spares),
       share: spares.filter((spare) => spare < 0).length / spares.length,
