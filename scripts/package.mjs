@@ -128,6 +128,8 @@ try {
   const version = execFileSync(process.execPath, [launcher, "--version"], { encoding: "utf8" }).trim();
   const places = copyPackages(stage);
   copyPages(stage);
+  // The chart links to the alerts in docs, and npm packs no links.
+  execFileSync("cp", ["-RL", join(root, "deploy"), stage]);
   dropMapNames(stage);
   writeManifest(stage, version, places);
   const words = ["pack", "--ignore-scripts", "--silent", "--pack-destination", target];

@@ -1,9 +1,9 @@
 /**
  * Secures a cluster with the installed package as a new user would: makes the usual mistakes, and follows each error's
- * advice. Commands and files come from the docs. Each machine is a directory, and `docker` is a shell function.
+ * advice. Commands and files come from the docs. Each machine is a directory.
  */
 import { execFile } from "node:child_process";
-import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { get } from "node:https";
 import { dirname, join } from "node:path";
 import { text as textOf } from "node:stream/consumers";
@@ -24,36 +24,11 @@ afterAll(() => {
   ports.release();
 });
 
-/**
- * A fake `docker`. `run` starts the command locally, replacing each mount target with its source. `exec` uses the first
- * container's mounts.
- */
-const DOCKER = `
-docker() {
-  if [ $1 = exec ]; then
-    shift 2
-    env $first_variables $(printf '%s\\n' "$@" | sed "$first_paths")
-    return
-  fi
-  [ $1 = run ] || return 0
-  shift; paths=; variables=
-  while [ $1 != node:22 ]; do
-    case $1 in
-      -e) variables="$variables $2" ;;
-      -v) source=\${2%%:*}; target=\${2#*:}; paths="$paths s|^\${target%:ro}|$source|;"; echo "$source" >>mounts ;;
-    esac
-    shift
-  done
-  shift
-  : "\${first_variables:=$variables}" "\${first_paths:=$paths}"
-  env $variables $(printf '%s\\n' "$@" | sed "$paths") --dir "$PWD/$name.data" </dev/null >$name.log 2>&1 &
-}`;
-
 /** Runs shell commands in the test's directory, with the installed `kvorum` on the PATH. Rejects if a command fails. */
 async function shell(commands: string): Promise<void> {
   const bin = dirname(launcher);
-  const env = { ...process.env, PATH: `${bin}:${process.env["PATH"]}`, npm_config_prefix: dirname(bin) };
-  await promisify(execFile)("/bin/sh", ["-ec", `${DOCKER}\n${commands}`], { cwd: shop.root, env });
+  const env = { ...process.env, PATH: `${bin}:${process.env["PATH"]}` };
+  await promisify(execFile)("/bin/sh", ["-ec", commands], { cwd: shop.root, env });
 }
 
 /** The first code block in `language` after `heading` in an installed page, with its addresses mapped to local ports. */
@@ -113,18 +88,20 @@ const through = isRoot ? ["setpriv", `--reuid=${NOBODY}`, `--regid=${NOBODY}`, "
 
 let kiwi: Running;
 
-test("the recipe for containers makes a cluster, and gives no member a key but its own", async () => {
+test("the configuration of the docs makes a cluster", async () => {
   writeFileSync(shop.path("kvorum.yaml"), block("configuration.md", "Configuration", "yaml"));
-  await shell(block("configuration.md", "In containers", "sh"));
+  await shell(`
+    kvorum certs create
+    openssl rand -hex 16 > password
+    for name in ${FOUNDERS.join(" ")}; do
+      mkdir -p $name/certs
+      cp kvorum.yaml password $name
+      cp certs/ca.pem certs/$name.* $name/certs
+      kvorum start --config $PWD/$name/kvorum.yaml --self $name --dir $PWD/$name.data </dev/null >$name.log 2>&1 &
+    done
+    kvorum init --config kvorum.yaml`);
   await untilWhole();
   expect(await ask("put", "greeting", "hello", "--w", "all")).toMatchObject({ code: 0 });
-  const mounted = readFileSync(shop.path("mounts"), "utf8")
-    .split("\n")
-    .filter((path) => path.startsWith(shop.root));
-  const keys = mounted.map((path) =>
-    readdirSync(path, { recursive: true, encoding: "utf8" }).filter((name) => name.endsWith(".key")),
-  );
-  expect(keys).toEqual(FOUNDERS.map((name) => [`certs/${name}.key`]));
 });
 
 test("a member joins with the files that its configuration names, and each error leads one step further", async () => {

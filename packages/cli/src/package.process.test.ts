@@ -54,7 +54,7 @@ test("every module of kvorum finds what it imports", async () => {
 });
 
 test("it has the pages for users, and nothing for tests", () => {
-  const own = ["CHANGELOG.md", "LICENSE", "README.md", "bin", "dist", "docs", "node_modules", "package.json"];
+  const own = "CHANGELOG.md LICENSE README.md bin deploy dist docs node_modules package.json".split(" ");
   expect(readdirSync(folder).toSorted()).toEqual(own);
   expect(files).toContain("docs/examples/kvorum.service");
   expect(files.filter((name) => /\.(ts|map|test\.js|fixture\.js)$/.test(name))).toEqual([]);

@@ -36,6 +36,7 @@ const INPUTS = [
   "scripts/package.mjs",
   "package-lock.json",
   "docs",
+  "deploy",
   "README.md",
   "LICENSE",
   "CHANGELOG.md",
