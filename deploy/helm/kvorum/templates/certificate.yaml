@@ -1,0 +1,23 @@
+{{- if .Values.tls.issuerRef }}
+{{- $name := include "kvorum.name" . }}
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata:
+  name: {{ $name }}
+  labels: {{- include "kvorum.labels" (list . "member") | nindent 4 }}
+spec:
+  secretName: {{ include "kvorum.tlsSecret" . }}
+  issuerRef: {{ toJson .Values.tls.issuerRef }}
+  commonName: {{ $name }}
+  privateKey: { algorithm: ECDSA, size: 256, rotationPolicy: Always }
+  usages: [digital signature, server auth, client auth]
+  dnsNames:
+    - "*.{{ include "kvorum.domain" . }}"
+    - {{ $name }}.{{ .Release.Namespace }}.svc
+    - {{ $name }}
+    - localhost
+  uris:
+    {{- range $i := until (int .Values.replicas) }}
+    - kvorum://{{ $name }}/member/{{ $name }}-{{ $i }}
+    {{- end }}
+{{- end }}

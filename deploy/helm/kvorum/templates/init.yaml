@@ -1,0 +1,29 @@
+{{- /*
+Founds the cluster, at the installation only. The Job is no post-install hook: `helm install --wait` runs hooks when the pods are
+ready, and they are ready only in a founded cluster.
+*/ -}}
+{{- if and .Release.IsInstall .Values.found }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ include "kvorum.name" . }}-init
+  labels: {{- include "kvorum.labels" (list . "init") | nindent 4 }}
+spec:
+  template:
+    metadata:
+      labels: {{- include "kvorum.labels" (list . "init") | nindent 8 }}
+    spec:
+      {{- include "kvorum.pod" . | nindent 6 }}
+      restartPolicy: Never
+      containers:
+        - name: init
+          {{- include "kvorum.container" . | nindent 10 }}
+          args: [init, --wait-seconds, "600"]
+          resources:
+            requests: { cpu: 100m, memory: 128Mi }
+            limits: { memory: 256Mi }
+          volumeMounts:
+            - { name: secrets, mountPath: /run/kvorum, readOnly: true }
+      volumes:
+        {{- include "kvorum.secrets" (list . "ca.crt") | nindent 8 }}
+{{- end }}
