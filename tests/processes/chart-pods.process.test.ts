@@ -57,7 +57,7 @@ describe.skipIf(!hasHelm || !hasContainers)("the chart's pods", () => {
   afterAll(async () => {
     await pods.remove();
     await podman("network", "rm", NAME);
-    await podman("untag", IMAGE);
+    await podman("rmi", IMAGE);
     rmSync(dir, { recursive: true });
   });
 
@@ -109,6 +109,11 @@ describe.skipIf(!hasHelm || !hasContainers)("the chart's pods", () => {
     await kvorum("member", "remove", "kvorum-3");
     await kvorum("moves", "--wait");
     expect(await pods.ended("kvorum-3")).toBe(4);
+    // A kubelet restarts the removed member until replicas is lowered, and that must not bring it back.
+    await pods.remove(["kvorum-3"]);
+    await pods.start("StatefulSet", "kvorum-3");
+    expect(await pods.ended("kvorum-3")).toBe(4);
+    await soon(async () => expect(await kvorum("members")).not.toContain("kvorum-3"));
     await pods.remove(["kvorum-3"]);
     rmSync(pods.volume("kvorum-3", "data"), { recursive: true });
     await expectReplicas();

@@ -40,7 +40,7 @@ export function soon<T>(attempt: () => Promise<T>): Promise<T> {
 export async function buildImage(dir: string, image: string): Promise<void> {
   await output("tar", ["xzf", (await installedPackage()).tarball, "-C", dir]);
   const context = join(dir, "package");
-  const words = ["--format", "docker", "--build-arg", `NODE_IMAGE=${NODE_IMAGE}`, "-t", image];
+  const words = ["--layers=false", "--format=docker", "--build-arg", `NODE_IMAGE=${NODE_IMAGE}`, "-t", image];
   await podman("build", ...words, "-f", join(context, "deploy", "Dockerfile"), context);
 }
 

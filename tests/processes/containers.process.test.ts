@@ -20,7 +20,7 @@ describe.skipIf(!hasContainers)("the image", () => {
   });
   afterAll(async () => {
     rmSync(dir, { recursive: true });
-    await podman("untag", IMAGE);
+    await podman("rmi", IMAGE);
   });
 
   test("is healthy without TLS, only while its member answers, and stops on request", async () => {
