@@ -33,13 +33,14 @@ test("the chart, the Compose file and their pages name this release", () => {
 
 describe.skipIf(!hasHelm)("the chart", () => {
   test("passes helm lint", async () => {
-    await output("helm", [
+    const said = await output("helm", [
       "lint",
       "--strict",
       await chartFolder(),
       "--set",
       `${REQUIRED},${MORE},${OPERATORS}`,
     ]);
+    expect(said).toContain("0 chart(s) failed");
   });
 
   test.each([

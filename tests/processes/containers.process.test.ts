@@ -78,6 +78,7 @@ describe.skipIf(!hasContainers)("the image", () => {
 
     expect(await up()).toBe("orchard is founded\n");
     await soon(() => podman("healthcheck", "run", `${NAME}-pear-1`));
+    await soon(() => shell("docker compose exec apple kvorum status"));
     await follow("put greeting");
     const tls = { ca: readFileSync(join(cwd, "ca.pem")) };
     const password = readFileSync(join(cwd, "password"), "utf8").trim();
