@@ -88,8 +88,8 @@ const unit = read("docs/examples/kvorum.service");
 
 test("the unit starts a member with options that the command has", () => {
   const [, line = ""] = /^ExecStart=(.+)$/m.exec(unit) ?? [];
-  const [node, flag, launcher = "", verb = "", ...options] = line.split(" ");
-  expect([node, flag, verb]).toEqual(["/usr/bin/node", "--max-semi-space-size=32", "start"]);
+  const [launcher = "", verb = "", ...options] = line.split(" ");
+  expect(verb).toBe("start");
   expect(launcher).toBe("/opt/kvorum/bin/kvorum");
   expect(unit).toContain("npm install --global --prefix /opt/kvorum ");
   const known = ["start", "member-choice"]
@@ -98,8 +98,6 @@ test("the unit starts a member with options that the command has", () => {
   const given = options.filter((word) => word.startsWith("--"));
   expect(given).toEqual(["--config", "--dir"]);
   for (const option of given) expect(known).toContain(`"${option} <`);
-  expect(unit).toMatch(/^Environment=UV_THREADPOOL_SIZE=8$/m);
-  expect(unit).toMatch(/^Environment=MALLOC_ARENA_MAX=2$/m);
   expect(unit).toMatch(/^Restart=on-failure$/m);
   // Exit codes 2 and 4 are errors that an operator must correct (docs/operating.md), so systemd must not restart.
   expect(unit).toMatch(/^RestartPreventExitStatus=2 4$/m);
@@ -114,7 +112,7 @@ test.skipIf(!systemd)("systemd finds nothing wrong with the unit", () => {
   const verify = (text: string): string => {
     const folder = mkdtempSync(join(tmpdir(), "kvorum-unit-"));
     const path = join(folder, "kvorum.service");
-    writeFileSync(path, text.replace("/usr/bin/node", process.execPath).replace("/opt/kvorum", root));
+    writeFileSync(path, text.replaceAll("/opt/kvorum/bin/kvorum", join(root, "packages/cli/bin/kvorum.js")));
     const { stdout, stderr, status } = spawnSync(analyzer, ["verify", path], { encoding: "utf8" });
     rmSync(folder, { recursive: true });
     // Keep only messages about kvorum: the machine's other units may have problems too.

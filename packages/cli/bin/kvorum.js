@@ -1,9 +1,9 @@
 #!/usr/bin/env node
 // Plain JavaScript and committed, so that installing links it before anything is built.
-import { existsSync } from "node:fs";
 
-const [major = 0, minor = 0] = process.versions.node.split(".").map(Number);
-const entry = new URL("../dist/main.js", import.meta.url);
+// Node reads this variable when it first uses its thread pool, and loading an ES module uses the pool. So this file is
+// CommonJS (see the package.json beside it). With eight threads, fsync, the engine and reads do not wait for each other.
+process.env["UV_THREADPOOL_SIZE"] ??= "8";
 
 /** @param {string} message */
 function refuse(message) {
@@ -11,12 +11,16 @@ function refuse(message) {
   process.exit(2);
 }
 
-if (major < 20 || (major === 20 && minor < 19)) {
-  refuse(`needs Node 20.19 or newer, and this is ${process.versions.node}`);
-} else if (!existsSync(entry)) {
-  refuse("is not built yet; run: npm run build");
-} else {
-  const program = /** @type {{ main(words: readonly string[]): unknown }} */ (await import(entry.href));
-  const code = await program.main(process.argv.slice(2));
-  if (typeof code === "number") process.exitCode = code;
+/** @param {readonly string[]} words */
+async function launch(words) {
+  const [major = 0, minor = 0] = process.versions.node.split(".").map(Number);
+  if (major < 20 || (major === 20 && minor < 19))
+    refuse(`needs Node 20.19 or newer, and this is ${process.versions.node}`);
+  const { existsSync } = await import("node:fs");
+  if (!existsSync(`${__dirname}/../dist/main.js`)) refuse("is not built yet; run: npm run build");
+  // Tune first, so that the program is loaded only once.
+  if (words[0] === "start") (await import("../dist/host/node-tuning.js")).tuneThisProcess();
+  await (await import("../dist/main.js")).main(words);
 }
+
+void launch(process.argv.slice(2));

@@ -42,9 +42,7 @@ export function addStart(program: Command, terminal: Terminal, done: (code: Exit
         "",
         "The member logs to stderr as JSON lines and says on stdout when it is ready. INT, TERM and HUP stop it.",
         "Exit codes: 0 stopped; 2 the configuration cannot be used; 4 it may not start (data or port in use, another",
-        "member's data, ...); 70 it had to stop at once. Node sizes its memory and threads before any of this runs,",
-        "so for full speed start it as:",
-        "  UV_THREADPOOL_SIZE=8 MALLOC_ARENA_MAX=2 NODE_OPTIONS=--max-semi-space-size=32 kvorum start ...",
+        "member's data, ...); 70 it had to stop at once.",
       ].join("\n"),
     )
     .action(async ({ config, join, replace, dryRun, json, ...options }: StartOptions) => {

@@ -1,0 +1,35 @@
+/**
+ * Settings for a member's process that take effect only if they are made before Node starts. Values that the user has set are
+ * kept. The size of the thread pool is set by `bin/kvorum.js`.
+ */
+
+/** A large young generation keeps garbage collections short while large values are in flight. */
+const SEMI_SPACE = "--max-semi-space-size=32";
+const NAMES_SEMI_SPACE = /--max[-_]semi[-_]space[-_]size/;
+/** glibc keeps freed memory in each arena. Two arenas are enough for what a member does in native code. */
+const ARENAS = "2";
+
+export interface Tuning {
+  /** Node's options: the user's size of the young generation, or else kvorum's. Empty if `NODE_OPTIONS` has the size. */
+  readonly flags: readonly string[];
+  readonly env: NodeJS.ProcessEnv;
+}
+
+export function memberTuning(): Tuning {
+  const given = process.execArgv.filter((flag) => NAMES_SEMI_SPACE.test(flag));
+  const isSet = given.length > 0 || NAMES_SEMI_SPACE.test(process.env["NODE_OPTIONS"] ?? "");
+  return { flags: isSet ? given : [SEMI_SPACE], env: { MALLOC_ARENA_MAX: ARENAS, ...process.env } };
+}
+
+/**
+ * Replaces this process by a tuned one with the same pid and arguments. Returns if it is tuned already, if Node lacks
+ * `process.execve` (before 22.15), or if a parent holds an IPC channel, which would be closed.
+ */
+export function tuneThisProcess(): void {
+  if (!("execve" in process) || typeof process.execve !== "function" || process.send !== undefined) return;
+  const { flags, env } = memberTuning();
+  const missing = flags.filter((flag) => !process.execArgv.includes(flag));
+  if (missing.length === 0 && process.env["MALLOC_ARENA_MAX"] !== undefined) return;
+  const words = [process.execPath, ...process.execArgv, ...missing, ...process.argv.slice(1)];
+  Reflect.apply(process.execve, process, [process.execPath, words, env]);
+}
