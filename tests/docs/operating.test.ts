@@ -91,7 +91,6 @@ test("the unit starts a member with options that the command has", () => {
   const [launcher = "", verb = "", ...options] = line.split(" ");
   expect(verb).toBe("start");
   expect(launcher).toBe("/opt/kvorum/bin/kvorum");
-  expect(unit).toContain("npm install --global --prefix /opt/kvorum ");
   const known = ["start", "member-choice"]
     .map((name) => read(`packages/cli/src/commands/${name}.ts`))
     .join("");

@@ -86,6 +86,21 @@ const NOBODY = 65_534;
 const isRoot = process.getuid?.() === 0;
 const through = isRoot ? ["setpriv", `--reuid=${NOBODY}`, `--regid=${NOBODY}`, "--clear-groups"] : [];
 
+const local = (offset: number): string => `"127.0.0.1:${ports.base + offset}"`;
+/** A fourth member whose files are made by hand, without `kvorum setup`. */
+const KIWI_CONFIG = `cluster: orchard
+join: [${local(1)}, ${local(2)}]
+tls: {}
+passwordFile: password
+members:
+  - { id: 4, name: kiwi, host: rack-4, peer: ${local(204)}, resp: ${local(4)}, http: ${local(104)} }
+`;
+const KIWI_FILES = `
+  kvorum certs create --config kiwi/kiwi.yaml --dir certs
+  mkdir -p kiwi/certs
+  cp certs/ca.pem certs/kiwi.* kiwi/certs
+  cp password kiwi`;
+
 let kiwi: Running;
 
 test("the configuration of the docs makes a cluster", async () => {
@@ -105,7 +120,7 @@ test("the configuration of the docs makes a cluster", async () => {
 });
 
 test("a member joins with the files that its configuration names, and each error leads one step further", async () => {
-  const whole = block("security.md", "Between members", "yaml");
+  const whole = KIWI_CONFIG;
   const configure = (text: string): void => writeFileSync(shop.path("kiwi", "kiwi.yaml"), text);
   mkdirSync(shop.path("kiwi"));
   configure(whole.replace(/^(tls|passwordFile):.*\n/gm, ""));
@@ -119,7 +134,7 @@ test("a member joins with the files that its configuration names, and each error
   );
   const secondAuthority = await shop.run("certs", "create", "--config", "kiwi/kiwi.yaml");
   expect(secondAuthority.err).toContain("run this on the machine that has ca.key, with --dir");
-  await shell(block("security.md", "Between members", "sh"));
+  await shell(KIWI_FILES);
   expect(await refusal()).toContain("copy the password file of another member, and name it as passwordFile");
 
   configure(whole);
@@ -183,7 +198,9 @@ test("a renewal that cannot work shows in status, restart-safe and metrics, unti
   await untilWhole();
   expect((await ask("status")).out).toContain("the certificate of apple or its authority ends in");
   expect(await ask("restart-safe", "--wait")).toMatchObject({ code: 0 });
-  await shell(block("security.md", "Renew certificates", "sh"));
+  await shell(`
+    for file in kvorum.yaml kiwi/kiwi.yaml; do kvorum certs create --renew --config $file --dir certs; done
+    for name in apple pear plum kiwi; do cp certs/$name.* $name/certs; done`);
   await eventually(async () => expect((await ask("status")).out).not.toContain("certificate"));
 });
 
@@ -204,7 +221,7 @@ test("a member with all files of another authority says so, and so do the others
   );
   expect(kiwi.err).not.toContain("socket hang up");
   await kiwi.stop();
-  await shell(block("security.md", "Between members", "sh"));
+  await shell(KIWI_FILES);
 });
 
 test("files that the member's user may not read are not to be made anew: the advised commands open them", async () => {
@@ -220,17 +237,4 @@ test("files that the member's user may not read are not to be made anew: the adv
   await kiwi.says("is ready");
   await kiwi.stop();
   chmodSync(shop.path("kiwi", "certs"), 0o700);
-});
-
-test("the commands in the systemd unit install files that the member's user can read", async () => {
-  const unit = readFileSync(join(folder, "docs", "examples", "kvorum.service"), "utf8");
-  const commands = (unit.match(/(?<=^# {3})install .*$/gm) ?? [])
-    .join("\n")
-    .replaceAll("-o kvorum", `-o ${isRoot ? NOBODY : process.getuid?.()}`)
-    .replaceAll("/etc/kvorum", shop.path("etc"))
-    .replaceAll("apple", "kiwi");
-  await shell(`cd kiwi; cp kiwi.yaml kvorum.yaml\n${commands}`);
-  const words = ["start", "--config", "etc/kvorum.yaml", "--dir", shop.path("kiwi.data")];
-  await shop.begin(words, { through }).says("is ready");
-  await eventually(async () => expect(await ask("status")).toMatchObject({ code: 0 }));
 });

@@ -1,6 +1,7 @@
 /** Simulates machines with their own addresses and links: one network namespace each, joined by a bridge in a further namespace. */
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
+import { killNow } from "@kvorum/testkit";
 
 /** Returns why network namespaces cannot be used on this machine, or an empty string if they can. */
 export function whyNoNetworks(): string {
@@ -60,6 +61,14 @@ export class NetworkLab {
   on(name: string): string[] {
     const withHosts = 'mount --bind "$0" /etc/hosts && exec "$@"';
     return ["ip", "netns", "exec", this.#spaceOf(name), "sh", "-c", withHosts, this.#hostsFile];
+  }
+
+  /** Kills every process that runs on one of the machines. */
+  killAll(): void {
+    for (const name of this.#addresses.keys()) {
+      const pids = execFileSync("ip", ["netns", "pids", this.#spaceOf(name)], { encoding: "utf8" });
+      for (const pid of pids.match(/\d+/g) ?? []) killNow(Number(pid));
+    }
   }
 
   dispose(): void {

@@ -24,6 +24,7 @@ import { addRecovery } from "./commands/recovery.ts";
 import { addRegion } from "./commands/region.ts";
 import { addRestartSafe } from "./commands/restart-safe.ts";
 import { addRing } from "./commands/ring.ts";
+import { addSetup } from "./commands/setup.ts";
 import { addStart } from "./commands/start.ts";
 import { addStatus } from "./commands/status.ts";
 import { addTransfers } from "./commands/transfers.ts";
@@ -107,6 +108,7 @@ function build(terminal: Terminal, done: (code: ExitCode) => void): Command {
     .exitOverride();
   program.commandsGroup("Members:");
   addDev(program, terminal, done);
+  addSetup(program, terminal);
   addStart(program, terminal, done);
   addInit(program, terminal);
   addConfig(program, terminal, done);

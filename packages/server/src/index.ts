@@ -2,7 +2,8 @@
 import type { ClientSettings } from "./client-settings.ts";
 import type { Joining } from "./joined.ts";
 import type { ConfigCheck, ConfigChoice } from "./config/load-config.ts";
-import type { CertificateNeeds } from "./config/parse-config.ts";
+import type { MemberConfig } from "./config/member-config.ts";
+import type { CertificateNeeds, ConfigText } from "./config/parse-config.ts";
 
 export type { ClientSettings } from "./client-settings.ts";
 export { parseAddress } from "./config/address.ts";
@@ -59,6 +60,12 @@ export async function clientSettings(choice: Pick<ConfigChoice, "config" | "self
 export async function certificateNeeds(config: string): Promise<CertificateNeeds> {
   const { needsOf } = await import("./config/load-config.ts");
   return needsOf(config);
+}
+
+/** Parses a configuration that is in no file yet. Rejects with `ConfigError`. */
+export async function parseConfigText(input: ConfigText): Promise<MemberConfig> {
+  const { parseConfig } = await import("./config/parse-config.ts");
+  return parseConfig(input);
 }
 
 /** Checks a configuration as `runMember` does, and starts nothing. */

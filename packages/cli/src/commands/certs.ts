@@ -17,7 +17,7 @@ interface CreateOptions {
   readonly json?: boolean;
 }
 
-const DAYS = 365;
+export const CERTIFICATE_DAYS = 365;
 const DAYS_MAX = 3_650;
 const WHERE_THE_KEY_IS = "run this on the machine that has ca.key, with --dir naming its directory";
 const USER_NAME = /^[A-Za-z0-9._:@+-]{1,64}$/;
@@ -33,7 +33,7 @@ export function addCerts(program: Command, terminal: Terminal): void {
     .option("--config <file>", "whose members", "kvorum.yaml")
     .option("--dir <dir>", "where to; else tls.dir of the configuration, or certs beside it")
     .option("--user <name>", "also a certificate for this user; can be repeated", gather, [])
-    .option("--days <days>", "how long certificates are good", wholeNumber(1, DAYS_MAX), DAYS)
+    .option("--days <days>", "how long certificates are good", wholeNumber(1, DAYS_MAX), CERTIFICATE_DAYS)
     .option("--renew", "make certificates again that exist")
     .option("--new-authority", "make another authority; the former one stays good beside it")
     .option("--json", "print JSON")

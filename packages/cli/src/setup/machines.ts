@@ -1,0 +1,70 @@
+/** The machines that `kvorum setup` is given, and the configuration that it writes for them. */
+import { isIPv6 } from "node:net";
+import { parseAddress } from "@kvorum/server";
+import { usage } from "../shell/failure.ts";
+
+export interface Machine {
+  /** The name of the member and of its host: the address, with dashes for the colons of IPv6. */
+  readonly name: string;
+  /** A host name or IP address, without brackets. */
+  readonly address: string;
+  readonly zone: string | null;
+}
+
+const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
+/** The most addresses that `join` takes. */
+const JOIN_MAX = 16;
+
+/** Throws a usage error unless `text` can be both a name in a configuration and the name of a file. */
+export function checkName(what: string, text: string): void {
+  if (!NAME.test(text))
+    throw usage(
+      `${JSON.stringify(text)} cannot name ${what}: use 1 to 64 letters, digits, dots, underscores or dashes, and begin with a letter or digit`,
+    );
+}
+
+/** Parses `ADDRESS` or `ADDRESS=ZONE`. Throws a usage error. */
+export function machineOf(word: string): Machine {
+  const [, given = "", zone = null] = /^([^=]*)(?:=(.*))?$/s.exec(word) ?? [];
+  const address = given.toLowerCase();
+  if (parseAddress(at(address, 7401)) === null)
+    throw usage(
+      `${JSON.stringify(given)} is not a host name or an IP address`,
+      "name a machine without user or port, as in db-1, 10.0.0.1 or db-1=north",
+    );
+  const name = address.replace(/^:/, "0:").replaceAll(":", "-");
+  checkName("a member", name);
+  if (name === "ca")
+    throw usage("a member cannot be called ca, as the authority is", "give another name of that machine");
+  if (zone !== null) checkName("a zone", zone);
+  return { name, address, zone };
+}
+
+/** The configuration of members that found a cluster or, with the addresses `join`, of one that joins it. */
+export function configText(cluster: string, machines: readonly Machine[], join: readonly string[]): string {
+  const quoted = JSON.stringify;
+  const members = machines.flatMap(({ name, address, zone }, index) => [
+    `  - id: ${index + 1}`,
+    `    name: ${quoted(name)}`,
+    `    host: ${quoted(name)}`,
+    ...(zone === null ? [] : [`    zone: ${quoted(zone)}`]),
+    `    peer: ${quoted(at(address, 7601))}`,
+    `    resp: ${quoted(at(address, 7401))}`,
+    `    http: ${quoted(at(address, 7501))}`,
+  ]);
+  const lines = [
+    `cluster: ${quoted(cluster)}`,
+    ...(join.length === 0 ? [] : [`join: ${quoted(join.slice(0, JOIN_MAX))}`]),
+    "dir: /var/lib/kvorum # the only place where the systemd unit lets a member write",
+    "tls: {}",
+    "passwordFile: password",
+    `listen: { host: "${machines.some(({ address }) => isIPv6(address)) ? "::" : "0.0.0.0"}" }`,
+    "members:",
+    ...members,
+  ];
+  return `${lines.join("\n")}\n`;
+}
+
+function at(address: string, port: number): string {
+  return isIPv6(address) ? `[${address}]:${port}` : `${address}:${port}`;
+}

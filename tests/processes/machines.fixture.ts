@@ -1,0 +1,87 @@
+/**
+ * Machines that an operator reaches with `ssh` and `scp`. Each has a network namespace, and its own `/etc`, `/opt`, `/var/lib`
+ * and `/usr/local/bin`, so users, owners and modes are real. `ssh`, `scp` and `systemctl` are stand-ins.
+ */
+import { execFileSync, spawn } from "node:child_process";
+import { cpSync, existsSync, mkdirSync, realpathSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { type Ended, Running, type Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { NetworkLab } from "../../packages/cli/src/network-lab.fixture.ts";
+
+/** Starts the unit's own `ExecStart` with its user, umask and state directory, but without its sandbox. */
+const SYSTEMCTL = String.raw`#!/bin/sh -e
+[ "$*" != daemon-reload ] || exit 0
+[ "$*" = "enable --now kvorum" ]
+[ ! -e /var/lib/pid ] || exit 0
+of() { sed -n "s/^$1=//p" /etc/systemd/system/kvorum.service; }
+install -d -o "$(of User)" -g "$(of Group)" -m "$(of StateDirectoryMode)" "/var/lib/$(of StateDirectory)"
+umask "$(of UMask)"
+cd /
+env -i PATH=/usr/local/bin:/usr/bin $(of Environment) \
+  setpriv --reuid "$(of User)" --regid "$(of Group)" --init-groups --no-new-privs $(of ExecStart) >/var/lib/log 2>&1 &
+echo $! >/var/lib/pid
+`;
+
+const FROM_ETC = ["passwd", "group", "nsswitch.conf", "login.defs", "ld.so.cache"];
+
+export class Machines {
+  readonly #shop: Workshop;
+  readonly #lab: NetworkLab;
+  /** The operator's directory. */
+  readonly desk: string;
+
+  constructor(shop: Workshop, names: readonly string[]) {
+    this.#shop = shop;
+    this.#lab = new NetworkLab(shop.path("hosts"));
+    this.desk = shop.path("desk");
+    for (const dir of ["desk", "bin", "tools"]) mkdirSync(shop.path(dir));
+    // Copy Node, because the user kvorum may be unable to reach the original.
+    cpSync(process.execPath, shop.path("bin", "node"));
+    const npm = execFileSync("sh", ["-c", "command -v npm"], { encoding: "utf8" }).trim();
+    symlinkSync(realpathSync(npm), shop.path("bin", "npm"));
+    this.#script("bin/systemctl", SYSTEMCTL);
+    this.#script("tools/ssh", `#!/bin/sh\nm=\${1#root@}; shift; exec "${shop.root}/$m/enter" "$*"`);
+    this.#script("tools/scp", `#!/bin/sh\nm=\${2#root@}; [ $# = 2 ] && cp "$1" "${shop.root}/\${m%:}/home"`);
+    this.#lab.add("desk", "10.79.0.100");
+    for (const [index, name] of names.entries()) this.#add(name, `10.79.0.${index + 1}`);
+  }
+
+  /** Runs a line of shell as the operator. `npm install --global` installs into a directory of the test. */
+  run(line: string): Promise<Ended> {
+    const prefix = this.#shop.path("global");
+    const path = [this.#shop.path("tools"), join(prefix, "bin"), process.env["PATH"]].join(":");
+    const env = { ...process.env, PATH: path, npm_config_prefix: prefix, npm_config_offline: "true" };
+    const [file = "", ...words] = [...this.#lab.on("desk"), "sh", "-ec", line];
+    return new Running(spawn(file, words, { cwd: this.desk, env, stdio: ["ignore", "pipe", "pipe"] })).ended;
+  }
+
+  /** Kills all processes on the machines, and removes their network. */
+  dispose(): void {
+    this.#lab.killAll();
+    this.#lab.dispose();
+  }
+
+  #add(name: string, address: string): void {
+    this.#lab.add(name, address);
+    const root = this.#shop.path(name);
+    for (const dir of ["etc/systemd/system", "opt", "var/lib", "home"])
+      mkdirSync(join(root, dir), { recursive: true });
+    for (const file of FROM_ETC.filter((each) => existsSync(`/etc/${each}`)))
+      cpSync(`/etc/${file}`, join(root, "etc", file), { dereference: true });
+    writeFileSync(join(root, "etc", "hosts"), "");
+    const mounts = [
+      ...["etc", "opt", "var/lib"].map((dir) => `mount --bind ${root}/${dir} /${dir}`),
+      `mount --bind ${this.#shop.path("hosts")} /etc/hosts`,
+      `mount --bind ${this.#shop.path("bin")} /usr/local/bin`,
+    ];
+    // Log in with a strict umask, as on hardened machines.
+    const login = `umask 077; cd ${root}/home; exec env -i HOME=$PWD PATH=/usr/local/bin:/usr/bin:/bin sh -c "$1"`;
+    this.#script(`${name}/login`, ["#!/bin/sh -e", ...mounts, login].join("\n"));
+    const through = this.#lab.on(name).map((word) => `'${word}'`);
+    this.#script(`${name}/enter`, `#!/bin/sh\nexec ${through.join(" ")} ${root}/login "$1"`);
+  }
+
+  #script(name: string, text: string): void {
+    writeFileSync(this.#shop.path(name), `${text}\n`, { mode: 0o755 });
+  }
+}

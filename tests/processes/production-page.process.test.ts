@@ -1,0 +1,117 @@
+/** Runs the commands of docs/production.md as they are written, with the package, on simulated machines. */
+import { cpSync, readFileSync } from "node:fs";
+import { basename, join } from "node:path";
+import { eventually, installedPackage } from "@kvorum/testkit";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { whyNoNetworks } from "../../packages/cli/src/network-lab.fixture.ts";
+import { Machines } from "./machines.fixture.ts";
+
+const NAMES = ["db-1", "db-2", "db-3", "db-4"];
+const CONFIG = "--config orchard/kvorum.yaml";
+const { folder, tarball } = await installedPackage();
+const page = readFileSync(join(folder, "docs", "production.md"), "utf8");
+const [three = [], fourth = [], renewal = []] = [...page.matchAll(/```sh\n([^]*?)\n```/g)].map(
+  ([, block = ""]) => block.split("\n"),
+);
+
+let machines: Machines;
+
+/** Runs lines one by one, and returns the output of the last. Throws if one fails. */
+async function follow(...lines: string[]): Promise<string> {
+  let last = "";
+  for (const line of lines) {
+    const { code, out, err } = await machines.run(line);
+    if (code !== 0) throw new Error(`${line} ended with ${code}:\n${out}${err}`);
+    last = out;
+  }
+  return last.trim();
+}
+
+function on(name: string, line: string): Promise<string> {
+  return follow(`ssh root@${name} '${line}'`);
+}
+
+function untilWhole(): Promise<void> {
+  return eventually(async () => void (await follow(`kvorum status ${CONFIG}`)));
+}
+
+async function expectInstalled(name: string): Promise<void> {
+  const rows = [...page.matchAll(/^\| `(\/etc\S+)` +\| (\w+) +\| (\d+)/gm)];
+  const promised = rows.map((row) => row.slice(1).join(" ").replace("db-1", name));
+  const found = await on(name, String.raw`find /etc/kvorum /etc/systemd -type f -printf "%p %u %m\n"`);
+  expect(found.split("\n").toSorted()).toEqual(promised.toSorted());
+
+  const [, authorityKey = ""] = (await follow("cat orchard/certs/ca.key")).split("\n");
+  const password = await follow("cat orchard/password");
+  const holders = await on(name, `grep -rlF -e ${authorityKey} -e ${password} /etc /var/lib .`);
+  expect(holders).toBe("/etc/kvorum/password");
+
+  const ofMember = "/proc/$(cat /var/lib/pid)";
+  expect(await on(name, `stat -c %U ${ofMember}/task /var/lib/kvorum`)).toBe("kvorum\nkvorum");
+  const start = await on(name, "sed -n s/^ExecStart=//p /etc/systemd/system/kvorum.service");
+  expect((await on(name, `cat ${ofMember}/cmdline`)).replaceAll("\0", " ")).toContain(` ${start} `);
+}
+
+test("the page has ten commands, and three for a fourth machine", () => {
+  expect([three.length, fourth.length]).toEqual([10, 3]);
+  expect([...three, ...fourth].filter((line) => /[;&|]/.test(line))).toEqual([]);
+});
+
+describe.skipIf(whyNoNetworks() !== "")("on machines", () => {
+  const shop = new Workshop();
+  beforeAll(() => {
+    machines = new Machines(shop, NAMES);
+    cpSync(tarball, join(machines.desk, basename(tarball)));
+  });
+  afterAll(() => {
+    machines.dispose();
+    shop.dispose();
+  });
+  const client = three.at(-1) ?? "";
+  const readAt = (name: string): string => client.replace("db-1", name).replace(/set .*/, "get greeting");
+
+  test("three machines serve a client that has TLS and the password, and no other", async () => {
+    expect(await follow(...three)).toBe("OK");
+    await untilWhole();
+    for (const name of NAMES.slice(0, 3)) await expectInstalled(name);
+    expect(await follow(readAt("db-3"))).toBe("hello");
+    expect((await machines.run(client.replace(/^.*(?=redis-cli)/, ""))).out).toContain("NOAUTH");
+    expect((await machines.run(client.replace(/--tls --cacert \S+/, ""))).out).not.toContain("OK");
+  });
+
+  test("a fourth machine joins, once it has the package", async () => {
+    await follow(...fourth.slice(0, 1));
+    expect((await machines.run(fourth.at(-1) ?? "")).err).toContain("copy it there, and run this again");
+    await follow(...fourth);
+    await eventually(async () => expect(await follow(`kvorum members ${CONFIG}`)).toContain("db-4"));
+    await follow(`kvorum moves --wait db-4 ${CONFIG}`);
+    await untilWhole();
+    await expectInstalled("db-4");
+    expect(await follow(readAt("db-4"))).toBe("hello");
+  });
+
+  test("the commands change nothing when repeated, and a script refuses the wrong machine", async () => {
+    const state = (): Promise<string> => on("db-1", "cat /var/lib/pid; grep -r . /etc/kvorum | sort");
+    const before = await state();
+    expect(await follow(...three.slice(1))).toBe("OK");
+    expect((await machines.run("ssh root@db-1 sh < orchard/db-2.sh")).err).toContain("another member");
+    await follow("kvorum setup orchard db-1 --dir elsewhere");
+    expect((await machines.run("ssh root@db-1 sh < elsewhere/db-1.sh")).err).toContain("another cluster");
+    expect(await state()).toBe(before);
+  });
+
+  test("renewed certificates are served without a restart, and an edit reaches the machines", async () => {
+    await follow(`echo "memoryBytes: 2147483648 # it's larger" >> orchard/kvorum.yaml`, ...renewal);
+    for (const name of NAMES) {
+      const served = `openssl s_client -connect ${name}:7401 </dev/null | openssl x509`;
+      const renewed = await follow(`openssl x509 -in orchard/certs/${name}.pem`);
+      await eventually(async () => expect(await follow(served)).toBe(renewed));
+    }
+    expect(await on("db-2", "grep -r memoryBytes /etc/kvorum")).toBe(
+      "/etc/kvorum/kvorum.yaml:memoryBytes: 2147483648 # it's larger",
+    );
+    expect(await on("db-2", "ls /etc/kvorum")).toContain("kvorum.yaml.old");
+    await untilWhole();
+  });
+});
