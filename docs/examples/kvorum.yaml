@@ -1,3 +1,4 @@
+# A configuration written by hand; kvorum setup writes and installs one for you (docs/production.md).
 # A cluster on three machines. All members get this same file; each is started with its own name:
 #   kvorum start --config kvorum.yaml --self apple     (or KVORUM_SELF=apple)
 # When all three run for the first time, found the cluster, once:

@@ -1,0 +1,86 @@
+/** Checks what `kvorum setup` writes and refuses. tests/processes/production-page.process.test.ts runs the installers. */
+import { X509Certificate } from "node:crypto";
+import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { parseConfigText } from "@kvorum/server";
+import { afterEach, beforeEach, expect, test } from "vitest";
+import { run } from "./program.ts";
+import { pipe } from "./terminal.fixture.ts";
+
+let dir: string;
+beforeEach(() => void (dir = mkdtempSync(join(tmpdir(), "kvorum-setup-"))));
+afterEach(() => rmSync(dir, { recursive: true }));
+
+async function setup(...words: string[]): Promise<{ code: number; text: string }> {
+  let text = "";
+  const add = (more: string | Uint8Array): void => void (text += String(more));
+  const code = await run(["setup", ...words, "--dir", dir], pipe({ out: add, err: add }));
+  return { code, text };
+}
+
+function read(name: string): string {
+  return readFileSync(join(dir, name), "utf8");
+}
+
+function files(): Record<string, string> {
+  const names = readdirSync(dir, { recursive: true, encoding: "utf8" }).filter((name) => name !== "certs");
+  return Object.fromEntries(names.map((name) => [name, read(name)]));
+}
+
+test("addresses and zones reach the configuration and the certificates; secrets are private", async () => {
+  expect((await setup("orchard", "DB-1=north", "10.0.0.2=south", "fd00::3=7")).code).toBe(0);
+  const self = { member: "db-1", source: "test" };
+  const { topology } = await parseConfigText({ source: "", text: read("kvorum.yaml"), baseDir: dir, self });
+  expect(topology.members.map(({ name, zone, peer }) => [name, zone, peer.host])).toEqual([
+    ["db-1", "north", "db-1"],
+    ["10.0.0.2", "south", "10.0.0.2"],
+    ["fd00--3", "7", "fd00::3"],
+  ]);
+  expect(new X509Certificate(read("certs/fd00--3.pem")).checkIP("fd00::3")).toBe("fd00::3");
+  for (const name of ["password", "certs/ca.key", "db-1.sh"])
+    expect(statSync(join(dir, name)).mode & 0o777).toBe(0o600);
+  const keys = Object.entries(files()).filter(([name]) => name.endsWith(".key"));
+  expect(keys.filter(([, key]) => read("db-1.sh").includes(key)).map(([name]) => name)).toEqual([
+    "certs/db-1.key",
+  ]);
+});
+
+test.each([
+  [["orchard"], "for a new cluster: kvorum setup orchard db-1"],
+  [["orchard", "db-1", "--renew"], "run this where you first ran it"],
+  [["..", "db-1"], "cannot name a cluster"],
+  [["orchard", "root@db-1"], "without user or port"],
+  [["orchard", "db-1:7401"], "without user or port"],
+  [["orchard", "a".repeat(65)], "1 to 64"],
+  [["orchard", "db.p2"], "names a further process"],
+  [["orchard", "ca"], "cannot be called ca"],
+  [["orchard", "db-1", "DB-1"], "named twice"],
+  [["orchard", "db-1="], "cannot name a zone"],
+  [["orchard", "db-1=north", "db-2"], "db-2=ZONE"],
+])("%j is refused, and nothing is written", async (words, advice) => {
+  const { code, text } = await setup(...words);
+  expect(text).toContain(advice);
+  expect(code).toBe(2);
+  expect(files()).toEqual({});
+});
+
+test("a later run keeps all files, and never makes a second authority or password", async () => {
+  expect((await setup("orchard", "a=north", "b=south")).text).toContain("fewer than three machines");
+  const before = files();
+  expect((await setup("orchard", "a", "b=south")).text).toContain("No machine is new");
+  expect((await setup("orchard", "a=south")).text).toContain("cannot move to south");
+  expect((await setup("orchard", "c")).text).toContain("c=ZONE");
+  expect((await setup("grove", "c=west")).text).toContain("is of the cluster orchard");
+  for (const name of ["password", "certs/ca.pem", "certs/ca.key"]) {
+    renameSync(join(dir, name), join(dir, "away"));
+    expect((await setup("orchard", "c=west")).text).toContain(`${name} is missing`);
+    expect((await setup("orchard")).code).toBe(name === "certs/ca.key" ? 0 : 4);
+    renameSync(join(dir, "away"), join(dir, name));
+  }
+  expect(files()).toEqual(before);
+
+  expect((await setup("orchard", "a", "c=west")).text).toContain("c will join orchard");
+  expect(files()).toMatchObject(before);
+  expect(read("join-c.yaml")).toContain('join: ["a:7401","b:7401"]');
+});
