@@ -30,7 +30,7 @@ const UNUSED = [
 /** Documents for developers of kvorum, which the package leaves out. */
 const INTERNAL_PAGES = new Set(["adr", "simulator.md"]);
 /** The supported platforms. The storage engine's prebuilt libraries for all other platforms are left out. */
-const PLATFORMS = new Set(["linux-x64", "linux-arm64"]);
+const PLATFORMS = new Set(["linux-x64", "linux-arm64", "darwin-x64", "darwin-arm64"]);
 
 /** @param {string} path */
 function isUsed(path) {
@@ -75,11 +75,16 @@ function manifestIn(folder) {
 function writeManifest(stage, version, places) {
   const { devDependencies: _, files: __, ...manifest } = manifestIn(stage);
   const names = places.flatMap((place) => /^node_modules\/((?:@[^/]+\/)?[^/]+)$/.exec(place)?.[1] ?? []);
-  const dependencies = Object.fromEntries(
-    names.toSorted().map((name) => [name, manifestIn(join(stage, "node_modules", name))["version"]]),
-  );
-  const platform = { os: ["linux"], cpu: ["x64", "arm64"], libc: ["glibc"] };
-  const packed = { ...manifest, version, ...platform, dependencies, bundleDependencies: true };
+  /** @type {Record<"dependencies" | "optionalDependencies", Record<string, unknown>>} */
+  const lists = { dependencies: {}, optionalDependencies: {} };
+  for (const name of names.toSorted()) {
+    const own = manifestIn(join(stage, "node_modules", name));
+    // A build for one platform must be optional, or npm would refuse the whole package on the others.
+    lists["os" in own ? "optionalDependencies" : "dependencies"][name] = own["version"];
+  }
+  // The manifest has no `libc`, because npm would then refuse macOS. Without glibc, a member says what it needs.
+  const platform = { os: ["linux", "darwin"], cpu: ["x64", "arm64"] };
+  const packed = { ...manifest, version, ...platform, ...lists, bundleDependencies: names };
   writeFileSync(join(stage, "package.json"), `${JSON.stringify(packed, null, 2)}\n`);
 }
 

@@ -1,6 +1,6 @@
 /** Checks that the tarball from `npm run package` installs and works without the repository, a registry or a compiler. */
 import { execFile } from "node:child_process";
-import { readdirSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { promisify } from "node:util";
 import { claimPorts, installedPackage } from "@kvorum/testkit";
@@ -58,4 +58,57 @@ test("it has the pages for users, and nothing for tests", () => {
   expect(readdirSync(folder).toSorted()).toEqual(own);
   expect(files).toContain("docs/examples/kvorum.service");
   expect(files.filter((name) => /\.(ts|map|test\.js|fixture\.js)$/.test(name))).toEqual([]);
+});
+
+test("it has the engine for Linux and macOS, and npm installs it on a Mac with Arm", async () => {
+  // npm's --os and --cpu only select optional dependencies. The check that refuses a package reads `process`.
+  const installOn = (platform: string) => {
+    const pretend = `Object.defineProperties(process,{platform:{value:'${platform}'},arch:{value:'arm64'}})`;
+    const env = { ...process.env, NODE_OPTIONS: `--import=data:text/javascript,${pretend}` };
+    const places = ["--prefix", shop.path(platform), "--cache", shop.path("cache")];
+    return run("npm", ["install", "--global", "--offline", "--ignore-scripts", ...places, tarball], { env });
+  };
+  await expect(installOn("freebsd")).rejects.toThrow("EBADPLATFORM");
+  await installOn("darwin");
+  const builds = shop.path("darwin/lib/node_modules/kvorum/node_modules/rocksdb-native/prebuilds");
+  const found = readdirSync(builds).filter((name) => existsSync(join(builds, name, "rocksdb-native.node")));
+  expect(found.toSorted()).toEqual(["darwin-arm64", "darwin-x64", "linux-arm64", "linux-x64"]);
+});
+
+/** Makes `/proc`, `/sys` and the native CRC-32C fail as they do on a Mac, and notes each attempt in the file `missed`. */
+const WITHOUT_LINUX = `
+const fs = require("node:fs");
+const guard = (owner, name, at) => {
+  const real = owner[name];
+  owner[name] = Object.assign(function (...words) {
+    const [found] = /^\\/(proc|sys)\\/.*|crc32(?=.*\\.node$)/.exec(String(words[at])) ?? [];
+    if (found === undefined) return real.apply(this, words);
+    fs.appendFileSync(__dirname + "/missed", found + "\\n");
+    throw Object.assign(new Error("ENOENT"), { code: "ENOENT" });
+  }, real);
+};
+for (const name of ["readFile", "readdir", "open", "stat"])
+  for (const [owner, key] of [[fs, name], [fs, name + "Sync"], [fs.promises, name]]) guard(owner, key, 0);
+guard(process, "dlopen", 1);
+require("node:module").syncBuiltinESMExports();
+`;
+
+test("kvorum dev works without what only Linux has, in a deep directory that the Finder has seen", async () => {
+  const dir = "deep".repeat(30);
+  mkdirSync(shop.path(dir));
+  writeFileSync(shop.path(dir, ".DS_Store"), "");
+  writeFileSync(shop.path("without-linux.cjs"), WITHOUT_LINUX);
+  const shell = `export NODE_OPTIONS=--require=${shop.path("without-linux.cjs")}`;
+  const dev = shop.begin(["dev", "--dir", dir, "--port-base", String(ports.base)], { shell });
+  await dev.says("Ctrl-C stops every member");
+  const value = "large".repeat(10_000);
+  expect(await shop.run("put", "key", value, "--dir", dir)).toMatchObject({ code: 0 });
+  for (const verb of ["kill", "start"])
+    expect(await shop.run("dev", verb, "2", "--dir", dir)).toMatchObject({ code: 0 });
+  expect((await shop.run("get", "key", "--r", "all", "--dir", dir)).out).toContain(value);
+  expect((await fetch(`http://127.0.0.1:${ports.base + 101}/metrics`)).status).toBe(200);
+  expect((await dev.stop("SIGTERM")).code).toBe(0);
+  const missed = new Set(readFileSync(shop.path("missed"), "utf8").trim().split("\n"));
+  expect([...missed].toSorted()).toEqual(["/proc/self/limits", "/proc/self/task", "crc32"]);
+  await shop.expectNothingLeft();
 });

@@ -11,6 +11,8 @@ const SETTINGS = "cluster.json";
 /** Names that `kvorum dev` creates in the directory. Any other entry is foreign and must not be touched. */
 const ours = ["certs", "config", "control.sock", "data", "dev.json", "log", "password", SETTINGS];
 
+/** macOS leaves this file in every directory that a user has looked at. */
+const FINDER_FILE = ".DS_Store";
 /** A Unix socket path is limited to 104 bytes on some systems and 108 on others, including the terminating zero. */
 const SOCKET_PATH_BYTES_MAX = 103;
 
@@ -93,7 +95,9 @@ export class DevDirectory {
     const isCluster = this.holdsCluster();
     // Names like `data` and `log` are common, so without the settings file they count as ours only if they are empty.
     const isOurs = (name: string): boolean =>
-      name.endsWith(".tmp") || (ours.includes(name) && (isCluster || this.#isEmpty(name)));
+      name === FINDER_FILE ||
+      name.endsWith(".tmp") ||
+      (ours.includes(name) && (isCluster || this.#isEmpty(name)));
     const foreign = this.#names().filter((name) => !isOurs(name));
     if (foreign.length === 0) return;
     throw usage(

@@ -17,7 +17,7 @@ while [ $tries -lt 5 ]; do
   tries=$((tries + 1))
   left=
   for pid in $pids; do
-    words=$(tr '\\000' ' ' <"/proc/$pid/cmdline" 2>/dev/null || ps -o args= -p "$pid" 2>/dev/null)
+    words=$(tr '\\000' ' ' <"/proc/$pid/cmdline" 2>/dev/null || ps -ww -o args= -p "$pid" 2>/dev/null)
     case $words in *"$1"*) left="$left $pid" ;; esac
   done
   [ -n "$left" ] || exit 0
