@@ -51,7 +51,7 @@ export class Machines {
     const prefix = this.#shop.path("global");
     const path = [this.#shop.path("tools"), join(prefix, "bin"), process.env["PATH"]].join(":");
     const env = { ...process.env, PATH: path, npm_config_prefix: prefix, npm_config_offline: "true" };
-    const [file = "", ...words] = [...this.#lab.on("desk"), "sh", "-ec", line];
+    const [file, ...words] = [...this.#lab.on("desk"), "sh", "-ec", line];
     return new Running(spawn(file, words, { cwd: this.desk, env, stdio: ["ignore", "pipe", "pipe"] })).ended;
   }
 

@@ -55,9 +55,6 @@ export function addSetup(program: Command, terminal: Terminal): void {
 }
 
 function nextSteps(cluster: string, dir: string, members: readonly SetUpMember[]): string[] {
-  const install = ({ address, installer }: SetUpMember): string => `  ssh root@${address} sh < ${installer}`;
-  const copy = ({ address }: SetUpMember): string =>
-    `  scp kvorum-${RELEASE}.tgz root@${address.includes(":") ? `[${address}]` : address}:`;
   const added = members.filter(({ isNew }) => isNew);
   if (added.length === 0)
     return ["No machine is new. To bring the machines' files up to date:", ...members.map(install)];
@@ -74,4 +71,12 @@ function nextSteps(cluster: string, dir: string, members: readonly SetUpMember[]
     ...steps,
     `  kvorum init --config ${join(dir, "kvorum.yaml")}`,
   ];
+}
+
+function copy({ address }: SetUpMember): string {
+  return `  scp kvorum-${RELEASE}.tgz root@${address.includes(":") ? `[${address}]` : address}:`;
+}
+
+function install({ address, installer }: SetUpMember): string {
+  return `  ssh root@${address} sh < ${installer}`;
 }

@@ -14,11 +14,8 @@ export interface MemberFiles {
   readonly key: string;
 }
 
-export function installerText({ cluster, name, config, password, ca, cert, key }: MemberFiles): string {
-  return `#!/bin/sh
-# Installs and starts the member ${name} of the kvorum cluster ${cluster}. Made by kvorum setup; run it as root.
-# Keep this file secret: it contains the password and the member's private key.
-set -eu
+/** The part of the script that is the same for all members. */
+const PREAMBLE = `set -eu
 # Node.js must be where systemd looks for it.
 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 package=./kvorum-${RELEASE}.tgz
@@ -42,6 +39,25 @@ put() {
   mv "$1.new" "$1"
 }
 
+# An installed release stays as it is: an upgrade needs a rolling restart.
+install_program() {
+  if [ ! -x /opt/kvorum/bin/kvorum ]; then
+    [ -e $package ] || fail "$package is not in $PWD; copy it there, and run this again"
+    npm install --global --offline --ignore-scripts --loglevel error --prefix /opt/kvorum $package >/dev/null
+  fi
+  cd /
+  /opt/kvorum/bin/kvorum --version >/dev/null
+  node -e "require('$program/node_modules/rocksdb-native')" 2>/dev/null ||
+    fail "the storage engine needs libatomic1 (Fedora: libatomic) and glibc 2.34 or newer; install them, and run this again"
+  id kvorum >/dev/null 2>&1 || useradd --system --user-group --home-dir /var/lib/kvorum --shell /usr/sbin/nologin kvorum
+}
+`;
+
+export function installerText({ cluster, name, config, password, ca, cert, key }: MemberFiles): string {
+  return `#!/bin/sh
+# Installs and starts the member ${name} of the kvorum cluster ${cluster}. Made by kvorum setup; run it as root.
+# Keep this file secret: it contains the password and the member's private key.
+${PREAMBLE}
 main() {
   umask 022
   [ "$(id -u)" = 0 ] || fail "this needs root; log in as root, or use: ssh MACHINE sudo sh <${name}.sh"
@@ -57,17 +73,7 @@ main() {
       fail "this machine has another member than ${name}; nothing was changed; run the script that has its name"
   fi
 
-  # An installed release stays as it is: an upgrade needs a rolling restart.
-  if [ ! -x /opt/kvorum/bin/kvorum ]; then
-    [ -e $package ] || fail "$package is not in $PWD; copy it there, and run this again"
-    npm install --global --offline --ignore-scripts --loglevel error --prefix /opt/kvorum $package >/dev/null
-  fi
-  cd /
-  /opt/kvorum/bin/kvorum --version >/dev/null
-  node -e "require('$program/node_modules/rocksdb-native')" 2>/dev/null ||
-    fail "the storage engine needs libatomic1 (Fedora: libatomic) and glibc 2.34 or newer; install them, and run this again"
-  id kvorum >/dev/null 2>&1 || useradd --system --user-group --home-dir /var/lib/kvorum --shell /usr/sbin/nologin kvorum
-
+  install_program
   mkdir -p $etc/certs
   put $etc/kvorum.yaml root 644 ${quoted(config)}
   put $etc/password kvorum 600 ${quoted(password)}
