@@ -4,7 +4,7 @@
  */
 import { execFileSync, spawn } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, realpathSync, symlinkSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join, relative } from "node:path";
 import { type Ended, Running, type Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
 import { NetworkLab } from "../../packages/cli/src/network-lab.fixture.ts";
 
@@ -22,6 +22,8 @@ env -i PATH=/usr/local/bin:/usr/bin $(of Environment) \
 echo $! >/var/lib/pid
 `;
 
+/** The machines see this installation of Node at `/mnt`, because the user kvorum may be unable to reach its real path. */
+const NODE_PREFIX = dirname(dirname(process.execPath));
 const FROM_ETC = ["passwd", "group", "nsswitch.conf", "login.defs", "ld.so.cache"];
 
 export class Machines {
@@ -35,8 +37,7 @@ export class Machines {
     this.#lab = new NetworkLab(shop.path("hosts"));
     this.desk = shop.path("desk");
     for (const dir of ["desk", "bin", "tools"]) mkdirSync(shop.path(dir));
-    // Copy Node, because the user kvorum may be unable to reach the original.
-    cpSync(process.execPath, shop.path("bin", "node"));
+    symlinkSync(join("/mnt", relative(NODE_PREFIX, process.execPath)), shop.path("bin", "node"));
     const npm = execFileSync("sh", ["-c", "command -v npm"], { encoding: "utf8" }).trim();
     symlinkSync(realpathSync(npm), shop.path("bin", "npm"));
     this.#script("bin/systemctl", SYSTEMCTL);
@@ -70,6 +71,7 @@ export class Machines {
       cpSync(`/etc/${file}`, join(root, "etc", file), { dereference: true });
     writeFileSync(join(root, "etc", "hosts"), "");
     const mounts = [
+      `mount --bind ${NODE_PREFIX} /mnt`,
       ...["etc", "opt", "var/lib"].map((dir) => `mount --bind ${root}/${dir} /${dir}`),
       `mount --bind ${this.#shop.path("hosts")} /etc/hosts`,
       `mount --bind ${this.#shop.path("bin")} /usr/local/bin`,

@@ -54,6 +54,7 @@ install_program() {
 `;
 
 export function installerText({ cluster, name, config, password, ca, cert, key }: MemberFiles): string {
+  const authorities = signaturesOf(ca).map((line) => `-e ${quoted(line)}`);
   return `#!/bin/sh
 # Installs and starts the member ${name} of the kvorum cluster ${cluster}. Made by kvorum setup; run it as root.
 # Keep this file secret: it contains the password and the member's private key.
@@ -65,9 +66,7 @@ main() {
     command -v $tool >/dev/null || fail "$tool is not in $PATH; install it, and run this again"
   done
   if [ -e $etc/certs/ca.pem ]; then
-    grep -qF ${signaturesOf(ca)
-      .map((line) => `-e ${quoted(line)}`)
-      .join(" ")} $etc/certs/ca.pem ||
+    grep -qF ${authorities.join(" ")} $etc/certs/ca.pem ||
       fail "this machine has a member of another cluster or authority; nothing was changed; run kvorum setup where you first ran it"
     [ -e $etc/certs/${name}.pem ] ||
       fail "this machine has another member than ${name}; nothing was changed; run the script that has its name"
