@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, expect, it } from "vitest";
 import { firstLineOf } from "./processes/run-program.ts";
+import type { Evidence } from "./runs/run-evidence.ts";
 import type { SlowMember } from "./runs/run-slow-member.ts";
 
 const main = fileURLToPath(new URL("../dist/main.js", import.meta.url));
@@ -23,8 +24,7 @@ it.skipIf(noTool)("measures rows in rounds, writes them down, and cleans up", ()
   const data = mkdtempSync(join(dir, "data-"));
   const words = ["--only", "echo", "--rounds", "2", "--seconds", "0.2", "--json", json];
   const { status, stdout, stderr } = bench(...words, "--dir", data);
-  // Accept exit code 1 too: other tests keep the machine busy, which makes a run void.
-  if (status !== 0 && status !== 1) throw new Error(`the run ended with code ${status}:\n${stderr}`);
+  if (status !== 0) throw new Error(`the run ended with code ${status}:\n${stderr}`);
   expect(stdout).toContain("| echo/set/256/16/spread |");
   const run = JSON.parse(readFileSync(json, "utf8")) as {
     windows: { row: { id: string }; windows: { operations: number; perSecond: number }[] }[];
@@ -55,7 +55,7 @@ it("drives a store with constant arrivals", () => {
     "0.5",
   ];
   const { status, stderr } = bench(...words, "--json", json, "--dir", data);
-  if (status !== 0 && status !== 1) throw new Error(`the run ended with code ${status}:\n${stderr}`);
+  if (status !== 0) throw new Error(`the run ended with code ${status}:\n${stderr}`);
   const run = JSON.parse(readFileSync(json, "utf8")) as {
     rows: { system: string; reports: { phases: { count: number; errors: number }[] }[] }[];
   };
@@ -83,7 +83,7 @@ it("measures clients of the other members while one member hangs", () => {
     "0.5",
   ];
   const { status, stderr } = bench(...words, "--rate", "100", "--json", json, "--dir", dir);
-  if (status !== 0 && status !== 1) throw new Error(`the run ended with code ${status}:\n${stderr}`);
+  if (status !== 0) throw new Error(`the run ended with code ${status}:\n${stderr}`);
   const { rows, leftOut } = JSON.parse(readFileSync(json, "utf8")) as SlowMember;
   const scenarios = ["steady", "hangs", "disk hangs"].filter(
     (name) => !leftOut.some(({ id }) => id === name),
@@ -98,6 +98,26 @@ it("measures clients of the other members while one member hangs", () => {
   expect(codes).not.toContain("ERR");
 });
 
+const noEtcd = ["etcd", "etcdctl"].some(
+  (program) => firstLineOf(program, [program === "etcd" ? "--version" : "version"]) === null,
+);
+
+it.skipIf(noEtcd)("sets kvorum beside etcd, and floods it", () => {
+  const json = join(dir, "evidence.json");
+  const words = ["evidence", "--quick", "--only", "etcd", "--rounds", "1", "--seconds", "0.6"];
+  const { status, stdout, stderr } = bench(...words, "--json", json, "--dir", dir);
+  if (status !== 0) throw new Error(`the run ended with code ${status}:\n${stderr}`);
+  expect(stdout).toMatch(/\| leader hangs +\| etcd/);
+  const { stores, overloads } = JSON.parse(readFileSync(json, "utf8")) as Evidence;
+  expect(stores.map(({ name, turns }) => [name, turns.length])).toEqual([
+    ["kvorum", 1],
+    ["etcd", 1],
+  ]);
+  for (const { reads, writes } of stores.flatMap(({ turns }) => turns))
+    expect(reads.failed + writes.failed).toBe(0);
+  expect(overloads.waiting[0]?.sentPerSecond).toBeGreaterThan(0);
+});
+
 it("measures functions one by one", () => {
   const { status, stdout } = bench("micro", "--only", "slotOf", "--seconds", "0.01", "--dir", dir);
   expect(status).toBe(0);
@@ -108,6 +128,7 @@ it("says what is wrong with a command line", () => {
   const { status, stderr } = bench("--rounds", "none");
   expect(status).toBe(2);
   expect(stderr).toContain("It takes a whole number from 1.");
+  expect(bench("evidence", "--only", "mongo").stderr).toContain('no store has "mongo" in its name');
   const nowhere = bench("micro", "--dir", join(dir, "nowhere"));
   expect(nowhere.status).toBe(2);
   expect(nowhere.stderr).toMatch(/DIRECTORY: no directory can be made in .*; name another one with --dir/);

@@ -5,6 +5,7 @@ import { addCompare } from "./commands/compare.ts";
 import { progress, seconds, wholeNumber } from "./commands/common-flags.ts";
 import { addScale } from "./commands/scale.ts";
 import { addDeletes } from "./commands/deletes.ts";
+import { addEvidence } from "./commands/evidence.ts";
 import { addFaults } from "./commands/faults.ts";
 import { addAvailability, addMembers } from "./commands/members.ts";
 import { addMicro } from "./commands/micro.ts";
@@ -14,8 +15,7 @@ import { addTrees } from "./commands/trees.ts";
 import { BenchFailure, EXIT, type ExitCode } from "./processes/failure.ts";
 
 const afterHelp = `
-Exit codes: 0 measured; 1 measured, but void: the machine was busy or unsteady; 2 usage; 4 something did not
-start or answer. docs/performance.md says what the rows mean.`;
+Exit codes: 0 measured; 2 usage; 4 something did not start or answer. docs/performance.md says what the rows mean.`;
 
 /** Runs one command line and returns its exit code. `argv` does not include `node` and the script. */
 export async function run(argv: readonly string[]): Promise<ExitCode> {
@@ -37,12 +37,11 @@ function build(done: (code: ExitCode) => void): Command {
     .option("--quick", "about two minutes: fewer rows, shorter windows")
     .option(
       "--rounds <n>",
-      "how often each row is measured, three at least for figures to publish",
+      "how often each row is measured; more rounds give narrower confidence intervals",
       wholeNumber,
     )
     .option("--seconds <s>", "how long a window is", seconds)
     .option("--json <file>", "write machine, versions, every window")
-    .option("--write", "write the tables into docs/performance.md and the README; a void run says so there")
     .option(
       "--dir <dir>",
       "where the data of the servers goes: the disk that is measured (the temporary directory)",
@@ -54,6 +53,7 @@ function build(done: (code: ExitCode) => void): Command {
     .addHelpText("after", afterHelp)
     .exitOverride();
   addCompare(program, done);
+  addEvidence(program, done);
   addOpenLoop(program, done);
   addFaults(program, done);
   addBackground(program, done);

@@ -53,8 +53,7 @@ async function background(flags: BackgroundFlags): Promise<ExitCode> {
   }
   const run: BackgroundRun = {
     kind: "background",
-    void: runs.map(({ faults }) => faults.void).find((why) => why !== null) ?? null,
     runs,
   };
-  return deliver(run, backgroundText(run), "background", flags);
+  return deliver(run, backgroundText(run), flags);
 }

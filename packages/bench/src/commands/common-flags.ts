@@ -5,7 +5,6 @@ import { EXIT, type ExitCode } from "../processes/failure.ts";
 import type { Ground } from "../systems/system.ts";
 import { FreePorts } from "../processes/free-ports.ts";
 import { WorkDirectory } from "../processes/work-directory.ts";
-import { writeTable, type TableName } from "../report/page.ts";
 
 export interface CommonFlags {
   readonly quick?: true;
@@ -14,7 +13,6 @@ export interface CommonFlags {
   /** Run only the rows or scenarios whose name contains one of these strings. */
   readonly only?: readonly string[];
   readonly json?: string;
-  readonly write?: true;
   readonly dir?: string;
 }
 
@@ -48,16 +46,14 @@ export async function onGround<T>({ dir }: CommonFlags, use: (ground: Ground) =>
   }
 }
 
-/** Prints the results, writes them to files if `--json` or `--write` is given, and returns the exit code. */
-export function deliver(
-  run: { readonly void: string | null },
-  text: string,
-  table: TableName,
-  { json, write }: CommonFlags,
-): ExitCode {
+/** Prints the results, saves them if `--json` is given, and returns the exit code. */
+export function deliver(run: object, text: string, { json }: CommonFlags): ExitCode {
   process.stdout.write(text);
-  if (json !== undefined) writeFileSync(json, `${JSON.stringify(run, null, 2)}\n`);
-  // Write the table even for a void run: its text says that it is void, which is better than an empty page.
-  if (write === true) writeTable(table, text);
-  return run.void === null ? EXIT.measured : EXIT.void;
+  if (json !== undefined)
+    writeFileSync(
+      json,
+      `${JSON.stringify(run, null, 2)}
+`,
+    );
+  return EXIT.measured;
 }

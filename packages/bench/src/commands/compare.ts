@@ -2,8 +2,6 @@
 import type { Command } from "commander";
 import type { ExitCode } from "../processes/failure.ts";
 import { comparisonText, makeComparison } from "../report/comparison.ts";
-import { overviewText } from "../report/overview.ts";
-import { writeTable } from "../report/page.ts";
 import { runComparison } from "../runs/run-comparison.ts";
 import { another, deliver, onGround, progress, type CommonFlags } from "./common-flags.ts";
 
@@ -22,11 +20,7 @@ interface CompareFlags extends CommonFlags {
 /** Registers the comparison as the default action, which runs when no subcommand is given. */
 export function addCompare(program: Command, done: (code: ExitCode) => void): void {
   program
-    .option(
-      "--only <row>",
-      "only rows or stores whose name contains this, and the control; may be repeated",
-      another,
-    )
+    .option("--only <row>", "only rows or stores whose name contains this; may be repeated", another)
     .option("--baseline <dir>", "compare with this built checkout of another commit, not with other stores")
     .option("--etcd <path>", "etcd's server", "etcd")
     .option("--etcdctl <path>", "etcd's command line", "etcdctl")
@@ -57,9 +51,5 @@ async function compare(flags: CompareFlags): Promise<ExitCode> {
     ),
   );
   const comparison = makeComparison(run);
-  const code = deliver(comparison, comparisonText(comparison), isPaired ? "baseline" : "comparison", flags);
-  // Update the README only after a full run of all systems.
-  if (flags.write === true && flags.quick !== true && flags.only === undefined && !isPaired)
-    writeTable("overview", overviewText(comparison));
-  return code;
+  return deliver(comparison, comparisonText(comparison), flags);
 }

@@ -26,5 +26,5 @@ async function deletes(flags: DeletesFlags): Promise<ExitCode> {
   const run = await onGround(flags, (ground) =>
     runDeletes(ground, { perSecond: rate, seconds, onProgress: progress }),
   );
-  return deliver(run, deletesText(run), "deletes", flags);
+  return deliver(run, deletesText(run), flags);
 }

@@ -73,7 +73,7 @@ async function slowMember(flags: FaultsFlags): Promise<ExitCode> {
       onProgress: progress,
     }),
   );
-  return deliver(run, slowMemberText(run), "slow-member", flags);
+  return deliver(run, slowMemberText(run), flags);
 }
 
 async function faults(flags: FaultsFlags): Promise<ExitCode> {
@@ -91,5 +91,5 @@ async function faults(flags: FaultsFlags): Promise<ExitCode> {
       onProgress: progress,
     }),
   );
-  return deliver(run, faultsText(run), "faults", flags);
+  return deliver(run, faultsText(run), flags);
 }

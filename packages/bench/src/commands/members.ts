@@ -2,13 +2,14 @@
 import type { Command } from "commander";
 import type { ExitCode } from "../processes/failure.ts";
 import { markdownTable } from "../report/markdown.ts";
-import type { TableName } from "../report/page.ts";
+import { writeTable } from "../report/page.ts";
 import { availabilityRows } from "../members/availability.ts";
 import { memberRows } from "../members/growth.ts";
 import { deliver, progress, wholeNumber, type CommonFlags } from "./common-flags.ts";
 
 interface MembersFlags extends CommonFlags {
   readonly members?: number;
+  readonly write?: true;
 }
 
 const MEMBERS = { full: 324, quick: 36 };
@@ -33,6 +34,7 @@ export function addAvailability(program: Command, done: (code: ExitCode) => void
   program
     .command("availability")
     .description("how many requests fail for each kind of single fault, in the simulator")
+    .option("--write", "write the table into docs/guarantees.md")
     .action((_own: unknown, command: Command) => {
       const heads = ["fault", "requests", "failed", "acknowledged writes lost"];
       done(print("availability", heads, availabilityRows(), command.optsWithGlobals()));
@@ -40,17 +42,19 @@ export function addAvailability(program: Command, done: (code: ExitCode) => void
 }
 
 function print(
-  name: TableName,
+  name: "members" | "availability",
   heads: readonly string[],
   measured: Iterable<string[]>,
-  flags: CommonFlags,
+  flags: MembersFlags,
 ): ExitCode {
   const rows: string[][] = [];
   for (const row of measured) {
     rows.push(row);
     progress(row.join(": "));
   }
-  const run = { kind: name, at: new Date().toISOString(), void: null, rows };
+  const run = { kind: name, at: new Date().toISOString(), rows };
   const align = heads.map((_, at) => (at === 0 || heads.length === 2 ? "left" : "right"));
-  return deliver(run, `${run.at.slice(0, 10)}.\n\n${markdownTable(heads, align, rows)}\n`, name, flags);
+  const text = `${run.at.slice(0, 10)}.\n\n${markdownTable(heads, align, rows)}\n`;
+  if (flags.write === true) writeTable("availability", text);
+  return deliver(run, text, flags);
 }

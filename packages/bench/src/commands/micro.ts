@@ -19,5 +19,5 @@ async function micro(flags: CommonFlags): Promise<ExitCode> {
   const seconds = flags.seconds ?? (flags.quick === true ? QUICK_SECONDS : FULL_SECONDS);
   const { only = [] } = flags;
   const run = await onGround(flags, (ground) => runMicro(ground, { seconds, only, onProgress: progress }));
-  return deliver(run, microText(run), "micro", flags);
+  return deliver(run, microText(run), flags);
 }

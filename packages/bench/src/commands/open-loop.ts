@@ -34,5 +34,5 @@ async function openLoop(flags: OpenLoopFlags): Promise<ExitCode> {
       onProgress: progress,
     }),
   );
-  return deliver(run, openLoopText(run), "open-loop", flags);
+  return deliver(run, openLoopText(run), flags);
 }

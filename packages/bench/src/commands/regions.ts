@@ -44,5 +44,5 @@ async function regions(flags: RegionsFlags): Promise<ExitCode> {
       onProgress: progress,
     }),
   );
-  return deliver(run, regionsText(run), "regions", flags);
+  return deliver(run, regionsText(run), flags);
 }

@@ -31,11 +31,11 @@ async function scale(flags: CommonFlags): Promise<ExitCode> {
   for (const [, part] of chosen)
     await onGround(flags, (ground) => part(ground, flags.quick === true ? QUICK_SHARE : 1, report));
   const machine = await onGround(flags, async ({ work }) => describeMachine(work));
-  const run = { kind: "scale", at: new Date().toISOString(), machine, void: null, rows };
+  const run = { kind: "scale", at: new Date().toISOString(), machine, rows };
   const table = markdownTable(
     ["cost", "size", "measured", "1 TB, extrapolated", "4 TB, extrapolated"],
     ["left", "left", "left", "right", "right"],
     rows,
   );
-  return deliver(run, `${run.at.slice(0, 10)}; ${machineLine(machine)}.\n\n${table}\n`, "scale", flags);
+  return deliver(run, `${run.at.slice(0, 10)}; ${machineLine(machine)}.\n\n${table}\n`, flags);
 }

@@ -26,5 +26,5 @@ async function trees(flags: TreesFlags): Promise<ExitCode> {
   const { keys = size.keys, rounds = ROUNDS } = flags;
   const options = { keys, differences: size.differences, rounds, onProgress: progress };
   const run = await onGround(flags, async (ground) => runTrees(ground, options));
-  return deliver(run, treesText(run), "trees", flags);
+  return deliver(run, treesText(run), flags);
 }

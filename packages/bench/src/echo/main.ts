@@ -1,5 +1,5 @@
 /**
- * The echo server, which is the benchmark's control: `node main.js PORT` replies `+OK` to every command, as fast as
+ * The echo server: `node main.js PORT` replies `+OK` to every command, as fast as
  * Node can. It parses commands only because it must send one reply for each.
  */
 import { createServer } from "node:net";

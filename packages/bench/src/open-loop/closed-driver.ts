@@ -19,6 +19,8 @@ export interface ClosedReport {
   /** Code of the first error, or "" if there was none. */
   readonly firstError: string;
   readonly seconds: number;
+  /** Answers a second under full load. Waiting for a last slow reply would understate the throughput, so that time is left out. */
+  readonly perSecond: number;
 }
 
 /** Type guard for a report received from the driver process. */
@@ -36,6 +38,7 @@ export class ClosedDriver implements CallHandler {
   #errors = 0;
   #firstError = "";
   #isDry = false;
+  #perSecond = 0;
 
   constructor(parts: ClosedParts, startMs: number) {
     this.#parts = parts;
@@ -52,6 +55,7 @@ export class ClosedDriver implements CallHandler {
       const wish = this.#parts.next();
       if (wish === null) {
         this.#isDry = true;
+        if (this.#answered > 0) this.#perSecond = (1000 * this.#answered) / (nowMs - this.#startMs);
         return;
       }
       this.#outstanding++;
@@ -76,7 +80,14 @@ export class ClosedDriver implements CallHandler {
 
   report(nowMs: number): ClosedReport {
     const seconds = (nowMs - this.#startMs) / 1000;
-    return { answered: this.#answered, errors: this.#errors, firstError: this.#firstError, seconds };
+    const perSecond = this.#perSecond > 0 ? this.#perSecond : this.#answered / seconds;
+    return {
+      answered: this.#answered,
+      errors: this.#errors,
+      firstError: this.#firstError,
+      seconds,
+      perSecond,
+    };
   }
 
   /** Does not skip channels that are down, since this loop is not meant for faults. Such a channel fails the call itself. */

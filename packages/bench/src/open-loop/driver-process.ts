@@ -8,16 +8,16 @@ import type { ServerProcess } from "../processes/server-process.ts";
 import type { WorkDirectory } from "../processes/work-directory.ts";
 import { isClosedReport, type ClosedReport } from "./closed-driver.ts";
 import type { DriverLoad, DriverMode, DriverPlan, DriverTarget, SlotRange } from "./plan.ts";
-import { isDriverReport, type DriverReport } from "./recorder.ts";
+import { GIVE_UP_MS, isDriverReport, type DriverReport } from "./recorder.ts";
 
 const script = fileURLToPath(new URL("./main.js", import.meta.url));
-const CONNECTIONS = 60;
+export const CONNECTIONS = 60;
 const FILL_OUTSTANDING = 1024;
 const SEED = 1;
 
 const FILLS_MAX = 5;
 /** Request timeout for each driver mode. Closed loops and fills saturate the store, so they wait longer. */
-const REQUEST_MS_MAX = { open: 1000, closed: 30_000, fill: 30_000 };
+const REQUEST_MS_MAX = { open: GIVE_UP_MS, closed: 30_000, fill: 30_000 };
 
 export class DriverProcess {
   readonly #process: ServerProcess;
@@ -56,9 +56,17 @@ export class DriverProcess {
     seconds: number,
     outstanding = CONNECTIONS,
   ): Promise<number> {
-    const mode = { kind: "closed", seconds, outstanding } as const;
-    const { answered, seconds: took } = await this.#run({ target, load, mode }, isClosedReport);
-    return answered / took;
+    return (await this.closed(target, load, seconds, outstanding)).perSecond;
+  }
+
+  /** Like `capacity`, but returns the whole report, with its errors. */
+  closed(
+    target: DriverTarget,
+    load: DriverLoad,
+    seconds: number,
+    outstanding = CONNECTIONS,
+  ): Promise<ClosedReport> {
+    return this.#run({ target, load, mode: { kind: "closed", seconds, outstanding } }, isClosedReport);
   }
 
   /** Writes every key once, as fast as the store accepts them. The report counts the writes that failed. */
@@ -115,7 +123,10 @@ export class DriverProcess {
 }
 
 /** Decides how the driver routes requests: evenly to all members, or for Redis Cluster to the master of each key's slot. */
-export async function targetOf({ name, ports }: System): Promise<DriverTarget> {
+export async function targetOf({ name, ports, hosts }: System): Promise<DriverTarget> {
+  // CQL and gRPC answer out of order, so their clients need only one connection to each member.
+  if (hosts !== undefined) return { ports, slots: [], connectionsOfEach: 1, cqlHosts: hosts };
+  if (name === "etcd") return { ports, slots: [], connectionsOfEach: 1, isEtcd: true };
   const connectionsOfEach = Math.ceil(CONNECTIONS / ports.length);
   if (name !== "redis-cluster") return { ports, slots: [], connectionsOfEach };
   return { ports, slots: readSlots(await ask(ports[0] ?? 0, "CLUSTER", "SLOTS")), connectionsOfEach };

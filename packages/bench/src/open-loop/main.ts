@@ -7,6 +7,7 @@ import { Prng, slotOf, type Random } from "@kvorum/core";
 import { ClosedDriver, type ClosedReport } from "./closed-driver.ts";
 import { CqlChannel } from "./cql-channel.ts";
 import { Driver, type DriverChannel } from "./driver.ts";
+import { EtcdChannel } from "./etcd-channel.ts";
 import { keyChooser, keyName } from "./key-chooser.ts";
 import { drawKind, MIXES, type RequestKind } from "./mix.ts";
 import { isDriverMark, isDriverPlan, type DriverMark, type DriverPlan } from "./plan.ts";
@@ -39,11 +40,11 @@ class Channels {
     const { cqlHosts: hosts, connectionsOfEach } = target;
     const common = { value, timeoutMs, nowMs, onInput };
     const make = (port: number): DriverChannel[] =>
-      Array.from({ length: connectionsOfEach }, () =>
-        hosts === undefined
-          ? new RespChannel({ ...common, port, isPatient: mode.kind !== "open" })
-          : new CqlChannel({ ...common, port, hosts }),
-      );
+      Array.from({ length: connectionsOfEach }, () => {
+        if (hosts !== undefined) return new CqlChannel({ ...common, port, hosts });
+        if (target.isEtcd === true) return new EtcdChannel({ ...common, port });
+        return new RespChannel({ ...common, port, isPatient: mode.kind !== "open" });
+      });
     this.#byPort = new Map(target.ports.map((port) => [port, make(port)]));
     this.#all = interleaved([...this.#byPort.values()]);
     const bySlot: (readonly DriverChannel[])[] = [];

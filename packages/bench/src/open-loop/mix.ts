@@ -35,13 +35,14 @@ export interface Mix {
 /** The mixes that correspond to YCSB workloads A, B and F. */
 export const MIX_NAMES = ["50/50", "95/5", "modify"] as const;
 
-export type MixName = (typeof MIX_NAMES)[number] | "reads" | "discard" | "commands";
+export type MixName = (typeof MIX_NAMES)[number] | "reads" | "writes" | "discard" | "commands";
 
 export const MIXES: Readonly<Record<MixName, Mix>> = {
   "50/50": { name: "50/50", reads: 50, rest: ["write"] },
   "95/5": { name: "95/5", reads: 95, rest: ["write"] },
   modify: { name: "modify", reads: 50, rest: ["modify"] },
   reads: { name: "reads", reads: 100, rest: [] },
+  writes: { name: "writes", reads: 0, rest: ["write"] },
   discard: { name: "discard", reads: 50, rest: ["discard"] },
   commands: {
     name: "commands",

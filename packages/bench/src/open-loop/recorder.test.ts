@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { Recorder } from "./recorder.ts";
+import { GIVE_UP_MS, Recorder } from "./recorder.ts";
 
 it("counts each request in the phase and the second in which it was to start", () => {
   const recorder = new Recorder(10_000, "before");
@@ -21,6 +21,8 @@ it("counts each request in the phase and the second in which it was to start", (
   expect(phases[0]?.maxMs).toBeCloseTo(500, -1);
   expect(phases[0]?.p99MsByKind.read).toBeCloseTo(10, 1);
   expect(phases[0]?.p99MsByKind.write).toBeCloseTo(500, -1);
+  expect(phases[0]?.ofAll.p50Ms).toBeCloseTo(10, 1);
+  expect(phases[1]?.ofAll.p50Ms).toBeGreaterThanOrEqual(GIVE_UP_MS);
   expect(phases[1]?.refusedP99Ms).toBeCloseTo(30, 0);
   expect(seconds.map(({ answered, errors }) => [answered, errors])).toEqual([
     [2, 0],

@@ -2,12 +2,17 @@
 import { Latencies, type LatencySummary } from "./latencies.ts";
 import type { RequestKind } from "./mix.ts";
 
+/** The clients of an open loop give up on a request after this time. */
+export const GIVE_UP_MS = 1000;
+
 export interface PhaseReport extends LatencySummary {
   readonly name: string;
   readonly seconds: number;
   readonly errors: number;
   /** Number of errors for each error code. */
   readonly codes: Readonly<Record<string, number>>;
+  /** Percentiles of all requests, in which a failed one counts as `GIVE_UP_MS`. The other percentiles cover only answers. */
+  readonly ofAll: Pick<LatencySummary, "p50Ms" | "p99Ms">;
   /** The p99 latency of requests that were refused with `OVERLOADED`. */
   readonly refusedP99Ms: number;
   /** The p99 of each request kind that got a reply. A two-step request counts under the kind of its second step. */
@@ -40,6 +45,7 @@ class Phase {
   readonly name: string;
   readonly startMs: number;
   readonly latencies = new Latencies();
+  readonly failures = new Latencies();
   readonly refusals = new Latencies();
   readonly byKind = new Map<RequestKind, Latencies>();
   readonly codes = new Map<string, number>();
@@ -85,7 +91,8 @@ export class Recorder {
   }
 
   failed(dueMs: number, code: string, nowMs: number): void {
-    const { codes, refusals } = this.#phaseAt(dueMs);
+    const { codes, failures, refusals } = this.#phaseAt(dueMs);
+    failures.record(GIVE_UP_MS);
     codes.set(code, (codes.get(code) ?? 0) + 1);
     if (code === "OVERLOADED") refusals.record(nowMs - dueMs);
     this.#secondAt(dueMs).errors++;
@@ -95,12 +102,17 @@ export class Recorder {
     return {
       phases: this.#phases.map((phase, index) => {
         const until = this.#phases[index + 1]?.startMs ?? endMs;
+        const all = new Latencies();
+        all.add(phase.latencies);
+        all.add(phase.failures);
+        const { p50Ms, p99Ms } = all.summary();
         return {
           name: phase.name,
           seconds: (until - phase.startMs) / 1000,
           ...phase.latencies.summary(),
           errors: [...phase.codes.values()].reduce((sum, count) => sum + count, 0),
           codes: Object.fromEntries(phase.codes),
+          ofAll: { p50Ms, p99Ms },
           refusedP99Ms: phase.refusals.summary().p99Ms,
           p99MsByKind: Object.fromEntries(
             [...phase.byKind].map(([kind, each]) => [kind, each.summary().p99Ms]),

@@ -35,7 +35,7 @@ interface Waiting {
   readonly sentMs: number;
 }
 
-function wordsOf({ kind, key: index }: Call, value: string): string[] {
+function wordsOf({ kind, key: index }: Pick<Call, "kind" | "key">, value: string): string[] {
   const key = keyName(index);
   switch (kind) {
     case "write":
@@ -56,6 +56,14 @@ function wordsOf({ kind, key: index }: Call, value: string): string[] {
     default:
       return ["GET", key];
   }
+}
+
+/** Encodes a request in RESP. */
+export function commandOf(call: Pick<Call, "kind" | "key">, value: string): string {
+  const words = wordsOf(call, value);
+  let text = `*${words.length}\r\n`;
+  for (const word of words) text += `$${word.length}\r\n${word}\r\n`;
+  return text;
 }
 
 export class RespChannel implements DriverChannel {
@@ -85,9 +93,7 @@ export class RespChannel implements DriverChannel {
       setImmediate(() => this.#failAll("DISCONNECTED"));
       return;
     }
-    const words = wordsOf(call, this.#options.value);
-    this.#out += `*${words.length}\r\n`;
-    for (const word of words) this.#out += `$${word.length}\r\n${word}\r\n`;
+    this.#out += commandOf(call, this.#options.value);
   }
 
   flush(nowMs: number): void {

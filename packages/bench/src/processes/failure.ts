@@ -1,7 +1,7 @@
 /** Exit codes, and the error that ends a failed benchmark run with a readable message and a stable code. */
 
-/** Exit codes. `void`: the figures do not count, because the machine was busy. `failed`: a system did not start or reply. */
-export const EXIT = { measured: 0, void: 1, usage: 2, failed: 4 } as const;
+/** Exit codes. `failed`: a system did not start or reply. */
+export const EXIT = { measured: 0, usage: 2, failed: 4 } as const;
 
 export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
 

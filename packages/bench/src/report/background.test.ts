@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { backgroundText, p99Of, type BackgroundRun, type Mode } from "./background.ts";
+import { backgroundText, type BackgroundRun, type Mode } from "./background.ts";
 import { faults, phase, report } from "./faults.fixture.ts";
 
 function run(mode: Mode, p99s: readonly [number, number, number]): BackgroundRun["runs"][number] {
@@ -16,8 +16,7 @@ it("sets the medians with background work against those without it, phase by pha
     run("on", [4, 5, 30]),
     run("off", [4, 4, 5]),
   ];
-  const all: BackgroundRun = { kind: "background", void: null, runs };
-  expect(p99Of(all, "on", "after")).toBe(9);
-  expect(backgroundText(all)).toMatch(/\| it comes back +\| +9.00 \| +5.00 \| +1.80 \|/);
+  const all: BackgroundRun = { kind: "background", runs };
+  expect(backgroundText(all)).toMatch(/\| it comes back +\| +9.00 \| +5.00 \| +2.3 \(0.29–19\) \|/);
   expect(backgroundText(all)).toContain("medians of 3 rounds");
 });

@@ -2,10 +2,8 @@
 import type { Measured, LeftOut } from "../rounds/interleave.ts";
 import { DESCRIPTIONS, SYSTEM_NAMES, type SystemName } from "../systems/system.ts";
 import type { ComparisonRun } from "../runs/run-comparison.ts";
-import { CONTROL_ROW } from "../rounds/rows.ts";
-import { othersFault, voidReason } from "../rounds/void-rule.ts";
 import { machineLine, type Run } from "../rounds/machine.ts";
-import { grouped, markdownTable, percent, rangeText } from "./markdown.ts";
+import { estimateText, grouped, markdownTable, percent } from "./markdown.ts";
 import { ratiosOf, type Ratio } from "./ratios.ts";
 import { summarise, type RowSummary } from "./summary.ts";
 
@@ -16,8 +14,6 @@ export interface Comparison extends Run {
   readonly windowSeconds: number;
   readonly connections: number;
   readonly keys: number;
-  /** Fraction of the machine's CPU, 0 to 1, that unrelated processes used during the rounds. */
-  readonly othersShare: number;
   readonly rows: readonly RowSummary[];
   readonly ratios: readonly Ratio[];
   readonly leftOut: readonly LeftOut[];
@@ -26,14 +22,10 @@ export interface Comparison extends Run {
 
 export function makeComparison({ at, measured, ...parts }: ComparisonRun): Comparison {
   const rows = measured.map(summarise);
-  const controls = measured
-    .filter(({ row }) => row.id === CONTROL_ROW)
-    .flatMap(({ windows }) => windows.map(({ perSecond }) => perSecond));
   return {
     kind: "comparison",
     at: at.toISOString(),
     ...parts,
-    void: othersFault(parts.othersShare) ?? voidReason(controls),
     rows,
     ratios: ratiosOf(measured),
     windows: measured,
@@ -59,12 +51,11 @@ function rowTable({ rows }: Comparison): string {
 
 function ratioTable({ ratios }: Comparison): string {
   return markdownTable(
-    ["ratio", "median", "range", "must", "aim"],
-    ["left", "right", "right", "right", "right"],
-    ratios.map(({ name, value, rounds, of, must, aim }) => [
+    ["ratio", "mean (95 % interval)", "must", "aim"],
+    ["left", "right", "right", "right"],
+    ratios.map(({ name, estimate, of, must, aim }) => [
       name,
-      value.toFixed(2),
-      rangeText(rounds, 2),
+      estimateText(estimate),
       must === undefined ? "" : `${of === undefined ? "≥" : "≤"} ${must}`,
       String(aim ?? ""),
     ]),
@@ -79,7 +70,7 @@ function whoTable({ versions }: Comparison): string {
   return markdownTable(["who", "version", "is"], ["left", "left", "left"], rows);
 }
 
-/** Formats the comparison as Markdown, for the terminal and for docs/performance.md. */
+/** Formats the comparison as Markdown. */
 export function comparisonText(comparison: Comparison): string {
   const { at, machine, rounds, windowSeconds, connections, keys, leftOut } = comparison;
   const blocks = [
@@ -87,7 +78,6 @@ export function comparisonText(comparison: Comparison): string {
     rowTable(comparison),
     ...(comparison.ratios.length === 0 ? [] : [ratioTable(comparison)]),
     whoTable(comparison),
-    ...(comparison.void === null ? [] : [`**Void:** ${comparison.void}.`]),
     ...(leftOut.length === 0
       ? []
       : [leftOut.map(({ id, reason }) => `- Left out: ${id}: ${reason}`).join("\n")]),

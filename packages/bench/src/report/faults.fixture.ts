@@ -11,7 +11,16 @@ export function phase(
   codes: PhaseReport["codes"] = {},
 ): PhaseReport {
   const latencies = { count: 100, p50Ms: 1, p99Ms, p999Ms: 2 * p99Ms, maxMs: 99 };
-  return { name, seconds: 10, ...latencies, errors, codes, refusedP99Ms: 0, p99MsByKind: {} };
+  return {
+    name,
+    seconds: 10,
+    ...latencies,
+    errors,
+    codes,
+    ofAll: { p50Ms: 1, p99Ms },
+    refusedP99Ms: 0,
+    p99MsByKind: {},
+  };
 }
 
 export function report(...phases: PhaseReport[]): DriverReport {
@@ -26,7 +35,6 @@ export function faults(rows: Faults["rows"], levelSeconds: readonly number[] = [
     perSecond: 12_000,
     keys: 100_000,
     massKeys: 0,
-    void: null,
     rows,
     ...noFindings(),
     levelSeconds: [...levelSeconds],

@@ -1,4 +1,5 @@
 import { expect, it } from "vitest";
+import { pairedRatio } from "../rounds/statistics.ts";
 import { faults, phase, report } from "./faults.fixture.ts";
 import { faultsText, summarisePhases } from "./faults.ts";
 
@@ -9,7 +10,13 @@ it("takes medians phase by phase, and sets them against the phase before", () =>
     report(phase("before", 5), phase("during", 40, 20)),
   ];
   const [before, during] = summarisePhases({ name: "kill", what: "", goal: null, reports });
-  expect(before).toMatchObject({ phase: "before", p99Ms: 5, timesBefore: 1, errorsPerSecond: 0, codes: [] });
+  expect(before).toMatchObject({
+    phase: "before",
+    p99Ms: 5,
+    timesBefore: { mean: 1 },
+    errorsPerSecond: 0,
+    codes: [],
+  });
   expect(during).toEqual({
     scenario: "kill",
     phase: "during",
@@ -18,7 +25,7 @@ it("takes medians phase by phase, and sets them against the phase before", () =>
     p99Range: "20.0 to 50.0",
     p999Ms: 80,
     errorsPerSecond: 2,
-    timesBefore: 8,
+    timesBefore: pairedRatio([20, 50, 40], [4, 6, 5]),
     codes: ["DISCONNECTED", "QUORUM", "TIMEOUT"],
   });
 });

@@ -3,9 +3,9 @@ import type { ClosedReport } from "../open-loop/closed-driver.ts";
 import type { DriverReport, PhaseReport } from "../open-loop/recorder.ts";
 import { REFUSING, type FaultGoal } from "../faults/scenarios.ts";
 import type { Faults, ScenarioRow } from "../runs/run-faults.ts";
-import { median } from "../rounds/statistics.ts";
+import { median, pairedRatio, type Estimate } from "../rounds/statistics.ts";
 import { machineLine } from "../rounds/machine.ts";
-import { grouped, markdownTable, rangeText } from "./markdown.ts";
+import { estimateText, grouped, markdownTable, rangeText } from "./markdown.ts";
 
 const MIB = 1024 ** 2;
 
@@ -20,7 +20,7 @@ export interface PhaseSummary {
   /** The lowest and highest p99 among the rounds, as text. */
   readonly p99Range: string;
   /** The p99 of this phase divided by the p99 of the phase "before". */
-  readonly timesBefore: number;
+  readonly timesBefore: Estimate;
   /** The error codes that occurred in any round. */
   readonly codes: readonly string[];
 }
@@ -32,18 +32,17 @@ export function summarisePhases({ name, reports }: ScenarioRow): PhaseSummary[] 
   const of = (phase: string, figure: (report: PhaseReport) => number): number =>
     median(all(phase).map(figure));
   return names.map((phase) => {
-    const p99Ms = of(phase, (report) => report.p99Ms);
-    const before = of(names[0] ?? phase, (report) => report.p99Ms);
+    const p99sOf = (one: string): number[] => all(one).map((report) => report.p99Ms);
     const codes = all(phase).flatMap((one) => Object.keys(one.codes));
     return {
       scenario: name,
       phase,
       p50Ms: of(phase, (report) => report.p50Ms),
-      p99Ms,
-      p99Range: rangeText(all(phase).map((report) => report.p99Ms)),
+      p99Ms: median(p99sOf(phase)),
+      p99Range: rangeText(p99sOf(phase)),
       p999Ms: of(phase, (report) => report.p999Ms),
       errorsPerSecond: of(phase, ({ errors, seconds }) => (seconds === 0 ? 0 : errors / seconds)),
-      timesBefore: before === 0 ? 0 : p99Ms / before,
+      timesBefore: pairedRatio(p99sOf(phase), p99sOf(names[0] ?? phase)),
       codes: [...new Set(codes)].toSorted(),
     };
   });
@@ -139,20 +138,19 @@ export function faultsText(run: Faults): string {
         row.p99Ms.toFixed(2),
         row.p99Range,
         row.p999Ms.toFixed(2),
-        row.timesBefore.toFixed(1),
+        estimateText(row.timesBefore),
         row.errorsPerSecond.toFixed(1),
         row.codes.join(", "),
       ]),
   );
   const blocks = [
-    `${at.slice(0, 10)}; ${machineLine(machine)}. Three members, ${grouped(perSecond)} requests a second (half load), half of them writes, zipfian over ${grouped(keys)} keys. Latency from the intended start; medians of ${rows[0]?.reports.length ?? 0} rounds. Memory of the members at the end: ${memory} MiB.`,
+    `${at.slice(0, 10)}; ${machineLine(machine)}. Three members, ${grouped(perSecond)} requests a second (half load), half of them writes, zipfian over ${grouped(keys)} keys. Latency from the intended start; medians of ${rows[0]?.reports.length ?? 0} rounds, and ratios with 95 % intervals. Memory of the members at the end: ${memory} MiB.`,
     table,
     rows.map(({ name, what, goal }) => `- _${name}_: ${what}.${goalText(goal)}`).join("\n"),
     ...massLoads.map(massLoadText),
     ...(run.hotLoads.length === 0 ? [] : [hotKeyText(run)]),
     ...(floods.length === 0 ? [] : [floodText(run)]),
     ...(levelSeconds.length === 0 ? [] : [levelText(levelSeconds)]),
-    ...(run.void === null ? [] : [`**Void:** ${run.void}.`]),
   ];
   return `${blocks.join("\n\n")}\n`;
 }

@@ -1,4 +1,5 @@
 /** Markdown tables, padded the same way as by the repository's formatter. */
+import type { Estimate } from "../rounds/statistics.ts";
 
 export type Align = "left" | "right";
 
@@ -26,6 +27,19 @@ export function markdownTable(
 /** Rounds a number and formats it with thousands separators. */
 export function grouped(number: number): string {
   return Math.round(number).toLocaleString("en-US");
+}
+
+/** Rounds to two significant digits, or to three from 100 on. More would suggest a precision that no run has. */
+export function rounded(number: number): string {
+  if (number >= 99.5) return grouped(Number(number.toPrecision(3)));
+  return number.toLocaleString("en-US", { minimumSignificantDigits: 2, maximumSignificantDigits: 2 });
+}
+
+/** Formats an estimate as "mean (low–high)". */
+export function estimateText({ mean, interval }: Estimate, format = rounded): string {
+  return interval === null
+    ? format(mean)
+    : `${format(mean)} (${format(interval.low)}–${format(interval.high)})`;
 }
 
 export function percent(part: number): string {

@@ -7,7 +7,16 @@ function report(p99Ms: number, errors: number): DriverReport {
   const latencies = { count: 10, p50Ms: 1, p99Ms, p999Ms: 2 * p99Ms, maxMs: 99 };
   return {
     phases: [
-      { name: "steady", seconds: 1, ...latencies, errors, codes: {}, refusedP99Ms: 0, p99MsByKind: {} },
+      {
+        name: "steady",
+        seconds: 1,
+        ...latencies,
+        errors,
+        codes: {},
+        ofAll: latencies,
+        refusedP99Ms: 0,
+        p99MsByKind: {},
+      },
     ],
     seconds: [],
     lateness: { ...latencies, p99Ms: 1.5 },
@@ -21,8 +30,6 @@ it("shows medians of the rounds, all errors, and how late the driver was", () =>
     machine: A_MACHINE,
     versions: {},
     keys: 1000,
-    othersShare: 0.2,
-    void: "it drifted",
     rows: [
       {
         system: "kvorum",
@@ -38,6 +45,5 @@ it("shows medians of the rounds, all errors, and how late the driver was", () =>
     /\| kvorum \| 95\/5 \| zipfian \| +5,000 \| +1\.00 \| +12\.00 \| +24\.00 \| +83 % \| +3 \|/,
   );
   expect(text).toContain("up to 1.5 ms late");
-  expect(text).toContain("**Void:** it drifted.");
   expect(text).toContain("- Left out: redis-cluster: not found");
 });

@@ -35,7 +35,6 @@ export function openLoopText(run: OpenLoop): string {
   const blocks = [
     `${at.slice(0, 10)}; ${machineLine(machine)}. ${grouped(keys)} keys, constant arrivals, latency from the intended start; medians of the rounds. The driver itself was up to ${lateness.toFixed(1)} ms late (p99), which is in the figures.`,
     table,
-    ...(run.void === null ? [] : [`**Void:** ${run.void}.`]),
     ...missing.map((one) => `- Left out: ${one.name}: ${one.missing}`),
   ];
   return `${blocks.join("\n\n")}\n`;

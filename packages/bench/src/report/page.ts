@@ -1,27 +1,13 @@
-/** Writes results into `docs/performance.md`, `docs/guarantees.md` and the README, each table between its two markers. */
+/** Writes results into the documents, each table between its two markers. */
 import { readFileSync, writeFileSync } from "node:fs";
-import { fileURLToPath } from "node:url";
 import { BenchFailure } from "../processes/failure.ts";
 
-const PAGE = fileURLToPath(new URL("../../../../docs/performance.md", import.meta.url));
-const GUARANTEES = fileURLToPath(new URL("../../../../docs/guarantees.md", import.meta.url));
-const README = fileURLToPath(new URL("../../../../README.md", import.meta.url));
+const ROOT = new URL("../../../../", import.meta.url);
 
-export type TableName =
-  | "comparison"
-  | "overview"
-  | "baseline"
-  | "open-loop"
-  | "faults"
-  | "slow-member"
-  | "background"
-  | "scale"
-  | "members"
-  | "availability"
-  | "deletes"
-  | "micro"
-  | "regions"
-  | "trees";
+/** The page of each table. */
+const PAGES = { evidence: "docs/performance.md", overview: "README.md", availability: "docs/guarantees.md" };
+
+type TableName = keyof typeof PAGES;
 
 /** Returns `page` with `text` replacing the content between the markers `<!-- bench:NAME -->` and `<!-- /bench:NAME -->`. */
 export function withTable(page: string, name: TableName, text: string): string {
@@ -34,6 +20,10 @@ export function withTable(page: string, name: TableName, text: string): string {
 }
 
 export function writeTable(name: TableName, text: string): void {
-  const page = name === "overview" ? README : name === "availability" ? GUARANTEES : PAGE;
-  writeFileSync(page, withTable(readFileSync(page, "utf8"), name, text));
+  writeDocument(PAGES[name], withTable(readFileSync(new URL(PAGES[name], ROOT), "utf8"), name, text));
+}
+
+/** `path` is relative to the root of the repository. */
+export function writeDocument(path: string, text: string): void {
+  writeFileSync(new URL(path, ROOT), text);
 }

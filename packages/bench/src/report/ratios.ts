@@ -1,6 +1,6 @@
 /** Performance goals for a release. Each is a ratio of two rows of the same run, never an absolute number. */
 import type { Measured } from "../rounds/interleave.ts";
-import { median } from "../rounds/statistics.ts";
+import { pairedRatio, type Estimate } from "../rounds/statistics.ts";
 
 export interface RatioGoal {
   readonly name: string;
@@ -137,10 +137,7 @@ export const RATIO_GOALS: readonly RatioGoal[] = [
 ];
 
 export interface Ratio extends RatioGoal {
-  /** The median of `rounds`. */
-  readonly value: number;
-  /** The ratio in each round. Both measurements come from the same round, so drift of the machine between rounds cancels out. */
-  readonly rounds: readonly number[];
+  readonly estimate: Estimate;
 }
 
 /** Computes the ratio for each goal whose two rows were both measured. */
@@ -148,10 +145,9 @@ export function ratiosOf(measured: readonly Measured[]): Ratio[] {
   const byId = new Map(measured.map(({ row, windows }) => [row.id, windows]));
   return RATIO_GOALS.flatMap((goal) => {
     const figure = goal.of ?? "perSecond";
-    const rounds = (byId.get(goal.over) ?? []).flatMap((over, round) => {
-      const under = byId.get(goal.under)?.[round];
-      return under === undefined ? [] : [over[figure] / under[figure]];
-    });
-    return rounds.length === 0 ? [] : [{ ...goal, value: median(rounds), rounds }];
+    const [over = [], under = []] = [goal.over, goal.under].map((id) =>
+      byId.get(id)?.map((one) => one[figure]),
+    );
+    return over.length === 0 || under.length === 0 ? [] : [{ ...goal, estimate: pairedRatio(over, under) }];
   });
 }

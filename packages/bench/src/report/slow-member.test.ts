@@ -20,7 +20,6 @@ it("shows medians, marks what is above both limits for the same client, and coun
     kind: "slow-member",
     at: "2026-01-02T03:04:05.000Z",
     machine: A_MACHINE,
-    void: null,
     members: 3,
     phaseSeconds: 5,
     perSecond: 500,

@@ -69,7 +69,6 @@ export function slowMemberText(run: SlowMember): string {
           `At the end of its warm-up, Cassandra's compilers used ${percent(compilersShare)} of its CPU time.`,
         ]),
     ...leftOut.map(({ id, reason }) => `Left out: ${id}: ${reason}.`),
-    ...(run.void === null ? [] : [`**Void:** ${run.void}.`]),
   ];
   return `${blocks.join("\n\n")}\n`;
 }

@@ -4,9 +4,8 @@
  */
 import type { RespOperation } from "../closed-loop/redis-benchmark.ts";
 import { wordsOf } from "../processes/failure.ts";
-import { pidsOf, type System, type SystemName } from "../systems/system.ts";
+import { type System, type SystemName } from "../systems/system.ts";
 import { putToSleep, whileAwake } from "./awake.ts";
-import { MachineWatch } from "./machine-load.ts";
 import { prepareCassandra } from "./prepare-cassandra.ts";
 import type { Row } from "./rows.ts";
 import { measure, secondsMin, type LoadTools, type Window } from "./window.ts";
@@ -34,8 +33,6 @@ export interface RoundsOptions {
 export interface RoundsResult {
   readonly measured: readonly Measured[];
   readonly leftOut: readonly LeftOut[];
-  /** Fraction of the machine's CPU, 0 to 1, that unrelated processes used during the rounds. */
-  readonly othersShare: number;
 }
 
 /** Size of the first warm-up window, which estimates a row's speed. Small, so that it is short even for the slowest system. */
@@ -70,7 +67,6 @@ export async function runRounds(
   await prepareCql(running, options);
   await fillAll(running, options);
   for (const one of running) await warmUp(one, options);
-  const watch = new MachineWatch(() => [...systems.values()].flatMap(pidsOf));
   for (let round = 1; round <= options.rounds; round++) {
     for (const one of running) {
       if (one.failure !== null) continue;
@@ -83,7 +79,6 @@ export async function runRounds(
     }
   }
   return {
-    othersShare: watch.othersShare(),
     measured: running.flatMap(({ row, windows, failure }) => (failure === null ? [{ row, windows }] : [])),
     leftOut: running.flatMap(({ row, failure }) =>
       failure === null ? [] : [{ id: row.id, reason: failure }],

@@ -23,8 +23,6 @@ export interface Run {
   /** Time of the run, in ISO 8601. */
   readonly at: string;
   readonly machine: Machine;
-  /** The reason why the figures do not count, or null if they do. Always null for benchmarks that do not check the machine. */
-  readonly void: string | null;
 }
 
 const SYNCS = 50;

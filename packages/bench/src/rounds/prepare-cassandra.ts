@@ -41,13 +41,12 @@ export async function prepareCassandra(
     );
 }
 
-/** Fraction of the system's CPU time, 0 to 1, that Java's JIT compilers use while `work` runs. */
-export async function compilersShare(system: System, work: () => Promise<void>): Promise<number> {
+/** Returns a function that gives the fraction of the system's CPU time, 0 to 1, that Java's JIT compilers have used since this call. */
+export function watchCompilers(system: System): () => number {
   const pids = pidsOf(system);
   const allUs = cpuUsOf(pids);
   const compilersUs = threadsCpuUsOf(pids, COMPILER_THREADS);
-  await work();
-  return (threadsCpuUsOf(pids, COMPILER_THREADS) - compilersUs) / (cpuUsOf(pids) - allUs);
+  return () => (threadsCpuUsOf(pids, COMPILER_THREADS) - compilersUs) / (cpuUsOf(pids) - allUs);
 }
 
 /** Runs one warm-up stage. Returns false if the compilers are still busy after `msMax`. */
@@ -64,9 +63,9 @@ async function warms(
   await cql.fill(first);
   const untilMs = performance.now() + msMax;
   while (performance.now() < untilMs) {
-    const share = await compilersShare(system, async () => {
-      for (const load of loads) await cql.run(load, operations);
-    });
+    const compilers = watchCompilers(system);
+    for (const load of loads) await cql.run(load, operations);
+    const share = compilers();
     onProgress(`warm-up: cassandra: compilers use ${(100 * share).toFixed(0)} % of its CPU`);
     if (share <= shareMax) return true;
   }

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { RATIO_GOALS } from "../report/ratios.ts";
-import { allRows, chosenRows, CONTROL_ROW, DEFAULT_SIZES, pairedRows, QUICK_SIZES } from "./rows.ts";
+import { allRows, chosenRows, DEFAULT_SIZES, pairedRows, QUICK_SIZES } from "./rows.ts";
 
 const rows = allRows(DEFAULT_SIZES);
 const ids = rows.map(({ id }) => id);
@@ -28,14 +28,12 @@ it("a quick run has every system but Cassandra and the baseline", () => {
 it("each row of the baseline follows the same row of kvorum", () => {
   const baseline = ids.filter((id) => id.startsWith("baseline/"));
   expect(pairedRows(rows).map(({ id }) => id)).toEqual([
-    CONTROL_ROW,
     ...baseline.flatMap((id) => [id.replace("baseline", "kvorum"), id]),
   ]);
 });
 
-it("whoever names rows gets them, quick or not, and the control", () => {
+it("whoever names rows gets them, quick or not", () => {
   expect(chosenRows(rows, ["kvorum/set/1024"], true).map(({ id }) => id)).toEqual([
-    CONTROL_ROW,
     "kvorum/set/1024/1/spread",
   ]);
   expect(chosenRows(rows, [], false)).toEqual(rows);

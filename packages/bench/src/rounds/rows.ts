@@ -34,9 +34,6 @@ export interface RowSizes {
 export const DEFAULT_SIZES: RowSizes = { connections: 60, keys: 100_000 };
 export const QUICK_SIZES: RowSizes = { connections: 60, keys: 20_000 };
 
-/** The control row: the echo server, whose throughput shows the current speed of the machine. */
-export const CONTROL_ROW = "echo/set/256/1/spread";
-
 const SHORT = 256;
 const LONG = 1024;
 const DEEP = 16;
@@ -119,7 +116,7 @@ const RESP_ROWS: Readonly<Partial<Record<SystemName, readonly Shape[]>>> = {
 };
 
 const QUICK = new Set([
-  CONTROL_ROW,
+  "echo/set/256/1/spread",
   "kvorum/set/256/1/spread",
   "kvorum/set/256/1/slots",
   "kvorum/set-os/256/1/slots",
@@ -173,21 +170,20 @@ export function allRows({ connections, keys }: RowSizes): Row[] {
 }
 
 /**
- * Returns the rows for `--baseline`: the control, then each kvorum row followed by its baseline counterpart. Both
+ * Returns the rows for `--baseline`: each kvorum row followed by its baseline counterpart. Both
  * clusters thus get the same load history, and the machine's speed has little time to change within a pair.
  */
 export function pairedRows(rows: readonly Row[]): Row[] {
   const withId = (wanted: string): Row[] => rows.filter(({ id }) => id === wanted);
-  const pairs = rows
+  return rows
     .filter(({ system }) => system === "baseline")
     .flatMap((row) => withId(row.id.replace("baseline", "kvorum")).concat(row));
-  return [...withId(CONTROL_ROW), ...pairs];
 }
 
-/** Returns the control and the rows whose id contains one of `words`. Without words, returns all rows, or all quick ones. */
+/** Returns the rows whose id contains one of `words`. Without words, returns all rows, or all quick ones. */
 export function chosenRows(rows: readonly Row[], words: readonly string[], quickOnly: boolean): Row[] {
   const offered = rows.filter(({ isQuick }) => isQuick || !quickOnly);
   if (words.length === 0) return offered;
   // A row that is named explicitly is measured even if it is not a quick row.
-  return rows.filter(({ id }) => id === CONTROL_ROW || isChosen(id, words));
+  return rows.filter(({ id }) => isChosen(id, words));
 }

@@ -14,6 +14,8 @@ export interface PlayParts {
   readonly phaseSeconds: number;
   /** Minimum duration of the phases "before" and "after". Default: `phaseSeconds`. */
   readonly calmSeconds?: number;
+  /** Minimum duration of the phase "after", if it differs from that of "before". */
+  readonly afterSeconds?: number;
 }
 
 /** Delay between the end of the phase "before" and the fault, so that the fault hits few requests that count as "before". */
@@ -24,7 +26,15 @@ const RUN_SECONDS_MAX = 3600;
 export async function playScenario<Stage>(
   { prepare, before, strike, mend, check, share = 1 }: Scenario<Stage>,
   stage: Stage,
-  { driver, target, load, perSecond, phaseSeconds, calmSeconds = phaseSeconds }: PlayParts,
+  {
+    driver,
+    target,
+    load,
+    perSecond,
+    phaseSeconds,
+    calmSeconds = phaseSeconds,
+    afterSeconds = calmSeconds,
+  }: PlayParts,
 ): Promise<DriverReport> {
   await prepare?.(stage);
   const mode = {
@@ -45,7 +55,7 @@ export async function playScenario<Stage>(
     await Promise.all([strike(stage), pause(phaseSeconds * 1000)]);
     driver.mark("after");
     mendedMs = performance.now();
-    await Promise.all([mend(stage), pause(calmSeconds * 1000)]);
+    await Promise.all([mend(stage), pause(afterSeconds * 1000)]);
   } finally {
     driver.finish();
     await report;

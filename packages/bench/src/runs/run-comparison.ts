@@ -29,7 +29,6 @@ export interface ComparisonRun {
   readonly windowSeconds: number;
   readonly connections: number;
   readonly keys: number;
-  readonly othersShare: number;
   readonly measured: readonly Measured[];
   readonly leftOut: readonly LeftOut[];
 }
@@ -58,7 +57,6 @@ export async function runComparison(ground: Ground, options: ComparisonOptions):
       rounds,
       windowSeconds,
       ...sizes,
-      othersShare: result.othersShare,
       measured: result.measured,
       leftOut: [...missing.map((one) => ({ id: one.name, reason: one.missing })), ...result.leftOut],
     };

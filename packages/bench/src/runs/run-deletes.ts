@@ -76,7 +76,6 @@ export async function runDeletes(ground: Ground, options: DeletesOptions): Promi
       kind: "deletes",
       at: new Date().toISOString(),
       machine: describeMachine(ground.work),
-      void: null,
       perSecond,
       samples,
       report,

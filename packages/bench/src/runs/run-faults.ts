@@ -1,6 +1,5 @@
 /** `npm run bench -- faults`: sends requests at a constant rate, half the cluster's capacity, while faults are injected. */
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { startEcho } from "../systems/echo.ts";
 import { KvorumCluster, type KvorumOptions } from "../systems/kvorum.ts";
 import { pidsOf, type Ground } from "../systems/system.ts";
 import { SCENARIOS, type FaultGoal, type Scenario, type Stage } from "../faults/scenarios.ts";
@@ -11,8 +10,6 @@ import { cpuUsOf, residentBytesOf } from "../processes/cpu-time.ts";
 import { untilAtRest } from "../processes/rest.ts";
 import { describeMachine, type Run } from "../rounds/machine.ts";
 import { isChosen } from "../rounds/chosen.ts";
-import { MachineWatch } from "../rounds/machine-load.ts";
-import { othersFault, voidReason } from "../rounds/void-rule.ts";
 import { noFindings, stageOf, type Findings, type StageParts } from "./fault-stage.ts";
 import { playScenario } from "./play-scenario.ts";
 
@@ -56,9 +53,8 @@ export interface Faults extends Run, Findings {
 
 const LOAD: Omit<DriverLoad, "keys"> = { valueBytes: 256, distribution: "zipfian", mix: "50/50" };
 const WARM_UP_SECONDS = 5;
-const CONTROL_SECONDS = 2;
 /** The value of `clients.surplusMsMax` that is recommended for websites. */
-const SURPLUS_MS_MAX = 500;
+export const SURPLUS_MS_MAX = 500;
 
 const hooks = pathToFileURL(fileURLToPath(new URL("../faults/member-hooks.js", import.meta.url))).href;
 
@@ -68,8 +64,6 @@ export async function runFaults(ground: Ground, options: FaultsOptions): Promise
   const stops: (() => Promise<void>)[] = [];
   const found = noFindings();
   try {
-    const echo = await startEcho(ground);
-    stops.push(() => echo.stop());
     const cluster = await KvorumCluster.start(ground, {
       flags: ["--import", hooks],
       limits: options.limits ?? {},
@@ -96,21 +90,13 @@ export async function runFaults(ground: Ground, options: FaultsOptions): Promise
       scenario,
       reports: new Array<DriverReport>(),
     }));
-    const control = await targetOf(echo);
-    const controls: number[] = [];
-    const measureControl = async (): Promise<void> => {
-      await untilAtRest(() => cpuUsOf(pidsOf(cluster)));
-      controls.push(await driver.capacity(control, load, CONTROL_SECONDS));
-    };
-    const watch = new MachineWatch(() => [...pidsOf(cluster), ...pidsOf(echo), driver.pid, loader.pid]);
     for (let round = 1; round <= rounds; round++) {
       for (const { scenario, reports } of rows) {
         onProgress(`round ${round} of ${rounds}: ${scenario.name}: ${scenario.what}`);
-        await measureControl();
+        await untilAtRest(() => cpuUsOf(pidsOf(cluster)));
         reports.push(await play(scenario, stage, parts));
       }
     }
-    await measureControl();
     return {
       kind: "faults",
       at: new Date().toISOString(),
@@ -118,7 +104,6 @@ export async function runFaults(ground: Ground, options: FaultsOptions): Promise
       perSecond,
       keys: load.keys,
       massKeys,
-      void: othersFault(watch.othersShare()) ?? voidReason(controls),
       rows: rows.map(({ scenario: { name, what, goal = null }, reports }) => ({ name, what, goal, reports })),
       ...found,
       residentBytes: cluster.processes.map(({ pid }) => residentBytesOf(pid)),

@@ -49,7 +49,6 @@ export async function runMicro({ work }: Ground, options: MicroOptions): Promise
     kind: "micro",
     at: new Date().toISOString(),
     machine: describeMachine(work),
-    void: null,
     rows,
   };
 }

@@ -3,17 +3,15 @@
  * rate of a mix is half of kvorum's capacity for that mix, so that all systems are measured under ordinary load.
  */
 import { BenchFailure, EXIT } from "../processes/failure.ts";
-import { pidsOf, type Ground, type Missing, type System, type SystemName } from "../systems/system.ts";
+import { type Ground, type Missing, type System, type SystemName } from "../systems/system.ts";
 import { versionsOf, withSystems } from "../systems/start.ts";
 import { DriverProcess, targetOf } from "../open-loop/driver-process.ts";
 import { DISTRIBUTIONS, type Distribution } from "../open-loop/key-chooser.ts";
 import { MIX_NAMES, type MixName } from "../open-loop/mix.ts";
 import type { DriverLoad, DriverTarget } from "../open-loop/plan.ts";
 import type { DriverReport } from "../open-loop/recorder.ts";
-import { MachineWatch } from "../rounds/machine-load.ts";
 import { describeMachine, type Run } from "../rounds/machine.ts";
 import { isChosen } from "../rounds/chosen.ts";
-import { othersFault, voidReason } from "../rounds/void-rule.ts";
 
 export interface OpenLoopOptions {
   readonly rounds: number;
@@ -39,8 +37,6 @@ export interface OpenLoop extends Run {
   readonly kind: "open-loop";
   readonly versions: Readonly<Record<string, string>>;
   readonly keys: number;
-  /** Fraction of the machine's CPU, 0 to 1, that unrelated processes used during the rounds. */
-  readonly othersShare: number;
   readonly rows: readonly OpenLoopRow[];
   readonly missing: readonly Missing[];
 }
@@ -50,8 +46,6 @@ const NO_ETCD = { etcd: "etcd", etcdctl: "etcdctl" };
 const KEYS = { full: 100_000, quick: 20_000 };
 const VALUE_BYTES = 256;
 const HALF = 0.5;
-/** After each round, the echo server is measured for this long, or for one window if that is shorter. */
-const CONTROL_SECONDS_MAX = 2;
 
 interface Trial {
   readonly system: SystemName;
@@ -64,21 +58,17 @@ interface Trial {
 export function runOpenLoop(ground: Ground, options: OpenLoopOptions): Promise<OpenLoop> {
   const { onProgress, only } = options;
   const stores = STORES.filter((name) => isChosen(name, only));
-  return withSystems(["echo", ...stores], ground, NO_ETCD, onProgress, async ({ systems, missing }) => {
+  return withSystems(stores, ground, NO_ETCD, onProgress, async ({ systems, missing }) => {
     const driver = await DriverProcess.start(ground.work);
     try {
       const trials = await prepare(driver, systems, options);
-      const watch = new MachineWatch(() => [driver.pid, ...[...systems.values()].flatMap(pidsOf)]);
-      const controls = await runTrials(driver, trials, systems, options);
-      const othersShare = watch.othersShare();
+      await runTrials(driver, trials, options);
       return {
         kind: "open-loop",
         at: new Date().toISOString(),
         machine: describeMachine(ground.work),
         versions: versionsOf(systems),
         keys: keysOf(options),
-        othersShare,
-        void: othersFault(othersShare) ?? voidReason(controls),
         rows: trials.map(({ system, load, perSecond, reports }) => ({
           system,
           mix: load.mix,
@@ -139,17 +129,12 @@ async function prepare(
   return trials;
 }
 
-/** Runs all trials in interleaved rounds. Returns the echo server's throughput in each round. */
+/** Runs all trials in interleaved rounds. */
 async function runTrials(
   driver: DriverProcess,
   trials: readonly Trial[],
-  systems: ReadonlyMap<SystemName, System>,
   { rounds, windowSeconds, onProgress }: OpenLoopOptions,
-): Promise<number[]> {
-  const control = systems.get("echo");
-  if (control === undefined) throw new BenchFailure("START", "the control does not run");
-  const echo = await targetOf(control);
-  const controls: number[] = [];
+): Promise<void> {
   // Round 0 is a warm-up, and its results are discarded.
   for (let round = 0; round <= rounds; round++) {
     for (const { system, target, load, perSecond, reports } of trials) {
@@ -161,10 +146,5 @@ async function runTrials(
       onProgress(`${where}: ${system} ${load.mix} ${load.distribution}: p99 ${p99} ms`);
       if (round > 0) reports.push(report);
     }
-    const [first] = trials;
-    if (first === undefined) continue;
-    const perSecond = await driver.capacity(echo, first.load, Math.min(CONTROL_SECONDS_MAX, windowSeconds));
-    if (round > 0) controls.push(perSecond);
   }
-  return controls;
 }

@@ -94,7 +94,6 @@ export async function runRegions(ground: Ground, options: RegionsOptions): Promi
       kind: "regions",
       at: new Date().toISOString(),
       machine: describeMachine(ground.work),
-      void: null,
       perSecond,
       valueBytes: LOAD.valueBytes,
       farDir,

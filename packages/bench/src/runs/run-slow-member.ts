@@ -17,13 +17,11 @@ import { BenchFailure, EXIT } from "../processes/failure.ts";
 import { putToSleep, whileAwake } from "../rounds/awake.ts";
 import { isChosen } from "../rounds/chosen.ts";
 import type { LeftOut } from "../rounds/interleave.ts";
-import { MachineWatch } from "../rounds/machine-load.ts";
 import { describeMachine, type Run } from "../rounds/machine.ts";
-import { compilersShare } from "../rounds/prepare-cassandra.ts";
-import { othersFault } from "../rounds/void-rule.ts";
+import { watchCompilers } from "../rounds/prepare-cassandra.ts";
 import { startCassandra } from "../systems/cassandra.ts";
 import { KvorumCluster } from "../systems/kvorum.ts";
-import { isMissing, pidsOf, type Cluster, type Ground } from "../systems/system.ts";
+import { isMissing, type Cluster, type Ground } from "../systems/system.ts";
 import { playScenario } from "./play-scenario.ts";
 
 export interface SlowMemberOptions {
@@ -95,12 +93,7 @@ export async function runSlowMember(ground: Ground, options: SlowMemberOptions):
       if (isMissing(cassandra)) leftOut.push({ id: cassandra.name, reason: cassandra.missing });
       else {
         stops.push(() => cassandra.stop());
-        const everywhere = {
-          ports: cassandra.ports,
-          slots: [],
-          connectionsOfEach: 1,
-          cqlHosts: cassandra.hosts,
-        };
+        const everywhere = await targetOf(cassandra);
         const others = { ...everywhere, cqlHosts: cassandra.hosts.toSpliced(STRUCK, 1) };
         const store = { cluster: cassandra, everywhere, clients: new Map([["cassandra", others]]) };
         share = await warmUp(store, driver, load, options.warmUpSeconds, onProgress);
@@ -114,7 +107,6 @@ export async function runSlowMember(ground: Ground, options: SlowMemberOptions):
     const store = { cluster: kvorum, everywhere: await targetOf(kvorum), clients: clientsOf(kvorum) };
     await warmUp(store, driver, load, Math.min(options.warmUpSeconds, WARM_UP.kvorumSeconds), onProgress);
     stores.unshift(store);
-    const watch = new MachineWatch(() => [...stores.flatMap(({ cluster }) => pidsOf(cluster)), driver.pid]);
     const rows = await playRounds(scenarios, stores, options, leftOut, (scenario, cluster, target) => {
       const parts = { driver, target, load, perSecond, phaseSeconds, calmSeconds: CALM_SECONDS };
       return playScenario(scenario, { cluster, seconds: phaseSeconds, disk }, parts);
@@ -122,7 +114,6 @@ export async function runSlowMember(ground: Ground, options: SlowMemberOptions):
     const run = {
       at: new Date().toISOString(),
       machine: describeMachine(ground.work),
-      void: othersFault(watch.othersShare()),
     };
     return {
       kind: "slow-member",
@@ -186,15 +177,15 @@ async function warmUp(
     driver.fill(everywhere, load));
   let share = 1;
   for (let left = secondsMax; left > 0; left -= WARM_UP.stepSeconds) {
-    share = await compilersShare(cluster, async () => {
-      const perSecond = await driver.capacity(
-        everywhere,
-        load,
-        Math.min(left, WARM_UP.stepSeconds),
-        WARM_UP.inFlight,
-      );
-      onProgress(`warm-up: ${cluster.name}: ${Math.round(perSecond)} requests a second`);
-    });
+    const compilers = watchCompilers(cluster);
+    const perSecond = await driver.capacity(
+      everywhere,
+      load,
+      Math.min(left, WARM_UP.stepSeconds),
+      WARM_UP.inFlight,
+    );
+    onProgress(`warm-up: ${cluster.name}: ${Math.round(perSecond)} requests a second`);
+    share = compilers();
     if (cluster.name === "cassandra" && share <= WARM_UP.compilersShareMax) break;
   }
   return share;

@@ -57,7 +57,6 @@ export function runTrees({ work }: Ground, options: TreesOptions): Trees {
     kind: "trees",
     at: new Date().toISOString(),
     machine: describeMachine(work),
-    void: null,
     keys,
     valueBytes: VALUE_BYTES,
     partitions: pair.partitions,

@@ -1,4 +1,4 @@
-/** Starts the echo server, a single Node process that is the benchmark's control. */
+/** Starts the echo server, a single Node process that shows the most that a load tool can send. */
 import { fileURLToPath } from "node:url";
 import { nodeProcess } from "./node-process.ts";
 import { readyOrStopped, stopAll, type Ground, type System } from "./system.ts";

@@ -1,5 +1,6 @@
 /** Starts an etcd cluster of three members. */
 import { join } from "node:path";
+import { BenchFailure } from "../processes/failure.ts";
 import { firstLineOf, runProgram } from "../processes/run-program.ts";
 import { ServerProcess } from "../processes/server-process.ts";
 import { readyOrStopped, stopAll, type Ground, type Missing, type System } from "./system.ts";
@@ -23,16 +24,19 @@ export async function startEtcd(ground: Ground, { etcd, etcdctl }: EtcdPrograms)
   const clientPorts = await ground.ports.take(MEMBERS);
   const peerPorts = await ground.ports.take(MEMBERS);
   const processes = clientPorts.map((port, index) => begin(ground, etcd, index, port, peerPorts));
-  await readyOrStopped(processes, async () => {
+  const isWhole = async (): Promise<void> => {
     await Promise.all(
       processes.map((server, index) => server.answers(() => isHealthy(etcdctl, clientPorts[index] ?? 0))),
     );
-  });
+  };
+  await readyOrStopped(processes, isWhole);
   return {
     name: "etcd",
     version: version.replace("etcd Version:", "etcd"),
     ports: clientPorts,
     processes,
+    isWhole,
+    leader: () => leaderOf(etcdctl, clientPorts),
     stop: () => stopAll(processes),
   };
 }
@@ -67,6 +71,19 @@ function begin(
 
 function url(port: number): string {
   return `http://127.0.0.1:${port}`;
+}
+
+async function leaderOf(etcdctl: string, ports: readonly number[]): Promise<number> {
+  const { out, err } = await runProgram(etcdctl, [
+    `--endpoints=${ports.map(url).join(",")}`,
+    "endpoint",
+    "status",
+  ]);
+  // Each line describes a member. Its first boolean says whether the member leads.
+  const leading = out.split("\n").find((line) => /true|false/.exec(line)?.[0] === "true") ?? "";
+  const index = ports.findIndex((port) => leading.startsWith(`${url(port)},`));
+  if (index < 0) throw new BenchFailure("LOAD", `etcd has no leader:\n${out}${err}`);
+  return index;
 }
 
 async function isHealthy(etcdctl: string, port: number): Promise<boolean> {

@@ -13,7 +13,7 @@ export interface Started {
   readonly missing: readonly Missing[];
 }
 
-function start(name: SystemName, ground: Ground, etcd: EtcdPrograms): Promise<System | Missing> {
+export function startSystem(name: SystemName, ground: Ground, etcd: EtcdPrograms): Promise<System | Missing> {
   switch (name) {
     case "echo":
       return startEcho(ground);
@@ -58,7 +58,7 @@ export async function withSystems<T>(
   try {
     for (const name of new Set(names)) {
       onProgress(`start: ${name}`);
-      const found = await start(name, ground, etcd);
+      const found = await startSystem(name, ground, etcd);
       if (isMissing(found)) missing.push(found);
       else systems.set(name, found);
     }

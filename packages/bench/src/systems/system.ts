@@ -38,10 +38,16 @@ export interface System {
   readonly processes: readonly ServerProcess[];
   /** Extra connection flags for `redis-benchmark`, such as `--tls`. */
   readonly connectWords?: readonly string[];
+  /** The address of each node, for Cassandra only. All listen on `ports[0]`. */
+  readonly hosts?: readonly string[];
   /** The CQL client, for Cassandra only. */
   readonly cql?: CqlClient;
   /** True if the system uses so much CPU when idle that it must be paused while others are measured. */
   readonly isRestless?: boolean;
+  /** Resolves when every member serves and reaches the others. Only clusters have this method. */
+  isWhole?(): Promise<void>;
+  /** The index of the member that leads, for etcd only. */
+  leader?(): Promise<number>;
   stop(): Promise<void>;
 }
 
@@ -52,7 +58,6 @@ export interface Cluster extends System {
   member(index: number): ServerProcess;
   /** Restarts a stopped member, and resolves when all members serve and are connected. */
   startAgain(index: number): Promise<void>;
-  /** Resolves when every member serves and reaches the others. */
   isWhole(): Promise<void>;
 }
 
@@ -75,7 +80,7 @@ export function isMissing(found: System | Missing): found is Missing {
 
 /** A description of each system, printed below the results. */
 export const DESCRIPTIONS: Readonly<Record<SystemName, string>> = {
-  echo: "one process that parses commands and answers +OK: the control of a run",
+  echo: "one process that parses commands and answers +OK: the load tool's limit",
   kvorum: "three members; R = W = 2 of 3 replicas; concurrent writes are kept",
   baseline: "the same, from another checkout (`--baseline`)",
   "kvorum-tls": "kvorum; members and clients speak TLS 1.3",

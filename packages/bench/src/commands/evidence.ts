@@ -1,0 +1,79 @@
+/** `npm run bench -- evidence`: the run that the README and docs/performance.md show. */
+import type { Command } from "commander";
+import { BenchFailure, EXIT, type ExitCode } from "../processes/failure.ts";
+import { chartOf } from "../report/chart.ts";
+import { captionText, evidenceText } from "../report/evidence.ts";
+import { writeDocument, writeTable } from "../report/page.ts";
+import { isChosen } from "../rounds/chosen.ts";
+import { runEvidence, STORES } from "../runs/run-evidence.ts";
+import { deliver, onGround, progress, seconds, wholeNumber, type CommonFlags } from "./common-flags.ts";
+
+const FULL = { rounds: 5, seconds: 2.5, keys: 10_000, warmUp: 180 };
+const QUICK = { rounds: 3, seconds: 1.5, keys: 1_000, warmUp: 0 };
+const PER_SECOND = 500;
+/** Leaves 25 s of the ten for the build and for stopping the servers. */
+const RUN_SECONDS_MAX = 575;
+/** After five seconds Redis Cluster would replace the master that hangs, and the driver does not follow a failover. */
+const HANG_SECONDS_MAX = 4;
+
+interface EvidenceFlags extends CommonFlags {
+  readonly write?: true;
+  readonly rate?: number;
+  readonly warmUp?: number;
+}
+
+export function addEvidence(program: Command, done: (code: ExitCode) => void): void {
+  program
+    .command("evidence")
+    .description(
+      "beside Cassandra, etcd and Redis Cluster: throughput, latency, a hang, overload; ten minutes",
+    )
+    .option(
+      "--write",
+      "write docs/benchmark.json, docs/benchmark.svg, docs/performance.md and the README's caption",
+    )
+    .option(
+      "--rate <n>",
+      `requests a second for latencies (${PER_SECOND}), or half of what the slowest store takes`,
+      wholeNumber,
+    )
+    .option("--warm-up <s>", `how long Cassandra has to start and warm up (${FULL.warmUp})`, seconds)
+    .action(async (_own: unknown, command: Command) => done(await evidence(command.optsWithGlobals())));
+}
+
+async function evidence(flags: EvidenceFlags): Promise<ExitCode> {
+  const sizes = { ...(flags.quick === true ? QUICK : FULL), ...flags };
+  const { only = [] } = flags;
+  const unknown = only.find((word) => !STORES.some((name) => name.includes(word)));
+  if (unknown !== undefined)
+    throw new BenchFailure(
+      "USAGE",
+      `no store has "${unknown}" in its name: ${STORES.join(", ")}`,
+      EXIT.usage,
+    );
+  if (sizes.seconds > HANG_SECONDS_MAX)
+    throw new BenchFailure(
+      "USAGE",
+      `--seconds is at most ${HANG_SECONDS_MAX} here; raise --rounds instead`,
+      EXIT.usage,
+    );
+  const run = await onGround(flags, (ground) =>
+    runEvidence(ground, {
+      stores: STORES.filter((name) => name === "kvorum" || isChosen(name, only)),
+      rounds: sizes.rounds,
+      seconds: sizes.seconds,
+      keys: sizes.keys,
+      perSecondMax: flags.rate ?? PER_SECOND,
+      cassandraSeconds: sizes.warmUp,
+      secondsMax: (flags.rounds ?? flags.warmUp) === undefined ? RUN_SECONDS_MAX : Infinity,
+      onProgress: progress,
+    }),
+  );
+  if (flags.write === true) {
+    writeDocument("docs/benchmark.json", `${JSON.stringify(run, null, 2)}\n`);
+    writeDocument("docs/benchmark.svg", chartOf(run));
+    writeTable("evidence", evidenceText(run));
+    writeTable("overview", captionText(run));
+  }
+  return deliver(run, evidenceText(run), flags);
+}

@@ -1,0 +1,60 @@
+import { expect, it } from "vitest";
+import { A_MACHINE } from "../rounds/machine.fixture.ts";
+import type { Latency, Overload, Turn } from "../runs/evidence-turn.ts";
+import type { Evidence } from "../runs/run-evidence.ts";
+import { chartOf } from "./chart.ts";
+import { captionText, evidenceText } from "./evidence.ts";
+
+function latency(p99Ms: number, failed = 0): Latency {
+  return { p50Ms: 1, p99Ms, requests: 1000, failed, codes: {} };
+}
+
+function turn(perSecond: number, hang: Latency): Turn {
+  const speed = { perSecond, failed: 0, serverUs: 100, clientUs: 10 };
+  return { writes: speed, reads: speed, steady: latency(5), hang, compilersShare: 0 };
+}
+
+function overload(goodPerSecond: number): Overload {
+  const rest = { latePerSecond: 1000 - goodPerSecond, refusedPerSecond: 0, generatorCores: 0.05 };
+  return { capacity: 1000, sentPerSecond: 2000, goodPerSecond, ...rest };
+}
+
+const run: Evidence = {
+  kind: "evidence",
+  at: "2030-01-02T03:04:05Z",
+  machine: A_MACHINE,
+  tookSeconds: 1,
+  perSecond: 500,
+  seconds: 3,
+  keys: 1000,
+  valueBytes: 256,
+  stores: [
+    { name: "kvorum", version: "", turns: [turn(1000, latency(8, 1)), turn(4000, latency(8))] },
+    {
+      name: "redis-cluster",
+      version: "Redis 7",
+      turns: [turn(4000, latency(2)), turn(16_000, latency(1000, 600))],
+    },
+  ],
+  overloads: { waiting: [overload(0), overload(0)], shedding: [overload(800), overload(800)] },
+};
+
+it("pairs the rounds, and does not average failures away", () => {
+  const text = evidenceText(run).replaceAll(/ +/g, " ");
+  expect(text).toMatch(/\| writes \| Redis Cluster \| 8,000 \(.*\) \| 0\.25 \(0\.25–0\.25\) \|/);
+  expect(text).toContain("| master hangs | Redis Cluster | 1.0 (1.0–1.0) | no answer | | 600 of 2,000 |");
+  expect(text).toContain(
+    "| default settings | 1,000 (1,000–1,000) | 200 | 0 (0–0) | 100 | 0 | 5 % of a core |",
+  );
+});
+
+it("the chart shows even a single failed request, and a goodput of nothing", () => {
+  const chart = chartOf(run);
+  for (const words of ["0.05 % failed", "30 % failed", "1.0 / ✕", "default settings: 0 %"])
+    expect(chart).toContain(`>${words}<`);
+  expect(chart).not.toMatch(/NaN|Infinity/);
+});
+
+it("the README's part has three lines", () => {
+  expect(captionText(run).trim().split("\n")).toHaveLength(3);
+});

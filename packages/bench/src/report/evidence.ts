@@ -1,0 +1,124 @@
+/** Formats the results of `npm run bench -- evidence`: the tables of docs/performance.md, and the README's caption. */
+import { CONNECTIONS } from "../open-loop/driver-process.ts";
+import { machineLine } from "../rounds/machine.ts";
+import { arithmeticMean, geometricMean, pairedRatio, type Estimate } from "../rounds/statistics.ts";
+import type { Evidence, StoreResult } from "../runs/run-evidence.ts";
+import {
+  hangsOf,
+  kvorumOver,
+  OVERLOAD_LABELS,
+  percentOfCapacity,
+  ratesOf,
+  steadyOf,
+  STORE_LABELS,
+  sum,
+  type LatencyFigures,
+} from "./evidence-figures.ts";
+import { estimateText, grouped, markdownTable, percent } from "./markdown.ts";
+
+/** A table whose first `labels` columns are text, and whose other columns are figures. */
+function table(head: readonly string[], labels: number, rows: readonly string[][]): string {
+  return markdownTable(
+    head,
+    head.map((_, column) => (column < labels ? "left" : "right")),
+    rows,
+  );
+}
+
+function speedTable(run: Evidence): string {
+  const rows = (["writes", "reads"] as const).flatMap((kind) =>
+    run.stores.map((store) => {
+      const speeds = store.turns.map((turn) => turn[kind]);
+      return [
+        kind,
+        STORE_LABELS[store.name].name,
+        estimateText(geometricMean(ratesOf(store, kind))),
+        store.name === "kvorum" ? "" : estimateText(kvorumOver(run, store, kind)),
+        grouped(arithmeticMean(speeds.map(({ serverUs }) => serverUs)).mean),
+        grouped(arithmeticMean(speeds.map(({ clientUs }) => clientUs)).mean),
+        grouped(sum(speeds.map(({ failed }) => failed))),
+      ];
+    }),
+  );
+  return table(
+    ["load", "store", "per second", "kvorum ÷ store", "server CPU µs", "client CPU µs", "failed"],
+    2,
+    rows,
+  );
+}
+
+function latencyTable({ stores }: Evidence): string {
+  const msText = (ms: Estimate | null): string => (ms === null ? "no answer" : estimateText(ms));
+  const p99sOf = ({ rounds }: LatencyFigures): number[] => rounds.map(({ p99Ms }) => p99Ms);
+  const rowsOf = (figuresOf: (store: StoreResult) => LatencyFigures[]): string[][] => {
+    const [own] = stores.flatMap(figuresOf);
+    return stores.flatMap((store) =>
+      figuresOf(store).map((one) => [
+        one.hung === "" ? "steady" : `${one.hung} hangs`,
+        STORE_LABELS[store.name].name,
+        msText(one.p50Ms),
+        msText(one.p99Ms),
+        store.name === "kvorum" || own === undefined || own.p99Ms === null || one.p99Ms === null
+          ? ""
+          : estimateText(pairedRatio(p99sOf(own), p99sOf(one))),
+        `${grouped(one.failed)} of ${grouped(one.requests)}`,
+      ]),
+    );
+  };
+  return table(["state", "store", "p50 ms", "p99 ms", "p99, kvorum ÷ store", "failed"], 2, [
+    ...rowsOf((store) => [steadyOf(store)]),
+    ...rowsOf(hangsOf),
+  ]);
+}
+
+function overloadTable({ overloads }: Evidence): string {
+  const rows = OVERLOAD_LABELS.map(([name, label]) => {
+    const rounds = overloads[name];
+    return [
+      label,
+      estimateText(geometricMean(rounds.map(({ capacity }) => capacity))),
+      grouped(percentOfCapacity(rounds, "sentPerSecond").mean),
+      estimateText(percentOfCapacity(rounds, "goodPerSecond"), grouped),
+      grouped(percentOfCapacity(rounds, "latePerSecond").mean),
+      grouped(percentOfCapacity(rounds, "refusedPerSecond").mean),
+      `${percent(arithmeticMean(rounds.map(({ generatorCores }) => generatorCores)).mean)} of a core`,
+    ];
+  });
+  return table(
+    ["kvorum", "capacity a second", "sent %", "goodput %", "late %", "refused %", "generator"],
+    1,
+    rows,
+  );
+}
+
+/** How far Cassandra was from being warm. Empty without Cassandra. */
+function compilersText({ stores }: Evidence): string {
+  const shares = stores
+    .find(({ name }) => name === "cassandra")
+    ?.turns.map(({ compilersShare }) => compilersShare);
+  return shares === undefined
+    ? ""
+    : ` Cassandra's JIT compilers still used ${percent(arithmeticMean(shares).mean)} of its CPU time.`;
+}
+
+export function evidenceText(run: Evidence): string {
+  const { at, machine, stores, keys, valueBytes, perSecond, seconds } = run;
+  const versions = stores.slice(1).map(({ version }) => `; ${version}`);
+  const blocks = [
+    `${at.slice(0, 10)}; ${machineLine(machine)}${versions.join("")}. ${stores[0]?.turns.length ?? 0} rounds, ${grouped(keys)} keys of ${valueBytes} bytes.`,
+    `**Throughput,** with ${CONNECTIONS} requests in flight. CPU time is for one request, of all servers together.${compilersText(run)}`,
+    speedTable(run),
+    `**Latency** at ${grouped(perSecond)} requests a second, half of them writes. A hang lasts ${seconds} s. "No answer": in at least one round, the percentile fell among the requests that failed or took over a second.`,
+    latencyTable(run),
+    "**Twice the capacity,** in percent of the capacity. Goodput counts the requests that succeed within a second; late ones took longer.",
+    overloadTable(run),
+  ];
+  return `${blocks.join("\n\n")}\n`;
+}
+
+/** The chart and one line below it, because the README's length is limited. */
+export function captionText(run: Evidence): string {
+  const warm =
+    compilersText(run) === "" ? "" : " Cassandra is built for larger machines, and had only a short warm-up.";
+  return `![Throughput, latency and overload of kvorum beside other stores](docs/benchmark.svg)\n\nOne run on ${run.at.slice(0, 10)}, with all servers and clients on the same ${run.machine.cores} cores.${warm} [Tables, method and weaknesses](docs/performance.md).\n`;
+}
