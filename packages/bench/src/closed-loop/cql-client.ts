@@ -16,9 +16,16 @@ export interface CqlLoad {
   readonly keys: number;
 }
 
+/**
+ * A second table like `bench.pairs`, for latencies in a run that also measures throughput. Cassandra asks a further replica once a
+ * read has taken longer than the table's p99, and would otherwise learn that p99 from the queues of the full load.
+ */
+export const LATENCY_TABLE = "bench.calm";
+
 const SCHEMA = [
   "CREATE KEYSPACE bench WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",
   "CREATE TABLE bench.pairs (k text PRIMARY KEY, v blob)",
+  `CREATE TABLE ${LATENCY_TABLE} (k text PRIMARY KEY, v blob) WITH speculative_retry = 'MIN(99p,15ms)'`,
   "CREATE TABLE bench.counts (k text PRIMARY KEY, n counter)",
   // The `probe` table stays empty. `reachesAll` scans it, which involves every node.
   "CREATE TABLE bench.probe (k text PRIMARY KEY)",
@@ -70,8 +77,8 @@ export class CqlClient {
   }
 
   /** Writes every key once. */
-  async fill(load: CqlLoad): Promise<void> {
-    await keepInFlight(load.inFlight, load.keys, this.#requestOf({ ...load, operation: "set" }));
+  async fill(load: CqlLoad, table?: string): Promise<void> {
+    await keepInFlight(load.inFlight, load.keys, this.#requestOf({ ...load, operation: "set" }, table));
   }
 
   run(load: CqlLoad, operations: number): Promise<Throughput> {
@@ -83,16 +90,16 @@ export class CqlClient {
     return this.#client.shutdown();
   }
 
-  #requestOf({ operation, valueBytes }: CqlLoad): (keyNumber: number) => Promise<void> {
+  #requestOf(
+    { operation, valueBytes }: CqlLoad,
+    table = "bench.pairs",
+  ): (keyNumber: number) => Promise<void> {
     const value = Buffer.alloc(valueBytes, "x");
+    const statement = STATEMENTS[operation].replace("bench.pairs", table);
     const isRead = operation === "get";
     return async (keyNumber) => {
       const key = `key:${String(keyNumber).padStart(12, "0")}`;
-      const result = await this.#client.execute(
-        STATEMENTS[operation],
-        isRead ? [key] : [value, key],
-        AT_QUORUM,
-      );
+      const result = await this.#client.execute(statement, isRead ? [key] : [value, key], AT_QUORUM);
       if (isRead ? result.rowLength === 0 : !result.wasApplied())
         throw new BenchFailure("LOAD", `Cassandra did not find ${key}`);
     };

@@ -9,6 +9,8 @@ export interface CqlChannelOptions {
   /** The nodes that coordinate requests, round-robin. The client connects to no other node. */
   readonly hosts: readonly string[];
   readonly port: number;
+  /** Replaces `bench.pairs` in the statements. */
+  readonly table: string;
   readonly value: string;
   readonly timeoutMs: number;
   readonly nowMs: () => number;
@@ -94,7 +96,7 @@ export class CqlChannel implements DriverChannel {
     const start = types.Long.fromNumber(key % SLOTS).shiftLeft(TOKEN_SHIFT);
     const { serial, quorum } = types.consistencies;
     return this.#client.execute(
-      STATEMENTS[kind],
+      STATEMENTS[kind].replace("bench.pairs", this.#options.table),
       { k: keyName(key), v: this.#value, start },
       { prepare: true, consistency: kind === "serial-read" ? serial : quorum },
     );

@@ -41,7 +41,8 @@ class Channels {
     const common = { value, timeoutMs, nowMs, onInput };
     const make = (port: number): DriverChannel[] =>
       Array.from({ length: connectionsOfEach }, () => {
-        if (hosts !== undefined) return new CqlChannel({ ...common, port, hosts });
+        if (hosts !== undefined)
+          return new CqlChannel({ ...common, port, hosts, table: target.cqlTable ?? "bench.pairs" });
         if (target.isEtcd === true) return new EtcdChannel({ ...common, port });
         return new RespChannel({ ...common, port, isPatient: mode.kind !== "open" });
       });

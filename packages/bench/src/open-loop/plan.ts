@@ -17,6 +17,8 @@ export interface DriverTarget {
   readonly connectionsOfEach: number;
   /** For Cassandra only: the addresses of the nodes to use. They all listen on `ports[0]`. */
   readonly cqlHosts?: readonly string[];
+  /** For Cassandra only: the table to use instead of `bench.pairs`. */
+  readonly cqlTable?: string;
   /** True if the servers speak etcd's gRPC API instead of RESP. */
   readonly isEtcd?: boolean;
 }

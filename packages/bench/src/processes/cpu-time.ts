@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { BenchFailure, wordsOf } from "./failure.ts";
 
 /** Length of a clock tick in /proc. Linux fixes `USER_HZ` at 100 ticks a second. */
-export const TICK_US = 10_000;
+const TICK_US = 10_000;
 
 /** Field indexes in /proc/PID/stat. Index 0 is the state, which follows the process name in parentheses. */
 const FIELD = { utime: 11, stime: 12, cutime: 13, cstime: 14 } as const;

@@ -96,14 +96,17 @@ function heading(x: number, y: number, title: string, note: string): string[] {
   return [text(x, y, title, "title"), text(x, y + 16, note, "note")];
 }
 
+function tickText(tick: number): string {
+  return tick >= 1000 ? `${tick / 1000}k` : String(tick);
+}
+
 function grid({ ticks, x }: Axis, y: number, unit = ""): string[] {
-  const label = (tick: number): string => (tick >= 1000 ? `${tick / 1000}k` : tick.toLocaleString("en-US"));
   return ticks.flatMap((tick, at) => [
     `<path class="rule" d="M${x(tick)} ${y}v5"/>`,
     text(
       x(tick),
       y + 17,
-      `${label(tick)}${unit}`,
+      `${tickText(tick)}${unit}`,
       "note",
       at === 0 ? "start" : at === ticks.length - 1 ? "end" : "middle",
     ),

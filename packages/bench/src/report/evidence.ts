@@ -47,9 +47,10 @@ function speedTable(run: Evidence): string {
   );
 }
 
+const msText = (ms: Estimate | null): string => (ms === null ? "no answer" : estimateText(ms));
+const p99sOf = ({ rounds }: LatencyFigures): number[] => rounds.map(({ p99Ms }) => p99Ms);
+
 function latencyTable({ stores }: Evidence): string {
-  const msText = (ms: Estimate | null): string => (ms === null ? "no answer" : estimateText(ms));
-  const p99sOf = ({ rounds }: LatencyFigures): number[] => rounds.map(({ p99Ms }) => p99Ms);
   const rowsOf = (figuresOf: (store: StoreResult) => LatencyFigures[]): string[][] => {
     const [own] = stores.flatMap(figuresOf);
     return stores.flatMap((store) =>

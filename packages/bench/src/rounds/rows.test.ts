@@ -27,9 +27,9 @@ it("a quick run has every system but Cassandra and the baseline", () => {
 
 it("each row of the baseline follows the same row of kvorum", () => {
   const baseline = ids.filter((id) => id.startsWith("baseline/"));
-  expect(pairedRows(rows).map(({ id }) => id)).toEqual([
-    ...baseline.flatMap((id) => [id.replace("baseline", "kvorum"), id]),
-  ]);
+  expect(pairedRows(rows).map(({ id }) => id)).toEqual(
+    baseline.flatMap((id) => [id.replace("baseline", "kvorum"), id]),
+  );
 });
 
 it("whoever names rows gets them, quick or not", () => {

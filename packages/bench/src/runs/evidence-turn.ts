@@ -1,4 +1,5 @@
 /** One store's turn in a round of `npm run bench -- evidence`. */
+import { LATENCY_TABLE } from "../closed-loop/cql-client.ts";
 import { STRUCK } from "../faults/scenarios.ts";
 import { targetOf, type DriverProcess } from "../open-loop/driver-process.ts";
 import type { Flood, FloodReport } from "../open-loop/flood.ts";
@@ -126,7 +127,7 @@ async function hangOne(system: System, index: number, calmSeconds: number, { sec
       await system.isWhole?.();
     },
   };
-  const target = without(await targetOf(system), index);
+  const target = { ...without(await targetOf(system), index), cqlTable: LATENCY_TABLE };
   const times = { phaseSeconds: seconds, calmSeconds, afterSeconds: MARGIN_SECONDS };
   const [before, during, after] = (await playScenario(scenario, null, { ...parts, target, ...times })).phases;
   if (before === undefined || during === undefined || after === undefined)

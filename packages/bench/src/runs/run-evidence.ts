@@ -1,4 +1,5 @@
 /** `npm run bench -- evidence`: kvorum beside other stores in interleaved rounds, all under the same load driver. */
+import { LATENCY_TABLE } from "../closed-loop/cql-client.ts";
 import { DriverProcess, targetOf } from "../open-loop/driver-process.ts";
 import { Flood } from "../open-loop/flood.ts";
 import { BenchFailure } from "../processes/failure.ts";
@@ -153,8 +154,9 @@ async function warmUp(
 ): Promise<number> {
   const { driver, load, seconds } = parts;
   const target = await targetOf(system);
-  await (system.cql?.fill({ ...load, operation: "set", inFlight: LIGHT.inFlight }) ??
-    driver.fill(target, load));
+  const fill = { ...load, operation: "set", inFlight: LIGHT.inFlight } as const;
+  if (system.cql === undefined) await driver.fill(target, load);
+  else await Promise.all([system.cql.fill(fill), system.cql.fill(fill, LATENCY_TABLE)]);
   if (system.name === "kvorum") await driver.capacity(target, load, 2 * seconds);
   let capacity = 0;
   do {
