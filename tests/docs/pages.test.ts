@@ -49,4 +49,5 @@ test.each(pages)("%s has short cells in its tables", (path) => {
 test("the first pages are short", () => {
   expect(read("README.md").split("\n").length).toBeLessThanOrEqual(121);
   expect(read("ARCHITECTURE.md").split("\n").length).toBeLessThanOrEqual(151);
+  expect(read("docs/performance.md").split("\n").length).toBeLessThanOrEqual(201);
 });
