@@ -1,6 +1,6 @@
 # The image of kvorum. The build context is the unpacked package (docs/containers.md):
 #   tar xzf kvorum-*.tgz && docker build -f package/deploy/Dockerfile -t kvorum package
-ARG NODE_IMAGE=docker.io/library/node:24-slim
+ARG NODE_IMAGE=node:24-slim
 FROM ${NODE_IMAGE}
 
 # The storage engine links against libatomic, which slim images lack.

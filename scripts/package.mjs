@@ -105,7 +105,11 @@ function copyPages(stage) {
     recursive: true,
     filter: (path) => !INTERNAL_PAGES.has(basename(path)),
   });
-  const pages = ["README.md", ...readdirSync(join(stage, "docs")).map((name) => join("docs", name))];
+  const pages = [
+    "README.md",
+    "CHANGELOG.md",
+    ...readdirSync(join(stage, "docs")).map((name) => join("docs", name)),
+  ];
   for (const page of pages.filter((name) => name.endsWith(".md"))) {
     const path = join(stage, page);
     /** @param {string} link @param {string} words @param {string} file */

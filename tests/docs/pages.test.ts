@@ -46,6 +46,13 @@ test.each(pages)("%s has short cells in its tables", (path) => {
   expect(cells.filter((cell) => cell.length > CELL_CHARS_MAX)).toEqual([]);
 });
 
+test("the index lists every page", () => {
+  const index = read("docs/README.md");
+  const names = pages.flatMap((path) => /^docs\/([a-z-]+\.md)$/.exec(path)?.[1] ?? []);
+  expect(names).toContain("backup.md");
+  expect(names.filter((name) => !index.includes(`](${name})`))).toEqual([]);
+});
+
 test("the first pages are short", () => {
   expect(read("README.md").split("\n").length).toBeLessThanOrEqual(121);
   expect(read("ARCHITECTURE.md").split("\n").length).toBeLessThanOrEqual(151);

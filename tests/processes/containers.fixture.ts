@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { eventually, installedPackage, pause } from "@kvorum/testkit";
 
 /** The base of the image. Tests pull nothing, so it must be in Podman's store. */
-const NODE_IMAGE = process.env["KVORUM_TEST_NODE_IMAGE"] ?? "docker.io/library/node:24-slim";
+const NODE_IMAGE = process.env["KVORUM_TEST_NODE_IMAGE"] ?? "node:24-slim";
 
 /** The tests give files to the containers' user, which needs root. */
 export const hasContainers =
