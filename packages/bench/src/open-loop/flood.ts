@@ -15,6 +15,7 @@ const CONNECTIONS_OF_EACH = 8;
 const BATCH_REQUESTS = 40;
 const BATCHES = 1_000;
 const TICK_MS = 2;
+const SILENCE_MS_MAX = 30_000;
 const READ_BUFFER = Buffer.alloc(64 * 1024);
 
 /** Rates in the second half of a flood. The first half lets the queues fill. */
@@ -80,6 +81,9 @@ export class Flood {
     const fromMs = performance.now();
     const fromCpu = process.cpuUsage();
     await pause(ms);
+    // On a busy machine, a short window may end before its first reply.
+    const isSilent = (): boolean => this.#counts.good + this.#counts.late + this.#counts.refused === 0;
+    while (isSilent() && performance.now() - fromMs < SILENCE_MS_MAX) await pause(ms);
     const seconds = (performance.now() - fromMs) / 1000;
     const { user, system } = process.cpuUsage(fromCpu);
     const { sent, good, late, refused } = this.#counts;

@@ -83,7 +83,7 @@ export async function takeTurn(system: System, parts: TurnParts): Promise<Turn> 
 export async function overload(system: System, flood: Flood, seconds: number): Promise<Overload> {
   const { goodPerSecond, latePerSecond } = await flood.run(system.ports, null, seconds);
   const capacity = goodPerSecond + latePerSecond;
-  if (capacity === 0) throw new BenchFailure("LOAD", `${system.name} answered nothing for ${seconds / 2} s`);
+  if (capacity === 0) throw new BenchFailure("LOAD", `${system.name} served no request of a closed loop`);
   const report = await flood.run(system.ports, 2 * capacity, OVERLOAD_SECONDS);
   await rest(system);
   return { capacity, ...report };

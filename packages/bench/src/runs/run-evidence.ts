@@ -154,16 +154,21 @@ async function warmUp(
 ): Promise<number> {
   const { driver, load, seconds } = parts;
   const target = await targetOf(system);
-  const fill = { ...load, operation: "set", inFlight: LIGHT.inFlight } as const;
-  if (system.cql === undefined) await driver.fill(target, load);
-  else await Promise.all([system.cql.fill(fill), system.cql.fill(fill, LATENCY_TABLE)]);
+  const { cql } = system;
+  if (cql === undefined) await driver.fill(target, load);
+  else
+    await Promise.all(
+      ["bench.pairs", LATENCY_TABLE].map((table) =>
+        cql.fill({ ...load, operation: "set", inFlight: LIGHT.inFlight }, table),
+      ),
+    );
   if (system.name === "kvorum") await driver.capacity(target, load, 2 * seconds);
   let capacity = 0;
   do {
-    if (system.cql !== undefined) await driver.capacity(target, load, LIGHT.seconds, LIGHT.inFlight);
+    if (cql !== undefined) await driver.capacity(target, load, LIGHT.seconds, LIGHT.inFlight);
     capacity = await driver.capacity(target, load, seconds);
     say(`warm-up: ${system.name}: ${Math.round(capacity)} requests a second`);
-  } while (system.cql !== undefined && hasTime());
+  } while (cql !== undefined && hasTime());
   const perSecond = Math.min(parts.perSecond, RATE_STEP * Math.max(1, Math.floor(capacity / 2 / RATE_STEP)));
   await takeTurn(system, { ...parts, perSecond, seconds: REHEARSAL_SHARE * seconds });
   return perSecond;
