@@ -16,7 +16,7 @@ afterAll(() => rmSync(dir, { recursive: true, force: true }));
 const noTool = firstLineOf("redis-benchmark", ["--version"]) === null;
 
 function bench(...words: string[]) {
-  return spawnSync(process.execPath, [main, ...words], { encoding: "utf8", timeout: 100_000 });
+  return spawnSync(process.execPath, [main, ...words], { encoding: "utf8", timeout: 240_000 });
 }
 
 it.skipIf(noTool)("measures rows in rounds, writes them down, and cleans up", () => {

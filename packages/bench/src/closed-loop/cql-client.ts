@@ -77,7 +77,7 @@ export class CqlClient {
   }
 
   /** Writes every key once. */
-  async fill(load: CqlLoad, table?: string): Promise<void> {
+  async writeAll(load: CqlLoad, table?: string): Promise<void> {
     await keepInFlight(load.inFlight, load.keys, this.#requestOf({ ...load, operation: "set" }, table));
   }
 

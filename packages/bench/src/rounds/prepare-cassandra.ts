@@ -60,7 +60,7 @@ async function warms(
   if (first === undefined) return true;
   const cql = cqlOf(system);
   onProgress(`fill: cassandra, ${first.keys} keys`);
-  await cql.fill(first);
+  await cql.writeAll(first);
   const untilMs = performance.now() + msMax;
   while (performance.now() < untilMs) {
     const compilers = watchCompilers(system);

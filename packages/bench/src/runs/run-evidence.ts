@@ -159,7 +159,7 @@ async function warmUp(
   else
     await Promise.all(
       ["bench.pairs", LATENCY_TABLE].map((table) =>
-        cql.fill({ ...load, operation: "set", inFlight: LIGHT.inFlight }, table),
+        cql.writeAll({ ...load, operation: "set", inFlight: LIGHT.inFlight }, table),
       ),
     );
   if (system.name === "kvorum") await driver.capacity(target, load, 2 * seconds);

@@ -173,7 +173,7 @@ async function warmUp(
 ): Promise<number> {
   onProgress(`fill: ${cluster.name}, ${load.keys} keys`);
   // Fill Cassandra with few requests in flight: before it is warm, it times out under the 1,024 of `driver.fill`.
-  await (cluster.cql?.fill({ ...load, operation: "set", inFlight: WARM_UP.inFlight }) ??
+  await (cluster.cql?.writeAll({ ...load, operation: "set", inFlight: WARM_UP.inFlight }) ??
     driver.fill(everywhere, load));
   let share = 1;
   for (let left = secondsMax; left > 0; left -= WARM_UP.stepSeconds) {
