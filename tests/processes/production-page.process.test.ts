@@ -114,4 +114,20 @@ describe.skipIf(whyNoNetworks() !== "")("on machines", () => {
     expect(await on("db-2", "ls /etc/kvorum")).toContain("kvorum.yaml.old");
     await untilWhole();
   });
+
+  test("a lost machine is installed again, or given up", async () => {
+    const lose = (): Promise<string> =>
+      on("db-2", "kill -9 $(cat /var/lib/pid); rm -rf /var/lib/pid /var/lib/kvorum /etc/kvorum /opt/kvorum");
+    await lose();
+    await follow(...three.filter((line) => line.includes("root@db-2")));
+    await eventually(async () => expect(await follow(readAt("db-2"))).toBe("hello"));
+    await untilWhole();
+
+    await lose();
+    const [removal = ""] = /kvorum member remove [^`]+/.exec(page) ?? [];
+    await eventually(() => follow(removal));
+    await follow(`kvorum moves --wait ${CONFIG}`);
+    await untilWhole();
+    expect(await follow(readAt("db-4"))).toBe("hello");
+  });
 });
