@@ -102,6 +102,7 @@ test("the unit starts a member with options that the command has", () => {
   expect(unit).toMatch(/^RestartPreventExitStatus=2 4$/m);
   expect(unit).toMatch(/^SystemCallErrorNumber=EPERM$/m);
   expect(Number(/^LimitNOFILE=(\d+)$/m.exec(unit)?.[1])).toBeGreaterThan(20_000);
+  expect(unit).toMatch(/^RestrictAddressFamilies=.*AF_NETLINK/m);
 });
 
 const analyzer = "systemd-analyze";

@@ -61,7 +61,7 @@ test("the page has ten commands, and three for a fourth machine", () => {
 describe.skipIf(whyNoNetworks() !== "")("on machines", () => {
   const shop = new Workshop();
   beforeAll(() => {
-    machines = new Machines(shop, NAMES);
+    machines = new Machines(shop, [...NAMES, "db-5"]);
     cpSync(tarball, join(machines.desk, basename(tarball)));
   });
   afterAll(() => {
@@ -89,6 +89,14 @@ describe.skipIf(whyNoNetworks() !== "")("on machines", () => {
     await untilWhole();
     await expectInstalled("db-4");
     expect(await follow(readAt("db-4"))).toBe("hello");
+  });
+
+  test("a script fails if its member does not start", async () => {
+    await follow("kvorum setup orchard db-5", "scp kvorum-*.tgz root@db-5:");
+    await follow(`sed -i 's/^join: .*/join: ["db-5:1"]/' orchard/join-db-5.yaml`, "kvorum setup orchard");
+    const { code, err } = await machines.run("ssh root@db-5 sh < orchard/db-5.sh");
+    expect([code, err]).toEqual([4, expect.stringContaining("the member does not start")]);
+    await follow("rm orchard/join-db-5.yaml");
   });
 
   test("the commands change nothing when repeated, and a script refuses the wrong machine", async () => {

@@ -64,7 +64,7 @@ const NEXT = {
   "other-name": "call the member by a name in its certificate, which are the addresses in its configuration",
   "other-authority": "use a copy of the ca.pem that the members have",
   loading: "see what the members wait for with: kvorum status",
-  away: "start a local cluster with: kvorum dev; or name a member with --server HOST:PORT",
+  away: "start a local cluster with: kvorum dev; or name a member with --server HOST:PORT or --config FILE; if that member should run, read its log",
 };
 
 function likelyCause(tried: string): keyof typeof NEXT {

@@ -30,8 +30,12 @@ export function addRestartSafe(program: Command, terminal: Terminal, done: (code
     .action(async (wanted: string | undefined, options: SafeOptions) => {
       const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
       let told = "";
+      const tell = (text: string): void => {
+        if (text !== told) terminal.err(`waiting: ${text}`);
+        told = text;
+      };
       for (;;) {
-        const members = await membersOf(servers, options.wait === true);
+        const members = await membersOf(servers, options.wait === true ? tell : null);
         const names = namesOf(members, wanted);
         if (names.length === 0)
           throw usage(
@@ -45,9 +49,7 @@ export function addRestartSafe(program: Command, terminal: Terminal, done: (code
           done(unsafe.length === 0 ? EXIT.yes : EXIT.no);
           return;
         }
-        const text = textOf(unsafe);
-        if (text !== told) terminal.err(`waiting: ${text}`);
-        told = text;
+        tell(textOf(unsafe));
         await new Promise((resolve) => setTimeout(resolve, ASK_AGAIN_MS));
       }
     });
@@ -60,13 +62,17 @@ function namesOf(members: readonly MemberRow[], wanted: string | undefined): str
   return members.filter(({ id }) => String(id) === wanted).map(({ name }) => name);
 }
 
-/** Fetches the member list. With `isPatient`, retries while no server answers: the only one given may just be restarting. */
-async function membersOf(servers: readonly string[], isPatient: boolean): Promise<readonly MemberRow[]> {
+/** Fetches the member list. With `tell`, says so and retries while no server answers: the only one given may just be restarting. */
+async function membersOf(
+  servers: readonly string[],
+  tell: ((text: string) => void) | null,
+): Promise<readonly MemberRow[]> {
   for (;;) {
     try {
       return (await askAdmin(servers, ADMIN_MS, "MEMBERS")).value;
     } catch (error) {
-      if (!isPatient || !(error instanceof Failure) || error.exitCode !== EXIT.unreachable) throw error;
+      if (tell === null || !(error instanceof Failure) || error.exitCode !== EXIT.unreachable) throw error;
+      tell(`${error.message}; ${error.next}\n`);
       await new Promise((resolve) => setTimeout(resolve, ASK_AGAIN_MS));
     }
   }

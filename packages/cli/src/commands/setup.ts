@@ -50,7 +50,10 @@ export function addSetup(program: Command, terminal: Terminal): void {
         throw new Failure(EXIT.refused, "FILES", wordsOf(error), next);
       });
       if (options.json === true) printJson(terminal, { cluster, dir, members });
-      else terminal.out(`${nextSteps(cluster, dir, members).join("\n")}\n`);
+      else
+        terminal.out(
+          `${renew ? "All certificates are renewed.\n" : ""}${nextSteps(cluster, dir, members).join("\n")}\n`,
+        );
     });
 }
 

@@ -38,6 +38,7 @@ interface Listed {
   readonly name: string;
   readonly zone: string;
   readonly resp: { readonly host: string; readonly port: number };
+  readonly httpPort: number;
   readonly hosts: readonly string[];
   readonly joins: boolean;
   /** The configuration as the member's machine gets it. */
@@ -110,8 +111,8 @@ async function listedIn({ cluster, dir }: SetupWish): Promise<Listed[]> {
     for (const { name, hosts } of needs.members) {
       const config = `${text}\n# Installed by ${name}.sh. Make changes in ${file}, where kvorum setup ran.\nself: "${name}"\n`;
       const { topology, self } = await parseConfigText({ source, text: config, baseDir: resolve(dir) });
-      for (const { zone, resp } of topology.members.filter(({ id }) => id === self))
-        listed.push({ name, zone, resp, hosts, joins: needs.joins, config });
+      for (const { zone, resp, http } of topology.members.filter(({ id }) => id === self))
+        listed.push({ name, zone, resp, httpPort: http.port, hosts, joins: needs.joins, config });
     }
   }
   return listed;
@@ -152,11 +153,11 @@ async function certify(wish: SetupWish, members: readonly Pick<Listed, "name" | 
   await makeCertificateFiles({ dir, cluster, certificates, days, renew, newAuthority: false });
 }
 
-function writeInstaller({ cluster, dir }: SetupWish, { name, config }: Listed): string {
+function writeInstaller({ cluster, dir }: SetupWish, { name, config, httpPort }: Listed): string {
   const read = (...names: string[]): string => readFileSync(join(dir, ...names), "utf8");
   const [cert, key] = [read("certs", `${name}.pem`), read("certs", `${name}.key`)];
   const files = { cluster, name, config, password: read("password"), ca: read("certs", "ca.pem"), cert, key };
   const path = join(dir, `${name}.sh`);
-  writeWhole(path, installerText(files));
+  writeWhole(path, installerText({ ...files, httpPort }));
   return path;
 }

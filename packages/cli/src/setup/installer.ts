@@ -8,6 +8,7 @@ export interface MemberFiles {
   readonly cluster: string;
   readonly name: string;
   readonly config: string;
+  readonly httpPort: number;
   readonly password: string;
   readonly ca: string;
   readonly cert: string;
@@ -50,10 +51,31 @@ install_program() {
   node -e "require('$program/node_modules/rocksdb-native')" 2>/dev/null ||
     fail "the storage engine needs libatomic1 (Fedora: libatomic) and glibc 2.34 or newer; install them, and run this again"
   id kvorum >/dev/null 2>&1 || useradd --system --user-group --home-dir /var/lib/kvorum --shell /usr/sbin/nologin kvorum
+  [ -e /usr/local/bin/kvorum ] || ln -sf /opt/kvorum/bin/kvorum /usr/local/bin/kvorum
+}
+
+# await_member PORT CERTIFICATE ends when the member answers. systemd reports a start as good even if the process dies at once.
+await_member() {
+  for _ in $(seq 120); do
+    KVORUM_HEALTH_PORT=$1 KVORUM_CERT=$2.pem KVORUM_KEY=$2.key node $program/deploy/healthcheck.mjs 2>/dev/null && return
+    systemctl is-failed --quiet kvorum && break
+    sleep 1
+  done
+  journalctl -u kvorum -o cat -n 5 --no-pager >&2 || true
+  fail "the member does not start, and the end of its log is above; remove the cause, and run this again"
 }
 `;
 
-export function installerText({ cluster, name, config, password, ca, cert, key }: MemberFiles): string {
+export function installerText({
+  cluster,
+  name,
+  config,
+  httpPort,
+  password,
+  ca,
+  cert,
+  key,
+}: MemberFiles): string {
   const authorities = signaturesOf(ca).map((line) => `-e ${quoted(line)}`);
   return `#!/bin/sh
 # Installs and starts the member ${name} of the kvorum cluster ${cluster}. Made by kvorum setup; run it as root.
@@ -65,6 +87,9 @@ main() {
   for tool in node npm systemctl useradd setpriv; do
     command -v $tool >/dev/null || fail "$tool is not in $PATH; install it, and run this again"
   done
+  case "$(readlink -f "$(command -v node)")" in /home/* | /root/* | /tmp/*)
+    fail "node is a link into a home directory or /tmp, which the service may not read; install Node.js for the whole machine"
+  esac
   if [ -e $etc/certs/ca.pem ]; then
     grep -qF ${authorities.join(" ")} $etc/certs/ca.pem ||
       fail "this machine has a member of another cluster or authority; nothing was changed; run kvorum setup where you first ran it"
@@ -83,8 +108,10 @@ main() {
 
   setpriv --reuid kvorum --regid kvorum --clear-groups /opt/kvorum/bin/kvorum config check $etc/kvorum.yaml
   systemctl daemon-reload
+  systemctl reset-failed kvorum 2>/dev/null || true
   systemctl enable --now kvorum
-  echo "${name} is installed and started; its log: journalctl -u kvorum -o cat"
+  await_member ${httpPort} $etc/certs/${name}
+  echo "${name} is installed, and runs; its log: journalctl -u kvorum -o cat"
 }
 
 # The script arrives on standard input. Nothing runs before all of it has arrived, and no command can read from it.
