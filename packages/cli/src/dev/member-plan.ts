@@ -78,8 +78,14 @@ export function writeConfig(
     resp: `127.0.0.1:${plan.respPort}`,
     http: `127.0.0.1:${plan.httpPort}`,
   }));
+  // Of two members, the one with the lower id dials. It remembers the address of a member that was added, which is stale if the
+  // port base has changed, so its file names that address too.
   const known = Object.fromEntries(
-    Object.entries(peerOverrides).filter(([other]) => listed.some((plan) => plan.name === other)),
+    plans.flatMap((plan): [string, string][] => {
+      const proxy = peerOverrides[plan.name];
+      if (listed.includes(plan)) return proxy === undefined ? [] : [[plan.name, proxy]];
+      return plan.id > id ? [[String(plan.id), proxy ?? `127.0.0.1:${plan.peerPort}`]] : [];
+    }),
   );
   const namespaces = settings.namespaces.map((namespace) => ({
     name: namespace.name,

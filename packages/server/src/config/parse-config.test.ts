@@ -62,12 +62,15 @@ describe("a good configuration", () => {
 
   test("gives the same topology to members that differ in local things only", () => {
     const plain = parse(whole).topology;
-    const local = `self: 3\nlisten: { peer: "127.0.0.1:9000" }\npeerOverrides: { member-1: "127.0.0.1:9999" }\n`;
+    const local = `self: 3\nlisten: { peer: "127.0.0.1:9000" }\npeerOverrides: { member-1: "127.0.0.1:9999", 4: "127.0.0.1:9998" }\n`;
     const other = parse(`cluster: orchard\n${members}${local}limits: { valueBytesMax: 1024 }\n`);
     expect(other.topology.digest).toEqual(plain.digest);
     expect(other.listen.peer.port).toBe(9000);
     expect(other.listen.resp.port).toBe(7403);
-    expect([...other.peerOverrides]).toEqual([[1, { host: "127.0.0.1", port: 9999 }]]);
+    expect(Object.fromEntries(other.peerOverrides)).toEqual({
+      1: { host: "127.0.0.1", port: 9999 },
+      4: { host: "127.0.0.1", port: 9998 },
+    });
   });
 
   test("reads a relative directory from where the file is, and --dir before it", () => {

@@ -289,6 +289,8 @@ function overridesOf(shape: ConfigShape, problems: ConfigProblem[], lineOf: Line
   for (const [name, address] of Object.entries(shape.peerOverrides)) {
     const member = shape.members.find((candidate) => candidate.name === name);
     if (member !== undefined) overrides.set(member.id, address);
+    // A member that has joined later is in no other member's file, so only its id can name it.
+    else if (/^[1-9]\d{0,8}$/.test(name)) overrides.set(Number(name), address);
     else {
       const meant = nearest(name, names);
       const hint = meant === null ? "" : `; did you mean ${meant}?`;
