@@ -4,7 +4,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually, killNow, processesOf, untilTrue } from "@kvorum/testkit";
-import { expect, test } from "vitest";
+import { beforeAll, expect, test } from "vitest";
 import { protocolLines } from "../../packages/core/src/wire/fingerprint.fixture.ts";
 import { PROTOCOL_MAX } from "../../packages/core/src/wire/messages.ts";
 import { RELEASE } from "../../packages/server/src/release.ts";
@@ -88,12 +88,14 @@ async function record(folder: string): Promise<void> {
 
 const isRecording = process.env["KVORUM_RECORD_RELEASE"] === "1";
 
-if (isRecording)
-  test(`record ${RELEASE}`, async () => {
-    assert(!existsSync(folderOf(RELEASE)), `${RELEASE} is frozen; set a new version in release.ts first`);
-    await record(folderOf(RELEASE));
-    expect(existsSync(join(folderOf(RELEASE), "disk.tar.gz"))).toBe(true);
-  });
+beforeAll(() => {
+  assert(!isRecording || !existsSync(folderOf(RELEASE)), `${RELEASE} is frozen; set a new version in release.ts first`);
+});
+
+test.each(isRecording ? [RELEASE] : [])("record %s", async (release) => {
+  await record(folderOf(release));
+  expect(existsSync(join(folderOf(release), "disk.tar.gz"))).toBe(true);
+});
 
 test.each(isRecording ? [RELEASE] : releases)("the directories and the archive of %s", async (release) => {
   const site = await Site.startFrom(join(folderOf(release), "disk.tar.gz"));
