@@ -20,9 +20,12 @@ test("every call is answered, whatever its body, and harms no data", () => {
       const call: CallFormat<unknown, unknown> | undefined = CALLS.find((each) => each.number === number);
       const { code } = callFrom2(cluster, number, body);
       if (call === undefined || decode(call.request, body) === null) expect(code).toBe("INVALID");
+      // Reports come from the server around core, and a test cluster has none.
+      else if (call.name === "AskForReport") expect(code).toBe("LOADING");
       // EPOCH: a body may name another number of partitions, or report to a member that does not plan.
       else expect(["OK", "INVALID", "CLOCK", "EPOCH"]).toContain(code);
     }),
+    { examples: [[20, [0, 0, 0, 0]]] },
   );
   expect([cluster.values(1, "key", 1), cluster.at(1).fatals]).toEqual([["value"], []]);
 });
