@@ -89,7 +89,10 @@ async function record(folder: string): Promise<void> {
 const isRecording = process.env["KVORUM_RECORD_RELEASE"] === "1";
 
 beforeAll(() => {
-  assert(!isRecording || !existsSync(folderOf(RELEASE)), `${RELEASE} is frozen; set a new version in release.ts first`);
+  assert(
+    !isRecording || !existsSync(folderOf(RELEASE)),
+    `${RELEASE} is frozen; set a new version in release.ts first`,
+  );
 });
 
 test.each(isRecording ? [RELEASE] : [])("record %s", async (release) => {
