@@ -19,7 +19,7 @@ export const OVERLOAD_LABELS = [
 export type SpeedKind = "writes" | "reads";
 
 export interface LatencyFigures {
-  /** Who hangs, such as "leader". Empty while nobody does. */
+  /** The role of the member that hangs, such as "leader". Empty if none hangs. */
   readonly hung: string;
   /** Null if a round's percentile lies among the failed requests, whose latency is unknown. */
   readonly p50Ms: Estimate | null;
@@ -64,7 +64,7 @@ export function steadyOf({ turns }: StoreResult): LatencyFigures {
   );
 }
 
-/** One entry, or two for a store with a leader. */
+/** The hangs to measure: one, or two for a store with a leader. */
 export function hangsOf({ name, turns }: StoreResult): LatencyFigures[] {
   return [
     latencyFigures(

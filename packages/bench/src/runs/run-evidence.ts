@@ -33,7 +33,7 @@ export interface EvidenceOptions extends Pick<TurnParts, "seconds"> {
 export interface StoreResult {
   readonly name: StoreName;
   readonly version: string;
-  /** One turn for each round. */
+  /** The turns of this store, one for each round. */
   readonly turns: readonly Turn[];
 }
 
