@@ -1,4 +1,4 @@
-/** One store's turn in a round of `npm run bench -- evidence`. */
+/** The turn of a store in a round of `npm run bench -- evidence`. */
 import { LATENCY_TABLE } from "../closed-loop/cql-client.ts";
 import { STRUCK } from "../faults/scenarios.ts";
 import { targetOf, type DriverProcess } from "../open-loop/driver-process.ts";

@@ -78,8 +78,8 @@ export function writeConfig(
     resp: `127.0.0.1:${plan.respPort}`,
     http: `127.0.0.1:${plan.httpPort}`,
   }));
-  // Of two members, the one with the lower id dials. It remembers the address of a member that was added, which is stale if the
-  // port base has changed, so its file names that address too.
+  // Overrides also name the members that this one dials (higher ids) but does not list. Their remembered addresses are stale if the
+  // port base has changed.
   const known = Object.fromEntries(
     plans.flatMap((plan): [string, string][] => {
       const proxy = peerOverrides[plan.name];
