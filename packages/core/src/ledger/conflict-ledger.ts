@@ -65,6 +65,8 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
   readonly #index = new ConflictIndex();
   /** Rows whose append has not completed, by their number. */
   readonly #unstored = new Map<number, Bytes>();
+  /** Callbacks of `whenStored`, by the number of the entry that each waits for. */
+  readonly #resumes = new Map<number, () => void>();
   /** Number of `ConflictPage` reads in progress. */
   readers = 0;
   #counted = false;
@@ -140,6 +142,16 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
     this.#enter(storageKey, "concurrent", version, by, "fsync");
   }
 
+  /**
+   * Calls `resume` once the entry that was just logged is stored, and with it all earlier ones of the same durability. Never calls
+   * it synchronously.
+   */
+  whenStored(resume: () => void): void {
+    const number = this.#number;
+    assert(this.#unstored.has(number) && !this.#resumes.has(number), "the caller has just logged an entry");
+    this.#resumes.set(number, resume);
+  }
+
   /** Deletes an entry from the index and from disk. */
   remove(place: ConflictPlace): void {
     this.#index.remove(place);
@@ -166,6 +178,9 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
   onStored(tag: number, error: StorageError | null): void {
     assert(error === null, "a failed append stops the member before it is answered");
     this.#unstored.delete(tag);
+    const resume = this.#resumes.get(tag);
+    this.#resumes.delete(tag);
+    resume?.();
   }
 
   onRows(): void {

@@ -8,6 +8,7 @@ import { testPlanted } from "./planted.fixture.ts";
 
 const RECORD = "version/record.js";
 const VERDICT = "coordinator/cas/verdict.js";
+const PROPOSAL = "coordinator/cas/proposal-operation.js";
 const NEAR = [...REPLICAS, X, Y];
 const CROSSING_MS = 300;
 
@@ -114,6 +115,57 @@ function clientInRegionThatDoesNotDecide(k: OneKey): readonly string[] {
   return k.wrong;
 }
 
+/** Leaves the siblings "one" and "two" on the key. */
+function twoSiblings(k: OneKey): void {
+  k.ok(k.set(A, "first"));
+  const context = k.get(A).token();
+  for (const value of ["one", "two"]) k.ok(k.set(A, value, { context }));
+  k.pass();
+}
+
+/**
+ * A proposes a write that replaces two siblings, and loses power as soon as B has accepted it, or gives up if its disk is too slow.
+ * Another member completes the write.
+ */
+function proposerOfOverwriteFails(isDiskSlow: boolean): (k: OneKey) => readonly string[] {
+  return (k) => {
+    twoSiblings(k);
+    const proposer = k.world.member(A);
+    k.hold([B, C], A, /ACCEPTED /);
+    const write = k.conditional(X, "new", { condition: "present" });
+    if (isDiskSlow) {
+      k.hold([B, C], A);
+      k.pass();
+      proposer.disk.holdSyncs(true);
+      k.hold([B, C], A, /ACCEPTED /);
+    }
+    k.pass();
+    proposer.powerCut("everything");
+    proposer.disk.holdSyncs(false);
+    k.release();
+    k.ok(write);
+    proposer.boot();
+    k.endsWith("new");
+    k.expect("the ledger", k.ledger(), "one | two");
+    return k.wrong;
+  };
+}
+
+/** A write times out while its proposer waits for the ledger's fsync. Its client is told that nothing was written. */
+function timeoutWhileLogging(k: OneKey): readonly string[] {
+  twoSiblings(k);
+  const { disk } = k.world.member(A);
+  k.hold([B, C], A);
+  const write = k.conditional(A, "new", { timeoutMs: 20 });
+  k.pass();
+  disk.holdSyncs(true);
+  k.release();
+  k.until("the timeout", () => write.code !== "");
+  disk.holdSyncs(false);
+  k.expect("the write", write.code, "TIMEOUT");
+  return k.endsWith("one | two");
+}
+
 const NOTHING_IS_OWED = { regions: 2, limits: { regionWindowMax: 0 } };
 
 testPlanted([
@@ -152,6 +204,28 @@ testPlanted([
     bug: "the ledger misses a conditional write that an older SET overtakes",
     patches: [patch("version/reconcile.js", "by !== null && by.clock < dot.clock", "false")],
     run: onOneKey(incrementMissesWriteToOneReplica),
+  },
+  {
+    bug: "the proposer logs replaced siblings only when it commits",
+    patches: [
+      patch(PROPOSAL, "!this.#logDropped(plan)", "true"),
+      patch(
+        PROPOSAL,
+        'this.#enter("committing");',
+        'this.#enter("committing"); this.#logDropped({ ...this.#proposed.plan, jobs: [] });',
+      ),
+    ],
+    run: onOneKey(proposerOfOverwriteFails(false)),
+  },
+  {
+    bug: "the proposer sends ACCEPT before its ledger entries are on disk",
+    patches: [patch(PROPOSAL, "!this.#logDropped(plan)", "(this.#logDropped(plan), true)")],
+    run: onOneKey(proposerOfOverwriteFails(true)),
+  },
+  {
+    bug: "a write that timed out while the ledger was fsynced is proposed",
+    patches: [patch(PROPOSAL, "this.jobs.some(({ isDone }) => isDone)", "false")],
+    run: onOneKey(timeoutWhileLogging),
   },
   {
     bug: "lww orders conditional writes by their dots",

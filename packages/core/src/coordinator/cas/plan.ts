@@ -127,9 +127,11 @@ function unwritten(code: OutcomeCode, text: string): Verdict {
   return { code, text, existed: false, bytes: null, isLeftOut: false, clock: 0, written: null };
 }
 
-/** The new versions that this plan writes. Excludes writes that another proposer had already decided. */
-export function writesOf({ verdicts }: Plan): Written[] {
-  return verdicts.flatMap(({ written }) => written ?? []);
+/** The new versions that this plan writes. Excludes writes of an earlier proposal, by this or another proposer. */
+export function newWritesOf({ jobs, verdicts }: Plan): Written[] {
+  return verdicts.flatMap((verdict, i) =>
+    jobs[i]?.proposed.includes(verdict) ? [] : (verdict.written ?? []),
+  );
 }
 
 /** Ends each job with its verdict. `replication` is that of the commit phase, or null if the plan needed no Paxos round. */

@@ -6,7 +6,7 @@
  *    look cannot be skipped: plain writes bypass the acceptors, so only a message sent after the jobs arrived finds
  *    every write acknowledged before them.
  * 2. *Decide* all queued jobs, on the record accepted at the highest ballot merged with the committed records
- *    (`plan.ts`).
+ *    (`plan.ts`). Versions that the new record drops unread are fsynced to the conflict ledger.
  * 3. *Accept* at a majority, on disk. The record is now chosen, even if another member completes the round.
  * 4. *Commit*: replicate the record, fsynced at a majority, and answer the jobs.
  *
@@ -29,20 +29,31 @@ import { ACCEPT_REPAIRS, type PreparedReply } from "../../wire/messages.ts";
 import type { CoordinatorParts } from "../operation/coordination.ts";
 import { lingerMs, lingerTarget } from "../operation/linger.ts";
 import { STALLED } from "../operation/request-checks.ts";
-import { type Written, writeOver } from "../write/build-record.ts";
+import { writeOver } from "../write/build-record.ts";
 import { Commit } from "../write/commit.ts";
 import type { Replication } from "../write/replication.ts";
 import { Acceptors } from "./acceptors.ts";
 import type { KeyProposer } from "./key-proposer.ts";
-import { type Plan, answerAll, refuseAll, writesOf } from "./plan.ts";
+import { type Plan, answerAll, newWritesOf, refuseAll } from "./plan.ts";
 import { Promises } from "./promises.ts";
 import { ProposalFrame, headBytes } from "./proposal-frame.ts";
 
 /**
- * Phases of a round, including three outside Paxos. `opening`: reading this member's own record. `resting`: backing off before a
- * retry, usually after losing to another proposer. `lingering`: waiting briefly for the last round's clients to join the next one.
+ * Phases of a round, including four outside Paxos. `opening`: reading this member's own record. `logging`: waiting for the conflict
+ * ledger's fsync. `resting`: backing off before a retry, usually after losing to another proposer. `lingering`: waiting briefly for
+ * the last round's clients to join the next one.
  */
-type Phase = "opening" | "looking" | "preparing" | "accepting" | "committing" | "resting" | "lingering";
+const PHASES = [
+  "opening",
+  "looking",
+  "preparing",
+  "logging",
+  "accepting",
+  "committing",
+  "resting",
+  "lingering",
+] as const;
+type Phase = (typeof PHASES)[number];
 
 const BATCH_MAX = 256;
 
@@ -53,26 +64,22 @@ const BATCH_MAX = 256;
 const DECIDED_ELSEWHERE =
   "another region comes to decide conditional writes of this namespace; nothing was written; retry";
 
-const ANY: readonly Phase[] = [
-  "opening",
-  "looking",
-  "preparing",
-  "accepting",
-  "committing",
-  "resting",
-  "lingering",
-];
-
 /** Legal transitions: for each phase, the phases that may precede it. */
 const COMES_AFTER: Readonly<Record<Phase, readonly Phase[]>> = {
-  opening: ANY,
+  opening: PHASES,
   looking: ["opening"],
   preparing: ["opening", "looking"],
-  accepting: ["looking", "preparing"],
+  logging: ["looking", "preparing"],
+  accepting: ["looking", "preparing", "logging"],
   committing: ["accepting"],
-  resting: ["opening", "looking", "preparing", "accepting"],
+  resting: ["opening", "looking", "preparing", "logging", "accepting"],
   lingering: ["committing"],
 };
+
+/** Whether a phase waits for the answers of acceptors. */
+function isPolling(phase: Phase): boolean {
+  return phase === "looking" || phase === "preparing" || phase === "accepting";
+}
 
 export class ProposalOperation extends ProposalFrame implements RecordHandler, MintWaiter {
   readonly #proposer: KeyProposer;
@@ -174,9 +181,9 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
     }
     if (before === "committing") {
       this.register();
-      this.#sendCommit([]);
+      this.#sendCommit();
     }
-    if (before === "looking" || before === "preparing" || before === "accepting") this.#rest();
+    if (before === "logging" || isPolling(before)) this.#rest();
   }
 
   override onPeerDown(peer: MemberId): void {
@@ -321,7 +328,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
       this.#settleCommit();
       return;
     }
-    if (this.#phase === "opening" || this.#phase === "resting" || this.#phase === "lingering") return;
+    if (!isPolling(this.#phase)) return;
     if (this.poll.isReached) this.#onMajority();
     else if (this.poll.isLost) this.#onRefused();
   }
@@ -397,12 +404,44 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
       this.#postpone(plan);
       return;
     }
+    // A corrupt acceptor may accept this ballot if all others have promised it: no lower ballot can be chosen without one of them.
+    const corrupt = this.#phase === "preparing" ? this.poll.lastCorrupt : 0;
+    if (!this.#logDropped(plan)) {
+      this.#sendAccept(plan, record, ballot, corrupt);
+      return;
+    }
+    this.#enter("logging");
+    const { id } = this;
+    this.parts.ledger.whenStored(() => {
+      if (this.id !== id) return;
+      // A job that has timed out meanwhile was told that nothing was written, so this plan must not be proposed.
+      if (this.jobs.some(({ isDone }) => isDone)) this.#open();
+      else this.#sendAccept(plan, record, ballot, corrupt);
+    });
+  }
+
+  /**
+   * Logs the versions that `plan` drops unread in the conflict ledger, and returns whether there are any. The entries must be on
+   * disk before the first ACCEPT leaves: from then on another member can complete the round, and it sees only the new record.
+   * The replicas cannot log them instead, because each may hold just one of the siblings.
+   */
+  #logDropped(plan: Plan): boolean {
+    const { ledger } = this.parts;
+    const { storageKey } = this.where;
+    const carried = this.jobs.flatMap(({ asking }) => (asking.carried?.length ? [asking.carried] : []));
+    const expired = this.#promises.expiredByMerge(carried);
+    for (const { version, by } of expired) ledger.noteDisplaced(storageKey, version, by);
+    const overwrites = newWritesOf(plan).filter(({ overwritten }) => overwritten.length > 0);
+    for (const written of overwrites) written.note(ledger, storageKey, "fsync");
+    return expired.length + overwrites.length > 0;
+  }
+
+  /** Sends ACCEPT to all replicas. `corrupt` is an acceptor that may replace its corrupt state with this proposal, or 0. */
+  #sendAccept(plan: Plan, record: Bytes, ballot: Ballot, corrupt: MemberId): void {
     const outcomes = plan.outcomes.encode();
     this.#proposed = { plan, record, outcomes };
     for (const [i, verdict] of plan.verdicts.entries())
       if (plan.jobs[i]?.isRead === false) plan.jobs[i].proposed.push(verdict);
-    // A corrupt acceptor may accept this ballot if all others have promised it: no lower ballot can be chosen without one of them.
-    const corrupt = this.#phase === "preparing" ? this.poll.lastCorrupt : 0;
     this.#proposer.forget();
     this.#enter("accepting");
     this.#ballot = ballot;
@@ -458,23 +497,17 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
   #commit(): void {
     assert(this.#proposed !== null && this.poll.isReached, "a majority has chosen something");
     this.#enter("committing");
-    const carried = this.jobs.flatMap(({ asking }) => (asking.carried?.length ? [asking.carried] : []));
-    for (const { version, by } of this.#promises.expiredByMerge(carried))
-      this.parts.ledger.noteDisplaced(this.where.storageKey, version, by);
-    this.#sendCommit(writesOf(this.#proposed.plan));
+    this.#sendCommit();
   }
 
-  /**
-   * Replicates the chosen record. The siblings that `writes` overwrite are logged in the conflict ledger first; a
-   * resend passes none.
-   */
-  #sendCommit(writes: readonly Written[]): void {
+  /** Replicates the chosen record. */
+  #sendCommit(): void {
     assert(this.#proposed !== null, "what is committed was proposed");
     const { record } = this.#proposed;
     const commit = new Commit(this.parts, this.where);
     this.#committing = commit;
     this.parts.regions.owe(this.where.storageKey, null);
-    commit.send(this.id, this.deadline, record, writes, () => this.#settle());
+    commit.send(this.id, this.deadline, record, () => this.#settle());
     this.#settle();
   }
 

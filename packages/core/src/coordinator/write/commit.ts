@@ -1,11 +1,10 @@
-/** Replicates a record that Paxos has chosen, or that another region has written, and waits until a majority has fsynced it. */
+/** Replicates a record that Paxos has chosen, and waits until a majority has fsynced it. */
 import type { Bytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { QuorumState } from "../../quorum/write-quorum.ts";
 import { LocalMerge } from "../../replica/local-merge.ts";
 import type { CoordinatorParts } from "../operation/coordination.ts";
-import type { Written } from "./build-record.ts";
 import { copyOf } from "./local-copy.ts";
 import { Replication } from "./replication.ts";
 import { watchStragglers } from "./straggler-watch.ts";
@@ -33,11 +32,10 @@ export class Commit {
    * Sends `record` to the replicas and merges it locally. Replies go to the operation with this `id`. `deadline` is a
    * hybrid clock value. `changed` is called when the local merge ends.
    */
-  send(id: number, deadline: number, record: Bytes, writes: readonly Written[], changed: () => void): void {
-    const { ledger, self } = this.#parts;
+  send(id: number, deadline: number, record: Bytes, changed: () => void): void {
+    const { self } = this.#parts;
     const { replication } = this;
     const { storageKey } = replication.place;
-    for (const written of writes) written.note(ledger, storageKey, DURABLE);
     replication.send({ id, deadline, overwrite: false, record });
     const ended = (code: OutcomeCode): void => {
       this.isStored = code === "OK";
