@@ -50,7 +50,8 @@ export class Heartbeat extends Timer {
 
   override onTimer(nowMs: number): void {
     const latenessMs = nowMs - this.dueMs;
-    if (latenessMs > this.#limits.suspectAfterMs / 2) this.#excuse(latenessMs, nowMs);
+    // Short pauses of this process are excused too: a beat runs before the waiting pongs are read, so two pauses add up.
+    if (latenessMs > this.#limits.pingEveryMs / 2) this.#excuse(latenessMs, nowMs);
     this.#timers.after(this, this.#limits.pingEveryMs);
     const { distantPingsMax } = this.#limits;
     const distant = this.#distantCount();

@@ -214,6 +214,22 @@ test("after a stall of its own a member suspects nobody", () => {
   expect(b.peerEvents).toEqual(["up 1", "suspect 1", "trust 1"]);
 });
 
+// The ping between the stalls is answered at once, but the next beat runs before that pong is read from the socket.
+test.each([0.35, 0.45, 0.55, 0.65])(
+  "after two stalls of its own, each %f of the time to suspect, a member suspects nobody",
+  (share) => {
+    const { world, a } = pair();
+    for (let phaseMs = 0; phaseMs < 100; phaseMs += 10) {
+      for (let stalls = 0; stalls < 2; stalls++) {
+        a.stall(share * suspectAfterMs);
+        world.run(share * suspectAfterMs);
+      }
+      world.run(suspectAfterMs + phaseMs);
+    }
+    expect(a.peerEvents).toEqual(["up 2"]);
+  },
+);
+
 test("a peer that died during the stall is suspected soon after it", () => {
   const { world, a } = pair();
   a.stall(4 * suspectAfterMs);
