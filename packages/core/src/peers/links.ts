@@ -200,7 +200,7 @@ export class PeerLinks
 
   /** Drops all links. They are dialled again, with a new handshake. */
   reconnect(reason: string): void {
-    for (const link of this.#links.values()) this.drop(link, reason);
+    for (const link of this.#links.values()) this.drop(link, reason, true);
   }
 
   /** Members that have not yet learnt our current directory id. Members in state `lost` are left out, because they never will. */
@@ -509,10 +509,11 @@ export class PeerLinks
     this.#parts.peerEvents.onPeerUp(peer.id);
   }
 
-  drop(link: PeerLink, reason: string): void {
+  /** Closes a link. `isRoutine` says that no failure is behind it, so that no warning is logged. */
+  drop(link: PeerLink, reason: string, isRoutine = false): void {
     if (!link.open) return;
     link.close();
-    this.#detach(link, reason);
+    this.#detach(link, reason, isRoutine);
   }
 
   ping(link: PeerLink): void {
@@ -590,7 +591,7 @@ export class PeerLinks
     dialers?.bulk?.dial();
   }
 
-  #detach(link: PeerLink, reason: string): void {
+  #detach(link: PeerLink, reason: string, isRoutine = false): void {
     const { timers, peerEvents } = this.#parts;
     timers.cancel(link);
     const peer = this.peers.get(link.peer);
@@ -606,7 +607,11 @@ export class PeerLinks
     peer.downReason = reason;
     if (!wasUp) return;
     peer.suspect = false;
-    this.#tell("warn", "peer-down", peer, `${peer.title} is down: ${reason}`);
+    // A peer that was empty or recovering reconnects when it begins to serve.
+    if (isRoutine || link.isRecovering) {
+      const text = `the connection to ${peer.title} has ended, as is usual while a member starts or recovers: ${reason}`;
+      this.#tell("info", "peer-down", peer, text);
+    } else this.#tell("warn", "peer-down", peer, `${peer.title} is down: ${reason}`);
     peerEvents.onPeerDown(peer.id);
   }
 

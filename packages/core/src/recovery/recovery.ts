@@ -224,7 +224,7 @@ export class Recovery extends Timer {
     minter.saveNow(() => {
       // A recovery may have begun during the save, if a peer remembered an earlier directory of this member.
       if (this.#phase !== "accepting") return;
-      links.reconnect("this member has had no other data directory");
+      links.reconnect("this member is new, and begins to serve");
       this.#end();
     });
   }
