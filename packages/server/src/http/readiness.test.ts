@@ -61,7 +61,9 @@ test("what is missing is named", () => {
     { id: 2, name: "member-2", state: "down", reason: "connection refused" },
     { id: 3, name: "member-3", state: "down", reason: "connection refused" },
   ]);
-  expect(readiness(member([2]), "restart").missing[0]?.text).toContain("would be without member-1, member-2");
+  expect(readiness(member([2]), "restart").missing[0]?.text).toContain(
+    "would have no quorum without member-1, member-2",
+  );
 });
 
 test("only the partitions that it is a replica of count", () => {
@@ -106,7 +108,7 @@ test("namespaces of one n are told together, and one copy is a quorum of itself 
   expect(readiness(single, "traffic").ready).toBe(true);
   expect(readiness(single, "restart").missing.map(({ text }) => text)).toEqual([
     expect.stringMatching(
-      /^\d of \d partitions of namespaces name-1, .*name-5, \.\.\. have no quorum: they would be without member-1$/,
+      /^keys of namespaces name-1, .*name-5, \.\.\. would have no quorum without member-1$/,
     ),
   ]);
 });

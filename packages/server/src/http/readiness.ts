@@ -144,8 +144,11 @@ function shortNamespaces(member: MemberApi, gone: MemberId | null): string[] {
     if (short === 0) return [];
     const shown = names.length > NAMES_SHOWN ? [...names.slice(0, NAMES_SHOWN), "..."] : names;
     const where = names.length === 1 ? `namespace ${names[0]}` : `namespaces ${shown.join(", ")}`;
-    const how = gone === null ? "cannot reach" : "would be without";
-    return [`${short} of ${held} partitions of ${where} have no quorum: they ${how} ${away.join(", ")}`];
+    // The sentence about a restart has no counts: each member knows only its own partitions, and the CLI merges equal sentences.
+    if (gone !== null) return [`keys of ${where} would have no quorum without ${away.join(", ")}`];
+    return [
+      `${short} of ${held} partitions of ${where} have no quorum: they cannot reach ${away.join(", ")}`,
+    ];
   });
 }
 
