@@ -2,9 +2,17 @@ import { expect, test } from "vitest";
 import { pipe } from "../terminal.fixture.ts";
 import { settled } from "./moves.ts";
 
-test("a script that waits is told once what holds the partitions up", async () => {
+test.each([
+  ["that holds data", 64, /^They wait for pear, not reached yet.\nStart pear.*remove pear --lost\n$/],
+  ["that has just joined", 0, /^They wait for pear, not reached yet.\n$/],
+])("a script that waits is told once of a silent member %s", async (_, partitions, text) => {
   const moved = { isPaused: false, replicas: 0, bytes: 0, leastMs: 0, moving: 0, awaited: [], members: [] };
-  const held = { ...moved, replicas: 128, awaited: ["pear"] };
+  const held = {
+    ...moved,
+    replicas: 128,
+    awaited: ["pear"],
+    members: [{ name: "pear", partitions, goal: 96 }],
+  };
   let looks = 0;
   const look = async () => ({ server: "apple:7400", value: looks++ < 2 ? held : moved, json: null });
   const told: string[] = [];
@@ -14,7 +22,5 @@ test("a script that waits is told once what holds the partitions up", async () =
     pipe({ err: (text) => told.push(text) }),
   );
   expect(last.value).toBe(moved);
-  expect(told).toEqual([
-    expect.stringMatching(/^They wait for pear, not reached yet.\nStart pear.*remove pear --lost\n$/),
-  ]);
+  expect(told).toEqual([expect.stringMatching(text)]);
 });

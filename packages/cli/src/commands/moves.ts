@@ -5,7 +5,7 @@ import type { Advice } from "@kvorum/server/findings/advice";
 import { adviceOnMoves } from "../client/advice.ts";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
-import { isMoved, movesLine, movesText, obstacles, unfinished } from "../output/moves.ts";
+import { isAboutNewcomers, isMoved, movesLine, movesText, obstacles, unfinished } from "../output/moves.ts";
 import { progressOf } from "../output/progress.ts";
 import { EXIT, type ExitCode } from "../shell/failure.ts";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
@@ -15,6 +15,8 @@ import { serversToAsk } from "./servers.ts";
 const LOOK_EVERY_MS = 500;
 /** Fetch advice only at every fourth poll, because it takes a request to every member. */
 const ADVICE_EVERY_LOOKS = 4;
+/** For this many polls, a member that has no data yet and does not answer is taken to be starting. */
+const STARTING_LOOKS = 60;
 const CHANGE_MS = 60_000;
 
 interface MovesOptions extends CommonOptions {
@@ -89,7 +91,11 @@ export async function settled(
     for (let looks = 0; !isMoved(answer.value); looks++) {
       progress.show(all - answer.value.replicas, movesLine(answer.value));
       if (looks % ADVICE_EVERY_LOOKS === 0) {
-        const text = obstacles(answer.value, await advise()).join("\n");
+        const moves = answer.value;
+        const advice = (await advise()).filter(
+          (each) => looks >= STARTING_LOOKS || !isAboutNewcomers(each, moves),
+        );
+        const text = obstacles(moves, advice).join("\n");
         const newLine = terminal.progress === null ? "" : "\n";
         if (text !== "" && text !== told) terminal.err(`${newLine}${text}\n`);
         told = text;
