@@ -92,14 +92,18 @@ function overloadTable({ overloads }: Evidence): string {
   );
 }
 
-/** How far Cassandra was from being warm. Empty without Cassandra. */
-function compilersText({ stores }: Evidence): string {
-  const shares = stores
-    .find(({ name }) => name === "cassandra")
-    ?.turns.map(({ compilersShare }) => compilersShare);
-  return shares === undefined
-    ? ""
-    : ` Cassandra's JIT compilers still used ${percent(arithmeticMean(shares).mean)} of its CPU time.`;
+/** Cassandra counts as warm if its JIT compilers take at most this share of its CPU time. */
+const WARM_SHARE_MAX = 0.1;
+
+/** The share of Cassandra's CPU time that its JIT compilers took during the rounds. Null without Cassandra. */
+function compilersShareOf({ stores }: Evidence): number | null {
+  const turns = stores.find(({ name }) => name === "cassandra")?.turns;
+  return turns === undefined ? null : arithmeticMean(turns.map(({ compilersShare }) => compilersShare)).mean;
+}
+
+function compilersText(run: Evidence): string {
+  const share = compilersShareOf(run);
+  return share === null ? "" : ` Cassandra's JIT compilers still used ${percent(share)} of its CPU time.`;
 }
 
 export function evidenceText(run: Evidence): string {
@@ -119,7 +123,8 @@ export function evidenceText(run: Evidence): string {
 
 /** The chart and one line below it, because the README's length is limited. */
 export function captionText(run: Evidence): string {
-  const warm =
-    compilersText(run) === "" ? "" : " Cassandra is built for larger machines, and had only a short warm-up.";
+  const share = compilersShareOf(run);
+  const cold = (share ?? 0) > WARM_SHARE_MAX ? ", and was not fully warmed up" : "";
+  const warm = share === null ? "" : ` Cassandra is built for larger machines${cold}.`;
   return `![Throughput, latency and overload of kvorum beside other stores](docs/benchmark.svg)\n\nOne run on ${run.at.slice(0, 10)}, with all servers and clients on the same ${run.machine.cores} cores.${warm} [Tables, method and weaknesses](docs/performance.md).\n`;
 }
