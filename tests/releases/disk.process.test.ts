@@ -2,9 +2,10 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
 import { join } from "node:path";
 import { eventually, killNow, processesOf, untilTrue } from "@kvorum/testkit";
-import { beforeAll, expect, test } from "vitest";
+import { beforeAll, expect, onTestFinished, test } from "vitest";
 import { protocolLines } from "../../packages/core/src/wire/fingerprint.fixture.ts";
 import { PROTOCOL_MAX } from "../../packages/core/src/wire/messages.ts";
 import { RELEASE } from "../../packages/server/src/release.ts";
@@ -101,7 +102,13 @@ test.each(isRecording ? [RELEASE] : [])("record %s", async (release) => {
 });
 
 test.each(isRecording ? [RELEASE] : releases)("the directories and the archive of %s", async (release) => {
-  const site = await Site.startFrom(join(folderOf(release), "disk.tar.gz"));
+  const tarball = join(folderOf(release), "disk.tar.gz");
+  // Occupy the recorded ports, so that all members start at new addresses. If they are taken already, that does as well.
+  const settings = execFileSync("tar", ["-xzOf", tarball, ".kvorum/cluster.json"], { encoding: "utf8" });
+  const claim = createServer().on("error", () => undefined);
+  claim.listen((JSON.parse(settings) as { portBase: number }).portBase, "127.0.0.1");
+  onTestFinished(() => void claim.close());
+  const site = await Site.startFrom(tarball);
   const answers = JSON.parse(readFileSync(site.shop.path("answers.json"), "utf8")) as Answers;
   expect(Object.keys(answers.namespaces["accounts"] ?? {})).toContain("late:counter");
   await site.run("restart-safe --wait");
