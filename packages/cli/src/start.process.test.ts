@@ -84,6 +84,16 @@ describe("a member of its own", () => {
     await stop(member);
   });
 
+  test("warns of an entry of peerOverrides for an id that no member has", async () => {
+    const path = config("override.yaml", {
+      self: 1,
+      more: `peerOverrides: { 9: "127.0.0.1:${base + 2}" }\n`,
+    });
+    const member = await start(path, "override");
+    await stop(member);
+    expect((await member.ended).err).toMatch(/"override-unused".*peerOverrides names the id 9/);
+  });
+
   test("serves, stops on TERM, INT and HUP, and finds its data again", async () => {
     const path = config("alone.yaml", { self: 1 });
     await stop(await startNew(path, "alone"));

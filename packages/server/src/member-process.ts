@@ -153,6 +153,11 @@ async function assemble(parts: StartParts): Promise<RunningMember> {
   });
   member = booted;
   transport.attach(booted);
+  for (const id of overrides.keys()) {
+    if (booted.topology.members.some((known) => known.id === id)) continue;
+    const text = `peerOverrides names the id ${id}, which no member has, as far as this one knows; kvorum status shows the ids`;
+    log.event("warn", "override-unused", text, { peer: id });
+  }
   const space = reclaimerOf(booted, opened, log, config);
   const shared = { config, credentials, log, turn, disk, space, programs, engine: opened.engine };
   const frontends = new Frontends({ ...shared, member: booted, carried: () => transport.carried() });

@@ -33,6 +33,7 @@ const STOP_MS_MAX = 8000;
 
 /** How often a member that started without a quorum checks whether it has one now. */
 const LOOK_EVERY_MS = 250;
+const LASTING_LOOKS = 8;
 
 const STDERR = 2;
 
@@ -108,7 +109,8 @@ export async function runMember(choice: ConfigChoice): Promise<number> {
 
 /**
  * Calls `onComplete` as soon as all keys are available, synchronously if they already are. Until then, calls
- * `onMissing` each time the reasons change. Returns the polling timer.
+ * `onMissing` with the first reasons, and with new ones if they last for `LASTING_LOOKS`: after `kvorum init`, a healthy member
+ * passes through several within a moment. Returns the polling timer.
  */
 function whenComplete(
   member: RunningMember,
@@ -116,13 +118,19 @@ function whenComplete(
   onMissing: (text: string) => void,
 ): NodeJS.Timeout | undefined {
   let told = "";
+  let changedLooks = 0;
   const look = (): void => {
     const text = member.missing().join("; ");
     if (text === "") {
       clearInterval(timer);
       onComplete();
-    } else if (text !== told) onMissing(text);
+      return;
+    }
+    changedLooks = text === told ? 0 : changedLooks + 1;
+    if (told !== "" && changedLooks < LASTING_LOOKS) return;
+    onMissing(text);
     told = text;
+    changedLooks = 0;
   };
   const timer = setInterval(look, LOOK_EVERY_MS);
   look();
