@@ -17,7 +17,8 @@ function codesIn(cell: string): string[] {
 
 /** Names of the functions that log an event or report a fatal error. */
 const tellers = /^#?(event|note|tell|lifecycle|fatal|fail)$/;
-const levels = new Set(["debug", "info", "warn", "error"]);
+/** Arguments that look like event names: log levels, and the durability of an entry in the conflict ledger. */
+const others = new Set(["debug", "info", "warn", "error", "fsync"]);
 
 function calleeName(node: SyntaxNode): string {
   const { callee } = node;
@@ -36,7 +37,7 @@ function toldIn(path: string, text: string): string[] {
       const literals = arg.type === "ConditionalExpression" ? [arg["consequent"], arg["alternate"]] : [arg];
       for (const literal of literals) {
         const value = isNode(literal) && literal.type === "Literal" ? literal["value"] : null;
-        if (typeof value === "string" && /^[a-z]+(-[a-z]+)*$/.test(value) && !levels.has(value))
+        if (typeof value === "string" && /^[a-z]+(-[a-z]+)*$/.test(value) && !others.has(value))
           found.push(value);
       }
     }
