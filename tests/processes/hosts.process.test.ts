@@ -80,7 +80,7 @@ test("a host is started, restarted, lost and replaced as one member is", async (
 
   // The last host of three cannot go, so none of its processes begins to leave. A single process can.
   expect((await kvorum("member", "remove", "kiwi")).err).toContain("2 hosts would be left");
-  expect(await kvorum("member", "remove", "kiwi.p2")).toMatchObject({ code: 0 });
+  expect(await kvorum("member", "remove", "kiwi.p2")).toMatchObject({ err: "", code: 0 });
   await kiwi.says("kiwi.p2 stays down");
   await settled(4);
   expect(await apple.stop("SIGTERM")).toMatchObject({ code: 0 });

@@ -23,6 +23,12 @@ test("status is what the member says of itself, with the release, the process an
   });
 });
 
+test("a change of the topology has five seconds, though a client's request has one", async () => {
+  const frontend = await startFrontend();
+  await json(frontend, "CREATE-NAMESPACE", "carts", "POLICY", "siblings", "N", "3");
+  expect(frontend.member.asked).toEqual(["create carts siblings 3 5000"]);
+});
+
 test("members and namespaces", async () => {
   const frontend = await startFrontend();
   frontend.member.unreachable.add(2);
