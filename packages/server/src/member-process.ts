@@ -116,11 +116,19 @@ function awaitsInit(member: Member): boolean {
   return !member.status().isFounded && member.topology.epoch === 1;
 }
 
+/** An id in `peerOverrides` can be checked only against the stored topology: members that joined later are in no file. */
+function warnOfUnusedOverrides({ config, log }: StartParts, { topology }: Member): void {
+  for (const id of config.peerOverrides.keys()) {
+    if (topology.members.some((known) => known.id === id)) continue;
+    const text = `peerOverrides names the id ${id}, which no member has, as far as this one knows; kvorum status shows the ids`;
+    log.event("warn", "override-unused", text, { peer: id });
+  }
+}
+
 async function assemble(parts: StartParts): Promise<RunningMember> {
   const { config, log, turn, opened, credentials, isStopAsked } = parts;
   const [{ storage }, { certificates }, overrides] = [opened, credentials, config.peerOverrides];
-  const disk = new FreeDisk(config.dir);
-  const names = new NameLookup();
+  const [disk, names] = [new FreeDisk(config.dir), new NameLookup()];
   let member: Member | null = null;
   const isFar = farTest(config, () => member?.topology ?? config.topology);
   const onRefused = refusals(log, "peers");
@@ -153,11 +161,7 @@ async function assemble(parts: StartParts): Promise<RunningMember> {
   });
   member = booted;
   transport.attach(booted);
-  for (const id of overrides.keys()) {
-    if (booted.topology.members.some((known) => known.id === id)) continue;
-    const text = `peerOverrides names the id ${id}, which no member has, as far as this one knows; kvorum status shows the ids`;
-    log.event("warn", "override-unused", text, { peer: id });
-  }
+  warnOfUnusedOverrides(parts, booted);
   const space = reclaimerOf(booted, opened, log, config);
   const shared = { config, credentials, log, turn, disk, space, programs, engine: opened.engine };
   const frontends = new Frontends({ ...shared, member: booted, carried: () => transport.carried() });

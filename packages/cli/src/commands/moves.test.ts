@@ -5,7 +5,7 @@ import { settled } from "./moves.ts";
 test.each([
   ["that holds data", 64, /^They wait for pear, not reached yet.\nStart pear.*remove pear --lost\n$/],
   ["that has just joined", 0, /^They wait for pear, not reached yet.\n$/],
-])("a script that waits is told once of a silent member %s", async (_, partitions, text) => {
+])("a script that waits is told once of a silent member %s", async (_, partitions, wanted) => {
   const moved = { isPaused: false, replicas: 0, bytes: 0, leastMs: 0, moving: 0, awaited: [], members: [] };
   const held = {
     ...moved,
@@ -22,5 +22,5 @@ test.each([
     pipe({ err: (text) => told.push(text) }),
   );
   expect(last.value).toBe(moved);
-  expect(told).toEqual([expect.stringMatching(text)]);
+  expect(told).toEqual([expect.stringMatching(wanted)]);
 });
