@@ -29,6 +29,16 @@ describe("lawful", () => {
     expect(found(history)).toEqual([]);
   });
 
+  test("a miss at the fourth replica of a moving partition, only if R + W does not exceed N", () => {
+    const missed = (w: number): number => {
+      const history = new MadeHistory();
+      history.put(0, 10, { replicas: w, holders: [1, 2, 3] });
+      history.read(20, 30, [], { replicas: 1, answered: [5] });
+      return found(history).length;
+    };
+    expect([missed(2), missed(3)]).toEqual([0, 1]);
+  });
+
   test("siblings of two overwrites whose quorums share no replica", () => {
     const history = new MadeHistory();
     const first = history.put(0, 10, { replicas: 1, holders: [1] });
