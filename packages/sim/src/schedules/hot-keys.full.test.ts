@@ -1,6 +1,11 @@
-/** Measures, in fsyncs, the cost of a hot key whose clients wait for each answer before they send the next request (ADR 60). */
+/**
+ * Measures, in fsyncs, the cost of a hot key whose clients wait for each answer before they send the next request (ADR 60), and
+ * tests that two proposers do not compete for a key without need or without end.
+ */
+import { toyChange } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
-import { A, B, C, type OneKey, REPLICAS, type Reply, onOneKey } from "./one-key.fixture.ts";
+import { CALM_NETWORK } from "../storms/script.ts";
+import { A, B, C, type OneKey, REPLICAS, type Reply, X, Y, onOneKey } from "./one-key.fixture.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
 const CLIENTS = 20;
@@ -55,6 +60,21 @@ function busyProposer(k: OneKey): readonly string[] {
   return k.wrong;
 }
 
+/**
+ * Disks and links are so slow that a round takes some 300 ms, and most requests are also sent to a second proposer. The two
+ * preempt each other, and one must still finish before the deadline.
+ */
+function slowRounds(k: OneKey): readonly string[] {
+  for (let round = 0; round < 50; round++) {
+    for (const member of [X, Y, B, C]) {
+      const reply = k.conditional(member, "", { ...toyChange("increment"), timeoutMs: 10_000 });
+      while (reply.code === "") k.pass(5);
+      k.ok(reply);
+    }
+  }
+  return k.wrong;
+}
+
 testPlanted([
   {
     bug: "the clients of a hot key take turns in two groups",
@@ -70,5 +90,13 @@ testPlanted([
     bug: "a busy proposer is replaced for a pause that is shorter than its usual answer takes",
     patches: [patch("coordinator/cas/proposer-hedges.js", "TOLERATED_TIMES = 2", "TOLERATED_TIMES = 0")],
     run: onOneKey(busyProposer),
+  },
+  {
+    bug: "the longest backoff is shorter than a round, so two proposers preempt each other until the deadline",
+    patches: [patch("coordinator/cas/proposal-frame.js", "REST_ANSWERS_MAX = 16", "REST_ANSWERS_MAX = 0")],
+    run: onOneKey(slowRounds, {
+      disk: { writeUs: 20, readUs: 20, syncUs: 100_000 },
+      network: { ...CALM_NETWORK, delayUsMin: 10_000, delayUsMean: 20_000 },
+    }),
   },
 ]);

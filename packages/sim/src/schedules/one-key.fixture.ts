@@ -44,7 +44,7 @@ const STEP_MS = 0.1;
 
 type Members = MemberId | readonly MemberId[];
 
-export interface Setting extends Pick<Partial<WorldOptions>, "policy" | "regions"> {
+export interface Setting extends Pick<Partial<WorldOptions>, "policy" | "regions" | "disk" | "network"> {
   /** A member whose clock is five seconds ahead. */
   readonly ahead?: MemberId;
   readonly limits?: Partial<Limits>;

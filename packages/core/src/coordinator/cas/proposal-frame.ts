@@ -15,6 +15,11 @@ import type { WritePlace } from "../write/write-place.ts";
 
 const REST_MS_MIN = 2;
 const REST_MS_MAX = 100;
+/**
+ * Where acceptors answer slowly, the backoff may grow beyond `REST_MS_MAX`, to this many of their answer times. A duel of two
+ * proposers ends only if one of them rests for a whole round of the other, which takes two answers.
+ */
+const REST_ANSWERS_MAX = 16;
 
 export abstract class ProposalFrame extends CoordinatorOperation {
   protected where: WritePlace;
@@ -29,6 +34,10 @@ export abstract class ProposalFrame extends CoordinatorOperation {
   protected jobs: ConditionalJob[] = [];
   /** This member's expiry clock when the phase began. Replicas that answer in this phase have seen that time. */
   #askedClockMs = 0;
+  /** When the phase began, on the monotonic clock. */
+  #askedMs = 0;
+  /** The longest time that an acceptor has taken to answer in this batch. */
+  #answerMs = 0;
 
   constructor(parts: CoordinatorParts, storageKey: Bytes) {
     super(parts);
@@ -63,9 +72,10 @@ export abstract class ProposalFrame extends CoordinatorOperation {
     this.#since = this.#sinceNow;
   }
 
-  /** Notes which region decides, and since when, so that `isOfRun` can detect a takeover during the batch. */
+  /** Begins a batch. Notes which region decides, and since when, so that `isOfRun` can detect a takeover during the batch. */
   protected beginRun(): void {
     this.#run = this.#runNow;
+    this.#answerMs = 0;
   }
 
   /** True if no other region has begun to take over decisions since `beginRun`, and this member is still a replica of the key. */
@@ -98,8 +108,14 @@ export abstract class ProposalFrame extends CoordinatorOperation {
     this.renew();
     this.poll.reset();
     this.#askedClockMs = this.parts.clock.nowMs();
+    this.#askedMs = this.parts.timers.nowMs();
     this.register();
     this.watch();
+  }
+
+  /** Measures how long an acceptor took to answer in this phase, for `restMs`. */
+  protected noteAnswer(): void {
+    this.#answerMs = Math.max(this.#answerMs, this.parts.timers.nowMs() - this.#askedMs);
   }
 
   /** Sets the timer to fire after `delayMs`, or just after the last job's deadline if that is sooner. */
@@ -142,9 +158,10 @@ export abstract class ProposalFrame extends CoordinatorOperation {
     return !expiresWithin(record, this.#askedClockMs, nowMs);
   }
 
-  /** Randomized exponential backoff, in ms, after the given number of `failures`. */
+  /** Randomized exponential backoff, in ms, after the given number of `failures`. At most about two seconds. */
   protected restMs(failures: number): number {
-    const longest = Math.min(REST_MS_MIN * (1 << Math.min(failures, 10)), REST_MS_MAX);
+    const limit = Math.max(REST_MS_MAX, REST_ANSWERS_MAX * this.#answerMs);
+    const longest = Math.min(REST_MS_MIN * (1 << Math.min(failures, 10)), limit);
     return 1 + Math.floor((this.parts.random.u32() / 0x1_0000_0000) * longest);
   }
 

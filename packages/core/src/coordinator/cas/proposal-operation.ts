@@ -146,6 +146,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
   override onPrepared(peer: MemberId, code: OutcomeCode, reply: PreparedReply): void {
     const isAsked = this.#phase === "looking" || this.#phase === "preparing";
     if (!isAsked || !this.poll.isAwaited(peer)) return;
+    this.noteAnswer();
     if (code === "OK") {
       this.poll.onGood(peer);
       this.#promises.add(reply);
@@ -155,6 +156,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
 
   override onAccepted(peer: MemberId, code: OutcomeCode, promised: Ballot): void {
     if (this.#phase !== "accepting" || !this.poll.isAwaited(peer)) return;
+    this.noteAnswer();
     if (code === "OK") this.poll.onGood(peer);
     else this.#fail(peer, code, promised);
     this.#settle();
