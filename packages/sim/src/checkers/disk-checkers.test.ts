@@ -90,16 +90,21 @@ describe("convergence", () => {
 test("a member that counts again has what others hold, or knows that its copy is corrupt", () => {
   const before = records(rowsOf(second));
   script.ok(script.put(first, key, { replicas: 3 }));
-  const check = (held: Rows): number =>
+  const check = (held: Rows, earlier: Rows | null = null): number =>
     checkCaughtUp(
       second,
       disks((member, rows) => (member === second ? held : rows)),
       replicasOfSlot(script.world),
+      earlier,
     ).length;
   expect(check(rowsOf(second))).toBe(0);
   expect(check(before)).toBe(1);
   expect(check([])).toBe(1);
   expect(check(spoilt(before))).toBe(0);
+  // After a rollback of its engine alone, it may stay behind the others, but not behind its own earlier state.
+  expect(check(before, before)).toBe(0);
+  expect(check(before, rowsOf(second))).toBe(1);
+  expect(check([], before)).toBe(1);
 });
 
 describe("placement", () => {

@@ -231,11 +231,14 @@ export class Afterwards {
     if (!world.lasting.some((other) => other !== id && hasMet(world.member(other).disk.rows(), id)))
       return [];
     const copy = copies.get(id);
+    const rows = disk.rows();
     machine.kill();
     const manner = between(this.#random, 0, 3);
-    if (lost.length > 0 || copy === undefined || manner < 2) disk.lose();
+    const isLost = lost.length > 0 || copy === undefined || manner < 2;
+    if (isLost) disk.lose();
     else if (manner === 2) disk.goBack(copy);
     else disk.engineGoesBack(copy);
+    const before = isLost || manner === 2 ? null : rows;
     world.heal(world.ids);
     machine.bootWhatIsThere();
     const others = world.lasting.filter((other) => other !== id);
@@ -251,7 +254,12 @@ export class Afterwards {
     const disks = new Map(all.map((one) => [one, world.member(one).disk.rows()]));
     const local = world.regionOf(id);
     const replicas = replicasOfSlot(world);
-    return checkCaughtUp(id, disks, (slot) => replicas(slot).filter((replica) => local.includes(replica)));
+    return checkCaughtUp(
+      id,
+      disks,
+      (slot) => replicas(slot).filter((replica) => local.includes(replica)),
+      before,
+    );
   }
 
   #heal(): Violation[] {
