@@ -4,7 +4,7 @@
  * lost. An intruder on a fifth machine must get no data and use little memory.
  */
 import { spawn, type ChildProcess } from "node:child_process";
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { eventually, installedPackage, until } from "@kvorum/testkit";
@@ -16,8 +16,10 @@ import { notExcused } from "./client-load.fixture.ts";
 
 const MEMBERS = ["apple", "pear", "plum"] as const;
 const PASSWORD = "the first password";
-/** Limit on how much the intruder's connections may increase a member's memory use. */
-const MEMORY_BYTES_MAX = 64 * 1024 * 1024;
+/** Of the intruder's 7,500 connections, a member keeps 512 at each client port and 256 at its peer port. The client may add a few. */
+const SOCKETS_MAX = 2 * 512 + 256 + 20;
+/** Limit on how much those may increase a member's memory use. They take 40 to 70 MB, depending on when garbage is collected. */
+const MEMORY_BYTES_MAX = 128 * 1024 * 1024;
 
 const shop = new Workshop((await installedPackage()).launcher);
 const children: ChildProcess[] = [];
@@ -70,7 +72,9 @@ class Talk {
     return JSON.parse(await this.hears(word)) as Record<string, unknown>;
   }
 
+  /** Waits until 200 more writes have been acknowledged. Earlier reports are dropped, or they would count too. */
   async goesOn(): Promise<void> {
+    this.lines.length = 0;
     const now = async (): Promise<number> =>
       (JSON.parse(await this.hears('"acked"')) as { acked: number }).acked;
     const wanted = (await now()) + 200;
@@ -81,6 +85,10 @@ class Talk {
 function residentBytes({ pid }: Running): number {
   const [, kib = "0"] = /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, "utf8")) ?? [];
   return Number(kib) * 1024;
+}
+
+function descriptors({ pid }: Running): number {
+  return readdirSync(`/proc/${pid}/fd`).length;
 }
 
 const missing = whyNoNetworks();
@@ -119,7 +127,11 @@ test("machines with certificates and users keep what they acknowledge, and stran
     await load.goesOn();
     lab.link("plum", "up");
     await untilWhole();
+    // Wait for new connections: until the old ones have been silent for a while, `status` still calls the cluster whole.
+    const reconnects = (): number => members.get("pear")?.err.split('"peer-up"').length ?? 0;
+    const reconnected = reconnects() + MEMBERS.length - 1;
     lab.move("pear", "10.78.0.22");
+    await until("pear has reconnected", () => reconnects() >= reconnected);
     await untilWhole();
     await load.goesOn();
 
@@ -146,11 +158,12 @@ test("machines with certificates and users keep what they acknowledge, and stran
     await makeCertificateFiles({ ...own, certificates: as("expired"), days: 0 });
     await makeCertificateFiles({ ...own, cluster: "elsewhere", certificates: as("foreign"), days: 1 });
     const stems = [shop.path("other", "apple"), shop.path("certs", "expired"), shop.path("certs", "foreign")];
-    const before = residentBytes(plum);
+    const before = { bytes: residentBytes(plum), descriptors: descriptors(plum) };
     const stranger = new Talk(lab.on("stranger"), "stranger.fixture.mjs", "plum", ...stems);
     expect(await stranger.hears("busy")).toBe('busy ""');
     await load.goesOn();
-    expect(residentBytes(plum) - before).toBeLessThan(MEMORY_BYTES_MAX);
+    expect(descriptors(plum) - before.descriptors).toBeLessThanOrEqual(SOCKETS_MAX);
+    expect(residentBytes(plum) - before.bytes).toBeLessThan(MEMORY_BYTES_MAX);
     stranger.child.stdin?.end();
     const { errors, lost, acked } = await load.ask("stop", '"lost"');
     expect(notExcused(errors as readonly string[], logsSince())).toEqual([]);
