@@ -2,11 +2,11 @@
  * Does the work of a kubelet with Podman: runs a pod template's container with its arguments, variables, user and volumes. A volume is a
  * directory, and a pod of a StatefulSet has its DNS name in a private network. Limits and the timing of probes are not applied.
  */
-import { chmodSync, chownSync, copyFileSync, mkdirSync, writeFileSync } from "node:fs";
+import { chmodSync, chownSync, copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { get } from "node:https";
 import { join } from "node:path";
 import { type Container, type Manifest, type Volume, ofKind } from "./chart.fixture.ts";
-import { podman } from "./containers.fixture.ts";
+import { output, podman } from "./containers.fixture.ts";
 
 export class Pods {
   /** The objects of the release. Pods that start later use the new ones. */
@@ -64,6 +64,7 @@ export class Pods {
         word.replaceAll(/\$\((\w+)\)/g, (all, name: string) => env.get(name) ?? all),
       ),
     );
+    await this.#pinGateway();
   }
 
   /** The directory that stands for a volume of a pod. */
@@ -108,6 +109,18 @@ export class Pods {
       await podman("rm", "--force", "--ignore", "--time=0", this.#idOf(pod));
       this.#running.delete(pod);
     }
+  }
+
+  /**
+   * Fixes the MAC address of the network's bridge, which exists once a container runs. Otherwise Linux changes it as containers
+   * come and go. The bridge is the pods' DNS server, so they could then resolve no name until their ARP entries expire.
+   */
+  async #pinGateway(): Promise<void> {
+    const bridge = (
+      await podman("network", "inspect", "--format={{.NetworkInterface}}", this.#network)
+    ).trim();
+    const address = readFileSync(`/sys/class/net/${bridge}/address`, "utf8").trim();
+    await output("ip", ["link", "set", bridge, "address", address]);
   }
 
   #idOf(pod: string): string {
