@@ -78,7 +78,11 @@ test("a backup outlives kills, a replaced member, a split and an absent archive,
   const target = await Site.start("--members", "5");
   const reader = await target.client(5);
   const interrupted = target.begin(`restore --from ${archive} --at ${late} --slots 0-8191`);
-  await until("the restore has begun", async () => (await reader.keys("old:1*")).length > 0);
+  // Poll single keys, not KEYS: on a busy machine, a walk over all keys can exceed its time limit.
+  const samples = Array.from({ length: 20 }, (_, at) => `old:${100 + at}`);
+  await until("the restore has begun", async () =>
+    (await Promise.all(samples.map((key) => reader.exists(key)))).includes(1),
+  );
   await interrupted.stop("SIGKILL");
   await Promise.all(
     ["0-8191", "8192-16383"].map((slots) =>
