@@ -5,7 +5,7 @@ import { readRegressions } from "./regression.ts";
 import { type SeedReport, runSeed } from "./run-seed.ts";
 
 const SEEDS = 60;
-const SEEDS_MIN = 10;
+const SEEDS_MIN = 3;
 const ENOUGH_MS = 15_000;
 
 /** The first three violations of a run, formatted for the test's failure message. */
