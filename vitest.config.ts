@@ -6,7 +6,11 @@ import TestOrder from "./scripts/house/test-order.mjs";
 // Tests read the packages' sources, never a dist that may be stale; real processes run the built command. Nothing is
 // ever retried: a test that fails once has found something. The time limit only ends a hang.
 const conditions = ["@kvorum/source", ...defaultServerConditions];
-const HANG_MS = 900_000;
+/**
+ * The limit of one test. The longest take six minutes on two fast cores, and more than twice that on slow ones. A wait that
+ * hangs at their end needs ten more to report its condition.
+ */
+const HANG_MS = 2_400_000;
 
 /** By the ending of a file, which set it belongs to. CONTRIBUTING.md says what each proves. */
 const endings = {

@@ -8,7 +8,7 @@ import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { appendFileSync, existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { claimPorts, corruptBlock, eventually, installedPackage } from "@kvorum/testkit";
+import { claimPorts, corruptBlock, eventually, installedPackage, orHang } from "@kvorum/testkit";
 import { Cluster } from "ioredis";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import { Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
@@ -147,7 +147,7 @@ class Orchard {
     });
   }
 
-  /** Runs shell commands and resolves to their stdout and stderr. Rejects if a command fails. */
+  /** Runs shell commands and resolves to their stdout and stderr. Rejects if a command fails or hangs. */
   async shell(text: string): Promise<string> {
     const { root } = this.shop;
     const env = {
@@ -165,7 +165,8 @@ class Orchard {
     let said = "";
     for (const stream of [child.stdout, child.stderr])
       stream.on("data", (chunk: Buffer) => (said += chunk.toString()));
-    const [code] = (await once(child, "close")) as [number | null];
+    const awaited = (): string => `this ends:\n${text}\nIt has printed:\n${said}`;
+    const [code] = (await orHang(awaited, once(child, "close"))) as [number | null];
     if (code !== 0) throw new Error(`ended with ${code}:\n${text}\n${said}`);
     return said;
   }

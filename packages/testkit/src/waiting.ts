@@ -55,8 +55,12 @@ export async function eventually<T>(attempt: () => T | Promise<T>, hangMs = HANG
   }
 }
 
-/** Settles like `promise`, but rejects if that takes longer than `hangMs`. */
-export async function orHang<T>(what: string, promise: Promise<T>, hangMs = HANG_MS): Promise<T> {
+/** Settles like `promise`, but rejects if that takes longer than `hangMs`. `what` is as for `until`. */
+export async function orHang<T>(
+  what: string | (() => string),
+  promise: Promise<T>,
+  hangMs = HANG_MS,
+): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {
     timer = setTimeout(() => reject(hang(what, hangMs)), hangMs);
