@@ -42,6 +42,8 @@ export async function buildImage(dir: string, image: string): Promise<void> {
   const context = join(dir, "package");
   const words = ["--layers=false", "--format=docker", "--build-arg", `NODE_IMAGE=${NODE_IMAGE}`, "-t", image];
   await podman("build", ...words, "-f", join(context, "deploy", "Dockerfile"), context);
+  // Run the image once in the foreground: if it cannot start, a detached container would hide the reason.
+  await podman("run", "--rm", "--network=none", image, "--version");
 }
 
 /** The first code block that contains `words` in a page of the package at `folder`. */
