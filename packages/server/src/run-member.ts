@@ -112,8 +112,8 @@ export async function runMember(choice: ConfigChoice): Promise<number> {
  * `onMissing` with the first reasons, and with new ones if they last for `LASTING_LOOKS`: after `kvorum init`, a healthy member
  * passes through several within a moment. Returns the polling timer.
  */
-function whenComplete(
-  member: RunningMember,
+export function whenComplete(
+  member: Pick<RunningMember, "missing">,
   onComplete: () => void,
   onMissing: (text: string) => void,
 ): NodeJS.Timeout | undefined {

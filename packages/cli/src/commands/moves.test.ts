@@ -2,10 +2,14 @@ import { expect, test } from "vitest";
 import { pipe } from "../terminal.fixture.ts";
 import { settled } from "./moves.ts";
 
+const WAIT = /^They wait for pear, not reached yet.\n$/;
+const GIVE_UP = /^They wait for pear, not reached yet.\nStart pear.*remove pear --lost\n$/;
+
 test.each([
-  ["that holds data", 64, /^They wait for pear, not reached yet.\nStart pear.*remove pear --lost\n$/],
-  ["that has just joined", 0, /^They wait for pear, not reached yet.\n$/],
-])("a script that waits is told once of a silent member %s", async (_, partitions, wanted) => {
+  ["that holds data", 64, 60, [GIVE_UP]],
+  ["that has just joined", 0, 60, [WAIT]],
+  ["that has joined, and again after 60 polls", 0, 70, [WAIT, GIVE_UP]],
+])("a script that waits is told once of a silent member %s", async (_, partitions, silentLooks, wanted) => {
   const moved = { isPaused: false, replicas: 0, bytes: 0, leastMs: 0, moving: 0, awaited: [], members: [] };
   const held = {
     ...moved,
@@ -14,13 +18,18 @@ test.each([
     members: [{ name: "pear", partitions, goal: 96 }],
   };
   let looks = 0;
-  const look = async () => ({ server: "apple:7400", value: looks++ < 2 ? held : moved, json: null });
+  const look = async () => ({
+    server: "apple:7400",
+    value: looks++ < silentLooks ? held : moved,
+    json: null,
+  });
   const told: string[] = [];
   const last = await settled(
     look,
     async () => [{ kind: "remove-lost", members: ["pear"] }],
     pipe({ err: (text) => told.push(text) }),
+    0,
   );
   expect(last.value).toBe(moved);
-  expect(told).toEqual([expect.stringMatching(wanted)]);
+  expect(told).toEqual(wanted.map((text): unknown => expect.stringMatching(text)));
 });

@@ -82,6 +82,7 @@ export async function settled(
   look: () => ReturnType<typeof ask>,
   advise: () => Promise<readonly Advice[]>,
   terminal: Terminal,
+  everyMs = LOOK_EVERY_MS,
 ) {
   let answer = await look();
   const all = answer.value.replicas;
@@ -100,7 +101,7 @@ export async function settled(
         if (text !== "" && text !== told) terminal.err(`${newLine}${text}\n`);
         told = text;
       }
-      await sleep(LOOK_EVERY_MS);
+      await sleep(everyMs);
       answer = await look();
     }
   } finally {
