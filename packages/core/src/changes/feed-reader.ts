@@ -255,7 +255,7 @@ export class FeedReader {
       r,
       headOnly: false,
       repair: "before",
-      plain: true,
+      serial: false,
       timeoutMs: limits.timeoutMsDefault,
     } as const;
     const outcome = yield* wait<FeedEvent | TaskError>((resume) => {

@@ -63,7 +63,7 @@ export class Coordinator {
     const parts = this.#parts;
     // Members read the system namespace all the time, so those reads do not count as gets.
     if (request.namespace !== SYSTEM_NAMESPACE) parts.counters.gets++;
-    if (request.plain !== true && parts.placement.policyOf(request.namespace) === "strong") {
+    if (request.serial ?? parts.placement.policyOf(request.namespace) === "strong") {
       this.#conditionals.begin(
         serialRead(request),
         new SerialGet(handler, (refusal) => this.#failedGet(refusal)),
@@ -87,12 +87,14 @@ export class Coordinator {
   }
 
   put(request: PutRequest, handler: PutHandler, tag: number): void {
-    const { counters } = this.#parts;
+    const { counters, placement } = this.#parts;
     if (request.kind === "delete") counters.deletes++;
     else counters.puts++;
     const ended = new LocalWriteHandler(this.#parts, request, handler, tag);
-    if (this.#parts.placement.policyOf(request.namespace) !== "strong")
-      this.#writes.begin(request, ended, true);
+    const { kind, w, namespace } = request;
+    // A conditional write may depend on the expiry, so Paxos orders changes of the expiry too, wherever it is at hand (ADR 81).
+    if (kind === "expire" && w === QUORUM && placement.decidesHere(namespace)) this.#decide(request, ended);
+    else if (placement.policyOf(namespace) !== "strong") this.#writes.begin(request, ended, true);
     else if (this.#wantsMoreThanMajority(request)) refuse(ended, { code: "INVALID", text: MAJORITY_DECIDES });
     else this.#decide(request, ended);
   }

@@ -20,10 +20,10 @@ import type { KeyEntry, RecordHandler } from "../storage/records/key-entry.ts";
 import type { RecordStore } from "../storage/records/record-store.ts";
 import { RowScan } from "../storage/row-scan.ts";
 import type { KeyPlacement } from "../topology/key-placement.ts";
-import { contextDominates } from "../version/causal-context.ts";
 import { canForget, withoutClaims } from "../version/forgetting.ts";
 import { HLC_TICKS, type HybridClock } from "../version/hlc.ts";
-import { contextOf, hasLive, isHeadOnly } from "../version/record.ts";
+import { supersedes } from "../version/reconcile.ts";
+import { hasLive, isHeadOnly } from "../version/record.ts";
 import { versionCount } from "../version/record-layout.ts";
 import { ForgetClocks } from "./forget-clocks.ts";
 import { askedAbout, isAskedIn } from "./forget-scope.ts";
@@ -376,7 +376,7 @@ class RecordCheck implements RecordHandler, AcceptorHandler {
     const { latest } = entry;
     // A ballot is valid for `recordAgeMsMax`. A value accepted in that time is committed within another `recordAgeMsMax` or never.
     // After that an uncommitted value can go, because no client was told that it was written.
-    const isCommitted = record.length === 0 || contextDominates(contextOf(latest), contextOf(record));
+    const isCommitted = record.length === 0 || (latest !== null && supersedes(latest, record));
     const neededMs = (isCommitted ? 1 : 2) * limits.recordAgeMsMax;
     return (
       !entry.corrupt &&

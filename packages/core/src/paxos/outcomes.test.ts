@@ -3,7 +3,15 @@ import { EMPTY_BYTES } from "../base/bytes.ts";
 import { latin1Encode } from "../base/utf8.ts";
 import { ANSWERS_BYTES_MAX, ANSWER_BYTES_MAX, type Outcome, Outcomes } from "./outcomes.ts";
 
-const OK: Outcome = { code: "OK", text: "", existed: false, bytes: null, isLeftOut: false, clock: 7 };
+const OK: Outcome = {
+  code: "OK",
+  text: "",
+  existed: false,
+  bytes: null,
+  isLeftOut: false,
+  clock: 7,
+  attempt: { clock: 6, member: 2 },
+};
 
 /** Encodes and decodes `outcomes`, as the next proposer would read them. `oldest` is the lowest id that it still decides. */
 function agreed(outcomes: Outcomes, oldest = 0): Outcomes {

@@ -8,7 +8,8 @@
  * and late copies of those requests are ignored.
  *
  *     for each member: member u32, floor u64, count u32, and `count` outcomes:
- *       id u64, code u8, flags u8 (1 existed, 2 has bytes, 4 bytes left out), clock u64, text and bytes (u16 lengths)
+ *       id u64, code u8, flags u8 (1 existed, 2 has bytes, 4 bytes left out), clock u64, attempt (clock u64, member u32),
+ *       text and bytes (u16 lengths)
  */
 import { ByteReader } from "../base/byte-reader.ts";
 import { ByteWriter } from "../base/byte-writer.ts";
@@ -16,9 +17,10 @@ import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { OUTCOMES, type OutcomeCode, outcomeOfWire } from "../base/outcome.ts";
 import { utf8Decode, utf8Encode } from "../base/utf8.ts";
 import type { MemberId } from "../model/member.ts";
+import type { Stamp } from "../version/dot.ts";
 
 /** Largest reply value that an outcome records. A larger one is left out, since it would be rewritten in every Paxos round. */
-export const ANSWER_BYTES_MAX = 4 * 1024;
+export const ANSWER_BYTES_MAX = 0xffff;
 /** Limit on all recorded reply values of one key together, since a pipeline may have thousands of requests in flight. */
 export const ANSWERS_BYTES_MAX = 256 * 1024;
 /** Answers up to this size, such as those of counters, are always kept. */
@@ -34,6 +36,11 @@ export interface Outcome {
   readonly isLeftOut: boolean;
   /** Clock of the dot that the request wrote; 0 if it wrote nothing. */
   readonly clock: number;
+  /**
+   * The ballot of the proposal in which the request was decided, which tells a proposer whether the outcome is its own. `clock`
+   * cannot: two proposers may mint the same one.
+   */
+  readonly attempt: Stamp;
 }
 
 interface OfMember {
@@ -120,10 +127,13 @@ export class Outcomes {
   }
 }
 
-function writeOutcome(writer: ByteWriter, { code, text, existed, bytes, isLeftOut, clock }: Outcome): void {
+function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
+  const { code, text, existed, bytes, isLeftOut, clock, attempt } = outcome;
   writer.u8(OUTCOMES[code].wire);
   writer.u8((existed ? EXISTED : 0) | (bytes === null ? 0 : HAS_BYTES) | (isLeftOut ? LEFT_OUT : 0));
   writer.u64(clock);
+  writer.u64(attempt.clock);
+  writer.u32(attempt.member);
   for (const part of [text === "" ? EMPTY_BYTES : utf8Encode(text), bytes ?? EMPTY_BYTES]) {
     writer.u16(part.length);
     writer.bytes(part);
@@ -134,6 +144,7 @@ function readOutcome(reader: ByteReader): Outcome {
   const code = outcomeOfWire(reader.u8()) ?? "UNKNOWN";
   const flags = reader.u8();
   const clock = reader.u64();
+  const attempt = { clock: reader.u64(), member: reader.u32() };
   const text = reader.bytes(reader.u16());
   const bytes = reader.bytes(reader.u16());
   return {
@@ -143,5 +154,6 @@ function readOutcome(reader: ByteReader): Outcome {
     bytes: (flags & HAS_BYTES) === 0 ? null : bytes,
     isLeftOut: (flags & LEFT_OUT) !== 0,
     clock,
+    attempt,
   };
 }

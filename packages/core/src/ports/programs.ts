@@ -21,8 +21,6 @@ export interface Applied {
    * overrides such a change, as SET does (ADR 56).
    */
   readonly keepsLife: boolean;
-  /** Whether the result depends on the old value or its expiry, and so is undefined if the key has several siblings. */
-  readonly isDerived: boolean;
   /** The answer for the client, including errors of the program. */
   readonly reply: Bytes;
   /** Estimated CPU time of the run, in µs. A proposer ends a batch when these add up, so that other work gets its turn. */

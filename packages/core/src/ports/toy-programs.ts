@@ -7,9 +7,10 @@ import type { Held, Programs } from "./programs.ts";
  * - `increment n` replies with the sum. A new counter has the type `hash`, so that every run moves typed values around.
  * - `append text` replies with the new length.
  * - `expire-if-none ms` and `expire-if-earlier ms` set the expiry as EXPIRE NX and GT do, and reply 1 if they did, else 0.
+ * - `now` stores the time and replies with it, so that two attempts give different results.
  * - `burn µs` increments by 1, and claims to have taken that long.
  */
-type Verb = "increment" | "append" | "expire-if-none" | "expire-if-earlier" | "burn";
+type Verb = "increment" | "append" | "expire-if-none" | "expire-if-earlier" | "now" | "burn";
 
 /** The fields of a `ConditionalRequest` that runs a toy program. */
 export function toyChange(verb: Verb, operand: string | number = 1): { change: "apply"; value: Bytes } {
@@ -17,24 +18,30 @@ export function toyChange(verb: Verb, operand: string | number = 1): { change: "
 }
 
 export const TOY_PROGRAMS: Programs = {
-  run(program, _key, before) {
+  run(program, _key, before, nowMs) {
     const text = latin1Decode(program);
     const space = text.indexOf(" ");
     const [verb, operand] = [text.slice(0, space), text.slice(space + 1)];
-    const [after, reply] = verb === "burn" ? step("increment", "1", before) : step(verb, operand, before);
+    const [after, reply] = step(verb, operand, before, nowMs);
     const costUs = verb === "burn" ? Number(operand) : 0;
-    return { after, reply: latin1Encode(String(reply)), keepsLife: true, isDerived: true, costUs };
+    return { after, reply: latin1Encode(String(reply)), keepsLife: true, costUs };
   },
 };
 
-function step(verb: string, operand: string, before: Held | null): [after: Held | "same", reply: number] {
+function step(
+  verb: string,
+  operand: string,
+  before: Held | null,
+  nowMs: number,
+): [after: Held | "same", reply: number] {
   const old = before === null ? "" : latin1Decode(before.value);
+  if (verb === "now") return [{ type: "string", expiryMs: 0, value: latin1Encode(String(nowMs)) }, nowMs];
   if (verb === "append") {
     const value = latin1Encode(old + operand);
     return [{ type: "string", expiryMs: 0, ...before, value }, value.length];
   }
-  if (verb === "increment") {
-    const sum = Number(old) + Number(operand);
+  if (verb === "increment" || verb === "burn") {
+    const sum = Number(old) + (verb === "burn" ? 1 : Number(operand));
     return [{ type: "hash", expiryMs: 0, ...before, value: latin1Encode(String(sum)) }, sum];
   }
   const expiryMs = Number(operand);

@@ -168,7 +168,7 @@ describe("a namespace whose policy is strong", () => {
       repair: "none",
     } as const;
     const handler = { onGet: (_tag: number, { code }: { code: string }) => void codes.push(code) };
-    cluster.at(3).member?.get({ ...request, plain: true, timeoutMs: 1_000 }, handler, 0);
+    cluster.at(3).member?.get({ ...request, serial: false, timeoutMs: 1_000 }, handler, 0);
     cluster.run(50);
     expect(codes).toEqual(["OK"]);
   });

@@ -12,7 +12,8 @@ import { isLiveVersion } from "./record.ts";
 export function fingerprintOf(versions: readonly Version[], nowMs: number): Bytes {
   const states = versions.map((version) => {
     const { member, start, clock } = version.dot;
-    return `${member} ${start} ${clock} ${termOf(version).amended.clock} ${isLiveVersion(version, nowMs)}`;
+    const { amended } = termOf(version);
+    return `${member} ${start} ${clock} ${amended.member} ${amended.clock} ${isLiveVersion(version, nowMs)}`;
   });
   return digest16(latin1Encode(states.join()));
 }

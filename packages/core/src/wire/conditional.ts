@@ -65,9 +65,10 @@ export interface Asking {
 
 /**
  * How far a request got. `recorded`: its outcome is part of the value agreed by Paxos. `early`: it was not decided,
- * because the write that it follows has not been decided yet.
+ * because the write that it follows has not been decided yet. `without-reply`: another proposer has decided it, and only that one
+ * has the reply, which was too large to be recorded.
  */
-export const STANDINGS = ["unrecorded", "recorded", "early"] as const;
+export const STANDINGS = ["unrecorded", "recorded", "early", "without-reply"] as const;
 export type Standing = (typeof STANDINGS)[number];
 
 /** The result of a conditional write, as returned to the member that forwarded it. */

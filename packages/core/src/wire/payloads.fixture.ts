@@ -186,7 +186,14 @@ export function dataReplies(): (string | null)[] {
 
 function sampleOutcomes(): Uint8Array {
   const outcomes = new Outcomes(new Uint8Array(0), 0);
-  const outcome = { code: "INVALID", text: "why", existed: true, isLeftOut: false, clock: 9 } as const;
+  const outcome = {
+    code: "INVALID",
+    text: "why",
+    existed: true,
+    isLeftOut: false,
+    clock: 9,
+    attempt: { clock: 8, member: 2 },
+  } as const;
   outcomes.raiseFloor(2, 5);
   outcomes.add(2, 7, { ...outcome, bytes: Uint8Array.of(1, 2) });
   return outcomes.encode();

@@ -86,7 +86,7 @@ export class UserStore {
       r: QUORUM,
       headOnly,
       repair: "none" as const,
-      plain: true,
+      serial: false,
       timeoutMs: LOOK_MS_MAX,
     };
     return new Promise((resolve) => {

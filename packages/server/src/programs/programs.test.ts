@@ -137,11 +137,11 @@ test.each([
 });
 
 test.each([
-  ["incr k", { keepsLife: true, isDerived: true }],
-  ["set k 2 xx", { keepsLife: false, isDerived: false }],
-  ["set k 2 keepttl", { keepsLife: true, isDerived: false }],
-  ["pttl k; set k 2", { keepsLife: true, isDerived: true }],
-  ["del k; hset k f 1; ttl k", { keepsLife: false, isDerived: false }],
-])("%s tells how it relates to the old value", (text, relation) => {
+  ["incr k", { keepsLife: true }],
+  ["set k 2 xx", { keepsLife: false }],
+  ["set k 2 keepttl", { keepsLife: true }],
+  ["pttl k; set k 2", { keepsLife: true }],
+  ["del k; hset k f 1; ttl k", { keepsLife: false }],
+])("%s tells whether it keeps a concurrent change of the expiry", (text, relation) => {
   expect(run(text.split("; ").map((each) => each.split(" ")))).toMatchObject(relation);
 });

@@ -58,7 +58,6 @@ export class RedisPrograms implements Programs {
       return {
         after: "same",
         keepsLife: true,
-        isDerived: false,
         reply: encodeAbort(error.message),
         costUs: key.costUs,
       };

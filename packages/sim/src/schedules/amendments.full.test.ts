@@ -1,7 +1,7 @@
 /**
  * Tests EXPIRE and PERSIST concurrent with other writes (ADR 56). Each rule has a schedule that fails when the rule is patched out.
  */
-import { toyChange } from "@kvorum/core";
+import { type ConditionalRequest, QUORUM, fingerprintOf, toyChange } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
 import { FORGETS_SOON } from "../storms/forgetting.ts";
 import { A, B, C, type OneKey, REPLICAS, X, Y, onOneKey } from "./one-key.fixture.ts";
@@ -62,6 +62,47 @@ function expireWithinExpireIfGreater(k: OneKey): readonly string[] {
     k.conditional(A, "", toyChange("expire-if-earlier", k.in(2 * HOUR_MS))),
   );
   return k.endsWith("1", expiryMs);
+}
+
+/** The condition of a transaction that has watched the key from now on. */
+function watched(k: OneKey): Partial<ConditionalRequest> {
+  const read = k.get(A);
+  return { condition: "fingerprint", operand: fingerprintOf(read.versions(), read.nowMs) };
+}
+
+function expireWithinWatchedSet(k: OneKey): readonly string[] {
+  const expiryMs = expireWithin(k, () => k.conditional(A, "new", watched(k)));
+  return k.endsWith("new", expiryMs);
+}
+
+/**
+ * A transaction has found the watched key unchanged, so it is ordered before an EXPIRE that arrives now. A read after that EXPIRE
+ * must therefore see the transaction.
+ */
+function readAfterExpireBesideTransaction(k: OneKey): readonly string[] {
+  k.ok(k.set(A, "old"));
+  k.hold(A, [B, C, X], /ACCEPT /);
+  const exec = k.conditional(A, "new", watched(k));
+  k.pass(5);
+  const expiryMs = k.in(HOUR_MS);
+  k.hold(A, X);
+  k.ok(k.expire(X, expiryMs, { w: QUORUM }));
+  const value = k.values(X);
+  k.release();
+  k.expect("EXEC", k.ended(exec).code, value === "old" ? "CONDITION" : "OK");
+  return k.endsWith(value, expiryMs);
+}
+
+/** The value expires while its extension is in flight. A DEL in that moment finds no value, and must still be the last word. */
+function deleteWhileExtended(k: OneKey): readonly string[] {
+  k.ok(k.set(A, "value", { expiryMs: k.in(100), w: 3 }));
+  k.hold(A, [B, C], /ACCEPT /);
+  const extension = k.expire(A, k.in(HOUR_MS), { w: QUORUM });
+  k.pass(150);
+  k.ok(k.del(X));
+  k.release();
+  k.ok(extension);
+  return k.endsWith("");
 }
 
 function replicaFreesPersistedValue(k: OneKey): readonly string[] {
@@ -178,13 +219,28 @@ testPlanted([
   },
   {
     bug: "SET XX stays in the life of the old value",
-    patches: [patch(VERDICT, "keepsLife && live !== null", "live !== null")],
+    patches: [patch(VERDICT, "keepsLife ? live : null", "live")],
     run: onOneKey(expireWithinSetIfPresent),
   },
   {
     bug: "EXPIRE GT begins a new life",
-    patches: [patch(VERDICT, "keepsLife && live !== null", "false")],
+    patches: [patch(VERDICT, "keepsLife ? live : null", "null")],
     run: onOneKey(expireWithinExpireIfGreater),
+  },
+  {
+    bug: "a watched transaction undoes an amendment that it has not seen",
+    patches: [patch(VERDICT, ' || condition === "fingerprint";', ";")],
+    run: onOneKey(expireWithinWatchedSet),
+  },
+  {
+    bug: "EXPIRE bypasses Paxos",
+    patches: [patch("coordinator/coordinator.js", 'kind === "expire" && w === QUORUM', "false")],
+    run: onOneKey(readAfterExpireBesideTransaction),
+  },
+  {
+    bug: "DEL of an expired value writes nothing",
+    patches: [patch("coordinator/write/writes.js", "!hasLive(record, 0)", "live === null")],
+    run: onOneKey(deleteWhileExtended),
   },
   {
     bug: "a freed value wins over a later amendment",

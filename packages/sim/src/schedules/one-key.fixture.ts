@@ -144,9 +144,12 @@ export class OneKey {
     return this.set(at, "", { kind: "delete" });
   }
 
-  /** Sends an EXPIRE. `expiryMs` is an absolute time; 0 means PERSIST. */
+  /**
+   * Sends an EXPIRE. `expiryMs` is an absolute time; 0 means PERSIST. Unless `options` has `w: QUORUM`, the request bypasses Paxos,
+   * as it does in a region that does not decide.
+   */
   expire(at: MemberId, expiryMs: number, options: Partial<PutRequest> = {}): Reply {
-    return this.set(at, "", { kind: "expire", expiryMs, ...options });
+    return this.set(at, "", { kind: "expire", expiryMs, w: 2, ...options });
   }
 
   /** The absolute expiry time `ms` milliseconds from now, by member A's clock. */

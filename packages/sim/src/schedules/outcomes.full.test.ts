@@ -2,8 +2,10 @@
  * Tests that a conditional write that reaches two proposers takes effect once (ADR 57). Each rule has a schedule that
  * fails when the rule is patched out.
  */
-import { toyChange } from "@kvorum/core";
+import { type ConditionalRequest, toyChange } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
+import { keyBytes } from "../workloads/key-bytes.ts";
+import type { CoreCode } from "../world/core-code.ts";
 import { A, B, BULKY_BYTES, C, FAR, type OneKey, REPLICAS, X, Y, onOneKey } from "./one-key.fixture.ts";
 import { testPlanted } from "./planted.fixture.ts";
 import { takeOver } from "./regions.fixture.ts";
@@ -12,7 +14,13 @@ const ASK = "coordinator/cas/ask.js";
 const PLAN = "coordinator/cas/plan.js";
 const PROPOSAL = "coordinator/cas/proposal-operation.js";
 
+/** The size of a reply that is too large to be recorded. */
+const UNRECORDED_BYTES = 66_000;
+/** Keeps such a reply off the bulk link, so that messages stay in order. */
+const ONE_LINK = { limits: { bulkBytesMin: 4 * UNRECORDED_BYTES } };
+
 const CALLS_ALL_RECORDED = patch(PLAN, "return isChosen && verdict !== OVER", "return verdict !== OVER");
+const TAKES_ANSWER_WITHOUT_REPLY = patch(PLAN, 'return "without-reply"', 'return "recorded"');
 const ANSWERS_WHAT_IT_FINDS = [
   patch(
     PROPOSAL,
@@ -110,11 +118,61 @@ function pipelinedRequestOvertakes(k: OneKey): readonly string[] {
 }
 
 /**
+ * Y's clock is ahead, and Y falls silent, so the other members' clocks only count upwards from Y's. A and B each run a program, with
+ * different results. B's attempt is chosen, and A answers. Before its attempt, A has minted `padding` other timestamps.
+ */
+function twoAttempts(k: OneKey, padding: number): readonly string[] {
+  const other = { key: keyBytes(k.script.keyAt(B, C, X)) };
+  k.hold(Y, [A, B, C, X]);
+  for (const member of [A, B, X]) k.ok(k.set(member, "", other));
+  k.hold([B, C], A, /PREPARED/);
+  k.hold(B, X, /CONDITIONAL_DONE/);
+  k.hold(X, [B, C]);
+  const reply = k.conditional(X, "", toyChange("now"));
+  k.pass(10);
+  k.hold(A, [B, C, X]);
+  for (let i = 0; i < padding; i++) k.conditional(A, "", other);
+  k.release([B, C], A);
+  k.hold([B, C, X], A);
+  k.release(X, B);
+  k.until("B's commit", () => k.stored(C).length > 0);
+  k.release([A, B, C, X], A);
+  k.release(A);
+  return k.endsWith(k.ok(reply).value);
+}
+
+/** For one of the paddings, both attempts have the same timestamp. */
+function attemptsWithOneTimestamp(code: CoreCode): readonly string[] {
+  return [0, 1, 2, 3, 4, 5].flatMap((padding) =>
+    onOneKey((k) => twoAttempts(k, padding), { ahead: Y })(code),
+  );
+}
+
+/** A has decided a request with a large reply, and is slow to deliver it. B can only tell that the request has ended. */
+function largeAnswerIsLate(
+  wish: Partial<ConditionalRequest>,
+  code: string,
+): (k: OneKey) => readonly string[] {
+  return (k) => {
+    k.hold(A, X);
+    const write = k.request("v".repeat(UNRECORDED_BYTES));
+    const asked = k.request("new", { ...wish, want: "before", follows: write });
+    k.propose(X, write);
+    const reply = k.propose(X, asked);
+    k.propose(X, k.request("later", { follows: asked }));
+    k.pass(100);
+    k.release();
+    k.expect("the reply", `${k.ended(reply).code} ${reply.value.length}`, `${code} ${UNRECORDED_BYTES}`);
+    return k.endsWith("later");
+  };
+}
+
+/**
  * For a large reply, the recorded outcome holds only the dot. The next proposer therefore cannot repeat the reply, and
  * must answer UNKNOWN.
  */
 function largeAnswerIsLost(k: OneKey): readonly string[] {
-  k.ok(k.set(A, "v".repeat(5_000)));
+  k.ok(k.set(A, "v".repeat(UNRECORDED_BYTES)));
   k.hold(A, X, /CONDITIONAL_DONE/);
   const swap = k.conditional(X, "new", { want: "before" });
   k.pass();
@@ -128,7 +186,7 @@ function largeAnswerIsLost(k: OneKey): readonly string[] {
 function largeRefusalIsLost(isFollowed: boolean): (k: OneKey) => readonly string[] {
   return (k) => {
     k.hold(A, X, /CONDITIONAL_DONE/);
-    const write = k.request("v".repeat(5_000));
+    const write = k.request("v".repeat(UNRECORDED_BYTES));
     const refused = k.request("new", { condition: "absent", want: "before", follows: write });
     k.propose(X, write);
     const reply = k.propose(X, refused);
@@ -136,7 +194,11 @@ function largeRefusalIsLost(isFollowed: boolean): (k: OneKey) => readonly string
     k.pass(10);
     k.world.member(A).kill();
     const { code, value } = k.ended(reply);
-    k.expect("SET NX GET", `${code} ${value.length}`, isFollowed ? "QUORUM 0" : "CONDITION 5000");
+    k.expect(
+      "SET NX GET",
+      `${code} ${value.length}`,
+      isFollowed ? "QUORUM 0" : `CONDITION ${UNRECORDED_BYTES}`,
+    );
     return k.wrong;
   };
 }
@@ -209,17 +271,38 @@ testPlanted([
   {
     bug: "an answer that was left out of the outcomes is repeated as nil",
     patches: [patch(PLAN, "if (!outcome.isLeftOut)", "if (true)")],
-    run: onOneKey(largeAnswerIsLost),
+    run: onOneKey(largeAnswerIsLost, ONE_LINK),
+  },
+  {
+    bug: "a proposer takes another's attempt for its own if their timestamps are equal",
+    patches: [
+      patch(
+        PLAN,
+        "({ attempt }) => compareStamps(attempt, outcome.attempt) === 0",
+        "({ clock }) => clock === outcome.clock",
+      ),
+    ],
+    run: attemptsWithOneTimestamp,
+  },
+  {
+    bug: "a write ends in UNKNOWN although its first proposer still has the reply",
+    patches: [TAKES_ANSWER_WITHOUT_REPLY],
+    run: onOneKey(largeAnswerIsLate({}, "OK"), ONE_LINK),
+  },
+  {
+    bug: "a failed condition ends in QUORUM although its first proposer still has the reply",
+    patches: [TAKES_ANSWER_WITHOUT_REPLY],
+    run: onOneKey(largeAnswerIsLate({ condition: "absent" }, "CONDITION"), ONE_LINK),
   },
   {
     bug: "a lost reply is not computed anew",
     patches: [patch(PLAN, "outcomes.hasWriteAfter(asker, asking.id)", "true")],
-    run: onOneKey(largeRefusalIsLost(false)),
+    run: onOneKey(largeRefusalIsLost(false), ONE_LINK),
   },
   {
     bug: "a lost reply is computed after a later write of its pipeline",
     patches: [patch(PLAN, "outcomes.hasWriteAfter(asker, asking.id)", "false")],
-    run: onOneKey(largeRefusalIsLost(true)),
+    run: onOneKey(largeRefusalIsLost(true), ONE_LINK),
   },
   {
     bug: "a request that may have taken effect is sent to another region",

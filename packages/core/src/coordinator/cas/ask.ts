@@ -5,6 +5,7 @@
  * that proposer turns slow, disconnects or does not answer in time, the request is also sent to the next one. Both may
  * run it: the outcomes recorded in the agreed Paxos value make it take effect only once. But a proposer that writes
  * nothing records no outcome, so while a second copy may be in flight, only an answer marked "recorded" is accepted.
+ * A reply that is too large to be recorded can come only from the proposer that computed it, so the request waits for that one.
  *
  * If another region decides the namespace's conditional writes, the request carries this region's record, and the
  * result is stored in this region before the client is answered. That way a client sees its own plain and conditional
@@ -77,6 +78,8 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
   /** True if a proposer whose result will never be known may have run the request, or still may. */
   #isUnsure = false;
   #failure: ConditionalOutcome | null = null;
+  /** The answer of a proposer that knows the outcome but not the reply. Given to the client if no other proposer has the reply. */
+  #withoutReply: ConditionalOutcome | null = null;
   #sentMs = 0;
   #silentMs = Infinity;
 
@@ -162,6 +165,10 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
 
   /** Sends the request to one more proposer. Fails the request if no proposer is left to ask and none is still awaited. */
   #askNext(): void {
+    if (this.#withoutReply !== null) {
+      if (this.#awaited.length === 0) this.#close(this.#withoutReply, 0);
+      return;
+    }
     const { self, peers, placement } = this.parts;
     const { since } = placement.decisionOf(this.request.namespace);
     // Switch to a new deciding region only if no earlier copy can have run: the new region's acceptors lack the old one's outcomes.
@@ -243,6 +250,11 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
     const at = this.#awaited.indexOf(proposer);
     if (this.#state === "closed" || at < 0) return;
     this.#awaited.splice(at, 1);
+    if (standing === "without-reply") this.#withoutReply = failedOutcome(this.parts, code, outcome.text);
+    if (this.#withoutReply !== null && standing !== "recorded") {
+      this.#askNext();
+      return;
+    }
     const isOnlyCopy = this.#line === null || (this.#awaited.length === 0 && !this.#isUnsure);
     // If the key's queue is full at the local proposer, do not retry elsewhere: a second proposer would only add contention.
     const isQueueFull = isOnlyCopy && code === "OVERLOADED" && proposer === this.parts.self;

@@ -29,7 +29,10 @@ export function heldOf(live: Version | null): Held | null {
   return live === null ? null : { type: typeOf(live), value: live.value, expiryMs: live.expiryMs };
 }
 
-/** Applies the request's change to `live`, which is null if the key has no live value. Only a program has a reply. */
+/**
+ * Applies the request's change, unless it is a `touch`, to `live`, which is null if the key has no live value. Only a program has
+ * a reply.
+ */
 export function changeOf(
   request: ForwardedConditional,
   live: Version | null,
@@ -37,12 +40,9 @@ export function changeOf(
   nowMs: number,
 ): Applied {
   const { change, key, value, type = "string", expiryMs } = request;
-  const before = heldOf(live);
-  if (change === "apply") return programs.run(value, key, before, nowMs);
+  if (change === "apply") return programs.run(value, key, heldOf(live), nowMs);
   let after: Applied["after"] = "same";
   if (change === "put") after = { type, value, expiryMs };
   else if (change === "delete") after = null;
-  else if (change === "touch" && before !== null) after = { ...before, expiryMs };
-  const isTouch = change === "touch";
-  return { after, keepsLife: isTouch, isDerived: isTouch, reply: EMPTY_BYTES, costUs: 0 };
+  return { after, keepsLife: false, reply: EMPTY_BYTES, costUs: 0 };
 }

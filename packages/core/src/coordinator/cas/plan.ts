@@ -5,6 +5,8 @@
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { type Outcome, Outcomes } from "../../paxos/outcomes.ts";
+import { NO_BALLOT } from "../../paxos/ballot.ts";
+import { compareStamps } from "../../version/dot.ts";
 import { casDot } from "../../version/cas-actor.ts";
 import { mergeRecords } from "../../version/reconcile.ts";
 import { seenOf, seenWith } from "../../version/seen-context.ts";
@@ -65,7 +67,7 @@ export function planOf(
     if (carried !== null && carried.length > 0) record = mergeRecords(record, carried);
     const known = job.isRead ? null : knownVerdict(job, outcomes, rules);
     const verdict =
-      known === REPLY_LOST
+      known === REFUSAL_NOT_RECORDED
         ? judgedAgain(record, job, outcomes, rules)
         : (known ?? judge(record, job.request, rules));
     if (verdict === null) break;
@@ -100,13 +102,14 @@ function knownVerdict(job: ConditionalJob, outcomes: Outcomes, rules: BatchRules
 const ANSWER_LOST = "its answer, too large to be recorded, was lost with a member that failed or was slow";
 /** The text of a `QUORUM` after which a retry succeeds at once. */
 export const REFUSAL_LOST = `the request changed nothing, and ${ANSWER_LOST}; nothing was written; retry`;
-const REPLY_LOST = unwritten("QUORUM", REFUSAL_LOST);
+const REFUSAL_NOT_RECORDED = unwritten("QUORUM", REFUSAL_LOST);
+const REPLY_NOT_RECORDED = unwritten("UNKNOWN", `the write took effect, and ${ANSWER_LOST}`);
 
 function repeated(job: ConditionalJob, outcome: Outcome): Verdict {
-  const own = job.proposed.find(({ clock }) => clock !== 0 && clock === outcome.clock);
+  const own = job.proposed.find(({ attempt }) => compareStamps(attempt, outcome.attempt) === 0);
   if (own !== undefined) return own;
   if (!outcome.isLeftOut) return { ...outcome, written: null };
-  return outcome.clock === 0 ? REPLY_LOST : unwritten("UNKNOWN", `the write took effect, and ${ANSWER_LOST}`);
+  return outcome.clock === 0 ? REFUSAL_NOT_RECORDED : REPLY_NOT_RECORDED;
 }
 
 /**
@@ -120,11 +123,20 @@ function judgedAgain(
   rules: BatchRules,
 ): Verdict {
   const verdict = outcomes.hasWriteAfter(asker, asking.id) ? null : judge(record, request, rules);
-  return verdict?.clock === 0 ? verdict : REPLY_LOST;
+  return verdict?.clock === 0 ? verdict : REFUSAL_NOT_RECORDED;
 }
 
 function unwritten(code: OutcomeCode, text: string): Verdict {
-  return { code, text, existed: false, bytes: null, isLeftOut: false, clock: 0, written: null };
+  return {
+    code,
+    text,
+    existed: false,
+    bytes: null,
+    isLeftOut: false,
+    clock: 0,
+    attempt: NO_BALLOT,
+    written: null,
+  };
 }
 
 /** The new versions that this plan writes. Excludes writes of an earlier proposal, by this or another proposer. */
@@ -152,6 +164,8 @@ export function answerAll(parts: CoordinatorParts, plan: Plan, replication: Repl
 
 function standingOf(verdict: Verdict, isChosen: boolean): Standing {
   if (verdict === EARLY) return "early";
+  if (isChosen && (verdict === REPLY_NOT_RECORDED || verdict === REFUSAL_NOT_RECORDED))
+    return "without-reply";
   return isChosen && verdict !== OVER && verdict !== OTHER_REGION ? "recorded" : "unrecorded";
 }
 

@@ -1,7 +1,7 @@
 /** State that all phases of a proposal share: replicas, jobs, deadline, answers. */
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { Epoch } from "../../model/topology.ts";
-import type { Ballot } from "../../paxos/ballot.ts";
+import { type Ballot, NO_BALLOT } from "../../paxos/ballot.ts";
 import { QUORUM, replicasNeeded } from "../../quorum/needed.ts";
 import { namespaceOfRecordKey, slotOfRecordKey } from "../../storage/keyspace.ts";
 import { sharedRunOf } from "../../topology/namespace-regions.ts";
@@ -129,12 +129,17 @@ export abstract class ProposalFrame extends CoordinatorOperation {
     return this.deadlineClock(Math.max(0, this.#lastMs - this.parts.timers.nowMs()));
   }
 
-  /** Decides the current jobs on top of `base`. `outcomes` is the encoded `Outcomes` accepted with `base`. */
-  protected decided(base: Bytes | null, outcomes: Bytes = EMPTY_BYTES): Plan {
-    const { limits, programs, placement, topology, clusterHash, clock, minter } = this.parts;
+  /**
+   * Decides the current jobs on top of `base`, for a proposal at `ballot`. `outcomes` is the encoded `Outcomes` accepted with
+   * `base`.
+   */
+  protected decided(base: Bytes | null, outcomes: Bytes = EMPTY_BYTES, ballot = NO_BALLOT): Plan {
+    const { self, limits, programs, placement, topology, clusterHash, clock, minter } = this.parts;
     const namespace = namespaceOfRecordKey(this.where.storageKey);
     const { run, since } = placement.decisionOf(namespace);
     return planOf(base, outcomes, this.jobs, {
+      self,
+      ballot,
       limits,
       programs,
       policy: placement.policyOf(namespace),

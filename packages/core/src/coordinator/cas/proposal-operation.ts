@@ -357,7 +357,7 @@ export class ProposalOperation extends ProposalFrame implements RecordHandler, M
       return;
     }
     const base = this.#promises.base();
-    const plan = this.decided(base, outcomes);
+    const plan = this.decided(base, outcomes, ballot);
     if (plan.isFull) this.#proposer.queue.unshift(...this.jobs.splice(plan.verdicts.length));
     if (plan.verdicts.length < this.jobs.length) this.#postpone(plan);
     else if (!this.atMajority(base, plan.nowMs)) this.#open();

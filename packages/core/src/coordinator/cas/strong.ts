@@ -1,4 +1,7 @@
-/** Turns plain requests into conditional writes and serial reads, for namespaces with the policy `strong`. */
+/**
+ * Turns plain requests into conditional writes and serial reads: all of them in a namespace with the policy `strong`, and
+ * elsewhere changes of the expiry and reads that ask for it.
+ */
 import { EMPTY_BYTES } from "../../base/bytes.ts";
 import { latin1Encode } from "../../base/utf8.ts";
 import type { MemberId } from "../../model/member.ts";
@@ -20,12 +23,12 @@ export function serialRead({ namespace, key, timeoutMs }: GetRequest): Condition
 
 /**
  * Converts a plain write into a conditional one. A write with a context succeeds only if the key is unchanged since
- * that context was read. An `expire` returns the value.
+ * that context was read. An `expire` that names a type, as GETEX does, returns the value.
  */
 export function conditionalPut(request: PutRequest): ConditionalRequest {
   const { namespace, key, value, type, kind, context, expiryMs, wantReceipt, timeoutMs } = request;
   if (kind === "expire") {
-    const condition = expiryMs === 0 ? "has-expiry" : "present";
+    const condition = expiryMs === 0 && type === undefined ? "has-expiry" : "present";
     return {
       ...BLANK_CONDITIONAL,
       namespace,
@@ -34,7 +37,7 @@ export function conditionalPut(request: PutRequest): ConditionalRequest {
       change: "touch",
       type,
       expiryMs,
-      want: "before",
+      want: type === undefined ? "nothing" : "before",
       timeoutMs,
     };
   }

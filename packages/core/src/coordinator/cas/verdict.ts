@@ -6,11 +6,12 @@ import { type Bytes, EMPTY_BYTES, bytesEqual } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { latin1Decode } from "../../base/utf8.ts";
 import type { Limits } from "../../config/limits.ts";
-import { CAS_MEMBER } from "../../model/member.ts";
+import { CAS_MEMBER, type MemberId } from "../../model/member.ts";
 import type { ConflictPolicy } from "../../model/namespace.ts";
 import type { Epoch, RegionId } from "../../model/topology.ts";
+import type { Ballot } from "../../paxos/ballot.ts";
 import type { Outcome } from "../../paxos/outcomes.ts";
-import type { Applied, Programs } from "../../ports/programs.ts";
+import type { Held, Programs } from "../../ports/programs.ts";
 import { casDot } from "../../version/cas-actor.ts";
 import { contextDots } from "../../version/causal-context.ts";
 import { type TokenScope, decodeToken } from "../../version/context-token.ts";
@@ -28,14 +29,17 @@ import { fingerprintOf } from "../../version/fingerprint.ts";
 import { HLC_TICKS } from "../../version/hlc.ts";
 import { liveWinnerOf, rankedVersions } from "../../version/last-writer.ts";
 import { contextOf, isLiveVersion, latestClock, newestLive, versionsOf } from "../../version/record.ts";
-import { versionCount } from "../../version/record-layout.ts";
-import { isAsSeen } from "../../version/seen-context.ts";
+import { amend } from "../../version/reconcile.ts";
+import { isAsSeen, seenOf } from "../../version/seen-context.ts";
 import type { ForwardedConditional } from "../../wire/conditional.ts";
 import { shownVersions } from "../read/read-answer.ts";
-import { type Written, writeOver } from "../write/build-record.ts";
+import { Written, writeOver } from "../write/build-record.ts";
 import { changeOf, conditionHolds } from "./conditional-change.ts";
 
 export interface BatchRules {
+  /** The proposer, and the ballot at which it will propose the batch; `NO_BALLOT` if it has none yet. */
+  readonly self: MemberId;
+  readonly ballot: Ballot;
   readonly limits: Limits;
   readonly programs: Programs;
   readonly policy: ConflictPolicy;
@@ -66,6 +70,10 @@ const BYTES_PER_US = 500;
 
 /**
  * Evaluates `request` against `record`, which must include its values. Returns null if no timestamp could be minted for the write.
+ *
+ * On a key with siblings, the request runs on the newest one, which is the value that GET returns. A write replaces them all, and
+ * `Written.overwritten` has them for the conflict ledger. Only a comparison of the value is refused: the clients that send one know
+ * about siblings, and can merge them.
  */
 export function judge(
   record: Bytes | null,
@@ -81,26 +89,40 @@ export function judge(
     existed: live !== null,
     isLeftOut: false,
     clock: 0,
+    attempt: rules.ballot,
     written: null,
   } as const;
   const refused = (code: OutcomeCode, text = ""): Verdict => ({ ...unwritten, code, text, bytes: null });
-  const siblings =
-    policy === "lww" || record === null || versionCount(record) < 2 ? 0 : liveCount(record, nowMs);
-  if (siblings > 1 && (condition === "value" || condition === "not-value" || condition === "has-expiry"))
-    return refused("CONFLICT", siblingsText(siblings));
+  if (policy !== "lww" && (condition === "value" || condition === "not-value")) {
+    const siblings = liveVersions(record, nowMs).length;
+    if (siblings > 1)
+      return refused(
+        "CONFLICT",
+        `the key has ${siblings} siblings; read it with KV.GET and write with its context`,
+      );
+  }
   if (change === "touch" && type !== undefined && live !== null && typeOf(live) !== type)
     return refused("WRONGTYPE");
   if (!holds(record, request, live, rules))
     return { ...unwritten, code: "CONDITION", bytes: found(record, request, live) };
 
+  if (change === "touch")
+    return touched(record, request, { ...unwritten, bytes: found(record, request, live) }, rules);
+
   const applied = changeOf(request, live, rules.programs, nowMs);
   const { after, reply, costUs } = applied;
-  if (siblings > 1 && applied.isDerived) return { ...refused("CONFLICT", siblingsText(siblings)), costUs };
   if (after === "same" || (after === null && live === null))
     return { ...unwritten, bytes: change === "apply" ? reply : found(record, request, live), costUs };
   const clock = rules.mint(latestClock(record));
   if (clock === 0) return null;
-  const version = versionOf(applied, live, casDot(clock, rules.run), baseOf(record, clock, rules));
+  // A fingerprint covers the expiry, so the write has read it, and must not undo an amendment that it has not seen.
+  const keepsLife = applied.keepsLife || condition === "fingerprint";
+  const version = versionOf(
+    after,
+    keepsLife ? live : null,
+    casDot(clock, rules.run),
+    baseOf(record, clock, rules),
+  );
   const written = writeOver(record, EMPTY_BYTES, version, nowMs);
   if (written === null) return refused("CORRUPT");
   const beyond = written.beyond(rules.limits);
@@ -109,12 +131,27 @@ export function judge(
   return { ...unwritten, bytes, clock, written, costUs: costUs + written.record.length / BYTES_PER_US };
 }
 
-function liveCount(record: Bytes, nowMs: number): number {
-  return versionsOf(record).filter((version) => isLiveVersion(version, nowMs)).length;
+/**
+ * Decides EXPIRE, PERSIST or GETEX. The result is an amendment, which keeps the versions and their dots, so that it makes no sibling
+ * and undoes no delete in another region. `unchanged` is the verdict if the expiry is already as requested.
+ */
+function touched(
+  record: Bytes | null,
+  { expiryMs }: ForwardedConditional,
+  unchanged: Verdict,
+  { self, nowMs, mint }: BatchRules,
+): Verdict | null {
+  const version = liveVersions(record, nowMs).find((each) => each.expiryMs !== expiryMs);
+  if (record === null || version === undefined) return unchanged;
+  const clock = mint(latestClock(record));
+  if (clock === 0) return null;
+  const amended = amend(record, nowMs, expiryMs, { clock, member: self });
+  const written = new Written({ ...version, expiryMs }, amended, seenOf(amended, nowMs));
+  return { ...unchanged, clock, written, costUs: amended.length / BYTES_PER_US };
 }
 
-function siblingsText(count: number): string {
-  return `the key has ${count} siblings; read it with KV.GET and write with its context`;
+function liveVersions(record: Bytes | null, nowMs: number): Version[] {
+  return versionsOf(record).filter((version) => isLiveVersion(version, nowMs));
 }
 
 function holds(
@@ -131,14 +168,14 @@ function holds(
   );
 }
 
-function versionOf({ after, keepsLife }: Applied, live: Version | null, dot: Dot, base: Base): Version {
-  if (after === null || after === "same")
-    return { dot, kind: "tombstone", expiryMs: 0, value: EMPTY_BYTES, base };
+/** Builds the version of a write. `continued` is the old version if the write keeps its life, else null. */
+function versionOf(after: Held | null, continued: Version | null, dot: Dot, base: Base): Version {
+  if (after === null) return { dot, kind: "tombstone", expiryMs: 0, value: EMPTY_BYTES, base };
   const { type, expiryMs, value } = after;
   // A write that keeps the old value's expiry term also inherits any concurrent change of that expiry: INCR does not
   // undo EXPIRE (ADR 56).
-  return keepsLife && live !== null
-    ? { dot, kind: "value", type, expiryMs, value, term: termOf(live), base }
+  return continued !== null
+    ? { dot, kind: "value", type, expiryMs, value, term: termOf(continued), base }
     : { dot, kind: "value", type, expiryMs, value, base };
 }
 

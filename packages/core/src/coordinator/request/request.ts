@@ -21,8 +21,8 @@ export interface GetRequest {
   readonly headOnly: boolean;
   /** Whether and when stale replicas are repaired. Ignored if `headOnly` is set. */
   readonly repair: ReadRepair;
-  /** In a `strong` namespace, do an ordinary read of `r` replicas instead of a serial read. */
-  readonly plain?: boolean;
+  /** Whether to do a serial read, which ignores `r`, `headOnly` and `repair`. By default, only a `strong` namespace does. */
+  readonly serial?: boolean | undefined;
   readonly timeoutMs: number;
 }
 

@@ -11,7 +11,7 @@ import { OUTCOMES } from "../../base/outcome.ts";
 import { CAS_MEMBER, type MemberId } from "../../model/member.ts";
 import { EACH_QUORUM, QUORUM, replicasNeeded } from "../../quorum/needed.ts";
 import { decodeToken } from "../../version/context-token.ts";
-import { contextOf } from "../../version/record.ts";
+import { hasLive, contextOf } from "../../version/record.ts";
 import { versionCount } from "../../version/record-layout.ts";
 import type { CoordinatorParts } from "../operation/coordination.ts";
 import { NO_REPLICAS, type Place, type Refusal, type RequestChecks } from "../operation/request-checks.ts";
@@ -196,8 +196,8 @@ export class Writes {
     const { record } = read;
     const live = read.newestLive();
     // Skip the write only if the replicas agree that there is no value. A tombstone at only some of them may come from
-    // a failed delete, and others may still show the value.
-    if (live === null && !read.isDivergent) {
+    // a failed delete, and others may still show the value. An expired value counts too: its extension may be in flight.
+    if (!hasLive(record, 0) && !read.isDivergent) {
       handler.onWriteEnd({ code: "OK", text: "", existed: false, coordinator: 0, written: null });
       return;
     }

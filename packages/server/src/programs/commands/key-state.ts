@@ -43,10 +43,8 @@ export class KeyState {
   /** The decoded hash or set. If not null, it replaces the value in `#held`. */
   #entries: Entries | null = null;
   #isChanged = false;
-  /** Whether the old value has been deleted or overwritten, and whether its expiry has gone with it. */
-  #isReplaced = false;
+  /** Whether the old value has been deleted or overwritten together with its expiry. */
   #isNewLife = false;
-  #isDerived = false;
   #isExpiryRead = false;
 
   constructor(before: Held | null, nowMs: number, limits: Limits) {
@@ -68,24 +66,16 @@ export class KeyState {
   /** When the value expires, in ms since 1970. 0 if it never does, or if there is none. */
   get expiryMs(): number {
     this.#isExpiryRead ||= !this.#isNewLife;
-    this.#derive();
     return this.#held?.expiryMs ?? 0;
   }
 
   /** The value of any type, encoded as it is stored. */
   get held(): Held | null {
-    this.#derive();
     return this.#encoded();
   }
 
   /** The string, or null if there is no value. Throws `WRONGTYPE`. */
   string(): Bytes | null {
-    this.#derive();
-    return this.newestString();
-  }
-
-  /** Like `string`, but among siblings it takes the newest. For a reply that decides nothing, as that of GETSET. */
-  newestString(): Bytes | null {
     this.#expect("string");
     return this.#held?.value ?? null;
   }
@@ -93,7 +83,6 @@ export class KeyState {
   /** The hash or set; empty if there is no value. To change it, modify it and pass it to `store`. Throws `WRONGTYPE`. */
   entries(type: CollectionType): Entries {
     this.#expect(type);
-    this.#derive();
     if (this.#held === null) return new Map();
     if (this.#entries === null) {
       this.#entries = entriesOf(this.#held);
@@ -117,7 +106,6 @@ export class KeyState {
     this.#held = { type, value, expiryMs: this.#held?.expiryMs ?? 0 };
     this.#entries = null;
     this.#isChanged = true;
-    this.#isReplaced = true;
   }
 
   /** Stores a new value with a new expiry: 0 for none. One that has passed deletes the key. */
@@ -141,7 +129,6 @@ export class KeyState {
     this.#isChanged ||= this.#held !== null;
     this.#held = null;
     this.#entries = null;
-    this.#isReplaced = true;
     this.#isNewLife = true;
   }
 
@@ -168,7 +155,7 @@ export class KeyState {
     }
     // Commands that have read the expiry are ordered before a concurrent EXPIRE, even if they replace the value.
     const keepsLife = !this.#isNewLife || this.#isExpiryRead;
-    return { after, keepsLife, isDerived: this.#isDerived, reply, costUs: this.costUs };
+    return { after, keepsLife, reply, costUs: this.costUs };
   }
 
   #encoded(): Held | null {
@@ -179,13 +166,8 @@ export class KeyState {
 
   #setExpiry(expiryMs: number): void {
     if (this.#held === null) return;
-    this.#derive();
     this.#held = { ...this.#held, expiryMs };
     this.#isChanged = true;
-  }
-
-  #derive(): void {
-    this.#isDerived ||= !this.#isReplaced;
   }
 
   #expect(type: ValueType): void {

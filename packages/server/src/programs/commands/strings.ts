@@ -89,7 +89,7 @@ export const STRING_COMMANDS: readonly KeyCommand[] = keyCommands("string", {
     summary: "Set the value of a key and get the one before",
     carriesValues: true,
     apply(key, args) {
-      const before = key.newestString();
+      const before = key.string();
       key.replace(argument(args, 2), 0);
       return before;
     },
@@ -98,7 +98,7 @@ export const STRING_COMMANDS: readonly KeyCommand[] = keyCommands("string", {
     summary: "Delete a key and get its value",
     carriesValues: true,
     apply(key) {
-      const before = key.newestString();
+      const before = key.string();
       key.delete();
       return before;
     },
@@ -158,7 +158,7 @@ export const STRING_COMMANDS: readonly KeyCommand[] = keyCommands("string", {
 function set(key: KeyState, args: readonly Bytes[]): Reply {
   const { error, condition, operand, returnsOld, keepsTtl, expiryMs } = parseSetOptions(key, args);
   if (error !== "") fail(error);
-  const before = returnsOld ? key.newestString() : null;
+  const before = returnsOld ? key.string() : null;
   if (!holds(key, condition, operand)) return before;
   if (keepsTtl) key.update(argument(args, 2));
   else key.replace(argument(args, 2), expiryMs);
@@ -226,7 +226,7 @@ export function getexTime(clock: ExpiryClock, args: readonly Bytes[]): ReturnTyp
 function getex(key: KeyState, args: readonly Bytes[]): Reply {
   const { error, expiryMs } = getexTime(key, args) ?? fail(SYNTAX_ERROR);
   // Redis validates the time only after it has found the key.
-  const value = key.newestString();
+  const value = key.string();
   if (value === null || args.length === 2) return value;
   if (error !== "") fail(error);
   if (expiryMs !== 0) key.expire(expiryMs);

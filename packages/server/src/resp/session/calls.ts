@@ -1,5 +1,5 @@
 /** Builds the member requests for plain Redis commands, using the connection's defaults. */
-import { EMPTY_BYTES, type Bytes } from "@kvorum/core";
+import { EMPTY_BYTES, type Bytes, bytesEqual } from "@kvorum/core";
 import type { GetCall, PutCall } from "./reply-slot.ts";
 import type { Scope } from "./session.ts";
 
@@ -9,7 +9,9 @@ export function fillRead(call: GetCall, session: Scope, key: Bytes, headOnly: bo
   call.r = session.defaults.r;
   call.headOnly = headOnly;
   call.repair = "after";
-  call.plain = false;
+  // A plain read could return a SET in flight that the proposer misses. EXEC would succeed, and the SET would then overwrite it.
+  const { watched } = session.transaction;
+  call.serial = (watched?.namespace === session.namespace && bytesEqual(watched.key, key)) || undefined;
   call.timeoutMs = session.defaults.timeoutMs;
   return call;
 }

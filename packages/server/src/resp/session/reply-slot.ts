@@ -68,7 +68,7 @@ export class GetCall implements GetRequest {
   r = QUORUM;
   headOnly = false;
   repair: ReadRepair = "after";
-  plain = false;
+  serial: boolean | undefined = undefined;
   timeoutMs = 0;
 }
 

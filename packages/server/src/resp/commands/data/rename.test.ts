@@ -76,15 +76,13 @@ test("the type and the expiry go with the value", async () => {
   ]);
 });
 
-test("a source with siblings is refused", async () => {
+test("of a source with siblings, the newest is renamed", async () => {
   const frontend = await batching();
   frontend.member.addSibling("a", "2");
   await expectConversation(frontend, [
-    [
-      "rename a b",
-      "-CONFLICT the source has 2 siblings; nothing was written; read it with KV.GET and write with its context\r\n",
-    ],
-    ["get b", NULL],
+    ["rename a b", "+OK\r\n"],
+    ["get b", "$1\r\n2\r\n"],
+    ["get a", NULL],
   ]);
 });
 

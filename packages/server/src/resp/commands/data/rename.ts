@@ -15,7 +15,6 @@ import {
   copyBytes,
   fingerprintOf,
   heldOf,
-  isLiveVersion,
   wait,
 } from "@kvorum/core";
 import { NOT_AN_INTEGER } from "../../../programs/commands/expiry-time.ts";
@@ -100,14 +99,6 @@ function* steps(ask: Ask, name: Name, from: Bytes, to: Bytes, replaces: boolean)
   if (source.held === null) return name === "COPY" ? 0 : { error: "ERR no such key" };
   const done = name === "RENAME" ? OK : 1;
   if (bytesEqual(from, to)) return replaces ? done : 0;
-  // Taking only the newest sibling would lose the others.
-  if (source.siblings > 1)
-    return {
-      error: failureText(
-        "CONFLICT",
-        `the source has ${source.siblings} siblings; nothing was written; read it with KV.GET and write with its context`,
-      ),
-    };
 
   const written = yield* ask({
     ...source.held,
@@ -146,9 +137,8 @@ function failure({ code, text }: Outcome, state: string): Reply {
 interface Outcome {
   readonly code: OutcomeCode;
   readonly text: string;
-  /** For a read: the newest live value, the number of live values, and the fingerprint of the key. */
+  /** For a read: the newest live value, and the fingerprint of the key. */
   readonly held: Held | null;
-  readonly siblings: number;
   readonly fingerprint: Bytes;
 }
 
@@ -182,7 +172,6 @@ function outcomeOf({ code, text, read }: Pick<ConditionalResult, "code" | "text"
     code,
     text,
     held: held === null ? null : { ...held, value: copyBytes(held.value) },
-    siblings: versions.filter((version) => isLiveVersion(version, nowMs)).length,
     fingerprint: fingerprintOf(versions, nowMs),
   };
 }

@@ -287,7 +287,7 @@ test("a read that says R is a plain one in every namespace, and only that one", 
   const client = await TestClient.connect(frontend.port);
   client.send(Buffer.concat([request("KV.GET", "k", "R", "1"), request("KV.GET", "k"), request("GET", "k")]));
   await client.until(() => frontend.member.gets.length === 3);
-  expect(frontend.member.gets.map(({ plain }) => plain)).toEqual([true, false, false]);
+  expect(frontend.member.gets.map(({ serial }) => serial)).toEqual([false, undefined, undefined]);
 });
 
 describe("types", () => {
