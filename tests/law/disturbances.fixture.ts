@@ -16,6 +16,22 @@ export function crash(site: VirtualSite): void {
   site.after(300_000, () => crash(site));
 }
 
+/**
+ * Every 100 ms, delays a new random set of one-way links by up to 30 ms. A proposer then often seems slow, so that its requests go
+ * to a second one while it is still working on them.
+ */
+export function delay(site: VirtualSite, random = new Prng(site.world.options.seed)): void {
+  const { ids, network } = site.world;
+  for (const from of ids)
+    for (const to of ids) if (from !== to) network.slow(from, to, random.below(3) === 0 ? 100 : 1);
+  site.after(100_000, () => delay(site, random));
+}
+
+/** Makes the disks of all members but the first 50 times slower, so that a write is long visible at one replica only. */
+export function unevenDisks({ world }: VirtualSite): void {
+  for (const id of world.ids.slice(1)) world.member(id).disk.slowness = 50;
+}
+
 /** Every 20 ms, makes a new random set of one-way links up to 50 times slower, so that messages arrive far out of order. */
 export function lag(site: VirtualSite, random = new Prng(site.world.options.seed)): void {
   const { ids, network } = site.world;

@@ -2,8 +2,8 @@
 import { judge } from "../../packages/sim/src/checkers/linearizability/search.ts";
 import type { SequentialModel } from "../../packages/sim/src/checkers/linearizability/sequential-model.ts";
 import type { History, Operation } from "./play.fixture.ts";
-import { ABSENT, type KeyState, Reference } from "./reference.fixture.ts";
-import { ERROR, type Exception, wordsOf } from "./samples.fixture.ts";
+import { ABSENT, type KeyState, Reference, type Step } from "./reference.fixture.ts";
+import { ERROR, type Exception, sample, wordsOf } from "./samples.fixture.ts";
 
 const STEPS_MAX = 5_000_000;
 
@@ -19,24 +19,48 @@ interface Action {
 
 interface State extends KeyState {
   readonly placed: bigint;
+  /** One bit for each client that watches the key, cleared when the key changes. */
+  readonly watching: number;
 }
 
 export class Judge {
   readonly #reference = new Reference();
   readonly #model: SequentialModel<State, Action> = {
-    initial: { ...ABSENT, placed: 0n },
-    step: ({ value, units, placed }, { operation, exception, bit, after }) => {
-      if ((placed & after) !== after) return [];
+    initial: { ...ABSENT, placed: 0n, watching: 0 },
+    step: (before, { operation, exception, bit, after }) => {
+      if ((before.placed & after) !== after) return [];
+      const { value, units, watching } = before;
+      const placed = before.placed | bit;
+      const { watch } = operation.call.sample;
+      const client = 1 << operation.client;
+      if (watch === "begins" && operation.reply === '"OK"')
+        return [{ value, units, placed, watching: watching | client }];
+      // EXEC may return nil although the key has not changed, but must not succeed if it has.
+      if (watch === "ends" && operation.reply === "null") return [{ ...before, placed }];
+      if (watch === "begins" || (watch === "ends" && (watching & client) === 0)) return [];
       const isExcused = exception === "answer" && !operation.reply.startsWith(ERROR);
-      const { reply, state } = this.#reference.step({ value, units }, operation.call);
-      return reply === operation.reply || isExcused ? [{ ...state, placed: placed | bit }] : [];
+      const { reply, state } = this.#step({ value, units }, operation);
+      const isSame = state.value === value && state.units === units;
+      return reply === operation.reply || isExcused
+        ? [{ ...state, placed, watching: isSame ? watching : 0 }]
+        : [];
     },
-    key: ({ value, units, placed }) => `${placed} ${units} ${value}`,
-    isReadOnly: ({ operation, bit }) => !operation.call.sample.isWrite && bit === 0n,
+    key: ({ value, units, placed, watching }) => `${placed} ${watching} ${units} ${value}`,
+    isReadOnly: ({ operation: { call }, bit }) =>
+      !call.sample.isWrite && call.sample.watch === undefined && bit === 0n,
     outcome: () => undefined,
     mayGrowInto: () => true,
     describe: ({ operation }) => describe(operation),
   };
+
+  /** Runs the operation's call on the reference. A call that makes a random choice is run with the choice that its reply reports. */
+  #step(before: KeyState, { call, reply }: Operation): Step {
+    const isError = reply.startsWith(ERROR);
+    const [command, wanted] = call.sample.chosen?.(isError ? null : JSON.parse(reply)) ?? [];
+    if (command === undefined) return this.#reference.step(before, call);
+    const step = this.#reference.step(before, { ...call, sample: sample(command) });
+    return step.reply === wanted && !isError ? { ...step, reply } : step;
+  }
 
   /** Returns a description of each history that is not linearizable. `strict` allows no exceptions, as for Redis itself. */
   violations(
@@ -60,7 +84,7 @@ export class Judge {
 }
 
 function describe({ call, reply }: Operation): string {
-  return `${wordsOf(call, "k", 0).join(" ")} -> ${reply}`;
+  return `${wordsOf(call, "k", 0).join(" ")} -> ${reply}`.replaceAll(/v{100,}/g, "v…");
 }
 
 function timed(operations: readonly Operation[], isStrict: boolean) {

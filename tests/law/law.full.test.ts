@@ -4,8 +4,19 @@
  */
 import { describe, expect, test } from "vitest";
 import { loadPatchedCore } from "../../packages/sim/src/mutants/patched-core.ts";
-import { crash, lag, stutter } from "./disturbances.fixture.ts";
-import { FAMILIES, HASHES, SAMPLES, SETS } from "./samples.fixture.ts";
+import { crash, delay, lag, stutter, unevenDisks } from "./disturbances.fixture.ts";
+import type { Plan, Planner } from "./plans.fixture.ts";
+import {
+  type Sample,
+  EXPIRIES,
+  FAMILIES,
+  HASHES,
+  RANDOM_CHOICES,
+  SAMPLES,
+  SETS,
+  largeReplies,
+  stringSamples,
+} from "./samples.fixture.ts";
 import { type Trial, expectNone, violationsOf } from "./virtual-law.fixture.ts";
 
 /** Offset added to every seed, to explore other runs: `KVORUM_LAW_SEED=1000 npm test -- --only law.full`. */
@@ -26,6 +37,16 @@ const KINDS: readonly (Omit<Trial, "seed"> & { readonly kind: string })[] = [
 const inEachFamily: typeof violationsOf = (trial, plansOf) =>
   FAMILIES.flatMap((family) => violationsOf({ ...trial, family }, plansOf));
 
+const PLAIN_WRITES = stringSamples("SET $key $value", "SET $key $value PX $ms", "DEL $key");
+
+function crowds(length: number): (planner: Planner) => Plan[] {
+  return (planner) => Array.from({ length }, () => planner.crowd());
+}
+
+function watchers(length: number, samples?: readonly Sample[]): (planner: Planner) => Plan[] {
+  return (planner) => Array.from({ length }, () => planner.watching(samples));
+}
+
 describe.each(KINDS.map((kind, index) => ({ ...kind, seed: SEED + index })))("$kind", (trial) => {
   // Each pair runs on every second kind of cluster, each time from a different initial state.
   test("pairs, at two members at once", () => {
@@ -40,7 +61,41 @@ describe.each(KINDS.map((kind, index) => ({ ...kind, seed: SEED + index })))("$k
   });
 
   test("three or four clients with random commands", () => {
-    expectNone(inEachFamily(trial, (planner) => Array.from({ length: 80 }, () => planner.crowd())));
+    expectNone(inEachFamily(trial, crowds(80)));
+  });
+});
+
+describe.each([
+  { kind: "uneven links", seed: SEED, skewMs: 50, disturb: lag },
+  { kind: "one fast disk", seed: SEED + 1, skewMs: 50, members: 3, disturb: unevenDisks },
+])("three and more requests, with $kind", (trial) => {
+  test("transactions, scripts and reads beside changes of the expiry", () => {
+    expectNone(violationsOf({ ...trial, family: EXPIRIES }, crowds(128)));
+  });
+
+  test("WATCH beside changes of the expiry", () => {
+    expectNone(violationsOf({ ...trial, family: EXPIRIES }, watchers(128)));
+  });
+
+  test("WATCH and reads beside plain writes", () => {
+    expectNone(violationsOf(trial, watchers(256, PLAIN_WRITES)));
+  });
+});
+
+describe("requests that go to a second proposer", () => {
+  const trial = { seed: SEED, skewMs: 3_000, members: 3, disturb: delay };
+
+  test("a command that makes a random choice replies with the choice that took effect", () => {
+    expectNone(RANDOM_CHOICES.flatMap((family) => violationsOf({ ...trial, family }, crowds(128))));
+  });
+
+  test.each(["$5kB", "$100kB"])("a reply of %s arrives", (value) => {
+    expectNone(violationsOf({ ...trial, family: largeReplies(value) }, crowds(32)));
+  });
+
+  test("a reply of 5 kB arrives although members crash", () => {
+    const crashing = { seed: SEED, disturb: crash, asked: [1, 2, 3, 4], family: largeReplies("$5kB") };
+    expectNone(violationsOf(crashing, crowds(128)));
   });
 });
 

@@ -4,7 +4,16 @@
  */
 import { describe, expect, test } from "vitest";
 import type { Operation } from "./play.fixture.ts";
-import { FAMILIES, KEY_COMMANDS, SAMPLES, SIBLINGS, type Sample, sample } from "./samples.fixture.ts";
+import {
+  FAMILIES,
+  KEY_COMMANDS,
+  SAMPLES,
+  SIBLINGS,
+  type Sample,
+  WATCH,
+  WATCHED_TRANSACTIONS,
+  sample,
+} from "./samples.fixture.ts";
 import { JUDGE, expectNone, violationsOf } from "./virtual-law.fixture.ts";
 
 test("every command on keys has a sample", () => {
@@ -42,19 +51,22 @@ test("INCR beside EXPIRE, APPEND beside DEL, and INCR beside SET", () => {
 });
 
 function named(text: string): Sample {
-  return SAMPLES.find(({ words }) => words.join(" ") === text) ?? sample(text);
+  return (
+    [...SAMPLES, WATCH, ...WATCHED_TRANSACTIONS].find(({ words }) => words.join(" ") === text) ?? sample(text)
+  );
 }
 
 describe("the judge", () => {
   /**
    * Judges a history that follows `SET k 1`. Each line is `from-to command -> reply`. Lines that start with `|` form one pipeline.
+   * A transaction belongs to the client of the `WATCH` before it.
    */
   function isLawful(lines: readonly string[], manner?: "strict"): boolean {
     const operations = ['0-1 SET $key 1 -> "OK"', ...lines].map((line, index): Operation => {
       const [, pipe, from, to, text = "", reply = ""] = /^(\|?)(\d+)-(\d+) (.*) -> (.*)$/.exec(line) ?? [];
       const call = { sample: text === "siblings" ? SIBLINGS : named(text), number: 7 };
       const batch = pipe === "" ? index : -1;
-      return { call, member: 1, batch, invokedUs: Number(from), endedUs: Number(to), reply };
+      return { call, member: 1, client: 0, batch, invokedUs: Number(from), endedUs: Number(to), reply };
     });
     return JUDGE.violations([{ key: "k", operations }], manner).length === 0;
   }
@@ -80,6 +92,11 @@ describe("the judge", () => {
     [
       "a stale read during a later write",
       ["2-3 INCR $key -> 2", "4-9 INCR $key -> 3", '5-6 GET $key -> "1"'],
+    ],
+    ["a random choice that differs from its reply", ["2-3 EVAL $draw 1 $key -> 3", '4-5 GET $key -> "4"']],
+    [
+      "a transaction that succeeds although the watched key has changed",
+      ['2-3 WATCH $key -> "OK"', "4-5 EXPIRE $key $s -> 1", "6-7 MULTI ; INCR $key ; EXEC -> [2]"],
     ],
     ["a pipeline out of order", ["|2-5 INCR $key -> 3", "|2-5 INCR $key -> 2"]],
     [

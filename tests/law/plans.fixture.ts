@@ -1,6 +1,14 @@
 /** Generates test plans: which client sends which commands on one key, to which member, and when. */
 import type { Prng } from "@kvorum/core";
-import { type Call, type Family, PTTL, type Sample } from "./samples.fixture.ts";
+import {
+  type Call,
+  type Family,
+  PTTL,
+  type Sample,
+  WATCH,
+  WATCHED_READS,
+  WATCHED_TRANSACTIONS,
+} from "./samples.fixture.ts";
 
 /** Commands that a client sends as one pipeline, `pauseUs` after the replies to its previous batch. */
 export interface Batch {
@@ -65,15 +73,28 @@ export class Planner {
 
   /** Three or four clients send a few random commands each, some of them in pipelines. */
   crowd(samples = this.#choices.samples): Plan {
-    const some = <T>(least: number, most: number, make: () => T): T[] =>
-      Array.from({ length: least + this.#random.below(most - least + 1) }, make);
     // Draw from a small subset of the commands, so that each of them often overlaps the others.
-    const few = some(3, 6, () => this.pick(samples));
-    const batch = (): Sample[] => some(1, this.pick([1, 1, 3]), () => this.pick(few));
+    const few = this.#some(3, 6, () => this.pick(samples));
+    const batch = (): Sample[] => this.#some(1, this.pick([1, 1, 3]), () => this.pick(few));
     return this.#plan(
       this.pick(this.starts),
-      some(3, 4, () => some(2, 3, batch)),
+      this.#some(3, 4, () => this.#some(2, 3, batch)),
     );
+  }
+
+  /** One or two clients watch the key, may read it, and send a transaction, while others send random commands. */
+  watching(samples = this.#choices.samples): Plan {
+    const watcher = (): Sample[][] => [
+      [WATCH],
+      ...this.#some(0, 2, () => [this.pick(WATCHED_READS)]),
+      [this.pick(WATCHED_TRANSACTIONS)],
+    ];
+    const other = (): Sample[][] => this.#some(1, 3, () => [this.pick(samples)]);
+    return this.#plan(this.pick(this.starts), [...this.#some(1, 2, watcher), ...this.#some(1, 2, other)]);
+  }
+
+  #some<T>(least: number, most: number, make: () => T): T[] {
+    return Array.from({ length: least + this.#random.below(most - least + 1) }, make);
   }
 
   /** Builds a plan: set up the key with `start`, run the clients, then read the key before and after one more write. */

@@ -6,6 +6,8 @@ import type { Line, Site } from "./site.fixture.ts";
 export interface Operation {
   readonly call: Call;
   readonly member: number;
+  /** The client's index among those that run at the same time. */
+  readonly client: number;
   /** Id of the operation's pipeline. The operations of a pipeline appear in the history in the order in which they were sent. */
   readonly batch: number;
   readonly invokedUs: number;
@@ -54,7 +56,7 @@ export class Player {
         (clients): Task =>
           (next) =>
             together(
-              clients.map((client) => this.#client(client, history.key, history.operations)),
+              clients.map((client, index) => this.#client(client, index, history.key, history.operations)),
               next,
             ),
       );
@@ -63,7 +65,7 @@ export class Player {
     together(new Array<Task>(lanes).fill(lane), () => done(histories));
   }
 
-  #client({ member, batches }: Client, key: string, operations: Operation[]): Task {
+  #client({ member, batches }: Client, client: number, key: string, operations: Operation[]): Task {
     const site = this.#site;
     const idle = this.#idle.get(member) ?? [];
     this.#idle.set(member, idle);
@@ -80,7 +82,7 @@ export class Player {
         const call = calls[index];
         if (call === undefined) return;
         const reply = meaningOf(call.sample, text, wallMs);
-        operations.push({ call, member, batch, invokedUs, endedUs: site.nowUs(), reply });
+        operations.push({ call, member, client, batch, invokedUs, endedUs: site.nowUs(), reply });
         // Continue at least 1 µs later, so that the next operation starts strictly after this one has ended.
         if (index === calls.length - 1) site.after(call.sample === EXPIRING ? site.expiryUs : 1, next);
       });

@@ -24,7 +24,7 @@ export type Exception = "none" | "early" | "answer";
 
 export interface Sample {
   /**
-   * The command and its arguments. The placeholders `$key`, `$value` and, for a TTL, `$s`, `$ms`, `$at-s` or `$at-ms`
+   * The command and its arguments. The placeholders `$key`, `$value`, `$5kB`, `$100kB` and, for a TTL, `$s`, `$ms`, `$at-s` or `$at-ms`
    * are filled in for each call. A `;` separates commands that are sent together, of which only the last reply counts.
    */
   readonly words: readonly string[];
@@ -35,6 +35,13 @@ export interface Sample {
   readonly isInRedis: boolean;
   /** Normalizes a reply by removing the parts that depend on clocks or members. `nowMs` is in ms since 1970. */
   readonly meaning: (reply: Reply, nowMs: number) => unknown;
+  /**
+   * For a call that makes a random choice: the deterministic command that has the effect which `reply` reports, and the reply
+   * that this command must then give. `reply` is null if the call has failed.
+   */
+  readonly chosen?: (reply: unknown) => readonly [command: string, reply: string];
+  /** Whether the call is a `WATCH`, or the transaction that follows one on the same connection. */
+  readonly watch?: "begins" | "ends";
 }
 
 /** A use of a sample. Each call in a history has a distinct `number` from 1 to 99, which determines its value and TTL. */
@@ -78,6 +85,8 @@ const SCRIPTS: Readonly<Record<string, string>> = {
     'local left = redis.call("pttl", KEYS[1]) return redis.call("set", KEYS[1], ARGV[1], "px", left > 0 and left or ARGV[2])',
   // The string 10, from the documentation of DUMP.
   $dumped: "\x00\xc0\n\n\x00n\x9fWE\x0e\xaec\xbb",
+  $draw: 'local n = math.random(5) redis.call("set", KEYS[1], n, "keepttl") return n',
+  "$copy-ttl": `local left = redis.call("pttl", KEYS[1]) return redis.call("set", KEYS[1], math.floor(left / ${UNIT_MS} + 0.5), "keepttl")`,
   $limit: LIMIT,
   "$limit-sha": digestOf(Buffer.from(LIMIT)),
   $get: GETTER,
@@ -94,6 +103,8 @@ export function wordsOf({ sample: { words }, number }: Call, key: string, nowMs:
     // Multi-key commands are not atomic, so their second key is a fresh one that the history never reads.
     $other: `${key}-${number}`,
     $value: 100 * number,
+    $5kB: `${number}${"v".repeat(5_000)}`,
+    $100kB: `${number}${"v".repeat(100_000)}`,
     $s: ms / 1000,
     $ms: ms,
     "$at-s": Math.round((nowMs + ms) / 1000),
@@ -168,6 +179,11 @@ export interface Family {
   readonly write: Sample;
 }
 
+const DRAW = sample("EVAL $draw 1 $key", { chosen: (n) => [`SET $key ${String(n)} KEEPTTL`, '"OK"'] });
+const POP = sample("SPOP $key", {
+  chosen: (member) => (typeof member === "string" ? [`SREM $key ${member}`, "1"] : ["SCARD $key", "0"]),
+});
+
 /** Conditional commands compare with 5, the initial value in most histories. */
 const STRING_SAMPLES: readonly Sample[] = [
   GET,
@@ -203,14 +219,14 @@ const STRING_SAMPLES: readonly Sample[] = [
   sample("UNLINK $other $key", LOOSE),
   sample("KV.DEL $key", { ...LOOSE, ...EXISTED }),
 
-  sample("EXPIRE $key $s", LOOSE),
+  sample("EXPIRE $key $s"),
   sample("EXPIRE $key -1", LOOSE),
-  sample("PEXPIRE $key $ms", LOOSE),
-  sample("EXPIREAT $key $at-s", LOOSE),
-  sample("PEXPIREAT $key $at-ms", LOOSE),
-  sample("PERSIST $key", LOOSE),
-  sample("GETEX $key EX $s", LOOSE),
-  sample("GETEX $key PERSIST", LOOSE),
+  sample("PEXPIRE $key $ms"),
+  sample("EXPIREAT $key $at-s"),
+  sample("PEXPIREAT $key $at-ms"),
+  sample("PERSIST $key"),
+  sample("GETEX $key EX $s"),
+  sample("GETEX $key PERSIST"),
 
   sample("EXPIRE $key $s NX"),
   sample("EXPIRE $key $s XX"),
@@ -245,6 +261,8 @@ const STRING_SAMPLES: readonly Sample[] = [
   // Extend by more than any other TTL, so that `GT` and `LT` never compare expiry times that differ only by clock readings.
   sample(`EVAL $extend 1 $key ${100 * UNIT_MS}`),
   sample("EVAL $replace 1 $key $value $ms"),
+  sample("EVAL $copy-ttl 1 $key"),
+  DRAW,
   sample("SCRIPT LOAD $limit ; EVALSHA $limit-sha 1 $key $ms"),
   sample("EVAL_RO $get 1 $key", EXACT_READ),
   sample("SCRIPT LOAD $get ; EVALSHA_RO $get-sha 1 $key", EXACT_READ),
@@ -354,7 +372,60 @@ export const SETS = collection(
     sample("SADD $key a b"),
     sample("SREM $key a"),
     sample("SPOP $key 99", UNORDERED),
+    POP,
   ],
+);
+
+/** The string samples with these texts. */
+export function stringSamples(...texts: readonly string[]): Sample[] {
+  return texts.map((text) => STRING_SAMPLES.find(({ words }) => words.join(" ") === text) ?? sample(text));
+}
+
+/** Commands that read or set the expiry. Their order can be wrong in a way that only a third request shows. */
+export const EXPIRIES: Family = {
+  ...STRINGS,
+  starts: [[sample("SET $key 5")], [sample("SET $key 5 PX $ms")], [sample("INCRBY $key 5")]],
+  samples: stringSamples(
+    "GET $key",
+    "KV.GET $key SERIAL",
+    "EXPIRE $key $s",
+    "PERSIST $key",
+    "GETEX $key EX $s",
+    "PEXPIRE $key $ms GT",
+    "SET $key $value XX",
+    "EVAL $copy-ttl 1 $key",
+    "EVAL $replace 1 $key $value $ms",
+    "MULTI ; INCR $key ; EXPIRE $key $s ; GET $key ; EXEC",
+  ),
+};
+
+/** Commands whose result differs between two attempts, so that the reply of an attempt that lost can be told from the right one. */
+export const RANDOM_CHOICES: readonly Family[] = [
+  { ...SETS, starts: [[sample("SADD $key a b c d e f g")]], samples: [POP] },
+  { ...STRINGS, samples: [DRAW, ...stringSamples("INCR $key", "KV.GET $key SERIAL")] },
+];
+
+/** Commands that return a large value, given as the placeholder `$5kB` or `$100kB`. */
+export function largeReplies(value: string): Family {
+  const set = sample(`SET $key ${value}`);
+  const others = [`GETSET $key ${value}`, `SET $key ${value} NX GET`, "GETDEL $key", "GETEX $key EX $s"];
+  return { samples: [set, ...stringSamples(...others)], starts: [[set]], read: GET, write: set };
+}
+
+export const WATCH = sample("WATCH $key", { ...EXACT_READ, watch: "begins" });
+
+/** Reads of a watched key. They have no exception, because the transaction may be computed from them. */
+export const WATCHED_READS = [
+  sample("GET $key", EXACT_READ),
+  sample("MGET $other $key", EXACT_READ),
+  sample("EXISTS $key", EXACT_READ),
+  sample("GETEX $key", EXACT_READ),
+  sample("PTTL $key", { ...EXACT_READ, ...time(1, "now") }),
+  sample("KV.GET $key", { ...EXACT_READ, meaning: values }),
+];
+
+export const WATCHED_TRANSACTIONS = ["SET $key $value", "INCR $key", "DEL $key", "PEXPIRE $key $ms"].map(
+  (text) => sample(`MULTI ; ${text} ; EXEC`, { watch: "ends" }),
 );
 
 export const FAMILIES: readonly Family[] = [STRINGS, HASHES, SETS];

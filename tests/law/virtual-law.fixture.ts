@@ -1,6 +1,6 @@
 /** Executes plans on a simulated cluster, and checks the histories for linearizability. */
 import { Prng } from "@kvorum/core";
-import { expect } from "vitest";
+import { expect, vi } from "vitest";
 import { Judge } from "./judge.fixture.ts";
 import { type Plan, Planner } from "./plans.fixture.ts";
 import { Player } from "./play.fixture.ts";
@@ -25,6 +25,9 @@ export interface Trial extends VirtualChoices {
 /** Runs the plans on a new simulated cluster, and returns a description of each history that is not linearizable. */
 export function violationsOf(trial: Trial, plansOf: (planner: Planner) => readonly Plan[]): string[] {
   const site = new VirtualSite(trial);
+  // SPOP and scripts draw from the host's randomness, which is seeded here so that a failure can be repeated.
+  const draws = new Prng(trial.seed).fork("programs");
+  vi.spyOn(Math, "random").mockImplementation(() => draws.u32() / 2 ** 32);
   const { seed, asked = site.world.ids, delayUs = 300, syncUs = 500 } = trial;
   // With faults a member may be down, so the final read cannot ask all replicas.
   const last = [trial.disturb === undefined ? SIBLINGS_ANYWHERE : SIBLINGS];

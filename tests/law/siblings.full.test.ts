@@ -1,0 +1,110 @@
+/** Checks that a client which knows nothing of siblings can go on with a key that has them, and that the ledger keeps the rest. */
+import { describe, expect, test } from "vitest";
+import { type Reply, readReply } from "../processes/raw-replies.fixture.ts";
+import type { Line } from "./site.fixture.ts";
+import { type VirtualChoices, VirtualSite } from "./virtual-site.fixture.ts";
+
+/** A simulated cluster with one client at each member. */
+class Cluster {
+  readonly site: VirtualSite;
+  readonly #lines: Line[];
+
+  constructor(choices: Partial<VirtualChoices>) {
+    this.site = new VirtualSite({ seed: 1, ...choices });
+    this.#lines = this.site.world.ids.map((member) => this.site.connect(member));
+  }
+
+  /** Sends commands, which `;` separates, and returns the last reply. An error is returned as its text. */
+  ask(member: number, text: string): Reply {
+    const commands = text.split(" ; ").map((command) => command.split(" "));
+    const reply = this.site.ask(this.#lines[member - 1] ?? this.site.connect(member), commands).at(-1) ?? "";
+    return reply.startsWith("-") ? reply.trim() : readReply(reply);
+  }
+
+  /** Cuts all links between `members` and the others. */
+  cutOff(members: readonly number[]): void {
+    const { world } = this.site;
+    for (const a of members) for (const b of world.ids) if (!members.includes(b)) world.cut(a, b);
+  }
+
+  heal(): void {
+    this.site.world.healAll();
+    this.site.world.pass(15_000);
+  }
+
+  /** The sorted values of the key's siblings. */
+  siblings(member: number, key: string): string[] {
+    return valuesIn(this.ask(member, `KV.GET ${key} R all`), "versions");
+  }
+
+  ledger(member: number, key: string): string[] {
+    return [...new Set(valuesIn(this.ask(member, `KV.CONFLICTS KEY ${key}`), "conflicts"))];
+  }
+}
+
+function valuesIn(reply: Reply, list: string): string[] {
+  const entries = (reply as Record<string, { value: string }[] | undefined>)[list];
+  if (entries === undefined) throw new Error(`no ${list} in ${JSON.stringify(reply)}`);
+  return entries.map(({ value }) => value).toSorted();
+}
+
+test("INCR goes on after the return of a member that holds the only copy of a SET", () => {
+  const cluster = new Cluster({ members: 3 });
+  cluster.ask(2, "INCR k");
+  cluster.cutOff([1]);
+  cluster.site.world.pass(2_000);
+  expect(cluster.ask(1, "KV.DEFAULTS W 1 ; SET k 0")).toBe("OK");
+  cluster.site.world.pass(25_000);
+  expect(cluster.ask(2, "INCR k")).toBe(2);
+  cluster.heal();
+  expect(cluster.siblings(2, "k")).toEqual(["0", "2"]);
+  expect(cluster.ask(3, "INCR k")).toBe(3);
+  expect([cluster.siblings(2, "k"), cluster.ledger(2, "k")]).toEqual([["3"], ["0", "2"]]);
+});
+
+describe("after a partition between two regions", () => {
+  const [NEAR, FAR] = [1, 4];
+  const RELEASE = "return(redis.call('get',KEYS[1])==ARGV[1])and(redis.call('del',KEYS[1]))";
+  // The far region writes 5 first. The near one then runs `written`, which gives the newest sibling.
+  const CASES: readonly (readonly [written: string, command: string, reply: Reply])[] = [
+    ["SET k 7", "INCR k", 8],
+    ["INCRBY k 7", "INCRBYFLOAT k 0.5", "7.5"],
+    ["SET k 7", "APPEND k x", 2],
+    ["HSET k f 1", "HINCRBY k f 1", 2],
+    ["HSET k f 1", "HSET k g 1", 1],
+    ["SADD k a", "SPOP k", "a"],
+    ["SET k 7", "MULTI ; INCR k ; EXPIRE k 100 ; EXEC", [8, 1]],
+    ["SET k 7", "WATCH k ; GET k ; MULTI ; INCR k ; EXEC", [8]],
+    ["SET k 7", `EVAL ${RELEASE} 1 k 7`, 1],
+    ["SET k 7", "DELEX k IFEQ 7", 1],
+    ["SET k 7", "SET k 8 IFEQ 7", "OK"],
+    ["SET k 7", "EXPIRE k 100 NX", 1],
+  ];
+  const ROWS = [NEAR, FAR].flatMap((member) =>
+    CASES.map(([written, command, reply]) => ({ member, written, command, reply })),
+  );
+  const on = (text: string, key: string): string => text.replaceAll(/ k\b/g, ` ${key}`);
+
+  test("each command runs on the newest sibling, in either region, and the ledger keeps the other", () => {
+    const cluster = new Cluster({ members: 6, regions: 2 });
+    cluster.cutOff([4, 5, 6]);
+    for (const at of [...ROWS.keys(), "read"]) cluster.ask(FAR, `SET k${at} 5`);
+    cluster.site.world.pass(1_000);
+    for (const [at, { written }] of ROWS.entries()) cluster.ask(NEAR, on(written, `k${at}`));
+    cluster.ask(NEAR, "SET kread 7 EX 1000");
+    cluster.heal();
+    for (const [at, { member, command, reply }] of ROWS.entries()) {
+      const key = `k${at}`;
+      expect(cluster.siblings(member, key), command).toHaveLength(2);
+      expect(cluster.ask(member, on(command, key)), command).toEqual(reply);
+      expect(cluster.siblings(member, key).length, command).toBeLessThan(2);
+      expect(cluster.ledger(NEAR, key), command).toContain("5");
+    }
+
+    // Commands that change no value leave the siblings to a client that can merge them.
+    const harmless = ["SET kread 8 NX", `EVAL ${RELEASE} 1 kread 5`, "PERSIST kread", "EXPIRE kread 100"];
+    expect(harmless.map((command) => cluster.ask(NEAR, command))).toEqual([null, null, 1, 1]);
+    expect(cluster.ask(NEAR, "KV.PUT kread 8 IFVALUE 7")).toMatch(/^-CONFLICT the key has 2 siblings/);
+    expect(cluster.siblings(NEAR, "kread")).toEqual(["5", "7"]);
+  });
+});
