@@ -95,10 +95,13 @@ describe("after a partition between two regions", () => {
     cluster.heal();
     for (const [at, { member, command, reply }] of ROWS.entries()) {
       const key = `k${at}`;
-      expect(cluster.siblings(member, key), command).toHaveLength(2);
-      expect(cluster.ask(member, on(command, key)), command).toEqual(reply);
-      expect(cluster.siblings(member, key).length, command).toBeLessThan(2);
-      expect(cluster.ledger(NEAR, key), command).toContain("5");
+      expect({
+        command,
+        siblings: cluster.siblings(member, key).length,
+        reply: cluster.ask(member, on(command, key)),
+        isResolved: cluster.siblings(member, key).length < 2,
+        isLogged: cluster.ledger(NEAR, key).includes("5"),
+      }).toEqual({ command, siblings: 2, reply, isResolved: true, isLogged: true });
     }
 
     // Commands that change no value leave the siblings to a client that can merge them.
@@ -106,5 +109,10 @@ describe("after a partition between two regions", () => {
     expect(harmless.map((command) => cluster.ask(NEAR, command))).toEqual([null, null, 1, 1]);
     expect(cluster.ask(NEAR, "KV.PUT kread 8 IFVALUE 7")).toMatch(/^-CONFLICT the key has 2 siblings/);
     expect(cluster.siblings(NEAR, "kread")).toEqual(["5", "7"]);
+
+    // Such a client can retry with the context at the end of a CONDITION error.
+    const context = String(cluster.ask(NEAR, "KV.PUT kread 12 IFABSENT")).split(" ").at(-1);
+    expect(cluster.ask(NEAR, `KV.PUT kread 12 IFCONTEXT ${context}`)).toHaveProperty("context");
+    expect(cluster.siblings(NEAR, "kread")).toEqual(["12"]);
   });
 });

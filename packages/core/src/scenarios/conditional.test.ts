@@ -86,15 +86,25 @@ describe("a conditional write", () => {
     expect(increment(cluster, 1, key)).toBe("OK 41");
   });
 
-  it("of several siblings says that they conflict, where it is about their value", () => {
+  it("with a context still succeeds after a change of the expiry", () => {
+    const cluster = new TestCluster(3);
+    cluster.set(1, "key", "one");
+    const operand = cluster.get(2, "key").token();
+    const expiryMs = cluster.get(2, "key").nowMs + 60_000;
+    for (const w of [QUORUM, ALL])
+      expect(cluster.set(1, "key", "", { kind: "expire", expiryMs: expiryMs + w, w }).existed).toBe(true);
+    expect(decide(cluster, 3, "key", { condition: "context", operand, change: "put" })).toBe("OK");
+  });
+
+  it("runs on the newest of several siblings, unless it compares their value", () => {
     const cluster = new TestCluster(3);
     cluster.set(1, "key", "1");
     const token = cluster.get(1, "key").token();
     cluster.set(1, "key", "2", { context: token });
     cluster.set(1, "key", "3", { context: token });
-    expect(increment(cluster, 2, "key")).toBe("CONFLICT");
+    expect(decide(cluster, 2, "key", { condition: "value", operand: "3", change: "put" })).toBe("CONFLICT");
     expect(decide(cluster, 2, "key", { condition: "absent", change: "put" })).toBe("CONDITION");
-    expect(decide(cluster, 2, "key", { condition: "present", change: "put", value: "4" })).toBe("OK");
+    expect(increment(cluster, 2, "key")).toBe("OK 4");
     expect(cluster.values(3, "key")).toEqual(["4"]);
   });
 
