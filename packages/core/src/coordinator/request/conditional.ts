@@ -22,7 +22,8 @@ import type { GetResult, Receipt } from "./request.ts";
  * - `touch` keeps the value and sets `expiryMs`. With a `type`, a value of another type ends it in `WRONGTYPE`.
  * - `apply` runs the program in `value` (`ports/programs.ts`), and returns its reply.
  *
- * If the key has several live siblings, conditions and changes that depend on its value end in `CONFLICT`.
+ * If the key has several live siblings, the request runs on the newest one, and a new value replaces them all. Only the conditions
+ * `value` and `not-value` end in `CONFLICT`.
  */
 export interface ConditionalRequest extends ForwardedConditional {
   readonly timeoutMs: number;

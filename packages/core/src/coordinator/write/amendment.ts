@@ -1,7 +1,7 @@
 /**
- * EXPIRE, PERSIST and GETEX: reads a majority, gives the live values a new expiry, and replicates the record. No dot is minted, so
- * an amendment makes no sibling and undoes no delete. A concurrent INCR keeps the new expiry, and a concurrent SET replaces it
- * (`version/reconcile.ts`, ADR 56).
+ * EXPIRE, PERSIST and GETEX without Paxos, in a region that does not decide or with a W of the client's choice (ADR 81): reads a
+ * majority, gives the live values a new expiry, and replicates the record. No dot is minted, so an amendment makes no sibling and
+ * undoes no delete. A concurrent INCR keeps the new expiry, and a concurrent SET replaces it (`version/reconcile.ts`, ADR 56).
  */
 import type { Bytes } from "../../base/bytes.ts";
 import { QUORUM, replicasNeeded } from "../../quorum/needed.ts";

@@ -1,6 +1,6 @@
 /**
  * The route of writes whose effect does not depend on the old value: SET, DEL, EXPIRE and their like. They need no proposer, so
- * they take one round of fsyncs less, and work in a region that is cut off (ADR 55 and 56).
+ * they work in a region that is cut off (ADR 55 and 56). Core still has the proposer decide an EXPIRE where it can (ADR 81).
  */
 import type { Bytes, PutResult } from "@kvorum/core";
 import { type ExpiryClock, type ExpiryTime, expiryTime } from "../../../programs/commands/expiry-time.ts";

@@ -94,7 +94,8 @@ export const TRANSACTION_COMMANDS: readonly Command[] = [
 
 /**
  * WATCH is a serial read. A plain read could return a write that only one replica has, which the GET after it may miss: EXEC would
- * then find the key as it was watched, and succeed with a result that was computed from an older value.
+ * then find the key as it was watched, and succeed with a result that was computed from an older value. Until EXEC,
+ * reads of the key on this connection are serial too (`fillRead`).
  */
 function watch(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   const { transaction, frontend } = session;
