@@ -4,9 +4,8 @@
  */
 import { connect } from "node:net";
 import { Prng } from "@kvorum/core";
-import { LocalCluster, orHang, until } from "@kvorum/testkit";
+import { LocalCluster, orHang, until, RedisServer, redisServerVersion } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
-import { RedisServer, redisServerVersion } from "../processes/redis-server.fixture.ts";
 import { Planner } from "./plans.fixture.ts";
 import { type History, Player } from "./play.fixture.ts";
 import { LIMITER_TTL, type Limited, counted, limit } from "./recipes.fixture.ts";

@@ -3,10 +3,9 @@
  * commands, keys and passwords. Also checks that a client that selects another database never reaches database 0.
  */
 import { createHash } from "node:crypto";
-import { LocalCluster } from "@kvorum/testkit";
+import { LocalCluster, RedisServer, redisServerVersion } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { RedisServer, redisServerVersion } from "./redis-server.fixture.ts";
 
 const sha256 = (password: string): string => createHash("sha256").update(password).digest("hex");
 

@@ -3,10 +3,9 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { installedPackage } from "@kvorum/testkit";
+import { installedPackage, RedisServer } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
 import { Running } from "../../packages/cli/src/kvorum-process.fixture.ts";
-import { RedisServer } from "./redis-server.fixture.ts";
 import { hasS3Server, startS3Server } from "./s3-server.fixture.ts";
 import { Site, clientAt, complaintOf, contentsOf, quietInstant } from "./site.fixture.ts";
 

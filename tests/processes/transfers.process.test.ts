@@ -3,11 +3,10 @@ import { execFile, spawn } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { eventually, pause, until } from "@kvorum/testkit";
+import { eventually, pause, until, RedisServer } from "@kvorum/testkit";
 import { Cluster } from "ioredis";
 import { expect, onTestFinished, test } from "vitest";
 import { Running } from "../../packages/cli/src/kvorum-process.fixture.ts";
-import { RedisServer } from "./redis-server.fixture.ts";
 import { Site, clientAt, complaintOf, contentsOf, underLoad } from "./site.fixture.ts";
 
 async function startRedis(...options: string[]): Promise<number> {

@@ -4,4 +4,5 @@ export { CHECKOUT_LAUNCHER, installedPackage, type InstalledPackage } from "./la
 export { LocalCluster, type ControlReply, type LocalClusterOptions, type Verb } from "./local-cluster.ts";
 export { claimPorts, type PortBlock } from "./ports.ts";
 export { commandLineOf, killNow, processesOf } from "./processes.ts";
+export { RedisServer, redisServerVersion } from "./redis-server.ts";
 export { HANG_MS, eventually, orHang, pause, until, untilTrue } from "./waiting.ts";

@@ -1,32 +1,13 @@
 /** `npm run nemesis`: workloads and checkers against real processes that are killed, paused and cut off. */
 import { parseArgs } from "node:util";
 import type { Operation } from "../history/history.ts";
+import { counted, EXIT, interruption, minutesOf, number, print, runMain, seedOf } from "./command-line.ts";
 import { runNemesis, type NemesisReport } from "./run-nemesis.ts";
 
 const USAGE = `npm run nemesis -- [--minutes 5] [--seed SEED] [--members 3] [--regions 1]
   a seed repeats what is drawn (faults, workloads), not what then happens: processes keep their own time`;
 
-const EXIT = { well: 0, violations: 1, usage: 2, interrupted: 130 } as const;
 const VIOLATIONS_PRINTED = 10;
-
-class UsageError extends Error {}
-
-function number(name: string, text: string | undefined, otherwise: number, pattern: RegExp): number {
-  if (text === undefined) return otherwise;
-  if (!pattern.test(text)) throw new UsageError(`--${name} does not take "${text}"`);
-  return Number(text);
-}
-
-function print(line: string): void {
-  process.stdout.write(`${line}\n`);
-}
-
-function counted(names: readonly string[]): void {
-  const counts = new Map<string, number>();
-  for (const name of names) counts.set(name, (counts.get(name) ?? 0) + 1);
-  for (const [name, count] of [...counts].toSorted(([a], [b]) => (a < b ? -1 : 1)))
-    print(`${String(count).padStart(8)}  ${name}`);
-}
 
 function nameOf({ kind, ending, code }: Operation): string {
   return `${kind} ${ending} ${code}`;
@@ -61,18 +42,10 @@ async function main(words: string[]): Promise<number> {
       regions: { type: "string" },
     },
   });
-  const minutes = number("minutes", values.minutes, 5, /^[0-9]{1,4}(\.[0-9]{1,3})?$/);
+  const minutes = minutesOf(values.minutes);
   const members = number("members", values.members, 3, /^[35]$/);
   const regions = number("regions", values.regions, 1, /^[123]$/);
-  // The default seed comes from the clock, so that each run has different faults.
-  const seed = number("seed", values.seed, Math.floor(Date.now() / 1000), /^[0-9]{1,15}$/);
-  const interrupted = new AbortController();
-  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
-    process.on(signal, () => {
-      if (interrupted.signal.aborted) process.exit(EXIT.interrupted);
-      print("stopping");
-      interrupted.abort();
-    });
+  const seed = seedOf(values.seed);
   print(`nemesis: seed ${seed}, ${regions} times ${members} members, ${minutes} minutes`);
   const report = await runNemesis({
     seed,
@@ -80,7 +53,7 @@ async function main(words: string[]): Promise<number> {
     regions,
     durationMs: minutes * 60_000,
     log: print,
-    signal: interrupted.signal,
+    signal: interruption(),
   });
   if (report === null) return EXIT.interrupted;
   printReport(report);
@@ -90,10 +63,4 @@ async function main(words: string[]): Promise<number> {
   return report.violations.length === 0 ? EXIT.well : EXIT.violations;
 }
 
-try {
-  process.exitCode = await main(process.argv.slice(2));
-} catch (error) {
-  if (!(error instanceof UsageError) && !(error instanceof TypeError)) throw error;
-  process.stderr.write(`${error.message}\n${USAGE}\n`);
-  process.exitCode = EXIT.usage;
-}
+await runMain(main, USAGE);

@@ -2,11 +2,10 @@
 import { spawn, spawnSync, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
-import { createServer } from "node:net";
+import { createConnection, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { until } from "@kvorum/testkit";
-import { RawConnection, request } from "./raw-replies.fixture.ts";
+import { until } from "./waiting.ts";
 
 /** CI installs this program from the Debian package of the same name. */
 const PROGRAM = "redis-server";
@@ -49,13 +48,14 @@ export class RedisServer {
   }
 
   async #answers(): Promise<boolean> {
+    const socket = createConnection(this.port, "127.0.0.1");
     try {
-      const connection = await RawConnection.open(this.port);
-      const answer = await connection.ask(request(["ping"]));
-      connection.close();
-      return answer === "+PONG\r\n";
+      socket.write("PING\r\n");
+      return String(await once(socket, "data")) === "+PONG\r\n";
     } catch {
       return false;
+    } finally {
+      socket.destroy();
     }
   }
 }

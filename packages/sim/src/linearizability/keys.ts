@@ -1,0 +1,46 @@
+/**
+ * Chooses the key of each request. The search for a linearization is exponential in the number of concurrent requests, and
+ * a request with an unknown outcome is concurrent with all later ones. So keys are replaced before their histories get hard.
+ */
+import type { Prng } from "@kvorum/core";
+import { between, oneIn } from "../world/draws.ts";
+import { drawMix, type Mix } from "./commands.ts";
+import type { KeyHistory } from "./history.ts";
+
+/** Clients contend for the hot keys. The cold ones last long enough to see several faults. */
+const HOT = 2;
+const COLD = 20;
+const COLD_ONE_IN = 8;
+/** The model has room for 63 WATCHes of a key. */
+const TURNS_MAX = 50;
+const OPEN_MAX = 6;
+
+export interface Key extends KeyHistory {
+  readonly mix: Mix;
+  /** How often a client has chosen this key. */
+  turns: number;
+  /** The number of clients that use the key now, plus that of writes with an unknown outcome. */
+  open: number;
+  /** The number of commands drawn for this key. */
+  drawn: number;
+}
+
+export class Keys {
+  readonly all: Key[] = [];
+  readonly #current = new Map<number, Key>();
+
+  choose(random: Prng): Key {
+    const place = oneIn(random, COLD_ONE_IN)
+      ? between(random, HOT, HOT + COLD - 1)
+      : between(random, 0, HOT - 1);
+    let key = this.#current.get(place);
+    if (key === undefined || key.turns === TURNS_MAX || key.open >= OPEN_MAX) {
+      const mix = drawMix(random);
+      key = { key: `${mix}-${this.all.length + 1}`, requests: [], mix, turns: 0, open: 0, drawn: 0 };
+      this.all.push(key);
+      this.#current.set(place, key);
+    }
+    key.turns++;
+    return key;
+  }
+}

@@ -1,0 +1,66 @@
+/** Runs `npm run linearizability` against Redis, against kvorum, and against kvorum with a planted bug. */
+import { execFile } from "node:child_process";
+import { existsSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { redisServerVersion } from "@kvorum/testkit";
+import { describe, expect, test } from "vitest";
+import { type Patch, patched } from "../mutants/patched-core.ts";
+import { missingTools } from "./porcupine.ts";
+
+const MAIN = fileURLToPath(new URL("../../dist/linearizability/main.js", import.meta.url));
+
+function run(words: string, env: NodeJS.ProcessEnv = {}): Promise<{ code: unknown; output: string }> {
+  return new Promise((resolve) => {
+    const options = { env: { ...process.env, ...env } };
+    execFile(process.execPath, [MAIN, ...words.split(" ")], options, (error, stdout, stderr) =>
+      resolve({ code: error === null ? 0 : error.code, output: stdout + stderr }),
+    );
+  });
+}
+
+function moduleUrl(source: string): string {
+  return `data:text/javascript;base64,${Buffer.from(source).toString("base64")}`;
+}
+
+/** An environment in which every Node process, and so every member, loads a patched file of core. */
+function planted(patch: Patch): NodeJS.ProcessEnv {
+  const hooks = `export const load = (url, context, next) => url.endsWith("/core/dist/${patch.file}")
+    ? { format: "module", source: ${JSON.stringify(patched(patch))}, shortCircuit: true }
+    : next(url, context);`;
+  const register = `import { register } from "node:module"; register("${moduleUrl(hooks)}");`;
+  return { NODE_OPTIONS: `--import=${moduleUrl(register)}` };
+}
+
+test("without Go, the command says how to get it", async () => {
+  const { code, output } = await run("--minutes 1", { PATH: "" });
+  expect(output).toContain("apt-get install golang-go");
+  expect(code).toBe(2);
+});
+
+describe.skipIf(missingTools() !== "")("with Go", () => {
+  test.skipIf(redisServerVersion() === "")("Redis is accepted", async () => {
+    const { code, output } = await run("--redis --minutes 0.05");
+    expect(output).toMatch(/\n\d{4,} operations, \d+ keys, 0 faults, 0 failed\n$/);
+    expect(code).toBe(0);
+  });
+
+  test("kvorum is accepted under faults", async () => {
+    const { code, output } = await run("--minutes 0.4 --seed 4");
+    expect(output).toMatch(/\n\d{4,} operations, \d+ keys, [1-9]\d* faults, 0 failed\n$/);
+    expect(code).toBe(0);
+  });
+
+  test("members whose EXEC ignores WATCH are rejected, and the evidence is kept", async () => {
+    const find = 'if (request.condition !== "fingerprint")';
+    const replace = `if (request.condition === "fingerprint") return true; ${find}`;
+    const bug = planted({ file: "coordinator/cas/verdict.js", find, replace });
+    const { code, output } = await run("--minutes 0 --seed 4", bug);
+    expect(output).toMatch(/: not linearizable; see .*\.html\n/);
+    const [, folder = "", page = ""] = /see (.*)\/(.*\.html)\n/.exec(output) ?? [];
+    const kept = [page, "history.jsonl", "log"].map((name) => existsSync(join(folder, name)));
+    rmSync(folder, { recursive: true });
+    expect(kept).toEqual([true, true, true]);
+    expect(code).toBe(1);
+  });
+});

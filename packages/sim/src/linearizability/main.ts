@@ -1,0 +1,79 @@
+/** `npm run linearizability`: porcupine checks what Redis clients see of real processes under faults. */
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { parseArgs } from "node:util";
+import { redisServerVersion } from "@kvorum/testkit";
+import { counted, EXIT, interruption, minutesOf, print, runMain, seedOf } from "../processes/command-line.ts";
+import { buildChecker, check, missingTools } from "./porcupine.ts";
+import { type Recording, recordKvorum, recordRedis } from "./record.ts";
+
+const USAGE = `npm run linearizability -- [--minutes 5] [--seed SEED] [--redis]
+
+Sends Redis commands to three members that are killed, paused and cut off, and checks each key's history with porcupine.
+It needs Go. Exits with 1 if a history is not linearizable, a check is inconclusive, or a member exits by itself.
+
+  --minutes  how long the clients run
+  --seed     repeats the faults that are drawn, but not the timing of the processes
+  --redis    runs the same clients against a redis-server without faults, as a control`;
+
+const NO_REDIS = "--redis needs redis-server on the PATH. Install it with `apt-get install redis-server`.";
+const FAILURES_PRINTED = 10;
+
+/** Checks the histories and prints the result. Returns the number of failures. */
+async function judge(recording: Recording, folder: string, isStrict: boolean): Promise<number> {
+  const { histories, endings, faults, deaths } = recording;
+  print(`${endings.length} requests`);
+  counted(endings);
+  print(`${faults.length} faults`);
+  counted(faults);
+  const verdicts = await check(histories, folder, { isStrict });
+  const failed = verdicts.filter(({ verdict }) => verdict !== "linearizable");
+  for (const death of deaths) print(death);
+  for (const { key, verdict } of failed.slice(0, FAILURES_PRINTED))
+    print(`${key}: ${verdict}; see ${join(folder, `${key}.html`)}`);
+  const failures = failed.length + deaths.length;
+  if (failures > 0) print(`the history is kept in ${folder}`);
+  const operations = histories.reduce((sum, { requests }) => sum + requests.length, 0);
+  const inconclusive = failed.filter(({ verdict }) => verdict === "inconclusive").length;
+  print(
+    `${operations} operations, ${histories.length} keys, ${faults.length} faults, ${failures} failed` +
+      (inconclusive > 0 ? ` (${inconclusive} inconclusive)` : ""),
+  );
+  return failures;
+}
+
+async function main(words: string[]): Promise<number> {
+  const { values } = parseArgs({
+    args: words,
+    options: {
+      minutes: { type: "string" },
+      seed: { type: "string" },
+      redis: { type: "boolean", default: false },
+      help: { type: "boolean", default: false },
+    },
+  });
+  if (values.help) {
+    print(USAGE);
+    return EXIT.well;
+  }
+  const minutes = minutesOf(values.minutes);
+  const seed = seedOf(values.seed);
+  const missing = values.redis && redisServerVersion() === "" ? NO_REDIS : missingTools();
+  if (missing !== "") {
+    process.stderr.write(`${missing}\n`);
+    return EXIT.usage;
+  }
+  await buildChecker();
+  print(`linearizability: seed ${seed}, ${values.redis ? "redis-server" : "kvorum"}, ${minutes} minutes`);
+  const options = { seed, durationMs: minutes * 60_000, log: print, signal: interruption() };
+  const recording = values.redis
+    ? { ...(await recordRedis(options)), root: mkdtempSync(join(tmpdir(), "kvorum-history-")) }
+    : await recordKvorum(options);
+  if (!options.signal.aborted && (await judge(recording, recording.root, values.redis)) > 0)
+    return EXIT.violations;
+  rmSync(recording.root, { recursive: true });
+  return options.signal.aborted ? EXIT.interrupted : EXIT.well;
+}
+
+await runMain(main, USAGE);

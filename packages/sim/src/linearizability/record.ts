@@ -1,0 +1,131 @@
+/** Records histories: of three members under the faults of `npm run nemesis`, or of a redis-server without faults. */
+import { type MemberId, Prng } from "@kvorum/core";
+import { RedisServer, until } from "@kvorum/testkit";
+import { Connections } from "../processes/connections.ts";
+import { DevCluster } from "../processes/dev-cluster.ts";
+import { RealClock } from "../processes/real-clock.ts";
+import { sleep } from "../processes/sleep.ts";
+import { Strikes } from "../processes/strikes.ts";
+import { between } from "../world/draws.ts";
+import { Client } from "./client.ts";
+import type { KeyHistory } from "./history.ts";
+import { Keys } from "./keys.ts";
+
+/** With as many members as replicas there are no fallbacks, whose writes the guarantees exempt. */
+const MEMBERS = 3;
+const CLIENTS = 10;
+const THINK_MS_MAX = 20;
+/** A client waits this long after a failure, so that refused requests do not use up the keys. */
+const BACKOFF_MS = 50;
+/** A run goes on until this many requests were answered, so that a short run on a slow machine still checks something. */
+const ANSWERED_MIN = 2_000;
+/** A single fault lasts at most the run's duration divided by this number. */
+const HOLD_PART = 6;
+
+export interface RecordOptions {
+  readonly seed: number;
+  readonly durationMs: number;
+  readonly log: (text: string) => void;
+  /** Ends the run early. */
+  readonly signal: AbortSignal;
+}
+
+export interface Recording {
+  readonly histories: readonly KeyHistory[];
+  /** How each request ended. */
+  readonly endings: readonly string[];
+  /** The kind of each fault. */
+  readonly faults: readonly string[];
+  /** A line for each member that exited by itself. */
+  readonly deaths: readonly string[];
+}
+
+interface Target {
+  readonly members: readonly MemberId[];
+  readonly portOf: (member: MemberId) => number;
+  /** Injects faults until `signal` is aborted, and resolves when all of them have been ended. */
+  readonly disturb: (signal: AbortSignal) => Promise<void>;
+}
+
+export async function recordRedis(options: RecordOptions): Promise<Recording> {
+  const redis = await RedisServer.start();
+  try {
+    const target = { members: [1], portOf: () => redis.port, disturb: () => Promise.resolve() };
+    return { ...(await runClients(options, new RealClock(), target)), faults: [], deaths: [] };
+  } finally {
+    await redis.dispose();
+  }
+}
+
+/** `root` is the directory with the members' data and logs, which the caller must remove. */
+export async function recordKvorum(options: RecordOptions): Promise<Recording & { readonly root: string }> {
+  const clock = new RealClock();
+  const cluster = await DevCluster.start(MEMBERS, 1, () => clock.nowUs);
+  const { members, local } = cluster;
+  const strikes = new Strikes({
+    cluster,
+    random: new Prng(options.seed).fork("strikes"),
+    regions: [members],
+    holdMsMax: Math.max(1_000, options.durationMs / HOLD_PART),
+    nowUs: () => clock.nowUs,
+    log: (text) => options.log(`${(clock.nowUs / 1_000_000).toFixed(1).padStart(7)} s  ${text}`),
+  });
+  const disturb = (signal: AbortSignal): Promise<void> => strikes.run(signal).then(() => cluster.mendAll());
+  try {
+    const recorded = await runClients(options, clock, { members, portOf: (id) => local.port(id), disturb });
+    const faults = strikes.struck.map(({ strike }) => strike.kind);
+    return { ...recorded, faults, deaths: cluster.deaths(), root: local.root };
+  } finally {
+    await local.stop();
+  }
+}
+
+async function runClients(
+  { seed, durationMs, signal }: RecordOptions,
+  clock: RealClock,
+  { members, portOf, disturb }: Target,
+): Promise<Pick<Recording, "histories" | "endings">> {
+  const wire = new Connections({ members, portOf, wasHeldUp: () => false });
+  const keys = new Keys();
+  const endings: string[] = [];
+  const parts = { wire, clock, onEnded: (ending: string) => void endings.push(ending) };
+  const clients = Array.from({ length: CLIENTS }, (_, id) => {
+    const random = new Prng(seed).fork(`client-${id}`);
+    wire.open(id);
+    return {
+      client: new Client(id, parts, random),
+      random,
+      member: () => between(random, 1, members.length),
+    };
+  });
+  const over = new AbortController();
+  const disturbed = disturb(over.signal);
+  try {
+    const untilMs = performance.now() + durationMs;
+    let answered = 0;
+    const isOver = (): boolean => signal.aborted || (performance.now() > untilMs && answered >= ANSWERED_MIN);
+    await Promise.all(
+      clients.map(async ({ client, random, member }) => {
+        while (!isOver()) {
+          const isAnswered = await client.takeTurn(keys.choose(random), member());
+          if (isAnswered) answered++;
+          await sleep(isAnswered ? between(random, 0, THINK_MS_MAX) : BACKOFF_MS);
+        }
+      }),
+    );
+    over.abort();
+    await disturbed;
+    // Every key is read once more after the faults, so that a write that was lost late is noticed too.
+    const unread = keys.all.values();
+    await Promise.all(
+      clients.map(async ({ client, member }) => {
+        for (const key of unread)
+          await until(`${key.key} can be read`, async () => signal.aborted || client.readAll(key, member()));
+      }),
+    );
+    return { histories: keys.all.map(({ key, requests }) => ({ key, requests })), endings };
+  } finally {
+    over.abort();
+    wire.closeAll();
+  }
+}
