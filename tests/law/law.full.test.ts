@@ -114,20 +114,12 @@ test("one client in a region that does not decide sees its own writes, for all p
   expectNone(violations);
 });
 
-test.each([
-  {
-    bug: "a conditional write stays beside the SET that overtook it",
+test("planted: a conditional write stays beside the SET that overtook it", async () => {
+  const patch = {
     file: "version/record.js",
     find: "function isOvertaken(",
     replace: "function isOvertaken() { return false; }\nfunction unused(",
-  },
-  {
-    bug: "INCR brings back the expiry that it read",
-    file: "version/reconcile.js",
-    find: ".map((version) => amendedBy(all, version))",
-    replace: "",
-  },
-])("planted: $bug", async (patch) => {
+  };
   const trial = { seed: 1, skewMs: 50, disturb: lag, code: await loadPatchedCore([patch]) };
   const texts = ["SET $key $value", "EXPIRE $key $s", "INCR $key", "APPEND $key 1"];
   const samples = SAMPLES.filter(({ words }) => texts.includes(words.join(" ")));

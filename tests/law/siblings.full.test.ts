@@ -111,7 +111,7 @@ describe("after a partition between two regions", () => {
     expect(cluster.siblings(NEAR, "kread")).toEqual(["5", "7"]);
 
     // Such a client can retry with the context at the end of a CONDITION error.
-    const context = String(cluster.ask(NEAR, "KV.PUT kread 12 IFABSENT")).split(" ").at(-1);
+    const context = /(\S+)"$/.exec(JSON.stringify(cluster.ask(NEAR, "KV.PUT kread 12 IFABSENT")))?.[1];
     expect(cluster.ask(NEAR, `KV.PUT kread 12 IFCONTEXT ${context}`)).toHaveProperty("context");
     expect(cluster.siblings(NEAR, "kread")).toEqual(["12"]);
   });

@@ -379,7 +379,7 @@ testPlanted([
   },
   {
     bug: "a DEL writes nothing if the merge of different heads has no value",
-    patches: [patch(WRITES, "live === null && !read.isDivergent", "live === null")],
+    patches: [patch(WRITES, "!hasLive(record, 0) && !read.isDivergent", "!hasLive(record, 0)")],
     run: onOneKey(repeatedDelete),
   },
   {
