@@ -1,15 +1,13 @@
 /** Tests request deadlines and the hybrid clock, with paused members and wrong clocks. */
 import { describe, expect, it } from "vitest";
 import { EMPTY_BYTES } from "../base/bytes.ts";
-import { latin1Encode } from "../base/utf8.ts";
+import { encodeCall } from "../wire/encode-calls.ts";
 import { ALL } from "../quorum/needed.ts";
-import { encodeToken } from "../version/context-token.ts";
-import { hash32 } from "../base/hash.ts";
-import { contextWith } from "../version/causal-context.ts";
-import { HLC_TICKS, hlcOfMs } from "../version/hlc.ts";
+import { hlcOfMs } from "../version/hlc.ts";
 import type { Member } from "../member/member.ts";
 import type { PutResult } from "../coordinator/request/request.ts";
 import { type Answer, TestCluster, type TestMember, keyAt, keysAt } from "./cluster.fixture.ts";
+import { forge } from "./forged-messages.fixture.ts";
 
 /**
  * Pauses a member like SIGSTOP, buffering its input. `wake` delivers the input, storage first, like an event loop that
@@ -47,22 +45,11 @@ function readingMs(cluster: TestCluster): number {
   return nowMs + aheadMs;
 }
 
-/**
- * Tries to push the cluster's clock forward: once a second, writes with a forged token whose clock is nearly as far
- * ahead as members accept.
- */
+/** Tries to push the cluster's clock forward: once a second, a frame's clock is nearly as far ahead as members accept. */
 function creep(cluster: TestCluster, seconds: number): void {
-  const name = latin1Encode("test");
-  const scope = { cluster: hash32(name, 0, name.length, 0), namespace: 1 };
-  const key = keyAt(cluster, 1);
   for (let i = 0; i < seconds; i++) {
-    const ahead = hlcOfMs(readingMs(cluster)) + 9_000 * HLC_TICKS;
-    const forged = encodeToken(scope, latin1Encode(key), {
-      claims: contextWith(EMPTY_BYTES, 77, 1, ahead),
-      dots: EMPTY_BYTES,
-      isDeleted: false,
-    });
-    cluster.set(1, key, "v", { context: forged });
+    const ahead = hlcOfMs(readingMs(cluster) + 9_000);
+    forge(cluster, (writer) => encodeCall(writer, i, ahead, 0, EMPTY_BYTES), ahead);
     cluster.run(1_000);
   }
 }
@@ -172,11 +159,12 @@ describe("clocks", () => {
     },
   );
 
-  it("a client's tokens do not drive the cluster's clock away from every wall clock", () => {
+  it("a faulty peer's clocks do not drive the cluster's clock away from every wall clock", () => {
     const cluster = new TestCluster(3);
     creep(cluster, 20);
     const wallMs = cluster.nowMs + 1_700_000_000_000;
     const aheadMs = readingMs(cluster) - wallMs;
+    expect(aheadMs).toBeGreaterThan(0);
     expect(aheadMs).toBeLessThan(20_000);
   });
 

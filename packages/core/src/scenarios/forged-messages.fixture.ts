@@ -9,9 +9,15 @@ import { MessageDecoder } from "../wire/message-decoder.ts";
 import { newRecorder } from "../wire/wire.fixture.ts";
 import type { TestCluster } from "./cluster.fixture.ts";
 
-/** Queues a frame with the messages that `encode` writes on every link from member 2 to member 1. Returns the number of frames. */
-export function forge(cluster: TestCluster, encode: (writer: LinkWriter, clock: number) => void): number {
-  const clock = hlcOfMs(1_700_000_000_000 + cluster.nowMs);
+/**
+ * Queues a frame with the messages that `encode` writes on every link from member 2 to member 1. Returns the number of frames.
+ * `clock` is the hybrid clock that the frame carries.
+ */
+export function forge(
+  cluster: TestCluster,
+  encode: (writer: LinkWriter, clock: number) => void,
+  clock = hlcOfMs(1_700_000_000_000 + cluster.nowMs),
+): number {
   const ends = [...cluster.at(2).ends.values()].filter(({ other }) => other?.owner.id === 1);
   for (const { writer } of ends) {
     const builder = new FrameBuilder();

@@ -19,6 +19,8 @@ import { type SeenContext, isDotTable } from "./seen-context.ts";
 const TOKEN_FORMAT = 1;
 const TOKEN_OF_DELETE = 2;
 const FIXED = 19;
+/** Twice the length of a token for a key at the default limits. It bounds the work that a forged token can cause. */
+const TOKEN_CHARACTERS_MAX = 0xfffe;
 
 /** The cluster and namespace in which a token is valid. */
 export interface TokenScope {
@@ -55,9 +57,9 @@ export function tagOfToken(token: string): string {
   return base64urlEncode(bytes);
 }
 
-/** Decodes a token. Returns null if it is malformed, or was issued for another key, namespace or cluster. */
+/** Decodes a token. Returns null if it is malformed or too long, or was issued for another key, namespace or cluster. */
 export function decodeToken(scope: TokenScope, key: Bytes, token: string): SeenContext | null {
-  const bytes = base64urlDecode(token);
+  const bytes = token.length > TOKEN_CHARACTERS_MAX ? null : base64urlDecode(token);
   if (bytes === null || bytes.length < FIXED + 4) return null;
   const isDeleted = bytes[0] === TOKEN_OF_DELETE;
   if (!isDeleted && bytes[0] !== TOKEN_FORMAT) return null;

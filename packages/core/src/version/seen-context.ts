@@ -4,10 +4,20 @@
  * of the same run has seen its own dot but not that sibling. (Dotted version vectors make the same distinction.)
  */
 import type { Bytes } from "../base/bytes.ts";
-import { claimedOf, contextDots, contextMaxClock, isInRun } from "./causal-context.ts";
+import {
+  claimedOf,
+  contextBeyond,
+  contextDots,
+  contextMaxClock,
+  contextUnion,
+  isInRun,
+} from "./causal-context.ts";
 import { type Dot, type Version, sameDot } from "./dot.ts";
 import { contextOf, isLiveVersion, versionsOf } from "./record.ts";
 import { ENTRY_BYTES, readU32, readU64, writeEntry } from "./record-layout.ts";
+
+/** The number of runs up to which a key's context may grow through claims that only a client's token makes. */
+const UNCONFIRMED_RUNS_MAX = 32;
 
 export interface SeenContext {
   readonly claims: Bytes;
@@ -78,6 +88,18 @@ export function knowsSeen(record: Bytes | null, seen: SeenContext, forgotten = 0
       claimedOf(context, member, start) >= clock ||
       claimedOf(seen.claims, member, start) >= clock,
   );
+}
+
+/**
+ * Whether the claims of `seen` that `record` does not confirm may be stored. Tokens are not signed, so such claims could be
+ * invented. They must not lie ahead of `clock`, or they would remove later writes, and they must not fill the key's context, or
+ * it would refuse all writers that it does not name yet (ADR 83).
+ */
+export function isPlausible(record: Bytes | null, seen: SeenContext, clock: number): boolean {
+  const context = contextOf(record);
+  const unconfirmed = contextBeyond(seen.claims, context);
+  const bytesMax = Math.max(context.length, UNCONFIRMED_RUNS_MAX * ENTRY_BYTES);
+  return contextMaxClock(unconfirmed) <= clock && contextUnion(context, unconfirmed).length <= bytesMax;
 }
 
 /** Returns the highest clock in the claims and dots of `seen`. */

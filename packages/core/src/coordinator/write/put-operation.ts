@@ -26,7 +26,7 @@ import { type Dot, type Version, sharedDot } from "../../version/dot.ts";
 import { HLC_TICKS } from "../../version/hlc.ts";
 import { hasLive, latestClock } from "../../version/record.ts";
 import { mergeRecords } from "../../version/reconcile.ts";
-import { type SeenContext, knowsSeen, seenMaxClock } from "../../version/seen-context.ts";
+import { type SeenContext, isPlausible, knowsSeen, seenMaxClock } from "../../version/seen-context.ts";
 import type { RemoteReceipt } from "../../wire/receipt.ts";
 import type { CoordinatorParts } from "../operation/coordination.ts";
 import { GetOperation } from "../read/get-operation.ts";
@@ -146,13 +146,18 @@ export class PutOperation
     const { request, seen, found } = this.#write;
     const held = this.#found === null ? entry.latest : mergeRecords(entry.latest, this.#found);
     if (found === null) this.#existed = hasLive(held, this.parts.clock.nowMs());
-    if (seen !== null && !knowsSeen(held, seen, this.#forgotten())) this.#readForContext();
+    if (seen !== null && !this.#canApply(held, seen)) this.#readForContext();
     else if (request.kind === "delete" && seen === null && found === null && !this.#existed)
       this.refuse(
         "QUORUM",
         "this member has no value of the key, and a majority of its replicas cannot be read",
       );
     else this.#mintOn(entry, held);
+  }
+
+  /** Whether a write with the client's context can be built on `held`, without more knowledge from other replicas. */
+  #canApply(held: Bytes | null, seen: SeenContext): boolean {
+    return knowsSeen(held, seen, this.#forgotten()) && isPlausible(held, seen, this.parts.clock.reading());
   }
 
   /**
