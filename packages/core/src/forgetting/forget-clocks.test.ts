@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { decode, encode } from "../calls/codec.ts";
 import { ForgetClocks } from "./forget-clocks.ts";
 
-const HERE = 1;
+const HERE = "west";
 
 /** Builds `ForgetClocks` of 16 partitions from answered questions and orders for region `HERE`, each given by partition. */
 function clocks(answered: Record<number, number>, orders: Record<number, number>): ForgetClocks {
@@ -30,14 +30,26 @@ test("a directory that was empty or recovered holds nothing that was forgotten b
 });
 
 test("orders outdate only directories of the regions that were asked", () => {
-  expect(outdated(clocks({}, {}), clocks({}, { 1: 10 }), HERE + 1)).toEqual([]);
+  expect(outdated(clocks({}, {}), clocks({}, { 1: 10 }), "east")).toEqual([]);
+});
+
+test("an order that left a region out is stored and passed on, and concerns only directories that are older", () => {
+  const omission = { region: HERE, namespace: 2, clock: 10 };
+  const [executor, heir, own] = [clocks({}, {}), clocks({}, {}), clocks({}, {})];
+  for (const clock of [10, 9]) executor.noteOmission({ ...omission, clock });
+  heir.learn(executor, () => false);
+  const rows = heir.takeChanges().map(([, row]) => encode(ForgetClocks.codec, row));
+  const read = ForgetClocks.fromRows(rows.flatMap((row) => decode(ForgetClocks.codec, row) ?? []));
+  expect([own.omittedBy(read, HERE), own.omittedBy(read, "east")]).toEqual([[omission], []]);
+  own.noteCurrent(10);
+  expect(own.omittedBy(read, HERE)).toEqual([]);
 });
 
 test("a newcomer learns the orders and restored members of its partitions, but not what another directory has answered", () => {
   const [own, other] = [clocks({}, {}), Object.assign(clocks({ 2: 7 }, { 2: 20, 3: 30 }), { lastLoss: 4 })];
   other.noteRestored(2, 9);
   own.learn(other, (partition) => partition === 2);
-  expect([own.latestOrder(HERE), own.lastLoss, own.answeredAbout(2)]).toEqual([20, 4, 0]);
+  expect([own.latestOrder(), own.lastLoss, own.answeredAbout(2)]).toEqual([20, 4, 0]);
   expect([...own.restoredMembers()]).toEqual([9]);
 });
 

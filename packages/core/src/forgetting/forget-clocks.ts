@@ -6,10 +6,13 @@
  * only in clock order. A directory that answered that question already had the tombstones, so it cannot bring back the keys that
  * the order removed. A directory that did not answer it is *outdated* in that partition. Members pass orders on with the
  * partition, so that its later replicas can recognise an outdated copy too (ADRs 46 and 68).
+ *
+ * Regions are given by name, because the id of a region changes when the cluster gets a second region or is left with one (ADR 82).
  */
-import { type Codec, bool, checked, fields, list, u16, u32, u64 } from "../calls/codec.ts";
+import { type Codec, bool, checked, fields, list, text, u16, u32, u64 } from "../calls/codec.ts";
 import type { MemberId } from "../model/member.ts";
-import type { Epoch, RegionId } from "../model/topology.ts";
+import type { NamespaceId } from "../model/namespace.ts";
+import type { Epoch } from "../model/topology.ts";
 import { SLOTS } from "../ring/slot.ts";
 
 /** The forgetting state of a partition, as stored in this data directory. */
@@ -17,18 +20,25 @@ interface Entry {
   /** The clock of the latest first question that the directory has answered. */
   readonly answered: number;
   /** The latest known order, by the region whose members were asked. An order does not outdate directories in other regions. */
-  readonly orders: readonly { readonly region: RegionId; readonly clock: number }[];
+  readonly orders: readonly { readonly region: string; readonly clock: number }[];
   /** Restored members that have data of the partition and may not be in its list. Nothing is forgotten until they release it. */
   readonly restored: readonly MemberId[];
   /** Whether a replica is known to have seen this member listed as a fallback. Only then does the member take copies. */
   readonly isFallback: boolean;
 }
 
+/** The latest order about a namespace for which a region was not asked, because it did not store the namespace. */
+interface Omission {
+  readonly region: string;
+  readonly namespace: NamespaceId;
+  readonly clock: number;
+}
+
 const NO_ENTRY: Entry = { answered: 0, orders: [], restored: [], isFallback: false };
 
 const entry = fields<Entry>({
   answered: u64,
-  orders: list(fields({ region: u32, clock: u64 }), 0xffff),
+  orders: list(fields({ region: text, clock: u64 }), 0xffff),
   restored: list(u32, 0xffff),
   isFallback: bool,
 });
@@ -40,6 +50,7 @@ const stored = checked(
     lastUse: u64,
     current: u64,
     hasStrays: bool,
+    omissions: list(fields<Omission>({ region: text, namespace: u16, clock: u64 }), 0xffff),
     count: checked(u16, (count) => count > 0 && count <= SLOTS && (count & (count - 1)) === 0),
     entries: list(fields({ partition: u16, entry }), SLOTS),
   }),
@@ -54,6 +65,8 @@ export class ForgetClocks {
   #changed = new Set<number>();
   /** The directory holds no key of any partition that was forgotten before this clock. */
   #current = 0;
+  /** By namespace and region. They are not kept by partition, because a region gives up all partitions of a namespace together. */
+  #omissions = new Map<string, Omission>();
   /** The last epoch in which the directory was known to hold all of its partitions. 0 means that it may hold none. */
   intactEpoch: Epoch = 0;
   /**
@@ -91,12 +104,11 @@ export class ForgetClocks {
     return this.#entries.get(partition) ?? NO_ENTRY;
   }
 
-  /** The clock of the latest known order for which members of `region` were asked, or 0 if there is none. */
-  latestOrder(region: RegionId): number {
-    return [...this.#entries.keys()].reduce(
-      (latest, each) => Math.max(latest, this.orderOf(each, region)),
-      0,
-    );
+  /** The clock of the latest known order, or 0 if there is none. */
+  latestOrder(): number {
+    return [...this.#entries.values()]
+      .flatMap(({ orders }) => orders)
+      .reduce((latest, { clock }) => Math.max(latest, clock), 0);
   }
 
   answeredAbout(partition: number): number {
@@ -114,10 +126,25 @@ export class ForgetClocks {
     this.lastUse = Math.max(this.lastUse, clock);
   }
 
-  noteOrder(partition: number, region: RegionId, clock: number): void {
+  noteOrder(partition: number, region: string, clock: number): void {
     if (clock <= this.orderOf(partition, region)) return;
     const others = this.of(partition).orders.filter((order) => order.region !== region);
     this.#change(partition, { orders: [...others, { region, clock }] });
+  }
+
+  noteOmission(omission: Omission): void {
+    const key = `${omission.namespace} ${omission.region}`;
+    if (omission.clock > (this.#omissions.get(key)?.clock ?? 0)) this.#omissions.set(key, omission);
+  }
+
+  /**
+   * The orders known to `other` that left out this directory's `region`, since the directory was last known to be current. If it
+   * had records of such a namespace at that time, it is a copy from before the region gave the namespace up.
+   */
+  omittedBy(other: ForgetClocks, region: string): Omission[] {
+    return [...other.#omissions.values()].filter(
+      (each) => each.region === region && each.clock > this.#current,
+    );
   }
 
   noteFallback(partition: number, isFallback: boolean): void {
@@ -143,11 +170,12 @@ export class ForgetClocks {
   }
 
   /**
-   * Merges in another directory's `lastLoss`, and its orders and restored members for the partitions that pass `isWanted`. The
-   * questions that it answered are not copied. `other` must not have more partitions than this.
+   * Merges in another directory's `lastLoss` and omissions, and its orders and restored members for the partitions that pass
+   * `isWanted`. The questions that it answered are not copied. `other` must not have more partitions than this.
    */
   learn(other: ForgetClocks, isWanted: (partition: number) => boolean): void {
     this.lastLoss = Math.max(this.lastLoss, other.lastLoss);
+    for (const omission of other.#omissions.values()) this.noteOmission(omission);
     for (const [partition, { orders, restored }] of other.splitInto(this.#count).#entries) {
       if (!isWanted(partition)) continue;
       for (const { region, clock } of orders) this.noteOrder(partition, region, clock);
@@ -159,7 +187,7 @@ export class ForgetClocks {
    * Whether `other` knows an order about the partition whose first question this directory has not answered. `region` is this
    * directory's region. Both must have the same number of partitions.
    */
-  isOutdatedBy(other: ForgetClocks, region: RegionId, partition: number): boolean {
+  isOutdatedBy(other: ForgetClocks, region: string, partition: number): boolean {
     return other.orderOf(partition, region) > this.answeredAbout(partition);
   }
 
@@ -210,14 +238,16 @@ export class ForgetClocks {
           lastUse,
           current: clocks.#current,
           hasStrays,
+          omissions: [...clocks.#omissions.values()],
           count,
           entries,
         });
       },
       read: (reader) => {
-        const { current, count, entries, ...facts } = stored.read(reader);
+        const { current, omissions, count, entries, ...facts } = stored.read(reader);
         const clocks = Object.assign(new ForgetClocks(), facts);
         clocks.#current = current;
+        for (const omission of omissions) clocks.noteOmission(omission);
         clocks.#count = count;
         clocks.#entries = new Map(entries.map(({ partition, entry: known }) => [partition, known]));
         return clocks;
@@ -228,11 +258,12 @@ export class ForgetClocks {
   #withFactsOf(other: ForgetClocks): this {
     const { intactEpoch, lastLoss, lastUse, hasStrays } = other;
     this.#current = other.#current;
+    this.#omissions = new Map(other.#omissions);
     return Object.assign(this, { intactEpoch, lastLoss, lastUse, hasStrays });
   }
 
   /** The clock of the partition's latest known order for `region`, or 0 if there is none. */
-  orderOf(partition: number, region: RegionId): number {
+  orderOf(partition: number, region: string): number {
     return this.of(partition).orders.find((order) => order.region === region)?.clock ?? 0;
   }
 

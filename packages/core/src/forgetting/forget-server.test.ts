@@ -117,12 +117,12 @@ test("what a member was told to forget last is not undone by a question that com
 test("a directory that was new after an order has nothing to remove because of it, also after a restart", () => {
   const { parts, storage, clock } = new World(null);
   const early = new ForgetClocks().splitInto(COUNT);
-  early.noteOrder(PARTITION, 0, clock.reading());
+  early.noteOrder(PARTITION, "local", clock.reading());
   const isAsLate = [true, false].map((isNewDirectory) => {
     const server = new ForgetServer({ ...parts, isNewDirectory });
     server.start();
     while (storage.pump());
-    return !server.clocks.isOutdatedBy(early, 0, PARTITION);
+    return !server.clocks.isOutdatedBy(early, "local", PARTITION);
   });
   expect(isAsLate).toEqual([true, true]);
 });

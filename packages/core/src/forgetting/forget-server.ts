@@ -8,12 +8,13 @@ import type { OutcomeCode } from "../base/outcome.ts";
 import { decode, encode } from "../calls/codec.ts";
 import type { Limits } from "../config/limits.ts";
 import type { MemberId } from "../model/member.ts";
+import type { NamespaceInfo } from "../model/namespace.ts";
 import type { Epoch, Topology } from "../model/topology.ts";
 import { type AcceptorState, NEW_ACCEPTOR } from "../paxos/acceptor-row.ts";
 import { isBallot } from "../paxos/ballot.ts";
 import type { Storage } from "../ports/storage.ts";
 import { isHolder, partitionOfSlot } from "../ring/placement.ts";
-import { otherRegions } from "../ring/regions.ts";
+import { otherRegions, regionNameOf } from "../ring/regions.ts";
 import type { AcceptorHandler, AcceptorStore } from "../storage/acceptor-store.ts";
 import { acceptorKey, metadataKey, namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import type { KeyEntry, RecordHandler } from "../storage/records/key-entry.ts";
@@ -103,7 +104,7 @@ export class ForgetServer {
   #before = new ForgetClocks();
   /** The clock at which a restored member was last released. It may have sent records after an earlier first question. */
   #releasedClock = 0;
-  /** The clock of the latest known order to forget for this region, or 0 if there is none. */
+  /** The clock of the latest known order to forget, or 0 if there is none. */
   forgotten = 0;
   isLoaded = false;
 
@@ -127,8 +128,8 @@ export class ForgetServer {
   }
 
   #load(rows: readonly (ForgetClocks | null)[], isWhole: boolean): void {
-    const { topology, clock, isNewDirectory } = this.#parts;
-    const region = topology.region ?? 0;
+    const { self, topology, clock, isNewDirectory } = this.#parts;
+    const region = regionNameOf(topology, self);
     const readable = rows.filter((row) => row !== null);
     [this.#clocks, this.#before] = [ForgetClocks.fromRows(readable), ForgetClocks.fromRows(readable)];
     const { clocks } = this;
@@ -144,7 +145,7 @@ export class ForgetServer {
       clocks.hasStrays = true;
     }
     this.isLoaded = true;
-    this.forgotten = clocks.latestOrder(region);
+    this.forgotten = clocks.latestOrder();
     if (isUnreadable || rows.length > 0 || !isNewDirectory) return;
     clocks.noteCurrent(clock.reading());
     this.save(() => undefined);
@@ -187,7 +188,7 @@ export class ForgetServer {
       const list = topology.preferenceLists[partition];
       return list !== undefined && isHolder(list, self);
     });
-    this.forgotten = this.clocks.latestOrder(topology.region ?? 0);
+    this.forgotten = this.clocks.latestOrder();
   }
 
   /** Lets rounds go on that a restored member has held up. */
@@ -232,9 +233,7 @@ export class ForgetServer {
       ended(code, []);
       return;
     }
-    const regions = this.#regionsAsked(items);
-    for (const partition of this.#partitionsOf(items))
-      for (const region of regions) this.clocks.noteOrder(partition, region, order.clock);
+    this.#noteOrder(items, order.clock);
     this.forgotten = Math.max(this.forgotten, order.clock);
     this.save(() => undefined);
     this.#each(items, "forget", 0, (answers) => ended("OK", answers));
@@ -257,9 +256,8 @@ export class ForgetServer {
 
   /** Whether the round asks every member that may hold the keys by this member's topology, which may be newer than the asker's. */
   #asksAll(items: readonly Forgettable[], { epoch, members }: Scope): boolean {
-    const { topology, placement } = this.#parts;
-    const ids = new Set(items.map(({ storageKey }) => namespaceOfRecordKey(storageKey)));
-    const namespaces = [...ids].flatMap((id) => placement.namespace(id) ?? []);
+    const { topology } = this.#parts;
+    const namespaces = this.#namespacesOf(items);
     return this.#partitionsOf(items).every(
       (partition) =>
         (topology.preferenceLists[partition]?.since ?? 1) <= epoch &&
@@ -272,12 +270,22 @@ export class ForgetServer {
     return [...new Set(items.map(({ storageKey }) => partitionOfSlot(slotOfRecordKey(storageKey), length)))];
   }
 
-  /** The regions whose members were asked about an order. The first item decides, as all items are in the same regions. */
-  #regionsAsked([item]: readonly Forgettable[]): number[] {
-    const { topology, placement } = this.#parts;
-    const info = item === undefined ? null : placement.namespace(namespaceOfRecordKey(item.storageKey));
-    const others = otherRegions(topology).filter(({ id }) => info !== null && isAskedIn(info, id));
-    return [topology.region ?? 0, ...others.map(({ id }) => id)];
+  #namespacesOf(items: readonly Forgettable[]): NamespaceInfo[] {
+    const ids = new Set(items.map(({ storageKey }) => namespaceOfRecordKey(storageKey)));
+    return [...ids].flatMap((id) => this.#parts.placement.namespace(id) ?? []);
+  }
+
+  /** Records an order for every region. One that was not asked may have stored the namespace before, and copies from then remain. */
+  #noteOrder(items: readonly Forgettable[], clock: number): void {
+    const { self, topology } = this.#parts;
+    const asked = new Set([regionNameOf(topology, self)]);
+    for (const info of this.#namespacesOf(items))
+      for (const { id, name } of otherRegions(topology)) {
+        if (isAskedIn(info, id)) asked.add(name);
+        else this.clocks.noteOmission({ region: name, namespace: info.id, clock });
+      }
+    for (const partition of this.#partitionsOf(items))
+      for (const region of asked) this.clocks.noteOrder(partition, region, clock);
   }
 
   /**

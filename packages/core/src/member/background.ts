@@ -70,14 +70,14 @@ export function backgroundOf(
   const reports = reportsOver(calls);
   calls.serve(CALLS, { ...sharing, ...delivering, ledger, placement, ...servers, journalServer, reports });
 
-  const checked = { hashTrees, hints, log, forgetServer, holdings };
+  const clearing = new Clearing({ ...common, ...stores, changes, budget, ledger, hints, regions });
+  const checked = { hashTrees, hints, log, forgetServer, holdings, clearing };
   const restoreCheck = new RestoreCheck({ ...common, ...stores, ...checked, calls, peers });
   const recovering = { links, minter, acceptors, log, sync, restoreCheck, onRecovered };
   const recovery: Recovery = new Recovery({ ...common, ...recovering });
 
   const stepping = { ...common, links, changes, hints, log, sync, isRecovering };
   const moves = new Moves({ ...stepping, ...stores, ...servers, calls, hashTrees, handedOver });
-  const clearing = new Clearing({ ...common, ...stores, changes, budget, ledger, hints, regions });
   const steppers = [holdings, planner, moves, new HandoverSync(stepping), clearing, journalServer];
 
   const exposed = { log, sync, hashTrees, hints, regions, scrub, forgetServer, forgetting, journalServer };

@@ -33,13 +33,13 @@ export interface ClearingPassParts {
 }
 
 /**
- * `isGone` selects the namespaces to remove. `ended` receives the number of their rows that were found. Only a pass that finds 0
- * proves that none is left.
+ * `isGone` selects the namespaces to remove. `ended` receives the number of their rows that were found. Only a pass that finds 0,
+ * and in which no read failed (`isWhole`), proves that none is left.
  */
 export function clearOnce(
   { storage, budget, store, acceptors, ledger, regions }: ClearingPassParts,
   isGone: (namespace: NamespaceId) => boolean,
-  ended: (found: number) => void,
+  ended: (found: number, isWhole: boolean) => void,
 ): void {
   let found = 0;
   // The scan goes on only when the records of its last page are removed, so that removals do not pile up.
@@ -82,8 +82,7 @@ export function clearOnce(
   const scan = new RowScan(storage, spaces, {
     onRow,
     pace: (read) => whenIdle(() => budget.request("housekeeping", { onGranted: read })),
-    // A failed read counts as a found row, so that another pass follows.
-    onRowsRead: (isWhole) => whenIdle(() => ended(isWhole ? found : found + 1)),
+    onRowsRead: (isWhole) => whenIdle(() => ended(found, isWhole)),
   });
   // Wait until the ledger has counted its rows on disk. Otherwise it could count rows that this pass removes.
   ledger.whenCounted(() => scan.start());

@@ -3,11 +3,12 @@
  * has left the region, or when the directory is a copy from before it left. Other regions follow the progress in the
  * topology (`topology/namespace-region-change.ts`).
  *
- * The set of cleared namespaces is stored on disk, so a member resumes after a crash, and clears again after a restore.
+ * The set of cleared namespaces is stored on disk, so a member resumes after a crash, and clears again after a restore. So is the
+ * time at which a namespace arrived: by that, a restored member tells whether its records are from before the namespace left (ADR 82).
  */
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
 import { Timer } from "../base/timer-wheel.ts";
-import { decode, encode, list, u16 } from "../calls/codec.ts";
+import { decode, encode, fields, list, u16, u64 } from "../calls/codec.ts";
 import type { Limits } from "../config/limits.ts";
 import type { Timers } from "../control/timers.ts";
 import type { Hints } from "../hints/hints.ts";
@@ -18,6 +19,7 @@ import type { Durability, StorageHandler } from "../ports/storage.ts";
 import { isIn, regionOf } from "../ring/regions.ts";
 import { metadataKey } from "../storage/keyspace.ts";
 import { withCleared } from "../topology/namespace-region-change.ts";
+import type { HybridClock } from "../version/hlc.ts";
 import { type ClearingPassParts, clearOnce } from "./clearing-pass.ts";
 import { StepProposer, type TopologyChanges } from "./topology-changes.ts";
 
@@ -26,19 +28,25 @@ export interface ClearingParts extends ClearingPassParts {
   readonly topology: Topology;
   readonly limits: Limits;
   readonly timers: Timers;
+  readonly clock: HybridClock;
   readonly hints: Pick<Hints, "readdress">;
   readonly changes: TopologyChanges;
 }
 
 const LOOK_EVERY_MS = 1_000;
-/** Storage key of the list of namespaces that have no data on this member. */
+/** Storage key of the namespaces that have no data on this member, or had none until some time. */
 const CLEARED_KEY = metadataKey("cleared");
-const namespaceList = list(u16, 0xffff);
+const clearedRow = fields({
+  cleared: list(u16, 0xffff),
+  arrivals: list(fields({ namespace: u16, clock: u64 }), 0xffff),
+});
 
 export class Clearing extends Timer {
   readonly #parts: ClearingParts;
   /** The namespaces known to have no data on this member. Null until loaded from disk. */
   #cleared: Set<NamespaceId> | null = null;
+  /** For each namespace that arrived later than the directory: a clock at which the directory had no record of it. */
+  readonly #arrivals = new Map<NamespaceId, number>();
   /** The namespaces of the previous topology, or null before the first one. */
   #known: ReadonlySet<NamespaceId> | null = null;
   /** The namespaces still to be cleared, each with the time (monotonic ms) at which this member noticed that. */
@@ -46,6 +54,9 @@ export class Clearing extends Timer {
   /** When the next `ClearingPass` is due (monotonic ms). */
   #passMs = 0;
   #isBusy = false;
+  /** The call of `discard` that has not ended yet. */
+  #discarding: { readonly orders: ReadonlyMap<NamespaceId, number>; readonly ended: () => void } | null =
+    null;
   readonly #proposer: StepProposer;
 
   constructor(parts: ClearingParts) {
@@ -54,9 +65,39 @@ export class Clearing extends Timer {
     this.#proposer = new StepProposer(parts.changes);
   }
 
+  get isLoaded(): boolean {
+    return this.#cleared !== null;
+  }
+
+  /** The namespaces that this region does not store, and of which this member may still have data. */
+  uncleared(): NamespaceId[] {
+    return [...this.#sinceMs.keys()];
+  }
+
+  /** The clock up to which the directory is known to have had no record of the namespace. */
+  emptyUntil(namespace: NamespaceId): number {
+    return this.#cleared?.has(namespace) === true ? Infinity : (this.#arrivals.get(namespace) ?? 0);
+  }
+
+  /**
+   * Removes the data of the namespaces in `orders`, also if the region stores them, and then calls `settle`. The member must store
+   * no record meanwhile, so that one pass is enough.
+   */
+  discard(orders: ReadonlyMap<NamespaceId, number>, ended: () => void): void {
+    this.#discarding = { orders, ended };
+    this.#parts.timers.after(this, 0);
+  }
+
+  /** Records that each namespace in `orders` counts as empty until the clock given for it. */
+  settle(orders: ReadonlyMap<NamespaceId, number>): void {
+    for (const [namespace, clock] of orders)
+      this.#arrivals.set(namespace, Math.max(clock, this.#arrivals.get(namespace) ?? 0));
+    if (orders.size > 0) this.#save("os");
+  }
+
   /** Called at startup and after every topology change. */
   onTopology(): void {
-    const { topology, storage, timers } = this.#parts;
+    const { topology, storage, timers, clock } = this.#parts;
     const cleared = this.#cleared;
     if (cleared === null) {
       const onRows: StorageHandler["onRows"] = (_tag, error, _keys, [row = null]) =>
@@ -64,13 +105,17 @@ export class Clearing extends Timer {
       storage.get(CLEARED_KEY, { onRows, onStored: () => undefined }, 0);
       return;
     }
-    const before = [...cleared].join();
     const absent = new Set(this.#absent());
-    for (const namespace of cleared) if (!absent.has(namespace)) cleared.delete(namespace);
-    // A namespace that was just created for other regions has never had data here, so it needs no pass.
-    for (const namespace of absent) if (this.#known?.has(namespace) === false) cleared.add(namespace);
+    // A namespace that was created since the previous topology has never had data here, so it needs no pass.
+    const created = topology.namespaces.map(({ id }) => id).filter((id) => this.#known?.has(id) === false);
+    for (const namespace of created) cleared.add(namespace);
+    const arrived = [...cleared].filter((namespace) => !absent.has(namespace));
+    for (const namespace of arrived) {
+      cleared.delete(namespace);
+      this.#arrivals.set(namespace, clock.reading());
+    }
     // Save first: if a namespace returns to this region, its 'cleared' mark must be gone before its first record is stored.
-    if ([...cleared].join() !== before) this.#save("os");
+    if (created.length + arrived.length > 0) this.#save("os");
     this.#known = new Set(topology.namespaces.map(({ id }) => id));
     for (const namespace of this.#sinceMs.keys()) if (!absent.has(namespace)) this.#sinceMs.delete(namespace);
     for (const namespace of absent)
@@ -86,26 +131,31 @@ export class Clearing extends Timer {
 
   #onLoaded(row: Bytes | null): void {
     if (this.#cleared !== null) return;
-    this.#cleared = new Set(decode(namespaceList, row ?? EMPTY_BYTES));
+    const { cleared = [], arrivals = [] } = decode(clearedRow, row ?? EMPTY_BYTES) ?? {};
+    this.#cleared = new Set(cleared);
+    for (const { namespace, clock } of arrivals) this.#arrivals.set(namespace, clock);
     this.onTopology();
   }
 
   override onTimer(nowMs: number): void {
     if (!this.#isNeeded()) return;
     this.#parts.timers.after(this, LOOK_EVERY_MS);
+    if (!this.#isBusy) this.#discard();
     if (!this.#isBusy && this.#sinceMs.size > 0 && nowMs >= this.#passMs) this.#pass(nowMs);
     this.#tell();
   }
 
   #isNeeded(): boolean {
-    return this.#sinceMs.size > 0 || this.#awaited().length > 0;
+    return this.#discarding !== null || this.#sinceMs.size > 0 || this.#awaited().length > 0;
   }
 
-  /** The namespaces that this member's region does not store. */
+  /** The namespaces that this member's region does not store. A gap in the ids is one that was lost and created anew. */
   #absent(): readonly NamespaceId[] {
     const { topology, self } = this.#parts;
     const region = regionOf(topology, self);
-    return topology.namespaces.filter((info) => !isIn(info, region)).map(({ id }) => id);
+    const stored = new Set(topology.namespaces.filter((info) => isIn(info, region)).map(({ id }) => id));
+    const length = topology.namespaces.at(-1)?.id ?? 0;
+    return Array.from({ length }, (_, index) => index + 1).filter((id) => !stored.has(id));
   }
 
   /** The namespaces for which other regions are waiting until this region has cleared them. */
@@ -117,6 +167,20 @@ export class Clearing extends Timer {
       .map(({ id }) => id);
   }
 
+  #discard(): void {
+    if (this.#discarding === null) return;
+    const { orders, ended } = this.#discarding;
+    this.#isBusy = true;
+    const onPassed = (_found: number, isWhole: boolean): void => {
+      this.#isBusy = false;
+      if (!isWhole) return;
+      this.#discarding = null;
+      this.settle(orders);
+      ended();
+    };
+    clearOnce(this.#parts, (namespace) => orders.has(namespace), onPassed);
+  }
+
   #pass(nowMs: number): void {
     const { hints, limits } = this.#parts;
     const gone = new Map(this.#sinceMs);
@@ -125,9 +189,9 @@ export class Clearing extends Timer {
     // Records that were in flight when the namespace left may still be stored for up to `recordAgeMsMax`. Only a pass
     // that begins after that proves the namespace clear.
     const endsMs = (sinceMs: number): number => sinceMs + limits.recordAgeMsMax + 1;
-    const ended = (found: number): void => {
+    const ended = (found: number, isWhole: boolean): void => {
       this.#isBusy = false;
-      if (found > 0) {
+      if (found > 0 || !isWhole) {
         hints.readdress();
         return;
       }
@@ -154,12 +218,8 @@ export class Clearing extends Timer {
 
   #save(durability: Durability, saved: () => void = () => undefined): void {
     const handler = { onStored: saved, onRows: () => undefined };
-    this.#parts.storage.append(
-      CLEARED_KEY,
-      encode(namespaceList, [...(this.#cleared ?? [])]),
-      durability,
-      handler,
-      0,
-    );
+    const arrivals = [...this.#arrivals].map(([namespace, clock]) => ({ namespace, clock }));
+    const row = encode(clearedRow, { cleared: [...(this.#cleared ?? [])], arrivals });
+    this.#parts.storage.append(CLEARED_KEY, row, durability, handler, 0);
   }
 }

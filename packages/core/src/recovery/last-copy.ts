@@ -1,9 +1,9 @@
 /** Decides whether an outdated directory may delete a partition, because other members have all its data (ADR 46). */
 import type { MemberId } from "../model/member.ts";
-import type { PreferenceList, RegionId, Topology } from "../model/topology.ts";
+import type { NamespaceInfo } from "../model/namespace.ts";
+import type { PreferenceList, Topology } from "../model/topology.ts";
 import { isServedIn, otherRegions } from "../ring/regions.ts";
 import type { ForgetClocks } from "../forgetting/forget-clocks.ts";
-import { isAskedIn } from "../forgetting/forget-scope.ts";
 
 /** A peer's answer about the age and state of its directory. */
 export interface Testimony {
@@ -12,24 +12,30 @@ export interface Testimony {
   readonly isIntact: boolean;
 }
 
+/** An outdated directory: the name of its region, and its history of forgetting. */
+export interface OutdatedCopy {
+  readonly region: string;
+  readonly clocks: ForgetClocks;
+}
+
 /**
- * Whether other members have all the data that the outdated directory (`own`) holds of `partition`.
+ * Whether other members have all the data that the outdated directory (`own`) holds of the namespace in `partition`.
  *
  * An order to forget proves that everything stored of its partition before its first question had reached all replicas (see
  * `forgetting.ts`). So a replica whose directory is from after an order that `own` missed has each key of `own`, or a
- * newer version, or has rightly forgotten it. Every namespace needs one such replica (or an intact one) in this region,
+ * newer version, or has rightly forgotten it. It takes one such replica (or an intact one) in this region,
  * or a majority of them in another region.
  */
 export function isKeptElsewhere(
   topology: Topology,
+  info: NamespaceInfo,
   partition: number,
-  own: ForgetClocks,
+  { region: here, clocks: own }: OutdatedCopy,
   testimonyOf: (member: MemberId) => Testimony | null,
 ): boolean {
-  const here = topology.region ?? 0;
-  const witnesses = (lists: readonly PreferenceList[], region: RegionId, n: number): number => {
+  const witnesses = (lists: readonly PreferenceList[], region: string): number => {
     const { replicas = [], since = 1 } = lists[partition] ?? {};
-    return replicas.slice(0, n).filter((member) => {
+    return replicas.slice(0, info.n).filter((member) => {
       const { clocks, isIntact } = testimonyOf(member) ?? {};
       if (clocks === undefined) return false;
       if (isIntact === true) return true;
@@ -39,16 +45,13 @@ export function isKeptElsewhere(
       return isNewer && since <= clocks.intactEpoch;
     }).length;
   };
-  return topology.namespaces
-    .filter((info) => isAskedIn(info, here))
-    .every(
-      (info) =>
-        witnesses(topology.preferenceLists, here, info.n) > 0 ||
-        otherRegions(topology).some(
-          ({ id, change, preferenceLists }) =>
-            change?.kind !== "fills" &&
-            isServedIn(info, id) &&
-            witnesses(preferenceLists, id, info.n) > Math.min(info.n, topology.replicas) / 2,
-        ),
-    );
+  return (
+    witnesses(topology.preferenceLists, here) > 0 ||
+    otherRegions(topology).some(
+      ({ id, name, change, preferenceLists }) =>
+        change?.kind !== "fills" &&
+        isServedIn(info, id) &&
+        witnesses(preferenceLists, name) > Math.min(info.n, topology.replicas) / 2,
+    )
+  );
 }

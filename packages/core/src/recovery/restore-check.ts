@@ -9,7 +9,10 @@
  *    nothing, serves nothing, and waits until such a replica appears or the operator says to keep the data, at the risk
  *    that deleted keys return.
  *
- * See docs/adr/0046-keep-the-last-copy.md.
+ * A copy from before its region gave a namespace up was not asked about that namespace's later orders. It is outdated in that
+ * namespace, in all partitions, and the same rules apply. If the region does not store the namespace now, it is simply removed.
+ *
+ * See docs/adr/0046-keep-the-last-copy.md and docs/adr/0082-keep-knowledge-across-topology-changes.md.
  */
 import type { SyncLog } from "../antientropy/sync-log.ts";
 import { assert } from "../base/assert.ts";
@@ -18,19 +21,25 @@ import { Timer } from "../base/timer-wheel.ts";
 import type { Calls } from "../calls/calls.ts";
 import type { Timers } from "../control/timers.ts";
 import type { MemberId } from "../model/member.ts";
+import type { NamespaceId } from "../model/namespace.ts";
 import type { Epoch, Topology } from "../model/topology.ts";
 import type { Events } from "../ports/events.ts";
 import type { Peers } from "../replica/peers.ts";
 import { RangeRemoval, type RangeRemovalParts } from "../replica/range-removal.ts";
 import { type SlotRange, partitionOfSlot, slotsOfPartition } from "../ring/placement.ts";
-import { slotOfRecordKey } from "../storage/keyspace.ts";
+import { isIn, regionNameOf } from "../ring/regions.ts";
+import { namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import type { HybridClock } from "../version/hlc.ts";
 import type { ForgetServer } from "../forgetting/forget-server.ts";
 import type { HashTrees } from "../hashtree/hash-trees.ts";
 import { type Testimony, isKeptElsewhere } from "./last-copy.ts";
 import { fetchForgetHistory } from "../forgetting/forget-history.ts";
+import { isAskedIn } from "../forgetting/forget-scope.ts";
 import type { Holdings } from "../forgetting/holdings.ts";
 import { isGone } from "../topology/succession.ts";
+
+/** For some namespaces, the clock of the latest order that left this region out, or 0 if none is known. */
+type NamespaceOrders = ReadonlyMap<NamespaceId, number>;
 
 export interface RestoreCheckParts extends RangeRemovalParts {
   readonly self: MemberId;
@@ -44,6 +53,14 @@ export interface RestoreCheckParts extends RangeRemovalParts {
   readonly hashTrees: HashTrees;
   readonly forgetServer: ForgetServer;
   readonly holdings: Pick<Holdings, "holds">;
+  /** See `moves/clearing.ts`. */
+  readonly clearing: {
+    readonly isLoaded: boolean;
+    uncleared(): readonly NamespaceId[];
+    emptyUntil(namespace: NamespaceId): number;
+    discard(orders: NamespaceOrders, ended: () => void): void;
+    settle(orders: NamespaceOrders): void;
+  };
   readonly hints: {
     readonly isKnown: boolean;
     removeCopies(isKept: (storageKey: Bytes) => boolean, ended: () => void): void;
@@ -56,6 +73,7 @@ export interface RestoreCheckParts extends RangeRemovalParts {
  */
 type Phase = "idle" | "checking" | "removing" | "current";
 
+const NO_NAMESPACES: NamespaceOrders = new Map();
 const POLL_MS = 50;
 /** Interval at which peers are asked again while partitions are held. A peer may have restarted with a newer directory. */
 const ASK_AGAIN_MS = 1_000;
@@ -85,6 +103,11 @@ export class RestoreCheck extends Timer {
   #awaitsAll = false;
   #beganClock = 0;
   #held: readonly number[] = [];
+  /**
+   * The namespaces that the region has not stored at some time during the check, and whether their data is dealt with. Orders that
+   * follow a peer's answer leave this member out, so the data must go even if the namespace returns.
+   */
+  readonly #givenUp = new Map<NamespaceId, "found" | "settled">();
 
   constructor(parts: RestoreCheckParts) {
     super();
@@ -112,6 +135,7 @@ export class RestoreCheck extends Timer {
     this.#awaitsAll = true;
     this.#phase = "checking";
     this.#heard.clear();
+    this.#givenUp.clear();
     this.#witnesses = null;
     this.#beganClock = this.#parts.clock.reading();
     this.#parts.timers.after(this, POLL_MS);
@@ -143,8 +167,9 @@ export class RestoreCheck extends Timer {
 
   /** Finds the witnesses for the current topology. Returns false while it is not known yet what the directory holds. */
   #findWitnesses(): boolean {
-    const { self, topology, forgetServer, hints, hashTrees, holdings } = this.#parts;
-    if (!forgetServer.isLoaded || !hints.isKnown || hashTrees.unknown > 0) return false;
+    const { self, topology, forgetServer, hints, hashTrees, holdings, clearing } = this.#parts;
+    for (const id of clearing.uncleared()) if (!this.#givenUp.has(id)) this.#givenUp.set(id, "found");
+    if (!forgetServer.isLoaded || !clearing.isLoaded || !hints.isKnown || hashTrees.unknown > 0) return false;
     if (this.#witnesses?.epoch === topology.epoch) return true;
     const [holds, kept] = [holdings.holds(), new Map<MemberId, number[]>()];
     for (const [partition, { replicas }] of topology.preferenceLists.entries())
@@ -164,9 +189,15 @@ export class RestoreCheck extends Timer {
     if (length === 0) return 0;
     const text = `${length} partitions of an outdated copy are kept as the operator asked; keys that were deleted since the copy was made may return`;
     this.#parts.events.event("warn", "copy-kept", text, { partitions: length });
-    const [outdated, held] = [this.#outdated(), new Set(this.#held)];
+    const [outdated, namespaces] = [this.#outdated(), this.#outdatedNamespaces()];
+    const held = new Set(this.#lastCopies(outdated, NO_NAMESPACES));
+    // A namespace is removed in all partitions or in none.
+    const kept = new Map([...namespaces].filter((each) => this.#lastCopies([], new Map([each])).length > 0));
+    this.#parts.clearing.settle(kept);
+    for (const id of kept.keys()) this.#givenUp.set(id, "settled");
     this.#remove(
       outdated.filter((partition) => !held.has(partition)),
+      new Map([...namespaces].filter(([id]) => !kept.has(id))),
       outdated,
     );
     return length;
@@ -230,13 +261,13 @@ export class RestoreCheck extends Timer {
     this.#held = [];
     if (this.#phase !== "checking" || this.#isFresh || !this.#findWitnesses()) return;
     if (this.unasked().length > 0) return;
-    const outdated = this.#outdated();
-    if (outdated.length === 0) {
+    const [outdated, namespaces] = [this.#outdated(), this.#outdatedNamespaces()];
+    if (outdated.length + namespaces.size === 0) {
       this.#phase = "current";
       return;
     }
-    this.#held = this.#lastCopies(outdated);
-    if (this.held === 0) this.#remove(outdated);
+    this.#held = this.#lastCopies(outdated, namespaces);
+    if (this.held === 0) this.#remove(outdated, namespaces);
     else if (!wasHeld)
       this.#parts.events.event("error", "copy-held", heldText(this.held), { partitions: this.held });
   }
@@ -246,13 +277,13 @@ export class RestoreCheck extends Timer {
    * current, or the data that the recovery is about to copy into it would count as outdated.
    */
   #outdated(): number[] {
-    const { topology, forgetServer, holdings } = this.#parts;
+    const { forgetServer, holdings } = this.#parts;
     const { clocks: own } = forgetServer;
     const missed = [...this.#heard.values()].flatMap(({ clocks }) =>
       clocks
         .splitInto(own.count)
         .ordered()
-        .filter((each) => own.isOutdatedBy(clocks, topology.region ?? 0, each)),
+        .filter((each) => own.isOutdatedBy(clocks, this.#region, each)),
     );
     const holds = holdings.holds();
     this.#markCurrent(missed.filter((partition) => !holds(partition)));
@@ -260,21 +291,36 @@ export class RestoreCheck extends Timer {
     return [...new Set(missed)].filter(holds).toSorted((a, b) => a - b);
   }
 
+  /** The namespaces of which this directory may have records from before its region gave them up. */
+  #outdatedNamespaces(): NamespaceOrders {
+    const { forgetServer, clearing } = this.#parts;
+    const orders = new Map<NamespaceId, number>();
+    for (const [namespace, state] of this.#givenUp) if (state === "found") orders.set(namespace, 0);
+    for (const { clocks } of this.#heard.values())
+      for (const { namespace, clock } of forgetServer.clocks.omittedBy(clocks, this.#region))
+        if (clock > Math.max(clearing.emptyUntil(namespace), orders.get(namespace) ?? 0))
+          orders.set(namespace, clock);
+    return orders;
+  }
+
+  get #region(): string {
+    return regionNameOf(this.#parts.topology, this.#parts.self);
+  }
+
   /**
    * Marks partitions as current up to the orders heard so far, and no further. All peers met so far may be restored too, and what is
    * copied from them is outdated by a later order that only another member knows.
    */
   #markCurrent(partitions: readonly number[]): void {
-    const { topology, forgetServer } = this.#parts;
-    const { clocks: own } = forgetServer;
+    const { clocks: own } = this.#parts.forgetServer;
     for (const { clocks } of this.#heard.values())
       for (const partition of partitions)
-        own.noteAnswered(partition, clocks.splitInto(own.count).orderOf(partition, topology.region ?? 0));
+        own.noteAnswered(partition, clocks.splitInto(own.count).orderOf(partition, this.#region));
   }
 
-  /** The `outdated` partitions that no newer replica is known to have. */
-  #lastCopies(outdated: readonly number[]): number[] {
-    const { topology, peers, forgetServer } = this.#parts;
+  /** The partitions with outdated data that no newer replica is known to have: in `outdated`, or in any partition of `namespaces`. */
+  #lastCopies(outdated: readonly number[], namespaces: NamespaceOrders): number[] {
+    const { topology, peers, forgetServer, holdings } = this.#parts;
     const testimonyOf = (id: MemberId): Testimony | null => {
       const heard = this.#heard.get(id);
       return heard !== undefined && peers.linked(id) && heard.session === peers.session(id) ? heard : null;
@@ -285,35 +331,58 @@ export class RestoreCheck extends Timer {
     const isBeforeLoss = [own, ...[...this.#heard.values()].map(({ clocks }) => clocks)].some(
       ({ lastLoss }) => lastLoss > own.lastUse,
     );
-    return outdated.filter(
-      (partition) => isBeforeLoss || !isKeptElsewhere(topology, partition, own, testimonyOf),
+    const copy = { region: this.#region, clocks: own };
+    const here = topology.region ?? 0;
+    const all = topology.namespaces.filter((info) => isAskedIn(info, here));
+    const returned = all.filter((info) => namespaces.has(info.id) && isIn(info, here));
+    const [isWhole, holds] = [new Set(outdated), holdings.holds()];
+    const outdatedIn = (partition: number): typeof all =>
+      isWhole.has(partition) ? all : returned.filter(() => holds(partition));
+    return [...topology.preferenceLists.keys()].filter((partition) =>
+      outdatedIn(partition).some(
+        (info) => isBeforeLoss || !isKeptElsewhere(topology, info, partition, copy, testimonyOf),
+      ),
     );
   }
 
-  /** Removes `partitions`. They are among the `settled` ones, of which the others are kept as they are. */
-  #remove(partitions: readonly number[], settled = partitions): void {
-    const { topology, forgetServer, hints, events } = this.#parts;
+  /** Removes `partitions` and `namespaces`. The partitions are among the `settled` ones, of which the others are kept as they are. */
+  #remove(partitions: readonly number[], namespaces: NamespaceOrders, settled = partitions): void {
+    const { topology, forgetServer, hints, events, clearing } = this.#parts;
     const { length } = topology.preferenceLists;
     const isRemoved = new Set(partitions);
-    assert(this.#lastCopies(partitions).length === 0, "what may be the last copy of a key is never removed");
+    assert(
+      this.#lastCopies(partitions, namespaces).length === 0,
+      "what may be the last copy of a key is never removed",
+    );
+    const returned = topology.namespaces.filter(
+      (info) => namespaces.has(info.id) && isIn(info, topology.region ?? 0),
+    );
     const ranges = rangesOf(partitions, length);
     const text = `this member's data directory is older than deletions that the others have forgotten; it removes ${partitions.length} of ${length} partitions, whose data newer replicas have, and copies its share back`;
     if (ranges.length > 0) events.event("warn", "copy-outdated", text, { partitions: partitions.length });
+    for (const { name } of returned)
+      events.event("warn", "copy-outdated", returnedText(name), { namespace: name });
     this.#phase = "removing";
     this.#held = [];
     const removed = (): void => {
       if (forgetServer.clocks.count === length) this.#markCurrent(settled);
+      for (const id of namespaces.keys()) this.#givenUp.set(id, "settled");
       forgetServer.save(() => (this.#phase = "checking"));
     };
+    const isKept = (key: Bytes): boolean =>
+      !isRemoved.has(partitionOfSlot(slotOfRecordKey(key), length)) &&
+      !namespaces.has(namespaceOfRecordKey(key));
     const next = (): void => {
       const slots = ranges.pop();
       if (slots !== undefined) new RangeRemoval(this.#parts, slots, () => false, next).start();
       else
-        hints.removeCopies((key) => !isRemoved.has(partitionOfSlot(slotOfRecordKey(key), length)), removed);
+        hints.removeCopies(isKept, () =>
+          namespaces.size > 0 ? clearing.discard(namespaces, removed) : removed(),
+        );
     };
     // Save `intactEpoch = 0` before removing anything. Otherwise another outdated member could remove its own data
     // because this directory still seems to have it.
-    forgetServer.clocks.intactEpoch = 0;
+    if (partitions.length + returned.length > 0) forgetServer.clocks.intactEpoch = 0;
     forgetServer.save(next);
   }
 }
@@ -321,6 +390,10 @@ export class RestoreCheck extends Timer {
 /** The message for the log and the status that explains why a member holds partitions. */
 export function heldText(partitions: number): string {
   return `its data directory is older than deletions that the cluster has forgotten, and no newer replica of ${partitions} of its partitions answers, so it may have the last copy of their keys and has removed nothing; start any member that has newer data, or see: kvorum recovery keep`;
+}
+
+function returnedText(namespace: string): string {
+  return `this member's data directory is from before its region gave up namespace ${namespace} and got it again; it removes its data of that namespace, which newer replicas have, and copies its share back`;
 }
 
 /** The slots of `partitions`, which ascend, merged into as few ranges as possible. */

@@ -44,7 +44,7 @@ export function seenFrom(topology: Topology, name: string): Topology {
 
 /** Returns the topology as seen from the region of `member`. */
 export function seenBy(topology: Topology, member: MemberId): Topology {
-  return seenFrom(topology, memberOf(topology, member)?.region ?? "");
+  return seenFrom(topology, regionNameOf(topology, member));
 }
 
 /** Replaces the preference lists of the region that the topology is seen from. */
@@ -118,6 +118,11 @@ export function regionOf({ regions = [], members }: Topology, member: MemberId):
   return regions.find((region) => region.name === name)?.id ?? -1;
 }
 
+/** Returns the name of a member's region. Unlike the region's id, the name never changes, so it is what may be stored. */
+export function regionNameOf(topology: Pick<Topology, "members">, member: MemberId): string {
+  return memberOf(topology, member)?.region ?? "";
+}
+
 /** Whether `region` holds the namespace. Region 0 stands for the only region of a single-region cluster. */
 export function isIn({ regions }: Pick<NamespaceInfo, "regions">, region: RegionId): boolean {
   return regions === undefined || regions.includes(region) || (region === 0 && regions.length > 0);
@@ -139,7 +144,7 @@ export function regionsWith(topology: Topology, info: NamespaceInfo, isServed = 
 /** Returns the error text for a request at a member whose region does not serve the namespace: the reason, and what to do. */
 export function elsewhereText(topology: Topology, info: NamespaceInfo, member: MemberId): string {
   const names = regionsWith(topology, info, true);
-  const here = memberOf(topology, member)?.region ?? "";
+  const here = regionNameOf(topology, member);
   if (names.length === 0)
     return `namespace ${info.name} was lost with its regions; nothing was done; create it anew with: kvorum namespace create ${info.name}`;
   const { kind } = info.change?.region === regionOf(topology, member) ? info.change : {};

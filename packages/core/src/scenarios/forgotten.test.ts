@@ -11,7 +11,7 @@ const FORGOTTEN = latin1Decode(metadataKey("forgotten"));
 /** Stores an old order about every partition in the member's directory, and with `isAnswered` the answer to its question. */
 function plantOrder({ storage }: TestMember, isAnswered: boolean): void {
   const clocks = new ForgetClocks();
-  clocks.noteOrder(0, 0, 1_000_000);
+  clocks.noteOrder(0, "local", 1_000_000);
   if (isAnswered) clocks.noteAnswered(0, 1_000_000);
   for (const [name, row] of clocks.takeChanges())
     storage.rows.set(FORGOTTEN + name, encode(ForgetClocks.codec, row));

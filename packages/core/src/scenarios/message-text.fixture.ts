@@ -86,7 +86,7 @@ export class MessageText {
       if (!this.#clocks.includes(value)) this.#clocks.push(value);
       return `c${this.#clocks.indexOf(value) + 1}`;
     }
-    if (value instanceof ForgetClocks) return value.latestOrder(0) === 0 ? "no orders" : "orders";
+    if (value instanceof ForgetClocks) return value.latestOrder() === 0 ? "no orders" : "orders";
     if (value instanceof Uint8Array) {
       if (name === "changes") return `[${changesText(value)}]`;
       if (name === "digests") return `[${value.length / 8}x]`;

@@ -59,7 +59,9 @@ test.each([
   },
   {
     bug: "a restored member shares what others have forgotten",
-    patches: [patch("recovery/restore-check.js", "if (outdated.length === 0)", "if (true)")],
+    patches: [
+      patch("recovery/restore-check.js", "if (outdated.length + namespaces.size === 0)", "if (true)"),
+    ],
   },
   {
     bug: "a restored member keeps partitions that others took over",

@@ -104,7 +104,7 @@ function replicaBehind(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "an outdated copy is removed although no newer replica has its partitions",
-    patches: [patch("recovery/last-copy.js", "const here =", "return true;\nconst here =")],
+    patches: [patch("recovery/last-copy.js", "const witnesses =", "return true;\nconst witnesses =")],
     run: (code) => copiesOfAllAges(code).judge(),
   },
   {

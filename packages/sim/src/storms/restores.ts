@@ -3,15 +3,24 @@
  * forgotten and members joined, left and changed weight. The operator then follows the advice. No key that was on any
  * disk may be lost, and no forgotten key may return, unless the operator had to keep an outdated copy.
  */
-import { type MemberId, Prng, isRecordKey, keyOfRecordKey } from "@kvorum/core";
+import {
+  type MemberId,
+  Prng,
+  type TopologyRequest,
+  isIn,
+  isRecordKey,
+  keyOfRecordKey,
+  regionOf,
+} from "@kvorum/core";
 import { checkLastCopies } from "../checkers/last-copies.ts";
 import { keyText } from "../workloads/key-bytes.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import type { DiskCopy } from "../world/disk.ts";
 import type { WorldOptions } from "../world/options.ts";
+import { infoOf } from "../world/topology.ts";
 import type { World } from "../world/world.ts";
 import { FORGETS_SOON } from "./forgetting.ts";
-import { followAdvice, join } from "./operator.ts";
+import { SETTLING_MS_MAX, followAdvice, join } from "./operator.ts";
 import { Script } from "./script.ts";
 
 /** Each call of `write` adds this many permanent keys, and as many keys to be deleted. */
@@ -51,6 +60,50 @@ export class Restores {
     if (problem !== undefined) throw new Error(problem);
   }
 
+  /** Changes the topology, and waits until all data has been moved, copied or cleared. Throws if the change is refused. */
+  change(wish: TopologyRequest): void {
+    this.begin(wish);
+    const isOver = (): boolean => {
+      const { regions = [], namespaces } = this.world.latestTopology;
+      return [...regions, ...namespaces].every(({ change }) => change === undefined);
+    };
+    if (!this.world.passUntil(SETTLING_MS_MAX, isOver)) throw new Error(`${wish.kind} does not end`);
+    this.settle();
+  }
+
+  /** Changes the topology, and returns as soon as the change is decided. */
+  begin(wish: TopologyRequest): void {
+    let outcome = "";
+    const teller = this.world.member(this.#anyone).process?.api;
+    teller?.changeMembers(wish, 3_000, (code, text) => (outcome = code === "OK" ? code : `${code} ${text}`));
+    this.world.passUntil(10_000, () => outcome !== "");
+    if (outcome !== "OK") throw new Error(`${wish.kind} ends in ${outcome}`);
+  }
+
+  /** Adds the region of the next spare machine, with all its machines. */
+  addRegion(): void {
+    const { world } = this;
+    const next = (world.latestTopology.lastId ?? world.memberIds.length) + 1;
+    const wish = { kind: "add-region", region: infoOf(world.options, next).region } as const;
+    this.begin(wish);
+    for (const _ of world.regionOf(next)) {
+      join(world, world.member(this.#anyone));
+      world.pass(1_000);
+    }
+    this.change(wish);
+  }
+
+  /** Makes `heir` decide the conditional writes of the default namespace, and removes `region`. */
+  removeRegion(region: string, heir: string): void {
+    this.change({ kind: "decide", namespace: 1, region: heir });
+    this.change({ kind: "remove-region", region });
+  }
+
+  /** Stores the default namespace in exactly these regions. */
+  place(...regions: readonly string[]): void {
+    this.change({ kind: "place", namespace: 1, regions });
+  }
+
   /** Writes a batch of permanent keys, and a batch that the next `forget` deletes. */
   write(): void {
     for (let i = 0; i < BATCH; i++) {
@@ -62,11 +115,11 @@ export class Restores {
     this.world.pass(1_000);
   }
 
-  /** Deletes the doomed keys, and waits until they have left all disks. */
-  forget(): void {
+  /** Deletes the doomed keys, and waits until they have left the disks of the members `ids`. */
+  forget(ids = this.world.memberIds): void {
     const doomed = this.#doomed;
     for (const key of doomed) this.script.ok(this.script.remove(this.#anyone, key, this.#all));
-    const isLeft = (): boolean => [...keysOnDisks(this.world)].some((key) => doomed.includes(key));
+    const isLeft = (): boolean => [...keysOnDisks(this.world, ids)].some((key) => doomed.includes(key));
     for (let ms = 0; isLeft(); ms += 2_000) {
       if (ms > FORGETTING_MS_MAX) throw new Error("no tombstone is forgotten");
       this.world.pass(2_000);
@@ -109,14 +162,27 @@ export class Restores {
     world.pass(10_000);
     this.settle();
     const forgotten = isRemembered && script.reported("copy-kept") === 0 ? this.#deleted : [];
-    const isFound = (key: string): boolean =>
-      script.ok(script.get(this.#anyone, key, this.#all)).values.length > 0;
-    const found = new Set([...this.#survivors, ...forgotten].filter(isFound));
-    return checkLastCopies({ survivors: this.#survivors, forgotten, found }).map(({ text }) => text);
+    return this.#readers.flatMap((reader) => {
+      const isFound = (key: string): boolean =>
+        script.ok(script.get(reader, key, this.#all)).values.length > 0;
+      const found = new Set([...this.#survivors, ...forgotten].filter(isFound));
+      const violations = checkLastCopies({ survivors: this.#survivors, forgotten, found });
+      return violations.map(({ text }) => `at member ${reader}, ${text}`);
+    });
+  }
+
+  /** One member of each region that stores the default namespace. */
+  get #readers(): readonly MemberId[] {
+    const { latestTopology: topology } = this.world;
+    const present = topology.members.filter(({ state }) => state !== "left" && state !== "lost");
+    return present
+      .filter((member) => present.find(({ region }) => region === member.region) === member)
+      .filter(({ id }) => isIn(topology.namespaces[0] ?? {}, regionOf(topology, id)))
+      .map(({ id }) => id);
   }
 
   get #anyone(): MemberId {
-    return this.world.memberIds[0] ?? 1;
+    return this.#readers[0] ?? 1;
   }
 
   get #all(): { readonly replicas: number } {

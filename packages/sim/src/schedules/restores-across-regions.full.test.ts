@@ -1,0 +1,174 @@
+/** Tests restoring members from copies of their directories that predate a change of the regions (ADR 82). */
+import * as core from "@kvorum/core";
+import { expect, test } from "vitest";
+import { patch } from "../mutants/mutant.ts";
+import { ApartKeys } from "../storms/apart-keys.ts";
+import { Restores, keysOnDisks } from "../storms/restores.ts";
+import type { CoreCode } from "../world/core-code.ts";
+import { testPlanted } from "./planted.fixture.ts";
+
+const [FIRST, SECOND] = ["region-1", "region-2"];
+
+/** Keys are forgotten in a cluster of one region. It gets a second region, and then the whole first one is restored. */
+function secondRegionAdded(code: CoreCode): readonly string[] {
+  const restores = new Restores(code, 6, { regions: 2, spares: 3 });
+  restores.write();
+  const copies = [1, 2, 3].map((id) => restores.copy(id));
+  restores.forget();
+  restores.addRegion();
+  restores.restore(copies);
+  return restores.judge();
+}
+
+/** Keys are forgotten in two regions. The first region leaves, which changes the id of the second. */
+function firstRegionRemoved(code: CoreCode): readonly string[] {
+  const restores = new Restores(code, 6, { regions: 2 });
+  restores.write();
+  const copy = restores.copy(4);
+  restores.forget();
+  restores.removeRegion(FIRST, SECOND);
+  restores.restore([copy]);
+  return restores.judge();
+}
+
+/** The second region gives the namespace up, keys are forgotten without it, and it gets the namespace again. */
+function namespaceReturned(restores: Restores): Restores {
+  restores.place(FIRST);
+  restores.forget();
+  restores.place(FIRST, SECOND);
+  return restores;
+}
+
+function restoredAfterReturn(code: CoreCode): readonly string[] {
+  const restores = new Restores(code, 6, { regions: 2 });
+  restores.write();
+  const copy = restores.copy(4);
+  namespaceReturned(restores).restore([copy]);
+  return restores.judge();
+}
+
+/** The only region that was asked about the keys leaves, after it has given the namespace back. */
+function askedRegionRemoved(code: CoreCode): readonly string[] {
+  const restores = new Restores(code, 6, { regions: 2 });
+  restores.write();
+  const copy = restores.copy(4);
+  namespaceReturned(restores).removeRegion(FIRST, SECOND);
+  restores.restore([copy]);
+  return restores.judge();
+}
+
+/** A member is restored while its region lacks the namespace, and stops as soon as it serves. It restarts after the return. */
+function restoredBeforeReturn(code: CoreCode): readonly string[] {
+  const restores = new Restores(code, 6, { regions: 2 });
+  const { world } = restores;
+  restores.write();
+  const copy = restores.copy(4);
+  restores.place(FIRST);
+  restores.restore([copy]);
+  world.passUntil(60_000, () => world.member(4).events.has("recovered"));
+  world.member(4).kill();
+  restores.forget([1, 2, 3]);
+  restores.begin({ kind: "place", namespace: 1, regions: [FIRST, SECOND] });
+  world.pass(5_000);
+  world.member(4).boot();
+  return restores.judge();
+}
+
+/** After the return, the second region is restored from before it gave the namespace up, and the first loses three of four disks. */
+function returnedAndLost(code: CoreCode): readonly string[] {
+  const restores = new Restores(code, 8, { regions: 2 });
+  restores.write();
+  const copies = [5, 6, 7, 8].map((id) => restores.copy(id));
+  namespaceReturned(restores).restore([...copies, ...[2, 3, 4].map((id) => [id, null] as const)]);
+  return restores.judge();
+}
+
+/** Restores the whole second region, which alone stores another namespace, from copies made before or after the return. */
+function wholeRegionRestored(code: CoreCode, copied: "before" | "after"): readonly string[] {
+  const restores = new Restores(code, 6, { regions: 2 });
+  const { script, world } = restores;
+  const own = new ApartKeys(world, [SECOND]);
+  own.create(4);
+  for (let i = 0; i < 20; i++) own.write(4);
+  restores.write();
+  const copy = () => [4, 5, 6].map((id) => restores.copy(id));
+  const before = copy();
+  namespaceReturned(restores).restore(copied === "before" ? before : copy());
+  return [
+    ...restores.judge(),
+    ...own.judge(world.memberIds),
+    ...(script.reported("copy-held") > 0 ? ["the operator is asked without need"] : []),
+    ...(copied === "after" && script.reported("copy-outdated") > 0 ? ["a current copy is removed"] : []),
+  ];
+}
+
+const FILED_BY_ID = [
+  patch("forgetting/forget-server.js", "[regionNameOf(topology, self)]", "[`${topology.region}`]"),
+  patch("forgetting/forget-server.js", "asked.add(name)", "asked.add(`${id}`)"),
+  patch(
+    "recovery/restore-check.js",
+    "regionNameOf(this.#parts.topology, this.#parts.self)",
+    "`${this.#parts.topology.region}`",
+  ),
+];
+
+testPlanted([
+  {
+    bug: "orders are filed by region id, and a region is added",
+    patches: FILED_BY_ID,
+    run: secondRegionAdded,
+  },
+  {
+    bug: "orders are filed by region id, and a region leaves",
+    patches: FILED_BY_ID,
+    run: firstRegionRemoved,
+  },
+  {
+    bug: "an order is not recorded for a region that lacks the namespace",
+    patches: [patch("forgetting/forget-server.js", "this.clocks.noteOmission(", "void (")],
+    run: restoredAfterReturn,
+  },
+  {
+    bug: "a region that gets a namespace again does not learn of the orders that left it out",
+    patches: [patch("forgetting/forget-clocks.js", "this.noteOmission(omission);", ";")],
+    run: askedRegionRemoved,
+  },
+  {
+    bug: "a restored member serves before it has removed a namespace that its region has given up",
+    patches: [patch("recovery/restore-check.js", "clearing.uncleared()", "[]")],
+    run: restoredBeforeReturn,
+  },
+  {
+    bug: "an outdated namespace is removed although no newer replica has it",
+    patches: [patch("recovery/restore-check.js", "returned.filter(() => holds(partition))", "[]")],
+    run: returnedAndLost,
+  },
+  {
+    bug: "a copy from after the return of a namespace counts as outdated",
+    patches: [patch("moves/clearing.js", "this.#arrivals.set(namespace, clock.reading());", "")],
+    run: (code) => wholeRegionRestored(code, "after"),
+  },
+]);
+
+test("a copy that is outdated in one namespace keeps the others, and needs no decision of the operator", () => {
+  expect(wholeRegionRestored(core, "before")).toEqual([]);
+});
+
+test("a restored member removes its records of a namespace that was lost with its region and created anew", () => {
+  const restores = new Restores(core, 6, { regions: 2 });
+  const { world } = restores;
+  const lost = new ApartKeys(world, [FIRST, SECOND]);
+  lost.create(1);
+  for (let i = 0; i < 20; i++) lost.write(1);
+  restores.write();
+  const copy = restores.copy(1);
+  restores.change({ kind: "decide", namespace: 2, region: SECOND });
+  restores.change({ kind: "place", namespace: 2, regions: [SECOND] });
+  for (const id of [4, 5, 6]) world.member(id).loseDisk();
+  world.pass(20_000);
+  restores.change({ kind: "abandon", members: [4, 5, 6] });
+  new ApartKeys(world, [FIRST]).create(1);
+  restores.restore([copy]);
+  expect(restores.judge()).toEqual([]);
+  expect([...keysOnDisks(world, [1, 2, 3])].filter((key) => key.startsWith("apart"))).toEqual([]);
+});
