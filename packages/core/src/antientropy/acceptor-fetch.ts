@@ -1,21 +1,22 @@
 /**
- * Copies Paxos state to a member that lost it or becomes a replica: for each key, the value that the other replicas accepted at
- * the highest ballot. A value that this member and one other had chosen is then held by both again. Copied state never counts
- * as a vote.
+ * Copies Paxos state to a member that lost it, becomes a replica, or takes over from another region: for each key, the value that
+ * the other replicas accepted at the highest ballot. A value that this member and one other had chosen is then held by both again.
+ * Copied state never counts as a vote.
  */
 import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import { defineCall } from "../calls/call.ts";
 import type { Calls } from "../calls/calls.ts";
-import { bytes, fields, list, u16 } from "../calls/codec.ts";
+import { bytes, fields, list, u16, u32 } from "../calls/codec.ts";
 import type { Budget } from "../control/budget.ts";
 import type { MemberId } from "../model/member.ts";
-import type { Topology } from "../model/topology.ts";
+import type { Epoch, Topology } from "../model/topology.ts";
 import { type AcceptorState, NEW_ACCEPTOR, decodeAcceptorRow } from "../paxos/acceptor-row.ts";
 import { learnInto } from "../paxos/acceptor.ts";
 import { NO_BALLOT, isBallot } from "../paxos/ballot.ts";
 import type { Storage } from "../ports/storage.ts";
 import { slotsOfPartition } from "../ring/placement.ts";
+import { regionOf } from "../ring/regions.ts";
 import type { AcceptorStore } from "../storage/acceptor-store.ts";
 import {
   type KeySpace,
@@ -24,9 +25,10 @@ import {
   slotOfRecordKey,
   slotStart,
 } from "../storage/keyspace.ts";
+import { takeoversBetween } from "../topology/handovers.ts";
 import type { KeyPlacement } from "../topology/key-placement.ts";
 import { RowFetch, type RowRange, type RowSink } from "./row-fetch.ts";
-import { replyWithPage, rowPage } from "./row-pages.ts";
+import { type RowPage, replyWithPage, rowPage } from "./row-pages.ts";
 import { type SharingParts, partitionOf, sharedPartitions, sharesWith } from "./shared-partitions.ts";
 
 /** Partitions in one call. Most have few acceptor rows, so one read of the disk covers many. */
@@ -35,31 +37,70 @@ const PARTITIONS_MAX = 1_024;
 export interface FetchAcceptorsParts extends SharingParts {
   readonly placement: KeyPlacement;
   readonly storage: Storage;
+  readonly isRecovering: () => boolean;
+}
+
+/** Selects the acceptor rows to copy. */
+export interface WantedRows {
+  /** The caller's number of partitions. After a split that only one side knows of, partition numbers mean different slots. */
+  readonly partitionCount: number;
+  readonly partitions: readonly number[];
+  /** Between regions: the takeovers (`takeoversBetween`) whose namespaces are wanted. Empty within a region, which copies all. */
+  readonly takeovers: readonly Epoch[];
 }
 
 /** Returns one page of the acceptor rows of some partitions, from the storage key `from` on. */
 export const fetchAcceptors = defineCall({
   number: 6,
   name: "FetchAcceptors",
-  // `partitionCount` is the caller's. After a split that only one side knows of, partition numbers mean different slots.
-  request: fields({ partitionCount: u16, partitions: list(u16, PARTITIONS_MAX), from: bytes }),
+  request: fields({
+    partitionCount: u16,
+    partitions: list(u16, PARTITIONS_MAX),
+    takeovers: list(u32, 0xffff),
+    from: bytes,
+  }),
   reply: rowPage,
-  serve(parts: FetchAcceptorsParts, { partitionCount, partitions, from }, caller) {
-    const { topology, placement, storage } = parts;
+  serve(parts: FetchAcceptorsParts, { partitionCount, partitions, takeovers, from }, caller) {
+    const { self, topology, placement, storage, handedOver, isRecovering } = parts;
     const isSameSplit = partitionCount === topology.preferenceLists.length;
-    const [share] = sharesWith(parts, caller, "goal", isSameSplit ? partitions : []) ?? [];
-    if (share === undefined) return;
-    const asked = new Set(partitions);
+    const shares = sharesWith(parts, caller, "goal", isSameSplit ? partitions : []);
+    if (shares === null) return;
+    const asked = new Map(shares.map((share) => [share.partition, share]));
     const choose = (key: Bytes, row: Bytes): Bytes | null => {
-      const partition = partitionOf(topology, slotOfRecordKey(key));
-      if (!asked.has(partition) || !placement.isIn(share.region, namespaceOfRecordKey(key))) return null;
+      const share = asked.get(partitionOf(topology, slotOfRecordKey(key)));
+      const namespace = namespaceOfRecordKey(key);
+      if (share === undefined || !placement.isIn(share.region, namespace)) return null;
+      const isTakenOver = share.has(namespace) && takeovers.includes(placement.decisionOf(namespace).since);
+      if (takeovers.length > 0 && !isTakenOver) return null;
       // A row with only a promise is not needed: the caller refuses all ballots up to its clock anyway. A row whose value has been
       // committed and cleared is needed, because its ballot shows that values at other acceptors are older.
       return isBallot(decodeAcceptorRow(row)?.accepted ?? NO_BALLOT) ? row : null;
     };
-    replyWithPage(storage, caller, rangeOf(partitions, partitionCount), from, choose);
+    // A takeover counts this member towards a majority, so the page must be complete. That is checked when the page has been read.
+    const reply = (page: RowPage): void => {
+      if (takeovers.length > 0 && (isRecovering() || partitions.some((each) => handedOver.has(each))))
+        caller.refuse("LOADING");
+      else if (areInProgress(topology, takeovers, self, caller.peer)) caller.reply(page);
+      else caller.refuse("EPOCH");
+    };
+    const refuse = caller.refuse.bind(caller);
+    replyWithPage(storage, { reply, refuse }, rangeOf(partitions, partitionCount), from, choose);
   },
 });
+
+/**
+ * Whether all these takeovers still run from the region of one member to that of another. Only so long are the rows frozen:
+ * afterwards conditional writes and forgetting go on, and a row may no longer match the records that were copied before it.
+ */
+function areInProgress(
+  topology: Topology,
+  takeovers: readonly Epoch[],
+  from: MemberId,
+  to: MemberId,
+): boolean {
+  const current = takeoversBetween(topology, regionOf(topology, from), regionOf(topology, to));
+  return takeovers.every((since) => current.includes(since));
+}
 
 /** The storage keys from the first acceptor row of these partitions to the last. Rows of other partitions may lie between. */
 function rangeOf(partitions: readonly number[], partitionCount: number): KeySpace {
@@ -77,34 +118,45 @@ export interface AcceptorFetchParts {
   readonly isRecovering: () => boolean;
 }
 
+/** The rows that a recovering member, or one to which partitions move, needs from a peer in its region. */
+export function rowsNeededFrom(
+  { self, topology, isRecovering }: Pick<AcceptorFetchParts, "self" | "topology" | "isRecovering">,
+  peer: MemberId,
+): WantedRows {
+  // An intact member copies only partitions that move to it. Elsewhere it may have forgotten a value that the peer still has.
+  const partitions = sharedPartitions(topology, self, peer).filter(
+    (partition) => isRecovering() || topology.preferenceLists[partition]?.move?.member === self,
+  );
+  return { partitionCount: topology.preferenceLists.length, partitions, takeovers: [] };
+}
+
 /** `ended` runs once, with `OK` when all copied state is on disk. */
 export function copyAcceptors(
   parts: AcceptorFetchParts,
   peer: MemberId,
+  wanted: WantedRows,
   ended: (code: OutcomeCode) => void,
 ): void {
   const { self, topology, calls, budget, acceptors, isRecovering } = parts;
-  const partitionCount = topology.preferenceLists.length;
-  // An intact member copies only partitions that move to it. Elsewhere it may have forgotten a value that the peer still has.
-  const needed = sharedPartitions(topology, self, peer).filter(
-    (partition) => isRecovering() || topology.preferenceLists[partition]?.move?.member === self,
-  );
   const ranges: RowRange[] = [];
-  while (needed.length > 0) {
-    const partitions = needed.splice(0, PARTITIONS_MAX);
+  for (let at = 0; at < wanted.partitions.length; at += PARTITIONS_MAX) {
+    const partitions = wanted.partitions.slice(at, at + PARTITIONS_MAX);
     ranges.push({
-      ...rangeOf(partitions, partitionCount),
-      fetch: (from, onPage) => calls.call(peer, fetchAcceptors, { partitionCount, partitions, from }, onPage),
+      ...rangeOf(partitions, wanted.partitionCount),
+      fetch: (from, onPage) => calls.call(peer, fetchAcceptors, { ...wanted, partitions, from }, onPage),
     });
   }
   const learn: RowSink = (key, value, stored) => {
-    const theirs = decodeAcceptorRow(value);
+    const row = decodeAcceptorRow(value);
+    // Another region's promise may carry an epoch that this region's ballots never reach, and would then refuse them all.
+    const theirs = row === null || wanted.takeovers.length === 0 ? row : { ...row, promised: row.accepted };
     const handler = {
       onState: (own: AcceptorState | null): void => {
         // A corrupt row (`own` is null) has unknown promises. Only a recovery may replace it, since it ends by refusing old ballots.
         const known = own ?? (isRecovering() ? NEW_ACCEPTOR : null);
         const next = known === null || theirs === null ? null : learnInto(known, theirs);
-        if (next === null) stored("OK");
+        if (!areInProgress(topology, wanted.takeovers, peer, self)) stored("EPOCH");
+        else if (next === null) stored("OK");
         else acceptors.put(key, next, handler);
       },
       onDurable: (): void => stored("OK"),

@@ -33,7 +33,7 @@ export function isPageOf({ from, to }: KeySpace, { rows, next }: RowPage): boole
  */
 export function replyWithPage(
   storage: Storage,
-  caller: Pick<Caller<RowPage>, "reply" | "refuse">,
+  caller: Pick<Caller<RowPage>, "refuse"> & { reply(page: RowPage): void },
   range: KeySpace,
   from: Bytes,
   choose: (key: Bytes, stored: Bytes) => Bytes | null,

@@ -11,13 +11,15 @@ import { assert } from "../base/assert.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
 import { Timer } from "../base/timer-wheel.ts";
 import type { MemberId } from "../model/member.ts";
-import type { Region } from "../model/topology.ts";
+import type { Epoch, Region } from "../model/topology.ts";
 import { regionOf } from "../ring/regions.ts";
+import { takeoversBetween } from "../topology/handovers.ts";
 import { lostAmong } from "../topology/lost-replicas.ts";
+import { type WantedRows, rowsNeededFrom } from "./acceptor-fetch.ts";
 import type { ExchangeHandler, PlannedExchange } from "./exchange.ts";
 import type { ExchangeCounts } from "./range-sync.ts";
 import { LocalRoutine, RegionRoutine, type Routine, type RoutineParts } from "./routine-exchanges.ts";
-import { type PeersByPartition, peersIn } from "./sync-log.ts";
+import { type ExchangeStart, type PeersByPartition, peersIn } from "./sync-log.ts";
 
 export interface SyncGoal {
   readonly name: "recovery" | "move" | "handover";
@@ -35,7 +37,9 @@ export interface SyncSchedulerParts extends RoutineParts {
   /** Whether no exchange may start, because the directory may be an outdated copy. */
   readonly isPaused: () => boolean;
   readonly exchange: (planned: PlannedExchange, counts: ExchangeCounts, handler: ExchangeHandler) => void;
-  readonly copyAcceptors: (peer: MemberId, ended: Ended) => void;
+  /** The epoch of the latest topology that a peer is known to use. */
+  readonly epochOf: (peer: MemberId) => Epoch;
+  readonly copyAcceptors: (peer: MemberId, wanted: WantedRows, ended: Ended) => void;
   readonly copyForgetHistory: (peer: MemberId, ended: Ended) => void;
 }
 
@@ -209,13 +213,12 @@ export class SyncScheduler extends Timer {
   }
 
   #run(lane: Lane, planned: PlannedExchange): void {
-    const { self, topology, timers, peers, log, exchange } = this.#parts;
+    const { self, topology, timers, peers, exchange } = this.#parts;
     const { peer } = planned;
     assert(!lane.isBusy && peer !== self, "a lane runs one exchange at a time, with another member");
     const partitionCount = topology.preferenceLists.length;
     const start = { beganMs: timers.nowMs(), partitionCount, peerWasIntact: peers.reachable(peer) };
     const totals = this.totalsOf(this.#regionOf(peer) ?? peer);
-    const onInSync = (partitions: readonly number[]): void => log.record(peer, partitions, start);
     const onEnded = (code: OutcomeCode): void => {
       totals.lastCode = code;
       lane.isBusy = false;
@@ -225,10 +228,36 @@ export class SyncScheduler extends Timer {
     lane.isBusy = true;
     totals.exchanges++;
     this.#lastBeganMs.set(peer, start.beganMs);
+    const handler = this.#handlerOf(peer, start, onEnded);
     this.#copyMetadata(lane, peer, (code) => {
-      if (code === "OK") exchange(planned, totals, { onInSync, onEnded });
+      if (code === "OK") exchange(planned, totals, handler);
       else onEnded(code);
     });
+  }
+
+  /**
+   * Records the results of an exchange that begins now. While this region takes over conditional writes from the peer's, a partition
+   * is verified only when its Paxos state is copied too, since a chosen value may be committed at no majority yet.
+   *
+   * Here the state comes after the records. A row whose value was committed and cleared hides the same value in other rows, so it
+   * must never be here without its record, and a member of this region votes even if it has copied only a part. This order misses
+   * nothing, because an acceptor that knows of the takeover neither accepts nor clears values.
+   */
+  #handlerOf(peer: MemberId, start: ExchangeStart, onEnded: Ended): ExchangeHandler {
+    const { topology, log, epochOf, copyAcceptors } = this.#parts;
+    const takeovers = takeoversBetween(topology, regionOf(topology, peer), topology.region ?? 0);
+    const record = (partitions: readonly number[]): void => log.record(peer, partitions, start);
+    if (takeovers.length === 0 || !start.peerWasIntact) return { onInSync: record, onEnded };
+    if (takeovers.some((since) => epochOf(peer) < since)) return { onInSync: () => undefined, onEnded };
+    const partitions: number[] = [];
+    return {
+      onInSync: (inSync) => void partitions.push(...inSync),
+      onEnded: (code) =>
+        copyAcceptors(peer, { partitionCount: start.partitionCount, partitions, takeovers }, (copied) => {
+          if (copied === "OK") record(partitions);
+          onEnded(code);
+        }),
+    };
   }
 
   /** Paxos state comes before records: an acceptor clears a value only after committing it, so one of the two copies sees it. */
@@ -246,7 +275,7 @@ export class SyncScheduler extends Timer {
       else copyForgetHistory(peer, copied);
     };
     if (!isNeeded) ended("OK");
-    else if (isLocal) copyAcceptors(peer, copyHistory);
+    else if (isLocal) copyAcceptors(peer, rowsNeededFrom(this.#parts, peer), copyHistory);
     else copyHistory("OK");
   }
 

@@ -344,7 +344,9 @@ class RecordCheck implements RecordHandler, AcceptorHandler {
   start(): void {
     const { self, hints, placement, store } = this.#parts;
     const { storageKey } = this.#item;
-    if (hints.keepsCopy(storageKey)) this.#done(false);
+    // A takeover copies acceptor rows, and a row that arrived after the order would bring a deleted value back.
+    if (placement.isInTakeover(storageKey)) this.#done(false);
+    else if (hints.keepsCopy(storageKey)) this.#done(false);
     else if (!placement.holds(self, storageKey))
       this.#done(placement.hasCleared(self, namespaceOfRecordKey(storageKey)));
     else store.withEntry(storageKey, false, this, HEADS_SUFFICE);

@@ -21,7 +21,7 @@ export const KEY = recordKey(slotOf(NAME), 1, NAME);
 export class OneReplica {
   readonly storage = new HeldStorage();
   readonly store = new RecordStore(this.storage, DEFAULT_LIMITS);
-  readonly acceptors = new AcceptorStore(this.storage, 1_000, { sinceOf: () => 1, decidesSince: () => 0 }, 0);
+  readonly acceptors = new AcceptorStore(this.storage, 1_000, { sinceOf: () => 1, runOf: () => 0 }, 0);
   readonly hints: ForgetServerParts["hints"] = {
     isKnown: true,
     keepsCopy: () => false,

@@ -45,10 +45,11 @@ export function backgroundOf(
   const { storage, store, acceptors, ledger, hints, regions, minter, repairer, isRecovering } = coordination;
   const common = { self, topology, limits, timers, clock, events };
   const stores = { storage, store, acceptors };
-  // Anti-entropy depends on recovery and forgetting, which are built on it, only through these two callbacks.
+  // Anti-entropy depends on recovery and forgetting, which are built on it, only through callbacks.
   const arrivals = new Arrivals(timers);
   const { log, sync, handedOver, sharing } = antiEntropyOf(coordination, hashTrees, arrivals, {
     isOutdated: (): boolean => recovery.mayBeOutdated,
+    epochOf: (peer) => links.epochOf(peer),
     copyForgetHistory: (peer, ended): void => copyForgetHistory(calls, forgetServer, peer, ended),
   });
   const { forgetServer, expiredServer, forgetting, expiredValues } = forgettingOf(coordination, hashTrees, {
@@ -108,7 +109,7 @@ function antiEntropyOf(
   coordination: Coordination,
   hashTrees: HashTrees,
   arrivals: Arrivals,
-  above: Pick<SharingParts, "isOutdated"> & Pick<SyncSchedulerParts, "copyForgetHistory">,
+  above: Pick<SharingParts, "isOutdated"> & Pick<SyncSchedulerParts, "epochOf" | "copyForgetHistory">,
 ) {
   const { self, topology, limits, timers, clock, random, calls, peers, budget } = coordination;
   const { storage, store, acceptors, hints, regions, repairer, storable, isRecovering } = coordination;
@@ -134,7 +135,8 @@ function antiEntropyOf(
     isPaused: above.isOutdated,
     exchange: (planned, counts, handler) =>
       new Exchange({ ...sharing, calls }, planned, counts, handler).start(),
-    copyAcceptors: (peer, ended) => copyAcceptors({ ...common, calls, acceptors, isRecovering }, peer, ended),
+    epochOf: above.epochOf,
+    copyAcceptors: copyAcceptors.bind(null, { ...common, calls, acceptors, isRecovering }),
     copyForgetHistory: above.copyForgetHistory,
   });
   return { log, sync, handedOver, sharing };

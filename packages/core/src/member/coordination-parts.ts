@@ -103,7 +103,7 @@ export function coordinationOf(shared: SharedParts): Coordination {
   const { acceptorCacheBytesMax } = limits;
   const epochs = {
     sinceOf: (key: Bytes): number => placement.sinceOf(slotOfRecordKey(key)),
-    decidesSince: (key: Bytes): number => placement.decisionOf(namespaceOfRecordKey(key)).since,
+    runOf: (key: Bytes): number => placement.decisionOf(namespaceOfRecordKey(key)).run,
   };
   const acceptors = new AcceptorStore(storage, acceptorCacheBytesMax, epochs, memory.acceptorFloor);
   const parts: CoordinatorParts = {

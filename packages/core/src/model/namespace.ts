@@ -20,7 +20,7 @@ export const CONFLICT_POLICIES: readonly ConflictPolicy[] = ["siblings", "lww", 
 /** Names the region that decides a namespace's conditional writes. Regions are given by id, and times as epochs. */
 export interface Decision {
   readonly region: number;
-  /** The epoch since which `region` decides. Proposals that its acceptors accepted in earlier epochs are void. */
+  /** The epoch since which `region` decides, or has been taking over. */
   readonly since: number;
   /** The epoch in which the current run of conditional dots began (`version/cas-actor.ts`); 0 for the first run. */
   readonly run: number;

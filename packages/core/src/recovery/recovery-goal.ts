@@ -9,7 +9,7 @@ import type { Region, Topology } from "../model/topology.ts";
 import { QUORUM, replicasNeeded } from "../quorum/needed.ts";
 import type { Peers } from "../replica/peers.ts";
 import { isServedIn, otherRegions } from "../ring/regions.ts";
-import { awaitedHere } from "../topology/handovers.ts";
+import { takenOver } from "../topology/handovers.ts";
 import { isGone } from "../topology/succession.ts";
 
 export interface RecoveryGoalParts {
@@ -41,11 +41,11 @@ export class RecoveryGoal implements SyncGoal {
   }
 
   awaited(): PeersByPartition {
-    const { topology, self, log } = this.#parts;
+    const { topology, log } = this.#parts;
     const awaited = log.unverifiedSince(this.#isFenced ? this.#sinceMs : Infinity);
     // Other regions come last, so that nothing crosses between regions that this one still has.
     if (!this.#isFenced || [...awaited.values()].some((peers) => peers.length > 0)) return awaited;
-    for (const need of needsOf(topology, self))
+    for (const need of needsOf(topology))
       for (const [partition, { replicas }] of topology.preferenceLists.entries()) {
         const left = this.#leftOf(partition, replicas.slice(0, need.n), need);
         if (left.length > 0) awaited.set(partition, [...(awaited.get(partition) ?? []), ...left]);
@@ -108,20 +108,21 @@ interface Need {
   readonly n: number;
   /** Each of these regions has all of it. */
   readonly regions: readonly Region[];
-  /** This member has declared itself ready in a handover, so it must have data that its neighbours may still lack. */
+  /**
+   * This member may have declared itself ready in a handover, so it must have data that its neighbours may still lack. That holds
+   * even if the topology does not list it as ready: a proposal of its lost directory can still be completed.
+   */
   readonly isHandover: boolean;
   /** The other region is leaving, so all its replicas are needed and not only a majority. */
   readonly isLast: boolean;
 }
 
-function needsOf(topology: Topology, self: MemberId): readonly Need[] {
+function needsOf(topology: Topology): readonly Need[] {
   const { region: here = 0, namespaces } = topology;
   const others = otherRegions(topology);
-  const needs: Need[] = awaitedHere(topology)
-    .filter(({ to, ready }) => to === here && ready.includes(self))
-    .map(({ from, n, isLast }) => {
-      return { n, regions: others.filter(({ id }) => id === from), isHandover: true, isLast };
-    });
+  const needs: Need[] = takenOver(topology).map(({ from, n, isLast }) => {
+    return { n, regions: others.filter(({ id }) => id === from), isHandover: true, isLast };
+  });
   const known = new Set<string>();
   for (const info of namespaces) {
     const regions = others.filter(({ id, change }) => change?.kind !== "fills" && isServedIn(info, id));

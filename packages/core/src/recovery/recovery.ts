@@ -29,6 +29,7 @@ import type { Topology } from "../model/topology.ts";
 import type { Minter } from "../replica/minter.ts";
 import { localMembers } from "../ring/regions.ts";
 import type { AcceptorStore } from "../storage/acceptor-store.ts";
+import { takenOver } from "../topology/handovers.ts";
 import type { HybridClock } from "../version/hlc.ts";
 import { clusterIdOf, judgeEmptyDirectory } from "./founding.ts";
 import { RecoveryGoal } from "./recovery-goal.ts";
@@ -82,6 +83,8 @@ export class Recovery extends Timer {
   #beganMs = 0;
   /** The partitions to verify. Null outside the phases `meeting` and `comparing`. */
   #goal: RecoveryGoal | null = null;
+  /** Identifies the handovers to this region that were in progress when the current comparison began. */
+  #handovers = "";
 
   constructor(parts: RecoveryParts) {
     super();
@@ -302,6 +305,8 @@ export class Recovery extends Timer {
     const { topology, limits, links, restoreCheck } = this.#parts;
     const goal = this.#goal;
     assert(goal !== null, "a running recovery has a goal");
+    // A handover may end on the word of the lost directory, and the neighbours may have got its data after they were compared.
+    if (this.#phase === "comparing" && this.#handovers !== handoversOf(topology)) this.#compare(goal, nowMs);
     if (this.#waitsFor().length > 0) return;
     if (this.#phase === "comparing") {
       if (!restoreCheck.isPending) this.#finish(goal);
@@ -311,10 +316,16 @@ export class Recovery extends Timer {
     if (isAlone && nowMs - this.#beganMs < CALLS_AWAITED * limits.redialMsMax) return;
     this.#enter("comparing");
     restoreCheck.onMet();
+    this.#compare(goal, nowMs);
+    this.#advance(nowMs);
+  }
+
+  /** Begins steps 2 and 3, or begins them again. */
+  #compare(goal: RecoveryGoal, nowMs: number): void {
+    this.#handovers = handoversOf(this.#parts.topology);
     goal.fence(nowMs);
     // Paxos state is copied again, because a vote of the old directory could complete a proposal until now.
     this.#copyAcceptors();
-    this.#advance(nowMs);
   }
 
   #finish(goal: RecoveryGoal): void {
@@ -350,4 +361,10 @@ export class Recovery extends Timer {
     if (timers.nowMs() - this.#beganMs < limits.timeoutMsMax) return unmet;
     return unmet.filter((member) => replicas.includes(member));
   }
+}
+
+function handoversOf(topology: Topology): string {
+  return takenOver(topology)
+    .map(({ since }) => since)
+    .join();
 }

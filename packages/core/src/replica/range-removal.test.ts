@@ -19,7 +19,7 @@ function leftOver(returnsAt: number): number {
   const storage = new HeldStorage();
   for (const key of [KEY, OTHER, acceptorKey(KEY)]) storage.rows.set(latin1Decode(key), over(null, "v"));
   const store = new RecordStore(storage, DEFAULT_LIMITS);
-  const acceptors = new AcceptorStore(storage, 1_000, { sinceOf: () => 1, decidesSince: () => 0 }, 0);
+  const acceptors = new AcceptorStore(storage, 1_000, { sinceOf: () => 1, runOf: () => 0 }, 0);
   let looks = 0;
   let ends = 0;
   const isNeeded = (): boolean => ++looks >= returnsAt;

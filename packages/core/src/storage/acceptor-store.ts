@@ -59,10 +59,10 @@ export interface AcceptorEpochs {
   /** The epoch that ballots for `key` must carry: the one in which its replicas last changed. */
   readonly sinceOf: (key: Bytes) => Epoch;
   /**
-   * The epoch since which this region decides conditional writes of `key`. Values accepted earlier no longer count,
-   * because another region decided in between (ADR 31).
+   * The epoch in which the current run of conditional writes of `key` began. Values accepted earlier no longer count,
+   * because the region that decided then is lost (ADR 31).
    */
-  readonly decidesSince: (key: Bytes) => Epoch;
+  readonly runOf: (key: Bytes) => Epoch;
 }
 
 export class AcceptorStore implements StorageHandler {
@@ -223,11 +223,11 @@ export class AcceptorStore implements StorageHandler {
   }
 
   /**
-   * Returns `state` without its accepted value if that predates this region's current turn as decider, because such a
-   * value can no longer be chosen. The promise is kept.
+   * Returns `state` without its accepted value if that predates the current run of conditional writes: the lost region
+   * may have replaced that value since. The promise is kept.
    */
   #counting(key: Bytes, state: AcceptorState | null): AcceptorState | null {
-    if (state === null || state.accepted.epoch >= this.#epochs.decidesSince(key)) return state;
+    if (state === null || state.accepted.epoch >= this.#epochs.runOf(key)) return state;
     return { ...NEW_ACCEPTOR, promised: state.promised };
   }
 

@@ -5,13 +5,12 @@
  * 1. No region decides. Replicas in all regions refuse requests routed before this epoch, so the old region can
  *    acknowledge nothing more once its members know the epoch. If it is cut off, it does not know, and goes on
  *    deciding.
- * 2. Each member of the new region syncs its partitions with a majority of the old region's replicas, and is then
- *    `ready` (`moves/handover-sync.ts`).
+ * 2. Each member of the new region copies the records and the acceptor rows of its partitions from a majority of the
+ *    old region's replicas, and is then `ready` (`moves/handover-sync.ts`).
  * 3. When a majority of each partition's replicas is ready, the new region decides.
  *
- * The acceptors of one region know nothing of another region's accepted values. So the new region may override a value
- * that was chosen but never acknowledged, which is safe because no client was told its outcome. The ready members'
- * clocks are above that value's clock, because they have heard the clocks of a majority of the old acceptors.
+ * Every majority of the new acceptors then has a member that knows each chosen value, also one that was never
+ * acknowledged. Their ballots carry a later epoch than those of the old acceptors, so Paxos simply goes on.
  *
  * A region that takes over because the other regions are lost may lack acknowledged writes. It therefore starts a new
  * run of conditional writes, and an old write that turns up later becomes a sibling.

@@ -48,6 +48,13 @@ function handoversOf({ namespaces, regions = [], replicas: n }: Topology): reado
   return [...decisions, ...places, ...changes];
 }
 
+/** Returns the takeovers of conditional writes that are in progress from one region to another, each by its `since`. */
+export function takeoversBetween({ namespaces }: Topology, from: RegionId, to: RegionId): Epoch[] {
+  return namespaces.flatMap(({ decision }) =>
+    decision?.from === from && decision.region === to ? [decision.since] : [],
+  );
+}
+
 /** Returns the handovers in which the region that the topology is seen from receives data. */
 export function takenOver(topology: Topology): readonly Handover[] {
   return handoversOf(topology).filter(({ to }) => to === topology.region);

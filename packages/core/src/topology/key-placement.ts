@@ -101,6 +101,11 @@ export class KeyPlacement {
     return decisionOf(this.#topology, this.#current().get(namespace));
   }
 
+  /** Whether the conditional writes of the key's namespace are passing to another region, which copies the acceptors' rows. */
+  isInTakeover(storageKey: Bytes): boolean {
+    return this.decisionOf(namespaceOfRecordKey(storageKey)).from !== undefined;
+  }
+
   /**
    * Returns the Paxos acceptors for conditional writes in a slot; empty during a takeover. With several regions, a
    * single region decides for all, because majorities of two regions would not intersect.

@@ -54,8 +54,8 @@ export interface Asking {
    * flight, or another write may follow this one.
    */
   readonly mustRecord: boolean;
-  /** The epoch since which the proposer's region has decided conditional writes. */
-  readonly since: Epoch;
+  /** The run of conditional writes (`Decision.run`) that the request is meant for. Outcomes do not outlive their run. */
+  readonly run: Epoch;
   /**
    * For a request from a region that does not decide: that region's record (empty if it has none). The reply then
    * returns the new record. Null for a request from the deciding region.

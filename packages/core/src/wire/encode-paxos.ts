@@ -131,7 +131,7 @@ export function encodeConditional(
   putU64(writer, asking.id);
   putU64(writer, asking.floor);
   putU64(writer, asking.after);
-  putU32(writer, asking.since);
+  putU32(writer, asking.run);
   putShort(writer, key);
   putLong(writer, operand);
   putLong(writer, value);

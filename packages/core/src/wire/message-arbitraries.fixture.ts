@@ -105,7 +105,7 @@ const asking = fc.record({
   floor: u64,
   after: u64,
   mustRecord: fc.boolean(),
-  since: u32,
+  run: u32,
   carried: fc.option(bytes),
 });
 

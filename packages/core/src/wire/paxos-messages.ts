@@ -111,7 +111,7 @@ function conditional(reader: ByteReader, peer: MemberId, handler: MessageHandler
   const name = reader.u64();
   const floor = reader.u64();
   const after = reader.u64();
-  const since = reader.u32();
+  const run = reader.u32();
   const key = reader.bytes(reader.u16());
   const operand = reader.bytes(reader.u32());
   const value = reader.bytes(reader.u32());
@@ -136,7 +136,7 @@ function conditional(reader: ByteReader, peer: MemberId, handler: MessageHandler
     want,
     wantReceipt,
   };
-  handler.onConditional(peer, id, deadline, request, { id: name, floor, after, since, mustRecord, carried });
+  handler.onConditional(peer, id, deadline, request, { id: name, floor, after, run, mustRecord, carried });
   return true;
 }
 

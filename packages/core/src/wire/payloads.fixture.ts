@@ -180,7 +180,7 @@ export function dataReplies(): (string | null)[] {
       ...range,
       digests: digestsOf(clusterHashOf(cluster.topology), [{ key: STORAGE_KEY, value: RECORD }]),
     }),
-    replyTo(fetchAcceptors, { ...partitions, from: acceptorKey(STORAGE_KEY) }),
+    replyTo(fetchAcceptors, { ...partitions, takeovers: [], from: acceptorKey(STORAGE_KEY) }),
   ];
 }
 

@@ -152,7 +152,7 @@ function askNew(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "a region that has lost all its disks counts before it has its data",
-    patches: [patch("recovery/recovery-goal.js", "of needsOf(topology, self))", "of [])")],
+    patches: [patch("recovery/recovery-goal.js", "of needsOf(topology))", "of [])")],
     run: startEmpty,
   },
   {

@@ -288,7 +288,8 @@ function textOf(bytes: Bytes | null): string {
   return new TextDecoder().decode(bytes ?? undefined);
 }
 
-function linesOf(frames: Bytes): string[] {
+/** The transcript lines of the messages in `frames`. */
+export function linesOf(frames: Bytes): string[] {
   const lines: string[] = [];
   new MessageText((line) => lines.push(line)).read(0, 0, frames);
   return lines;

@@ -170,8 +170,8 @@ testPlanted([
     patches: [
       patch(
         "coordinator/cas/proposal-frame.js",
-        "const { run, since } = placement.decisionOf(namespace);",
-        "const run = 0, { since } = placement.decisionOf(namespace);",
+        "const { run } = placement.decisionOf(namespace);",
+        "const run = 0;",
       ),
     ],
     run: loseDecider,

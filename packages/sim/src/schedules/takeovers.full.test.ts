@@ -63,6 +63,8 @@ function acceptLate(code: CoreCode): readonly string[] {
   const wish = { condition: "value", operand: bytes("before"), timeoutMs: 30_000 } as const;
   const late = pastLook(script, () => attempt(script, 1, key, "late", wish));
   for (const member of [2, 3]) world.network.slow(1, member, VERY_SLOW);
+  // The new region must not copy the proposal from its proposer's own acceptor.
+  for (const far of [4, 5, 6]) world.cut(1, far);
   takeOver(script, 3, "region-2");
   const next = ended(
     script,
@@ -74,9 +76,9 @@ function acceptLate(code: CoreCode): readonly string[] {
 
 /**
  * A member whose clock is ahead accepts a value that no other member receives. The other region takes over and decides
- * a different value. When the first region decides again, the stale accepted value must not count.
+ * a different value. When the first region decides again, because `handBack` makes it, the stale accepted value must not count.
  */
-function remember(code: CoreCode): readonly string[] {
+function remember(code: CoreCode, handBack: (script: Script) => void): readonly string[] {
   const { script, key } = formed(code, 0.8 * DEFAULT_LIMITS.maxClockDriftMs);
   const { world } = script;
   decide(script, 1, key, "before");
@@ -90,11 +92,21 @@ function remember(code: CoreCode): readonly string[] {
   ended(script, lost);
   world.healAll();
   script.whole();
-  takeOver(script, 5, "region-1");
+  handBack(script);
   // Without member 3, member 1 is in every majority.
   world.member(3).kill();
   const last = ended(script, attempt(script, 1, key, "last", { condition: "value", operand: bytes("next") }));
   return last === "OK" ? [] : [`what was never chosen stands beside what was: ${last}`];
+}
+
+/** Gives the second region up, after a serial read from the first has stored the decided value there. */
+function loseSecondRegion(script: Script): void {
+  const { world } = script;
+  ended(script, attempt(script, 2, keyIn(world, [1, 2, 3]), "", { change: "none" }));
+  for (const member of [4, 5, 6]) world.member(member).kill();
+  world.pass(5_000);
+  change(script, 2, { kind: "abandon", members: [4, 5, 6] });
+  world.pass(1_000);
 }
 
 /**
@@ -149,10 +161,13 @@ testPlanted([
     run: acceptLate,
   },
   {
-    bug: "what a region accepted counts when it decides again",
-    patches: [
-      patch("storage/acceptor-store.js", "state.accepted.epoch >= this.#epochs.decidesSince(key)", "true"),
-    ],
-    run: remember,
+    bug: "a region that decides again does not copy the rows that replace its own",
+    patches: [patch("antientropy/sync-scheduler.js", "takeovers.length === 0 ||", "true ||")],
+    run: (code) => remember(code, (script) => takeOver(script, 5, "region-1")),
+  },
+  {
+    bug: "what a region accepted counts after the loss of the region that decided since",
+    patches: [patch("storage/acceptor-store.js", "state.accepted.epoch >= this.#epochs.runOf(key)", "true")],
+    run: (code) => remember(code, loseSecondRegion),
   },
 ]);

@@ -62,8 +62,8 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
   readonly #handler: ConditionalEndHandler;
   /** Request id under which proposers record the outcome. 0 for a read, or until the id is minted. */
   #name = 0;
-  /** Epoch since which the deciding region has been in charge, as of when the request was sent. */
-  #since: Epoch = 0;
+  /** The run of conditional writes when the request was sent. */
+  #run: Epoch = 0;
   /** Quorum read of this region's replicas, whose record travels with the request. Null unless another region decides. */
   #local: GetOperation | null = null;
   /** The previous and next unanswered writes of this key in the same client's pipeline, or null. */
@@ -170,10 +170,10 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
       return;
     }
     const { self, peers, placement } = this.parts;
-    const { since } = placement.decisionOf(this.request.namespace);
-    // Switch to a new deciding region only if no earlier copy can have run: the new region's acceptors lack the old one's outcomes.
-    if (this.#awaited.length === 0 && !this.#isUnsure) this.#since = since;
-    const deciders = since === this.#since ? placement.decidersOfRecordKey(this.storageKey) : [];
+    const { run } = placement.decisionOf(this.request.namespace);
+    // Switch to a new run only if no earlier copy can have taken effect: the outcomes of the old run were lost with its region.
+    if (this.#awaited.length === 0 && !this.#isUnsure) this.#run = run;
+    const deciders = run === this.#run ? placement.decidersOfRecordKey(this.storageKey) : [];
     const isFree = (member: MemberId): boolean =>
       !this.#awaited.includes(member) &&
       !this.#spent.includes(member) &&
@@ -206,7 +206,7 @@ export class Ask extends CoordinatorOperation implements MintWaiter, GetHandler,
       floor: line?.ids[0] ?? 0,
       after: this.#before === null ? 0 : this.#before.#name,
       mustRecord: line !== null && (isAgain || this.#isFollower),
-      since: this.#since,
+      run: this.#run,
       carried: this.#local === null ? null : (this.#local.record ?? EMPTY_BYTES),
     };
     if (isAgain) parts.counters.repeatedConditionals++;

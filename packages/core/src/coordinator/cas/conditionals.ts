@@ -23,7 +23,7 @@ import { FastSerialRead } from "./fast-serial-read.ts";
 import { ProposerHedges } from "./proposer-hedges.ts";
 import { Proposers } from "./proposers.ts";
 
-const READ: Asking = { id: 0, floor: 0, after: 0, mustRecord: false, since: 0, carried: null };
+const READ: Asking = { id: 0, floor: 0, after: 0, mustRecord: false, run: 0, carried: null };
 
 const QUEUE_FULL: Refusal = {
   code: "OVERLOADED",

@@ -84,14 +84,14 @@ export function planOf(
 
 /**
  * Returns the verdict of a job that must not run now: already decided, abandoned, too early, or meant for another
- * deciding region. Null if the job is to be decided now.
+ * run. Null if the job is to be decided now.
  */
 function knownVerdict(job: ConditionalJob, outcomes: Outcomes, rules: BatchRules): Verdict | null {
   const { asker, asking } = job;
-  const { id, floor, after, since } = asking;
-  // The deciding region has changed since the request was sent. Outcomes do not move between regions, so a duplicate
-  // would go undetected.
-  if (since !== rules.since) return job.isProposed ? OVER : OTHER_REGION;
+  const { id, floor, after, run } = asking;
+  // The deciding region has been lost since the request was sent, and the outcomes with it, so a duplicate would go
+  // undetected.
+  if (run !== rules.run) return job.isProposed ? OVER : OTHER_REGION;
   outcomes.raiseFloor(asker, floor);
   if (outcomes.isOver(asker, id)) return OVER;
   const outcome = outcomes.find(asker, id);

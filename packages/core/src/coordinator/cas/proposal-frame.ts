@@ -136,7 +136,7 @@ export abstract class ProposalFrame extends CoordinatorOperation {
   protected decided(base: Bytes | null, outcomes: Bytes = EMPTY_BYTES, ballot = NO_BALLOT): Plan {
     const { self, limits, programs, placement, topology, clusterHash, clock, minter } = this.parts;
     const namespace = namespaceOfRecordKey(this.where.storageKey);
-    const { run, since } = placement.decisionOf(namespace);
+    const { run } = placement.decisionOf(namespace);
     return planOf(base, outcomes, this.jobs, {
       self,
       ballot,
@@ -148,7 +148,6 @@ export abstract class ProposalFrame extends CoordinatorOperation {
       nowMs: clock.nowMs(),
       run,
       region: sharedRunOf(topology),
-      since,
       oldest: clock.reading() - limits.recordAgeMsMax * HLC_TICKS,
       mint: (floor: number) => (clock.tooFarAhead(floor) ? 0 : minter.mint(floor)),
     });

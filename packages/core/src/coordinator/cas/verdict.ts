@@ -48,9 +48,8 @@ export interface BatchRules {
   readonly nowMs: number;
   /** Epoch in which the current run of conditional writes began. The run is part of their dots (`version/cas-actor.ts`). */
   readonly run: Epoch;
-  /** The deciding region (as `sharedRunOf` numbers it), and the epoch since which it decides. */
+  /** The deciding region (as `sharedRunOf` numbers it). */
   readonly region: RegionId;
-  readonly since: Epoch;
   /** Requests with an id (a hybrid clock value) below this are too old to be decided. */
   readonly oldest: number;
   /** Mints a timestamp above `floor`. Returns 0 if none is available right now. */

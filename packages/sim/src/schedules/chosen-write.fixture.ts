@@ -1,0 +1,125 @@
+/**
+ * A fixture for schedules around a conditional write that is chosen but not acknowledged. Members 1 to 3 form the deciding region.
+ * All three accept the write, but only its proposer, member 1, commits it, and is then cut off.
+ */
+import {
+  type ConditionalRequest,
+  DEFAULT_LIMITS,
+  type MemberId,
+  type NamespaceInfo,
+  type TopologyRequest,
+} from "@kvorum/core";
+import { Script } from "../storms/script.ts";
+import { keyBytes } from "../workloads/key-bytes.ts";
+import type { CoreCode } from "../world/core-code.ts";
+import type { WorldOptions } from "../world/options.ts";
+import type { World } from "../world/world.ts";
+import { linesOf } from "./one-key.fixture.ts";
+import { change, keyIn } from "./regions.fixture.ts";
+
+export type Wish = Partial<ConditionalRequest>;
+
+/** The reply to a request. `code` is "" until it arrives, and `value` is the value that the request has found. */
+export interface Reply {
+  code: string;
+  value: string | null;
+}
+
+export function lockBy(holder: string): Wish {
+  return { condition: "absent", change: "put", value: keyBytes(holder) };
+}
+
+export class ChosenWrite {
+  readonly script: Script;
+  readonly world: World;
+  readonly key: string;
+
+  constructor(code: CoreCode, options: Partial<WorldOptions> = {}) {
+    const { members = 6 } = options;
+    const limits = { ...DEFAULT_LIMITS, timeoutMsMax: 10_000, recordAgeMsMax: 30_000 };
+    this.script = new Script({ members, code, change: { replicas: 3, regions: 2, limits, ...options } });
+    this.world = this.script.world;
+    this.script.form();
+    this.key = keyIn(this.world, [1, 2, 3]);
+    this.world.pass(300);
+  }
+
+  get decision(): NamespaceInfo["decision"] {
+    return this.world.latestTopology.namespaces[0]?.decision;
+  }
+
+  ask(member: MemberId, wish: Wish = {}): Reply {
+    const reply: Reply = { code: "", value: null };
+    this.script.conditional(member, this.key, { want: "before", ...wish }, ({ code, bytes }) => {
+      reply.code = code;
+      reply.value = bytes === null ? null : new TextDecoder().decode(bytes);
+    });
+    return reply;
+  }
+
+  ended(reply: Reply): Reply {
+    this.until("an answer", () => reply.code !== "");
+    return reply;
+  }
+
+  /** Lets time pass in steps of a millisecond until `isSo`, and throws if that takes more than two minutes. */
+  until(what: string, isSo: () => boolean): void {
+    for (let waitedMs = 0; !isSo(); waitedMs++) {
+      if (waitedMs > 120_000) throw new Error(`the schedule waits in vain for ${what}`);
+      this.world.pass(1);
+    }
+  }
+
+  /** Stalls the links from `from` to each of `to` at the first message whose transcript line matches `at`, or that contains it. */
+  hold(from: MemberId, to: readonly MemberId[], at: RegExp | string): { isHeld: boolean; release(): void } {
+    const { network } = this.world;
+    const held = { isHeld: false, release: () => to.forEach((id) => network.hold(from, id, null)) };
+    const matches = (chunk: Uint8Array): boolean =>
+      typeof at === "string" ? Buffer.from(chunk).includes(at) : linesOf(chunk).some((line) => at.test(line));
+    for (const id of to) network.hold(from, id, (chunk) => matches(chunk) && (held.isHeld = true));
+    return held;
+  }
+
+  /** Cuts all links between the two groups, and drops the messages that are on their way. */
+  separate(group: readonly MemberId[], others: readonly MemberId[]): void {
+    for (const a of group)
+      for (const b of others) {
+        this.world.cut(a, b);
+        this.world.network.reset(a, b);
+      }
+  }
+
+  join(group: readonly MemberId[], others: readonly MemberId[]): void {
+    for (const a of group) for (const b of others) this.world.healWays([a, b]);
+  }
+
+  /** Gets `wish` chosen. `beforeCut` runs when member 1 has committed it, and none of its messages arrives any more. */
+  choose(wish: Wish, beforeCut: () => void = () => undefined): void {
+    const far = this.world.ids.filter((id) => id > 3);
+    const commit = this.hold(1, [2, 3], /REPLICATE /);
+    this.separate([1], far);
+    const reply = this.ask(1, { ...wish, timeoutMs: 50 });
+    if (this.ended(reply).code !== "TIMEOUT" || !commit.isHeld) throw new Error("the write is not chosen");
+    beforeCut();
+    this.separate([1], [2, 3]);
+    commit.release();
+  }
+
+  change(request: TopologyRequest): void {
+    change(this.script, 2, request);
+  }
+
+  beginTakeover(region: string): void {
+    this.change({ kind: "decide", namespace: 1, region });
+  }
+
+  awaitTakeover(): void {
+    this.until("the end of the takeover", () => this.decision?.from === undefined);
+    this.world.pass(1_000);
+  }
+
+  takeOver(region: string): void {
+    this.beginTakeover(region);
+    this.awaitTakeover();
+  }
+}

@@ -1,0 +1,334 @@
+/** Tests that a takeover keeps a conditional write that was chosen, although no client was told and only one replica committed it. */
+import {
+  type MemberId,
+  isRecordKey,
+  keyOfRecordKey,
+  preferenceListOf,
+  seenBy,
+  slotOf,
+  toyChange,
+} from "@kvorum/core";
+import { patch } from "../mutants/mutant.ts";
+import { FORGETS_SOON } from "../storms/forgetting.ts";
+import { keyBytes, keyText } from "../workloads/key-bytes.ts";
+import type { CoreCode } from "../world/core-code.ts";
+import { ChosenWrite, type Wish, lockBy } from "./chosen-write.fixture.ts";
+import { isServing } from "./is-serving.fixture.ts";
+import { type Schedule, testPlanted } from "./planted.fixture.ts";
+
+/** The members of the first region that are not cut off, and those of the second region. */
+const NEAR = [2, 3];
+const FAR = [4, 5, 6];
+
+const SCHEDULER = "antientropy/sync-scheduler.js";
+const NO_ROWS = patch(SCHEDULER, "takeovers.length === 0 ||", "true ||");
+const ROWS_IGNORED = patch("member/coordination-parts.js", "(key)).run", "(key)).since");
+
+/** Two writes, of which the second must build on the first. */
+interface Race {
+  readonly name: string;
+  readonly before: string | null;
+  readonly first: Wish;
+  /** The value after the first write. */
+  readonly shown: string | null;
+  readonly second: Wish;
+  /** The value after both writes. */
+  readonly last: string | null;
+}
+
+const ifHeld = { condition: "value", operand: keyBytes("alice") } as const;
+const increment = toyChange("increment");
+const RACES: readonly Race[] = [
+  {
+    name: "a lock",
+    before: null,
+    first: lockBy("alice"),
+    shown: "alice",
+    second: lockBy("bob"),
+    last: "alice",
+  },
+  { name: "an increment", before: "1", first: increment, shown: "2", second: increment, last: "3" },
+  {
+    name: "the release of a lock",
+    before: "alice",
+    first: { ...ifHeld, change: "delete" },
+    shown: null,
+    second: { ...ifHeld, change: "put", value: keyBytes("renewed") },
+    last: null,
+  },
+];
+
+/** The first write reaches the new region between the prepare and the accept of the second, and a serial read returns it. */
+function arriveLate({ before, first, shown, second, last }: Race, code: CoreCode): readonly string[] {
+  const c = new ChosenWrite(code);
+  if (before !== null) c.ended(c.ask(1, lockBy(before)));
+  c.world.pass(1_000);
+  c.choose(first);
+  c.takeOver("region-2");
+  const { replicas } = preferenceListOf(seenBy(c.world.topology, 4), slotOf(keyBytes(c.key)));
+  const [proposer = 0, reader = 0, third = 0] = replicas;
+  const record = c.hold(1, FAR, c.key);
+  c.join([1], [reader, third]);
+  c.until("the first write", () => record.isHeld);
+  const accept = c.hold(proposer, [reader, third], /ACCEPT /);
+  const write = c.ask(proposer, second);
+  c.until("the second write", () => accept.isHeld);
+  record.release();
+  c.world.pass(50);
+  const read = c.ask(reader);
+  c.world.pass(100);
+  const wasShown = read.code === "OK" && read.value === shown;
+  accept.release();
+  c.ended(write);
+  c.world.healAll();
+  c.world.pass(5_000);
+  const { value } = c.ended(c.ask(reader));
+  if (value === last) return [];
+  if (!wasShown) throw new Error("the first write does not arrive between the two phases");
+  return [`a serial read has shown the first write, and the second has ignored it: ${value}`];
+}
+
+/** Gets Alice's lock chosen, and runs `steps`. Then the majority that they return must refuse the lock to Bob. */
+function lockAcross(
+  steps: (c: ChosenWrite) => readonly MemberId[],
+  options: ConstructorParameters<typeof ChosenWrite>[1] = {},
+): Schedule["run"] {
+  return (code) => {
+    const c = new ChosenWrite(code, options);
+    c.choose(lockBy("alice"));
+    return lockAt(c, steps(c));
+  };
+}
+
+function lockAt(c: ChosenWrite, majority: readonly MemberId[]): readonly string[] {
+  const others = c.world.ids.filter((id) => !majority.includes(id));
+  c.separate(majority, others);
+  c.world.pass(2_000);
+  const { code } = c.ended(c.ask(majority[0] ?? 0, lockBy("bob")));
+  if (code !== "OK" && code !== "CONDITION") throw new Error(`Bob's request ends in ${code}`);
+  return code === "OK" ? ["a lock that was chosen is given again"] : [];
+}
+
+function thereAndBack(c: ChosenWrite): readonly MemberId[] {
+  c.takeOver("region-2");
+  c.takeOver("region-1");
+  return NEAR;
+}
+
+function cancel(c: ChosenWrite): readonly MemberId[] {
+  c.separate(NEAR, FAR);
+  c.beginTakeover("region-2");
+  c.takeOver("region-1");
+  return NEAR;
+}
+
+function redirect(c: ChosenWrite): readonly MemberId[] {
+  c.separate(NEAR, [5, 6]);
+  c.beginTakeover("region-2");
+  c.until("member 4", () => c.decision?.ready?.includes(4) === true);
+  c.takeOver("region-3");
+  return [7, 8];
+}
+
+/** The second region passes the decision on without having touched the key, so it hands over rows that it has only copied. */
+function passOn(c: ChosenWrite): readonly MemberId[] {
+  c.takeOver("region-2");
+  c.takeOver("region-3");
+  return [8, 9];
+}
+
+function splitAndRestart(c: ChosenWrite): readonly MemberId[] {
+  const rows = [4, 5, 6].map((id) => c.hold(id, NEAR, /FetchAcceptors|PartitionSums/));
+  c.beginTakeover("region-2");
+  c.until("a comparison", () => rows.some(({ isHeld }) => isHeld));
+  c.change({ kind: "split", partitions: 2 * c.world.topology.preferenceLists.length });
+  for (const held of rows) held.release();
+  c.awaitTakeover();
+  for (const id of FAR) c.world.member(id).powerCut();
+  for (const id of FAR) c.world.member(id).boot();
+  c.until("the restart", () => FAR.every((id) => isServing(c.world.member(id))));
+  return [5, 6];
+}
+
+/** Member 4 alone reaches the first region, and starts to take over. */
+function beginAtFour(c: ChosenWrite): void {
+  c.separate(NEAR, [5, 6]);
+  c.beginTakeover("region-2");
+}
+
+function loseDiskOfFour(c: ChosenWrite): void {
+  c.separate(NEAR, [4]);
+  c.world.member(4).loseDisk();
+  c.world.member(4).bootWhatIsThere();
+  c.world.pass(20_000);
+}
+
+/** Member 5 completes the takeover. Member 6 has copied nothing, so in a majority with it all depends on member 4. */
+function endAtFive(c: ChosenWrite): readonly MemberId[] {
+  c.join(NEAR, [5]);
+  c.awaitTakeover();
+  c.until("the recovery", () => isServing(c.world.member(4)));
+  return [4, 6];
+}
+
+function loseDiskWhenReady(c: ChosenWrite): void {
+  beginAtFour(c);
+  c.until("member 4", () => c.decision?.ready?.includes(4) === true);
+  loseDiskOfFour(c);
+}
+
+function recoverBeforeTheEnd(c: ChosenWrite): readonly MemberId[] {
+  loseDiskWhenReady(c);
+  c.join(NEAR, [4]);
+  c.until("the recovery", () => isServing(c.world.member(4)));
+  return endAtFive(c);
+}
+
+function recoverAcrossTheEnd(c: ChosenWrite): readonly MemberId[] {
+  loseDiskWhenReady(c);
+  return endAtFive(c);
+}
+
+function recoverAfterTheEnd(c: ChosenWrite): readonly MemberId[] {
+  beginAtFour(c);
+  endAtFive(c);
+  loseDiskOfFour(c);
+  c.until("the recovery", () => isServing(c.world.member(4)));
+  return [4, 6];
+}
+
+/** The topology that lists member 4 as ready is accepted by one member, and is completed after member 4 has lost its disk. */
+function readyAfterTheLoss(c: ChosenWrite): readonly MemberId[] {
+  c.separate(NEAR, FAR);
+  c.beginTakeover("region-2");
+  const accepts = [c.hold(2, [3], /ACCEPT /), c.hold(3, [2], /ACCEPT /)];
+  c.join(NEAR, [4]);
+  c.until("the proposal", () => accepts.some(({ isHeld }) => isHeld));
+  c.separate([2], [3]);
+  for (const held of accepts) held.release();
+  loseDiskOfFour(c);
+  if (c.decision?.ready?.length !== 0) throw new Error("the proposal is completed too early");
+  c.join([2], [3]);
+  return endAtFive(c);
+}
+
+/**
+ * Member 1 has cleared the value from its row, and member 4 can fetch that row but not the record. Members 5 and 6 take over from
+ * the others, whose rows have the same ballot and still hold the value.
+ */
+function clearedRow(code: CoreCode): readonly string[] {
+  const c = new ChosenWrite(code);
+  // An acceptor drops a committed value from memory at a serial read, and from its row at the next prepare.
+  c.choose(lockBy("alice"), () => {
+    for (const change of ["none", "delete"] as const) c.ended(c.ask(1, { change, timeoutMs: 50 }));
+  });
+  c.separate(NEAR, [4]);
+  const sums = c.hold(4, [1], /PartitionSums/);
+  c.separate(NEAR, [6]);
+  c.beginTakeover("region-2");
+  c.until("member 5", () => c.decision?.ready?.includes(5) === true);
+  c.join([1], [4]);
+  c.until("the comparison", () => sums.isHeld);
+  c.separate([1], [4]);
+  c.join(NEAR, [6]);
+  c.awaitTakeover();
+  // Among rows of the same ballot, the proposer uses the first that it receives.
+  c.world.network.slow(6, 4, 30);
+  return lockAt(c, [4, 6]);
+}
+
+/** A tombstone must stay while a takeover is stuck, and go afterwards. */
+function forgetMeanwhile(code: CoreCode): readonly string[] {
+  const c = new ChosenWrite(code, { limits: FORGETS_SOON });
+  const isKept = (): boolean =>
+    c.world
+      .member(4)
+      .disk.rows()
+      .some(([key]) => isRecordKey(key) && keyText(keyOfRecordKey(key)) === c.key);
+  c.ended(c.ask(1, lockBy("alice")));
+  c.script.ok(c.script.remove(1, c.key));
+  // Member 1, which removes the key's tombstone, still reaches all members.
+  c.separate([5, 6], [2, 3]);
+  c.beginTakeover("region-2");
+  c.world.pass(8 * FORGETS_SOON.recordAgeMsMax);
+  if (c.decision?.from === undefined) throw new Error("the takeover is not stuck");
+  if (!isKept()) return ["a tombstone is removed while acceptor rows are being copied"];
+  c.world.healAll();
+  return c.world.passUntil(8 * FORGETS_SOON.recordAgeMsMax, () => !isKept()) ? [] : ["the tombstone stays"];
+}
+
+const THREE_REGIONS = { members: 9, regions: 3 };
+
+testPlanted([
+  ...RACES.map((race) => ({
+    bug: `a takeover copies no acceptor rows, and ${race.name} arrives late`,
+    patches: [NO_ROWS],
+    run: (code: CoreCode) => arriveLate(race, code),
+  })),
+  {
+    bug: "a region ignores its rows when it decides again",
+    patches: [ROWS_IGNORED],
+    run: lockAcross(thereAndBack),
+  },
+  {
+    bug: "a region ignores its rows after a cancelled takeover",
+    patches: [ROWS_IGNORED],
+    run: lockAcross(cancel),
+  },
+  {
+    bug: "a redirected takeover copies no rows",
+    patches: [NO_ROWS],
+    run: lockAcross(redirect, THREE_REGIONS),
+  },
+  { bug: "two takeovers in a row copy no rows", patches: [NO_ROWS], run: lockAcross(passOn, THREE_REGIONS) },
+  {
+    bug: "a takeover with a split and a power cut copies no rows",
+    patches: [NO_ROWS],
+    run: lockAcross(splitAndRestart),
+  },
+  {
+    bug: "a member that was ready recovers its rows from its neighbours alone",
+    patches: [patch("recovery/recovery-goal.js", "isHandover: true", "isHandover: false")],
+    run: lockAcross(recoverBeforeTheEnd),
+  },
+  {
+    bug: "a recovery does not compare again when a handover ends",
+    patches: [patch("recovery/recovery.js", "this.#handovers !== handoversOf(topology)", "false")],
+    run: lockAcross(recoverAcrossTheEnd),
+  },
+  {
+    bug: "a recovery after a takeover copies no rows",
+    patches: [patch(SCHEDULER, "else if (isLocal)", "else if (false)")],
+    run: lockAcross(recoverAfterTheEnd),
+  },
+  {
+    bug: "a recovery takes part in a handover only if the member is listed as ready",
+    patches: [
+      patch(
+        "recovery/recovery-goal.js",
+        "takenOver(topology)",
+        "takenOver(topology).filter(({ ready }) => ready.length > 0)",
+      ),
+    ],
+    run: lockAcross(readyAfterTheLoss),
+  },
+  {
+    bug: "a takeover copies rows before records",
+    patches: [
+      patch(
+        SCHEDULER,
+        'copyHistory("OK");',
+        `{ const { topology } = this.#parts;
+           const takeovers = takeoversBetween(topology, regionOf(topology, peer), topology.region);
+           const partitions = [...topology.preferenceLists.keys()];
+           copyAcceptors(peer, { partitionCount: partitions.length, partitions, takeovers }, copyHistory); }`,
+      ),
+    ],
+    run: clearedRow,
+  },
+  {
+    bug: "tombstones are removed during a takeover",
+    patches: [patch("forgetting/forget-server.js", "placement.isInTakeover(storageKey)", "false")],
+    run: forgetMeanwhile,
+  },
+]);
