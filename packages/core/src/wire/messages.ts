@@ -19,8 +19,8 @@ import type { Asking, ConditionalOutcome, ForwardedConditional } from "./conditi
 import type { RemoteReceipt } from "./receipt.ts";
 
 /** The protocol versions this release speaks, oldest and newest. */
-export const PROTOCOL_MIN = 11;
-export const PROTOCOL_MAX = 11;
+export const PROTOCOL_MIN = 12;
+export const PROTOCOL_MAX = 12;
 
 /** Message type numbers; never reused. Types from `FIRST_DATA_TYPE` on are accepted only after the handshake. */
 export const HELLO = 1;
