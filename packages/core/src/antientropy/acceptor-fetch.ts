@@ -70,7 +70,8 @@ export const fetchAcceptors = defineCall({
       const share = asked.get(partitionOf(topology, slotOfRecordKey(key)));
       const namespace = namespaceOfRecordKey(key);
       if (share === undefined || !placement.isIn(share.region, namespace)) return null;
-      const isTakenOver = share.has(namespace) && takeovers.includes(placement.decisionOf(namespace).since);
+      const isTakenOver =
+        share.has(namespace) && takeovers.includes(placement.decisionOfRecordKey(key).since);
       if (takeovers.length > 0 && !isTakenOver) return null;
       // A row with only a promise is not needed: the caller refuses all ballots up to its clock anyway. A row whose value has been
       // committed and cleared is needed, because its ballot shows that values at other acceptors are older.

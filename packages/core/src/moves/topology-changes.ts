@@ -6,7 +6,7 @@
 import { OUTCOMES, type OutcomeCode } from "../base/outcome.ts";
 import { Timer } from "../base/timer-wheel.ts";
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
-import { latin1Encode, utf8Decode, utf8Encode } from "../base/utf8.ts";
+import { utf8Decode, utf8Encode } from "../base/utf8.ts";
 import type { Limits } from "../config/limits.ts";
 import type { Timers } from "../control/timers.ts";
 import { REFUSAL_LOST } from "../coordinator/cas/plan.ts";
@@ -18,15 +18,16 @@ import type {
 } from "../coordinator/request/conditional.ts";
 import { type MemberId, type MemberInfo, addressText } from "../model/member.ts";
 import { type NamespaceInfo, SYSTEM_NAMESPACE } from "../model/namespace.ts";
-import type { Epoch, Topology } from "../model/topology.ts";
+import type { Epoch, RegionId, Topology } from "../model/topology.ts";
 import type { PeerLinks } from "../peers/links.ts";
 import type { Events } from "../ports/events.ts";
 import type { Storage } from "../ports/storage.ts";
-import { holdsForMost } from "../ring/regions.ts";
+import { decisionOf, holdsForMost } from "../ring/regions.ts";
 import { topologyText } from "../ring/topology-text.ts";
 import { saveLatestTopologyText } from "../storage/metadata-store.ts";
 import type { LiveTopology } from "../topology/live-topology.ts";
 import type { PlacedWish } from "../topology/namespace-regions.ts";
+import { topologyKey } from "../topology/topology-key.ts";
 import { type TopologyRequest, afterChange, withoutMajority } from "../topology/topology-request.ts";
 import {
   type MemberWish,
@@ -314,6 +315,8 @@ class Proposal extends Timer implements ConditionalHandler {
   readonly #deadlineMs: number;
   #proposed: Topology;
   #text = "";
+  /** The region that is to decide `#proposed`. */
+  #decider: RegionId = 0;
   #isDecided = false;
 
   constructor(changes: TopologyChanges, change: TopologyChange, timeoutMs: number, ended: ChangeEnded) {
@@ -339,6 +342,7 @@ class Proposal extends Timer implements ConditionalHandler {
       return;
     }
     this.#proposed = next.topology;
+    this.#decider = decisionOf(topology).region;
     const timeoutMs = Math.max(1, this.#deadlineMs - timers.nowMs());
     this.#text = topologyText(next.topology);
     const write = writeOf(next.topology.epoch, "absent", utf8Encode(this.#text), timeoutMs);
@@ -355,17 +359,19 @@ class Proposal extends Timer implements ConditionalHandler {
 
   onConditional(_tag: number, { code, text, bytes }: ConditionalResult): void {
     const { timers, topology } = this.#changes.parts;
-    const isAnswerLost = code === "UNKNOWN" || text === REFUSAL_LOST;
-    this.#isDecided = code === "OK";
+    // If the deciding region has gone meanwhile, the answer may come from the next one, to which the epoch's key looks unused.
+    const isVoid = code === "OK" && this.#decider !== decisionOf(topology).region;
+    const isAnswerLost = isVoid || code === "UNKNOWN" || text === REFUSAL_LOST;
+    this.#isDecided = code === "OK" && !isVoid;
     if (this.#isDecided) this.#changes.hear(this.#text);
     else if (code === "CONDITION" && bytes !== null) this.#changes.hear(utf8Decode(bytes));
     else if (isAnswerLost && timers.nowMs() + LOOK_EVERY_MS < this.#deadlineMs) {
-      // The proposer failed. Retrying is safe: the next attempt finds the epoch either decided or open.
+      // Retrying is safe: the next attempt finds the epoch either decided or open.
       this.#proposed = topology.current;
       timers.after(this, LOOK_EVERY_MS);
       return;
     } else {
-      this.#ended(code, text);
+      this.#ended(isVoid ? "UNKNOWN" : code, text);
       return;
     }
     timers.after(this, 0);
@@ -405,7 +411,7 @@ function writeOf(
 ): ConditionalRequest {
   return {
     namespace: SYSTEM_NAMESPACE,
-    key: latin1Encode(`topology ${epoch}`),
+    key: topologyKey(epoch),
     condition,
     operand: EMPTY_BYTES,
     change: "put",

@@ -4,7 +4,7 @@
  * the members that are ready, so any member may crash at any moment. `moves/handover-sync.ts` compares the data.
  */
 import type { MemberId } from "../model/member.ts";
-import type { NamespaceInfo } from "../model/namespace.ts";
+import type { Decision, NamespaceInfo } from "../model/namespace.ts";
 import type { Epoch, Region, RegionId, Topology } from "../model/topology.ts";
 import { clearedIn } from "./namespace-region-change.ts";
 import { regionGone } from "./region-change.ts";
@@ -48,9 +48,20 @@ function handoversOf({ namespaces, regions = [], replicas: n }: Topology): reado
   return [...decisions, ...places, ...changes];
 }
 
+/**
+ * Returns the takeover of the system namespace, which is part of the handover of the first region when that leaves. Null at other
+ * times. Topologies are exempt: the first region decides them until it is gone, and the next one needs none of its keys.
+ */
+export function systemTakeoverOf({ regions = [], decidesSince = 0 }: Topology): Decision | null {
+  const [first] = regions;
+  if (first?.change?.kind !== "leaves") return null;
+  return { region: first.change.other, since: first.change.since, run: decidesSince, from: first.id };
+}
+
 /** Returns the takeovers of conditional writes that are in progress from one region to another, each by its `since`. */
-export function takeoversBetween({ namespaces }: Topology, from: RegionId, to: RegionId): Epoch[] {
-  return namespaces.flatMap(({ decision }) =>
+export function takeoversBetween(topology: Topology, from: RegionId, to: RegionId): Epoch[] {
+  const decisions = [...topology.namespaces.map(({ decision }) => decision), systemTakeoverOf(topology)];
+  return decisions.flatMap((decision) =>
     decision?.from === from && decision.region === to ? [decision.since] : [],
   );
 }

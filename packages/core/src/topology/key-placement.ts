@@ -17,8 +17,10 @@ import {
   votersOf,
 } from "../ring/placement.ts";
 import { decisionOf, isIn, otherRegions } from "../ring/regions.ts";
-import { namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
+import { keyOfRecordKey, namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
+import { systemTakeoverOf } from "./handovers.ts";
 import { lostAmong } from "./lost-replicas.ts";
+import { isTopologyKey } from "./topology-key.ts";
 
 const NO_ELECTORATE: Electorate = { members: [], extra: 0 };
 
@@ -101,9 +103,16 @@ export class KeyPlacement {
     return decisionOf(this.#topology, this.#current().get(namespace));
   }
 
-  /** Whether the conditional writes of the key's namespace are passing to another region, which copies the acceptors' rows. */
+  /** Which region decides conditional writes of a key. Differs from `decisionOf` only as `systemTakeoverOf` describes. */
+  decisionOfRecordKey(storageKey: Bytes): Decision {
+    const namespace = namespaceOfRecordKey(storageKey);
+    const isOrdinary = namespace !== SYSTEM_NAMESPACE || isTopologyKey(keyOfRecordKey(storageKey));
+    return (isOrdinary ? null : systemTakeoverOf(this.#topology)) ?? this.decisionOf(namespace);
+  }
+
+  /** Whether the conditional writes of the key are passing to another region, which copies the acceptors' rows. */
   isInTakeover(storageKey: Bytes): boolean {
-    return this.decisionOf(namespaceOfRecordKey(storageKey)).from !== undefined;
+    return this.decisionOfRecordKey(storageKey).from !== undefined;
   }
 
   /**
@@ -124,6 +133,7 @@ export class KeyPlacement {
   }
 
   decidersOfRecordKey(storageKey: Bytes): readonly MemberId[] {
+    if (this.isInTakeover(storageKey)) return [];
     return this.decidersOf(namespaceOfRecordKey(storageKey), slotOfRecordKey(storageKey));
   }
 

@@ -79,6 +79,14 @@ test("a region leaves when one other has all its namespaces", () => {
   );
 });
 
+test("the first region hands over to the second, which decides the system namespace afterwards", () => {
+  const decided = after(formed(), { kind: "decide", namespace: 1, region: "eu" });
+  const removal = { kind: "remove-region", region: "asia" } as const;
+  expect(changed(having(decided, "carts", ["asia", "us"]), removal)).toBe(
+    "eu would take the data of asia, the oldest region, and does not have carts; first take asia off their regions with: kvorum namespace regions",
+  );
+});
+
 test("what only a lost region had is lost, and its name can be used again", () => {
   const topology = having(having(formed(), "carts", ["us"]), "visits", ["eu", "us"]);
   const decided = after(topology, { kind: "decide", namespace: 3, region: "us" });

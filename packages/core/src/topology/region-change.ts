@@ -84,14 +84,18 @@ export function withoutRegion(topology: Topology, name: string): NextTopology | 
   if (others.length === 0) return no("no other region has all data");
   const other = others.find((each) => lackingIn(namespaces, region, each).length === 0);
   if (other === undefined) return no(keptText(topology, region, others));
+  // The first region hands over the system namespace too, which the second one decides afterwards.
+  const [first, second] = regions;
+  if (region === first && second !== undefined && other !== second)
+    return no(successorText(namespaces, region, second));
   const decided = namespaces.filter((info) => {
     const { region: decides, from } = decisionOf(topology, info);
     return decides === region.id || from === region.id;
   });
   if (decided.length > 0) {
-    const [{ name: first } = { name: "" }] = decided;
+    const [{ name: one } = { name: "" }] = decided;
     return no(
-      `${name} decides conditional writes of ${first}; first: kvorum namespace decides ${first} ${other.name}`,
+      `${name} decides conditional writes of ${one}; first: kvorum namespace decides ${one} ${other.name}`,
     );
   }
   if (regions.some(({ change }) => change?.other === region.id))
@@ -133,6 +137,14 @@ function keptText(topology: Topology, region: Region, others: readonly Region[])
   const names = [...regionsWith(topology, info), least.other.name].join();
   const all = least.infos.map(({ name }) => name).join(", ");
   return `${least.other.name} would take the data of ${region.name}, and does not have ${all}; first: kvorum namespace regions ${info.name} ${names}`;
+}
+
+/** Explains why the second region cannot take the data of the first. */
+function successorText(namespaces: readonly NamespaceInfo[], first: Region, second: Region): string {
+  const start = `${second.name} would take the data of ${first.name}, the oldest region`;
+  if (second.change !== undefined) return `${start}, and does not serve clients now; see: kvorum region list`;
+  const lacking = lackingIn(namespaces, first, second).map(({ name }) => name);
+  return `${start}, and does not have ${lacking.join(", ")}; first take ${first.name} off their regions with: kvorum namespace regions`;
 }
 
 /** Renumbers the namespaces' regions to `FIRST_REGION` when one region is left, because it gets that id when another is added. */

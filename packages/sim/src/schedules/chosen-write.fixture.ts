@@ -8,14 +8,22 @@ import {
   type MemberId,
   type NamespaceInfo,
   type TopologyRequest,
+  preferenceListOf,
+  seenBy,
+  slotOf,
 } from "@kvorum/core";
+import { patch } from "../mutants/mutant.ts";
 import { Script } from "../storms/script.ts";
 import { keyBytes } from "../workloads/key-bytes.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import type { WorldOptions } from "../world/options.ts";
 import type { World } from "../world/world.ts";
+import { isServing } from "./is-serving.fixture.ts";
 import { linesOf } from "./one-key.fixture.ts";
 import { change, keyIn } from "./regions.fixture.ts";
+
+/** The planted bug that a takeover copies records only. */
+export const NO_ROWS = patch("antientropy/sync-scheduler.js", "takeovers.length === 0 ||", "true ||");
 
 export type Wish = Partial<ConditionalRequest>;
 
@@ -33,13 +41,16 @@ export class ChosenWrite {
   readonly script: Script;
   readonly world: World;
   readonly key: string;
+  /** The namespace of the key. */
+  namespace = 1;
 
   constructor(code: CoreCode, options: Partial<WorldOptions> = {}) {
     const { members = 6 } = options;
     const limits = { ...DEFAULT_LIMITS, timeoutMsMax: 10_000, recordAgeMsMax: 30_000 };
     this.script = new Script({ members, code, change: { replicas: 3, regions: 2, limits, ...options } });
     this.world = this.script.world;
-    this.script.form();
+    this.world.boot();
+    this.until("the cluster", () => this.world.isWhole(this.world.memberIds));
     this.key = keyIn(this.world, [1, 2, 3]);
     this.world.pass(300);
   }
@@ -50,7 +61,8 @@ export class ChosenWrite {
 
   ask(member: MemberId, wish: Wish = {}): Reply {
     const reply: Reply = { code: "", value: null };
-    this.script.conditional(member, this.key, { want: "before", ...wish }, ({ code, bytes }) => {
+    const { namespace } = this;
+    this.script.conditional(member, this.key, { namespace, want: "before", ...wish }, ({ code, bytes }) => {
       reply.code = code;
       reply.value = bytes === null ? null : new TextDecoder().decode(bytes);
     });
@@ -103,6 +115,38 @@ export class ChosenWrite {
     beforeCut();
     this.separate([1], [2, 3]);
     commit.release();
+  }
+
+  /** Destroys the only committed copy of the chosen write and heals the network, so that only acceptor rows hold the write. */
+  loseCommit(): void {
+    this.world.member(1).loseDisk();
+    this.world.healWays(this.world.ids);
+    this.world.member(1).bootWhatIsThere();
+    this.until("the recovery", () => isServing(this.world.member(1)));
+    this.world.pass(2_000);
+  }
+
+  /** Cuts `majority` off and lets Bob ask it for the lock that Alice holds. Returns the problems found. */
+  lockAt(majority: readonly MemberId[]): readonly string[] {
+    const others = this.world.ids.filter((id) => !majority.includes(id));
+    this.separate(majority, others);
+    this.world.pass(2_000);
+    const { code } = this.ended(this.ask(majority[0] ?? 0, lockBy("bob")));
+    if (code !== "OK" && code !== "CONDITION") throw new Error(`Bob's request ends in ${code}`);
+    return code === "OK" ? ["a lock that was chosen is given again"] : [];
+  }
+
+  /** The key's replicas in the region of `member`. */
+  replicasAt(member: MemberId): readonly MemberId[] {
+    return preferenceListOf(seenBy(this.world.latestTopology, member), slotOf(keyBytes(this.key))).replicas;
+  }
+
+  /** Waits until `member` has left the cluster, alone or with its region. */
+  awaitRemoval(member: MemberId): void {
+    const isListed = (): boolean =>
+      this.world.latestTopology.members.some(({ id, state }) => id === member && state !== "left");
+    this.until("the removal", () => !isListed());
+    this.world.pass(1_000);
   }
 
   change(request: TopologyRequest): void {

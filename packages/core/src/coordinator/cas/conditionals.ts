@@ -138,7 +138,7 @@ export class Conditionals implements AskHost {
   }
 
   #send({ request, storageKey, deadlineMs, handler }: Proposable): void {
-    const absence = this.#absence(request.namespace, this.#parts.placement.decidersOfRecordKey(storageKey));
+    const absence = this.#absence(request.namespace, storageKey);
     if (absence !== null) {
       this.#refuse(handler, absence);
       return;
@@ -166,14 +166,15 @@ export class Conditionals implements AskHost {
   }
 
   /** Returns a refusal if the deciding region is unreachable or a takeover between regions is in progress, otherwise null. */
-  #absence(namespace: NamespaceId, deciders: readonly MemberId[]): Refusal | null {
+  #absence(namespace: NamespaceId, storageKey: Bytes): Refusal | null {
     const { topology, placement, peers, self } = this.#parts;
-    const { region, from } = placement.decisionOf(namespace);
+    const { region, from } = placement.decisionOfRecordKey(storageKey);
     const name = topology.regions?.find(({ id }) => id === region)?.name;
     if (from !== undefined) {
       const text = `region ${name} is taking over the decision on conditional writes; nothing was written; retry`;
       return { code: "QUORUM", text };
     }
+    const deciders = placement.decidersOfRecordKey(storageKey);
     const isThere = deciders.some((member) => member === self || peers.reachable(member));
     if (name === undefined || region === topology.region || isThere) return null;
     const what =

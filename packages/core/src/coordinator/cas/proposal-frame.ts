@@ -83,13 +83,15 @@ export abstract class ProposalFrame extends CoordinatorOperation {
     return this.#run === this.#runNow && this.isDecider && this.where.replicas.includes(this.parts.self);
   }
 
-  /** Whether this member's region decides the conditional writes of the key's namespace. */
+  /** Whether this member's region decides the conditional writes of the key. */
   protected get isDecider(): boolean {
-    return this.parts.placement.decidesHere(namespaceOfRecordKey(this.where.storageKey));
+    const { placement } = this.parts;
+    const { storageKey } = this.where;
+    return placement.decidesHere(namespaceOfRecordKey(storageKey)) && !placement.isInTakeover(storageKey);
   }
 
   get #runNow(): Epoch {
-    return this.parts.placement.decisionOf(namespaceOfRecordKey(this.where.storageKey)).since;
+    return this.parts.placement.decisionOfRecordKey(this.where.storageKey).since;
   }
 
   #place(storageKey: Bytes): WritePlace {
