@@ -1,27 +1,26 @@
 /** Tests that a takeover keeps a conditional write that was chosen, although no client was told and only one replica committed it. */
 import {
   type MemberId,
+  Prng,
+  type TopologyRequest,
   isRecordKey,
   keyOfRecordKey,
-  preferenceListOf,
-  seenBy,
-  slotOf,
   toyChange,
 } from "@kvorum/core";
 import { patch } from "../mutants/mutant.ts";
 import { FORGETS_SOON } from "../storms/forgetting.ts";
 import { keyBytes, keyText } from "../workloads/key-bytes.ts";
 import type { CoreCode } from "../world/core-code.ts";
-import { ChosenWrite, type Wish, lockBy } from "./chosen-write.fixture.ts";
+import { ChosenWrite, NO_ROWS, type Wish, lockBy } from "./chosen-write.fixture.ts";
 import { isServing } from "./is-serving.fixture.ts";
 import { type Schedule, testPlanted } from "./planted.fixture.ts";
+import { addMember } from "./regions.fixture.ts";
 
 /** The members of the first region that are not cut off, and those of the second region. */
 const NEAR = [2, 3];
 const FAR = [4, 5, 6];
 
 const SCHEDULER = "antientropy/sync-scheduler.js";
-const NO_ROWS = patch(SCHEDULER, "takeovers.length === 0 ||", "true ||");
 const ROWS_IGNORED = patch("member/coordination-parts.js", "(key)).run", "(key)).since");
 
 /** Two writes, of which the second must build on the first. */
@@ -65,8 +64,7 @@ function arriveLate({ before, first, shown, second, last }: Race, code: CoreCode
   c.world.pass(1_000);
   c.choose(first);
   c.takeOver("region-2");
-  const { replicas } = preferenceListOf(seenBy(c.world.topology, 4), slotOf(keyBytes(c.key)));
-  const [proposer = 0, reader = 0, third = 0] = replicas;
+  const [proposer = 0, reader = 0, third = 0] = c.replicasAt(4);
   const record = c.hold(1, FAR, c.key);
   c.join([1], [reader, third]);
   c.until("the first write", () => record.isHeld);
@@ -96,17 +94,8 @@ function lockAcross(
   return (code) => {
     const c = new ChosenWrite(code, options);
     c.choose(lockBy("alice"));
-    return lockAt(c, steps(c));
+    return c.lockAt(steps(c));
   };
-}
-
-function lockAt(c: ChosenWrite, majority: readonly MemberId[]): readonly string[] {
-  const others = c.world.ids.filter((id) => !majority.includes(id));
-  c.separate(majority, others);
-  c.world.pass(2_000);
-  const { code } = c.ended(c.ask(majority[0] ?? 0, lockBy("bob")));
-  if (code !== "OK" && code !== "CONDITION") throw new Error(`Bob's request ends in ${code}`);
-  return code === "OK" ? ["a lock that was chosen is given again"] : [];
 }
 
 function thereAndBack(c: ChosenWrite): readonly MemberId[] {
@@ -148,6 +137,92 @@ function splitAndRestart(c: ChosenWrite): readonly MemberId[] {
   for (const id of FAR) c.world.member(id).boot();
   c.until("the restart", () => FAR.every((id) => isServing(c.world.member(id))));
   return [5, 6];
+}
+
+function removeOldRegion(c: ChosenWrite): readonly MemberId[] {
+  c.loseCommit();
+  c.takeOver("region-2");
+  c.change({ kind: "remove-region", region: "region-1" });
+  c.awaitRemoval(1);
+  return [5, 6];
+}
+
+/** The first region deletes the namespace with its rows, gets the records back, and decides again. */
+function leaveAndReturn(c: ChosenWrite): readonly MemberId[] {
+  c.loseCommit();
+  c.takeOver("region-2");
+  for (const regions of [["region-2"], ["region-1", "region-2"]]) {
+    c.change({ kind: "place", namespace: 1, regions });
+    c.until("the namespace", () => c.world.latestTopology.namespaces[0]?.change === undefined);
+    c.world.pass(1_000);
+  }
+  c.takeOver("region-1");
+  return NEAR;
+}
+
+/** After the takeover, new members replace two of the three that have copied the rows. */
+function moveAfterwards(c: ChosenWrite): readonly MemberId[] {
+  c.loseCommit();
+  c.takeOver("region-2");
+  for (const id of [7, 8]) addMember(c.script, id, { region: "region-2" });
+  for (const member of [4, 5]) c.change({ kind: "remove", member, state: "leaves" });
+  for (const member of [4, 5]) c.awaitRemoval(member);
+  return [7, 8];
+}
+
+/** While the takeover is stuck, new members replace two of the three that have accepted the write. */
+function moveMeanwhile(c: ChosenWrite): readonly MemberId[] {
+  c.loseCommit();
+  for (const id of [7, 8]) addMember(c.script, id, { region: "region-1" });
+  c.until("the moves", () => c.world.isSettled(c.world.memberIds));
+  for (const id of [5, 6]) c.world.member(id).kill();
+  c.beginTakeover("region-2");
+  for (const member of [1, 3]) c.change({ kind: "remove", member, state: "leaves" });
+  c.until("the moves", () => !c.replicasAt(2).some((id) => id === 1 || id === 3));
+  for (const id of [5, 6]) c.world.member(id).boot();
+  c.awaitTakeover();
+  return [5, 6];
+}
+
+/** Random takeovers among three regions overlap with cuts, power cuts, lost disks and splits. The first region never comes last. */
+function mix(seed: number): (c: ChosenWrite) => readonly MemberId[] {
+  return (c) => {
+    const { world } = c;
+    const random = new Prng(seed);
+    const anyone = (): MemberId => 1 + random.below(9);
+    const request = (wish: TopologyRequest): void =>
+      world.member(anyone()).process?.api?.changeMembers(wish, 3_000, () => undefined);
+    const mend = (): void => {
+      world.healWays(world.ids);
+      for (const member of world.members) member.bootWhatIsThere();
+      c.until("all members", () => world.members.every(isServing));
+    };
+    c.loseCommit();
+    for (let step = 0; step < 24; step++) {
+      const what = random.below(12);
+      if (what < 5) request({ kind: "decide", namespace: 1, region: `region-${1 + random.below(3)}` });
+      else if (what < 7)
+        c.separate(
+          [anyone()],
+          world.regionOf(anyone()).filter(() => random.below(4) > 0),
+        );
+      else if (what === 7) world.member(anyone()).powerCut();
+      else if (what === 8) request({ kind: "split", partitions: 2 * world.topology.preferenceLists.length });
+      else mend();
+      // A disk is lost only while all others are intact, since no value survives the loss of a majority.
+      if (what === 11) {
+        const member = world.member(anyone());
+        member.loseDisk();
+        member.bootWhatIsThere();
+      }
+      world.pass(1 + random.below(600));
+    }
+    mend();
+    world.pass(4_000);
+    const last = 2 + random.below(2);
+    c.takeOver(`region-${last}`);
+    return c.replicasAt(3 * last).toSpliced(random.below(3), 1);
+  };
 }
 
 /** Member 4 alone reaches the first region, and starts to take over. */
@@ -234,7 +309,7 @@ function clearedRow(code: CoreCode): readonly string[] {
   c.awaitTakeover();
   // Among rows of the same ballot, the proposer uses the first that it receives.
   c.world.network.slow(6, 4, 30);
-  return lockAt(c, [4, 6]);
+  return c.lockAt([4, 6]);
 }
 
 /** A tombstone must stay while a takeover is stuck, and go afterwards. */
@@ -258,6 +333,7 @@ function forgetMeanwhile(code: CoreCode): readonly string[] {
 }
 
 const THREE_REGIONS = { members: 9, regions: 3 };
+const SPARES = { ...THREE_REGIONS, spares: 3 };
 
 testPlanted([
   ...RACES.map((race) => ({
@@ -286,6 +362,27 @@ testPlanted([
     patches: [NO_ROWS],
     run: lockAcross(splitAndRestart),
   },
+  { bug: "the rows are lost with the old region", patches: [NO_ROWS], run: lockAcross(removeOldRegion) },
+  {
+    bug: "the rows are lost when the namespace leaves",
+    patches: [NO_ROWS],
+    run: lockAcross(leaveAndReturn, { limits: FORGETS_SOON }),
+  },
+  {
+    bug: "a move after a takeover finds no rows",
+    patches: [NO_ROWS],
+    run: lockAcross(moveAfterwards, SPARES),
+  },
+  {
+    bug: "a takeover during a move copies no rows",
+    patches: [NO_ROWS],
+    run: lockAcross(moveMeanwhile, SPARES),
+  },
+  ...[1, 2, 3, 4].map((seed) => ({
+    bug: `mix ${seed} of takeovers and faults copies no rows`,
+    patches: [NO_ROWS],
+    run: lockAcross(mix(seed), THREE_REGIONS),
+  })),
   {
     bug: "a member that was ready recovers its rows from its neighbours alone",
     patches: [patch("recovery/recovery-goal.js", "isHandover: true", "isHandover: false")],
