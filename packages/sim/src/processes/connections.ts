@@ -68,7 +68,9 @@ export class Connections implements Wire {
   }
 
   hangUp(client: number, member: MemberId): void {
-    this.#open.get(nameOf(client, member))?.disconnect(true);
+    const redis = this.#open.get(nameOf(client, member));
+    // Only an open connection is closed, because ioredis never reconnects after a disconnect that interrupts connecting.
+    if (redis?.status === "ready" && redis.stream.writable) redis.disconnect(true);
   }
 
   wasHeldUp(member: MemberId, sinceUs: number): boolean {
