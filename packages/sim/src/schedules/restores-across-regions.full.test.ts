@@ -164,9 +164,7 @@ test("a restored member removes its records of a namespace that was lost with it
   const copy = restores.copy(1);
   restores.change({ kind: "decide", namespace: 2, region: SECOND });
   restores.change({ kind: "place", namespace: 2, regions: [SECOND] });
-  for (const id of [4, 5, 6]) world.member(id).loseDisk();
-  world.pass(20_000);
-  restores.change({ kind: "abandon", members: [4, 5, 6] });
+  restores.loseRegion(SECOND);
   new ApartKeys(world, [FIRST]).create(1);
   restores.restore([copy]);
   expect(restores.judge()).toEqual([]);

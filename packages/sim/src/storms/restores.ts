@@ -1,19 +1,23 @@
 /**
  * The storm for restores. Several or all members are restored from disk copies of different ages, after tombstones were
- * forgotten and members joined, left and changed weight. The operator then follows the advice. No key that was on any
- * disk may be lost, and no forgotten key may return, unless the operator had to keep an outdated copy.
+ * forgotten and the topology changed: members, regions and namespaces came and went. The operator then follows the advice. No key
+ * that was on any disk may be lost, and no forgotten key may return, unless the operator had to keep an outdated copy.
  */
 import {
   type MemberId,
+  type NamespaceId,
+  type NamespaceInfo,
   Prng,
   type TopologyRequest,
   isIn,
   isRecordKey,
   keyOfRecordKey,
+  regionNames,
   regionOf,
+  regionsWith,
 } from "@kvorum/core";
 import { checkLastCopies } from "../checkers/last-copies.ts";
-import { keyText } from "../workloads/key-bytes.ts";
+import { NAMESPACE, keyText } from "../workloads/key-bytes.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import type { DiskCopy } from "../world/disk.ts";
 import type { WorldOptions } from "../world/options.ts";
@@ -21,7 +25,7 @@ import { infoOf } from "../world/topology.ts";
 import type { World } from "../world/world.ts";
 import { FORGETS_SOON } from "./forgetting.ts";
 import { SETTLING_MS_MAX, followAdvice, join } from "./operator.ts";
-import { Script } from "./script.ts";
+import { type Manner, Script } from "./script.ts";
 
 /** Each call of `write` adds this many permanent keys, and as many keys to be deleted. */
 const BATCH = 24;
@@ -42,6 +46,8 @@ export function keysOnDisks(world: World, ids: readonly MemberId[] = world.membe
 export class Restores {
   readonly script: Script;
   readonly world: World;
+  /** The namespace of each key. No name is used in two namespaces. */
+  readonly #namespaceOf = new Map<string, NamespaceId>();
   readonly #kept: string[] = [];
   readonly #deleted: string[] = [];
   #doomed: string[] = [];
@@ -60,21 +66,27 @@ export class Restores {
     if (problem !== undefined) throw new Error(problem);
   }
 
-  /** Changes the topology, and waits until all data has been moved, copied or cleared. Throws if the change is refused. */
+  /** Changes the topology, and waits for the end of the change. Throws if the change is refused. */
   change(wish: TopologyRequest): void {
     this.begin(wish);
+    this.finish();
+  }
+
+  /** Waits until all data has been moved, copied or cleared. */
+  finish(): void {
     const isOver = (): boolean => {
       const { regions = [], namespaces } = this.world.latestTopology;
       return [...regions, ...namespaces].every(({ change }) => change === undefined);
     };
-    if (!this.world.passUntil(SETTLING_MS_MAX, isOver)) throw new Error(`${wish.kind} does not end`);
+    if (!this.world.passUntil(SETTLING_MS_MAX, isOver))
+      throw new Error("a change of the regions does not end");
     this.settle();
   }
 
   /** Changes the topology, and returns as soon as the change is decided. */
   begin(wish: TopologyRequest): void {
     let outcome = "";
-    const teller = this.world.member(this.#anyone).process?.api;
+    const teller = this.world.member(this.#anyone()).process?.api;
     teller?.changeMembers(wish, 3_000, (code, text) => (outcome = code === "OK" ? code : `${code} ${text}`));
     this.world.passUntil(10_000, () => outcome !== "");
     if (outcome !== "OK") throw new Error(`${wish.kind} ends in ${outcome}`);
@@ -87,30 +99,76 @@ export class Restores {
     const wish = { kind: "add-region", region: infoOf(world.options, next).region } as const;
     this.begin(wish);
     for (const _ of world.regionOf(next)) {
-      join(world, world.member(this.#anyone));
+      join(world, world.member(this.#anyone()));
       world.pass(1_000);
     }
     this.change(wish);
   }
 
-  /** Makes `heir` decide the conditional writes of the default namespace, and removes `region`. */
+  /** Makes `heir` store and decide the namespaces of `region`, and removes `region`. */
   removeRegion(region: string, heir: string): void {
-    this.change({ kind: "decide", namespace: 1, region: heir });
+    for (const info of this.namespaces) {
+      const regions = regionsWith(this.world.latestTopology, info);
+      if (!regions.includes(region)) continue;
+      if (!regions.includes(heir))
+        this.change({ kind: "place", namespace: info.id, regions: [...regions, heir] });
+      this.begin({ kind: "decide", namespace: info.id, region: heir });
+    }
+    this.settle();
     this.change({ kind: "remove-region", region });
+  }
+
+  /** Destroys the disks of a region and gives it up. Namespaces that no other region stores are lost. */
+  loseRegion(region: string): void {
+    const { world } = this;
+    const members = world.memberIds.filter((id) => infoOf(world.options, id).region === region);
+    for (const id of members) world.member(id).loseDisk();
+    world.pass(20_000);
+    this.change({ kind: "abandon", members });
   }
 
   /** Stores the default namespace in exactly these regions. */
   place(...regions: readonly string[]): void {
-    this.change({ kind: "place", namespace: 1, regions });
+    this.change({ kind: "place", namespace: NAMESPACE, regions });
+  }
+
+  /** Creates a namespace in these regions. It replaces a lost one of that name. */
+  create(name: string, regions: readonly string[]): void {
+    const { world } = this;
+    let outcome = "";
+    const onNamespaceCreated = (_tag: number, code: string): void => void (outcome = code);
+    const wish = { name, policy: "siblings", n: world.options.replicas, regions, timeoutMs: 3_000 };
+    world.member(this.#anyone()).process?.api?.createNamespace(wish, { onNamespaceCreated }, 0);
+    world.passUntil(10_000, () => outcome !== "");
+    if (outcome !== "OK") throw new Error(`the creation of ${name} ends in ${outcome}`);
+    this.settle();
+  }
+
+  /** The namespaces that are not lost. */
+  get namespaces(): readonly NamespaceInfo[] {
+    return this.world.latestTopology.namespaces.filter(({ regions }) => regions?.length !== 0);
+  }
+
+  /** The members whose regions store the namespace. */
+  membersWith(namespace: NamespaceId): readonly MemberId[] {
+    const { latestTopology: topology } = this.world;
+    const info = topology.namespaces.find(({ id }) => id === namespace);
+    return topology.members
+      .filter(({ state }) => state !== "left" && state !== "lost")
+      .filter(({ id }) => info !== undefined && isIn(info, regionOf(topology, id)))
+      .map(({ id }) => id);
   }
 
   /** Writes a batch of permanent keys, and a batch that the next `forget` deletes. */
-  write(): void {
-    for (let i = 0; i < BATCH; i++) {
+  write(namespace = NAMESPACE, batch = BATCH): void {
+    for (let i = 0; i < batch; i++) {
       const keys = [`kept-${this.#kept.length}`, `deleted-${this.#kept.length}`] as const;
       this.#kept.push(keys[0]);
       this.#doomed.push(keys[1]);
-      for (const key of keys) this.script.ok(this.script.put(this.#anyone, key, this.#all));
+      for (const key of keys) {
+        this.#namespaceOf.set(key, namespace);
+        this.script.ok(this.script.put(this.#anyone(namespace), key, this.#mannerOf(key)));
+      }
     }
     this.world.pass(1_000);
   }
@@ -118,7 +176,10 @@ export class Restores {
   /** Deletes the doomed keys, and waits until they have left the disks of the members `ids`. */
   forget(ids = this.world.memberIds): void {
     const doomed = this.#doomed;
-    for (const key of doomed) this.script.ok(this.script.remove(this.#anyone, key, this.#all));
+    for (const key of doomed) {
+      const [member] = this.#membersOf(key);
+      if (member !== undefined) this.script.ok(this.script.remove(member, key, this.#mannerOf(key)));
+    }
     const isLeft = (): boolean => [...keysOnDisks(this.world, ids)].some((key) => doomed.includes(key));
     for (let ms = 0; isLeft(); ms += 2_000) {
       if (ms > FORGETTING_MS_MAX) throw new Error("no tombstone is forgotten");
@@ -144,8 +205,12 @@ export class Restores {
         disk.doubt = { text: "a copy", resolve: () => void (disk.doubt = null) };
       }
     }
-    const onDisks = keysOnDisks(this.world);
-    this.#survivors = this.#kept.filter((key) => onDisks.has(key));
+    this.#survivors = this.namespaces.flatMap(({ id }) => {
+      // A region deletes its records of a namespace that it has given up, even if they are the last ones.
+      const regions = this.membersWith(id).flatMap((member) => this.world.regionOf(member));
+      const onDisks = keysOnDisks(this.world, [...new Set(regions)]);
+      return this.#kept.filter((key) => this.#namespaceOf.get(key) === id && onDisks.has(key));
+    });
     for (const id of this.world.ids)
       if (this.world.member(id).fatals.length === 0) this.world.member(id).boot();
   }
@@ -162,78 +227,207 @@ export class Restores {
     world.pass(10_000);
     this.settle();
     const forgotten = isRemembered && script.reported("copy-kept") === 0 ? this.#deleted : [];
-    return this.#readers.flatMap((reader) => {
+    const readers = world.memberIds.filter(
+      (id) => world.regionOf(id).find((each) => world.memberIds.includes(each)) === id,
+    );
+    return readers.flatMap((reader) => {
+      const isHere = (key: string): boolean => this.#membersOf(key).includes(reader);
       const isFound = (key: string): boolean =>
-        script.ok(script.get(reader, key, this.#all)).values.length > 0;
-      const found = new Set([...this.#survivors, ...forgotten].filter(isFound));
-      const violations = checkLastCopies({ survivors: this.#survivors, forgotten, found });
-      return violations.map(({ text }) => `at member ${reader}, ${text}`);
+        script.ok(script.get(reader, key, this.#mannerOf(key))).values.length > 0;
+      const found = new Set([...this.#survivors, ...forgotten].filter(isHere).filter(isFound));
+      const violations = checkLastCopies({ survivors: this.#survivors.filter(isHere), forgotten, found });
+      const members = world.regionOf(reader).filter((id) => world.memberIds.includes(id));
+      const foreign = [...keysOnDisks(world, members)].filter(
+        (key) => this.#namespaceOf.has(key) && !isHere(key),
+      );
+      return [
+        ...violations.map(({ text }) => `at member ${reader}, ${text}`),
+        ...(foreign.length === 0
+          ? []
+          : [`the region of member ${reader} must not store ${foreign.join(", ")}`]),
+      ];
     });
   }
 
-  /** One member of each region that stores the default namespace. */
-  get #readers(): readonly MemberId[] {
-    const { latestTopology: topology } = this.world;
-    const present = topology.members.filter(({ state }) => state !== "left" && state !== "lost");
-    return present
-      .filter((member) => present.find(({ region }) => region === member.region) === member)
-      .filter(({ id }) => isIn(topology.namespaces[0] ?? {}, regionOf(topology, id)))
-      .map(({ id }) => id);
+  /** A running member that serves the namespace. */
+  #anyone(namespace = NAMESPACE): MemberId {
+    return this.membersWith(namespace).find((id) => this.world.member(id).process !== null) ?? 1;
   }
 
-  get #anyone(): MemberId {
-    return this.#readers[0] ?? 1;
+  #membersOf(key: string): readonly MemberId[] {
+    return this.membersWith(this.#namespaceOf.get(key) ?? NAMESPACE);
   }
 
-  get #all(): { readonly replicas: number } {
-    return { replicas: this.world.latestTopology.replicas };
+  #mannerOf(key: string): Manner {
+    return {
+      namespace: this.#namespaceOf.get(key) ?? NAMESPACE,
+      replicas: this.world.latestTopology.replicas,
+    };
   }
 }
 
-/** The cluster shapes, as machine count and options: three members, five members, one member that grows, and two regions. */
+/**
+ * The cluster shapes, as machine count and options. In the first three, members come and go: three members, five members, and one
+ * that grows. In the others, regions and namespaces do: one or two regions at first, and machines for up to three.
+ */
 const SHAPES: readonly (readonly [number, Partial<WorldOptions>])[] = [
   [6, { spares: 3 }],
   [7, { spares: 2 }],
   [5, { spares: 4 }],
   [4, { replicas: 2, regions: 2 }],
+  [6, { replicas: 2, regions: 3, spares: 4 }],
+  [6, { replicas: 2, regions: 3, spares: 2 }],
+  [6, { regions: 2, spares: 3 }],
+  [6, { replicas: 2, regions: 2 }],
 ];
 const ROUNDS = 4;
+const REGION_ROUNDS = 2;
+const NAMESPACE_NAMES = ["second", "third"];
 
 /** Runs the storm for one seed and returns a description of each problem found. */
 export function restoreStorm(seed: number, code: CoreCode): readonly string[] {
-  const random = new Prng(seed);
   const [machines, shape] = SHAPES[seed % SHAPES.length] ?? [3, {}];
-  const restores = new Restores(code, machines, shape);
-  const { world } = restores;
-  const anyone = (): MemberId => world.memberIds[random.below(world.memberIds.length)] ?? 1;
-  const copies = new Map<MemberId, DiskCopy>();
-  const takeCopies = (): void => {
-    for (const id of world.memberIds)
-      if (!copies.has(id) || random.below(3) === 0) copies.set(...restores.copy(id));
-  };
-  for (let round = 0; round < ROUNDS; round++) {
-    restores.write();
-    takeCopies();
-    const teller = world.member(anyone());
-    const what = world.memberIds.length < 3 ? 0 : random.below(4);
-    const wish =
-      what === 1 && world.memberIds.length > 3 && shape.regions === undefined
-        ? ({ kind: "remove", member: anyone(), state: "leaves" } as const)
-        : ({ kind: "weigh", member: anyone(), weight: 1 + random.below(4) } as const);
-    if (what === 0) join(world, teller);
-    else teller.process?.api?.changeMembers(wish, 3_000, () => undefined);
-    // Wait only briefly, so that some copies are taken during a move.
-    world.pass(random.below(2_500));
-    if (random.below(2) === 0) takeCopies();
-    restores.settle();
-    restores.forget();
+  const storm = new RestoreStorm(new Restores(code, machines, shape), new Prng(seed));
+  if (shape.regions === undefined) storm.changeMembers();
+  else storm.changeRegions();
+  return storm.restore();
+}
+
+class RestoreStorm {
+  readonly #restores: Restores;
+  readonly #world: World;
+  readonly #random: Prng;
+  readonly #copies = new Map<MemberId, DiskCopy>();
+
+  constructor(restores: Restores, random: Prng) {
+    this.#restores = restores;
+    this.#world = restores.world;
+    this.#random = random;
   }
-  const { memberIds } = world;
-  const isAll = random.below(2) === 0;
-  const chosen = [...copies].filter(([id]) => memberIds.includes(id) && (isAll || random.below(2) === 0));
-  // If all members are restored, give one a current copy. Otherwise all copies might predate a member's removal, and
-  // the operator would have to abandon that member.
-  if (chosen.length === memberIds.length) chosen.push(restores.copy(anyone()));
-  restores.restore(chosen);
-  return restores.judge();
+
+  changeMembers(): void {
+    const [restores, world, random] = [this.#restores, this.#world, this.#random];
+    for (let round = 0; round < ROUNDS; round++) {
+      restores.write();
+      this.#takeCopies();
+      const teller = world.member(this.#pick(world.memberIds));
+      const what = world.memberIds.length < 3 ? 0 : random.below(4);
+      const wish =
+        what === 1 && world.memberIds.length > 3
+          ? ({ kind: "remove", member: this.#pick(world.memberIds), state: "leaves" } as const)
+          : this.#otherWeight();
+      if (what === 0) join(world, teller);
+      else teller.process?.api?.changeMembers(wish, 3_000, () => undefined);
+      this.#finishChange();
+      restores.forget();
+    }
+  }
+
+  /** Each round ends with a change, because a later order would outdate a copy even if the change had hidden the earlier ones. */
+  changeRegions(): void {
+    const restores = this.#restores;
+    if (this.#random.below(2) === 0) this.#pick(this.#creations())();
+    for (let round = 0; round < REGION_ROUNDS; round++) {
+      for (const { id } of restores.namespaces) restores.write(id, BATCH / 3);
+      this.#takeCopies();
+      if (this.#random.below(3) > 0) this.#changeOne();
+      restores.forget();
+      this.#changeOne();
+    }
+  }
+
+  restore(): readonly string[] {
+    const [restores, random] = [this.#restores, this.#random];
+    const { memberIds } = this.#world;
+    const isAll = random.below(2) === 0;
+    const chosen = new Map(
+      [...this.#copies].filter(([id]) => memberIds.includes(id) && (isAll || random.below(2) === 0)),
+    );
+    // If all members that store a namespace are restored, give one a current copy. Otherwise none might know of the last order,
+    // or of a member's removal, and the operator would have to abandon that member.
+    for (const { id } of restores.namespaces) {
+      const members = restores.membersWith(id);
+      if (members.every((member) => chosen.has(member) && chosen.get(member) === this.#copies.get(member)))
+        chosen.set(...restores.copy(this.#pick(members)));
+    }
+    restores.restore(chosen);
+    return restores.judge();
+  }
+
+  /** Makes one of the changes that are possible now. Each kind of change is equally likely, except that returns count twice. */
+  #changeOne(): void {
+    const [restores, world] = [this.#restores, this.#world];
+    const topology = world.latestTopology;
+    const names = regionNames(topology);
+    const region = this.#pick(names);
+    const others = names.filter((name) => name !== region);
+    const places = restores.namespaces.map((info) => ({
+      namespace: info.id,
+      regions: regionsWith(topology, info),
+    }));
+    const returns = places.flatMap(({ namespace, regions }) =>
+      names
+        .filter((name) => !regions.includes(name))
+        .map((name) => () => this.#change({ kind: "place", namespace, regions: [...regions, name] })),
+    );
+    const departures = places
+      .filter(({ regions }) => regions.length > 1 && regions.includes(region))
+      .map(({ namespace, regions }) => () => {
+        const rest = regions.filter((name) => name !== region);
+        restores.change({ kind: "decide", namespace, region: this.#pick(rest) });
+        this.#change({ kind: "place", namespace, regions: rest });
+      });
+    const hasSpares = (topology.lastId ?? world.memberIds.length) < world.ids.length;
+    const keepsDefault = places[0]?.regions.some((name) => name !== region) === true;
+    const partitions = 2 * topology.preferenceLists.length;
+    const kinds = [
+      returns,
+      returns,
+      departures,
+      this.#creations(),
+      hasSpares ? [() => restores.addRegion()] : [],
+      [
+        ...others.map((heir) => () => restores.removeRegion(region, heir)),
+        ...(keepsDefault ? [() => restores.loseRegion(region)] : []),
+      ],
+      [() => this.#change(this.#otherWeight()), () => this.#change({ kind: "split", partitions })],
+    ];
+    this.#pick(this.#pick(kinds.filter((changes) => changes.length > 0)))();
+  }
+
+  /** The ways to create the next namespace, which may replace a lost one: in one region, or in all. */
+  #creations(): (() => void)[] {
+    const restores = this.#restores;
+    const name = NAMESPACE_NAMES.find((each) => restores.namespaces.every((info) => info.name !== each));
+    const names = regionNames(this.#world.latestTopology);
+    const choices = [names, ...names.map((region) => [region])];
+    return name === undefined ? [] : choices.map((regions) => () => restores.create(name, regions));
+  }
+
+  #otherWeight(): TopologyRequest {
+    return { kind: "weigh", member: this.#pick(this.#world.memberIds), weight: 1 + this.#random.below(4) };
+  }
+
+  #change(wish: TopologyRequest): void {
+    this.#restores.begin(wish);
+    this.#finishChange();
+  }
+
+  /** Waits only briefly at first, so that some copies are taken while data is on its way. */
+  #finishChange(): void {
+    this.#world.pass(this.#random.below(2_500));
+    if (this.#random.below(2) === 0) this.#takeCopies();
+    this.#restores.finish();
+  }
+
+  #takeCopies(): void {
+    for (const id of this.#world.memberIds)
+      if (!this.#copies.has(id) || this.#random.below(3) === 0) this.#copies.set(...this.#restores.copy(id));
+  }
+
+  #pick<Item>(items: readonly Item[]): Item {
+    const item = items[this.#random.below(items.length)];
+    if (item === undefined) throw new Error("there is nothing to choose from");
+    return item;
+  }
 }

@@ -34,6 +34,7 @@ export interface ScriptChoices {
 
 /** Options of a scripted operation. */
 export interface Manner {
+  readonly namespace?: number;
   /** The quorum size, R or W. Defaults to a majority. */
   readonly replicas?: number;
   /** For a read: repair stale replicas before answering (`REPAIR before`). */

@@ -265,11 +265,12 @@ class Call implements Target, GetHandler, PutHandler, ConditionalHandler {
     age.onRead(nowUs / 1000, api.lateMs(), true);
     const timeoutMs = this.#wish.timeoutMs - (kind === "get" ? 0 : age.ms(nowUs / 1000));
     const key = keyBytes(this.#operation.key);
-    const terms = { namespace: NAMESPACE, key, w: replicas, durability, fallbacks, timeoutMs };
+    const { namespace = NAMESPACE } = this.#wish;
+    const terms = { namespace, key, w: replicas, durability, fallbacks, timeoutMs };
     if (this.#wish.touches) api.put({ ...terms, ...TOUCH, expiryMs: api.nowMs() + TOUCH_MS }, UNHEARD, 0);
     if (kind === "get") {
       const repair: ReadRepair = levelsFirst ? "before" : "after";
-      const request = { namespace: NAMESPACE, key, r: replicas, headOnly: false, repair, timeoutMs };
+      const request = { namespace, key, r: replicas, headOnly: false, repair, timeoutMs };
       api.get(request, this, this.#operation.id);
       return;
     }
@@ -279,7 +280,7 @@ class Call implements Target, GetHandler, PutHandler, ConditionalHandler {
       const { id, expiryMs } = operation;
       api.conditional(
         {
-          namespace: NAMESPACE,
+          namespace,
           key,
           condition: "none",
           operand: NOTHING,

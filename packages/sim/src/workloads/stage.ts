@@ -19,6 +19,8 @@ export interface Wish {
   readonly member: MemberId;
   readonly kind: "get" | "put" | "delete";
   readonly key: string;
+  /** The id of the namespace of the key, if it is not the default one. */
+  readonly namespace?: number;
   /** The quorum size, R or W: from 1 to N. */
   readonly replicas: number;
   /** For a get: repair stale replicas before answering instead of afterwards. */
