@@ -1,6 +1,6 @@
 /**
  * Tests section "Copies of a data directory" of docs/operating.md, with copies that predate tombstones the cluster has since
- * removed. Real members wait three minutes before removing tombstones, so the two tests run concurrently and are mostly idle.
+ * removed. Real members wait three minutes before removing tombstones, so the tests run concurrently and are mostly idle.
  */
 import { spawnSync } from "node:child_process";
 import { cpSync, rmSync } from "node:fs";
@@ -56,8 +56,8 @@ async function forget(cluster: LocalCluster): Promise<void> {
   }
 }
 
-async function countOf(cluster: LocalCluster, keys: readonly string[]): Promise<number> {
-  const client = await cluster.connected(1);
+async function countOf(cluster: LocalCluster, keys: readonly string[], member = 1): Promise<number> {
+  const client = await cluster.connected(member);
   await client.call("KV.DEFAULTS", "TIMEOUT", "60000");
   return (await Promise.all(keys.map((key) => client.get(key)))).filter((value) => value !== null).length;
 }
@@ -104,4 +104,25 @@ test.concurrent("a copy brings no deleted key back when all other members have b
   await cluster.serves([1, 4, 5]);
   expect([await countOf(cluster, KEPT), await countOf(cluster, DELETED)]).toEqual([KEPT.length, 0]);
   expect(cluster.logOf(1, 200)).toContain("copy-outdated");
+});
+
+test.concurrent("copies bring no deleted key back when the cluster has got a second region since", async ({
+  expect,
+  onTestFinished,
+}) => {
+  const cluster = await filled(3);
+  onTestFinished(() => cluster.dispose());
+  for (const member of cluster.members) await copy(cluster, member);
+  await forget(cluster);
+  kvorum(cluster, "region", "add", "asia");
+  for (const _ of [4, 5, 6])
+    expect(await cluster.ask({ verb: "add", region: "asia" })).toMatchObject({ ok: true });
+  kvorum(cluster, "region", "add", "asia");
+  expect(kvorum(cluster, "region", "list")).toMatch(/asia +3 +serves clients/);
+  await putBack(cluster, cluster.members);
+  await cluster.serves([1, 2, 3, 4, 5, 6]);
+  for (const member of [1, 4]) {
+    const counts = [await countOf(cluster, KEPT, member), await countOf(cluster, DELETED, member)];
+    expect(counts, `kept and deleted keys at member ${member}`).toEqual([KEPT.length, 0]);
+  }
 });
