@@ -212,8 +212,12 @@ export class RestoreCheck extends Timer {
     assert(!this.isPending, "a recovery ends only when it is known that nothing forgotten returns");
     const { clocks } = forgetServer;
     for (const heard of this.#heard.values()) forgetServer.learn(heard.clocks);
-    if (isLossy) clocks.lastLoss = Math.max(clocks.lastLoss, this.#beganClock);
-    clocks.noteCurrent(clock.reading());
+    if (isLossy) {
+      clocks.lastLoss = Math.max(clocks.lastLoss, this.#beganClock);
+      clocks.lastUse = Math.max(clocks.lastUse, clock.reading());
+      // All peers may be restored too, from before other members joined. Those members may know of later orders.
+      this.#markCurrent([...topology.preferenceLists.keys()]);
+    } else clocks.noteCurrent(clock.reading());
     clocks.hasStrays = topology.preferenceLists.some(
       ({ replicas, move }, partition) =>
         !replicas.includes(self) && move?.member !== self && hashTrees.mayHold(partition),
@@ -340,9 +344,25 @@ export class RestoreCheck extends Timer {
       isWhole.has(partition) ? all : returned.filter(() => holds(partition));
     return [...topology.preferenceLists.keys()].filter((partition) =>
       outdatedIn(partition).some(
-        (info) => isBeforeLoss || !isKeptElsewhere(topology, info, partition, copy, testimonyOf),
+        (info) =>
+          isBeforeLoss ||
+          this.#hasServedSince(partition, namespaces.get(info.id) ?? 0) ||
+          !isKeptElsewhere(topology, info, partition, copy, testimonyOf),
       ),
     );
+  }
+
+  /**
+   * Whether the directory recovered from a loss without hearing of an earlier order: one about the partition, or the one at the clock
+   * `omitted`. It has served since, and that order does not prove that other replicas have those writes.
+   */
+  #hasServedSince(partition: number, omitted: number): boolean {
+    const { clocks: own } = this.#parts.forgetServer;
+    const known = Math.max(own.answeredAbout(partition), own.orderOf(partition, this.#region));
+    const missed = [...this.#heard.values()]
+      .map(({ clocks }) => clocks.orderOf(partition, this.#region))
+      .filter((clock) => clock > known);
+    return [omitted, ...missed].some((clock) => clock > 0 && clock < own.lastLoss);
   }
 
   /** Removes `partitions` and `namespaces`. The partitions are among the `settled` ones, of which the others are kept as they are. */

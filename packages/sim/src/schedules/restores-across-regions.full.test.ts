@@ -3,7 +3,8 @@ import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { ApartKeys } from "../storms/apart-keys.ts";
-import { Restores, keysOnDisks } from "../storms/restores.ts";
+import { join } from "../storms/operator.ts";
+import { Restores, keysOnDisks, restoreStorm } from "../storms/restores.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
@@ -102,6 +103,41 @@ function wholeRegionRestored(code: CoreCode, copied: "before" | "after"): readon
   ];
 }
 
+/**
+ * The first members are restored while all that joined later are down: a second region, or three members of their own. The copies
+ * do not know of them, so the restored members serve, and acknowledge a write. Then the others return.
+ */
+function restoredUnaware(code: CoreCode, added: "region" | "members"): readonly string[] {
+  const restores = new Restores(code, 6, { regions: added === "region" ? 2 : 1, spares: 3 });
+  const { script, world } = restores;
+  const later = [4, 5, 6];
+  restores.write();
+  const copies = [1, 2, 3].map((id) => restores.copy(id));
+  restores.forget();
+  if (added === "region") restores.addRegion();
+  for (const _ of added === "members" ? later : []) {
+    join(world, world.member(1));
+    restores.settle();
+  }
+  restores.restore(copies);
+  for (const id of later) world.member(id).kill();
+  world.passUntil(60_000, () => world.isWhole([1, 2, 3]));
+  const keys = Array.from({ length: 20 }, (_, i) => `meanwhile-${i}`);
+  for (const key of keys) script.ok(script.put(1, key, { replicas: 3 }));
+  for (const id of later) world.member(id).boot();
+  const problems = restores.judge();
+  const lost = keys.filter((key) => script.valuesAt(4, key).length === 0);
+  return [...problems, ...lost.map((key) => `${key} is lost`)];
+}
+
+const CURRENT_AFTER_LOSS = patch(
+  "recovery/restore-check.js",
+  "this.#markCurrent([...topology.preferenceLists.keys()]);",
+  "clocks.noteCurrent(clock.reading());",
+);
+
+const NO_OMISSION = patch("forgetting/forget-server.js", "this.clocks.noteOmission(", "void (");
+
 const FILED_BY_ID = [
   patch("forgetting/forget-server.js", "[regionNameOf(topology, self)]", "[`${topology.region}`]"),
   patch("forgetting/forget-server.js", "asked.add(name)", "asked.add(`${id}`)"),
@@ -125,7 +161,7 @@ testPlanted([
   },
   {
     bug: "an order is not recorded for a region that lacks the namespace",
-    patches: [patch("forgetting/forget-server.js", "this.clocks.noteOmission(", "void (")],
+    patches: [NO_OMISSION],
     run: restoredAfterReturn,
   },
   {
@@ -147,6 +183,31 @@ testPlanted([
     bug: "a copy from after the return of a namespace counts as outdated",
     patches: [patch("moves/clearing.js", "this.#arrivals.set(namespace, clock.reading());", "")],
     run: (code) => wholeRegionRestored(code, "after"),
+  },
+  {
+    bug: "restored members count as current before they have met a later region",
+    patches: [CURRENT_AFTER_LOSS],
+    run: (code) => restoredUnaware(code, "region"),
+  },
+  {
+    bug: "restored members count as current before they have met later members",
+    patches: [CURRENT_AFTER_LOSS],
+    run: (code) => restoredUnaware(code, "members"),
+  },
+  {
+    bug: "a member that has served since its restore removes its data when it hears of an order",
+    patches: [patch("recovery/restore-check.js", "clock < own.lastLoss", "false")],
+    run: (code) => restoredUnaware(code, "region"),
+  },
+  {
+    bug: "orders are filed by region id, in the storm",
+    patches: FILED_BY_ID,
+    run: (code) => restoreStorm(60, code),
+  },
+  {
+    bug: "an order is not recorded for a region that lacks the namespace, in the storm",
+    patches: [NO_OMISSION],
+    run: (code) => restoreStorm(29, code),
   },
 ]);
 
