@@ -83,7 +83,11 @@ export class ChosenWrite {
   }
 
   /** Stalls the links from `from` to each of `to` at the first message whose transcript line matches `at`, or that contains it. */
-  hold(from: MemberId, to: readonly MemberId[], at: RegExp | string): { isHeld: boolean; release(): void } {
+  hold(
+    from: MemberId,
+    to: readonly MemberId[],
+    at: RegExp | string,
+  ): { isHeld: boolean; release: () => void } {
     const { network } = this.world;
     const held = { isHeld: false, release: () => to.forEach((id) => network.hold(from, id, null)) };
     const matches = (chunk: Uint8Array): boolean =>

@@ -312,6 +312,25 @@ function clearedRow(code: CoreCode): readonly string[] {
   return c.lockAt([4, 6]);
 }
 
+/** The proposer of an increment gets it chosen and falls silent. After the takeover, member 4 sends the request to the new region. */
+function repeatAcross(code: CoreCode): readonly string[] {
+  const c = new ChosenWrite(code);
+  c.ended(c.ask(1, lockBy("1")));
+  c.world.pass(1_000);
+  c.separate([1], [5, 6]);
+  c.separate(NEAR, [4]);
+  const commit = c.hold(1, NEAR, /REPLICATE /);
+  const write = c.ask(4, { ...increment, timeoutMs: 10_000 });
+  c.until("the commit", () => commit.isHeld);
+  c.hold(1, [4], /./);
+  c.separate([1], NEAR);
+  c.takeOver("region-2");
+  c.separate([1], [4]);
+  if (c.ended(write).code !== "OK") throw new Error(`the increment ends in ${write.code}`);
+  const { value } = c.ended(c.ask(5));
+  return value === "2" ? [] : [`one increment of 1 gives ${value}`];
+}
+
 /** A tombstone must stay while a takeover is stuck, and go afterwards. */
 function forgetMeanwhile(code: CoreCode): readonly string[] {
   const c = new ChosenWrite(code, { limits: FORGETS_SOON });
@@ -422,6 +441,17 @@ testPlanted([
       ),
     ],
     run: clearedRow,
+  },
+  {
+    bug: "a takeover copies rows without their outcomes",
+    patches: [
+      patch(
+        "antientropy/acceptor-fetch.js",
+        "promised: row.accepted",
+        "promised: row.accepted, outcomes: new Uint8Array()",
+      ),
+    ],
+    run: repeatAcross,
   },
   {
     bug: "tombstones are removed during a takeover",

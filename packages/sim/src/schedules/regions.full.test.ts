@@ -173,6 +173,7 @@ testPlanted([
         "const { run } = placement.decisionOf(namespace);",
         "const run = 0;",
       ),
+      patch("coordinator/cas/ask.js", "run: this.#run,", "run: 0,"),
     ],
     run: loseDecider,
   },
