@@ -19,7 +19,7 @@ export interface Key extends KeyHistory {
   readonly mix: Mix;
   /** How often a client has chosen this key. */
   turns: number;
-  /** The number of clients that use the key now, plus that of writes with an unknown outcome. */
+  /** The number of the key's requests that are in flight or have an unknown outcome. */
   open: number;
   /** The number of commands drawn for this key. */
   drawn: number;
