@@ -73,7 +73,6 @@ export interface RestoreCheckParts extends RangeRemovalParts {
  */
 type Phase = "idle" | "checking" | "removing" | "current";
 
-const NO_NAMESPACES: NamespaceOrders = new Map();
 const POLL_MS = 50;
 /** Interval at which peers are asked again while partitions are held. A peer may have restarted with a newer directory. */
 const ASK_AGAIN_MS = 1_000;
@@ -190,7 +189,7 @@ export class RestoreCheck extends Timer {
     const text = `${length} partitions of an outdated copy are kept as the operator asked; keys that were deleted since the copy was made may return`;
     this.#parts.events.event("warn", "copy-kept", text, { partitions: length });
     const [outdated, namespaces] = [this.#outdated(), this.#outdatedNamespaces()];
-    const held = new Set(this.#lastCopies(outdated, NO_NAMESPACES));
+    const held = new Set(this.#lastCopies(outdated, new Map()));
     // A namespace is removed in all partitions or in none.
     const kept = new Map([...namespaces].filter((each) => this.#lastCopies([], new Map([each])).length > 0));
     this.#parts.clearing.settle(kept);

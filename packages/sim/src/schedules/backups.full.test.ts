@@ -4,7 +4,7 @@ import { expect } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { Backups } from "../storms/backups.ts";
 import { FORGETS_SOON } from "../storms/forgetting.ts";
-import { keysOnDisks } from "../storms/restores.ts";
+import { keysOnDisks } from "../storms/restore-steps.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import { testPlanted } from "./planted.fixture.ts";
 

@@ -11,7 +11,7 @@ import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { Fleet } from "../storms/fleet.ts";
 import { CATCHING_UP_MS, FORGETS_SOON } from "../storms/forgetting.ts";
-import { Restores, keysOnDisks } from "../storms/restores.ts";
+import { Restores, keysOnDisks } from "../storms/restore-steps.ts";
 import { Script } from "../storms/script.ts";
 import { keyBytes } from "../workloads/key-bytes.ts";
 import type { CoreCode } from "../world/core-code.ts";

@@ -3,7 +3,8 @@ import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { join } from "../storms/operator.ts";
-import { Restores, keysOnDisks, restoreStorm } from "../storms/restores.ts";
+import { Restores, keysOnDisks } from "../storms/restore-steps.ts";
+import { restoreStorm } from "../storms/restores.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
