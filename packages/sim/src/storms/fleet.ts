@@ -17,7 +17,7 @@ import type { CoreCode } from "../world/core-code.ts";
 import { infoOf } from "../world/topology.ts";
 import type { World } from "../world/world.ts";
 import { start } from "./operator.ts";
-import { keysOnDisks } from "./restores.ts";
+import { keysOnDisks } from "./restore-steps.ts";
 import { CALM_NETWORK, Script } from "./script.ts";
 
 export interface FleetShape {
