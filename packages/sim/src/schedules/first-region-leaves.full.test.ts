@@ -27,7 +27,7 @@ function removeAlmost(c: ChosenWrite): () => void {
   const report = c.hold(5, FIRST, /CONDITIONAL /);
   c.join(FIRST, [5]);
   c.until("member 5", () => report.isHeld);
-  return report.release;
+  return () => report.release();
 }
 
 function writeAfterTheCopy(code: CoreCode): readonly string[] {

@@ -41,6 +41,6 @@ testPlanted([
   {
     bug: "a peer that keeps pausing is allowed ever more time",
     patches: [patch("replica/probes.js", "this.#areOthersPrompt(peer)", "false")],
-    run: felt("restarted"),
+    run: felt("restarted", { members: 5, seed: 3 }),
   },
 ]);
