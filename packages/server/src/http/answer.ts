@@ -1,4 +1,4 @@
-/** A response as data, so that it can be sent through Fastify or straight to the socket. */
+/** Responses as data, and the headers that all of them have. */
 import { PROBLEM_TYPE, type Problem } from "./problem.ts";
 
 export interface Answer {

@@ -2,7 +2,7 @@
  * One HTTP connection inside the gate. Its requests become commands on a RESP connection within this process, so they meet the same
  * checks as those of any client. Request bodies and unsent responses are charged to the budgets that all clients share (ADR 75).
  */
-import type { IncomingMessage } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 import { type Bytes, type MemberApi, PAUSED, RequestAge } from "@kvorum/core";
@@ -36,14 +36,6 @@ interface LocalSession {
   become(user: User): void;
 }
 
-/** The part of an HTTP response that the gate uses, so that the fast path of GET can supply its own. */
-export interface Responding {
-  readonly headersSent: boolean;
-  setHeader(name: "connection", value: "close"): void;
-  once(event: "finish", listener: () => void): void;
-  writeContinue?(): void;
-}
-
 /** A command with its arguments. Strings are sent as UTF-8. */
 export type Words = readonly [name: string, ...words: (string | Bytes)[]];
 
@@ -71,7 +63,7 @@ export class GateClient implements Holder {
   /** The namespace that the connection has asked for, and the reply to that `KV.USE`. */
   #namespace: { readonly name: string; readonly reply: Promise<ReadReply> } | null = null;
   /** The response to the current request; null between requests. */
-  #response: Responding | null = null;
+  #response: ServerResponse | null = null;
   #age = new RequestAge();
   #refuseBody: ((problem: Problem) => void) | null = null;
   #isLeaving = false;
@@ -111,7 +103,7 @@ export class GateClient implements Holder {
   }
 
   /** Begins a request. The previous one must have ended. `age` says how long this one may have waited unread. */
-  begin(response: Responding, age: RequestAge): void {
+  begin(response: ServerResponse, age: RequestAge): void {
     this.#response = response;
     this.#age = age;
     if (this.#isLeaving) response.setHeader("connection", "close");
@@ -165,7 +157,7 @@ export class GateClient implements Holder {
       Problem.of(`TOOLARGE the body is ${size} bytes, the limit is ${bytesMax} (${limit})`);
     if (expected > bytesMax) return Promise.reject(tooLarge(String(expected)));
     if (request.headers.expect !== undefined && request.httpVersion !== "1.0")
-      this.#response?.writeContinue?.();
+      this.#response?.writeContinue();
     const body = new ByteCollector();
     let pieces = 0;
     return new Promise((resolve, reject) => {

@@ -65,14 +65,13 @@ test("a request has the rights that its user has at that moment", async () => {
   await setUser("-get");
   expect(await statusOf("GET", KEY, "ann:pw")).toBe("403 NOPERM");
   await setUser("+@all <pw");
-  // This request repeats the previous one, so it takes the fast path.
   expect(await statusOf("GET", KEY, "ann:pw")).toBe("401 WRONGPASS");
   expect(resp.accessLog.entries.map(({ reason }) => reason)).toEqual(
     expect.arrayContaining(["auth", "key", "command"]),
   );
 });
 
-test("a foreign Host is refused once passwords are off, also in a repeated read", async () => {
+test("a foreign Host is refused once passwords are off, also on a connection that was open before", async () => {
   const { port, resp } = await startHttp();
   await resp.users.start();
   const admin = await TestClient.connect(resp.port);
@@ -282,35 +281,50 @@ test.each([
   expect(member.asked).toEqual(["put a"]);
 });
 
-test("a read that repeats its predecessor's form skips the parser, and gets the same response", async () => {
-  const { port, member } = await startHttp();
-  member.answering = "later";
-  member.failures.set("late", { code: "QUORUM", text: "few" });
-  await get(port, "/v1/kv/default/a%2Fb?ttlMs=5000", { method: "PUT", body: "value\n" });
-  const parsed = vi.spyOn(Intake.prototype, "add");
-  onTestFinished(() => parsed.mockRestore());
-  const reading = (key: string): string => head("GET", `/v1/kv/default/${key}?r=1`);
-  const lines = (text: string): string[] =>
-    text
-      .toLowerCase()
-      .split("\r\n")
-      .filter((line) => !/^(date|connection|keep-alive):/.test(line))
-      .toSorted();
-  for (const key of ["a/b", "absent", "late", "%zz"]) {
-    const alone = await raw(port, reading(key));
-    alone.socket.end();
-    const wanted = lines(await alone.all);
-    const { socket, text, all } = await raw(port, reading("first"));
-    await expect.poll(text, { interval: 2, timeout: 60_000 }).toMatch(/\}\n$/);
-    const from = text().length;
-    parsed.mockClear();
-    socket.end(reading(key));
-    expect(lines((await all).slice(from))).toEqual(wanted);
-    expect(parsed).not.toHaveBeenCalled();
-  }
+test.each([
+  "/v1/kv/default/",
+  "/v1/%6bv/default/",
+  "/%761/kv/d%65fault/",
+  "http://localhost/v1/kv/default/",
+  "HTTP://localhost:1/v1/%6Bv/default/",
+])("%s names the same keys in every request of a connection", async (prefix) => {
+  const { port } = await startHttp();
+  const keys = ["A", "%2541", "a/b", "%FF", "v1/kv/default/A"];
+  for (const key of keys) await get(port, `/v1/kv/default/${key}`, { method: "PUT", body: `<${key}>` });
+  const { socket, text } = await raw(port, "");
+  for (const key of keys)
+    for (const path of [prefix + key, prefix + key, `/v1/kv/default/${key}`]) {
+      const from = text().length;
+      socket.write(head("GET", path));
+      await expect.poll(() => text().slice(from), { interval: 2, timeout: 60_000 }).toMatch(/(>|\}\n)$/);
+      expect([path, text().slice(from).split("\r\n\r\n")[1]]).toEqual([path, `<${key}>`]);
+    }
 });
 
-test("the parser gets whatever follows a part of a request, also if it looks like a repeated read", async () => {
+test.each([
+  ["Content-Length", (body: string) => [`Content-Length: ${body.length}`, body]],
+  ["Transfer-Encoding", () => ["Transfer-Encoding: chunked", "0\r\n\r\n"]],
+  ["If-Match", (body: string) => ['If-Match: "other"', body]],
+])(
+  "a request is refused, and its connection closed, if %s is beyond the limit on headers",
+  async (_name, last) => {
+    const { port, member } = await startHttp();
+    const [header = "", body = ""] = last(head("DELETE", "/v1/kv/default/b"));
+    for (const count of [99, 127, 128, 3_000]) {
+      const filler = Array.from({ length: count }, (_, i) => `X-${i}: y`);
+      const { socket, all } = await raw(port, head("PUT", KEY, ...filler, header) + body);
+      socket.end();
+      expect((await all).match(/(?<=HTTP\/1\.1 )\d+/g)).toEqual(["431"]);
+    }
+    expect(member.asked).toEqual([]);
+    const allowed = Array.from({ length: 98 }, (_, i) => `X-${i}: y`);
+    expect(await answerTo(port, head("PUT", KEY, ...allowed, "Connection: close"))).toMatch(
+      /^HTTP\/1\.1 204/,
+    );
+  },
+);
+
+test("a body that looks like a request is only a body", async () => {
   const { port, member } = await startHttp();
   const smuggled = head("GET", "/v1/kv/default/b");
   const { socket, text, all } = await raw(

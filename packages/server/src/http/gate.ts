@@ -1,11 +1,11 @@
 /** Admits HTTP requests as RESP clients are admitted: the same users, rights, limits and budgets (ADR 75). */
 import { once } from "node:events";
-import type { IncomingMessage } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { RequestAge } from "@kvorum/core";
 import type { Account } from "../access/account.ts";
 import type { User } from "../access/users.ts";
-import { type Frontend, GateClient, type Responding } from "./gate-client.ts";
+import { type Frontend, GateClient } from "./gate-client.ts";
 import { Problem } from "./problem.ts";
 
 /** Before a planned stop, a client gets this long to send one more request, whose response tells it to go. */
@@ -44,7 +44,11 @@ export class Gate {
    * Logs a request in, as the user of its `Authorization` header, else of its client certificate, else as `default` if that needs no
    * password. Rejects with `Problem`.
    */
-  async admit({ socket, headers }: IncomingMessage, response: Responding, age: RequestAge): Promise<void> {
+  async admit(
+    { socket, headers }: IncomingMessage,
+    response: ServerResponse,
+    age: RequestAge,
+  ): Promise<void> {
     const admitted = this.#admitted.get(socket) ?? this.#open(socket);
     const { client, login } = admitted;
     const { session } = client;

@@ -9,7 +9,6 @@ import { RequestAge } from "@kvorum/core";
 import { destroyAfter } from "../transport/destroy-after.ts";
 import type { HttpLimits } from "./limits.ts";
 import { PROBLEM_TYPE, Problem } from "./problem.ts";
-import type { RepeatedRead } from "./repeated-read.ts";
 
 /** A slice holds at most 32 requests. Within a body, slices are larger. */
 const SLICE_BYTES = 512;
@@ -26,11 +25,6 @@ export class Intake {
   /** The requests whose responses have not been sent, oldest first. */
   readonly #unanswered: IncomingMessage[] = [];
   #isHolding = false;
-  /** The latest input, if it is small and has gone to the parser whole. */
-  #parsed: Buffer | null = null;
-  /** The form of the previous request, if that was a read; and the end of the request of that form that is running. */
-  #repeated: RepeatedRead | null = null;
-  #repeating: Promise<void> | null = null;
   /** The answer to input that the parser has given up on. It is sent after those to the requests before that input. */
   #refusal: Problem | null = null;
 
@@ -41,12 +35,7 @@ export class Intake {
     // Adding a listener also makes Node stop reading the socket directly into its parser.
     socket.removeAllListeners("data").on("data", (chunk: Buffer) => {
       onRead(this.age, !this.#isHolding && this.#unanswered.length === 0);
-      if (!this.#repeat(chunk)) this.#feed(chunk);
-    });
-    // Node ends a half-closed connection when it knows of no running request, so tell it after a repeated read has been answered.
-    const enders = socket.listeners("end") as (() => void)[];
-    socket.removeAllListeners("end").once("end", () => {
-      void Promise.resolve(this.#repeating).then(() => enders.forEach((ender) => ender.call(socket)));
+      this.#feed(chunk);
     });
     // Node calls this after a response with `Connection: close`.
     socket.destroySoon = () => this.#closeLingering();
@@ -62,15 +51,6 @@ export class Intake {
     });
   }
 
-  /**
-   * Lets the next requests bypass the parser while they have this form. That needs the latest input to have been exactly one such
-   * request, which proves that the parser holds no part of another.
-   */
-  expect(repeated: RepeatedRead): void {
-    if (this.#parsed !== null && this.#unanswered.length === 1 && repeated.keyOf(this.#parsed) !== null)
-      this.#repeated = repeated;
-  }
-
   /** Answers input that the parser has given up on with the error `code`, and closes the connection. */
   refuse(code: string, limits: HttpLimits): void {
     this.#refusal ??= problemOf(code, limits);
@@ -78,19 +58,7 @@ export class Intake {
   }
 
   get #isBusy(): boolean {
-    return this.#repeating !== null || this.#unanswered[0]?.complete === true;
-  }
-
-  /** Returns false unless `chunk` is a repeated read, which it then begins. */
-  #repeat(chunk: Buffer): boolean {
-    const repeated = this.#isBusy || this.#isHolding ? null : this.#repeated;
-    const key = repeated?.keyOf(chunk) ?? null;
-    if (repeated === null || key === null) return false;
-    this.#repeating = repeated.answer(key, this.#socket).then(() => {
-      this.#repeating = null;
-      if (this.#isHolding) setImmediate(() => this.#goOn());
-    });
-    return true;
+    return this.#unanswered[0]?.complete === true;
   }
 
   #feed(chunk: Buffer): void {
@@ -105,8 +73,6 @@ export class Intake {
     ) {
       if (socket.writableEnded || socket.destroyed) return;
       const end = at + (this.#unanswered.length === 0 ? SLICE_BYTES : BODY_SLICE_BYTES);
-      this.#repeated = null;
-      this.#parsed = chunk.length <= BODY_SLICE_BYTES && end >= chunk.length ? chunk : null;
       this.#parse(chunk.subarray(at, end));
       at = end;
     }

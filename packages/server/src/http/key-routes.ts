@@ -34,29 +34,22 @@ const NO_VALUE = new Problem(404, "the key has no value", "NOTFOUND");
 
 /**
  * Escapes the key in an address once more, so that the router takes it for one segment and hands it over still percent-encoded. The
- * router would refuse bytes that are not UTF-8.
+ * router would refuse bytes that are not UTF-8. The key is whatever follows the third segment, because the router also accepts
+ * absolute addresses, and percent-encoded letters in `/v1/kv`.
  */
 export function shieldKey(url: string): string {
   return url.replace(
-    /^(\/v1\/kv\/[^/?]*\/)([^?]*)/,
+    /^((?:https?:\/\/[^/?]*)?(?:\/[^/?]+){3}\/)([^?]*)/i,
     (_all, before: string, key: string) => before + encodeURIComponent(key),
   );
 }
 
-/** Is told of each GET that has passed its checks, and how to answer the same request for another key, which is percent-encoded. */
-type OnRead = (request: FastifyRequest, readOther: (key: string) => Promise<Answer>) => void;
-
-export function addKeyRoutes(
-  v1: FastifyInstance,
-  gate: Gate,
-  { valueBytesMax }: Limits,
-  onRead: OnRead,
-): void {
+export function addKeyRoutes(v1: FastifyInstance, gate: Gate, { valueBytesMax }: Limits): void {
   v1.register(async (scope) => {
     scope.addContentTypeParser("*", (request: FastifyRequest) =>
       bodyOf(gate, request, valueBytesMax, "valueBytesMax"),
     );
-    addSingles(scope, gate, onRead);
+    addSingles(scope, gate);
   });
   v1.register(async (scope) => {
     const bytesMax = Math.max(BATCH_BYTES_MIN, 2 * valueBytesMax);
@@ -83,7 +76,7 @@ async function bodyOf(
   return gate.clientOf(raw).readBody(raw, bytesMax, limit);
 }
 
-function addSingles(scope: FastifyInstance, gate: Gate, onRead: OnRead): void {
+function addSingles(scope: FastifyInstance, gate: Gate): void {
   const app = scope.withTypeProvider<ZodTypeProvider>();
   const targetOf = (
     { raw }: FastifyRequest,
@@ -101,12 +94,8 @@ function addSingles(scope: FastifyInstance, gate: Gate, onRead: OnRead): void {
       exposeHeadRoute: false,
       schema: { ...DOCUMENTED[method], ...reading },
       async handler(request, reply) {
-        const { namespace } = request.params;
-        const preconditions = conditionsOf(request.headers);
-        const answerFor = async (key: string): Promise<Answer> =>
-          foundAnswer(await read(targetOf(request, { namespace, key }), request.query), preconditions);
-        if (method === "GET") onRead(request, answerFor);
-        const { status, headers, body } = await answerFor(request.params.key);
+        const found = await read(targetOf(request, request.params), request.query);
+        const { status, headers, body } = foundAnswer(found, conditionsOf(request.headers));
         return reply.code(status).headers(headers).send(body);
       },
     });

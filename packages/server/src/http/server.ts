@@ -16,7 +16,7 @@ import { Rarely } from "../observability/rarely.ts";
 import type { Certificates } from "../tls/certificates.ts";
 import type { DoorMaker } from "../tls/client-door.ts";
 import { addConsoleFiles, addConsoleRoutes } from "./console-routes.ts";
-import { SAFE_HEADERS, type Answer, problemAnswer } from "./answer.ts";
+import { SAFE_HEADERS, problemAnswer } from "./answer.ts";
 import type { Gate } from "./gate.ts";
 import { isFromForeignPage, isOwnHost } from "./host-check.ts";
 import { Intake } from "./intake.ts";
@@ -25,7 +25,6 @@ import { HTTP_LIMITS, type HttpLimits } from "./limits.ts";
 import { addOpenApi } from "./openapi.ts";
 import { Problem } from "./problem.ts";
 import { readiness } from "./readiness.ts";
-import { RepeatedRead } from "./repeated-read.ts";
 
 export interface HttpServerOptions {
   readonly member: MemberApi;
@@ -139,33 +138,13 @@ export class HttpServer {
       if (isBody && gate.has(raw.socket)) gate.clientOf(raw).onSend(payload.length);
       done();
     });
-    addKeyRoutes(v1, gate, this.#member.limits, (request, readOther) =>
-      this.#expectRepeats(request, readOther),
-    );
+    addKeyRoutes(v1, gate, this.#member.limits);
     addConsoleRoutes(v1, gate);
   }
 
-  #expectRepeats({ raw, originalUrl }: FastifyRequest, readOther: (key: string) => Promise<Answer>): void {
-    const [gate, intake] = [this.#gate, this.#intakes.get(raw.socket)];
-    // The Host header has not been checked if passwords were required, and they may be turned off while the connection lives.
-    const isHostUnchecked = gate.isClosed;
-    intake?.expect(
-      new RepeatedRead(raw, originalUrl, async (key, response) => {
-        const answer = await gate
-          .admit(raw, response, intake.age)
-          .then(() => {
-            if (isHostUnchecked) this.#checkHost(raw.headers.host);
-            return readOther(key);
-          })
-          .catch((error: FastifyError) => problemAnswer(this.#problemOf(error)));
-        if (gate.has(raw.socket)) gate.clientOf(raw).onSend(answer.body?.length ?? 0);
-        return answer;
-      }),
-    );
-  }
-
   #adjust(server: Server): void {
-    server.maxHeadersCount = this.#limits.headersMax;
+    // Node drops the headers beyond this count without an error. Keeping one more than the limit shows that it was exceeded.
+    server.maxHeadersCount = this.#limits.headersMax + 1;
     // Answer a client that has closed its side after its request. Otherwise Node would drop the response to a write that has run.
     Reflect.set(server, "httpAllowHalfOpen", true);
     server.on("error", (error) => this.#tell(error));
@@ -200,6 +179,12 @@ export class HttpServer {
     void reply.headers(SAFE_HEADERS);
     // Node would run pipelined requests at once. It hands the socket to a response when those before it have been sent.
     if (reply.raw.socket === null) await once(reply.raw, "socket").then(() => nextTurn());
+    const { headersMax } = this.#limits;
+    if (raw.rawHeaders.length > 2 * headersMax) {
+      // A dropped header may have announced a body, so nothing more is read from this connection.
+      void reply.header("connection", "close");
+      throw new Problem(431, `a request may have at most ${headersMax} headers`, "TOOLARGE");
+    }
     checkFraming(raw);
     this.#screen(request, reply, isGated);
     if (!isGated) return;
@@ -214,7 +199,8 @@ export class HttpServer {
   #screen({ headers, method, url, is404, raw }: FastifyRequest, reply: FastifyReply, isGated: boolean): void {
     // Where clients must log in, DNS rebinding gains nothing, and a load balancer may use any name.
     // A request without a name (HTTP/1.0) is not a browser's.
-    this.#checkHost(headers.host);
+    if (!this.#gate.isClosed && !isOwnHost(headers.host ?? "localhost", (name) => this.#isMemberHost(name)))
+      throw new Problem(421, "ask by an IP address, by localhost, or by a name that the configuration has");
     if (isGated && isFromForeignPage(headers))
       throw new Problem(403, "web pages of other origins may not use this API", "NOPERM");
     if (is404) {
@@ -228,11 +214,6 @@ export class HttpServer {
     }
     if (method !== "PUT" && method !== "POST" && hasBody(raw))
       throw new Problem(413, `a ${method} request has no body here`, "TOOLARGE");
-  }
-
-  #checkHost(host = "localhost"): void {
-    if (!this.#gate.isClosed && !isOwnHost(host, (name) => this.#isMemberHost(name)))
-      throw new Problem(421, "ask by an IP address, by localhost, or by a name that the configuration has");
   }
 
   #isMemberHost(name: string): boolean {
