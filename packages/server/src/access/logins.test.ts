@@ -84,3 +84,44 @@ test("a password that is removed during its check does not log in", async () => 
   await vi.advanceTimersByTimeAsync(ANSWERED_MS);
   expect(answers).toEqual(["WRONGPASS"]);
 });
+
+/** Lets ann log in once, so that this member recognizes her password without a slow check. */
+async function afterFirstLogin(): Promise<ReturnType<typeof makeLogins>> {
+  const made = makeLogins();
+  await Promise.all([made.logIn("right", "10.9.9.9"), vi.advanceTimersByTimeAsync(CHECK_MS)]);
+  made.answers.length = 0;
+  return made;
+}
+
+test.each([
+  ["one address", () => "10.0.0.1", 101],
+  ["the addresses of one IPv6 network", (i: number) => `2001:db8::${i.toString(16)}`, 101],
+  ["4,000 addresses", (i: number) => `10.0.${i >> 8}.${i & 255}`, 1_101],
+])("a guesser at %s that waits for no refusal can try few passwords", async (_from, hostOf, triedMax) => {
+  const { logIn, answers } = await afterFirstLogin();
+  // The right password follows each guess, so the number of its successes is the number of guesses that could have succeeded.
+  for (let guess = 0; guess < 4_000; guess++) {
+    void logIn(`guess-${guess}`, hostOf(guess));
+    void logIn("right", hostOf(guess));
+    if (guess % 2_000 === 0) await vi.advanceTimersByTimeAsync(150);
+  }
+  await vi.advanceTimersByTimeAsync(0);
+  expect(answers.filter((answer) => answer === "OK").length).toBeLessThanOrEqual(triedMax);
+});
+
+test("a host that has guessed too much is refused for a while, and others are not", async () => {
+  const { logIn, answers } = await afterFirstLogin();
+  for (let guess = 0; guess < 100; guess++) void logIn(`guess-${guess}`);
+  await Promise.all([logIn("right"), logIn("right", "10.0.0.2")]);
+  expect(answers).toEqual(["OVERLOADED", "OK"]);
+  await vi.advanceTimersByTimeAsync(1_000);
+  await logIn("right");
+  expect(answers.at(-1)).toBe("OK");
+});
+
+test("clients with an outdated password do not lock out the others on their host", async () => {
+  const { logIn, answers } = await afterFirstLogin();
+  for (let client = 0; client < 1_000; client++) void logIn("outdated");
+  await logIn("right");
+  expect(answers).toEqual(["OK"]);
+});

@@ -1,12 +1,14 @@
 /**
  * Checks passwords. A check costs tens of milliseconds of CPU, so identical attempts share one check and its result is cached.
  * Hosts that have sent a wrong password ("suspects") share a tenth of a core, and each further refusal is delayed longer.
+ * `GuessLimiter` bounds how many passwords a host can try, also against the cache.
  */
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import type { Events } from "@kvorum/core";
 import { Rarely } from "../observability/rarely.ts";
 import type { AccessLog } from "./access-log.ts";
 import { CheckQueue } from "./check-queue.ts";
+import { GuessLimiter } from "./guess-limiter.ts";
 import { isPassword, protect } from "./password.ts";
 import type { User, Users } from "./users.ts";
 
@@ -20,6 +22,8 @@ const ADDRESSES_MAX = 1_000;
 
 const WRONG_PASSWORD = "WRONGPASS invalid username-password pair or user is disabled.";
 const TOO_MANY = "OVERLOADED too many passwords are being checked; try again after a second";
+const TOO_MANY_WRONG =
+  "OVERLOADED too many wrong passwords have come from this address; try again after a second";
 
 interface LoginsParts {
   readonly users: Pick<Users, "find" | "all">;
@@ -40,6 +44,7 @@ export class Logins {
   readonly #right = new Map<string, Buffer>();
   /** Number of consecutive wrong passwords from each client host. */
   readonly #wrong = new Map<string, number>();
+  readonly #guesses = new GuessLimiter();
   readonly #rarely = new Rarely();
   /** Recent and running checks, keyed by an HMAC of the user name, the stored hashes and the offered password. */
   readonly #attempts = new Map<string, Promise<Verdict>>();
@@ -60,13 +65,15 @@ export class Logins {
     const user = this.#parts.users.find(name);
     const account = user?.account.isOn === true ? user.account : null;
     if (user !== null && account?.needsNoPassword === true) return user;
+    const host = address.slice(0, address.lastIndexOf(":"));
+    // Refuse before the password is looked at, so that neither the reply nor its timing depends on it.
+    if (!this.#guesses.allows(host)) return TOO_MANY_WRONG;
     const kept = account?.passwords ?? [];
     const made = createHmac("sha256", this.#secret).update(password).digest();
     const isKnown = kept.some((each) => {
       const right = this.#right.get(each);
       return right !== undefined && timingSafeEqual(right, made);
     });
-    const host = address.slice(0, address.lastIndexOf(":"));
     if (!isKnown) {
       const verdict = await this.#attempt(name, kept, password, host);
       if (verdict === "full") return TOO_MANY;
@@ -87,7 +94,12 @@ export class Logins {
       .digest("base64");
     const known = this.#attempts.get(id);
     if (known !== undefined) return known;
-    const verdict = this.#queue(host, async () => ({ right: await this.#find(kept, password) }));
+    const refund = this.#guesses.charge(host);
+    const verdict = this.#queue(host, async () => {
+      const right = await this.#find(kept, password);
+      if (right !== null) refund();
+      return { right };
+    });
     keepNewest(this.#attempts, id, verdict, ATTEMPTS_MAX);
     const forget = (): void => void this.#attempts.delete(id);
     verdict.then((result) => (result === "full" ? forget() : undefined), forget);
