@@ -36,7 +36,8 @@ export function categoriesOf({ name, flags, group, effect }: Categorized): strin
   const isAdmin = flags.includes("admin");
   const also = ALSO.get(name.split("|")[0] ?? "");
   return [
-    ...(effect === "none" ? [] : [effect]),
+    // As in Redis, `+@read` and `+@write` grant no administrative command.
+    ...(effect === "none" || isAdmin ? [] : [effect]),
     GROUPS.get(group) ?? group,
     ...(also === undefined ? [] : [also]),
     ...(isAdmin ? ["admin"] : []),

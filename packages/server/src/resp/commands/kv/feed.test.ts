@@ -99,12 +99,24 @@ test.each(["-get", "-@read"])("a user with %s reads no changes", async (rule) =>
   await expectAs(`+@all ${rule} allkeys allnamespaces`, ALL.map(mayNotRun));
 });
 
-test("a user who is no administrator may only read and acknowledge feeds", async () => {
-  await expectAs(
-    "+@all -@admin allkeys allnamespaces",
-    ALL.map((words) => (["read", "ack"].includes(words[1] ?? "") ? [words, REACHED] : mayNotRun(words))),
-  );
-});
+test.each(["+@all -@admin", "+@read"])(
+  "a user with %s may only read and acknowledge its own feeds",
+  async (rules) => {
+    const using = (name: string): string[][] => [
+      ["kv.feed", "read", name],
+      ["kv.feed", "ack", name, "1.1.1"],
+    ];
+    const notOwn = (name: string): string =>
+      `-NOPERM User ann has no permissions to access the feed '${name}'; its own feeds are named ann or ann.SUFFIX\r\n`;
+    await expectAs(`${rules} allkeys allnamespaces`, [
+      ...ALL.filter(([, verb = ""]) => !["read", "ack"].includes(verb)).map(mayNotRun),
+      ...["ann", "ann.search"].flatMap((name) => using(name).map((words) => [words, REACHED] as const)),
+      ...["f", "anna", "bob.ann", "ann.lee.search"].flatMap((name) =>
+        using(name).map((words) => [words, notOwn(name)] as const),
+      ),
+    ]);
+  },
+);
 
 test("a user reads the changes of its own namespace only", async () => {
   const notAll = "-NOPERM User ann has no permissions to access all namespaces\r\n";

@@ -38,18 +38,36 @@ export const FEED_COMMAND: Command = container({
       effect: "read",
       carriesValues: true,
       summary: "Get the next states: name [CURSOR cursor] [COUNT n] [BLOCK ms]",
-      run: read,
+      run: forOwner(read),
     },
     {
       name: "ack",
       arity: 4,
       effect: "read",
       summary: "Save that all states up to a cursor are handled: name cursor",
-      run: acknowledge,
+      run: forOwner(acknowledge),
     },
     { name: "drop", arity: 3, flags: ["admin"], effect: "read", summary: "Remove a feed: name", run: drop },
   ],
 });
+
+/**
+ * Restricts a subcommand to the user that the feed is named after, and to users that could drop the feed anyway. `READ` ends the
+ * previous reader and `ACK` discards changes, so the right to read keys is not enough for either.
+ */
+function forOwner(run: Command["run"]): Command["run"] {
+  return (session, slot, args) => {
+    const { frontend, user, address } = session;
+    const name = wordAt(args, 2);
+    const [dropRow = 0] = frontend.users.catalogue.rowsOf("kv.feed|drop") ?? [];
+    if (name.replace(/\.[^.]*$/, "") === user.name || user.rights?.mayRun(dropRow) !== false)
+      return run(session, slot, args);
+    frontend.accessLog.add({ reason: "key", object: name, username: user.name, address });
+    slot.error(
+      `NOPERM User ${user.name} has no permissions to access the feed '${name}'; its own feeds are named ${user.name} or ${user.name}.SUFFIX`,
+    );
+  };
+}
 
 function create(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   const options = optionsOf(args, { MATCH: 1, SLOTS: 2, SNAPSHOT: 0 });
