@@ -189,6 +189,11 @@ export class Restores {
 
   /** Stops the given members, replaces their disks with the copies, and restarts them. A null copy means an empty directory. */
   restore(copies: Iterable<readonly [MemberId, DiskCopy | null]>): void {
+    // The holders are listed first: while no member runs, the world knows only its initial topology. A region deletes its records of
+    // a namespace that it has given up, even if they are the last ones.
+    const holders = this.namespaces.map(({ id }) => {
+      return { id, members: new Set(this.membersWith(id).flatMap((member) => this.world.regionOf(member))) };
+    });
     for (const [id, copy] of copies) {
       const member = this.world.member(id);
       const { disk } = member;
@@ -199,10 +204,8 @@ export class Restores {
         disk.doubt = { text: "a copy", resolve: () => void (disk.doubt = null) };
       }
     }
-    this.#survivors = this.namespaces.flatMap(({ id }) => {
-      // A region deletes its records of a namespace that it has given up, even if they are the last ones.
-      const regions = this.membersWith(id).flatMap((member) => this.world.regionOf(member));
-      const onDisks = keysOnDisks(this.world, [...new Set(regions)]);
+    this.#survivors = holders.flatMap(({ id, members }) => {
+      const onDisks = keysOnDisks(this.world, [...members]);
       return this.#kept.filter((key) => this.#namespaceOf.get(key) === id && onDisks.has(key));
     });
     for (const id of this.world.ids)
