@@ -58,6 +58,7 @@ export {
   type NamespaceInfo,
   type NamespaceSettings,
   SEVERAL_KEYS,
+  SCRIPTS_PREFIX,
   SYSTEM_NAMESPACE,
 } from "./model/namespace.ts";
 export type { Epoch, PreferenceList, Topology } from "./model/topology.ts";

@@ -8,6 +8,9 @@ export type NamespaceId = number;
  */
 export const SYSTEM_NAMESPACE: NamespaceId = 0xffff;
 
+/** The keys of the system namespace that hold clients' scripts begin with this. */
+export const SCRIPTS_PREFIX = "scripts ";
+
 /**
  * How a namespace treats concurrent versions. `siblings` keeps them all. `lww` keeps the highest dot and logs the
  * others in the conflict ledger. `strong` has no concurrent versions: a majority of the replicas decides every write,

@@ -1,15 +1,17 @@
 /** Decides whether this member accepts another write, given its pending appends, its free disk space and its clock. */
 import type { Bytes } from "../base/bytes.ts";
 import type { OutcomeCode } from "../base/outcome.ts";
+import { latin1Decode } from "../base/utf8.ts";
 import type { Limits } from "../config/limits.ts";
-import type { MemberId } from "../model/member.ts";
-import { SYSTEM_NAMESPACE } from "../model/namespace.ts";
+import { CAS_MEMBER, type MemberId } from "../model/member.ts";
+import { type NamespaceId, SCRIPTS_PREFIX, SYSTEM_NAMESPACE } from "../model/namespace.ts";
 import type { Topology } from "../model/topology.ts";
 import type { PeerLinks } from "../peers/links.ts";
 import { preferenceListOf } from "../ring/placement.ts";
-import { isRecordKey, namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
+import { isRecordKey, keyOfRecordKey, namespaceOfRecordKey, slotOfRecordKey } from "../storage/keyspace.ts";
 import type { RecordStore } from "../storage/records/record-store.ts";
-import { hasLive } from "../version/record.ts";
+import { hasLive, versionsOf } from "../version/record.ts";
+import { headLength, recordLength } from "../version/record-layout.ts";
 
 export interface AdmissionParts {
   readonly self: MemberId;
@@ -21,9 +23,15 @@ export interface AdmissionParts {
 /** The last quarter of the disk reserve, up to this many bytes, is kept free for the journal and the engine's compactions. */
 const LAST_BYTES_MAX = 64 * 1024 * 1024;
 
+/** Whether a key holds state that the cluster needs for its own operation, such as the topology or the users. */
+export function isClusterState(namespace: NamespaceId, key: Bytes): boolean {
+  return namespace === SYSTEM_NAMESPACE && !latin1Decode(key).startsWith(SCRIPTS_PREFIX);
+}
+
 /**
- * Admission control for writes. The disk reserve exists for the writes that end a shortage of space: deletes, topology changes, and
- * the repairs that a partition needs to move to another member. Other writes are refused once free space is down to the reserve.
+ * Admission control for writes. The disk reserve exists for the writes that end a shortage of space: deletes, changes of expiries,
+ * conditional writes that shrink a value, topology changes, and the repairs that a partition needs to move to another member.
+ * Other writes are refused once free space is down to the reserve.
  */
 export class Admission {
   readonly #parts: AdmissionParts;
@@ -64,7 +72,9 @@ export class Admission {
   #isRelief(key: Bytes, record: Bytes | undefined, sender: MemberId): boolean {
     if (record === undefined || !hasLive(record, 0)) return true;
     if (!isRecordKey(key)) return false;
-    if (namespaceOfRecordKey(key) === SYSTEM_NAMESPACE) return true;
+    if (isClusterState(namespaceOfRecordKey(key), keyOfRecordKey(key))) return true;
+    // A conditional write or a change of expiry has just read the key, so the record that it replaces is in memory.
+    if (addsNothing(record, this.#store.peek(key)?.latest ?? null)) return true;
     // Repairs sent by a move's moving member may use the reserve: the move advances only when every replica equals the moving member,
     // and replicas whose disks filled up at different writes differ. A newcomer must not copy whole partitions into its
     // own reserve, though.
@@ -78,4 +88,19 @@ export class Admission {
     const full = this.#store.pendingAppends >= operationsMax || this.#store.pendingBytes >= pendingBytesMax;
     return full ? "OVERLOADED" : "OK";
   }
+}
+
+/** Whether `record` has no more bytes of values than `held`, and no plain write that is new. Either may be only a head. */
+function addsNothing(record: Bytes, held: Bytes | null): boolean {
+  if (held === null || valueBytesOf(record) > valueBytesOf(held)) return false;
+  const known = versionsOf(held);
+  return versionsOf(record).every(
+    ({ dot }) =>
+      dot.member === CAS_MEMBER ||
+      known.some((each) => each.dot.member === dot.member && each.dot.clock === dot.clock),
+  );
+}
+
+function valueBytesOf(record: Bytes): number {
+  return recordLength(record) - headLength(record);
 }

@@ -4,6 +4,7 @@ import { type Bytes, EMPTY_BYTES, copyBytes } from "../../base/bytes.ts";
 import { latin1Decode } from "../../base/utf8.ts";
 import type { MemberId } from "../../model/member.ts";
 import { type NamespaceId, SYSTEM_NAMESPACE } from "../../model/namespace.ts";
+import { isClusterState } from "../../replica/admission.ts";
 import { decodeToken } from "../../version/context-token.ts";
 import { isRecord, latestClock } from "../../version/record.ts";
 import type { Asking, ForwardedConditional } from "../../wire/conditional.ts";
@@ -30,9 +31,12 @@ const QUEUE_FULL: Refusal = {
   text: "too many conditional writes wait for this key (conditionalQueueMax), or for all keys together (operationsMax); nothing was written; retry after 50 ms",
 };
 
-/** Whether a request may use the disk's reserved space, because it stores no new client value (see `replica/admission.ts`). */
-function isRelief({ namespace, change }: ConditionalRequest): boolean {
-  return namespace === SYSTEM_NAMESPACE || change === "delete" || change === "none";
+/**
+ * Whether a request may be proposed while the disk is down to its reserve (see `replica/admission.ts`). What a program stores is
+ * known only when it has run, so `judge` decides that.
+ */
+function isRelief({ namespace, key, change }: ConditionalRequest): boolean {
+  return change !== "put" || isClusterState(namespace, key);
 }
 
 export class Conditionals implements AskHost {

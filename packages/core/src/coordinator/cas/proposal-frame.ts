@@ -151,6 +151,7 @@ export abstract class ProposalFrame extends CoordinatorOperation {
       run,
       region: sharedRunOf(topology),
       oldest: clock.reading() - limits.recordAgeMsMax * HLC_TICKS,
+      isDiskFull: this.parts.writable(false) === "DISKFULL",
       mint: (floor: number) => (clock.tooFarAhead(floor) ? 0 : minter.mint(floor)),
     });
   }

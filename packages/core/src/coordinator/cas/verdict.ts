@@ -52,6 +52,8 @@ export interface BatchRules {
   readonly region: RegionId;
   /** Requests with an id (a hybrid clock value) below this are too old to be decided. */
   readonly oldest: number;
+  /** Whether the proposer's disk is down to its reserve. A program may then only delete or shrink a value, or change its expiry. */
+  readonly isDiskFull: boolean;
   /** Mints a timestamp above `floor`. Returns 0 if none is available right now. */
   readonly mint: (floor: number) => number;
 }
@@ -112,6 +114,8 @@ export function judge(
   const { after, reply, costUs } = applied;
   if (after === "same" || (after === null && live === null))
     return { ...unwritten, bytes: change === "apply" ? reply : found(record, request, live), costUs };
+  if (rules.isDiskFull && change === "apply" && storesMore(after, live))
+    return { ...refused("DISKFULL"), costUs };
   const clock = rules.mint(latestClock(record));
   if (clock === 0) return null;
   // A fingerprint covers the expiry, so the write has read it, and must not undo an amendment that it has not seen.
@@ -147,6 +151,12 @@ function touched(
   const amended = amend(record, nowMs, expiryMs, { clock, member: self });
   const written = new Written({ ...version, expiryMs }, amended, seenOf(amended, nowMs));
   return { ...unchanged, clock, written, costUs: amended.length / BYTES_PER_US };
+}
+
+/** Whether `after` is new content that is no shorter than the `live` value that it replaces. */
+function storesMore(after: Held | null, live: Version | null): boolean {
+  if (after === null) return false;
+  return live === null || (after.value.length >= live.value.length && !bytesEqual(after.value, live.value));
 }
 
 function liveVersions(record: Bytes | null, nowMs: number): Version[] {

@@ -1,33 +1,21 @@
 /**
  * The scripts that `EVALSHA` can name. Each member caches them, and the cluster stores them in the system namespace, so that a
  * client behind a load balancer can load a script at one member and run it at another. Redis loses its scripts at every restart,
- * and clients send one again after `NOSCRIPT`. So a script may be evicted, may expire, and is usable even if it cannot be stored.
+ * and clients send one again after `NOSCRIPT`. So a script may be evicted, and is usable even if it cannot be stored.
  */
-import {
-  BLANK_CONDITIONAL,
-  type Bytes,
-  type ConditionalRequest,
-  type ConditionalResult,
-  type MemberApi,
-  SYSTEM_NAMESPACE,
-  copyBytes,
-  EMPTY_BYTES,
-} from "@kvorum/core";
+import { type Bytes, type MemberApi, copyBytes } from "@kvorum/core";
 import { Abort, KeyState } from "../../programs/commands/key-state.ts";
 import { digestOf } from "../../programs/lua/engine.ts";
 import { SCRIPT_BYTES_MAX, type ScriptRunner } from "../../programs/script-runner.ts";
 import { argument, latin1 } from "../protocol/arguments.ts";
 import { isError } from "../protocol/reply.ts";
+import { ScriptStore, type StoreOutcome } from "./script-store.ts";
 
 const NO_SCRIPT = "NOSCRIPT No matching script. Please use EVAL.";
 
 const CACHED_MAX = 500;
-const STORED_MS = 30 * 24 * 3600 * 1000;
-const TIMEOUT_MS = 1_000;
 /** `EVAL` stores at most this many new scripts a second. Some applications build a new text for every call. */
 const STORES_PER_SECOND = 10;
-/** The key that `SCRIPT FLUSH` writes. Scripts that were stored before it count as absent. */
-const FLUSHED = "scripts flushed";
 
 interface Cached {
   readonly text: Bytes;
@@ -41,6 +29,7 @@ type Resolved = (script: Bytes | string) => void;
 export class KnownScripts {
   readonly #member: MemberApi;
   readonly #runner: ScriptRunner;
+  readonly #store: ScriptStore;
   /** By SHA1, oldest first. */
   readonly #cache = new Map<string, Cached>();
   #second = 0;
@@ -49,6 +38,7 @@ export class KnownScripts {
   constructor(member: MemberApi, runner: ScriptRunner) {
     this.#member = member;
     this.#runner = runner;
+    this.#store = new ScriptStore(member);
   }
 
   /** Caches a script without compiling it. Returns its SHA1. */
@@ -66,11 +56,11 @@ export class KnownScripts {
     const script = argument(args, 1);
     if (name.startsWith("evalsha")) this.find(latin1(script), done);
     else if (this.#cache.get(digestOf(script))?.isLoaded === true) done(script);
-    else this.load(script, user, done, this.#mayStore());
+    else this.load(script, user, done, false);
   }
 
-  /** Compiles a script, caches it, and stores it in the cluster if that is possible in time. */
-  load(text: Bytes, user: string, done: Resolved, isToStore = true): void {
+  /** Compiles a script, caches it, and stores it in the cluster if that is possible in time. See `StoredScript` for `isPinned`. */
+  load(text: Bytes, user: string, done: Resolved, isPinned = true): void {
     const digest = this.remember(text);
     const cached = this.#cache.get(digest);
     const error =
@@ -83,7 +73,8 @@ export class KnownScripts {
       return;
     }
     cached.isLoaded = true;
-    if (isToStore) this.#put(`script ${digest}`, cached.text, () => done(cached.text));
+    if (isPinned || this.#mayStore())
+      this.#store.add(digest, { text: cached.text, isPinned }, () => done(cached.text));
     else done(cached.text);
   }
 
@@ -94,20 +85,16 @@ export class KnownScripts {
       done(cached?.text ?? NO_SCRIPT);
       return;
     }
-    this.#get(`script ${digest}`, (stored, text) => {
-      if (text === undefined) done(NO_SCRIPT);
-      else
-        this.#get(FLUSHED, (flushed) => {
-          if (flushed < stored) this.remember(text);
-          done(flushed < stored ? text : NO_SCRIPT);
-        });
+    this.#store.find(digest, (text) => {
+      if (text !== null) this.remember(text);
+      done(this.#cache.get(digest)?.text ?? NO_SCRIPT);
     });
   }
 
   /** Forgets all scripts, here and in the cluster. Other members keep those that they have cached. */
-  flush(done: (result: ConditionalResult) => void): void {
+  flush(done: (outcome: StoreOutcome) => void): void {
     this.#cache.clear();
-    this.#put(FLUSHED, EMPTY_BYTES, done);
+    this.#store.flush(done);
   }
 
   #compileError(text: Bytes, user: string): string {
@@ -129,28 +116,5 @@ export class KnownScripts {
     if (second !== this.#second) this.#stores = 0;
     this.#second = second;
     return this.#stores++ < STORES_PER_SECOND;
-  }
-
-  #put(key: string, value: Bytes, done: (result: ConditionalResult) => void): void {
-    this.#ask(key, { change: "put", value, expiryMs: Math.floor(this.#member.nowMs()) + STORED_MS }, done);
-  }
-
-  /** Reads a stored value. `clock` is the hybrid clock of its write, or 0 if there is none or it cannot be read. */
-  #get(key: string, done: (clock: number, text: Bytes | undefined) => void): void {
-    this.#ask(key, { want: "record" }, ({ code, read }) => {
-      const live = code === "OK" ? (read?.newestLive() ?? null) : null;
-      done(live?.dot.clock ?? 0, live === null ? undefined : copyBytes(live.value));
-    });
-  }
-
-  #ask(key: string, wish: Partial<ConditionalRequest>, done: (result: ConditionalResult) => void): void {
-    const request = {
-      ...BLANK_CONDITIONAL,
-      namespace: SYSTEM_NAMESPACE,
-      key: Buffer.from(key),
-      timeoutMs: TIMEOUT_MS,
-      ...wish,
-    };
-    this.#member.conditional(request, { onConditional: (_tag, result) => done(result) }, 0);
   }
 }
