@@ -35,6 +35,11 @@ export async function protectHash(hash: string, like: string): Promise<string> {
   return [name, cost, block, salt, derived.toString("base64url")].join(":");
 }
 
+/** Whether a text has the form that `protect` returns. Another cost could make every login fail or take minutes. */
+export function isStoredForm(text: string): boolean {
+  return new RegExp(`^scrypt:${LOG2_COST}:${BLOCK}:[\\w-]{22}:[\\w-]{43}$`).test(text);
+}
+
 export async function isPassword(password: string, kept: string): Promise<boolean> {
   const found = Buffer.from(await protectHash(redisHash(password), kept));
   const wanted = Buffer.from(kept);

@@ -6,7 +6,7 @@ import { newRecipe, passwordId, protectHash, redisHash } from "./password.ts";
 import { isRedisOnly } from "./redis-only.ts";
 
 const RULES_MAX = 256;
-const PASSWORDS_MAX = 16;
+export const PASSWORDS_MAX = 16;
 /** Limit on password words in one command, because each costs a run of scrypt. Enough to replace all of a user's passwords. */
 const PASSWORD_WORDS_MAX = 2 * PASSWORDS_MAX;
 

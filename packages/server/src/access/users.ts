@@ -136,6 +136,11 @@ export class Users {
     throw new StoreError("OVERLOADED others change users at the same time; nothing was written; try again");
   }
 
+  /** The stored users with their password hashes, as a document for a backup. Throws `StoreError`. */
+  async document(): Promise<Uint8Array> {
+    return (await this.#store.read()) ?? Buffer.from(accountsText([]));
+  }
+
   async #poll(): Promise<void> {
     if (this.#isLooking) return;
     this.#isLooking = true;

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
-import { newAccount } from "../../../access/account.ts";
+import { accountsText, newAccount } from "../../../access/account.ts";
 import { wordsOf } from "../../../access/rules.ts";
 import { temporaryDirectory } from "../../../storage/temporary-directory.fixture.ts";
 import { digestOf } from "../../../programs/lua/engine.ts";
@@ -194,6 +194,36 @@ test("a line of ACL LIST can be given back, and a namespace after all namespaces
     ],
   ]);
   expect(frontend.server.users.find("joe")?.account).toEqual(account);
+});
+
+test("ACL IMPORT adds exported users with their passwords, and refuses what ACL SETUSER would", async () => {
+  const [source, target] = [await closed(), await closed()];
+  await expectConversation(source, [
+    [login, OK],
+    ["acl setuser joe on >secret ~a* +get", OK],
+  ]);
+  const joe = source.server.users.find("joe")?.account ?? expect.unreachable();
+  const imported = (change: object) => ["acl", "import", accountsText([{ ...joe, ...change }])];
+  const costly = joe.passwords.map((kept) => kept.replace("scrypt:14", "scrypt:30"));
+  await expectConversation(target, [
+    [login, OK],
+    [imported({ passwords: costly }), "-ERR the password hashes of joe are invalid; nothing was written\r\n"],
+    [
+      imported({ commands: ["+nosuch"] }),
+      "-ERR Error in ACL SETUSER modifier '+nosuch': Unknown command or category name in ACL\r\n",
+    ],
+    [
+      imported({ needsNoPassword: true, passwords: [] }),
+      `*2\r\n*0\r\n*1\r\n${bulk("user joe is not restored: it has no password, and every user needs one here")}`,
+    ],
+    [
+      ["acl", "import", Buffer.from(await source.server.users.document()).toString()],
+      `*2\r\n*1\r\n${bulk("joe")}*0\r\n`,
+    ],
+    [imported({}), "*2\r\n*0\r\n*0\r\n"],
+    ["auth joe secret", OK],
+    ["acl export", "-NOPERM User joe has no permissions to run the 'acl|export' command\r\n"],
+  ]);
 });
 
 test("passwords are in no reply and no file as they are", async () => {

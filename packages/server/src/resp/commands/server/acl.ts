@@ -4,10 +4,11 @@
  */
 import { randomBytes } from "node:crypto";
 import type { Bytes } from "@kvorum/core";
-import { DEFAULT_USER, newAccount, type Account } from "../../../access/account.ts";
+import { DEFAULT_USER, newAccount, readAccounts, type Account } from "../../../access/account.ts";
 import type { LogEntry } from "../../../access/access-log.ts";
 import { passwordId } from "../../../access/password.ts";
 import { edit, PASSWORD_WORD, RuleError, wordsOf } from "../../../access/rules.ts";
+import { importUsers } from "../../../access/user-import.ts";
 import { StoreError } from "../../../access/user-store.ts";
 import type { User } from "../../../access/users.ts";
 import { argument, latin1, wholeNumber } from "../../protocol/arguments.ts";
@@ -101,6 +102,20 @@ export const ACL_COMMAND: Command = container({
       summary: "Return a new password",
       run: genPass,
     },
+    {
+      name: "export",
+      arity: 2,
+      since,
+      summary: "Return all users with their password hashes, for kvorum backup",
+      run: exportUsers,
+    },
+    {
+      name: "import",
+      arity: 3,
+      since,
+      summary: "Add the users of an ACL EXPORT that do not exist, for kvorum restore",
+      run: addUsers,
+    },
     ...["save", "load"].map((name) => ({
       name,
       arity: 2,
@@ -146,18 +161,34 @@ function delUser(session: Session, slot: ReplySlot, args: readonly Bytes[]): voi
   answer(session, slot, remove(), `ACL DELUSER ${known.join(" ")}`, () => slot.integer(known.length));
 }
 
-/** Replies when `change` has finished. On success, also writes `what` to the audit log. */
-function answer(
+function exportUsers(session: Session, slot: ReplySlot): void {
+  answer(session, slot, session.frontend.users.document(), null, (document) => slot.value(document));
+}
+
+function addUsers(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
+  const accounts = readAccounts(Buffer.from(argument(args, 2)).toString());
+  if (accounts === null || !accounts.every(({ name }) => USER_NAME.test(name))) {
+    slot.error("ERR ACL IMPORT takes a reply of ACL EXPORT of this release; nothing was written");
+    return;
+  }
+  const what = `ACL IMPORT ${accounts.map(({ name }) => name).join(" ")}`;
+  answer(session, slot, importUsers(session.frontend.users, accounts), what, ({ added, problems }) =>
+    slot.value([added, problems]),
+  );
+}
+
+/** Replies when `change` has finished. On success, also writes `what` to the audit log, unless it is null. */
+function answer<Result>(
   session: Session,
   slot: ReplySlot,
-  change: Promise<void>,
-  what: string,
-  reply: () => void,
+  change: Promise<Result>,
+  what: string | null,
+  reply: (result: Result) => void,
 ): void {
   change.then(
-    () => {
-      audit(session, what);
-      if (slot.wanted()) reply();
+    (result) => {
+      if (what !== null) audit(session, what);
+      if (slot.wanted()) reply(result);
     },
     (error: unknown) => {
       if (!slot.wanted()) return;

@@ -1,0 +1,42 @@
+/** Adds the users of a backup to a cluster. A user that exists is never changed, so a restore cannot lock its operator out. */
+import { type Account, newAccount } from "./account.ts";
+import { isStoredForm } from "./password.ts";
+import { PASSWORDS_MAX, RuleError, edit, wordsOf } from "./rules.ts";
+import type { Users } from "./users.ts";
+
+export interface Imported {
+  readonly added: string[];
+  /** A sentence for each user that is not as in the backup afterwards. */
+  readonly problems: string[];
+}
+
+/** Throws `RuleError` before anything is written, or `StoreError`. Repeating it does no harm. */
+export async function importUsers(users: Users, accounts: readonly Account[]): Promise<Imported> {
+  const result: Imported = { added: [], problems: [] };
+  // The document comes from a client, so it has to pass the checks of `ACL SETUSER`.
+  for (const account of accounts) {
+    await edit(newAccount(account.name), wordsOf({ ...account, passwords: [] }), users.catalogue);
+    if (account.passwords.length > PASSWORDS_MAX || !account.passwords.every(isStoredForm))
+      throw new RuleError(`ERR the password hashes of ${account.name} are invalid; nothing was written`);
+  }
+  for (const account of accounts) {
+    const { name, isOn, needsNoPassword } = account;
+    let found = users.find(name)?.account ?? null;
+    if (found === null && users.needsPasswords && isOn && needsNoPassword) {
+      result.problems.push(`user ${name} is not restored: it has no password, and every user needs one here`);
+      continue;
+    }
+    if (found === null) await users.change(name, async (before) => (found = before) ?? account);
+    if (found === null) result.added.push(name);
+    else if (rulesOf(found) !== rulesOf(account))
+      result.problems.push(
+        `user ${name} exists and is left alone; in the backup it has: ${rulesOf(account)}`,
+      );
+  }
+  return result;
+}
+
+/** Hashes are salted, so they cannot show whether two passwords are equal. */
+function rulesOf(account: Account): string {
+  return wordsOf({ ...account, passwords: [] }).join(" ");
+}
