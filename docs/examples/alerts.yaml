@@ -131,7 +131,7 @@ groups:
         annotations:
           summary: "no scrub finished in a month: see kvorum budget, and scrubPassMs"
       - alert: KvorumBackupBehind
-        expr: time() - min by (backup) (kvorum_backup_complete_seconds) > 120
+        expr: abs(time() - min by (backup) (kvorum_backup_complete_seconds)) > 120
         for: 10m
         annotations:
           summary: "{{ $labels.backup }} cannot restore the last minutes: see what kvorum backup run prints"

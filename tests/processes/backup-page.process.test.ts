@@ -84,9 +84,9 @@ test("backup, restore, undo, import, export and feed", async () => {
   await site.backedUp(1);
   expect(await reader.run("backup log")).toMatch(/puts +deletes\n/);
   expect(await reader.run("history")).toMatch(/ann\n.*deleted.*\n.*ann\n.*deleted/);
-  expect(await reader.run("--undo")).toContain("Nothing was written");
+  expect((await reader.begin("--undo").ended).out).toContain("Nothing was written");
   expect(await store.get("junk")).toBe("1");
-  expect(await reader.run("--yes")).toContain("default: user:43");
+  expect(complaintOf(await reader.begin("--yes").ended, 6)).toContain("default: user:43");
   expect(await contentsOf(store)).toEqual({ ...before, "user:43": "since until -1" });
 
   await old.set("from-redis", "1");
@@ -112,6 +112,11 @@ test("backup, restore, undo, import, export and feed", async () => {
   await store.del("visits", "user:42");
   await feed.says('{"key":"user:42","deleted":true}');
   expect((await feed.stop()).out).not.toContain("visits");
+  await store.set("user:44", "eve");
+  reader.places.set("./update-index", "cat");
+  const consumed = reader.begin("--exec");
+  await consumed.says('{"key":"user:44","value":"eve"}');
+  await consumed.stop();
   await reader.run("--drop");
   expect(reader.left).toEqual([]);
 });

@@ -110,9 +110,8 @@ test("an undo and a history keep types, also where the bytes are the same", asyn
   expect(await site.run("backup history user --from archive")).toContain('hash {"name": "ann"}');
   await site.run(`restore --from archive --at ${from} --into before`);
   expect(await site.contents(2, "before")).toEqual(before);
-  expect(await site.run(`restore --from archive --undo ${from}..${to} --yes`)).toContain(
-    "1 keys have changed since",
-  );
+  const undone = await site.begin(`restore --from archive --undo ${from}..${to} --yes`).ended;
+  expect(complaintOf(undone, 6)).toContain("1 keys have changed since");
   expect(await site.contents(2)).toEqual({ ...before, retyped: "hash a=b until -1" });
 });
 
@@ -171,7 +170,7 @@ test("bad objects, keys, times and targets are refused by name, and nothing wron
       .map((name) => join(path, name));
   };
   /** The chunk of the two writes is the only one with a time in its name. */
-  const chunk = (): string => namesIn("log").findLast((path) => !path.endsWith("-0-0")) ?? "";
+  const chunk = (): string => namesIn("log").findLast((path) => !/-0-0-\d+$/.test(path)) ?? "";
   const base = (): string => namesIn("base")[100] ?? "";
   const flip = (path: string): void =>
     writeFileSync(

@@ -60,7 +60,7 @@ test("a Redis Cluster is counted, imported and followed under load", async () =>
     await nodes[1]?.call("CLIENT", "KILL", "TYPE", "pubsub");
     await following.says("starting over");
   });
-  expect((await following.stop()).code).toBe(0);
+  expect(complaintOf(await following.stop(), 6)).toMatch(/3 keys are of a type/);
   await Promise.all(["a-list", "long", "many"].map((key) => redis.del(key)));
   await pause(200);
   expect(await site.contents(1)).toEqual(
@@ -99,6 +99,7 @@ test("an export keeps bytes, types, expiries and siblings, and a bad line is nam
   const piping = promisify(execFile)("redis-cli", ["-p", String(port), "--pipe"]);
   exporting.child.stdout?.pipe(piping.child.stdin ?? expect.unreachable());
   await piping;
+  expect(complaintOf(await exporting.ended, 6)).toMatch(/1 keys have siblings.*\n +default: cart/);
   expect(await contentsOf(clientAt(port))).toEqual(await contentsOf(store));
 
   await store.set("cart", "resolved");

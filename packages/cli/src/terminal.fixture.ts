@@ -10,6 +10,7 @@ export function pipe(change: Partial<Terminal> = {}): Terminal {
     input: () => null,
     rows: () => null,
     drain: () => Promise.resolve(),
+    sync: () => false,
     readerGone: new AbortController().signal,
     ...change,
   };

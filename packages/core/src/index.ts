@@ -90,8 +90,8 @@ export type { ConflictStatus } from "./ledger/conflict-ledger.ts";
 export { SLOTS, slotOf } from "./ring/slot.ts";
 export { WEIGHT_MAX } from "./ring/topology-problems.ts";
 export { claimedOf, contextMaxClock } from "./version/causal-context.ts";
-export { contextDominates } from "./version/causal-context.ts";
-export { contextOf, hasLive, isLiveVersion, isRecord, versionsOf } from "./version/record.ts";
+export { contextDominates, contextWith } from "./version/causal-context.ts";
+export { contextOf, encodeRecord, hasLive, isLiveVersion, isRecord, versionsOf } from "./version/record.ts";
 export { msOfHlc } from "./version/hlc.ts";
 export { dotText, minterOf, typeOf, type Dot, type Version, type VersionKind } from "./version/dot.ts";
 export type { MovePlan } from "./topology/balance.ts";
@@ -162,15 +162,18 @@ export {
   stripesIn,
 } from "./backup/archive.ts";
 export { Backup } from "./backup/backup.ts";
+export { type Catalogue, type Period, endMsOf, periodsOf, readCatalogue } from "./backup/catalogue.ts";
+export { type Choice, choose, namespacesNamed, usersAt, warningsOf } from "./backup/choice.ts";
+export { Omissions } from "./backup/omissions.ts";
+export { LATEST, assess, groupsOf, uncertainPeriods } from "./backup/plan.ts";
 export {
-  type Catalogue,
-  type Period,
-  groupsOf,
-  lackingBases,
-  namespacesOf,
-  periodsOf,
-  readCatalogue,
-} from "./backup/catalogue.ts";
+  LOST_SIBLINGS,
+  Restore,
+  type RestoreTarget,
+  type RestoredKey,
+  type TargetNamespace,
+  hasPrefix,
+} from "./backup/restore.ts";
 export { type Drilled, drill } from "./backup/drill.ts";
 export { changesBetween, checkObjects, historyOf } from "./backup/inspect.ts";
 export type { BackedUpRegion, BackupHost } from "./backup/ports.ts";

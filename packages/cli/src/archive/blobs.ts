@@ -2,7 +2,6 @@
 import { randomBytes } from "node:crypto";
 import { mkdir, open, readFile, readdir, rename, rm, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
-import { S3mini } from "s3mini";
 import { EXIT, Failure, systemCodeOf, usage, wordsOf } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 
@@ -19,10 +18,12 @@ export interface Blobs {
   remove(name: string): Promise<void>;
 }
 
-export function blobsAt(place: string, env: Terminal["env"]): Blobs {
+export async function blobsAt(place: string, env: Terminal["env"]): Promise<Blobs> {
   if (place === "" || (/^[a-z][a-z0-9+.-]*:\/\//i.test(place) && !place.startsWith("s3://")))
     throw usage(`an archive is a directory or s3://BUCKET/PREFIX, not '${place}'`);
-  const blobs = place.startsWith("s3://") ? bucketAt(place, env) : directoryAt(resolve(place));
+  const blobs = place.startsWith("s3://")
+    ? (await import("./bucket.ts")).bucketAt(place, env)
+    : directoryAt(resolve(place));
   const guarded = async <Result>(promise: Promise<Result>): Promise<Result> => {
     try {
       return await promise;
@@ -51,6 +52,12 @@ const DRAFT_AGE_MS_MAX = 3_600_000;
 function directoryAt(root: string): Blobs {
   /** Only a process that writes to the archive removes old drafts. */
   let isWriter = false;
+  let hasObjects = false;
+  /** An archive whose disk is not mounted must not look empty, or be continued in the mount point. */
+  const mustBeMounted = async (): Promise<void> => {
+    if (hasObjects && !(await readdir(root)).some(isObjectName))
+      throw new Error("it has become empty; is its disk mounted?");
+  };
   const list = async (prefix: string): Promise<string[]> => {
     const names: string[] = [];
     for (const entry of (await unlessAbsent(readdir(join(root, prefix), { withFileTypes: true }))) ?? []) {
@@ -61,7 +68,8 @@ function directoryAt(root: string): Blobs {
         Date.now() - ((await unlessAbsent(stat(path)))?.mtimeMs ?? Infinity) > DRAFT_AGE_MS_MAX
       )
         await rm(path, { force: true });
-      if (entry.name.startsWith(".") || entry.name === "lost+found") continue;
+      if (!isObjectName(entry.name)) continue;
+      hasObjects = true;
       for (const name of entry.isDirectory() ? await list(`${prefix}${entry.name}/`) : [prefix + entry.name])
         names.push(name);
     }
@@ -71,8 +79,7 @@ function directoryAt(root: string): Blobs {
     url: root,
     async put(name, bytes) {
       const path = join(root, name);
-      // Without this check, an archive whose disk is not mounted would be continued in the empty mount point.
-      if (name.includes("/")) await stat(join(root, MANIFEST));
+      await mustBeMounted();
       const made = await mkdir(dirname(path), { recursive: true, mode: 0o700 });
       const draft = join(dirname(path), DRAFT + randomBytes(8).toString("hex"));
       try {
@@ -85,20 +92,27 @@ function directoryAt(root: string): Blobs {
         await synced(folder, null);
         if (made === undefined || folder === dirname(made)) break;
       }
-      isWriter = true;
+      [isWriter, hasObjects] = [true, true];
     },
-    get: (name) => unlessAbsent(readFile(join(root, name))),
+    async get(name) {
+      const bytes = await unlessAbsent(readFile(join(root, name)));
+      hasObjects ||= bytes !== null;
+      return bytes;
+    },
     async list(prefix) {
-      // An archive whose disk is not mounted must not look empty.
-      if (prefix !== "") await stat(join(root, MANIFEST));
+      await mustBeMounted();
       return list(prefix);
     },
-    remove: (name) => rm(join(root, name), { force: true }),
+    async remove(name) {
+      await rm(join(root, name), { force: true });
+      isWriter = true;
+    },
   };
 }
 
-/** The object that makes a place an archive. It is written first. */
-export const MANIFEST = "archive.json";
+function isObjectName(name: string): boolean {
+  return !name.startsWith(".") && name !== "lost+found";
+}
 
 /** Writes a new file and syncs it, or with null syncs a directory. */
 async function synced(path: string, bytes: Buffer | null): Promise<void> {
@@ -118,44 +132,4 @@ async function unlessAbsent<Value>(promise: Promise<Value>): Promise<Value | nul
     if (systemCodeOf(error) === "ENOENT") return null;
     throw error;
   }
-}
-
-const REQUEST_MS = 120_000;
-
-/** Takes its settings from the variables that AWS's own tools use. */
-function bucketAt(place: string, env: Terminal["env"]): Blobs {
-  const [, bucket, path = ""] = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,62})(?:\/([\w./-]*))?$/.exec(place) ?? [];
-  const { AWS_ACCESS_KEY_ID: accessKeyId = "", AWS_SECRET_ACCESS_KEY: secretAccessKey = "" } = env;
-  if (bucket === undefined)
-    throw usage(`${place} is not s3://BUCKET/PREFIX, with a prefix of letters, digits and . _ - /`);
-  if (accessKeyId === "" || secretAccessKey === "")
-    throw usage(`${place} needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY`);
-  if ((env["AWS_SESSION_TOKEN"] ?? "") !== "")
-    throw usage("temporary credentials (AWS_SESSION_TOKEN) are not supported; use an access key");
-  const region = env["AWS_REGION"] ?? env["AWS_DEFAULT_REGION"] ?? "us-east-1";
-  const server =
-    env["AWS_ENDPOINT_URL_S3"] ?? env["AWS_ENDPOINT_URL"] ?? `https://s3.${region}.amazonaws.com`;
-  if (!/^https?:\/\/[^/]/.test(server) || !URL.canParse(server))
-    throw usage(`AWS_ENDPOINT_URL must begin with http:// or https://, and is ${server}`);
-  const endpoint = `${server.replace(/\/+$/, "")}/${bucket}`;
-  const s3 = new S3mini({ accessKeyId, secretAccessKey, region, endpoint, requestAbortTimeout: REQUEST_MS });
-  const root = path
-    .split("/")
-    .flatMap((word) => (word === "" ? [] : [`${word}/`]))
-    .join("");
-  return {
-    url: `s3://${bucket}/${root}`.slice(0, -1),
-    put: async (name, bytes) => void (await (await s3.putObject(root + name, bytes)).arrayBuffer()),
-    async get(name) {
-      const bytes = await s3.getObjectArrayBuffer(root + name);
-      return bytes === null ? null : Buffer.from(bytes);
-    },
-    async list(prefix) {
-      const objects = await s3.listObjects("/", root + prefix);
-      if (objects === null) throw new Error(`there is no bucket ${bucket}`);
-      // Consoles of S3 make an empty object for each folder.
-      return objects.flatMap(({ Key }) => (Key.endsWith("/") ? [] : [Key.slice(root.length)]));
-    },
-    remove: async (name) => void (await s3.deleteObject(root + name)),
-  };
 }

@@ -4,8 +4,8 @@ import { type FileHandle, open, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type BackedUpRegion, type BackupHost, type Spill, wait } from "@kvorum/core";
-import type { RegionLink } from "../client/region-link.ts";
-import { awaited } from "../client/tasks.ts";
+import { CALL_MS, type RegionLink } from "../client/region-link.ts";
+import { awaited, plainBytes } from "../client/tasks.ts";
 import { EXIT, Failure, wordsOf } from "../shell/failure.ts";
 
 /** Once `ended` is aborted, no sleep ends any more, so that the process can exit. */
@@ -24,7 +24,12 @@ export function regionOf(link: RegionLink): BackedUpRegion {
     register: ({ name, region }) => awaited(link.admin("ADD-BACKUP", name, region).then(() => undefined)),
     journal: (member, request) => awaited(link.journal(member, request)),
     export: (request) => awaited(link.export(request)),
+    users: () => awaited(usersOf(link)),
   };
+}
+
+async function usersOf(link: RegionLink): Promise<Uint8Array> {
+  return plainBytes((await link.atAny((connection) => connection.call(CALL_MS, "ACL", "EXPORT"))) as Buffer);
 }
 
 /** Runs `use` with a temporary file. The file has no name, so it is gone with the process, however that ends. */

@@ -1,9 +1,12 @@
 /** `kvorum backup verify`, `log` and `history`. */
 import {
+  LATEST,
   type Period,
+  assess,
   changesBetween,
   checkObjects,
   dotText,
+  endMsOf,
   hasLive,
   historyOf,
   laneName,
@@ -12,6 +15,8 @@ import {
   readCatalogue,
   recordKey,
   slotOf,
+  uncertainPeriods,
+  warningsOf,
 } from "@kvorum/core";
 import type { RegionLink } from "../client/region-link.ts";
 import { bufferOf, promised } from "../client/tasks.ts";
@@ -52,11 +57,14 @@ export async function verifyArchive(
     ),
   ).finally(() => progress.end());
   const periods = completePeriods(catalogue, namespaces);
+  const [ids, stepped] = [namespaces.map(({ id }) => id), uncertainPeriods(catalogue)];
   const wrong = [
     ...errors.map(({ message }) => message),
     ...catalogue.missing.map((name) => `${archive.url}/${name} is missing`),
     ...catalogue.foreign.map((name) => `${archive.url}/${name} is no object of a backup`),
-    ...(periods.length === 0 ? ["the archive is complete for no time"] : []),
+    ...(periods.length === 0
+      ? ["the archive is complete for no time"]
+      : warningsOf(assess(catalogue, ids, ALL_SLOTS, [LATEST]), exactText)),
   ];
   const drilled = link === null || wrong.length > 0 ? null : await drillOnce(link, archive, ALL_SLOTS);
   if (drilled !== null && drilled.different.length > 0) wrong.push(drilledText(drilled));
@@ -69,6 +77,7 @@ export async function verifyArchive(
       namespaces: names,
       objects,
       periods,
+      clockSteps: stepped,
       drilledMs,
       wrong,
     });
@@ -80,6 +89,7 @@ export async function verifyArchive(
         (period) =>
           `  complete ${periodText(period)}${errors.length === 0 ? "" : ", if all objects were sound"}`,
       ),
+      ...stepped.map((period) => `  inexact ${periodText(period)}, because the cluster's clock was stepped`),
       drilled?.different.length === 0
         ? `  ${drilledText(drilled)}`
         : `  last drilled: ${drilledMs === 0 ? "never" : instantText(drilledMs)}`,
@@ -109,7 +119,7 @@ export async function printLog(
   mustBeReadable(archive);
   const catalogue = await promised(readCatalogue(archive));
   const wanted = new Set(chosenNamespaces(catalogue, options.namespace).map(({ id }) => id));
-  const lastMs = Math.max(...catalogue.lanes.map(({ chains }) => chains[0]?.head.coverage.looked.ms ?? 0));
+  const lastMs = Math.max(...catalogue.lanes.map(endMsOf));
   const { since, until: toMs = since === undefined ? lastMs : Math.min(lastMs, since + LOG_MS) } = options;
   const period: Period = { fromMs: since ?? toMs - LOG_MS, toMs };
   const counts = new Map<number, { puts: number; deletes: number }>();

@@ -1,21 +1,25 @@
 /**
  * Core's `Archive` on top of `Blobs`: compresses objects, encrypts their bodies, and checks them when they are read.
  *
- * Layout of an object: "kvorumbk", then the label (the archive's id, a space and the object's name), the head and the body, each
- * after its length as a u32, then the SHA-256 of all that. Head and body are deflated. The body is then encrypted with age, if the
- * archive has recipients.
+ * Layout of an object: "kvorumbk", then the label (the archive's id, a space and the object's name), the manifest, the head and the
+ * body, each after its length as a u32, then the SHA-256 of all that. Head and body are deflated. The body is then encrypted with age,
+ * if the archive has recipients. Every object has a copy of the manifest, so the archive survives the loss of `archive.json`.
  */
 import { createHash } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { promisify } from "node:util";
 import { deflateRaw, inflateRaw } from "node:zlib";
-import type { Archive } from "@kvorum/core";
+import type { Archive, Task } from "@kvorum/core";
 import { Decrypter, Encrypter, identityToRecipient } from "age-encryption";
 import { z } from "zod";
 import { awaited, bufferOf, plainBytes } from "../client/tasks.ts";
 import { EXIT, Failure, usage, wordsOf } from "../shell/failure.ts";
-import { type Blobs, MANIFEST } from "./blobs.ts";
+import type { Blobs } from "./blobs.ts";
 
+/** The object that describes an archive. It is written first. */
+const MANIFEST = "archive.json";
+/** The number of objects that are searched for a copy of a manifest that is missing. */
+const COPIES_TRIED = 8;
 const FORMAT = 1;
 const STRIPES = 256;
 const MAGIC = Buffer.from("kvorumbk");
@@ -40,13 +44,15 @@ export interface OpenArchive extends Archive {
   readonly manifest: Manifest;
   /** Whether `body` can be used: the archive is not encrypted, or its key was given. */
   readonly isReadable: boolean;
+  /** Writes `archive.json` again if it is missing. */
+  repair(): Task;
 }
 
 /** Opens an archive. `identityFile` has age identities, one in each line. Rejects with a `Failure`. */
 export async function openArchive(blobs: Blobs, identityFile: string | undefined): Promise<OpenArchive> {
   const manifest = await readManifest(blobs);
   if (manifest === null)
-    throw new Failure(EXIT.refused, "MISSING", `${blobs.url} is no archive: ${MANIFEST} is missing`);
+    throw new Failure(EXIT.refused, "MISSING", `${blobs.url} is no archive: it has no object of a backup`);
   const { recipients } = manifest;
   const decrypter =
     identityFile === undefined || recipients.length === 0
@@ -63,6 +69,10 @@ export async function openArchive(blobs: Blobs, identityFile: string | undefined
     body: (name) => awaited(objects.get(name, "body")),
     list: (prefix) => awaited(blobs.list(prefix).then((names) => names.filter((name) => name !== MANIFEST))),
     remove: (name) => awaited(blobs.remove(name)),
+    *repair() {
+      if ((yield* awaited(blobs.get(MANIFEST))) === null)
+        yield* awaited(blobs.put(MANIFEST, bytesOf(manifest)));
+    },
   };
 }
 
@@ -89,7 +99,7 @@ export async function prepareArchive(
     const sum = createHash("sha256").update(`${cluster.clusterId} ${blobs.url}`).digest("hex").slice(0, 8);
     const id = `${(blobs.url.split("/").at(-1) ?? "").replaceAll(/[^\w-]/g, "_").slice(0, 32)}-${sum}`;
     const manifest: Manifest = { format: FORMAT, id, ...cluster, stripes: STRIPES, recipients };
-    await blobs.put(MANIFEST, Buffer.from(`${JSON.stringify(manifest, null, 2)}\n`));
+    await blobs.put(MANIFEST, bytesOf(manifest));
   } else if (found.clusterId !== cluster.clusterId)
     throw new Failure(
       EXIT.refused,
@@ -117,8 +127,23 @@ export function mustBeReadable({ isReadable, url, manifest }: OpenArchive): void
     );
 }
 
+function bytesOf(manifest: Manifest): Buffer {
+  return Buffer.from(`${JSON.stringify(manifest, null, 2)}\n`);
+}
+
+/** The copy of the manifest in one of the last objects, which an expiry rule removes last. */
+async function copyOfManifest(blobs: Blobs): Promise<Buffer | null> {
+  const names = (await blobs.list("")).filter((name) => /^[^/]+\/(log|base)\//.test(name));
+  for (const name of names.toSorted().slice(-COPIES_TRIED).toReversed()) {
+    const bytes = await blobs.get(name);
+    const [, copy] = bytes !== null && hasRightSum(bytes) ? fieldsOf(bytes) : [];
+    if (copy !== undefined) return copy;
+  }
+  return null;
+}
+
 async function readManifest(blobs: Blobs): Promise<Manifest | null> {
-  const bytes = await blobs.get(MANIFEST);
+  const bytes = (await blobs.get(MANIFEST)) ?? (await copyOfManifest(blobs));
   if (bytes === null) return null;
   try {
     const json: unknown = JSON.parse(bytes.toString());
@@ -129,7 +154,7 @@ async function readManifest(blobs: Blobs): Promise<Manifest | null> {
       EXIT.refused,
       "DAMAGED",
       `${blobs.url}/${MANIFEST} is damaged`,
-      "put it back from a copy",
+      "remove it: every other object has a copy",
     );
   }
   throw new Failure(
@@ -188,7 +213,12 @@ class Objects {
     const { id, recipients } = this.#manifest;
     const packed = await promisify(deflateRaw)(body, DEFLATE);
     const sealed = recipients.length === 0 ? packed : await encrypterOf(recipients).encrypt(packed);
-    const fields = [Buffer.from(`${id} ${name}`), await promisify(deflateRaw)(head), sealed];
+    const fields = [
+      Buffer.from(`${id} ${name}`),
+      bytesOf(this.#manifest),
+      await promisify(deflateRaw)(head),
+      sealed,
+    ];
     const pieces = [MAGIC, ...fields.flatMap((field) => [lengthOf(field), field])];
     await this.#blobs.put(name, Buffer.concat([...pieces, sumOf(pieces)]));
   }
@@ -205,11 +235,10 @@ class Objects {
     if (bytes === null) throw refusal("MISSING", "is missing");
     if (!bytes.subarray(0, MAGIC.length).equals(MAGIC.subarray(0, bytes.length)))
       throw refusal("FOREIGN", "is no object of a backup");
-    const [label, head, body] = fieldsOf(bytes);
+    const [label, , head, body] = fieldsOf(bytes);
     if (label === undefined || head === undefined || body === undefined)
       throw refusal("DAMAGED", `is truncated: it ends after ${bytes.length} bytes`);
-    if (!sumOf([bytes.subarray(0, -SUM_BYTES)]).equals(bytes.subarray(-SUM_BYTES)))
-      throw refusal("DAMAGED", "is damaged: its checksum is wrong");
+    if (!hasRightSum(bytes)) throw refusal("DAMAGED", "is damaged: its checksum is wrong");
     if (label.toString() !== `${this.#manifest.id} ${name}`)
       throw refusal("FOREIGN", `belongs elsewhere: it was written as ${label.toString()}`);
     try {
@@ -230,13 +259,17 @@ function lengthOf(field: Uint8Array): Buffer {
 /** The fields of an object that are whole, and are followed by room for the checksum. */
 function fieldsOf(bytes: Buffer): Buffer[] {
   const fields: Buffer[] = [];
-  for (let at = MAGIC.length; fields.length < 3 && at + 4 <= bytes.length;) {
+  for (let at = MAGIC.length; fields.length < 4 && at + 4 <= bytes.length;) {
     const end = at + 4 + bytes.readUInt32BE(at);
     if (end + SUM_BYTES > bytes.length) break;
     fields.push(bytes.subarray(at + 4, end));
     at = end;
   }
   return fields;
+}
+
+function hasRightSum(bytes: Buffer): boolean {
+  return sumOf([bytes.subarray(0, -SUM_BYTES)]).equals(bytes.subarray(-SUM_BYTES));
 }
 
 function sumOf(pieces: readonly Uint8Array[]): Buffer {

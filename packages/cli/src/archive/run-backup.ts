@@ -43,7 +43,7 @@ export async function runBackup(link: RegionLink, options: RunOptions, terminal:
   const { slots = ALL_SLOTS, keep: keepMs, every: everyMs } = options;
   if (slots.first % SLOTS_OF_STRIPE !== 0 || (slots.last + 1) % SLOTS_OF_STRIPE !== 0)
     throw usage(`--slots must begin at a multiple of ${SLOTS_OF_STRIPE} and end before one, such as 0-8191`);
-  const blobs = blobsAt(options.to, terminal.env);
+  const blobs = await blobsAt(options.to, terminal.env);
   const { cluster } = await link.topology();
   await prepareArchive(blobs, { cluster, clusterId: link.cluster.clusterId }, options.recipient ?? []);
   const archive = await openArchive(blobs, options.identity);
@@ -72,7 +72,16 @@ export async function runBackup(link: RegionLink, options: RunOptions, terminal:
   );
   const ended = new AbortController();
   const host = hostOf({ event }, ended.signal);
-  const backup = new Backup({ region: regionOf(link), archive, host, lane, reader, keepMs, everyMs });
+  const backup = new Backup({
+    region: regionOf(link),
+    archive,
+    host,
+    lane,
+    reader,
+    keepMs,
+    everyMs,
+    onAudited: () => archive.repair(),
+  });
   try {
     await Promise.race([
       promised(backup.run()),
@@ -102,6 +111,7 @@ async function drillDaily(
     try {
       const drilled = await drillOnce(link, archive, slots);
       const isRight = drilled.different.length === 0;
+      backup.hasFailedDrill = !isRight;
       if (isRight) backup.drilledMs = drilled.atMs;
       host.events.event(
         isRight ? "info" : "error",
@@ -111,6 +121,7 @@ async function drillDaily(
       );
     } catch (error) {
       if (!(error instanceof Failure)) throw error;
+      backup.hasFailedDrill ||= ["DAMAGED", "FOREIGN"].includes(error.code);
       host.events.event(
         "warn",
         "backup-not-drilled",
@@ -121,7 +132,7 @@ async function drillDaily(
   }
 }
 
-/** Drills an eighth of the slots, chosen at random, or as much of it as a drill takes. */
+/** Drills an eighth of the slots, chosen at random, but at most 16 MiB of their keys. */
 export function drillOnce(link: RegionLink, archive: OpenArchive, slots: SlotRange): Promise<Drilled> {
   const stripes = stripesIn(slots, archive.stripes);
   const count = Math.ceil(stripes.length / 8);
@@ -135,7 +146,12 @@ export function drillOnce(link: RegionLink, archive: OpenArchive, slots: SlotRan
       awaited(link.persist(() => link.export(request))),
   };
   return withSpill((spill) =>
-    promised(drill({ region, archive, host: hostOf({ event: () => undefined }), spill }, { first, last })),
+    promised(
+      drill(
+        { region, regionName: link.cluster.region, archive, host: hostOf({ event: () => undefined }), spill },
+        { first, last },
+      ),
+    ),
   );
 }
 

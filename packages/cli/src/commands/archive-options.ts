@@ -22,7 +22,7 @@ export async function archiveOf({ from, identity }: ArchiveOptions, { env }: Ter
     import("../archive/blobs.ts"),
     import("../archive/open-archive.ts"),
   ]);
-  return openArchive(blobsAt(from, env), identity);
+  return openArchive(await blobsAt(from, env), identity);
 }
 
 export async function withLink<Result>(

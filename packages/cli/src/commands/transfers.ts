@@ -32,7 +32,7 @@ export function addTransfers(program: Command, terminal: Terminal, done: (code: 
       "redis://[USER:PASSWORD@]HOST[:PORT][/DB], rediss://…, a file, or - for standard input",
     )
     .option("--follow", "then copy every change of Redis too, until Ctrl-C")
-    .option("--skip-unsupported", "go on although Redis has keys of other types, or too large ones")
+    .option("--skip-unsupported", "go on although Redis has keys of other types, or too large ones; exits 6")
     .action(async (source: string, options: CommonOptions & ImportOptions) => {
       if (!/^rediss?:\/\//.test(source)) {
         if (options.follow === true || options.skipUnsupported === true)
@@ -73,6 +73,12 @@ export function addTransfers(program: Command, terminal: Terminal, done: (code: 
     .option("--snapshot", "with --create: begin with all keys that exist")
     .option("--match <pattern>", "with --create: only keys that match, as in SCAN")
     .option("--slots <first-last>", "with --create: only these slots", slotRange)
+    .addOption(
+      new Option(
+        "--exec <command>",
+        "give each batch to this shell command, and acknowledge it if that exits with 0",
+      ).conflicts(["create", "drop"]),
+    )
     .addOption(new Option("--drop", "remove the feed").conflicts("create"))
     .action(async (name: string, options: CommonOptions & FeedOptions) => {
       if (options.create !== true && (options.snapshot ?? options.match ?? options.slots) !== undefined)

@@ -10,9 +10,19 @@ import { ConfigError } from "@kvorum/server";
  * - 3: no member could be reached.
  * - 4: refused, or a limit was hit.
  * - 5: the outcome is unknown.
+ * - 6: a restore, import or export has ended, but its result is incomplete.
  * - 70 (`EX_SOFTWARE`): a member had to stop at once, or the CLI crashed.
  */
-export const EXIT = { yes: 0, no: 1, usage: 2, unreachable: 3, refused: 4, unknown: 5, crashed: 70 } as const;
+export const EXIT = {
+  yes: 0,
+  no: 1,
+  usage: 2,
+  unreachable: 3,
+  refused: 4,
+  unknown: 5,
+  incomplete: 6,
+  crashed: 70,
+} as const;
 
 export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
 

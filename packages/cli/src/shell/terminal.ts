@@ -1,10 +1,13 @@
 /** Output streams and environment of a command. */
-import { EXIT, Failure } from "./failure.ts";
+import { fstatSync, fsyncSync } from "node:fs";
+import { EXIT, Failure, wordsOf } from "./failure.ts";
 
 export interface Terminal {
   out(text: string | Uint8Array): void;
   /** Like `out`, but resolves once the text has been handed on. Rejects with a `Failure` if it cannot be, as on a full disk. */
   drain(text: string | Uint8Array): Promise<void>;
+  /** Makes the output durable if it is a file. Returns false if it is neither a file nor a terminal, so that it may yet be lost. */
+  sync(): boolean;
   err(text: string): void;
   /** Stream for progress bars. Null if stderr is not a terminal. */
   readonly progress: NodeJS.WritableStream | null;
@@ -32,6 +35,15 @@ export function processTerminal(): Terminal {
           else resolve();
         }),
       ),
+    sync() {
+      if (!fstatSync(process.stdout.fd).isFile()) return process.stdout.isTTY;
+      try {
+        fsyncSync(process.stdout.fd);
+      } catch (error) {
+        throw new Failure(EXIT.refused, "OUTPUT", `the output is incomplete: ${wordsOf(error)}`);
+      }
+      return true;
+    },
     err: (text) => void process.stderr.write(text),
     progress: process.stderr.isTTY ? process.stderr : null,
     env: process.env,

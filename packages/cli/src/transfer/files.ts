@@ -2,8 +2,11 @@
 import { open } from "node:fs/promises";
 import {
   type ExportPage,
+  LOST_SIBLINGS,
+  Omissions,
   SLOTS,
   bucketStart,
+  hasPrefix,
   keyOfRecordKey,
   liveValues,
   slotOfRecordKey,
@@ -12,11 +15,12 @@ import type { ConflictPolicy } from "@kvorum/core/terms";
 import { ALL_SLOTS } from "../archive/periods.ts";
 import type { RegionLink } from "../client/region-link.ts";
 import { bufferOf } from "../client/tasks.ts";
-import { EXIT, type ExitCode, usage, wordsOf } from "../shell/failure.ts";
-import { type Terminal, printJson } from "../shell/terminal.ts";
+import { type ExitCode, usage, wordsOf } from "../shell/failure.ts";
+import type { Terminal } from "../shell/terminal.ts";
+import { conclude } from "./conclude.ts";
 import { lineOf, readStates, respOf } from "./formats.ts";
-import { KeyWriter, refusalsOf } from "./key-writer.ts";
-import { type RestoreOptions, hasPrefix, valueOf } from "./restore.ts";
+import { KeyWriter, valueOf } from "./key-writer.ts";
+import type { RestoreOptions } from "./restore.ts";
 import { namespaceNamed } from "./target.ts";
 import { withProgress } from "./with-progress.ts";
 
@@ -27,14 +31,14 @@ export async function exportKeys(
 ): Promise<ExitCode> {
   const { id, name, policy } = await namespaceNamed(link, options.namespace);
   const { first, last } = options.slots ?? ALL_SLOTS;
-  const accepts = hasPrefix(options.prefix);
-  let [keys, flattened] = [0, 0];
+  const [prefix, omissions] = [Buffer.from(options.prefix ?? ""), new Omissions()];
+  let keys = 0;
   await withProgress(terminal, async (show) => {
     for (let from = bucketStart(first, 0, 0); from.length > 0;) {
       const request = { from, lastSlot: last, namespace: id };
       const page: ExportPage = await link.persist(() => link.export(request, name));
       const states = page.rows
-        .filter(({ key }) => accepts(key))
+        .filter(({ key }) => hasPrefix(key, prefix))
         .map(({ key, value }) => ({
           key: bufferOf(keyOfRecordKey(key)),
           values: liveValues(value, policy as ConflictPolicy, page.endedMs).map(valueOf),
@@ -48,7 +52,8 @@ export async function exportKeys(
           ),
         );
       keys += states.length;
-      if (options.format !== "ndjson") flattened += states.filter(({ values }) => values.length > 1).length;
+      for (const { key, values } of states)
+        if (options.format !== "ndjson" && values.length > 1) omissions.addKey(LOST_SIBLINGS, name, key);
       from = page.next;
       show(
         ((from.length === 0 ? SLOTS : slotOfRecordKey(from)) - first) / (last + 1 - first),
@@ -56,10 +61,8 @@ export async function exportKeys(
       );
     }
   });
-  terminal.err(
-    `exported ${keys} keys${flattened === 0 ? "" : `; of ${flattened} with siblings only the newest value`}\n`,
-  );
-  return EXIT.yes;
+  terminal.sync();
+  return conclude(terminal, options, { text: `exported ${keys} keys\n`, json: null }, omissions);
 }
 
 /** `path` is a file, or `-` for standard input. Keys that exist are overwritten. */
@@ -69,7 +72,8 @@ export async function importFile(
   options: RestoreOptions,
   terminal: Terminal,
 ): Promise<ExitCode> {
-  const writer = new KeyWriter(link, await namespaceNamed(link, options.namespace));
+  const omissions = new Omissions();
+  const writer = new KeyWriter(link, await namespaceNamed(link, options.namespace), omissions);
   const file =
     path === "-"
       ? null
@@ -102,12 +106,6 @@ export async function importFile(
       await writer.flush();
     }
   });
-  if (options.json === true)
-    printJson(terminal, { written: writer.written, expired, refused: writer.refused });
-  else
-    terminal.out(
-      `imported ${writer.written} keys${expired === 0 ? "" : `, of which ${expired} had expired`}\n`,
-    );
-  terminal.err(refusalsOf([writer]));
-  return writer.refused === 0 ? EXIT.yes : EXIT.refused;
+  const text = `imported ${writer.written} keys${expired === 0 ? "" : `, of which ${expired} had expired`}\n`;
+  return conclude(terminal, options, { text, json: { written: writer.written, expired } }, omissions);
 }

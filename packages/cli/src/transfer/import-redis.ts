@@ -4,12 +4,15 @@
  * starts over.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import { Omissions } from "@kvorum/core";
 import type { RegionLink } from "../client/region-link.ts";
+import { bufferOf } from "../client/tasks.ts";
 import { StopWish } from "../dev/stop-wish.ts";
 import { shownBytes } from "../output/printable.ts";
 import { EXIT, type ExitCode, Failure } from "../shell/failure.ts";
-import { type Terminal, printJson } from "../shell/terminal.ts";
-import { KeyWriter, refusalsOf } from "./key-writer.ts";
+import type { Terminal } from "../shell/terminal.ts";
+import { conclude } from "./conclude.ts";
+import { KeyWriter } from "./key-writer.ts";
 import { RedisNode, type RedisPlace, takenType } from "./redis-source.ts";
 import {
   type Namespace,
@@ -34,6 +37,7 @@ const READ_KEYS = 100;
 const CHANGED_MAX = 2_000_000;
 const LOOK_EVERY_MS = 20;
 const PING_EVERY_MS = 1_000;
+const UNSUPPORTED = "are of a type that kvorum does not have, or are too large a hash or set";
 
 export async function importRedis(
   link: RegionLink,
@@ -43,27 +47,16 @@ export async function importRedis(
 ): Promise<ExitCode> {
   const namespace = await namespaceNamed(link, options.namespace);
   const copier = new Copier(link, namespace, terminal);
-  const skipped = await withNodes(place, async (nodes) => {
-    const count = await survey(link, nodes, place.db, options, terminal);
-    if (options.follow !== true) await copier.copy(nodes, count.total, false);
-    return count.skipped;
+  await withNodes(place, async (nodes) => {
+    const total = await survey(link, nodes, place.db, options, terminal);
+    if (options.follow === true) return;
+    await copier.copy(nodes, total, false);
+    await copier.inspect(nodes, place);
   });
   if (options.follow === true) await copier.follow(place);
-  const { writer, untaken } = copier;
-  if (options.json === true)
-    printJson(terminal, { written: writer.written, skipped, refused: writer.refused });
-  else
-    terminal.out(
-      `${options.follow === true ? `stopped, with all changes until now, after ${writer.written} writes` : `imported ${writer.written} keys`}${skipped === 0 ? "" : `; skipped ${skipped} keys`}\n`,
-    );
-  if (options.skipUnsupported === true) return EXIT.yes;
-  terminal.err(
-    refusalsOf([writer]) +
-      (untaken === null
-        ? ""
-        : `keys of other types, or too large hashes or sets, have appeared, and were skipped, such as ${shownBytes(untaken, 60)}\n`),
-  );
-  return writer.refused === 0 && untaken === null ? EXIT.yes : EXIT.refused;
+  const { written } = copier;
+  const text = options.follow === true ? `stopped after ${written} writes\n` : `imported ${written} keys\n`;
+  return conclude(terminal, options, { text, json: { written } }, copier.omissions());
 }
 
 async function withNodes<Result>(
@@ -85,7 +78,7 @@ async function survey(
   db: number,
   options: ImportOptions,
   terminal: Terminal,
-): Promise<{ total: number; skipped: number }> {
+): Promise<number> {
   const { keyBytesMax, valueBytesMax, collectionBytesMax } = link.cluster;
   const reasons = new Map<string, { count: number; readonly example: Buffer }>();
   const sizes = (await Promise.all(nodes.map((node) => node.info("keyspace")))).flatMap((text) => [
@@ -130,34 +123,64 @@ async function survey(
       `${skipped} of ${total} keys cannot be taken: ${texts.join("; ")}; nothing was written`,
       "to import the others, add --skip-unsupported",
     );
-  const others = sizes
-    .filter(([, number]) => Number(number) !== db)
-    .map(([, number, keys]) => `database ${number} has ${keys} keys, which need an import of their own`);
   terminal.err(
     [
       `${total} keys at ${nodes.map(({ title }) => title).join(", ")}`,
       ...texts.map((text) => `skipping ${text}`),
-      ...others,
     ]
       .map((text) => `${text}\n`)
       .join(""),
   );
-  return { total, skipped };
+  return total;
 }
 
 class Copier {
   readonly #link: RegionLink;
   readonly #namespace: Namespace;
   readonly #terminal: Terminal;
-  readonly writer: KeyWriter;
-  /** A key that could not be taken when it was to be copied, if there was one. */
-  untaken: Buffer | null = null;
+  readonly #writer: KeyWriter;
+  /**
+   * The keys whose latest state is not in the namespace, as Latin-1, each with the reason. A key may come more than once, and may
+   * become acceptable or be deleted later, so the omissions are known only in the end.
+   */
+  readonly #omitted = new Map<string, string>();
+  readonly #warnings: string[] = [];
 
   constructor(link: RegionLink, namespace: Namespace, terminal: Terminal) {
     this.#link = link;
     this.#namespace = namespace;
     this.#terminal = terminal;
-    this.writer = new KeyWriter(link, namespace);
+    this.#writer = new KeyWriter(link, namespace, {
+      addKey: (reason, _namespace, key) => void this.#omitted.set(bufferOf(key).toString("latin1"), reason),
+    });
+  }
+
+  get written(): number {
+    return this.#writer.written;
+  }
+
+  omissions(): Omissions {
+    const omissions = new Omissions();
+    for (const [key, reason] of this.#omitted)
+      omissions.addKey(reason, this.#namespace.name, Buffer.from(key, "latin1"));
+    for (const warning of this.#warnings) omissions.addWarning(warning);
+    return omissions;
+  }
+
+  /** Looks for what the server has besides the keys that were copied. */
+  async inspect(nodes: readonly RedisNode[], { db, isDbNamed }: RedisPlace): Promise<void> {
+    for (const node of nodes)
+      for (const [line, number, keys] of (await node.info("keyspace")).matchAll(/^db(\d+):keys=(\d+).*/gm)) {
+        const hashes = Number(/subexpiry=(\d+)/.exec(line)?.[1] ?? 0);
+        if (Number(number) === db && hashes > 0)
+          this.#warnings.push(
+            `${hashes} hashes at ${node.title} have fields that expire (HEXPIRE), and these fields never expire here`,
+          );
+        if (Number(number) !== db && !isDbNamed)
+          this.#warnings.push(
+            `database ${number} has ${keys} keys, which need an import of their own; end the address with /${db} to mean only this database`,
+          );
+      }
   }
 
   async copy(nodes: readonly RedisNode[], total: number, deletes: boolean): Promise<void> {
@@ -170,7 +193,7 @@ class Copier {
         }
       }),
     );
-    await this.writer.flush();
+    await this.#writer.flush();
   }
 
   /** Keeps the namespace equal to the source until a signal comes. The namespace must be empty, or have been filled from there. */
@@ -190,7 +213,10 @@ class Copier {
     stop.tell((count) => count > 1 && process.exit(EXIT.unknown));
     for (;;) {
       try {
-        await withNodes(place, (nodes) => this.#followNodes(nodes, stop));
+        await withNodes(place, async (nodes) => {
+          await this.#followNodes(nodes, stop);
+          await this.inspect(nodes, place);
+        });
         break;
       } catch (error) {
         if (!(error instanceof Failure) || error.code !== "SOURCE") throw error;
@@ -218,6 +244,7 @@ class Copier {
         else for (const key of some) keys.add(key.toString("latin1"));
       });
     await this.#removeVanished(nodes);
+    this.#omitted.clear();
     await this.copy(nodes, await sizeOf(nodes), true);
     for (let [pingedMs, isTold] = [0, false]; ;) {
       const isLast = stop.wished;
@@ -237,11 +264,11 @@ class Copier {
         changed.get(node)?.clear();
         return this.#copyKeys(node, keys, true);
       });
-      await this.writer.flush();
+      await this.#writer.flush();
       if (isLast) return;
       if (!isTold && count < 10 * READ_KEYS)
         this.#terminal.err(
-          "caught up, and following; to switch, stop the clients' writes to Redis, then press Ctrl-C here\n",
+          "caught up, and following; to switch, stop the clients' writes to Redis, then press Ctrl-C here; until then, no client may write to this namespace\n",
         );
       isTold ||= count < 10 * READ_KEYS;
       if (count === 0) await sleep(LOOK_EVERY_MS);
@@ -250,12 +277,12 @@ class Copier {
 
   /** Deletes the keys that an earlier copy has written and that the source no longer has. */
   async #removeVanished(nodes: readonly RedisNode[]): Promise<void> {
-    await this.writer.flush();
+    await this.#writer.flush();
     for await (const keys of keysIn(this.#link, this.#namespace.name, ""))
       await allOf(nodes, async (node) => {
         const own = keys.filter((key) => node.holds(key));
         const types = await node.describe(own);
-        await this.writer.add(
+        await this.#writer.add(
           own.filter((_, at) => types[at]?.type === "none").map((key) => ({ key, values: [] })),
         );
       });
@@ -269,8 +296,9 @@ class Copier {
         this.#link.nowMs(),
         this.#link.cluster.collectionBytesMax,
       );
-      this.untaken ??= others[0] ?? null;
-      await this.writer.add(deletes ? states : states.filter(({ values }) => values.length > 0));
+      if (this.#omitted.size > 0) for (const { key } of states) this.#omitted.delete(key.toString("latin1"));
+      for (const key of others) this.#omitted.set(key.toString("latin1"), UNSUPPORTED);
+      await this.#writer.add(deletes ? states : states.filter(({ values }) => values.length > 0));
     }
   }
 }

@@ -1,9 +1,9 @@
 /** Writes many keys to a cluster, pipelined and spread over its members, and repeats what fails for a passing reason. */
-import { type ValueType, slotOf } from "@kvorum/core";
+import { LOST_SIBLINGS, type Omissions, type ValueType, type Version, slotOf } from "@kvorum/core";
 import type { Connection, Reply, Words } from "../client/connection.ts";
 import { CALL_MS, type RegionLink, mayPass } from "../client/region-link.ts";
 import { ReplyMap } from "../client/reply-map.ts";
-import { shownBytes } from "../output/printable.ts";
+import { bufferOf } from "../client/tasks.ts";
 import { Failure } from "../shell/failure.ts";
 
 export interface Value {
@@ -12,6 +12,10 @@ export interface Value {
   readonly value: Buffer;
   /** In ms since 1970; 0 for never. */
   readonly expiryMs: number;
+}
+
+export function valueOf({ type = "string", value, expiryMs }: Version): Value {
+  return { type, value: bufferOf(value), expiryMs };
 }
 
 /** The state that a key is to have. Several values are siblings, oldest first. None deletes the key. */
@@ -24,7 +28,6 @@ export interface KeyState {
 const LANES = 6;
 const BATCH_KEYS = 256;
 const BATCH_BYTES = 2 * 1024 * 1024;
-const NAMED_MAX = 10;
 /** Errors that concern one key, and do not stop the others. */
 const OF_ONE_KEY = new Set(["TOOLARGE", "LIMIT", "ERR"]);
 
@@ -40,16 +43,21 @@ export class KeyWriter {
   readonly #link: RegionLink;
   readonly #namespace: string;
   readonly #keepsSiblings: boolean;
+  readonly #omissions: Pick<Omissions, "addKey">;
   readonly #lanes = Array.from({ length: LANES }, () => new Lane());
   #turn = 0;
   #error: Error | null = null;
-  /** Keys that were written, and that the cluster has refused, with the first few reasons. */
+  /** Keys that were written, and that the cluster has refused. */
   written = 0;
   refused = 0;
-  readonly refusals: string[] = [];
 
-  /** Under a `policy` other than `siblings`, only the newest value of a key is written. */
-  constructor(link: RegionLink, { name, policy }: { readonly name: string; readonly policy: string }) {
+  /** Under a `policy` other than `siblings`, only the newest value of a key is written. What is left out is added to `omissions`. */
+  constructor(
+    link: RegionLink,
+    { name, policy }: { readonly name: string; readonly policy: string },
+    omissions: Pick<Omissions, "addKey">,
+  ) {
+    this.#omissions = omissions;
     this.#link = link;
     this.#namespace = name;
     this.#keepsSiblings = policy === "siblings";
@@ -115,9 +123,11 @@ export class KeyWriter {
       if (failure !== null && mayPass(failure)) passing = failure;
       else {
         if (failure !== null && !OF_ONE_KEY.has(failure.code)) throw failure;
-        if (failure === null) this.written++;
-        else if (++this.refused <= NAMED_MAX)
-          this.refusals.push(`${shownBytes(state.key, 60)}: ${failure.message}`);
+        this[failure === null ? "written" : "refused"]++;
+        if (failure !== null)
+          this.#omissions.addKey(`were refused (${reasonOf(failure)})`, this.#namespace, state.key);
+        else if (state.values.length > 1 && !this.#keepsSiblings)
+          this.#omissions.addKey(LOST_SIBLINGS, this.#namespace, state.key);
         batch.delete(state);
       }
     }
@@ -183,11 +193,7 @@ export function callIn(link: RegionLink, namespace: string, command: Words): Pro
   });
 }
 
-/** Describes the keys that the writers' cluster has refused, as lines. Empty if there are none. */
-export function refusalsOf(writers: readonly KeyWriter[]): string {
-  const refused = writers.reduce((sum, writer) => sum + writer.refused, 0);
-  const named = writers.flatMap(({ refusals }) => refusals).slice(0, NAMED_MAX);
-  return refused === 0
-    ? ""
-    : `the cluster has refused ${refused} keys, such as:\n${named.map((text) => `  ${text}\n`).join("")}`;
+/** The message of a refusal without the size of the one key, so that keys with the same reason are counted together. */
+function reasonOf({ message }: Failure): string {
+  return message.replace(/\b(is|takes) \d+ bytes/, "$1 too many bytes");
 }

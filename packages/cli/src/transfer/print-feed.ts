@@ -1,4 +1,8 @@
-/** `kvorum feed`: prints the states of a feed as NDJSON, and acknowledges each page once it is printed. */
+/**
+ * `kvorum feed`: delivers the states of a feed as NDJSON, and acknowledges a page only when it is known to have arrived: when the
+ * command of `--exec` has succeeded, a file is synced, or a terminal shows it. What is written to a pipe may never be read.
+ */
+import { spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Connection, Words } from "../client/connection.ts";
 import { CALL_MS, type RegionLink, mayPass } from "../client/region-link.ts";
@@ -13,8 +17,18 @@ export interface FeedOptions {
   readonly create?: boolean;
   readonly drop?: boolean;
   readonly snapshot?: boolean;
+  readonly exec?: string;
   readonly match?: string;
   readonly slots?: { readonly first: number; readonly last: number };
+}
+
+interface Reading {
+  cursor: string[];
+  isFailing: boolean;
+  /** True once lines have gone into a pipe. No later cursor may be acknowledged, because it would cover them. */
+  hasUnconfirmed: boolean;
+  /** Resolves to whether the lines are known to have arrived. */
+  readonly deliver: (lines: string) => Promise<boolean>;
 }
 
 const RETRY_MS = 500;
@@ -50,7 +64,13 @@ export async function runFeed(
       `feed ${name} is created; members keep their journals for it until it is read or dropped\n`,
     );
   }
-  const state = { cursor: new Array<string>(), isFailing: false };
+  const { exec } = options;
+  const deliver = async (lines: string): Promise<boolean> => {
+    if (exec !== undefined) return execute(exec, lines);
+    await terminal.drain(lines);
+    return terminal.sync();
+  };
+  const state: Reading = { cursor: [], isFailing: false, hasUnconfirmed: false, deliver };
   for (;;) {
     try {
       await link.atAny((connection) => print(connection, name, namespace, state, terminal));
@@ -68,7 +88,7 @@ async function print(
   connection: Connection,
   name: string,
   namespace: string,
-  state: { cursor: string[]; isFailing: boolean },
+  state: Reading,
   terminal: Terminal,
 ): Promise<never> {
   await connection.use(namespace, CALL_MS);
@@ -95,11 +115,38 @@ async function print(
       }));
       return lineOf({ key: event.bytes("key"), values: values.toReversed() });
     });
-    await terminal.drain(lines.join(""));
+    if (lines.length > 0 && !(await state.deliver(lines.join(""))) && !state.hasUnconfirmed) {
+      state.hasUnconfirmed = true;
+      terminal.err(
+        `kvorum: a pipe cannot confirm what its reader has processed, so the next run repeats these changes; to move on, use: kvorum feed ${name} --exec COMMAND\n`,
+      );
+    }
     [state.cursor, state.isFailing] = [["CURSOR", page.text("cursor")], false];
+    if (state.hasUnconfirmed) continue;
     if (lines.length === 0 && performance.now() - acknowledgedMs < IDLE_ACK_MS && acknowledgedMs > 0)
       continue;
     await connection.call(CALL_MS, "KV.FEED", "ACK", name, page.text("cursor"));
     acknowledgedMs = performance.now();
   }
+}
+
+/** Runs a shell command with `lines` as its input. Rejects with a `Failure` unless it takes them all and exits with 0. */
+async function execute(command: string, lines: string): Promise<true> {
+  const child = spawn(command, { shell: true, stdio: ["pipe", "inherit", "inherit"] });
+  const problem = await new Promise<string | null>((resolve) => {
+    let isUnread = false;
+    child.stdin.on("error", () => (isUnread = true)).end(lines);
+    child.on("error", (error) => resolve(`cannot be started (${error.message})`));
+    child.on("close", (code, signal) => {
+      if (code === 0) resolve(isUnread ? "has not read all of its input" : null);
+      else resolve(`has ended with ${signal ?? `exit code ${code}`}`);
+    });
+  });
+  if (problem === null) return true;
+  throw new Failure(
+    EXIT.incomplete,
+    "CONSUMER",
+    `the command of --exec ${problem}, so its ${lines.split("\n").length - 1} changes are not acknowledged`,
+    "run the feed again to get them again",
+  );
 }

@@ -17,6 +17,8 @@ export interface RedisPlace {
   readonly host: string;
   readonly port: number;
   readonly db: number;
+  /** False if the address names no database, and so stands for the whole server. */
+  readonly isDbNamed: boolean;
   readonly username: string;
   readonly password: string;
   readonly isSecure: boolean;
@@ -38,6 +40,7 @@ export function redisPlaceOf(text: string, env: Terminal["env"]): RedisPlace {
     host: url.hostname.replace(/^\[(.*)\]$/, "$1"),
     port: Number(url.port || 6379),
     db: Number(url.pathname.slice(1)),
+    isDbNamed: url.pathname.length > 1,
     username: decodeURIComponent(url.username),
     password: decodeURIComponent(url.password) || (env["REDISCLI_AUTH"] ?? ""),
     isSecure: url.protocol === "rediss:",

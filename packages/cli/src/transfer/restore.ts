@@ -1,36 +1,28 @@
-/** `kvorum restore --at`: fills empty namespaces with the keys of an instant, by ordinary writes. So the target may have any size. */
-import { createHash, randomUUID } from "node:crypto";
+/** `kvorum restore --at`: runs core's restore against a cluster, and then adds the archive's users. */
 import {
-  type Bytes,
   type Catalogue,
   type FollowedNamespace,
-  type Replayed,
+  LATEST,
+  Omissions,
+  Restore,
+  type RestoreTarget,
   type SlotRange,
-  type Version,
-  groupsOf,
-  keyOfRecordKey,
-  liveValues,
-  namespaceOfRecordKey,
+  type TargetNamespace,
   readCatalogue,
-  replay,
+  usersAt,
 } from "@kvorum/core";
+import { durationText } from "@kvorum/server/findings/units";
 import { withSpill } from "../archive/host.ts";
 import { type OpenArchive, mustBeReadable } from "../archive/open-archive.ts";
-import {
-  ALL_SLOTS,
-  chosenNamespaces,
-  latestInstant,
-  mustBeComplete,
-  refuseForeign,
-} from "../archive/periods.ts";
-import type { RegionLink } from "../client/region-link.ts";
-import { awaited, bufferOf, promised } from "../client/tasks.ts";
-import { exactText } from "../output/printable.ts";
-import { durationText } from "@kvorum/server/findings/units";
-import { EXIT, type ExitCode, usage } from "../shell/failure.ts";
-import { type Terminal, printJson } from "../shell/terminal.ts";
-import { type KeyState, KeyWriter, type Value, refusalsOf } from "./key-writer.ts";
-import { type Namespace, anyKeyIn, notEmpty, readNote, replaceNote } from "./target.ts";
+import { ALL_SLOTS, choiceOf } from "../archive/periods.ts";
+import { CALL_MS, type RegionLink } from "../client/region-link.ts";
+import { awaited, bufferOf, plainBytes, promised } from "../client/tasks.ts";
+import { exactText, shownBytes } from "../output/printable.ts";
+import { EXIT, type ExitCode, Failure, usage } from "../shell/failure.ts";
+import type { Terminal } from "../shell/terminal.ts";
+import { conclude } from "./conclude.ts";
+import { KeyWriter, valueOf } from "./key-writer.ts";
+import { type Namespace, readNote, replaceNote } from "./target.ts";
 import { withProgress } from "./with-progress.ts";
 
 export interface RestoreOptions {
@@ -47,14 +39,7 @@ interface Target {
   readonly name: string;
 }
 
-/** A restore, as all processes that share it know it. `run` tells it from an earlier one whose keys have been deleted again. */
-interface Job {
-  readonly name: string;
-  readonly atMs: number;
-  readonly run: string;
-}
-
-const NOTE_EVERY_MS = 3_000;
+const NOTE_EVERY_MS = 1_000;
 
 export async function restore(
   link: RegionLink,
@@ -64,96 +49,128 @@ export async function restore(
   terminal: Terminal,
 ): Promise<ExitCode> {
   mustBeReadable(archive);
+  const { into = null, prefix = "", slots = ALL_SLOTS } = options;
+  const [instant, omissions] = [at === "latest" ? LATEST : at, new Omissions()];
   const catalogue = await promised(readCatalogue(archive));
-  refuseForeign(catalogue);
-  const sources = chosenNamespaces(
+  const choice = choiceOf(
     catalogue,
-    options.namespace ?? (options.into === undefined ? undefined : "default"),
+    [instant],
+    into === null ? options : { namespace: "default", ...options },
+    omissions,
   );
-  const targets = sources.map((source) => ({ source, name: options.into ?? source.name }));
-  const instantOf = (wanted: number | "latest"): number => {
-    const lastMs = Math.max(...catalogue.lanes.map(({ chains }) => chains[0]?.head.coverage.looked.ms ?? 0));
-    const atMs =
-      wanted !== "latest" ? wanted : options.incomplete === true ? lastMs : latestInstant(catalogue, sources);
-    if (options.incomplete !== true) mustBeComplete(catalogue, sources, { fromMs: atMs, toMs: atMs });
-    return atMs;
-  };
-  const job = await claim(link, archive, targets, options.prefix ?? "", at, instantOf);
-  const restorer = new Restorer(link, archive, catalogue, job, options);
-  for (const target of targets) {
-    restorer.add(target.source, await namespaceFor(link, target));
-    await restoreSettings(link, target, terminal);
-  }
-  const age = `${exactText(job.atMs)}, ${durationText(Math.max(0, link.nowMs() - job.atMs))} ago`;
+  const { atMs, completeMs, namespaces } = choice;
+  const age = `${exactText(atMs)}, ${durationText(Math.max(0, link.nowMs() - atMs))} ago`;
   terminal.err(
-    `restoring ${targets.map(({ source, name }) => (name === source.name ? name : `${source.name} into ${name}`)).join(", ")} as of ${age}\n`,
+    `restoring ${namespaces.map(({ name }) => name).join(", ")}${into === null ? "" : ` into ${into}`} as of ${age}\n`,
   );
-  await withProgress(terminal, (show) => restorer.run(show));
-  const { writers, written, expired, isResumed } = restorer;
-  const refusals = refusalsOf(writers);
-  if (options.json === true)
-    printJson(terminal, {
-      atMs: job.atMs,
-      written,
-      expired,
-      isResumed,
-      refused: writers.reduce((sum, { refused }) => sum + refused, 0),
-    });
-  else
-    terminal.out(
-      `restored ${written} keys${isResumed ? ", besides those of an earlier run" : ""}; ${expired} more have expired since\n`,
-    );
-  terminal.err(refusals);
-  return refusals === "" ? EXIT.yes : EXIT.refused;
+  const writers = new Map<number, KeyWriter>();
+  const written = (): number => [...writers.values()].reduce((sum, writer) => sum + writer.written, 0);
+  const target = targetOf(link, writers, omissions, terminal);
+  const { present, expired } = await withProgress(terminal, (show) =>
+    withSpill(async (spill) => {
+      const job = new Restore({
+        archive,
+        archiveId: archive.manifest.id,
+        catalogue,
+        choice,
+        instant,
+        into,
+        slots,
+        target,
+        spill,
+        omissions,
+        noteEveryMs: NOTE_EVERY_MS,
+        prefix: plainBytes(Buffer.from(prefix)),
+        keyText: (key) => shownBytes(key, 60),
+        onProgress: (phase, share) =>
+          show(share, phase === "writing" ? `${written()} keys` : "comparing with the earlier run"),
+      });
+      await promised(job.run()).catch(adviseIfNotEmpty);
+      return job.counts;
+    }),
+  );
+  const isWhole = options.namespace === undefined && into === null && prefix === "" && slots.first === 0;
+  const users = isWhole ? await restoreUsers(link, archive, catalogue, instant, omissions) : [];
+  const lines = [
+    `restored ${written()} keys${present === 0 ? "" : `, besides ${present} of an earlier run`}; ${expired} more have expired since`,
+    ...(users.length === 0 ? [] : [`restored the users ${users.join(", ")}`]),
+    ...(0 < completeMs && completeMs < atMs
+      ? [`the archive has every write until ${exactText(completeMs)}`]
+      : []),
+  ];
+  const json = { atMs, completeMs, written: written(), present, expired, users };
+  return conclude(terminal, options, { text: `${lines.join("\n")}\n`, json }, omissions);
 }
 
-/** Begins a restore if its targets are empty, or joins the same restore if it has begun. */
-async function claim(
+function adviseIfNotEmpty(error: unknown): never {
+  if (!(error instanceof Failure) || error.code !== "NOTEMPTY") throw error;
+  throw new Failure(
+    EXIT.refused,
+    error.code,
+    error.message,
+    "restore beside it with --namespace NAME --into OTHER, or take changes back in place with --undo",
+  );
+}
+
+function targetOf(
+  link: RegionLink,
+  writers: Map<number, KeyWriter>,
+  omissions: Omissions,
+  terminal: Terminal,
+): RestoreTarget {
+  const names = new Map<number, string>();
+  const known = ({ id, name, policy }: Namespace): TargetNamespace => {
+    names.set(id, name);
+    return { id, name, policy: policy as TargetNamespace["policy"] };
+  };
+  const prepare = async (target: Target): Promise<TargetNamespace> => {
+    const namespace = known(await namespaceFor(link, target));
+    await restoreSettings(link, target, terminal);
+    writers.set(namespace.id, new KeyWriter(link, namespace, omissions));
+    return namespace;
+  };
+  const flush = async (): Promise<number> => {
+    for (const writer of writers.values()) await writer.flush();
+    return [...writers.values()].reduce((sum, { refused }) => sum + refused, 0);
+  };
+  return {
+    nowMs: () => link.nowMs(),
+    namespaces: () => awaited(link.admin("NAMESPACES").then((all) => all.map(known))),
+    prepare: (source, name) => awaited(prepare({ source, name })),
+    export: (request) => awaited(link.persist(() => link.export(request, names.get(request.namespace)))),
+    write({ id }, keys) {
+      const states = keys.map(({ key, values }) => ({ key: bufferOf(key), values: values.map(valueOf) }));
+      return awaited((writers.get(id) as KeyWriter).add(states, true));
+    },
+    flush: () => awaited(flush()),
+    note: (name) => awaited(readNote(link, name)),
+    replaceNote: (name, before, after) => awaited(replaceNote(link, name, before, after)),
+  };
+}
+
+/** Adds the users that the cluster lacks, and returns their names. Existing users stay as they are, so nobody is locked out. */
+async function restoreUsers(
   link: RegionLink,
   archive: OpenArchive,
-  targets: readonly Target[],
-  prefix: string,
-  at: number | "latest",
-  instantOf: (wanted: number | "latest") => number,
-): Promise<Job> {
-  const what = JSON.stringify([
-    archive.manifest.id,
-    prefix,
-    targets.map(({ source, name }) => [source.id, name]),
-  ]);
-  const name = `restore ${createHash("sha256").update(what).digest("hex").slice(0, 24)}`;
-  for (;;) {
-    const before = await readNote(link, name);
-    const [begunMs = NaN, run = ""] = before === "" ? [] : before.split(" ");
-    const existing = new Set((await link.admin("NAMESPACES")).map((namespace) => namespace.name));
-    let found: { readonly namespace: string; readonly key: Buffer } | null = null;
-    for (const { name: namespace } of targets) {
-      const key: Buffer | null =
-        found === null && existing.has(namespace) ? await anyKeyIn(link, namespace, prefix) : null;
-      if (key !== null) found = { namespace, key };
-    }
-    // Another process may have begun meanwhile, and has then written its note before any key.
-    if ((await readNote(link, name)) !== before) continue;
-    const isSame = before !== "" && (at === "latest" || at === Number(begunMs));
-    if (found !== null && isSame) return { name, atMs: instantOf(Number(begunMs)), run };
-    // Processes that start together on an empty target must agree on what "latest" is.
-    const isJustBegun = isSame && link.nowMs() - Number(run.split("-")[0]) < JOINING_MS;
-    const atMs = instantOf(isJustBegun ? Number(begunMs) : at);
-    if (found !== null)
-      throw notEmpty(
-        found.namespace,
-        prefix,
-        found.key,
-        "restore beside it with --namespace NAME --into OTHER, or take changes back in place with --undo",
-      );
-    const job = { name, atMs, run: `${link.nowMs()}-${randomUUID()}` };
-    const note = `${job.atMs} ${job.run}`;
-    if ((await replaceNote(link, name, before, note)) === note) return job;
+  catalogue: Catalogue,
+  instant: number,
+  omissions: Omissions,
+): Promise<string[]> {
+  try {
+    const document = await promised(usersAt(archive, catalogue, instant));
+    if (document === null) throw new Failure(EXIT.refused, "MISSING", "the archive has no list of them");
+    const reply = await link.persist(() =>
+      link.atAny((connection) => connection.call(CALL_MS, "ACL", "IMPORT", bufferOf(document))),
+    );
+    const [added, problems] = reply as [Buffer[], Buffer[]];
+    for (const problem of problems) omissions.addWarning(problem.toString());
+    return added.map(String);
+  } catch (error) {
+    if (!(error instanceof Failure)) throw error;
+    omissions.addWarning(`the users are not restored: ${error.message}`);
+    return [];
   }
 }
-
-/** Reading the log comes before the first key is written, and may take this long. */
-const JOINING_MS = 3_600_000;
 
 /** Creates the target namespace like its source, if it does not exist. */
 async function namespaceFor(link: RegionLink, { source, name }: Target): Promise<Namespace> {
@@ -195,105 +212,4 @@ async function restoreSettings(
   await link.persist(() =>
     link.admin("SET-NAMESPACE", name, "SEVERAL-KEYS", severalKeys, "DATABASE", number),
   );
-}
-
-export function valueOf({ type = "string", value, expiryMs }: Version): Value {
-  return { type, value: bufferOf(value), expiryMs };
-}
-
-/** Selects the storage keys whose key begins with `prefix`. */
-export function hasPrefix(prefix = ""): (storageKey: Bytes) => boolean {
-  const bytes = Buffer.from(prefix);
-  return bytes.length === 0
-    ? () => true
-    : (storageKey) => bytes.equals(keyOfRecordKey(storageKey).subarray(0, bytes.length));
-}
-
-class Restorer {
-  readonly #link: RegionLink;
-  readonly #archive: OpenArchive;
-  readonly #catalogue: Catalogue;
-  readonly #job: Job;
-  readonly #options: RestoreOptions;
-  readonly #targets = new Map<number, { readonly source: FollowedNamespace; readonly writer: KeyWriter }>();
-  expired = 0;
-  isResumed = false;
-
-  constructor(
-    link: RegionLink,
-    archive: OpenArchive,
-    catalogue: Catalogue,
-    job: Job,
-    options: RestoreOptions,
-  ) {
-    this.#link = link;
-    this.#archive = archive;
-    this.#catalogue = catalogue;
-    this.#job = job;
-    this.#options = options;
-  }
-
-  get writers(): KeyWriter[] {
-    return [...this.#targets.values()].map(({ writer }) => writer);
-  }
-
-  get written(): number {
-    return this.writers.reduce((sum, { written }) => sum + written, 0);
-  }
-
-  add(source: FollowedNamespace, target: Namespace): void {
-    this.#targets.set(source.id, { source, writer: new KeyWriter(this.#link, target) });
-  }
-
-  async run(show: (share: number, text: string) => void): Promise<void> {
-    const { atMs } = this.#job;
-    const groups = groupsOf(this.#catalogue, [...this.#targets.keys()], { fromMs: atMs, toMs: atMs });
-    for (const [at, namespaces] of groups.entries())
-      await this.#runGroup(namespaces, (share) => show((at + share) / groups.length, `${this.written} keys`));
-  }
-
-  async #runGroup(namespaces: readonly number[], show: (share: number) => void): Promise<void> {
-    const { slots: { first, last } = ALL_SLOTS, prefix } = this.#options;
-    const name = `${this.#job.name} ${namespaces[0]} ${first}-${last}`;
-    const run = `${this.#job.run}/${createHash("sha256").update(namespaces.join()).digest("hex").slice(0, 8)}`;
-    let note = await readNote(this.#link, name);
-    const from = note.startsWith(`${run} `) ? Number(note.slice(run.length + 1)) : first;
-    this.isResumed ||= from > first;
-    let notedMs = performance.now();
-    const visit = async ({ keys, slotEnd }: Replayed): Promise<boolean> => {
-      await this.#write(keys);
-      show((slotEnd - first) / (last + 1 - first));
-      if (slotEnd <= last && performance.now() - notedMs < NOTE_EVERY_MS) return true;
-      for (const writer of this.writers) await writer.flush();
-      // Keys that were refused are tried again by the next run, for example after a limit has been raised.
-      if (this.writers.every(({ refused }) => refused === 0))
-        note = await replaceNote(this.#link, name, note, `${run} ${slotEnd}`);
-      notedMs = performance.now();
-      return true;
-    };
-    const wish = {
-      namespaces,
-      slots: { first: from, last },
-      instants: [this.#job.atMs],
-      accepts: hasPrefix(prefix),
-    };
-    if (from <= last)
-      await withSpill((spill) =>
-        promised(replay(this.#archive, this.#catalogue, wish, spill, (replayed) => awaited(visit(replayed)))),
-      );
-  }
-
-  async #write(keys: Replayed["keys"]): Promise<void> {
-    const nowMs = this.#link.nowMs();
-    const states = new Map<KeyWriter, KeyState[]>(this.writers.map((writer) => [writer, []]));
-    for (const { key, records } of keys) {
-      const target = this.#targets.get(namespaceOfRecordKey(key));
-      if (target === undefined) continue;
-      const then = liveValues(records[0] ?? null, target.source.policy, this.#job.atMs);
-      const values = then.filter(({ expiryMs }) => expiryMs === 0 || expiryMs > nowMs).map(valueOf);
-      if (values.length > 0) states.get(target.writer)?.push({ key: bufferOf(keyOfRecordKey(key)), values });
-      else if (then.length > 0) this.expired++;
-    }
-    for (const [writer, own] of states) await writer.add(own, true);
-  }
 }

@@ -6,11 +6,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import {
   type Catalogue,
   type FollowedNamespace,
+  Omissions,
   type Period,
   type Replayed,
   type Version,
   dotText,
   groupsOf,
+  hasPrefix,
   keyOfRecordKey,
   namespaceOfRecordKey,
   readCatalogue,
@@ -20,31 +22,23 @@ import {
 import { withSpill } from "../archive/host.ts";
 import { mustBeOf } from "../archive/inspect-archive.ts";
 import { type OpenArchive, mustBeReadable } from "../archive/open-archive.ts";
-import {
-  ALL_SLOTS,
-  chosenNamespaces,
-  completePeriods,
-  mustBeComplete,
-  periodText,
-  refuseForeign,
-} from "../archive/periods.ts";
+import { ALL_SLOTS, chosenNamespaces, completePeriods, periodText, choiceOf } from "../archive/periods.ts";
 import type { Words } from "../client/connection.ts";
 import type { RegionLink } from "../client/region-link.ts";
 import { ReplyMap } from "../client/reply-map.ts";
 import { awaited, bufferOf, promised } from "../client/tasks.ts";
-import { exactText, jsonKey, shownBytes } from "../output/printable.ts";
+import { exactText } from "../output/printable.ts";
 import { EXIT, type ExitCode, Failure, usage } from "../shell/failure.ts";
-import { type Terminal, printJson } from "../shell/terminal.ts";
-import { inNamespace, putCommand } from "./key-writer.ts";
-import { type RestoreOptions, hasPrefix, valueOf } from "./restore.ts";
+import type { Terminal } from "../shell/terminal.ts";
+import { conclude } from "./conclude.ts";
+import { inNamespace, putCommand, valueOf } from "./key-writer.ts";
+import type { RestoreOptions } from "./restore.ts";
 import { withProgress } from "./with-progress.ts";
 
 /** A running backup gets past the present within this time. */
 const WAIT_MS_MAX = 30_000;
 const BATCH_KEYS = 128;
 const BATCHES_AT_ONCE = 4;
-const NAMED_MAX = 1_000;
-const PRINTED_MAX = 20;
 
 interface Change {
   readonly key: Buffer;
@@ -69,8 +63,11 @@ export async function undo(
     throw usage(
       `--undo ends at ${exactText(period.toMs)}, and by the cluster's clock it is only ${exactText(nowMs)}`,
     );
-  const { catalogue, sources } = await caughtUp(archive, { fromMs: period.fromMs, toMs: nowMs }, options);
-  const undoer = new Undoer(link, sources, options.yes === true);
+  const [instants, omissions] = [[period.fromMs, period.toMs, nowMs], new Omissions()];
+  const catalogue = await caughtUp(archive, { fromMs: period.fromMs, toMs: nowMs }, options);
+  const { namespaces: sources } = choiceOf(catalogue, instants, options, omissions);
+  const undoer = new Undoer(link, sources, options.yes === true, omissions);
+  const prefix = Buffer.from(options.prefix ?? "");
   const { slots = ALL_SLOTS } = options;
   const groups = groupsOf(
     catalogue,
@@ -82,15 +79,12 @@ export async function undo(
       const wish = {
         namespaces,
         slots,
-        instants: [period.fromMs, period.toMs, nowMs],
-        accepts: hasPrefix(options.prefix),
+        instants,
+        accepts: (key: Uint8Array) => hasPrefix(key, prefix),
       };
-      const visit = async ({ keys, slotEnd }: Replayed): Promise<boolean> => {
+      const visit = async ({ keys, share }: Replayed): Promise<boolean> => {
         await undoer.take(keys);
-        show(
-          (at + (slotEnd - slots.first) / (slots.last + 1 - slots.first)) / groups.length,
-          `${undoer.counts.restored + undoer.counts.deleted} keys`,
-        );
+        show((at + share) / groups.length, `${undoer.counts.restored + undoer.counts.deleted} keys`);
         return true;
       };
       await withSpill((spill) =>
@@ -98,51 +92,34 @@ export async function undo(
       );
     }
   });
-  const { counts, left } = undoer;
-  if (options.json === true)
-    printJson(terminal, {
-      isWritten: options.yes === true,
-      ...counts,
-      leftKeys: left.map(({ namespace, key }) => ({ namespace, ...jsonKey(key) })),
-    });
-  else {
-    const lines = [
-      `changes ${periodText(period)}:`,
-      `  ${counts.restored} keys ${options.yes === true ? "have" : "would get"} their earlier values back`,
-      `  ${counts.deleted} keys that were made then ${options.yes === true ? "are" : "would be"} deleted`,
-      ...(counts.already === 0 ? [] : [`  ${counts.already} keys are as they were already`]),
-      `  ${counts.left} keys have changed since, and are left alone${counts.left > PRINTED_MAX ? `; --json lists up to ${NAMED_MAX}` : ""}`,
-      ...left.slice(0, PRINTED_MAX).map(({ namespace, key }) => `    ${namespace}: ${shownBytes(key, 60)}`),
-      ...(options.yes === true ? [] : ["Nothing was written. To do it, add --yes."]),
-    ];
-    terminal.out(`${lines.join("\n")}\n`);
-  }
-  return EXIT.yes;
+  const { counts } = undoer;
+  const lines = [
+    `changes ${periodText(period)}:`,
+    `  ${counts.restored} keys ${options.yes === true ? "have" : "would get"} their earlier values back`,
+    `  ${counts.deleted} keys that were made then ${options.yes === true ? "are" : "would be"} deleted`,
+    ...(counts.already === 0 ? [] : [`  ${counts.already} keys are as they were already`]),
+    ...(options.yes === true ? [] : ["Nothing was written. To do it, add --yes."]),
+  ];
+  const json = { isWritten: options.yes === true, ...counts };
+  return conclude(terminal, options, { text: `${lines.join("\n")}\n`, json }, omissions);
 }
 
 /** Waits until the backup has all changes up to the end of `period`, which is the present. */
-async function caughtUp(
-  archive: OpenArchive,
-  period: Period,
-  options: RestoreOptions,
-): Promise<{ catalogue: Catalogue; sources: FollowedNamespace[] }> {
+async function caughtUp(archive: OpenArchive, period: Period, options: RestoreOptions): Promise<Catalogue> {
   for (const untilMs = performance.now() + WAIT_MS_MAX; ; await sleep(500)) {
     const catalogue = await promised(readCatalogue(archive));
-    refuseForeign(catalogue);
     const sources = chosenNamespaces(catalogue, options.namespace);
     const latest = completePeriods(catalogue, sources).at(-1);
     const isBehind = latest !== undefined && latest.fromMs <= period.fromMs && latest.toMs < period.toMs;
     if (isBehind && performance.now() < untilMs) continue;
-    if (options.incomplete === true) return { catalogue, sources };
-    if (isBehind)
+    if (isBehind && options.incomplete !== true)
       throw new Failure(
         EXIT.refused,
         "INCOMPLETE",
         `the archive is complete only until ${exactText(latest.toMs)}, so it does not show what has changed since; nothing was written`,
         "start kvorum backup run, or see what it waits for, and try again",
       );
-    mustBeComplete(catalogue, sources, period);
-    return { catalogue, sources };
+    return catalogue;
   }
 }
 
@@ -151,9 +128,15 @@ class Undoer {
   readonly #sources: readonly FollowedNamespace[];
   readonly #writes: boolean;
   readonly counts = { restored: 0, deleted: 0, already: 0, left: 0 };
-  readonly left: { readonly namespace: string; readonly key: Buffer }[] = [];
+  readonly #omissions: Omissions;
 
-  constructor(link: RegionLink, sources: readonly FollowedNamespace[], writes: boolean) {
+  constructor(
+    link: RegionLink,
+    sources: readonly FollowedNamespace[],
+    writes: boolean,
+    omissions: Omissions,
+  ) {
+    this.#omissions = omissions;
     this.#link = link;
     this.#sources = sources;
     this.#writes = writes;
@@ -182,8 +165,9 @@ class Undoer {
       this.#link.atAny((connection) => inNamespace(connection, namespace, commands));
     const end = (change: Change, outcome: keyof Undoer["counts"]): void => {
       batch.delete(change);
-      if (++this.counts[outcome] <= NAMED_MAX && outcome === "left")
-        this.left.push({ namespace, key: change.key });
+      this.counts[outcome]++;
+      if (outcome === "left")
+        this.#omissions.addKey("have changed since, and are left alone", namespace, change.key);
     };
     const changes = [...batch];
     const reads = await call(changes.map(({ key }) => ["KV.GET", key]));

@@ -5,19 +5,26 @@
  * records from the members' journals, and for each *stripe* of slots some *bases*, each a copy of all its records. Names carry what
  * is needed to choose among objects, so that a restore reads only those that it uses.
  *
- *     REGION.FIRST-LAST/log/SEQUENCE-ID-PARENT-PRIOR-HIGH-LOW
- *     REGION.FIRST-LAST/base/STRIPE-START-ID-PART                                 all parts but the last
- *     REGION.FIRST-LAST/base/STRIPE-START-ID-PART-BEGAN-FROM-ENDED-BYTES-LOGGED   the last part, written last
+ *     REGION.FIRST-LAST/log/SEQUENCE-ID-PARENT-PRIOR-HIGH-LOW-SUM
+ *     REGION.FIRST-LAST/base/STRIPE-START-ID-PART-SUM                                         all parts but the last
+ *     REGION.FIRST-LAST/base/STRIPE-START-ID-PART-BEGAN-FROM-ENDED-ENDED-BYTES-LOGGED-SUM     the last part, written last
+ *     REGION.FIRST-LAST/users/STAMP-TIME-SUM                                                  the cluster's users from then on
  *     drills/TIME
+ *
+ * SUM is a checksum of the name. A restore skips objects by their names, so it has to notice a wrong name without reading the object.
  */
 import type { Bytes } from "../base/bytes.ts";
+import { crc32c } from "../base/crc32c.ts";
 import { type Task, TaskError } from "../base/task.ts";
-import { type Codec, bytes, decode, fields, list, u64 } from "../calls/codec.ts";
+import { utf8Encode } from "../base/utf8.ts";
+import { type Codec, bytes, decode, fields, list, text, u64 } from "../calls/codec.ts";
 import { type CoverageState, type Gap, coverageState, gapList } from "../changes/coverage.ts";
 import { mergedRows } from "../changes/export-page.ts";
+import type { Moment } from "../ports/journal-tail.ts";
 import type { Row } from "../ports/storage.ts";
 import type { SlotRange } from "../ring/placement.ts";
 import { SLOTS } from "../ring/slot.ts";
+import { type ClockStep, clockSteps } from "./clock-steps.ts";
 
 /**
  * The objects of an archive. An implementation compresses, encrypts bodies, and checks that an object is whole and belongs under
@@ -75,9 +82,21 @@ export interface ChunkHead {
   readonly gaps: readonly Gap[];
   /** Bytes of all chunks up to this one, before compression. */
   readonly loggedBytes: number;
+  /** When the lane's first chunk was stored. */
+  readonly beganMs: number;
+  /** The regions that the cluster has. */
+  readonly regions: readonly string[];
+  readonly steps: readonly ClockStep[];
 }
 
-export const chunkHead = fields<ChunkHead>({ coverage: coverageState, gaps: gapList, loggedBytes: u64 });
+export const chunkHead = fields<ChunkHead>({
+  coverage: coverageState,
+  gaps: gapList,
+  loggedBytes: u64,
+  beganMs: u64,
+  regions: list(text, 0xffff),
+  steps: clockSteps,
+});
 
 /** A part of a base. Its body is a list of `BasePage`s. */
 export interface Part {
@@ -89,9 +108,10 @@ export interface Part {
 
 /** A whole base, as its last part describes it. */
 export interface Base extends Part {
-  /** The lowest `began.stamp` and `logFrom`, and the highest `endedMs`, of its pages (`ExportPage`). */
+  /** The lowest `began.stamp` and `logFrom`, and the latest end by both clocks, of its pages (`ExportPage`). */
   readonly beganStamp: number;
   readonly logFrom: number;
+  readonly endedStamp: number;
   readonly endedMs: number;
   /** The size of the base before compression, and that of the log when the base began. */
   readonly bytes: number;
@@ -113,14 +133,34 @@ export const basePages = list(
 
 const CHUNK_FIELDS = ["sequence", "id", "parent", "priorStamp", "highStamp", "lowMs"] as const;
 const PART_FIELDS = ["stripe", "startMs", "id", "part"] as const;
-const BASE_FIELDS = [...PART_FIELDS, "beganStamp", "logFrom", "endedMs", "bytes", "loggedBytes"] as const;
+const BASE_FIELDS = [
+  ...PART_FIELDS,
+  "beganStamp",
+  "logFrom",
+  "endedStamp",
+  "endedMs",
+  "bytes",
+  "loggedBytes",
+] as const;
+const USERS_FIELDS = ["stamp", "ms"] as const;
 
 export const DRILLS = "drills/";
 
+function withSum(prefix: string, numbers: readonly number[]): string {
+  const name = `${prefix}${numbers.join("-")}`;
+  const encoded = utf8Encode(name);
+  return `${name}-${crc32c(encoded, 0, encoded.length) >>> 0}`;
+}
+
 export function chunkName(lane: Lane, chunk: Chunk): string {
-  return `${logPrefix(lane, chunk.sequence)}${CHUNK_FIELDS.slice(1)
-    .map((name) => chunk[name])
-    .join("-")}`;
+  return withSum(
+    logPrefix(lane, chunk.sequence),
+    CHUNK_FIELDS.slice(1).map((name) => chunk[name]),
+  );
+}
+
+export function usersName(lane: Lane, { stamp, ms }: Moment): string {
+  return withSum(`${laneName(lane)}/users/`, [stamp, ms]);
 }
 
 export function logPrefix(lane: Lane, sequence: number): string {
@@ -134,7 +174,7 @@ export function basePrefix(lane: Lane, stripe: number): string {
 export function partName(lane: Lane, part: Part | Base): string {
   const numbers =
     "bytes" in part ? BASE_FIELDS.map((name) => part[name]) : PART_FIELDS.map((name) => part[name]);
-  return `${basePrefix(lane, part.stripe)}${numbers.slice(1).join("-")}`;
+  return withSum(basePrefix(lane, part.stripe), numbers.slice(1));
 }
 
 /** The names of all parts of a base, in order. */
@@ -149,9 +189,10 @@ export type Named = { readonly lane: Lane } & (
   | { readonly kind: "chunk"; readonly chunk: Chunk }
   | { readonly kind: "part"; readonly part: Part }
   | { readonly kind: "base"; readonly base: Base }
+  | { readonly kind: "users"; readonly at: Moment }
 );
 
-const NAME = /^([\w.-]+)\.(\d{1,5})-(\d{1,5})\/(log|base)\/(\d{1,16}(?:-\d{1,16})*)$/;
+const NAME = /^([\w.-]+)\.(\d{1,5})-(\d{1,5})\/(log|base|users)\/(\d{1,16}(?:-\d{1,16})*)$/;
 
 /** Parses the name of a lane's object. Returns null for any name that a backup would not have written. */
 export function parseName(name: string): Named | null {
@@ -161,6 +202,10 @@ export function parseName(name: string): Named | null {
   const read = <Field extends string>(names: readonly Field[]) =>
     Object.fromEntries(names.map((field, at) => [field, numbers[at] ?? 0])) as Record<Field, number>;
   if (!(lane.slots.first <= lane.slots.last && lane.slots.last < SLOTS)) return null;
+  if (folder === "users")
+    return usersName(lane, read(USERS_FIELDS)) === name
+      ? { lane, kind: "users", at: read(USERS_FIELDS) }
+      : null;
   if (folder === "log")
     return chunkName(lane, read(CHUNK_FIELDS)) === name
       ? { lane, kind: "chunk", chunk: read(CHUNK_FIELDS) }

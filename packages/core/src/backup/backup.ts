@@ -2,13 +2,15 @@
  * A backup process: follows one lane's journals, takes and renews its bases, and prunes it (ADR 71). It keeps nothing but the
  * archive, so it can be killed at any time, and the next process continues from the last chunk.
  */
-import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";
+import { type Bytes, EMPTY_BYTES, bytesEqual } from "../base/bytes.ts";
 import { type Task, TaskError, attempt, runTask, wait } from "../base/task.ts";
 import { encode } from "../calls/codec.ts";
 import { NEVER, completeUntil } from "../changes/coverage.ts";
 import type { ExportPage } from "../changes/export-page.ts";
+import type { ReaderReport } from "../changes/journal-call.ts";
 import { bytesOfRows } from "../pages/record-page.ts";
 import { bucketStart } from "../storage/keyspace.ts";
+import { HLC_TICKS } from "../version/hlc.ts";
 import {
   type Archive,
   type Base,
@@ -20,8 +22,10 @@ import {
   partName,
   slotsOfStripe,
   stripesIn,
+  usersName,
 } from "./archive.ts";
-import { reaches, readCatalogue } from "./catalogue.ts";
+import { logAfter, reaches, readCatalogue, timeOfBase } from "./catalogue.ts";
+import { Timeline } from "./clock-steps.ts";
 import { LogFollower } from "./log-follower.ts";
 import type { BackedUpRegion, BackupHost } from "./ports.ts";
 import { prune } from "./prune.ts";
@@ -37,13 +41,18 @@ export interface BackupParts {
   /** How far back a restore must be possible, and the longest time between two chunks. */
   readonly keepMs: number;
   readonly everyMs: number;
+  /** Runs after each listing of the lane, to put back objects that the archive's own format needs. */
+  readonly onAudited?: () => Task;
 }
 
 const PART_BYTES = 8 * 1024 * 1024;
 /** Bases are renewed when the log since is larger than they are, and larger than this. */
 const LOG_BYTES_MIN = 256 * 1024 * 1024;
 const LOOK_EVERY_MS = 250;
-const PRUNE_EVERY_MS_MAX = 3_600_000;
+/** The archive is listed this often. A long listing costs more, so each object adds to the pause, up to a limit. */
+const AUDIT_EVERY_MS_MIN = 10_000;
+const AUDIT_MS_PER_OBJECT = 20;
+const AUDIT_EVERY_MS_MAX = 600_000;
 /** A gap that may still close gets a new base when it has held the backup back for this long. */
 const HELD_BACK_MS = 10_000;
 
@@ -53,16 +62,33 @@ export class Backup {
   readonly #stripes: readonly number[];
   /** The bases that the current chain reaches back to, newest first. */
   #bases: readonly Base[] = [];
+  /** The bases that were stored since the latest listing began, which it may not show. */
+  #unlisted: Base[] = [];
+  /** The log is unbroken for the stamps above this one, as of the latest listing. */
+  #logAfter = -Infinity;
+  #head: ChunkHead | null = null;
+  /** The users that this process has stored last; null if they have to be stored again. */
+  #users: { readonly name: string; readonly body: Bytes } | null = null;
   /** The phase that was last reported as an event, so that each change is reported once. */
   #phase: "starting" | "complete" | "gap" = "starting";
   /** The instant until which the lane can be restored, and that of the last drill, in ms since 1970. 0 if there is none. */
   completeMs = 0;
   drilledMs = 0;
+  /** Set while the latest drill has found the archive damaged or wrong. The backup then reports that it is not complete. */
+  hasFailedDrill = false;
+  /** Set while the lane has an object for which restores refuse it. */
+  #hasBadObject = false;
 
   constructor(parts: BackupParts) {
     this.#parts = parts;
     this.#troubles = new Troubles(parts.host);
     this.#stripes = stripesIn(parts.lane.slots, parts.archive.stripes);
+  }
+
+  /** What members show of this backup in their status and metrics. */
+  report(): ReaderReport {
+    const isRestorable = !this.hasFailedDrill && !this.#hasBadObject;
+    return { completeMs: isRestorable ? this.completeMs : 0, drilledMs: this.drilledMs };
   }
 
   /** Runs until the process ends. Throws `TaskError` if the archive cannot be read at first, or the cluster is another one. */
@@ -72,13 +98,14 @@ export class Backup {
     const [chain = null] = lanes[0]?.chains ?? [];
     this.#bases = (lanes[0]?.bases ?? []).filter((base) => reaches(chain?.chunks ?? [], base));
     this.drilledMs = drilledMs;
+    if (chain !== null) this.#logAfter = logAfter(chain.chunks);
     if (chain !== null) this.#measure(chain.head);
-    const report = () => ({ completeMs: this.completeMs, drilledMs: this.drilledMs });
+    const report = (): ReaderReport => this.report();
     const onStored = (head: ChunkHead): void => this.#onStored(head);
     const log = new LogFollower({ ...this.#parts, troubles: this.#troubles, report, onStored }, chain);
     const ended = yield* wait<TaskError | void>((resume) => {
-      for (const task of [log.followMembers(), log.storeChunks(), this.#keepBases(log)])
-        runTask(task, resume);
+      const upkeep = [this.#keepBases(log), this.#keepUsers(log), this.#keepAuditing(log)];
+      for (const task of [log.followMembers(), log.storeChunks(), ...upkeep]) runTask(task, resume);
     });
     if (ended instanceof TaskError) throw ended;
   }
@@ -86,12 +113,16 @@ export class Backup {
   #measure(head: ChunkHead): void {
     const served = head.coverage.namespaces.filter(({ absentMs }) => absentMs === NEVER);
     const untilMs = new Map<number, number>();
-    for (const { stripe, beganStamp, endedMs } of this.#bases) {
+    const timeline = new Timeline(head.steps);
+    this.#head = head;
+    for (const base of this.#bases) {
+      const { stripe, beganStamp } = base;
       const toMs = Math.min(
         ...served.map(({ id }) => completeUntil(head.gaps, id, beganStamp)),
         head.coverage.looked.ms,
       );
-      if (toMs >= endedMs) untilMs.set(stripe, Math.max(toMs, untilMs.get(stripe) ?? 0));
+      if (toMs >= timeOfBase({ timeline }, base))
+        untilMs.set(stripe, Math.max(toMs, untilMs.get(stripe) ?? 0));
     }
     this.completeMs = Math.min(...this.#stripes.map((stripe) => untilMs.get(stripe) ?? 0));
   }
@@ -101,6 +132,7 @@ export class Backup {
     this.#measure(head);
     const gapStamp = Math.max(0, ...head.coverage.gaps.map(({ toStamp }) => toStamp));
     const newest = [...this.#newestBases().values()];
+    const timeline = new Timeline(head.steps);
     const hasGap = newest.some(({ beganStamp }) => beganStamp <= gapStamp);
     if (hasGap && this.completeMs > 0 && this.#phase !== "gap") {
       this.#phase = "gap";
@@ -110,7 +142,7 @@ export class Backup {
     } else if (
       !hasGap &&
       this.#phase !== "complete" &&
-      this.completeMs >= Math.max(1, ...newest.map(({ endedMs }) => endedMs))
+      this.completeMs >= Math.max(1, ...newest.map((base) => timeOfBase({ timeline }, base)))
     ) {
       this.#phase = "complete";
       events.event("info", "backup-complete", "the backup is complete, and follows all changes", {
@@ -124,24 +156,46 @@ export class Backup {
   }
 
   *#keepBases(log: LogFollower): Task {
-    const { host, keepMs } = this.#parts;
-    const pruneEveryMs = Math.min(PRUNE_EVERY_MS_MAX, keepMs / 4);
-    for (let pruneMs = host.nowMs() + Math.min(pruneEveryMs, 60_000); ;) {
+    for (;;) {
       const stripe = this.#nextStripe(log);
-      if (stripe === null) yield* host.sleep(LOOK_EVERY_MS);
+      if (stripe === null) yield* this.#parts.host.sleep(LOOK_EVERY_MS);
       else {
         yield* this.#takeBase(stripe, log);
         if (this.#nextStripe(log) === null) log.hurry();
       }
-      if (host.nowMs() < pruneMs || log.now.ms === 0) continue;
-      pruneMs = host.nowMs() + pruneEveryMs;
-      this.#troubles.note("the pruning of old objects", yield* attempt(this.#prune(log)));
+    }
+  }
+
+  /** Stores the users whenever they have changed. */
+  *#keepUsers(log: LogFollower): Task {
+    const { archive, host, lane, region, everyMs } = this.#parts;
+    while (log.now.stamp === 0) yield* host.sleep(LOOK_EVERY_MS);
+    for (; ; yield* host.sleep(everyMs)) {
+      const body = yield* attempt(region.users());
+      this.#troubles.note("the list of users", body);
+      if (body instanceof TaskError || (this.#users !== null && bytesEqual(body, this.#users.body))) continue;
+      const name = usersName(lane, log.now);
+      if (!((yield* attempt(archive.put(name, EMPTY_BYTES, body))) instanceof TaskError))
+        this.#users = { name, body };
+    }
+  }
+
+  /** Runs beside the other work and begins at once, so that a full archive is pruned although nothing can be stored. */
+  *#keepAuditing(log: LogFollower): Task {
+    const { host, keepMs } = this.#parts;
+    while (log.now.stamp === 0) yield* host.sleep(LOOK_EVERY_MS);
+    for (;;) {
+      const objects = yield* attempt(this.#audit(log));
+      this.#troubles.note("the listing and pruning of the archive", objects);
+      this.#hasBadObject ||= objects instanceof TaskError && ["DAMAGED", "FOREIGN"].includes(objects.code);
+      const pauseMs = AUDIT_EVERY_MS_MIN + (objects instanceof TaskError ? 0 : objects * AUDIT_MS_PER_OBJECT);
+      yield* host.sleep(Math.min(pauseMs, AUDIT_EVERY_MS_MAX, keepMs / 4));
     }
   }
 
   /** The stripe whose base is most in need of renewal; null if none is, or if a gap would make a new base useless. */
   #nextStripe(log: LogFollower): number | null {
-    const { gaps, looked } = log.coverage.state;
+    const { gaps, looked, marginMs } = log.coverage.state;
     const lasting = log.coverage.openGaps().filter(({ fromMs }) => fromMs < looked.ms - HELD_BACK_MS);
     // Until two replicas of each partition have answered, the log has no beginning.
     if (
@@ -154,14 +208,16 @@ export class Backup {
       ...[...gaps, ...lasting].map(({ toStamp }) => (toStamp === NEVER ? 0 : toStamp)),
     );
     if (log.now.stamp <= gapStamp) return null;
+    // A base needs the log from the margin before it on, so after a lost chunk it has to wait for that long.
+    if (log.now.stamp - marginMs * HLC_TICKS <= this.#logAfter) return null;
     const newest = this.#newestBases();
     const bytesMax = Math.max(
       LOG_BYTES_MIN,
       [...newest.values()].reduce((sum, { bytes }) => sum + bytes, 0),
     );
-    const isDue = ({ beganStamp = 0, endedMs = 0, loggedBytes = 0 }: Partial<Base> = {}): boolean =>
+    const isDue = ({ beganStamp = 0, endedStamp = 0, loggedBytes = 0 }: Partial<Base> = {}): boolean =>
       beganStamp <= gapStamp ||
-      looked.ms - endedMs > this.#parts.keepMs ||
+      looked.stamp - endedStamp > this.#parts.keepMs * HLC_TICKS ||
       log.loggedBytes - loggedBytes > bytesMax;
     const ageOf = (stripe: number): number => newest.get(stripe)?.beganStamp ?? 0;
     const due = this.#stripes.filter((stripe) => isDue(newest.get(stripe)));
@@ -179,6 +235,7 @@ export class Backup {
       part: 0,
       beganStamp: NEVER,
       logFrom: NEVER,
+      endedStamp: 0,
       endedMs: 0,
       bytes: 0,
       loggedBytes,
@@ -192,6 +249,9 @@ export class Backup {
       size += bytesOfRows(page.rows);
       base.beganStamp = Math.min(base.beganStamp, page.began.stamp);
       base.logFrom = Math.min(base.logFrom, page.logFrom);
+      // The clock may have been stepped while the page was read, which takes no longer than the margin.
+      const readMs = Math.max(0, Math.min(page.endedMs - page.began.ms, log.coverage.state.marginMs));
+      base.endedStamp = Math.max(base.endedStamp, page.began.stamp + readMs * HLC_TICKS);
       base.endedMs = Math.max(base.endedMs, page.endedMs);
       from = page.next;
       if (from.length > 0 && size < PART_BYTES && pages.length < PART_PAGES_MAX) continue;
@@ -201,7 +261,8 @@ export class Backup {
       [pages, size] = [[], 0];
       yield* this.#retried(() => archive.put(name, EMPTY_BYTES, body));
     }
-    this.#bases = [base, ...this.#bases];
+    this.#unlisted.unshift(base);
+    if (base.logFrom > this.#logAfter) this.#bases = [base, ...this.#bases];
   }
 
   /** A base may take hours, so a failure repeats only the step that has failed. */
@@ -214,16 +275,49 @@ export class Backup {
     }
   }
 
-  /** Also notices objects that have gone missing, and so has the bases renewed that needed them. */
-  *#prune(log: LogFollower): Task {
-    const { archive, lane, keepMs } = this.#parts;
-    const {
-      lanes: [contents],
-      drilledMs,
-    } = yield* readCatalogue(archive, lane);
+  /**
+   * Compares what this process believes with what the archive has, and prunes it. Objects that have gone missing make the backup
+   * incomplete until the bases that needed them are renewed. Returns the number of objects.
+   */
+  *#audit(log: LogFollower): Task<number> {
+    const { archive, host, lane, keepMs, onAudited } = this.#parts;
+    const [believed, users, hasLog] = [this.#newestBases(), this.#users, this.#head !== null];
+    this.#unlisted = [];
+    const { lanes, foreign, drilledMs } = yield* readCatalogue(archive, lane);
+    const [contents] = lanes;
+    const hadBadObject = this.#hasBadObject;
+    this.#hasBadObject = foreign.length > 0;
+    if (this.#hasBadObject && !hadBadObject) {
+      const text = `restores refuse the archive, because no backup wrote ${foreign[0]}; move it out, or give it its name back`;
+      host.events.event("error", "backup-bad-object", text, {});
+    }
     this.drilledMs = Math.max(this.drilledMs, drilledMs);
-    const kept = contents === undefined ? [] : yield* prune(archive, contents, log.now.ms - keepMs);
-    this.#bases = kept.filter((base) => reaches(contents?.chains[0]?.chunks ?? [], base));
-    if (kept.length > 0) log.coverage.forgetGaps(Math.min(...kept.map(({ beganStamp }) => beganStamp)));
+    const [chain] = contents?.chains ?? [];
+    // If the whole log is gone, it begins again with the next chunk.
+    if (chain !== undefined || hasLog)
+      this.#logAfter = chain === undefined ? log.now.stamp : logAfter(chain.chunks);
+    const adopt = (listed: readonly Base[]): void => {
+      const unlisted = this.#unlisted.filter((base) => !listed.some(({ id }) => id === base.id));
+      this.#bases = [...unlisted, ...listed].filter((base) => base.logFrom > this.#logAfter);
+      if (this.#head !== null) this.#measure(this.#head);
+    };
+    adopt(contents?.bases ?? []);
+    const found = this.#newestBases();
+    const lost = [...believed.keys()].filter((stripe) => !found.has(stripe)).length;
+    if (lost > 0) {
+      this.#phase = "starting";
+      const text = `objects have disappeared from the archive, so ${lost} of ${this.#stripes.length} stripes cannot be restored until they are copied again; check that no expiry rule applies to it`;
+      host.events.event("error", "backup-objects-lost", text, { stripes: lost });
+    }
+    if (contents?.users.some((at) => usersName(lane, at) === users?.name) !== true && users === this.#users)
+      this.#users = null;
+    if (contents !== undefined) {
+      const since = { stamp: log.now.stamp - keepMs * HLC_TICKS, ms: log.now.ms - keepMs };
+      const kept = yield* prune(archive, contents, since);
+      adopt(kept);
+      if (kept.length > 0) log.forget(Math.min(...kept.map(({ beganStamp }) => beganStamp)));
+    }
+    if (onAudited !== undefined) yield* onAudited();
+    return (contents?.chunks.length ?? 0) + (contents?.parts.length ?? 0);
   }
 }

@@ -2,7 +2,9 @@
 import type { Task } from "../base/task.ts";
 import { type FollowedNamespace, NEVER, completeUntil } from "../changes/coverage.ts";
 import type { NamespaceId } from "../model/namespace.ts";
+import type { Moment } from "../ports/journal-tail.ts";
 import type { SlotRange } from "../ring/placement.ts";
+import { msOfHlc } from "../version/hlc.ts";
 import {
   type Archive,
   type Base,
@@ -19,8 +21,10 @@ import {
   logPrefix,
   parseName,
   partNames,
+  slotsOfStripe,
   stripesIn,
 } from "./archive.ts";
+import { Timeline } from "./clock-steps.ts";
 
 /** An unbroken series of chunks, oldest first, with the head of the last. A log has several after a fork or a lost object. */
 export interface Chain {
@@ -30,12 +34,15 @@ export interface Chain {
 
 export interface LaneContents extends Lane {
   readonly chunks: Chunk[];
-  /** The longest chain comes first. */
+  /** The chain that has followed the cluster furthest comes first. It need not be the longest. */
   readonly chains: Chain[];
   /** The bases that have all their parts, newest first. */
   readonly bases: Base[];
   /** All parts of bases, whole or not. */
   readonly parts: (Part | Base)[];
+  /** The moments at which the users were stored, newest first. */
+  readonly users: Moment[];
+  timeline: Timeline;
 }
 
 export interface Catalogue {
@@ -52,15 +59,6 @@ export interface Catalogue {
 export interface Period {
   readonly fromMs: number;
   readonly toMs: number;
-}
-
-/** The objects from which one lane restores one stripe. `base` is null only in a restore that is known to be incomplete. */
-export interface Source {
-  readonly lane: Lane;
-  readonly base: Base | null;
-  readonly chunks: readonly Chunk[];
-  /** Bytes of the lane's log since the base began. */
-  readonly loggedBytes: number;
 }
 
 /** Lists the archive, or one lane of it. Throws `TaskError`. */
@@ -81,15 +79,20 @@ export function* readCatalogue(archive: Archive, only: Lane | null = null): Task
       chains: [],
       bases: [],
       parts: [],
+      users: [],
+      timeline: new Timeline([]),
     };
     lanes.set(laneName(lane), lane);
     if (named.kind === "chunk") lane.chunks.push(named.chunk);
+    else if (named.kind === "users") lane.users.push(named.at);
     else lane.parts.push(named.kind === "part" ? named.part : named.base);
   }
   const present = new Set(names);
   const missing: string[] = [];
   for (const lane of lanes.values()) {
-    for (const base of lane.parts.filter((part) => "bytes" in part).sort((a, b) => b.endedMs - a.endedMs)) {
+    lane.users.sort((a, b) => b.stamp - a.stamp);
+    const lastParts = lane.parts.filter((part) => "bytes" in part);
+    for (const base of lastParts.sort((a, b) => b.endedStamp - a.endedStamp)) {
       const lacking = partNames(lane, base).filter((name) => !present.has(name));
       if (lacking.length === 0) lane.bases.push(base);
       missing.push(...lacking);
@@ -117,6 +120,8 @@ function* readChains(archive: Archive, lane: LaneContents): Task<string[]> {
     const name = chunkName(lane, last);
     lane.chains.push({ chunks: chunks.reverse(), head: decoded(chunkHead, name, yield* archive.head(name)) });
   }
+  lane.chains.sort((a, b) => b.head.coverage.looked.stamp - a.head.coverage.looked.stamp);
+  lane.timeline = new Timeline(lane.chains.flatMap(({ head }) => head.steps));
   // Pruning removes the oldest chunks, but none that a base needs.
   const neededFrom = Math.min(...lane.bases.map(({ logFrom }) => logFrom));
   const orphans = lane.chunks.filter(
@@ -125,50 +130,118 @@ function* readChains(archive: Archive, lane: LaneContents): Task<string[]> {
   return orphans.map(({ sequence, parent }) => `${logPrefix(lane, sequence - 1)}${parent}-*`);
 }
 
+/** A chain has all entries whose stamps are above this one. */
+export function logAfter([first]: readonly Chunk[]): number {
+  if (first === undefined) return Infinity;
+  return first.sequence === 1 ? -Infinity : first.priorStamp;
+}
+
 /** Whether a chain reaches back to all entries that a base needs. */
-export function reaches([first]: readonly Chunk[], base: Base): boolean {
-  return first !== undefined && (first.sequence === 1 || first.priorStamp < base.logFrom);
+export function reaches(chunks: readonly Chunk[], base: Base): boolean {
+  return base.logFrom > logAfter(chunks);
 }
 
-/** Every way in which a lane restores a stripe, with the period for which it is complete. The newest base comes first. */
-function sourcesOf(lane: LaneContents, stripe: number, namespace: NamespaceId): (Source & Period)[] {
-  return lane.bases
-    .filter((base) => base.stripe === stripe)
-    .flatMap((base) =>
-      lane.chains.flatMap(({ chunks, head }) => {
-        // A namespace that the head does not know was created after it, and was empty until then.
-        const toMs = completeUntil(head.gaps, namespace, base.beganStamp);
-        const loggedBytes = Math.max(0, head.loggedBytes - base.loggedBytes);
-        return reaches(chunks, base) && toMs >= base.endedMs
-          ? [{ lane, base, chunks, loggedBytes, fromMs: base.endedMs, toMs }]
-          : [];
-      }),
+/** The lanes that cover a stripe. */
+export function lanesOf({ lanes, stripes }: Catalogue, stripe: number): LaneContents[] {
+  const { first } = slotsOfStripe(stripe, stripes);
+  return lanes.filter(({ slots }) => slots.first <= first && first <= slots.last);
+}
+
+/** The time until which a lane has followed the cluster. */
+export function endMsOf({ chains: [chain], timeline }: LaneContents): number {
+  return chain === undefined ? 0 : timeline.timeOf(chain.head.coverage.looked);
+}
+
+/** The earliest instant that can be restored from a base. */
+export function timeOfBase({ timeline }: Pick<LaneContents, "timeline">, base: Base): number {
+  return timeline.timeOf({ stamp: base.endedStamp, ms: base.endedMs });
+}
+
+/** The time until which a base and the lane's log have all writes of a namespace; 0 if the log does not reach back to the base. */
+export function completeMsOf({ chains, timeline }: LaneContents, base: Base, namespace: NamespaceId): number {
+  // A namespace that a head does not know was created after it, and was empty until then.
+  const times = chains
+    .filter(({ chunks }) => reaches(chunks, base))
+    .map(({ head: { gaps, coverage } }) =>
+      Math.min(completeUntil(gaps, namespace, base.beganStamp), timeline.timeOf(coverage.looked)),
     );
+  return Math.max(0, ...times);
 }
 
-/** The periods in which the keys of these namespaces and slots can be restored, in order of time. */
+/**
+ * The periods for which a restore does not need a region's lanes: before the region had a backup, while it did not serve the
+ * namespace, and after it was removed from the cluster.
+ */
+export function exemptPeriods(
+  catalogue: Catalogue,
+  region: string,
+  stripe: number,
+  namespace: NamespaceId,
+): Period[] {
+  const own = headsOf(lanesOf(catalogue, stripe).filter((lane) => lane.region === region));
+  const [head] = own;
+  if (head === undefined) return [];
+  const isRemoved = headsOf(catalogue.lanes)[0]?.regions.includes(region) === false;
+  // A namespace with one replica also has a gap of its own after any hole.
+  const isLone = head.coverage.namespaces.find(({ id }) => id === namespace)?.n === 1;
+  const absences = head.coverage.gaps.filter((gap) => gap.namespace === namespace && !isLone);
+  const { absentMs = NEVER } = head.coverage.namespaces.find(({ id }) => id === namespace) ?? {};
+  return united([
+    { fromMs: 0, toMs: Math.min(...own.map(({ beganMs }) => beganMs)) },
+    ...absences.map(({ fromMs, toStamp }) => ({ fromMs, toMs: msOfHlc(toStamp) })),
+    ...(absentMs === NEVER ? [] : [{ fromMs: absentMs, toMs: NEVER }]),
+    ...(isRemoved ? [{ fromMs: completeUntil(head.gaps, namespace, NEVER), toMs: NEVER }] : []),
+  ]);
+}
+
+/** The latest head of each lane, newest first. */
+function headsOf(lanes: readonly LaneContents[]): ChunkHead[] {
+  return lanes
+    .flatMap(({ chains }) => chains[0]?.head ?? [])
+    .sort(({ coverage: a }, { coverage: b }) => b.epoch - a.epoch || b.looked.stamp - a.looked.stamp);
+}
+
+/** The periods in which the archive has all writes of all backed-up regions to these namespaces and slots, in order of time. */
 export function periodsOf(
-  { lanes, stripes }: Catalogue,
+  catalogue: Catalogue,
   namespaces: readonly NamespaceId[],
   slots: SlotRange,
 ): Period[] {
   let periods: Period[] = [{ fromMs: 0, toMs: NEVER }];
   for (const namespace of namespaces)
-    for (const stripe of stripesIn(slots, stripes)) {
-      const own = united(lanes.flatMap((lane) => sourcesOf(lane, stripe, namespace)));
-      periods = periods
-        .flatMap((one) =>
-          own.map((other) => ({
-            fromMs: Math.max(one.fromMs, other.fromMs),
-            toMs: Math.min(one.toMs, other.toMs),
-          })),
-        )
-        .filter(({ fromMs, toMs }) => fromMs <= toMs);
+    for (const stripe of stripesIn(slots, catalogue.stripes)) {
+      const covered = lanesOf(catalogue, stripe).map((lane) => ({
+        region: lane.region,
+        own: lane.bases
+          .filter((base) => base.stripe === stripe)
+          .map((base) => ({ fromMs: timeOfBase(lane, base), toMs: completeMsOf(lane, base, namespace) }))
+          .filter(({ fromMs, toMs }) => fromMs <= toMs),
+      }));
+      periods = intersected(periods, united(covered.flatMap(({ own }) => own)));
+      for (const region of new Set(covered.map((each) => each.region))) {
+        const own = covered.flatMap((each) => (each.region === region ? each.own : []));
+        periods = intersected(
+          periods,
+          united([...own, ...exemptPeriods(catalogue, region, stripe, namespace)]),
+        );
+      }
     }
   return namespaces.length === 0 ? [] : periods;
 }
 
-function united(periods: readonly Period[]): Period[] {
+function intersected(periods: readonly Period[], others: readonly Period[]): Period[] {
+  return periods
+    .flatMap((one) =>
+      others.map((other) => ({
+        fromMs: Math.max(one.fromMs, other.fromMs),
+        toMs: Math.min(one.toMs, other.toMs),
+      })),
+    )
+    .filter(({ fromMs, toMs }) => fromMs <= toMs);
+}
+
+/** Joins periods that overlap, and sorts them. */
+export function united(periods: readonly Period[]): Period[] {
   const result: Period[] = [];
   for (const { fromMs, toMs } of periods.toSorted((a, b) => a.fromMs - b.fromMs)) {
     const last = result.at(-1);
@@ -178,41 +251,14 @@ function united(periods: readonly Period[]): Period[] {
   return result;
 }
 
-/**
- * Chooses what to restore a stripe from: of each lane that is complete for the whole period, the newest base. Empty if no lane is.
- * Lanes of different regions add to each other, because a region has its own writes before the others have them.
- */
-export function completeSources(
-  { lanes }: Catalogue,
-  stripe: number,
-  namespace: NamespaceId,
-  { fromMs, toMs }: Period,
-): Source[] {
-  return lanes.flatMap(
-    (lane) =>
-      sourcesOf(lane, stripe, namespace).find((source) => source.fromMs <= fromMs && source.toMs >= toMs) ??
-      [],
-  );
-}
-
-/** Like `completeSources`, with everything that the lanes have, whatever is missing. */
-export function anySources({ lanes, stripes }: Catalogue, stripe: number, atMs: number): Source[] {
-  return lanes
-    .filter(({ slots }) => stripesIn(slots, stripes).includes(stripe))
-    .map((lane) => {
-      const base = lane.bases.find((each) => each.stripe === stripe && each.endedMs <= atMs) ?? null;
-      const loggedBytes = (lane.chains[0]?.head.loggedBytes ?? 0) - (base?.loggedBytes ?? 0);
-      return { lane, base, chunks: lane.chunks, loggedBytes: Math.max(0, loggedBytes) };
-    });
-}
-
-/** The namespaces that the archive knows, sorted by id. Each counts as present if any region serves it. */
+/** The namespaces that the archive knows, with their latest settings, sorted by id. Each counts as present if any region serves it. */
 export function namespacesOf({ lanes }: Catalogue): FollowedNamespace[] {
-  const known = lanes.flatMap(({ chains }) => chains[0]?.head.coverage.namespaces ?? []);
-  const latest = new Map(
-    known.toSorted((a, b) => a.absentMs - b.absentMs).map((namespace) => [namespace.id, namespace]),
-  );
-  return [...latest.values()].sort((a, b) => a.id - b.id);
+  const known = new Map<NamespaceId, FollowedNamespace>();
+  for (const namespace of headsOf(lanes).flatMap(({ coverage }) => coverage.namespaces)) {
+    const newest = known.get(namespace.id) ?? namespace;
+    known.set(namespace.id, { ...newest, absentMs: Math.max(newest.absentMs, namespace.absentMs) });
+  }
+  return [...known.values()].sort((a, b) => a.id - b.id);
 }
 
 /** The beginnings of the names of the bases that lanes lack altogether. */
@@ -223,23 +269,4 @@ export function lackingBases({ lanes, stripes }: Catalogue): string[] {
       based.has(stripe) ? [] : [`${basePrefix(lane, stripe)}*`],
     );
   });
-}
-
-/** Groups namespaces that are restored from the same objects, so that these are read once for each group. Usually there is one. */
-export function groupsOf(
-  catalogue: Catalogue,
-  namespaces: readonly NamespaceId[],
-  period: Period,
-): NamespaceId[][] {
-  const groups = new Map<string, NamespaceId[]>();
-  for (const namespace of namespaces) {
-    const sources = Array.from({ length: catalogue.stripes }, (_, stripe) =>
-      completeSources(catalogue, stripe, namespace, period),
-    );
-    const name = sources
-      .map((own) => own.map(({ base, chunks }) => `${base?.id} ${chunks.at(-1)?.id}`).join())
-      .join(";");
-    groups.set(name, [...(groups.get(name) ?? []), namespace]);
-  }
-  return [...groups.values()];
 }

@@ -19,6 +19,8 @@ import { liveValues, sameValues } from "./values.ts";
 
 export interface DrillParts {
   readonly region: Pick<BackedUpRegion, "export">;
+  /** The name of that region. Only its lanes are restored, because those of others may have writes that have not arrived. */
+  readonly regionName: string;
   readonly archive: Archive;
   readonly host: BackupHost;
   readonly spill: Spill;
@@ -122,12 +124,14 @@ function* readSample({ region }: DrillParts, slots: SlotRange): Task<Sample> {
 
 /** Waits until the backup has got past the sample. */
 function* completeFor(
-  { archive, host }: DrillParts,
+  { archive, host, regionName }: DrillParts,
   slots: SlotRange,
   sample: Sample,
 ): Task<[Catalogue, FollowedNamespace[]]> {
   for (const untilMs = host.nowMs() + WAIT_MS_MAX; ; yield* host.sleep(SLACK_MS)) {
-    const catalogue = yield* readCatalogue(archive);
+    const whole = yield* readCatalogue(archive);
+    const own = whole.lanes.filter(({ region }) => region === regionName);
+    const catalogue = own.length === 0 ? whole : { ...whole, lanes: own };
     const periods = periodsOf(catalogue, sample.served, slots);
     const period = periods.find(({ toMs }) => toMs >= sample.toMs);
     if (period !== undefined && period.fromMs <= sample.fromMs)

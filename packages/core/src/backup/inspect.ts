@@ -6,8 +6,8 @@ import { SLOTS } from "../ring/slot.ts";
 import { slotOfRecordKey } from "../storage/keyspace.ts";
 import { msOfHlc } from "../version/hlc.ts";
 import { mergeRecords, sameRecord } from "../version/reconcile.ts";
-import { type Archive, basePages, chunkName, decoded, partName, partNames } from "./archive.ts";
-import type { Catalogue, Period } from "./catalogue.ts";
+import { type Archive, basePages, chunkName, decoded, partName, partNames, usersName } from "./archive.ts";
+import { type Catalogue, type Period, timeOfBase } from "./catalogue.ts";
 
 /** The hybrid clock of a journal entry is never this far behind its time. */
 const BEHIND_MS_MAX = 60_000;
@@ -21,10 +21,12 @@ export function* changesBetween(
 ): Task {
   for (const lane of lanes)
     for (const chunk of lane.chunks) {
-      if (chunk.highStamp === 0 || chunk.lowMs > toMs || msOfHlc(chunk.highStamp) + BEHIND_MS_MAX < fromMs)
-        continue;
-      for (const change of readChanges(yield* archive.body(chunkName(lane, chunk))))
-        if (change.ms >= fromMs && change.ms <= toMs) visit(change);
+      const isOutside = chunk.lowMs > toMs || msOfHlc(chunk.highStamp) + BEHIND_MS_MAX < fromMs;
+      if (chunk.highStamp === 0 || (isOutside && lane.timeline.uncertain.length === 0)) continue;
+      for (const change of readChanges(yield* archive.body(chunkName(lane, chunk)))) {
+        const ms = lane.timeline.timeOf(change);
+        if (ms >= fromMs && ms <= toMs) visit({ ...change, ms });
+      }
     }
 }
 
@@ -44,7 +46,8 @@ export function* historyOf(
       for (const name of partNames(lane, base))
         for (const { rows } of decoded(basePages, name, yield* archive.body(name)))
           for (const { key, value } of rows)
-            if (bytesEqual(key, storageKey)) found.push({ ms: base.endedMs, record: Uint8Array.from(value) });
+            if (bytesEqual(key, storageKey))
+              found.push({ ms: timeOfBase(lane, base), record: Uint8Array.from(value) });
   yield* changesBetween(
     archive,
     { ...catalogue, lanes },
@@ -71,6 +74,7 @@ export function* checkObjects(
   const names = lanes.flatMap((lane) => [
     ...lane.chunks.map((chunk) => chunkName(lane, chunk)),
     ...lane.parts.map((part) => partName(lane, part)),
+    ...lane.users.map((at) => usersName(lane, at)),
   ]);
   const errors: TaskError[] = [];
   for (const [at, name] of names.entries()) {

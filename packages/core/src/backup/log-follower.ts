@@ -1,14 +1,16 @@
 /** Follows the journals of all members of a region, and stores what they have as the chunks of a lane's log. */
 import { type Task, TaskError, attempt, runTask } from "../base/task.ts";
 import { encode } from "../calls/codec.ts";
-import { Coverage, NOTHING_COVERED, later } from "../changes/coverage.ts";
-import type { Position, ReaderReport } from "../changes/journal-call.ts";
+import { Coverage, NOTHING_COVERED, CLOCK_STEP_MS, advanced } from "../changes/coverage.ts";
+import { type JournalPage, type Position, type ReaderReport, readChanges } from "../changes/journal-call.ts";
 import { type MemberId, memberOf } from "../model/member.ts";
 import type { Topology } from "../model/topology.ts";
 import type { Moment } from "../ports/journal-tail.ts";
+import { regionNames } from "../ring/regions.ts";
 import { type Archive, type Chunk, type ChunkHead, type Lane, chunkHead, chunkName } from "./archive.ts";
 import type { Chain } from "./catalogue.ts";
 import { ChunkBuffer } from "./chunk-buffer.ts";
+import { type ClockStep, withStep } from "./clock-steps.ts";
 import type { BackedUpRegion, BackupHost } from "./ports.ts";
 import type { Troubles } from "./troubles.ts";
 
@@ -46,6 +48,11 @@ export class LogFollower {
   #isUnknown = false;
   #last: Chunk | null;
   #loggedBytes: number;
+  #beganMs: number;
+  #regions: readonly string[];
+  #steps: readonly ClockStep[];
+  /** The latest reading of each member's clocks. */
+  readonly #readings: Map<MemberId, Moment>;
   /** The positions in the last stored chunk. Members may drop nothing after them, or a crash of this process would leave holes. */
   #saved: ReadonlyMap<MemberId, Position | null>;
   readonly #followed = new Set<MemberId>();
@@ -58,7 +65,17 @@ export class LogFollower {
     this.coverage = new Coverage(chain?.head.coverage ?? NOTHING_COVERED);
     this.#last = chain?.chunks.at(-1) ?? null;
     this.#loggedBytes = chain?.head.loggedBytes ?? 0;
+    this.#beganMs = chain?.head.beganMs ?? 0;
+    this.#regions = chain?.head.regions ?? [];
+    this.#steps = chain?.head.steps ?? [];
+    this.#readings = new Map([...this.coverage.cursors].map(([member, { through }]) => [member, through]));
     this.#saved = this.#positions();
+  }
+
+  /** Forgets the gaps and the steps of the clock that ended before `stamp`. */
+  forget(stamp: number): void {
+    this.coverage.forgetGaps(stamp);
+    this.#steps = this.#steps.filter(({ to }) => to.stamp >= stamp);
   }
 
   get loggedBytes(): number {
@@ -111,6 +128,7 @@ export class LogFollower {
       topology = yield* region.topology();
     }
     if (topology.epoch >= (this.#topology?.epoch ?? 0)) this.#topology = topology;
+    this.#regions = regionNames(this.#topology ?? topology);
     return this.#topology ?? topology;
   }
 
@@ -126,7 +144,7 @@ export class LogFollower {
         region.journal(id, { reader, from: null, saved: null, slots: lane.slots, keysOf: 0, ...report() }),
       );
       if (!(page instanceof TaskError))
-        [this.now, this.#epoch] = [later(this.now, page.now), Math.max(this.#epoch, page.epoch)];
+        [this.now, this.#epoch] = [advanced(this.now, page.now), Math.max(this.#epoch, page.epoch)];
     }
   }
 
@@ -168,11 +186,26 @@ export class LogFollower {
           { member },
         );
       this.#buffer.add(page.changes);
+      this.#watchClock(member, page);
       this.coverage.onPage(member, page);
-      this.now = later(this.now, page.now);
+      this.now = advanced(this.now, page.now);
       this.#epoch = Math.max(this.#epoch, page.epoch);
       if (!page.isMore) yield* host.sleep(ASK_EVERY_MS);
     }
+  }
+
+  /** Looks for steps of the clock in the entries too, because it may have been wrong only while no backup ran. */
+  #watchClock(member: MemberId, { changes, through }: JournalPage): void {
+    let last = this.#readings.get(member) ?? { stamp: 0, ms: 0 };
+    const onReading = ({ stamp, ms }: Moment): void => {
+      if (stamp === 0 || (stamp === last.stamp && ms === last.ms)) return;
+      this.#steps = withStep(this.#steps, last, { stamp, ms });
+      if (ms < last.ms - CLOCK_STEP_MS) this.coverage.onStepBack(ms);
+      last = { stamp, ms };
+    };
+    for (const change of readChanges(changes)) onReading(change);
+    onReading(through);
+    this.#readings.set(member, last);
   }
 
   *#store(): Task {
@@ -188,10 +221,14 @@ export class LogFollower {
       lowMs,
     };
     const coverage = this.coverage.state;
+    this.#beganMs = Math.min(this.#beganMs || this.now.ms, this.now.ms);
     const head = {
       coverage,
       gaps: [...coverage.gaps, ...this.coverage.openGaps()],
       loggedBytes: this.#loggedBytes + body.length,
+      beganMs: this.#beganMs,
+      regions: this.#regions,
+      steps: this.#steps,
     };
     const positions = this.#positions();
     for (;;) {

@@ -1,4 +1,5 @@
 /** The ports of a backup process, besides the `Archive`. The simulator and the command line implement them. */
+import type { Bytes } from "../base/bytes.ts";
 import type { Task } from "../base/task.ts";
 import type { ExportPage, ExportRequest } from "../changes/export-page.ts";
 import type { JournalPage, JournalRequest } from "../changes/journal-call.ts";
@@ -15,6 +16,8 @@ export interface BackedUpRegion {
   register(reader: JournalReader): Task;
   journal(member: MemberId, request: JournalRequest): Task<JournalPage>;
   export(request: ExportRequest): Task<ExportPage>;
+  /** The cluster's users and their rights, as a document that core does not interpret. */
+  users(): Task<Bytes>;
 }
 
 export interface BackupHost {

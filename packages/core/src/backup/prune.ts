@@ -1,17 +1,23 @@
 /** Removes what a lane no longer needs. Nothing else deletes from an archive. */
+import { assert } from "../base/assert.ts";
 import type { Task } from "../base/task.ts";
-import { type Archive, type Base, chunkName, partName } from "./archive.ts";
-import type { LaneContents } from "./catalogue.ts";
+import type { Moment } from "../ports/journal-tail.ts";
+import { type Archive, type Base, chunkName, partName, usersName } from "./archive.ts";
+import { type LaneContents, reaches } from "./catalogue.ts";
 
-/** The latest chunks stay even if they are empty, because a restore may have just listed them. */
+/** The latest chunks of a chain stay even if they are empty, because a restore may have just listed them. */
 const CHUNKS_KEPT = 16;
 
-/** Keeps what restores to `sinceMs` and later need. Returns the bases that are left, newest first. Throws `TaskError`. */
-export function* prune(archive: Archive, lane: LaneContents, sinceMs: number): Task<Base[]> {
+/**
+ * Keeps what restores to `since` and later need. An object must be old by both clocks, so that a wall clock that is far ahead
+ * removes nothing. Returns the bases that are left, newest first. Throws `TaskError`.
+ */
+export function* prune(archive: Archive, lane: LaneContents, since: Moment): Task<Base[]> {
+  const isOld = (at: Moment): boolean => at.stamp <= since.stamp && lane.timeline.timeOf(at) <= since.ms;
   const [kept, reached]: [Base[], Set<number>] = [[], new Set()];
   for (const base of lane.bases) {
     if (!reached.has(base.stripe)) kept.push(base);
-    if (base.endedMs <= sinceMs) reached.add(base.stripe);
+    if (isOld({ stamp: base.endedStamp, ms: base.endedMs })) reached.add(base.stripe);
   }
   const keptIds = new Set(kept.map(({ stripe, startMs, id }) => `${stripe} ${startMs} ${id}`));
   const newestMs = new Map(kept.toReversed().map(({ stripe, startMs }) => [stripe, startMs]));
@@ -23,10 +29,22 @@ export function* prune(archive: Archive, lane: LaneContents, sinceMs: number): T
     if (isSuperseded && !keptIds.has(`${stripe} ${startMs} ${id}`))
       yield* archive.remove(partName(lane, part));
   }
+  for (const at of lane.users.filter(isOld).slice(1)) yield* archive.remove(usersName(lane, at));
   const neededFrom = kept.length === 0 ? 0 : Math.min(...kept.map(({ logFrom }) => logFrom));
-  for (const chunk of lane.chunks.slice(0, -CHUNKS_KEPT)) {
-    if (Math.max(chunk.priorStamp, chunk.highStamp) >= neededFrom) break;
-    yield* archive.remove(chunkName(lane, chunk));
-  }
+  // Sequence numbers do not tell which fork is in use: an abandoned one may be longer.
+  const inUse = lane.chains.filter(({ head }, at) => at === 0 || !isOld(head.coverage.looked));
+  const latest = new Set(inUse.flatMap(({ chunks }) => chunks.slice(-CHUNKS_KEPT)));
+  const needless = new Set(
+    lane.chunks.filter(
+      (chunk) => Math.max(chunk.priorStamp, chunk.highStamp) < neededFrom && !latest.has(chunk),
+    ),
+  );
+  const before = lane.chains[0]?.chunks ?? [];
+  const after = before.filter((chunk) => !needless.has(chunk));
+  assert(
+    kept.every((base) => reaches(after, base) === reaches(before, base)),
+    "pruning keeps the log of every base that it keeps",
+  );
+  for (const chunk of needless) yield* archive.remove(chunkName(lane, chunk));
   return kept;
 }

@@ -5,6 +5,7 @@
  *
  * The log is read once, before anything is returned, and sorted into buckets of keys that fit into memory.
  */
+import { assert } from "../base/assert.ts";
 import { type ByteKeyed, ByteMap, keyHash } from "../base/byte-map.ts";
 import { ByteWriter } from "../base/byte-writer.ts";
 import { type Bytes, compareBytes } from "../base/bytes.ts";
@@ -18,7 +19,6 @@ import { mergeRecords } from "../version/reconcile.ts";
 import {
   type Archive,
   type BasePage,
-  type Chunk,
   type Lane,
   basePages,
   chunkName,
@@ -27,7 +27,8 @@ import {
   partNames,
   stripesIn,
 } from "./archive.ts";
-import { type Catalogue, type Source, anySources, completeSources } from "./catalogue.ts";
+import type { Catalogue } from "./catalogue.ts";
+import { type Source, planStripe } from "./plan.ts";
 
 /** Temporary storage for the buckets that do not fit into memory. Both methods throw `TaskError`. */
 export interface Spill {
@@ -40,21 +41,27 @@ export interface ReplayWish {
   /** Namespaces that are restored from the same objects: one, or a group of `groupsOf`. */
   readonly namespaces: readonly NamespaceId[];
   readonly slots: SlotRange;
-  /** In ms since 1970, ascending. */
+  /** In ms since 1970, ascending. The last may be `LATEST`. */
   readonly instants: readonly number[];
   /** Selects among the storage keys of the namespaces and the slots. */
   readonly accepts: (storageKey: Bytes) => boolean;
+  /** Whether to fill in `KeyRecords.later`. */
+  readonly keepsLater?: boolean;
 }
 
 /** A storage key, and its record at each instant. */
 export interface KeyRecords extends ByteKeyed {
   readonly records: (Bytes | null)[];
+  /** Each record that was stored after the first instant. */
+  readonly later: Bytes[];
 }
 
 export interface Replayed {
   readonly keys: readonly KeyRecords[];
-  /** All slots below this one are done. */
-  readonly slotEnd: number;
+  /** The part of the slots that is done, up to 1. */
+  readonly share: number;
+  /** All keys whose `placeOf` is below this are done. */
+  readonly placeEnd: number;
 }
 
 const BUCKET_BYTES = 16 * 1024 * 1024;
@@ -64,8 +71,8 @@ const BUFFERED_BYTES_MAX = 32 * 1024 * 1024;
 const PLACES_OF_SLOT = 0x1_0000;
 
 /**
- * Calls `visit` with one bucket after the other, in the order of slots, until it returns false. A stripe that no lane has complete
- * for all instants is taken from whatever there is: callers check `periodsOf` first. Throws `TaskError`.
+ * Calls `visit` with one bucket after the other, in the order of slots, until it returns false. It takes whatever the archive
+ * has: callers ask `assess` what that lacks. Throws `TaskError`.
  */
 export function* replay(
   archive: Archive,
@@ -77,10 +84,10 @@ export function* replay(
   const { slots, instants } = wish;
   const [[namespace = 0], namespaces] = [wish.namespaces, new Set(wish.namespaces)];
   const period = { fromMs: instants[0] ?? 0, toMs: instants.at(-1) ?? 0 };
-  const plan = stripesIn(slots, archive.stripes).map((stripe) => {
-    const complete = completeSources(catalogue, stripe, namespace, period);
-    return { stripe, sources: complete.length > 0 ? complete : anySources(catalogue, stripe, period.fromMs) };
-  });
+  const plan = stripesIn(slots, archive.stripes).map((stripe) => ({
+    stripe,
+    sources: planStripe(catalogue, stripe, namespace, period).sources,
+  }));
   const sources = plan.flatMap((each) => each.sources);
   const sizeOf = ({ lane, base, loggedBytes }: Source): number =>
     (base?.bytes ?? 0) + loggedBytes / stripesIn(lane.slots, archive.stripes).length;
@@ -91,63 +98,68 @@ export function* replay(
   const accepts = (key: Bytes): boolean =>
     namespaces.has(namespaceOfRecordKey(key)) && isWithin(key, slots) && wish.accepts(key);
   const log = new SortedLog(spill, width);
-  for (const [name, lane] of chunksOf(sources, period.toMs))
-    yield* log.add(lane, yield* archive.body(name), (key, ms) => ms <= period.toMs && accepts(key));
+  for (const [name, source] of chunksOf(sources, period.toMs))
+    yield* log.add(source, yield* archive.body(name), (key, ms) => ms <= period.toMs && accepts(key));
 
   for (const { stripe, sources: own } of plan) {
     const bases = own.map((source) => new BaseReader(archive, source));
     for (let bucket = stripe * split; bucket < (stripe + 1) * split; bucket++) {
       const [from, to] = [bucket * width, (bucket + 1) * width];
       if (to <= slots.first * PLACES_OF_SLOT || from >= (slots.last + 1) * PLACES_OF_SLOT) continue;
-      const keys = new Merger(instants);
+      const keys = new Merger(wish);
       for (const base of bases) {
         for (const { rows } of yield* base.pagesOf(from, to))
           for (const { key, value } of rows)
-            if (placeOf(key) >= from && placeOf(key) < to && accepts(key)) keys.merge(key, value, 0);
-        yield* log.take(base.lane, bucket, (piece) => {
+            if (placeOf(key) >= from && placeOf(key) < to && accepts(key))
+              keys.merge(key, value, base.source.baseMs);
+        yield* log.take(base.source.lane, bucket, (piece) => {
           for (const { storageKey, record, stamp, ms } of readChanges(piece))
             if (stamp >= base.logFromOf(storageKey)) keys.merge(storageKey, record, ms);
         });
       }
-      const slotEnd = Math.min(slots.last + 1, Math.floor(to / PLACES_OF_SLOT));
-      if (!(yield* visit({ keys: [...keys.found], slotEnd }))) return;
+      const share = Math.min(1, (to / PLACES_OF_SLOT - slots.first) / (slots.last + 1 - slots.first));
+      if (!(yield* visit({ keys: [...keys.found], share, placeEnd: to }))) return;
     }
   }
+  assert(log.isEmpty, "every entry that was read from the log belongs to a bucket that was visited");
 }
 
-/** The names of the chunks that may have entries for these sources up to `untilMs`, each with its lane. */
-function chunksOf(sources: readonly Source[], untilMs: number): Map<string, Lane> {
-  const needed = new Map<readonly Chunk[], { readonly lane: Lane; readonly logFrom: number }>();
-  for (const { lane, chunks, base } of sources)
-    needed.set(chunks, {
-      lane,
-      logFrom: Math.min(base?.logFrom ?? 1, needed.get(chunks)?.logFrom ?? Infinity),
-    });
-  const names = new Map<string, Lane>();
-  for (const [chunks, { lane, logFrom }] of needed)
+/** The names of the chunks that may have entries for these sources up to `untilMs`, each with a source of its lane. */
+function chunksOf(sources: readonly Source[], untilMs: number): Map<string, Source> {
+  const earliest = new Map<Lane, Source>();
+  for (const source of sources)
+    if (source.logFrom < (earliest.get(source.lane)?.logFrom ?? Infinity)) earliest.set(source.lane, source);
+  const names = new Map<string, Source>();
+  for (const source of earliest.values()) {
+    const { lane, chunks, logFrom, timeline } = source;
     for (const chunk of chunks)
-      if (chunk.highStamp >= Math.max(1, logFrom) && chunk.lowMs <= untilMs)
-        names.set(chunkName(lane, chunk), lane);
+      if (chunk.highStamp >= Math.max(1, logFrom) && (chunk.lowMs <= untilMs || !timeline.isSteady))
+        names.set(chunkName(lane, chunk), source);
+  }
   return names;
 }
 
-function placeOf(storageKey: Bytes): number {
+export function placeOf(storageKey: Bytes): number {
   return slotOfRecordKey(storageKey) * PLACES_OF_SLOT + hashOfRecordKey(storageKey);
 }
 
 class Merger {
   readonly #instants: readonly number[];
+  readonly #laterMs: number;
   readonly found = new ByteMap<KeyRecords>();
 
-  constructor(instants: readonly number[]) {
+  constructor({ instants, keepsLater = false }: ReplayWish) {
     this.#instants = instants;
+    this.#laterMs = keepsLater ? (instants[0] ?? 0) : Infinity;
   }
 
   /** Merges a record that was stored at `ms` into the key's records of all instants from then on. */
   merge(key: Bytes, record: Bytes, ms: number): void {
     const hash = keyHash(key);
     let known = this.found.get(key, hash);
-    if (known === null) this.found.set((known = { key, hash, records: this.#instants.map(() => null) }));
+    if (known === null)
+      this.found.set((known = { key, hash, records: this.#instants.map(() => null), later: [] }));
+    if (ms > this.#laterMs) known.later.push(record);
     for (const [at, instant] of this.#instants.entries())
       if (ms <= instant) known.records[at] = mergeRecords(known.records[at] ?? null, record);
   }
@@ -165,17 +177,26 @@ class SortedLog {
     this.#width = width;
   }
 
-  *add(lane: Lane, changes: Bytes, isWanted: (storageKey: Bytes, ms: number) => boolean): Task {
+  get isEmpty(): boolean {
+    return [...this.#buckets.values()].every(({ size }) => size === 0);
+  }
+
+  *add(
+    { lane, timeline }: Source,
+    changes: Bytes,
+    isWanted: (storageKey: Bytes, ms: number) => boolean,
+  ): Task {
     const buckets =
       this.#buckets.get(laneName(lane)) ?? new Map<number, { out: ByteWriter; readonly pieces: number[] }>();
     this.#buckets.set(laneName(lane), buckets);
     for (const change of readChanges(changes)) {
-      const { storageKey, record, ms } = change;
+      const { storageKey, record, stamp } = change;
+      const ms = timeline.timeOf(change);
       if (!isWanted(storageKey, ms)) continue;
       const at = Math.floor(placeOf(storageKey) / this.#width);
       const bucket = buckets.get(at) ?? { out: new ByteWriter(), pieces: [] };
       buckets.set(at, bucket);
-      writeChange(bucket.out, change, storageKey, record);
+      writeChange(bucket.out, { stamp, ms }, storageKey, record);
       this.#bytes += storageKey.length + record.length;
     }
     if (this.#bytes < BUFFERED_BYTES_MAX) return;
@@ -200,13 +221,14 @@ class SortedLog {
 /** Reads a base from its first part to its last, and holds only the pages of one bucket. */
 class BaseReader {
   readonly #archive: Archive;
-  readonly lane: Lane;
+  readonly source: Source;
   readonly #names: string[];
   #pages: BasePage[] = [];
 
-  constructor(archive: Archive, { lane, base }: Source) {
+  constructor(archive: Archive, source: Source) {
+    const { lane, base } = source;
     this.#archive = archive;
-    this.lane = lane;
+    this.source = source;
     this.#names = base === null ? [] : partNames(lane, base);
   }
 
@@ -234,6 +256,6 @@ class BaseReader {
       if (compareBytes(this.#pages[middle]?.from ?? storageKey, storageKey) <= 0) low = middle;
       else high = middle - 1;
     }
-    return this.#pages[low]?.logFrom ?? 0;
+    return this.#pages[low]?.logFrom ?? this.source.logFrom;
   }
 }

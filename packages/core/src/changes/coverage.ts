@@ -18,6 +18,9 @@ import { FIRST_POSITION, type JournalPage, type Position, moment, position } fro
 /** A time or stamp that never comes. */
 export const NEVER = Number.MAX_SAFE_INTEGER;
 
+/** Readings of the cluster's time that contradict each other by more than this show that its clock was stepped. */
+export const CLOCK_STEP_MS = 1_000;
+
 /** Writes that were acknowledged from `fromMs` until `toStamp` may be missing. A base that begins after `toStamp` has them. */
 export interface Gap {
   /** 0 for all namespaces. */
@@ -151,7 +154,7 @@ export class Coverage {
     }
     const oldest = Math.min(...[...this.#cursors.values()].map(({ through }) => through.stamp));
     const holes = this.#state.holes.filter(({ toStamp }) => toStamp + this.#margin >= oldest);
-    this.#state = { ...this.#state, epoch: topology.epoch, looked: later(looked, now), holes };
+    this.#state = { ...this.#state, epoch: topology.epoch, looked: advanced(looked, now), holes };
   }
 
   /** Must be called when the changes of a page have been taken. */
@@ -163,8 +166,25 @@ export class Coverage {
     if (page.isHole && page.epoch > this.#state.epoch)
       this.#unseenStamp = Math.max(this.#unseenStamp, page.now.stamp);
     if (page.isHole) this.#addHole({ member, from: cursor.through, toStamp: page.through.stamp });
-    const through = later(cursor.through, page.through);
+    const through = advanced(cursor.through, page.through);
     this.#cursors.set(member, { member, position: page.next, through, isRetired: page.isRetired });
+  }
+
+  /** Must be called when the cluster's clock was stepped back to `ms`, so that no time that is known lies in the future. */
+  onStepBack(ms: number): void {
+    const capped = (at: Moment): Moment => ({ stamp: at.stamp, ms: Math.min(at.ms, ms) });
+    const { looked, holes, gaps, namespaces } = this.#state;
+    for (const cursor of this.#cursors.values())
+      this.#cursors.set(cursor.member, { ...cursor, through: capped(cursor.through) });
+    this.#state = {
+      ...this.#state,
+      looked: capped(looked),
+      holes: holes.map((hole) => ({ ...hole, from: capped(hole.from) })),
+      gaps: gaps.map((gap) => ({ ...gap, fromMs: Math.min(gap.fromMs, ms) })),
+      namespaces: namespaces.map((each) =>
+        each.absentMs === NEVER ? each : { ...each, absentMs: Math.min(each.absentMs, ms) },
+      ),
+    };
   }
 
   /** Forgets the final gaps that ended before `stamp`. */
@@ -349,7 +369,13 @@ function joined(gaps: readonly Gap[]): Gap[] {
   return result;
 }
 
-export function later(one: Moment, other: Moment): Moment {
+/** Updates a moment with a newer reading. The time may go back, if the clock was stepped. */
+export function advanced(known: Moment, reading: Moment): Moment {
+  const isStepped = reading.stamp > 0 && reading.ms < known.ms - CLOCK_STEP_MS;
+  return { ...later(known, reading), ...(isStepped ? { ms: reading.ms } : {}) };
+}
+
+function later(one: Moment, other: Moment): Moment {
   return { stamp: Math.max(one.stamp, other.stamp), ms: Math.max(one.ms, other.ms) };
 }
 

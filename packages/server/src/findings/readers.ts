@@ -38,6 +38,8 @@ export function readersOf(told: readonly Told[]): { readonly look: string[]; rea
       const lacking = firstSlotLacking([...parts.keys()]);
       if (lacking < SLOTS)
         look.push(`${title} has no process for slot ${lacking}; start kvorum backup run with these --slots`);
+      else if (completeMs - nowMs > BACKUP_AGE_MS_MAX)
+        look.push(`${title} last reported while the clocks were ahead; see what kvorum backup run prints`);
       else if (nowMs - completeMs > BACKUP_AGE_MS_MAX)
         look.push(
           `${title} ${state}; see what kvorum backup run prints; if it has ended for good: kvorum backup forget ${whole.slice(whole.indexOf(":") + 1)}`,

@@ -5,6 +5,9 @@
 import {
   type Bytes,
   type Catalogue,
+  type Choice,
+  LATEST,
+  type Omissions,
   type Period,
   SLOTS,
   type Task,
@@ -55,18 +58,46 @@ export class Restored {
     this.periods = code.periodsOf(this.#catalogue, [NAMESPACE], ALL_SLOTS);
   }
 
-  /** Restores to each of the instants, and returns a description of each problem. */
+  /** What the command would restore at an instant; null if it refuses. */
+  choose(instant: number, omissions: Omissions): Choice | null {
+    const request = { namespace: null, slots: ALL_SLOTS, allowsIncomplete: false, timeText: String };
+    try {
+      return this.#code.choose(this.#catalogue, { ...request, instants: [instant] }, omissions);
+    } catch (error) {
+      if (error instanceof this.#code.TaskError) return null;
+      throw error;
+    }
+  }
+
+  /** Whether a restore to the instant would exit with 0. */
+  vouchesFor(instant: number): boolean {
+    const omissions = new this.#code.Omissions();
+    return this.choose(instant, omissions) !== null && omissions.isEmpty;
+  }
+
+  /** Restores to each of the instants for which the archive vouches, and returns a description of each problem. */
   check(instants: readonly number[]): string[] {
+    const vouched = instants.filter((atMs) => this.vouchesFor(atMs));
+    return this.#judge(vouched.map((atMs) => ({ instant: atMs, fromMs: atMs, toMs: atMs })));
+  }
+
+  /** Checks that the latest state has the promised writes until `fromMs`, and nothing that began after `nowMs`. */
+  checkLatest(fromMs: number, nowMs: number): string[] {
+    return this.#judge([{ instant: LATEST, fromMs, toMs: nowMs }]);
+  }
+
+  /** Judges each restore as a read that lasts for its period. */
+  #judge(restores: readonly (Period & { readonly instant: number })[]): string[] {
     const history = this.#history;
     const keys = [...new Set(history.operations.map(({ key }) => key))];
     const operations = [...history.operations];
     const mistyped = new Set<string>();
-    for (const atMs of instants) {
-      const records = this.#recordsAt([atMs]);
+    for (const { instant, ...period } of restores) {
+      const records = this.recordsAt([instant]);
       for (const [key, [record = null]] of records)
         for (const text of this.#mistyped(key, record)) mistyped.add(text);
       for (const key of keys)
-        operations.push(this.#readOf(operations.length + 1, key, records.get(key)?.[0] ?? null, atMs));
+        operations.push(this.#readOf(operations.length + 1, key, records.get(key)?.[0] ?? null, period));
     }
     const { n, walks, powerCuts, clockBoundMs, clocksApartMs, forgetsAfterUs = Infinity } = history;
     // A lost disk excuses nothing: the backup has to have the write, or to declare a gap.
@@ -90,9 +121,9 @@ export class Restored {
   /** Checks that taking back the changes from `fromMs` to `toMs` would overwrite no write that was made after, and before `nowMs`. */
   checkUndo(fromMs: number, toMs: number, nowMs: number): string[] {
     const { policy, errorMs, isPromised } = this.#terms;
-    return [...this.#recordsAt([fromMs, toMs, nowMs])].flatMap(([key, records]) => {
+    return [...this.recordsAt([fromMs, toMs, nowMs])].flatMap(([key, records]) => {
       if (this.#code.undoOf(records, policy, nowMs)?.isChangedSince !== false) return [];
-      const read = this.#readOf(0, key, null, nowMs);
+      const read = this.#readOf(0, key, null, { fromMs: nowMs, toMs: nowMs });
       const later = this.#history.operations.filter(
         (write) =>
           write.key === key &&
@@ -116,13 +147,19 @@ export class Restored {
     });
   }
 
-  #recordsAt(instants: readonly number[]): Map<string, readonly (Bytes | null)[]> {
-    const found = new Map<string, readonly (Bytes | null)[]>();
+  /** What a replay needs. Every request is answered at once. */
+  parts() {
     const pieces: Bytes[] = [];
     const spill = {
       write: (piece: Bytes) => this.#atOnce(pieces.push(piece.slice()) - 1),
       read: (id: number) => this.#atOnce(pieces[id] as Bytes),
     };
+    return { archive: this.#port, catalogue: this.#catalogue, spill };
+  }
+
+  recordsAt(instants: readonly number[]): Map<string, readonly (Bytes | null)[]> {
+    const found = new Map<string, readonly (Bytes | null)[]>();
+    const { spill } = this.parts();
     const wish = { namespaces: [NAMESPACE], slots: ALL_SLOTS, instants, accepts: () => true };
     this.#run(
       this.#code.replay(this.#port, this.#catalogue, wish, spill, ({ keys }) => {
@@ -133,15 +170,15 @@ export class Restored {
     return found;
   }
 
-  #readOf(id: number, key: string, record: Bytes | null, atMs: number): Operation {
+  #readOf(id: number, key: string, record: Bytes | null, { fromMs, toMs }: Period): Operation {
     const { policy, errorMs } = this.#terms;
     const wish = plainRead(1, key, Math.floor(this.#history.n / 2) + 1, 0);
     const values = this.#code.liveValues(record, policy, 0).map(({ value }) => readValue(value).writer);
     const tombstones = versionsOf(record).filter(({ kind }) => kind === "tombstone").length;
-    const read = beginOperation(id, wish, this.#usOf(atMs - errorMs), [atMs]);
+    const read = beginOperation(id, wish, this.#usOf(fromMs - errorMs), [toMs]);
     return {
       ...read,
-      endedUs: this.#usOf(atMs + errorMs),
+      endedUs: this.#usOf(toMs + errorMs),
       ending: "ok",
       code: "OK",
       values,

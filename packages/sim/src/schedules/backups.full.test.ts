@@ -363,7 +363,13 @@ testPlanted([
   },
   {
     bug: "a base serves instants before its end",
-    patches: [patch("backup/catalogue.js", "fromMs: base.endedMs", "fromMs: 0")],
+    patches: [
+      patch(
+        "backup/catalogue.js",
+        "return timeline.timeOf({ stamp: base.endedStamp, ms: base.endedMs });",
+        "return 0;",
+      ),
+    ],
     run: longOutage,
   },
   {
@@ -399,7 +405,10 @@ testPlanted([
   },
   {
     bug: "pruning forgets the margin",
-    patches: [patch("backup/prune.js", "({ logFrom }) => logFrom", "({ beganStamp }) => beganStamp")],
+    patches: [
+      patch("backup/prune.js", "({ logFrom }) => logFrom", "({ beganStamp }) => beganStamp"),
+      patch("backup/prune.js", "assert(kept", "void (kept"),
+    ],
     run: pruning,
   },
   {

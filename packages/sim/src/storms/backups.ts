@@ -3,10 +3,14 @@
  * lose their disks or get old copies of them, join, leave and are replaced, and regions come and go. Backup processes and the feed's
  * reader are killed, miss members, and find their archive down. Tombstones are forgotten, and bases are renewed and pruned.
  *
- * At random instants for which the archive claims to be complete, a restore must be what a quorum read would have returned. In the end
+ * Some seeds run a second backup process in a lane, and some step all clocks by an hour and back.
+ *
+ * At random instants for which the archive claims to be complete, a restore must be what a quorum read would have returned. A restore
+ * of the latest state must have all that the backups have reported, and is killed and repeated (`RestoreRuns`). In the end
  * the backup must be complete again and pass a drill, and the feed's copy must equal the cluster.
  */
 import {
+  LATEST,
   type MemberId,
   Prng,
   SLOTS,
@@ -16,6 +20,7 @@ import {
   seenFrom,
 } from "@kvorum/core";
 import { checkFeed } from "../checkers/feed.ts";
+import { RestoreRuns } from "../checkers/restore-runs.ts";
 import { Restored } from "../checkers/restored.ts";
 import type { Operation } from "../history/history.ts";
 import { BackupProcess, MemoryArchive } from "../workloads/backup-process.ts";
@@ -33,6 +38,7 @@ import { Script, batchesOf } from "./script.ts";
 
 /** The error of a journal entry's time beyond that of the clocks: repeats are dropped within 100 ms, and times are rounded. */
 const ERROR_MS = 105;
+export const HOUR_MS = 3_600_000;
 
 /** A cluster with a backup process for each region, and a feed. The storm and scripted schedules build on it. */
 export class Backups {
@@ -79,8 +85,8 @@ export class Backups {
     return infoOf(this.world.options, id).region;
   }
 
-  /** The archive's lane of one region, or all lanes. The lane of a region has the writes that were acknowledged there with fsync. */
-  restored(region: string | null = null): Restored {
+  /** The archive, judged by the writes that were acknowledged with fsync in one region, or in all. `lanes` selects likewise. */
+  restored(region: string | null = null, lanes = region): Restored {
     const { policy, machines } = this.world.options;
     const errorMs = ERROR_MS + 2 * Math.max(...machines.map(({ clockOffsetMs }) => Math.abs(clockOffsetMs)));
     const isPromised = ({ holders, durability }: Operation): boolean =>
@@ -89,7 +95,7 @@ export class Backups {
       policy,
       originMs: this.#originMs,
       errorMs,
-      hasLane: (lane: string) => (region ?? lane) === lane,
+      hasLane: (lane: string) => (lanes ?? lane) === lane,
       isPromised,
     };
     return new Restored(this.code, this.archive, this.script.recorder, terms);
@@ -103,6 +109,24 @@ export class Backups {
       this.world.pass(1_000);
     }
     return true;
+  }
+
+  /** Steps the wall clocks of all machines by `ms`, runs `act`, and steps them back. */
+  withWrongClocks(ms: number, act: () => void): void {
+    for (const { clock } of this.world.members) clock.offsetMs += ms;
+    this.world.pass(2_000);
+    act();
+    for (const { clock } of this.world.members) clock.offsetMs -= ms;
+    this.world.pass(2_000);
+  }
+
+  /** Unless a restore of the latest state refuses or warns, it must have all that each backup process has reported. */
+  judgeLatest(processes = this.processes): string[] {
+    if (!this.restored().vouchesFor(LATEST)) return [];
+    // A report from a time of wrong clocks says nothing about true time.
+    return processes
+      .filter(({ reportedMs }) => Math.abs(reportedMs - this.nowMs) < HOUR_MS / 2)
+      .flatMap(({ region, reportedMs }) => this.restored(region, null).checkLatest(reportedMs, this.nowMs));
   }
 
   /** Reads all replicas of all keys through `member`, and judges the feed by that. */
@@ -119,6 +143,7 @@ export class Backups {
 const KEYS = 10;
 const STEPS = 90;
 const INSTANTS = 12;
+const RESTORE_RUNS = 25;
 
 /** The cluster shapes, as machine count and options. In the last, members 7 to 9 may become a third region. */
 const SHAPES: readonly (readonly [number, Partial<WorldOptions>])[] = [
@@ -137,6 +162,10 @@ class Storm {
   readonly #copies = new Map<MemberId, DiskCopy>();
   readonly #reads: Operation[] = [];
   readonly #problems: string[] = [];
+  readonly #runs: RestoreRuns;
+  /** A second process for the first region, which forks its log. */
+  readonly #rival: BackupProcess;
+  readonly #seed: number;
   #judged = 0;
 
   constructor(seed: number, code: CoreCode) {
@@ -154,6 +183,11 @@ class Storm {
     this.#backups = new Backups(code, members, { ...batchesOf(seed), ...shape, limits, machines }, seed);
     if (!this.#isGentle && seed % 7 < 4)
       for (const process of this.#backups.processes) process.keepMs = 15_000;
+    const { world, archive } = this.#backups;
+    this.#seed = seed;
+    this.#runs = new RestoreRuns(code, new Prng(seed), world.options.policy);
+    this.#rival = new BackupProcess(world, code, archive, this.#backups.regionOf(1), 10 * seed + 9);
+    this.#rival.everyMs = 100;
   }
 
   run(): readonly string[] {
@@ -163,6 +197,9 @@ class Storm {
       for (let i = this.#random.below(5); i > 0; i--) this.#ask();
       world.pass(1 + this.#random.below(this.#random.below(3) === 0 ? 3_000 : 100));
       if (step > 5) this.#strike();
+      if (step === 20 && this.#seed % 4 === 2 && !this.#isGentle) this.#rival.start();
+      if (step === 27) this.#rival.kill();
+      if (step === 55 && this.#seed % 4 === 3) this.#stepClocks();
       if (step % 30 === 29) this.#judge();
       // A quiet time, in which tombstones are forgotten.
       if (step === STEPS / 2) this.#mend();
@@ -188,7 +225,21 @@ class Storm {
     return [...this.#problems, ...this.#backups.judgeFeed(here?.id ?? 1), ...this.#drill(first)];
   }
 
-  #ask(): void {
+  #stepClocks(): void {
+    const { world, processes } = this.#backups;
+    // A member that starts while the clocks are ahead keeps its hybrid clock there, and the others then refuse its writes.
+    this.#mend();
+    world.pass(5_000);
+    if (this.#random.below(2) === 0) processes[0]?.kill();
+    this.#backups.withWrongClocks(this.#random.below(3) === 0 ? -HOUR_MS : HOUR_MS, () => {
+      for (let i = 0; i < 10; i++) {
+        this.#ask(false);
+        world.pass(500);
+      }
+    });
+  }
+
+  #ask(mayExpire = true): void {
     const { script, world } = this.#backups;
     const [member, key, kind] = [this.#anyone(), `key-${this.#random.below(KEYS)}`, this.#random.below(12)];
     if (world.member(member).process?.api?.status().state !== "serving") return;
@@ -197,7 +248,8 @@ class Storm {
     if (kind < 4) script.remove(member, key, manner);
     else if (kind === 4) this.#reads.push(script.get(member, key, manner));
     else if (kind === 5 && earlier !== undefined) script.put(member, key, { ...manner, contextOf: earlier });
-    else if (kind === 6) script.put(member, key, { ...manner, ttlMs: 1 + this.#random.below(20_000) });
+    else if (kind === 6 && mayExpire)
+      script.put(member, key, { ...manner, ttlMs: 1 + this.#random.below(20_000) });
     else if (kind === 7) script.put(member, key, { ...manner, durability: "os", fallbacks: "allow" });
     else if (kind === 8)
       script.recorder.ask(
@@ -274,19 +326,23 @@ class Storm {
   }
 
   #judge(): void {
-    const { processes, archive } = this.#backups;
+    const { processes, archive, nowMs } = this.#backups;
     const wasDown = archive.isDown;
     archive.isDown = false;
     const lanes = processes.map(({ region }) => this.#backups.restored(region));
     for (const restored of lanes)
-      for (const { fromMs, toMs } of restored.periods) {
+      for (const { fromMs, toMs: claimedMs } of restored.periods) {
+        // A backup that was killed while the clocks were ahead ends in the future.
+        const toMs = Math.min(claimedMs, nowMs);
+        if (fromMs > toMs) continue;
         const drawn = Array.from(
           { length: INSTANTS },
           () => fromMs + this.#random.below(toMs - fromMs + 1),
         ).sort((a, b) => a - b);
+        const undo = [drawn[2] ?? 0, drawn[7] ?? 0, toMs] as const;
         this.#problems.push(
           ...restored.check([fromMs, ...drawn, toMs]),
-          ...restored.checkUndo(drawn[2] ?? 0, drawn[7] ?? 0, toMs),
+          ...(undo.every((ms) => restored.vouchesFor(ms)) ? restored.checkUndo(...undo) : []),
         );
         this.#judged++;
         const ofAll = drawn.filter(
@@ -294,6 +350,10 @@ class Storm {
         );
         if (ofAll.length > 0) this.#problems.push(...this.#backups.restored().check(ofAll));
       }
+    this.#problems.push(
+      ...this.#backups.judgeLatest([...processes, this.#rival]),
+      ...this.#runs.runMany(this.#backups.restored(), nowMs, RESTORE_RUNS),
+    );
     archive.isDown = wasDown;
   }
 
@@ -305,7 +365,10 @@ class Storm {
     };
     const problems: string[][] = [];
     code.runTask(
-      code.drill({ ...process.partsOf(new Remote(world, code)), spill }, { first: 0, last: SLOTS - 1 }),
+      code.drill(
+        { ...process.partsOf(new Remote(world, code)), regionName: process.region, spill },
+        { first: 0, last: SLOTS - 1 },
+      ),
       (outcome) =>
         problems.push(
           outcome instanceof code.TaskError

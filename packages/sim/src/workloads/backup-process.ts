@@ -2,6 +2,7 @@
 import {
   type Archive,
   type BackedUpRegion,
+  type Backup,
   type BackupHost,
   type Bytes,
   type JournalPage,
@@ -29,6 +30,8 @@ export class MemoryArchive {
   readonly objects = new Map<string, { readonly head: Bytes; readonly body: Bytes }>();
   /** While this is set, every request fails. */
   isDown = false;
+  /** While this is set, nothing can be stored, but objects can be read and removed. */
+  isFull = false;
 
   constructor(code: CoreCode) {
     this.#code = code;
@@ -53,7 +56,10 @@ export class MemoryArchive {
     return {
       stripes: STRIPES,
       put: (name, head, body) =>
-        request(() => void this.objects.set(name, { head: copyBytes(head), body: copyBytes(body) })),
+        request(() => {
+          if (this.isFull) throw new TaskError("ARCHIVE", "the archive is full");
+          this.objects.set(name, { head: copyBytes(head), body: copyBytes(body) });
+        }),
       head: (name) => request(() => get(name).head),
       body: (name) => request(() => get(name).body),
       list: (prefix) => request(() => [...this.objects.keys()].filter((name) => name.startsWith(prefix))),
@@ -69,7 +75,9 @@ export class BackupProcess {
   readonly #random: Prng;
   readonly region: string;
   #remote: Remote | null = null;
+  #backup: Backup | null = null;
   keepMs = 3_600_000;
+  everyMs = 1_000;
   /** Members whose journals the backup cannot reach. */
   readonly blind = new Set<MemberId>();
   /** If set, the member that is asked for the pages of bases. While it is 0, none answers. */
@@ -86,6 +94,11 @@ export class BackupProcess {
     this.region = region;
   }
 
+  /** The time until which the latest process has told the cluster that the backup is complete. */
+  get reportedMs(): number {
+    return this.#backup?.report().completeMs ?? 0;
+  }
+
   /** Starts a process, unless one runs. It ends by itself if it finds the archive down at first. */
   start(): void {
     if (this.#remote?.isAlive === true) return;
@@ -96,8 +109,9 @@ export class BackupProcess {
       lane,
       reader: "backup:simulated",
       keepMs: this.keepMs,
-      everyMs: 1_000,
+      everyMs: this.everyMs,
     });
+    this.#backup = backup;
     this.#code.runTask(backup.run(), () => (remote.isAlive = false));
   }
 
@@ -156,6 +170,7 @@ export class BackupProcess {
         onPage(member, page);
         return page;
       },
+      users: () => remote.at(anyone(), () => wait<Bytes>((resume) => resume(new Uint8Array(0)))),
       export: (request) =>
         this.exporter === 0
           ? refuse()

@@ -1,0 +1,46 @@
+/** The end of every restore, undo, import, export and feed: prints the result with its omissions, and derives the exit code (ADR 84). */
+import type { Omissions } from "@kvorum/core";
+import { bufferOf } from "../client/tasks.ts";
+import { jsonKey, shownBytes } from "../output/printable.ts";
+import { EXIT, type ExitCode } from "../shell/failure.ts";
+import { type Terminal, printJson } from "../shell/terminal.ts";
+
+const PRINTED_MAX = 10;
+
+/** The result in both forms. `text` goes to standard output, unless that carries the data, as it does if `json` is null. */
+export interface Result {
+  readonly text: string;
+  readonly json: object | null;
+}
+
+export function conclude(
+  terminal: Terminal,
+  options: { readonly json?: boolean },
+  { text, json }: Result,
+  omissions: Omissions,
+): ExitCode {
+  const { keys, warnings, isEmpty } = omissions;
+  if (json === null) terminal.err(text);
+  else if (options.json !== true) terminal.out(text);
+  else {
+    const omitted = keys.map((each) => ({
+      ...each,
+      keys: each.keys.map(({ namespace, key }) => ({ namespace, ...jsonKey(bufferOf(key)) })),
+    }));
+    printJson(terminal, { ...json, isComplete: isEmpty, omitted, warnings });
+  }
+  if (isEmpty) return EXIT.yes;
+  const lines = [
+    "kvorum: the result is incomplete:",
+    ...warnings.map((warning) => `  ${warning}`),
+    ...keys.flatMap(({ reason, count, keys: named }) => [
+      `  ${count} keys ${reason}:`,
+      ...named.slice(0, PRINTED_MAX).map(({ namespace, key }) => `    ${namespace}: ${shownBytes(key, 60)}`),
+      ...(count > PRINTED_MAX
+        ? [`    and ${count - PRINTED_MAX} more${json === null ? "" : `; --json names ${named.length}`}`]
+        : []),
+    ]),
+  ];
+  terminal.err(`${lines.join("\n")}\n`);
+  return EXIT.incomplete;
+}

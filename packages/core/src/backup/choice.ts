@@ -1,0 +1,135 @@
+/** Decides what a restore or an undo takes from an archive: it refuses, or goes ahead and records what the archive cannot vouch for. */
+import { assert } from "../base/assert.ts";
+import type { Bytes } from "../base/bytes.ts";
+import { type Task, TaskError } from "../base/task.ts";
+import { type FollowedNamespace, NEVER } from "../changes/coverage.ts";
+import type { SlotRange } from "../ring/placement.ts";
+import { type Archive, usersName } from "./archive.ts";
+import { type Catalogue, type Period, lackingBases, namespacesOf, periodsOf } from "./catalogue.ts";
+import type { Omissions } from "./omissions.ts";
+import { type Assessment, LATEST, assess } from "./plan.ts";
+
+export interface ChoiceRequest {
+  /** The name of one namespace, or null for all. */
+  readonly namespace: string | null;
+  readonly slots: SlotRange;
+  /** Ascending, or `LATEST` alone. */
+  readonly instants: readonly number[];
+  /** Whether to go ahead although the archive is not complete for the instants. */
+  readonly allowsIncomplete: boolean;
+  /** Formats a time for messages. */
+  readonly timeText: (ms: number) => string;
+}
+
+export interface Choice extends Pick<Assessment, "atMs" | "completeMs"> {
+  readonly namespaces: readonly FollowedNamespace[];
+}
+
+const NAMED_MAX = 3;
+
+/** Throws `TaskError` with the code `FOREIGN`, `INCOMPLETE` or `NAMESPACE`. */
+export function choose(catalogue: Catalogue, request: ChoiceRequest, omissions: Omissions): Choice {
+  const { slots, instants, allowsIncomplete, timeText } = request;
+  if (catalogue.foreign.length > 0)
+    throw new TaskError(
+      "FOREIGN",
+      `the archive has objects that no backup wrote: ${namesOf(catalogue.foreign)}; nothing was written`,
+    );
+  const named = namespacesNamed(catalogue, request.namespace);
+  // A namespace that has moved to a region without a backup must not keep the others from being restored.
+  const namespaces = named.filter(({ name, absentMs }) => {
+    if (request.namespace !== null || (instants.at(-1) ?? 0) < absentMs || absentMs === NEVER) return true;
+    const since = absentMs === 0 ? "" : ` since ${timeText(absentMs)}`;
+    omissions.addWarning(`namespace ${name} is left out: no region with a backup has served it${since}`);
+    return false;
+  });
+  const ids = namespaces.map(({ id }) => id);
+  const assessment = assess(catalogue, ids, slots, instants);
+  if (ids.length === 0) throw incomplete(catalogue, "no region with a backup serves any namespace");
+  const isLatest = instants.at(-1) === LATEST;
+  if (!allowsIncomplete && !isLatest) mustBeComplete(catalogue, ids, request);
+  if (!allowsIncomplete && !assessment.isIntact)
+    throw incomplete(catalogue, "the archive is not complete for its latest state");
+  for (const text of warningsOf(assessment, timeText)) omissions.addWarning(text);
+  for (const { name, absentMs } of namespaces)
+    if (isLatest && absentMs !== NEVER)
+      omissions.addWarning(
+        `no region with a backup serves namespace ${name}, so its later writes are missing`,
+      );
+  assert(assessment.isIntact || !omissions.isEmpty, "a restore from an archive that lacks objects says so");
+  return { namespaces, atMs: assessment.atMs, completeMs: assessment.completeMs };
+}
+
+/** Describes what an assessment cannot vouch for. */
+export function warningsOf(
+  { incomplete: regions, uncertain }: Assessment,
+  timeText: ChoiceRequest["timeText"],
+): string[] {
+  return [
+    ...regions.map(({ region, completeMs }) => {
+      if (region === "") return "no backup covers some slots, so their keys are missing";
+      const backup = `the backup of ${region}`;
+      return completeMs === 0
+        ? `${backup} lacks objects, or is too old to be merged with the others, so some of its writes and deletes may be missing`
+        : `${backup} is complete only until ${timeText(completeMs)}, so later writes and deletes may be missing`;
+    }),
+    ...uncertain.map(
+      ({ fromMs, toMs }) =>
+        `the cluster's clock was stepped, so a time from ${timeText(fromMs)} to ${timeText(toMs)} may include too many or too few writes`,
+    ),
+  ];
+}
+
+/** The namespace of this name, or with null all that the archive knows. Throws `TaskError`. */
+export function namespacesNamed(catalogue: Catalogue, name: string | null): FollowedNamespace[] {
+  const known = namespacesOf(catalogue);
+  const named = known.filter((namespace) => name === null || namespace.name === name);
+  if (known.length === 0) throw incomplete(catalogue, "the archive has no backup yet");
+  if (named.length === 0)
+    throw new TaskError(
+      "NAMESPACE",
+      `the archive has no namespace ${name}; it has ${known.map((each) => each.name).join(", ")}`,
+    );
+  return named;
+}
+
+/** Reads the document of the users as it was at an instant; null if the archive has none. Throws `TaskError`. */
+export function* usersAt(archive: Archive, { lanes }: Catalogue, atMs: number): Task<Bytes | null> {
+  const stored = lanes
+    .flatMap((lane) => lane.users.map((at) => ({ lane, at })))
+    .sort((a, b) => b.at.stamp - a.at.stamp);
+  const found = stored.find(({ lane, at }) => lane.timeline.timeOf(at) <= atMs) ?? stored.at(-1);
+  return found === undefined ? null : yield* archive.body(usersName(found.lane, found.at));
+}
+
+/** The error names the nearest periods for which the archive is complete. */
+function mustBeComplete(
+  catalogue: Catalogue,
+  ids: readonly number[],
+  { slots, instants, timeText }: ChoiceRequest,
+): void {
+  const [fromMs = 0, toMs = 0] = [instants[0], instants.at(-1)];
+  const periods = periodsOf(catalogue, ids, slots);
+  if (periods.some((period) => period.fromMs <= fromMs && toMs <= period.toMs)) return;
+  const periodText = (period: Period): string =>
+    `from ${timeText(period.fromMs)} to ${timeText(period.toMs)}`;
+  const texts = [
+    periods.findLast((period) => period.fromMs <= fromMs),
+    periods.find((period) => period.fromMs > fromMs),
+  ].flatMap((period) => (period === undefined ? [] : [periodText(period)]));
+  const when = fromMs === toMs ? `at ${timeText(fromMs)}` : periodText({ fromMs, toMs });
+  throw incomplete(
+    catalogue,
+    `the archive is not complete ${when}${texts.length === 0 ? ", nor at any other time" : `, but ${texts.join(", and ")}`}`,
+  );
+}
+
+function incomplete(catalogue: Catalogue, text: string): TaskError {
+  const missing = [...catalogue.missing, ...lackingBases(catalogue)];
+  const why = missing.length === 0 ? "" : `; it lacks ${namesOf(missing)}`;
+  return new TaskError("INCOMPLETE", `${text}${why}; nothing was written`);
+}
+
+function namesOf(names: readonly string[]): string {
+  return `${names.slice(0, NAMED_MAX).join(", ")}${names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : ""}`;
+}

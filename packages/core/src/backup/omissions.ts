@@ -1,0 +1,52 @@
+/**
+ * The one rule of restores, undos, imports, exports and feeds (ADR 84): whatever the source has and the result lacks is counted and
+ * named here, as is anything that the command cannot vouch for. A command has succeeded only if its `Omissions` are empty.
+ */
+import { assert } from "../base/assert.ts";
+import { type Bytes, copyBytes } from "../base/bytes.ts";
+
+export interface OmittedKey {
+  readonly namespace: string;
+  readonly key: Bytes;
+}
+
+export interface Omission {
+  /** Completes the sentence "3 keys …". */
+  readonly reason: string;
+  readonly count: number;
+  /** The first `NAMED_MAX` of the keys. */
+  readonly keys: readonly OmittedKey[];
+}
+
+const NAMED_MAX = 1_000;
+
+export class Omissions {
+  readonly #byReason = new Map<string, { count: number; readonly keys: OmittedKey[] }>();
+  readonly #warnings = new Set<string>();
+
+  /** Records a key that the result lacks, entirely or in part. */
+  addKey(reason: string, namespace: string, key: Bytes): void {
+    assert(reason !== "", "an omission has a reason");
+    const omission = this.#byReason.get(reason) ?? { count: 0, keys: [] };
+    this.#byReason.set(reason, omission);
+    if (++omission.count <= NAMED_MAX) omission.keys.push({ namespace, key: copyBytes(key) });
+  }
+
+  /** Records something that is or may be missing, and whose keys are not known. Equal texts are recorded once. */
+  addWarning(text: string): void {
+    assert(text !== "", "a warning has a text");
+    this.#warnings.add(text);
+  }
+
+  get keys(): Omission[] {
+    return [...this.#byReason].map(([reason, { count, keys }]) => ({ reason, count, keys }));
+  }
+
+  get warnings(): string[] {
+    return [...this.#warnings];
+  }
+
+  get isEmpty(): boolean {
+    return this.#byReason.size === 0 && this.#warnings.size === 0;
+  }
+}

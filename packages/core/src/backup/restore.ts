@@ -1,0 +1,330 @@
+/**
+ * Fills namespaces with the keys of an instant, by ordinary writes, so the target may have any size (ADR 84).
+ *
+ * The target must be empty, or hold only what an earlier run of the same restore has written. A note in the cluster says how far
+ * that run has come, but the data decides: a repeated restore first compares the whole target with the archive, and writes nothing
+ * if anyone else has added, changed or deleted a key. It then writes every key that the target lacks, wherever the note points.
+ */
+import { assert } from "../base/assert.ts";
+import { type Bytes, EMPTY_BYTES, bytesEqual } from "../base/bytes.ts";
+import { digest16 } from "../base/hash.ts";
+import { type Task, TaskError } from "../base/task.ts";
+import { hex, latin1Decode, utf8Encode } from "../base/utf8.ts";
+import type { FollowedNamespace } from "../changes/coverage.ts";
+import type { ExportPage, ExportRequest } from "../changes/export-page.ts";
+import type { NamespaceInfo } from "../model/namespace.ts";
+import type { SlotRange } from "../ring/placement.ts";
+import { keyOfRecordKey, namespaceOfRecordKey } from "../storage/keyspace.ts";
+import type { Version } from "../version/dot.ts";
+import type { Archive } from "./archive.ts";
+import type { Catalogue } from "./catalogue.ts";
+import type { Choice } from "./choice.ts";
+import type { Omissions } from "./omissions.ts";
+import { LATEST, groupsOf } from "./plan.ts";
+import { type KeyRecords, type Replayed, type Spill, replay } from "./replay.ts";
+import { TargetReader } from "./target-reader.ts";
+import { liveValues } from "./values.ts";
+
+export type TargetNamespace = Pick<NamespaceInfo, "id" | "name" | "policy">;
+
+/** The state that a key is to have. Several values are siblings, oldest first. None deletes the key. */
+export interface RestoredKey {
+  readonly key: Bytes;
+  readonly values: readonly Version[];
+}
+
+/** The cluster that is restored into. Every task throws `TaskError`. */
+export interface RestoreTarget {
+  /** The cluster's time, in ms since 1970. */
+  nowMs(): number;
+  namespaces(): Task<readonly TargetNamespace[]>;
+  /** Creates a namespace like `source` unless it exists, and gives it the source's settings. */
+  prepare(source: FollowedNamespace, name: string): Task<TargetNamespace>;
+  export(request: ExportRequest): Task<ExportPage>;
+  /** Queues writes. A key that the cluster refuses is added to the restore's omissions. */
+  write(namespace: TargetNamespace, keys: readonly RestoredKey[]): Task;
+  /** Waits for all queued writes, and returns the number of keys that were refused so far. */
+  flush(): Task<number>;
+  /** An empty text stands for no note. */
+  note(name: string): Task<string>;
+  /** Replaces a note if it is `before`, and returns what it is afterwards. */
+  replaceNote(name: string, before: string, after: string): Task<string>;
+}
+
+export interface RestoreParts {
+  readonly archive: Archive;
+  readonly archiveId: string;
+  readonly catalogue: Catalogue;
+  readonly choice: Choice;
+  /** A time, or `LATEST`. */
+  readonly instant: number;
+  /** The namespace to fill, if it is not the one of the same name. */
+  readonly into: string | null;
+  readonly prefix: Bytes;
+  readonly slots: SlotRange;
+  readonly target: RestoreTarget;
+  readonly spill: Spill;
+  readonly omissions: Omissions;
+  /** The least time between two notes of progress. */
+  readonly noteEveryMs: number;
+  readonly keyText: (key: Bytes) => string;
+  /** `share` goes from 0 to 1, once for comparing and once for writing. */
+  readonly onProgress: (phase: "comparing" | "writing", share: number) => void;
+}
+
+interface Note {
+  readonly instant: number;
+  /** The first run had all writes until this time. A later run of `LATEST` may find newer ones in the archive. */
+  readonly sinceMs: number;
+  /** The share of the work that is done, from 0 to 1, and the number of groups of namespaces into which it was divided. */
+  readonly done: number;
+  readonly groups: number;
+  /** The keys of that share that the cluster has refused. */
+  readonly refused: number;
+}
+
+/** A key that the archive or the target has. */
+interface Pair {
+  readonly namespace: TargetNamespace;
+  readonly key: Bytes;
+  /** The values that the archive has for the instant, and those of them that the target is to get. */
+  readonly archived: readonly Version[];
+  readonly wanted: readonly Version[];
+  readonly found: readonly Version[];
+  /** True if the target has a value that no run of this restore can have written. */
+  readonly isForeign: boolean;
+  /** True if every run of this restore had a value to write. */
+  readonly wasAlwaysWanted: boolean;
+}
+
+export class Restore {
+  readonly #parts: RestoreParts;
+  readonly #noteName: string;
+  /** By the id of the namespace in the archive. */
+  readonly #targets = new Map<number, TargetNamespace>();
+  /** Keys that were sent to the cluster, that it had already, and that have expired since the instant. */
+  readonly counts = { sent: 0, present: 0, expired: 0 };
+
+  constructor(parts: RestoreParts) {
+    const { archiveId, choice, into, prefix, slots } = parts;
+    assert(into === null || choice.namespaces.length === 1, "only one namespace is restored into another");
+    const names = choice.namespaces.map(({ id, name }) => `${id}:${into ?? name}`).join();
+    const what = `${archiveId} ${names} ${slots.first}-${slots.last} ${hex(prefix)}`;
+    this.#parts = parts;
+    this.#noteName = `restore ${hex(digest16(utf8Encode(what)))}`;
+  }
+
+  /** Throws `TaskError`, with the code `NOTEMPTY` if the target has keys of others. */
+  *run(): Task {
+    const { target, choice, instant, into } = this.#parts;
+    const existing = yield* target.namespaces();
+    for (const { id, name } of choice.namespaces) {
+      const found = existing.find((namespace) => namespace.name === (into ?? name));
+      if (found !== undefined) this.#targets.set(id, found);
+    }
+    const first = yield* this.#firstKey();
+    // Read after the keys: another process with the same command writes its note before any key.
+    let text = yield* target.note(this.#noteName);
+    const earlier = first === null ? null : parseNote(text);
+    if (first !== null && (earlier?.instant !== instant || this.#targets.size < choice.namespaces.length))
+      throw this.#notEmpty(first, "it has the key");
+    if (earlier !== null) yield* this.#compare(earlier);
+    for (const source of choice.namespaces)
+      this.#targets.set(source.id, yield* target.prepare(source, into ?? source.name));
+    const note = earlier ?? { instant, sinceMs: choice.completeMs, done: 0, groups: 0, refused: 0 };
+    while (text !== noteText(note) && earlier === null)
+      text = yield* target.replaceNote(this.#noteName, text, noteText(note));
+    yield* this.#write(note, earlier !== null);
+  }
+
+  *#firstKey(): Task<Pick<Pair, "namespace" | "key"> | null> {
+    const { target } = this.#parts;
+    if (this.#targets.size === 0) return null;
+    const reader = this.#readerOf([...this.#targets.keys()]);
+    const byId = new Map([...this.#targets.values()].map((namespace) => [namespace.id, namespace]));
+    for (let rows = yield* reader.next(Infinity); rows !== null; rows = yield* reader.next(Infinity))
+      for (const { key, value } of rows) {
+        const namespace = byId.get(namespaceOfRecordKey(key));
+        if (namespace === undefined || !this.#accepts(key)) continue;
+        if (liveValues(value, namespace.policy, target.nowMs()).length > 0)
+          return { namespace, key: keyOfRecordKey(key) };
+      }
+    return null;
+  }
+
+  /** Throws unless the target is as the earlier runs have left it. */
+  *#compare(note: Note): Task {
+    const lacking = { count: 0 };
+    const notEmpty = (pair: Pair, text: string): TaskError => this.#notEmpty(pair, text);
+    yield* this.#walk(note, true, "comparing", (pairs, { done, groups }) => {
+      const isPassed = note.done === 1 || (groups === note.groups && done <= note.done);
+      for (const pair of pairs) {
+        if (pair.isForeign) throw notEmpty(pair, "since the last run of this restore, a client has written");
+        if (isPassed && pair.found.length === 0 && pair.wasAlwaysWanted && ++lacking.count > note.refused)
+          throw notEmpty(pair, "since the last run of this restore, a client has deleted keys, such as");
+      }
+      return null;
+    });
+  }
+
+  *#write(begun: Note, isResumed: boolean): Task {
+    const { target, omissions, noteEveryMs } = this.#parts;
+    const [{ counts }, noteName] = [this, this.#noteName];
+    let [note, notedMs] = [begun, target.nowMs()];
+    function* write(pairs: readonly Pair[], { done, groups }: Pick<Note, "done" | "groups">): Task {
+      const due = new Map<TargetNamespace, RestoredKey[]>();
+      for (const { namespace, key, archived, wanted, found, isForeign } of pairs) {
+        if (wanted.length < archived.length && wanted.length > 0 && namespace.policy !== "siblings")
+          omissions.addKey(LOST_SIBLINGS, namespace.name, key);
+        if (isForeign)
+          omissions.addKey("were written by a client meanwhile, and are left alone", namespace.name, key);
+        else if (found.length === wanted.length && wanted.every((each) => includes(found, each)))
+          counts.present += wanted.length > 0 ? 1 : 0;
+        else {
+          if (!due.has(namespace)) due.set(namespace, []);
+          due.get(namespace)?.push({ key, values: wanted });
+          counts.sent++;
+        }
+      }
+      for (const [namespace, keys] of due) yield* target.write(namespace, keys);
+      if (done < 1 && Math.abs(target.nowMs() - notedMs) < noteEveryMs) return;
+      const next = { ...note, done, groups, refused: yield* target.flush() };
+      notedMs = target.nowMs();
+      if (
+        done >= note.done &&
+        (yield* target.replaceNote(noteName, noteText(note), noteText(next))) === noteText(next)
+      )
+        note = next;
+    }
+    yield* this.#walk(begun, isResumed, "writing", write);
+  }
+
+  /** Passes the keys of the archive and of the target to `visit`, bucket by bucket. */
+  *#walk(
+    { sinceMs }: Note,
+    isResumed: boolean,
+    phase: "comparing" | "writing",
+    visit: (pairs: readonly Pair[], progress: Pick<Note, "done" | "groups">) => Task | null,
+  ): Task {
+    const { archive, catalogue, choice, instant, slots, spill, onProgress } = this.#parts;
+    const keepsLater = isResumed && instant === LATEST;
+    const instants = keepsLater ? [sinceMs, LATEST] : [instant];
+    const ids = choice.namespaces.map(({ id }) => id);
+    const groups = groupsOf(catalogue, ids, { fromMs: instants[0] ?? 0, toMs: instant });
+    let done = 0;
+    for (const [at, namespaces] of groups.entries()) {
+      const reader = this.#readerOf(namespaces);
+      const pairsOf = (replayed: Replayed): Task<Pair[]> => this.#pairsOf(replayed, reader, isResumed, phase);
+      const wish = { namespaces, slots, instants, keepsLater, accepts: (key: Bytes) => this.#accepts(key) };
+      yield* replay(archive, catalogue, wish, spill, function* (replayed) {
+        const share = (at + replayed.share) / groups.length;
+        assert(share > done, "a restore visits each bucket once, in order");
+        done = share;
+        const task = visit(yield* pairsOf(replayed), { done, groups: groups.length });
+        if (task !== null) yield* task;
+        onProgress(phase, done);
+        return true;
+      });
+    }
+    assert(done === 1, "a restore visits all buckets");
+  }
+
+  *#pairsOf(
+    { keys, placeEnd }: Replayed,
+    reader: TargetReader,
+    isResumed: boolean,
+    phase: "comparing" | "writing",
+  ): Task<Pair[]> {
+    const { target, choice } = this.#parts;
+    const records = new Map<string, { readonly id: number; readonly key: Bytes; readonly value: Bytes }>();
+    for (let rows = yield* reader.next(placeEnd); rows !== null; rows = yield* reader.next(placeEnd))
+      for (const { key, value } of rows.filter((row) => this.#accepts(row.key))) {
+        const id = namespaceOfRecordKey(key);
+        records.set(`${id} ${latin1Decode(keyOfRecordKey(key))}`, { id, key: keyOfRecordKey(key), value });
+      }
+    const nowMs = target.nowMs();
+    const policies = new Map(choice.namespaces.map(({ id, policy }) => [id, policy]));
+    const pairOf = ({ key: storageKey, records: states, later }: KeyRecords): Pair => {
+      const [id, key] = [namespaceOfRecordKey(storageKey), keyOfRecordKey(storageKey)];
+      const [namespace, policy] = [this.#targets.get(id), policies.get(id)];
+      assert(namespace !== undefined && policy !== undefined, "only chosen namespaces are replayed");
+      const name = records.size === 0 ? "" : `${namespace.id} ${latin1Decode(key)}`;
+      const found = liveValues(records.get(name)?.value ?? null, namespace.policy, nowMs);
+      records.delete(name);
+      const newest = states.at(-1) ?? null;
+      const archived = liveValues(newest, policy, Math.max(nowMs, choice.atMs));
+      if (phase === "writing" && archived.length === 0 && liveValues(newest, policy, choice.atMs).length > 0)
+        this.counts.expired++;
+      const past = isResumed
+        ? [states[0] ?? null, ...later].map((each) => liveValues(each, policy, nowMs))
+        : [];
+      return {
+        namespace,
+        key,
+        archived,
+        wanted: namespace.policy === "siblings" ? archived : archived.slice(-1),
+        found,
+        isForeign: found.some((version) => ![archived, ...past].some((own) => includes(own, version))),
+        wasAlwaysWanted: archived.length > 0 && past.every(({ length }) => length > 0),
+      };
+    };
+    const pairs = keys.map(pairOf);
+    for (const { id, key, value } of records.values()) {
+      const namespace = [...this.#targets.values()].find((each) => each.id === id);
+      assert(namespace !== undefined, "only target namespaces are read");
+      const found = liveValues(value, namespace.policy, nowMs);
+      if (found.length > 0)
+        pairs.push({
+          namespace,
+          key,
+          archived: [],
+          wanted: [],
+          found,
+          isForeign: true,
+          wasAlwaysWanted: false,
+        });
+    }
+    return pairs;
+  }
+
+  #readerOf(sourceIds: readonly number[]): TargetReader {
+    const { target, slots } = this.#parts;
+    const ids = sourceIds.flatMap((id) => this.#targets.get(id)?.id ?? []);
+    return new TargetReader((request) => target.export(request), ids, slots);
+  }
+
+  #accepts(storageKey: Bytes): boolean {
+    return hasPrefix(storageKey, this.#parts.prefix);
+  }
+
+  #notEmpty({ namespace, key }: Pick<Pair, "namespace" | "key">, text: string): TaskError {
+    const { prefix, keyText } = this.#parts;
+    const where = `namespace ${namespace.name}${prefix.length === 0 ? "" : ` under the prefix ${keyText(prefix)}`}`;
+    return new TaskError("NOTEMPTY", `${where} is not empty: ${text} ${keyText(key)}; nothing was written`);
+  }
+}
+
+/** The reason for keys whose siblings a target cannot hold. */
+export const LOST_SIBLINGS = "have siblings, of which the target keeps only the newest value";
+
+/** Whether the key within a storage key begins with `prefix`. */
+export function hasPrefix(storageKey: Bytes, prefix: Bytes = EMPTY_BYTES): boolean {
+  return prefix.length === 0 || bytesEqual(keyOfRecordKey(storageKey).subarray(0, prefix.length), prefix);
+}
+
+/** Restored values get new dots, so they are compared by content. */
+function includes(versions: readonly Version[], { type = "string", value, expiryMs }: Version): boolean {
+  return versions.some(
+    (each) => (each.type ?? "string") === type && each.expiryMs === expiryMs && bytesEqual(each.value, value),
+  );
+}
+
+function noteText({ instant, sinceMs, done, groups, refused }: Note): string {
+  return [instant, sinceMs, done, groups, refused].join(" ");
+}
+
+function parseNote(text: string): Note | null {
+  const [instant = NaN, sinceMs = NaN, done = NaN, groups = NaN, refused = NaN] = text.split(" ").map(Number);
+  const note = { instant, sinceMs, done, groups, refused };
+  return noteText(note) === text ? note : null;
+}

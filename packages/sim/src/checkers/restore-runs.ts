@@ -1,0 +1,127 @@
+/**
+ * Runs `restore --at latest` into one target again and again, while the archive may grow. Runs are killed, keys are refused, and
+ * between runs clients empty the target or write to it. The rule of ADR 84 is checked after each run: a client's write is never
+ * undone, and every key in which the target differs from the archive's newest state is named.
+ */
+import { EMPTY_BYTES, LATEST, type Prng, SLOTS, type Version, compareBytes } from "@kvorum/core";
+import { NAMESPACE, keyBytes, keyText } from "../workloads/key-bytes.ts";
+import { MemoryTarget } from "../workloads/memory-target.ts";
+import type { CoreCode } from "../world/core-code.ts";
+import type { RestoreTerms, Restored } from "./restored.ts";
+
+const ALL_SLOTS = { first: 0, last: SLOTS - 1 };
+
+function textOf(versions: readonly Version[] = []): string {
+  const sorted = versions.toSorted((a, b) => compareBytes(a.value, b.value));
+  return sorted.map(({ type, value, expiryMs }) => `${type} ${value.join()} ${expiryMs}`).join(";");
+}
+
+export class RestoreRuns {
+  readonly #code: CoreCode;
+  readonly #random: Prng;
+  readonly #policy: RestoreTerms["policy"];
+  readonly target: MemoryTarget;
+  /** What clients have written since the target was last empty; no versions for a delete. */
+  readonly #written = new Map<string, readonly Version[]>();
+  /** The archive as the first run into this target saw it, and as the last run that came to its end did. */
+  #first: Restored | null = null;
+  #finished: Restored | null = null;
+
+  constructor(code: CoreCode, random: Prng, policy: RestoreTerms["policy"]) {
+    this.#code = code;
+    this.#random = random;
+    this.#policy = policy;
+    this.target = new MemoryTarget(code, random, policy);
+  }
+
+  /** Does `count` runs, each after a random act of a client or an operator. Returns a description of each problem. */
+  runMany(restored: Restored, nowMs: number, count: number): string[] {
+    const random = this.#random;
+    return Array.from({ length: count }, () => {
+      const keys = [...this.target.keys.keys()];
+      const [what, key = "new"] = [random.below(10), keys[random.below(keys.length || 1)]];
+      if (what < 3) this.empty();
+      else if (what === 3) this.write(random.below(2) === 0 ? key : "new");
+      // A delete looks like a key that is not restored yet, unless a run has noted that it was.
+      else if (
+        what === 4 &&
+        this.#finished === restored &&
+        this.#first === restored &&
+        this.target.refuses.size === 0
+      )
+        this.remove(key);
+      else if (what === 5) {
+        this.empty();
+        this.target.refuses.add(key);
+      } else if (what === 6 && this.#written.size === 0) this.target.refuses.clear();
+      return this.run(restored, nowMs, random.below(2) === 0 ? random.below(25) : Infinity);
+    }).flat();
+  }
+
+  empty(): void {
+    this.target.keys.clear();
+    this.#written.clear();
+    [this.#first, this.#finished] = [null, null];
+  }
+
+  write(key: string): void {
+    const dot = { member: 1, start: 1, clock: 1 };
+    const versions = [{ dot, kind: "value", expiryMs: 0, value: keyBytes("of a client") } as const];
+    this.target.keys.set(key, versions);
+    this.#written.set(key, versions);
+  }
+
+  remove(key: string): void {
+    if (!this.target.keys.delete(key)) return;
+    this.#written.set(key, []);
+    if (this.target.keys.size === 0) this.empty();
+  }
+
+  run(restored: Restored, nowMs: number, killAt = Infinity): string[] {
+    const code = this.#code;
+    const omissions = new code.Omissions();
+    const choice = restored.choose(LATEST, omissions);
+    if (choice === null) return [];
+    this.#first ??= restored;
+    const restore = new code.Restore({
+      ...restored.parts(),
+      archiveId: "simulated",
+      choice: { ...choice, namespaces: choice.namespaces.filter(({ id }) => id === NAMESPACE) },
+      instant: LATEST,
+      into: null,
+      prefix: EMPTY_BYTES,
+      slots: ALL_SLOTS,
+      target: this.target.port(nowMs, omissions, killAt),
+      omissions,
+      noteEveryMs: 0,
+      keyText,
+      onProgress: () => undefined,
+    });
+    const endings: string[] = [];
+    code.runTask(restore.run(), (outcome) => endings.push(outcome?.code ?? "OK"));
+    const [ending] = endings;
+    const undone = [...this.#written]
+      .filter(([key, versions]) => textOf(this.target.keys.get(key)) !== textOf(versions))
+      .map(([key]) => `a repeated restore has undone what a client did to ${key}`);
+    if (undone.length > 0 || ending === "KILLED") return undone;
+    // Once the archive has grown, the values of an earlier run may have been pruned from it, and then look like a client's.
+    if (ending === "NOTEMPTY")
+      return this.#written.size > 0 || this.#first !== restored
+        ? []
+        : ["a restore refuses to continue its own work"];
+    if (ending !== "OK") return [`a restore ends with ${ending}`];
+    if (this.#written.size > 0) return ["a restore goes on although a client has written"];
+    this.#finished = restored;
+    const named = new Set(omissions.keys.flatMap(({ keys }) => keys.map(({ key }) => keyText(key))));
+    const records = restored.recordsAt([LATEST]);
+    return [...new Set([...records.keys(), ...this.target.keys.keys()])].flatMap((key) => {
+      const wanted = code.liveValues(
+        records.get(key)?.[0] ?? null,
+        this.#policy,
+        Math.max(nowMs, choice.atMs),
+      );
+      const isRight = textOf(this.target.keys.get(key)) === textOf(wanted) || named.has(key);
+      return isRight ? [] : [`a restore has left ${key} different from the archive, and has not named it`];
+    });
+  }
+}

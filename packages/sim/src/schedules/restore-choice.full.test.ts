@@ -1,0 +1,363 @@
+/** Tests each rule by which a restore chooses, resumes and reports (ADR 84), with a schedule that goes wrong without it. */
+import { LATEST, type MemberId, Prng } from "@kvorum/core";
+import { expect } from "vitest";
+import { RestoreRuns } from "../checkers/restore-runs.ts";
+import { patch } from "../mutants/mutant.ts";
+import { Backups, HOUR_MS } from "../storms/backups.ts";
+import { FORGETS_SOON } from "../storms/forgetting.ts";
+import { keysOnDisks } from "../storms/restore-steps.ts";
+import { BackupProcess } from "../workloads/backup-process.ts";
+import type { CoreCode } from "../world/core-code.ts";
+import { testPlanted } from "./planted.fixture.ts";
+
+/** A cluster whose backups have run for longer than the margin. */
+class Scene extends Backups {
+  readonly backup = this.processes[0] ?? expect.unreachable();
+
+  constructor(code: CoreCode, members = 3, regions = 1, keepMs = HOUR_MS) {
+    super(code, members, { regions, limits: FORGETS_SOON });
+    for (const process of this.processes) {
+      process.keepMs = keepMs;
+      process.start();
+    }
+    this.world.pass(FORGETS_SOON.recordAgeMsMax);
+  }
+
+  /** Writes keys, and waits until the backups that run have stored them. */
+  put(member: MemberId, ...keys: string[]): void {
+    for (const key of keys) this.script.ok(this.script.put(member, key));
+    this.world.pass(3_000);
+  }
+
+  /** The members of the first and of the second region. */
+  get sides(): [MemberId[], MemberId[]] {
+    const isFirst = (id: MemberId): boolean => this.regionOf(id) === this.backup.region;
+    return [this.world.ids.filter(isFirst), this.world.ids.filter((id) => !isFirst(id))];
+  }
+
+  cutRegions(): void {
+    const [west, east] = this.sides;
+    for (const one of west) for (const other of east) this.world.cut(one, other);
+  }
+
+  /** A restore of the latest state must succeed, and have all that the backups have reported. */
+  mustRestoreLatest(processes = this.processes): string[] {
+    return this.restored().vouchesFor(LATEST)
+      ? this.judgeLatest(processes)
+      : ["the latest state is not restored"];
+  }
+
+  mustRestore(atMs: number): string[] {
+    const restored = this.restored();
+    return restored.vouchesFor(atMs) ? restored.check([atMs]) : [`${atMs} is not restored`];
+  }
+
+  mustNotVouch(instant: number): string[] {
+    return this.restored().vouchesFor(instant) ? ["the restore would exit with 0"] : [];
+  }
+
+  /** The latest state must have every write that was acknowledged so far, whether or not the restore warns. */
+  mustHaveAll(): string[] {
+    return this.restored().checkLatest(this.nowMs, this.nowMs);
+  }
+
+  removeObjects(isLost: (name: string) => boolean): void {
+    for (const name of this.archive.objects.keys()) if (isLost(name)) this.archive.objects.delete(name);
+  }
+}
+
+/** Both regions take writes while their link is cut. The backup of the second ends `laterMs` before that of the first. */
+function cutRegions(code: CoreCode, laterMs: number): Scene {
+  const scene = new Scene(code, 6, 2);
+  const [[west = 0], [east = 0]] = scene.sides;
+  scene.cutRegions();
+  scene.put(west, "west");
+  scene.put(east, "east");
+  scene.processes[1]?.kill();
+  scene.world.pass(laterMs);
+  return scene;
+}
+
+function lanesEndApart(code: CoreCode): readonly string[] {
+  const scene = cutRegions(code, 5_000);
+  return [...scene.mustRestoreLatest(), ...scene.mustHaveAll()];
+}
+
+function oneLaneEndsEarly(code: CoreCode): readonly string[] {
+  const scene = cutRegions(code, 20_000);
+  const isRefused = scene.restored().choose(scene.nowMs - 5_000, new code.Omissions()) === null;
+  return [
+    ...scene.mustNotVouch(LATEST),
+    ...scene.mustHaveAll(),
+    ...(isRefused ? [] : ["a time is not refused"]),
+  ];
+}
+
+/** The backup of the second region ends. A key is then deleted and forgotten, and the first lane drops its older bases. */
+function staleLane(code: CoreCode): readonly string[] {
+  const scene = new Scene(code, 6, 2, 10_000);
+  const [[west = 0]] = scene.sides;
+  scene.put(west, "key");
+  scene.processes[1]?.kill();
+  scene.script.ok(scene.script.remove(west, "key"));
+  scene.world.passUntil(120_000, () => !keysOnDisks(scene.world).has("key"));
+  scene.world.pass(40_000);
+  return [...scene.mustHaveAll(), ...scene.mustNotVouch(LATEST)];
+}
+
+/** Two of five members die, and the others go on serving the keys that still have a majority. */
+function twoOfFiveDead(code: CoreCode): readonly string[] {
+  const scene = new Scene(code, 5);
+  for (const id of [4, 5]) scene.world.member(id).kill();
+  scene.world.pass(5_000);
+  const writes = Array.from({ length: 8 }, (_, at) => scene.script.ended(scene.script.put(1, `key-${at}`)));
+  expect(writes.map(({ ending }) => ending)).toContain("ok");
+  scene.world.pass(20_000);
+  return [...scene.mustHaveAll(), ...scene.mustNotVouch(LATEST)];
+}
+
+/** A second process stores many chunks and ends. The first goes on, and is restarted. */
+function abandonedFork(code: CoreCode): readonly string[] {
+  const scene = new Scene(code);
+  const rival = new BackupProcess(scene.world, code, scene.archive, scene.backup.region, 99);
+  rival.everyMs = 50;
+  rival.start();
+  scene.world.pass(5_000);
+  rival.kill();
+  const request = { name: "later", policy: "lww", n: 3, timeoutMs: 3_000 } as const;
+  scene.world.member(1).process?.api?.createNamespace(request, { onNamespaceCreated: () => undefined }, 0);
+  scene.put(1, "key");
+  const names = scene
+    .restored()
+    .choose(LATEST, new code.Omissions())
+    ?.namespaces.map(({ name }) => name);
+  return [
+    ...scene.mustRestoreLatest(),
+    ...(names?.includes("later") === true ? [] : ["a namespace is left out"]),
+  ];
+}
+
+/** All clocks are wrong for some seconds, during which a key changes. */
+function wrongClocks(ms: number, isBackupDown: boolean): (code: CoreCode) => readonly string[] {
+  return (code) => {
+    const scene = new Scene(code);
+    scene.put(1, "key");
+    const beforeMs = scene.nowMs - 2_500;
+    if (isBackupDown) scene.backup.kill();
+    scene.withWrongClocks(ms, () => scene.put(1, "key"));
+    const duringMs = scene.nowMs - 3_000;
+    scene.backup.start();
+    scene.world.pass(2_000);
+    const afterMs = scene.nowMs - 1_000;
+    scene.put(1, "key");
+    const isReportRight = Math.abs(scene.backup.reportedMs - scene.nowMs) < 3_000;
+    return [
+      ...[beforeMs, afterMs].flatMap((atMs) => scene.mustRestore(atMs)),
+      ...[duringMs, scene.nowMs + 60_000].flatMap((atMs) => scene.mustNotVouch(atMs)),
+      ...scene.mustRestoreLatest(),
+      ...(isReportRight ? [] : ["the backup reports a wrong time"]),
+    ];
+  };
+}
+
+/** The clocks are further ahead than the time to keep, while the backup renews its bases and prunes. */
+function pruningUnderWrongClocks(code: CoreCode): readonly string[] {
+  const scene = new Scene(code, 3, 1, 40_000);
+  scene.put(1, "key");
+  const atMs = scene.nowMs - 1_000;
+  scene.put(1, "key");
+  scene.world.pass(25_000);
+  scene.withWrongClocks(HOUR_MS, () => scene.world.pass(11_000));
+  return scene.mustRestore(atMs + 8_000);
+}
+
+/** An expiry rule removes objects. The backup must stop reporting that it is complete, and then become complete again. */
+function expired(isLost: (name: string) => boolean): (code: CoreCode) => readonly string[] {
+  return (code) => {
+    const scene = new Scene(code);
+    scene.put(1, "key");
+    scene.backup.exporter = 0;
+    scene.removeObjects(isLost);
+    const problems = scene.mustNotVouch(LATEST);
+    scene.world.pass(15_000);
+    if (scene.backup.reportedMs > 0)
+      problems.push("a backup that cannot be restored is reported as complete");
+    scene.backup.exporter = null;
+    scene.world.pass(15_000);
+    if (scene.backup.reportedMs === 0) problems.push("the backup does not recover");
+    return [...problems, ...scene.mustRestoreLatest()];
+  };
+}
+
+/** An object gets another name, so restores refuse the archive. */
+function renamed(code: CoreCode): readonly string[] {
+  const scene = new Scene(code);
+  const [name, object] = [...scene.archive.objects].at(-1) ?? expect.unreachable();
+  scene.archive.objects.set(`${name}0`, object);
+  scene.world.pass(15_000);
+  const isReported = scene.backup.reportedMs > 0;
+  return [
+    ...scene.mustNotVouch(LATEST),
+    ...(isReported ? ["a refused archive is reported as complete"] : []),
+  ];
+}
+
+/** The archive is full, and the backup is restarted with a shorter time to keep. */
+function fullArchive(code: CoreCode): readonly string[] {
+  const scene = new Scene(code, 3, 1, 20_000);
+  const bases = (): number =>
+    [...scene.archive.objects.keys()].filter((name) => name.includes("/base/")).length;
+  scene.world.pass(10_000);
+  scene.backup.kill();
+  scene.world.pass(12_000);
+  const before = bases();
+  [scene.archive.isFull, scene.backup.keepMs] = [true, 10_000];
+  scene.backup.start();
+  scene.world.pass(2_000);
+  return bases() < before ? [] : ["nothing is freed"];
+}
+
+/** Runs `act` with a target into which a restore has come to its end. */
+function afterRestore(act: (runs: RestoreRuns, scene: Scene) => void): (code: CoreCode) => readonly string[] {
+  return (code) => {
+    const scene = new Scene(code);
+    const runs = new RestoreRuns(code, new Prng(1), "siblings");
+    scene.put(1, "a", "b", "c");
+    const first = runs.run(scene.restored(), scene.nowMs);
+    expect([...runs.target.keys.keys()].toSorted()).toEqual(["a", "b", "c"]);
+    act(runs, scene);
+    return [...first, ...runs.run(scene.restored(), scene.nowMs)];
+  };
+}
+
+/** The source changes after a restore. The same command must bring the target up to date. */
+function sourceGoesOn(code: CoreCode): readonly string[] {
+  const keys: string[][] = [];
+  const problems = afterRestore((runs, scene) => {
+    scene.script.ok(scene.script.remove(1, "a"));
+    scene.put(1, "b", "d");
+    runs.run(scene.restored(), scene.nowMs);
+    keys.push([...runs.target.keys.keys()].toSorted());
+  })(code);
+  return [...problems, ...(keys.join() === "b,c,d" ? [] : [`the target has ${keys.join()}`])];
+}
+
+function killedOften(code: CoreCode): readonly string[] {
+  const scene = new Scene(code);
+  scene.put(1, ...Array.from({ length: 12 }, (_, at) => `key-${at}`));
+  return new RestoreRuns(code, new Prng(1), "siblings").runMany(scene.restored(), scene.nowMs, 300);
+}
+
+const PLAN = "backup/plan.js";
+const RESTORE = "backup/restore.js";
+const STEPS = "backup/clock-steps.js";
+const BACKUP = "backup/backup.js";
+
+testPlanted([
+  {
+    bug: "a lane that ends earlier is dropped",
+    patches: [patch(PLAN, "return { sources,", "return { sources: sources.slice(0, 1),")],
+    run: lanesEndApart,
+  },
+  {
+    bug: "an instant is complete if any region is",
+    patches: [patch("backup/catalogue.js", "new Set(covered.map((each) => each.region))", "[]")],
+    run: oneLaneEndsEarly,
+  },
+  {
+    bug: "a stale lane is merged with newer bases",
+    patches: [patch(PLAN, "timeOfBase(lane, base) <= safeMs", "true")],
+    run: staleLane,
+  },
+  {
+    bug: "a gap before the end of the archive is not reported",
+    patches: [patch(PLAN, "atMs - LANE_LAG_MS", "0")],
+    run: twoOfFiveDead,
+  },
+  {
+    bug: "the longest chain counts as the newest",
+    patches: [
+      patch("backup/catalogue.js", "b.head.coverage.looked.stamp - a.head.coverage.looked.stamp", "0"),
+    ],
+    run: abandonedFork,
+  },
+  {
+    bug: "times that were ahead are not corrected",
+    patches: [patch(STEPS, "Math.min(timeMs, to.ms)", "timeMs")],
+    run: wrongClocks(HOUR_MS, false),
+  },
+  {
+    bug: "times that were behind are not corrected",
+    patches: [patch(STEPS, "Math.max(timeMs, from.ms)", "timeMs")],
+    run: wrongClocks(-HOUR_MS, false),
+  },
+  {
+    bug: "steps of the clock are noticed only while the backup runs",
+    patches: [patch("backup/log-follower.js", "onReading(change);", ";")],
+    run: wrongClocks(HOUR_MS, true),
+  },
+  {
+    bug: "pruning trusts the wall clock",
+    patches: [patch("backup/prune.js", "at.stamp <= since.stamp && ", "")],
+    run: pruningUnderWrongClocks,
+  },
+  {
+    bug: "a backup trusts its memory of bases",
+    patches: [patch(BACKUP, "[...unlisted, ...listed]", "this.#bases")],
+    run: expired((name) => name.includes("/base/000-")),
+  },
+  {
+    bug: "a backup trusts its memory of the log",
+    patches: [patch(BACKUP, "chain !== undefined || hasLog", "false")],
+    run: expired((name) => name.includes("/log/")),
+  },
+  {
+    bug: "a backup overlooks a name that restores refuse",
+    patches: [patch(BACKUP, "foreign.length > 0", "false")],
+    run: renamed,
+  },
+  {
+    bug: "pruning waits for a new base",
+    patches: [
+      patch(
+        BACKUP,
+        "if (contents !== undefined) {",
+        "if (contents !== undefined && this.#unlisted.length > 0) {",
+      ),
+    ],
+    run: fullArchive,
+  },
+  {
+    bug: "the progress of a rehearsal is believed",
+    patches: [
+      patch(RESTORE, "first === null ? null : parseNote(text)", "parseNote(text)"),
+      patch(RESTORE, "yield* this.#compare(earlier);", "return;"),
+    ],
+    run: afterRestore((runs, scene) => {
+      runs.empty();
+      scene.put(1, "d");
+    }),
+  },
+  {
+    bug: "a repeated restore overwrites what clients have written",
+    patches: [patch(RESTORE, "isForeign: found.some(", "isForeign: false && found.some(")],
+    run: afterRestore((runs) => runs.write("b")),
+  },
+  {
+    bug: "a repeated restore brings back what clients have deleted",
+    patches: [patch(RESTORE, "++lacking.count > note.refused", "false")],
+    run: afterRestore((runs) => runs.remove("b")),
+  },
+  {
+    bug: "the values of an earlier run count as a client's",
+    patches: [patch(RESTORE, "[archived, ...past].some", "[archived].some")],
+    run: sourceGoesOn,
+  },
+  {
+    bug: "progress is noted before the writes have arrived",
+    patches: [
+      patch(RESTORE, "refused: yield* target.flush()", "refused: done < 1 ? 0 : yield* target.flush()"),
+    ],
+    run: killedOften,
+  },
+]);

@@ -1,0 +1,89 @@
+/** Backs up to a real S3 server that throttles, breaks connections off and loses objects, with the temporary credentials of a role. */
+import { once } from "node:events";
+import { createServer, request } from "node:http";
+import { DeleteObjectCommand, ListObjectsV2Command, S3Client } from "@aws-sdk/client-s3";
+import { until } from "@kvorum/testkit";
+import { expect, onTestFinished, test } from "vitest";
+import { hasS3Server, startS3Server } from "./s3-server.fixture.ts";
+import { Site } from "./site.fixture.ts";
+
+const TOKEN = "a-session-token";
+const SLOW_DOWN = "<Error><Code>SlowDown</Code><Message>Please reduce your request rate.</Message></Error>";
+
+/** Serves a role's credentials as a container platform does, and passes other requests on to the server at `port`, or spoils them. */
+async function startProxy(own: number, port: number, keys: Record<string, string>) {
+  const counts = { requests: 0, throttled: 0, broken: 0, withoutToken: 0 };
+  const proxy = createServer((asked, answer) => {
+    const { url: path, method, headers } = asked;
+    if (path === "/role") {
+      const expiration = new Date(Date.now() + 3_600_000).toISOString();
+      const [id, secret] = [keys["AWS_ACCESS_KEY_ID"], keys["AWS_SECRET_ACCESS_KEY"]];
+      answer.end(
+        JSON.stringify({ AccessKeyId: id, SecretAccessKey: secret, Token: TOKEN, Expiration: expiration }),
+      );
+      return;
+    }
+    if (headers["x-amz-security-token"] !== TOKEN) counts.withoutToken++;
+    const turn = ++counts.requests;
+    if (turn % 20 === 0) {
+      counts.throttled++;
+      asked.resume().on("end", () => answer.writeHead(503).end(SLOW_DOWN));
+      return;
+    }
+    const passed = request({ host: "127.0.0.1", port, path, method, headers }, (reply) => {
+      answer.writeHead(reply.statusCode ?? 500, reply.headers);
+      if (turn % 20 !== 7 || method !== "GET") return void reply.pipe(answer);
+      counts.broken++;
+      reply.once("data", (bytes: Buffer) => answer.write(bytes.subarray(0, 10), () => answer.destroy()));
+    });
+    asked.pipe(passed.on("error", () => answer.destroy()));
+  });
+  await once(proxy.listen(own, "127.0.0.1"), "listening");
+  onTestFinished(() => proxy.close().closeAllConnections());
+  return counts;
+}
+
+test.skipIf(!hasS3Server)("a backup and a restore outlast throttling and an expiry rule", async () => {
+  const site = await Site.start("--members", "1");
+  const keys = await startS3Server(site.shop.root, site.base + 60, "backups");
+  const counts = await startProxy(site.base + 62, site.base + 60, keys);
+  const proxy = `http://127.0.0.1:${site.base + 62}`;
+  const env = {
+    AWS_REGION: "garage",
+    AWS_ENDPOINT_URL: proxy,
+    AWS_CONTAINER_CREDENTIALS_FULL_URI: `${proxy}/role`,
+  };
+  const through = ["env", ...Object.entries(env).map(([name, value]) => `${name}=${value}`)];
+  const begin = (line: string) => site.shop.begin(line.split(" "), { through });
+  const store = await site.client(1);
+  await Promise.all(Array.from({ length: 1_000 }, (_, at) => store.set(`key:${at}`, at)));
+  const backup = begin("backup run --to s3://backups/shop --every 1s");
+  await backup.says("the backup is complete");
+
+  // Garage applies its lifecycle rules only once a day, so the test deletes the oldest objects as such a rule would.
+  const direct = new S3Client({
+    region: "garage",
+    endpoint: keys["AWS_ENDPOINT_URL"] ?? "",
+    forcePathStyle: true,
+    credentials: {
+      accessKeyId: keys["AWS_ACCESS_KEY_ID"] ?? "",
+      secretAccessKey: keys["AWS_SECRET_ACCESS_KEY"] ?? "",
+    },
+  });
+  const list = async () =>
+    (await direct.send(new ListObjectsV2Command({ Bucket: "backups" }))).Contents ?? [];
+  const expired = (await list()).filter(({ Key = "" }) => /archive\.json|\/users\/|\/base\/00/.test(Key));
+  expect(expired).toHaveLength(12);
+  for (const { Key } of expired) await direct.send(new DeleteObjectCommand({ Bucket: "backups", Key }));
+  await backup.says("objects have disappeared from the archive");
+  await until("the backup has put everything back", async () => {
+    const names = (await list()).map(({ Key = "" }) => Key);
+    return names.filter((name) => /archive\.json|\/users\/|\/base\/00/.test(name)).length >= 12;
+  });
+  await site.backedUp(1);
+
+  const restored = await begin("restore --from s3://backups/shop --at latest --into again").ended;
+  expect(restored).toMatchObject({ code: 0 });
+  expect(await site.contents(1, "again")).toEqual(await site.contents(1));
+  expect([counts.throttled > 10, counts.broken > 5, counts.withoutToken]).toEqual([true, true, 0]);
+});

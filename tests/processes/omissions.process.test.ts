@@ -1,0 +1,165 @@
+/** The rule of ADR 84 with real processes: a command that leaves something out names it, and does not exit with 0. */
+import { execFile } from "node:child_process";
+import { readFileSync, readdirSync, renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { RedisServer, eventually, installedPackage, until } from "@kvorum/testkit";
+import type { Redis } from "ioredis";
+import { expect, onTestFinished, test } from "vitest";
+import { Site, clientAt, complaintOf, contentsOf, quietInstant } from "./site.fixture.ts";
+
+const RUN = "backup run --to archive --every 1s";
+const COMPLETE = "the backup is complete";
+const INCOMPLETE = 6;
+
+async function fill(client: Redis, prefix: string, count: number, value = "old"): Promise<void> {
+  await Promise.all(Array.from({ length: count }, (_, at) => client.set(`${prefix}:${at}`, value)));
+}
+
+test("a repeated restore takes the newest state, and never undoes what a client has done", async () => {
+  const site = await Site.start("--members", "1", "--allow-flush");
+  const source = await site.client(1);
+  await site.begin(RUN).says(COMPLETE);
+  await fill(source, "first", 200);
+  await site.backedUp(1);
+  const restore = "restore --from archive --at latest --into copy";
+  await site.run(restore);
+  const copy = await site.client(1, "copy");
+  await copy.flushdb();
+  await fill(source, "second", 500);
+  await site.backedUp(1);
+  expect(await site.run(restore)).toContain("restored 700 keys");
+
+  await source.del("first:1");
+  await source.set("first:2", "new");
+  await site.backedUp(1);
+  expect(await site.run(restore)).toContain("restored 2 keys, besides 698");
+  expect(await contentsOf(copy)).toEqual(await contentsOf(source));
+
+  const acts = [
+    () => copy.set("first:3", "live"),
+    () => copy.set("another", "live"),
+    () => copy.del("first:3"),
+    () => copy.expire("first:3", 86_400),
+  ];
+  for (const act of acts) {
+    await act();
+    const live = await contentsOf(copy);
+    expect(complaintOf(await site.begin(restore).ended, 4)).toMatch(/not empty: .* a client has /);
+    expect(await contentsOf(copy)).toEqual(live);
+    await copy.set("first:3", "old");
+    await copy.del("another");
+  }
+});
+
+test("a restore has the writes of a region whose backup ends first, and warns if that is long ago", async () => {
+  const site = await Site.start("--regions", "2", "--members", "1");
+  const backups = [1, 2].map((member) => site.begin(`${RUN} --server 127.0.0.1:${site.base + member}`));
+  for (const backup of backups) await backup.says(COMPLETE);
+  await site.run("dev partition region-2");
+  await fill(await site.client(1), "west", 500);
+  await fill(await site.client(2), "east", 500);
+  await site.backedUp(2);
+  await backups[1]?.stop("SIGKILL");
+  const instant = await quietInstant();
+  await until(
+    "the archive warns",
+    async () => (await site.begin("backup verify --from archive").ended).code === 1,
+  );
+  const target = await Site.start("--members", "1");
+  const restore = `restore --from ${site.shop.path("archive")} --at`;
+  expect(complaintOf(await target.begin(`${restore} ${instant}`).ended, 4)).toMatch("not complete at");
+  expect(complaintOf(await target.begin(`${restore} latest`).ended, INCOMPLETE)).toMatch(
+    "the backup of region-2 is complete only until",
+  );
+  expect(Object.keys(await target.contents(1))).toHaveLength(1_000);
+});
+
+test("users come back, lost siblings are named, and the archive needs no archive.json", async () => {
+  const site = await Site.start("--members", "1");
+  const source = await site.client(1);
+  for (const name of ["ann", "bob"])
+    await source.call("ACL", "SETUSER", name, "on", ">secret", "~a*", "+get");
+  const context = /"context": "([^"]*)"/.exec((await site.begin("get cart --json").ended).out)?.[1] ?? "";
+  for (const value of ["milk", "eggs"]) await source.call("KV.PUT", "cart", value, "CONTEXT", context);
+  const [backup, archive] = [site.begin(RUN), site.shop.path("archive")];
+  await backup.says(COMPLETE);
+  await source.set("apple", "1");
+  await site.backedUp(1);
+  const manifest = readFileSync(join(archive, "archive.json"), "utf8");
+  rmSync(join(archive, "archive.json"));
+  await eventually(() => expect(readFileSync(join(archive, "archive.json"), "utf8")).toBe(manifest));
+  await backup.stop();
+  rmSync(join(archive, "archive.json"));
+
+  const target = await Site.start("--members", "1", "--namespace", "flat:lww");
+  await (await target.client(1)).call("ACL", "SETUSER", "bob", "on", ">other", "+@all");
+  const restore = `restore --from ${archive} --at latest`;
+  expect(complaintOf(await target.begin(restore).ended, INCOMPLETE)).toMatch(
+    "user bob exists and is left alone",
+  );
+  const ann = clientAt(target.base + 1, { username: "ann", password: "secret", enableReadyCheck: false });
+  expect(await ann.get("apple")).toBe("1");
+  await expect(ann.get("cart")).rejects.toThrow("NOPERM");
+  const flat = await target.begin(`${restore} --into flat --json`).ended;
+  expect([flat.code, JSON.parse(flat.out)]).toMatchObject([
+    INCOMPLETE,
+    { isComplete: false, omitted: [{ count: 1, keys: [{ namespace: "flat", key: "cart" }] }] },
+  ]);
+
+  // With this name, a restore would skip the chunk as empty.
+  const log = join(archive, "region-1.0-16383", "log");
+  const chunk = readdirSync(log).findLast((name) => !/-0-0-\d+$/.test(name)) ?? "";
+  renameSync(join(log, chunk), join(log, chunk.replace(/-\d+-\d+(-\d+)$/, "-0-0$1")));
+  expect(complaintOf(await target.begin(`${restore} --into renamed`).ended, 4)).toMatch("no backup wrote");
+});
+
+test("an import names every key that it skips or that is refused, and other databases", async () => {
+  const [site, server] = [await Site.start("--members", "1"), await RedisServer.start()];
+  onTestFinished(() => server.dispose());
+  const redis = clientAt(server.port);
+  await fill(redis, "plain", 100);
+  await fill(redis, "ancient", 100);
+  for (const key of await redis.keys("ancient:*")) await redis.expire(key, 200 * 365 * 86_400);
+  await redis.rpush("a-list", "1");
+  await clientAt(server.port, { db: 3 }).set("elsewhere", "1");
+  const command = `import redis://127.0.0.1:${server.port}`;
+  const complaint = complaintOf(await site.begin(`${command} --skip-unsupported`).ended, INCOMPLETE);
+  expect(complaint).toMatch(/100 keys were refused .*:\n {4}default: ancient:/);
+  expect(complaint).toMatch(/1 keys are of a type .*:\n {4}default: a-list/);
+  expect(complaint).toMatch("database 3 has 1 keys");
+  await redis.del("a-list", ...(await redis.keys("ancient:*")));
+  expect(await site.run(`${command}/0 --skip-unsupported`)).toBe("imported 100 keys\n");
+});
+
+test("a feed delivers again what a consumer has not confirmed", async () => {
+  const [site, { launcher }] = [await Site.start("--members", "1"), await installedPackage()];
+  const store = await site.client(1);
+  await site.run("feed search --create");
+  await fill(store, "key", 500);
+  const keysIn = (text: string): number => new Set(text.match(/key:\d+/g)).size;
+  const piped = site.begin("feed search");
+  await until("all keys are in the pipe", () => keysIn(piped.out) === 500);
+  await store.set("last", "1");
+  await piped.says("last");
+  await piped.stop("SIGKILL");
+
+  const failing = promisify(execFile)(
+    process.execPath,
+    [launcher, "feed", "search", "--exec", "head -10; false"],
+    {
+      cwd: site.shop.root,
+    },
+  );
+  await expect(failing).rejects.toMatchObject({ code: INCOMPLETE });
+  const consumed = site.begin("feed search --exec cat");
+  await until("all keys have come again", () => keysIn(consumed.out) === 500);
+  // A later page is read only after the earlier ones are acknowledged.
+  await store.set("after", "1");
+  await consumed.says("after");
+  await consumed.stop("SIGKILL");
+  await store.set("end", "1");
+  const next = site.begin("feed search");
+  await next.says("end");
+  expect(keysIn(next.out)).toBe(0);
+});
