@@ -32,7 +32,7 @@ async function replaceFirst(site: Site): Promise<void> {
     `cluster: ${site.shop.devJson().cluster}\ndir: ${site.shop.path("quince")}\nmembers:\n  - ${member}\n`,
   );
   await site
-    .begin(`start --config ${path} --join 127.0.0.1:${site.base + 3} --replace member-1`)
+    .begin(`start --config ${path} --join 127.0.0.1:${site.base + 3} --replace member-1 --yes`)
     .says("quince is ready");
   await site.run("moves --wait");
 }
@@ -61,7 +61,7 @@ test("a backup outlives kills, a replaced member, a split and an absent archive,
   await underLoad(client, async () => {
     await source.run("dev kill 1");
     await replaceFirst(source);
-    await source.run("partitions split 512");
+    await source.run("partitions split 512 --yes");
     await source.run("dev add");
     await source.run("moves --wait");
   });

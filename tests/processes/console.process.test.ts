@@ -89,7 +89,8 @@ describe.skipIf(CHROMIUM === undefined)("the console (skipped unless chromium is
     const finding = card(page, "Needs attention").getByText("member-3 does not answer");
     await finding.waitFor();
     await headline(page, "no more members may fail");
-    await page.getByText("kvorum member remove member-3 --lost", { exact: true }).waitFor();
+    await page.getByText("Start member-3, or look for a hung machine").waitFor();
+    expect(await page.getByText("--lost").count()).toBe(0);
     await expectAccessible(page);
     await press(page, "Resume");
     await finding.waitFor({ state: "detached" });

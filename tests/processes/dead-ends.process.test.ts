@@ -19,6 +19,9 @@ const { launcher } = await installedPackage();
 const ports = await claimPorts();
 afterAll(() => ports.release());
 
+/** Makes members advise at once what they otherwise advise after a long absence. */
+const IMPATIENT = "limits: { lostAfterMs: 0 }\n";
+
 interface Machine {
   /** Number of the machine, which selects its ports and data directory. Default: the member's id. */
   readonly at?: number;
@@ -129,12 +132,14 @@ afterEach(async () => {
 });
 
 test("a lost majority: two of three", async () => {
-  await site.found();
+  await site.found(IMPATIENT);
   await Promise.all([site.lose(2), site.lose(3)]);
   const [, ...abandon] = (await site.advises(/kvorum member abandon m2 m3/)).split(" ");
   const early = await site.begin(4).ended;
   expect(early.err).toMatch(/QUORUM[^]*kvorum status says what to do/);
-  expect((await site.kvorum(...abandon)).out).toMatch(/^0 of 256 [^]*add members on 2 more[^]*add --yes/);
+  const loss =
+    /cannot be undone[^]*256 of 256 partitions would have no quorum[^]*add members on 2 more[^]*--yes/;
+  expect(await site.kvorum(...abandon)).toMatchObject({ code: 4, err: textLike(loss) });
   const lack = /1 of their 3 replicas, so requests that need a quorum fail. Add members on 2 other hosts/;
   expect(await site.kvorum(...abandon, "--yes")).toMatchObject({ code: 0, out: textLike(lack) });
   expect(await site.kvorum("moves", "--wait")).toMatchObject({ code: 1, out: textLike(lack) });
@@ -166,8 +171,8 @@ test("a backup is put over the old files, and the members that could tell are lo
   });
   site.begin(1);
   await site.advises(/m1 does not serve yet: .* is a copy of this member's data directory/);
-  expect((await site.kvorum("member", "abandon", "m2", "m3")).out).toMatch(
-    /^More may be lost than the following says: m1 started from a copy/,
+  expect((await site.kvorum("member", "abandon", "m2", "m3")).err).toMatch(
+    /More may be lost: m1 started from a copy/,
   );
   expect((await site.kvorum("member", "abandon", "m2", "m3", "--yes")).code).toBe(0);
   await site.start(4);
@@ -176,11 +181,13 @@ test("a backup is put over the old files, and the members that could tell are lo
 });
 
 test("a lost machine: its successor dies during the move, and the next one has its address", async () => {
-  await site.found();
+  await site.found(IMPATIENT);
   await site.lose(3);
   await site.advises(/--replace m3/);
+  const unconfirmed = await site.begin(4, { options: ["--replace", "m3"] }).ended;
+  expect(unconfirmed).toMatchObject({ code: 4, err: textLike(/m3 could never return[^]*--yes/) });
   const client = site.client(1);
-  const starting = site.begin(4, { options: ["--replace", "m3"] });
+  const starting = site.begin(4, { options: ["--replace", "m3", "--yes"] });
   // Wait for epoch 4, in which the new member starts to count in quorums (2 adds it, in 3 it copies). Poll without a
   // delay, because that stage is short.
   for (let epoch = 0; epoch < 4 && starting.child.exitCode === null;)
@@ -188,11 +195,52 @@ test("a lost machine: its successor dies during the move, and the next one has i
   expect((await starting.stop("SIGKILL")).code).toBeNull();
   await site.advises(/--replace m4/);
   await site.servesAll(2);
-  await site.start(5, { at: 4, options: ["--replace", "m4"] });
+  await site.start(5, { at: 4, options: ["--replace", "m4", "--yes"] });
   await site.movesEnd("m5");
   await site.becomesHealthy();
   await site.stop(1);
   await site.servesAll(4);
+});
+
+test("a member that has just fallen silent is not given up by following the advice", async () => {
+  await site.found();
+  await site.start(4);
+  await site.movesEnd("m4");
+  await site.stop(4);
+  await site.advises(/Start m4, or look for a hung machine or a broken network. Then check again/);
+  expect((await site.kvorum("status")).out).not.toMatch(/--lost|--replace|abandon/);
+  const refused = (text: RegExp) => ({ code: 4, err: textLike(text) });
+  expect(await site.kvorum("member", "remove", "m4", "--lost")).toMatchObject(
+    refused(/m4 could never return/),
+  );
+  expect(await site.kvorum("member", "remove", "m4")).toMatchObject(
+    refused(/cannot hand their data over: m4/),
+  );
+  expect(await site.kvorum("partitions", "split", "512")).toMatchObject(refused(/cannot be merged again/));
+  await site.start(4);
+  await site.becomesHealthy();
+  expect((await site.kvorum("moves")).out).toContain("Every member has its share");
+});
+
+test("of several askers, only one may restart its member, and the next one after that restart", async () => {
+  await site.found();
+  await site.kvorum("restart-safe", "--wait");
+  const ask = (id: number, ...options: string[]) => site.kvorum("restart-safe", `m${id}`, ...options);
+  const atOnce = await Promise.all([ask(2), ask(3), ask(2), ask(3)]);
+  const granted = new Set(atOnce.filter(({ code }) => code === 0).map(({ out }) => out));
+  expect(granted.size).toBeLessThan(2);
+  // Askers that meet may all withdraw.
+  const [first, second] = granted.has("m3 can be restarted within 60 s\n") ? [3, 2] : [2, 3];
+  expect((await ask(first, "--wait")).out).toBe(`m${first} can be restarted within 60 s\n`);
+  expect(await ask(second)).toMatchObject({
+    code: 1,
+    out: textLike(/must stay: a restart of m\d is reserved/),
+  });
+  await site.stop(first);
+  await site.start(first);
+  const { err } = await ask(second, "--wait", "--dry-run");
+  expect(err).not.toContain("reserved");
+  expect((await ask(first, "--wait", "--dry-run")).err).not.toContain("reserved");
 });
 
 test("full disks: keys can be deleted, and a member can be added", async () => {

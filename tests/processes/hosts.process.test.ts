@@ -72,7 +72,7 @@ test("a host is started, restarted, lost and replaced as one member is", async (
 
   configure("kiwi.yaml", { join: [`${HOST}:${ports.base + 1}`], members: [entryOf("kiwi", 3, 2)] });
   expect(await shop.run("certs", "create", "--config", "kiwi.yaml")).toMatchObject({ code: 0 });
-  const kiwi = start("kiwi", "kiwi.yaml", "--replace", "pear");
+  const kiwi = start("kiwi", "kiwi.yaml", "--replace", "pear", "--yes");
   await kiwi.says("kiwi.p2 runs");
   expect(await settled(5)).not.toContain("rack-3");
   expect(await kvorum("verify")).toMatchObject({ code: 0 });

@@ -123,14 +123,14 @@ class Orchard {
     writeFileSync(this.shop.path(`${machine}.yaml`), text);
   }
 
-  /** Runs the shell blocks under a heading of docs/operating.md. A command marked "# exits with 1" must exit with 1. */
+  /** Runs the shell blocks under a heading of docs/operating.md. A command marked "# exits with N" must exit with N. */
   async follow(heading: string): Promise<void> {
     const section = page.split(/^#{2,3} /m).find((text) => text.startsWith(`${heading}\n`)) ?? "";
     const blocks = [...section.matchAll(/^```sh\n([^]*?)^```$/gm)].map(([, block = ""]) => block);
     if (blocks.length === 0) throw new Error(`there are no commands under ${heading}`);
     for (const block of blocks) {
       const placed = block.replaceAll("/var/lib/kvorum", "$ROOT/\\$machine");
-      await this.shell(placed.replaceAll(/# exits with 1.*/g, "&& exit 9 || [ $? = 1 ]"));
+      await this.shell(placed.replaceAll(/# exits with (\d).*/g, "&& exit 9 || [ $? = $1 ]"));
     }
   }
 
@@ -210,7 +210,7 @@ test.each<Kind>([{ members: "founders", isSecure: false }, ...SECURE])(
     }
     await load.goesOn();
     expect(await load.stop(orchard.logs)).toEqual([]);
-    await orchard.shell("lose quince; echo --replace quince >plum.options");
+    await orchard.shell("lose quince; echo --replace quince --yes >plum.options");
     await orchard.follow("A lost machine");
     // Section "The cluster's secret": change it on one founder and two joined members. Members with certificates use no secret.
     if (!kind.isSecure) {
@@ -292,10 +292,10 @@ async function changeShares(orchard: Orchard): Promise<void> {
   expect(await shares()).toEqual([192, 192, 192, 192]);
   await orchard.shell("kvorum moves resume; kvorum moves --wait");
   expect((await shares()).at(-1)).toBe(206);
-  await expect(orchard.shell("kvorum member remove fig --lost")).rejects.toThrow("ended with 4");
+  await expect(orchard.shell("kvorum member remove fig --lost --yes")).rejects.toThrow("ended with 4");
   await orchard.shell("lose fig");
-  await orchard.statusSays(/kvorum member remove fig --lost/);
-  await orchard.shell("kvorum member remove fig --lost; kvorum moves --wait");
+  await orchard.statusSays(/Start fig/);
+  await orchard.shell("kvorum member remove fig --lost --yes; kvorum moves --wait");
 }
 
 // The procedures share one cluster, because building a cluster of joined members takes longer than most of them.

@@ -83,7 +83,12 @@ describe.skipIf(whyNoNetworks() !== "")("on machines", () => {
   test("a fourth machine joins, once it has the package", async () => {
     await follow(...fourth.slice(0, 1));
     expect((await machines.run(fourth.at(-1) ?? "")).err).toContain("copy it there, and run this again");
-    await follow(...fourth);
+    // The script was made by one release, and must also install a later one.
+    await follow(...fourth.slice(0, -1));
+    await on("db-4", "cp kvorum-*.tgz kvorum-9.0.0.tgz");
+    expect((await machines.run(fourth.at(-1) ?? "")).err).toContain("several packages");
+    await on("db-4", "rm kvorum-[0-8]*.tgz");
+    await follow(fourth.at(-1) ?? "");
     await eventually(async () => expect(await follow(`kvorum members ${CONFIG}`)).toContain("db-4"));
     await follow(`kvorum moves --wait db-4 ${CONFIG}`);
     await untilWhole();

@@ -17,7 +17,8 @@ const DELETED = named("deleted", 100);
 
 function kvorum(cluster: LocalCluster, ...words: string[]): string {
   const all = [launcher, ...words, "--dir", cluster.root];
-  return spawnSync(process.execPath, all, { encoding: "utf8" }).stdout.replaceAll(/\n {3,}/g, " ");
+  const { stdout, stderr } = spawnSync(process.execPath, all, { encoding: "utf8" });
+  return `${stdout}${stderr}`.replaceAll(/\n {3,}/g, " ");
 }
 
 async function filled(members: number): Promise<LocalCluster> {
@@ -73,15 +74,15 @@ test.concurrent("members that are all restored from copies of different ages los
   await copy(cluster, 5);
   await putBack(cluster, cluster.members);
   await until("status advises to keep the copies", () =>
-    kvorum(cluster, "status").includes("recovery keep --yes"),
+    kvorum(cluster, "status").includes("kvorum recovery keep"),
   );
   expect(kvorum(cluster, "recovery", "keep")).toMatch(
-    /may have the last copy of \d+ partitions\n[^]*may return\. Nothing was changed/,
+    /nothing was changed[^]*may have the last copy of \d+ partitions\n[^]*may return/,
   );
   // Repeat the command as long as it is advised: a member that was still undecided the first time asks for it later.
   await until("all members serve", () => {
     const status = kvorum(cluster, "status");
-    if (status.includes("recovery keep --yes"))
+    if (status.includes("kvorum recovery keep"))
       expect(kvorum(cluster, "recovery", "keep", "--yes")).toContain(" keeps ");
     return !status.includes("does not serve yet");
   });

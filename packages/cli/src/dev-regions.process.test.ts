@@ -92,9 +92,9 @@ test("both regions go on while they are cut off from each other, and catch up af
 
   // Lose region-1 permanently.
   await Promise.all([say("kill", "1"), say("kill", "2")]);
-  const loss = (await at(3, "region", "lost", "region-1")).out;
-  expect(loss).toContain("region-1 has member-1, member-2");
-  expect(loss).toContain("No other region has these namespaces: letters.");
+  const loss = (await at(3, "region", "lost", "region-1")).err;
+  expect(loss).toContain("member-1, member-2 could never return");
+  expect(loss).toContain("No other region has these namespaces, so they would be lost: letters.");
   expect((await at(3, "region", "lost", "region-1", "--yes")).code).toBe(0);
   expect((await at(4, "put", "lock", "yours", "--if-value", "mine")).code).toBe(0);
   expect((await at(4, "namespace", "list")).out).toMatch(/letters +siblings +3 +none: lost/);

@@ -17,7 +17,8 @@ const SPANS = [
 /** The time before the first request is cut off, down to this many points, so that a new cluster fills its charts. */
 const POINTS_MIN = 20;
 
-const requestsIn = ({ reads, writes }: Point): number => reads.perSecond + writes.perSecond;
+const requestsIn = ({ reads, writes, failedPerSecond }: Point): number =>
+  reads.perSecond + writes.perSecond + failedPerSecond;
 
 /** Behind a proxy another member may answer next, which has never heard from a dead one. So the fuller of two points is kept. */
 function pointsOf(history: History | null, before: readonly Point[]): readonly Point[] {

@@ -3,6 +3,8 @@ import { afterEach, describe, expect, test } from "vitest";
 import { OUTCOMES } from "@kvorum/core/terms";
 import { ask } from "./ask.ts";
 import { Connection, failureOf, Unanswered } from "./connection.ts";
+import { tellEach } from "./each-member.ts";
+import { memberRow } from "./member-row.fixture.ts";
 import { EXIT, Failure } from "../shell/failure.ts";
 
 const servers: Server[] = [];
@@ -131,4 +133,17 @@ test("every outcome has its exit code: refused when it is definite, unknown when
     expect([code, failureOf(`${info.resp} words`).exitCode]).toEqual([code, expected]);
   }
   expect(failureOf("NOAUTH words").exitCode).toBe(EXIT.refused);
+});
+
+test.each([
+  { reachable: false, asked: 1 },
+  { reachable: true, asked: 2 },
+])("a silent member is waited for only if its peers reach it: $reachable", async ({ reachable, asked }) => {
+  const silent = await fake(() => "");
+  const witness: string = await fake((name) => {
+    const rows = JSON.stringify([memberRow(1, { resp: witness }), memberRow(2, { resp: silent, reachable })]);
+    return name === "ping" ? "+PONG\r\n" : `$${rows.length}\r\n${rows}\r\n`;
+  });
+  const told = await tellEach([witness], (server) => Promise.resolve(server));
+  expect(told.filter(({ answer }) => answer !== null)).toHaveLength(asked);
 });

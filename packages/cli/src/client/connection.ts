@@ -52,10 +52,10 @@ export class Connection {
   }
 
   /**
-   * Connects, logs in and pings; `pingMs` limits the connect and the ping. Rejects with `Unanswered`, or with a
+   * Connects, logs in and pings; `pingMs` limits the connect and the ping, `loginMs` the login. Rejects with `Unanswered`, or with a
    * `Failure` if access is denied.
    */
-  static async open(server: string, pingMs = PING_MS): Promise<Connection> {
+  static async open(server: string, pingMs = PING_MS, loginMs = LOGIN_MS): Promise<Connection> {
     const address = parseAddress(server);
     if (address === null) throw new Unanswered(server, "is not an address", false);
     const { Redis } = await import("ioredis");
@@ -82,7 +82,7 @@ export class Connection {
     const connection = new Connection(server, redis);
     try {
       await within(pingMs, redis.connect());
-      if (login !== null) await within(LOGIN_MS, redis.call("AUTH", login.user, login.password));
+      if (login !== null) await within(loginMs, redis.call("AUTH", login.user, login.password));
       await within(pingMs, redis.ping());
       return connection;
     } catch (error) {

@@ -1,10 +1,14 @@
 /** Sends the same request to every member of a cluster. */
 import type { MemberRow } from "@kvorum/server/admin-answers";
 import { askAdmin } from "./ask.ts";
+import { Connection, Unanswered } from "./connection.ts";
 import { EXIT, Failure, wordsOf } from "../shell/failure.ts";
 
 /** Timeout for `KV.ADMIN` commands. Longer than a member waits for its peers. */
 export const ADMIN_MS = 10_000;
+
+/** How long a member that its peers do not reach either may take to answer a ping. */
+const HUNG_MS = 2_000;
 
 export type { MemberRow };
 
@@ -24,12 +28,13 @@ export async function tellEach<T>(
   servers: readonly string[],
   ask: (server: string) => Promise<T>,
 ): Promise<Told<T>[]> {
-  const { value } = await askAdmin(servers, ADMIN_MS, "MEMBERS");
+  const { value, server: witness } = await askAdmin(servers, ADMIN_MS, "MEMBERS");
   return Promise.all(
     value
       .filter(({ state }) => state !== "lost")
       .map(async (member) => {
         try {
+          if (await hangs(member, witness)) return { member, answer: null, error: "" };
           return { member, answer: await ask(member.resp), error: "" };
         } catch (error) {
           const silent = error instanceof Failure && error.exitCode === EXIT.unreachable;
@@ -37,6 +42,21 @@ export async function tellEach<T>(
         }
       }),
   );
+}
+
+/**
+ * Whether the member answers no ping, and the member at `witness` does not reach it either. Other commands wait much longer for a
+ * silent member, because it may only be busy.
+ */
+export async function hangs({ id, resp }: MemberRow, witness: string): Promise<boolean> {
+  try {
+    (await Connection.open(resp, HUNG_MS, HUNG_MS)).close();
+    return false;
+  } catch (error) {
+    if (!(error instanceof Unanswered && error.isSilent)) return false;
+    const { value } = await askAdmin([witness], ADMIN_MS, "MEMBERS");
+    return !value.some((each) => each.id === id && each.reachable);
+  }
 }
 
 /** Text that explains why a member gave no answer. */

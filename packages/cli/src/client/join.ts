@@ -1,5 +1,6 @@
 /** Adds a member to a running cluster before its first start. */
 import { clientSettings, joiningMember, type ConfigChoice } from "@kvorum/server";
+import { givenUpLine, unconfirmed } from "../shell/confirmation.ts";
 import { EXIT, Failure, withConfigErrors } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { accessOf, useAccess } from "./access.ts";
@@ -14,6 +15,8 @@ export interface JoinOptions {
   readonly servers: readonly string[];
   /** Name of a lost member that the new member replaces. */
   readonly replace?: string | undefined;
+  /** Confirms the replacement. */
+  readonly yes?: true | undefined;
   /** Environment variables override `tls` and `passwordFile` of the configuration. */
   readonly env: Terminal["env"];
 }
@@ -24,6 +27,8 @@ export async function joinCluster(choice: ConfigChoice, options: JoinOptions): P
     const joining = await joiningMember(choice, options.servers);
     if (joining === null && options.replace !== undefined) throw joinsNone();
     if (joining === null || joining.words === null) return;
+    if (options.replace !== undefined && options.yes !== true)
+      throw unconfirmed([givenUpLine([options.replace])]);
     const said = [...joining.words, ...replacing(options)];
     const added = await asMember(choice, options, () =>
       askAdmin(joining.servers, JOIN_MS, "ADD-MEMBER", said),

@@ -229,8 +229,8 @@ function waitingText({ name, decides, before }: Decided): string {
   return [
     `${decides} is to decide conditional writes of ${name}, and waits for members of ${before}.`,
     `As long as ${before} is cut off, it decides for its own clients. It hands over when it returns.`,
-    `If it is lost for ever: kvorum region lost ${before}`,
     `To leave it as it was: kvorum namespace decides ${name} ${before}`,
+    `Only if it can never return, see what would be lost: kvorum region lost ${before}`,
     "",
   ].join("\n");
 }

@@ -7,6 +7,7 @@ import { SLOTS } from "@kvorum/core/terms";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { askAdmin, type AdminReply } from "../client/ask.ts";
 import { ADMIN_MS, noAnswer, tellEach, type Told } from "../client/each-member.ts";
+import { type ConfirmationOptions, unconfirmed, withConfirmation } from "../shell/confirmation.ts";
 import { EXIT, type ExitCode } from "../shell/failure.ts";
 import { wholeNumber, withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { changeMembers, withChangeOptions, type ChangeOptions } from "./member-change.ts";
@@ -57,13 +58,15 @@ export function addPartitions(program: Command, terminal: Terminal, done: (code:
       }
       done(silent.length === 0 ? EXIT.yes : EXIT.no);
     });
-  withChangeOptions(partitions.command("split"))
+  withConfirmation(withChangeOptions(partitions.command("split")))
     .description(
       "cut partitions into smaller ones, so that more members can share them evenly; no data moves",
     )
     .argument("<count>", "how many there are then: a power of two", wholeNumber(1, SLOTS))
     .action(async (count: number, _: unknown, command: Command) => {
-      const options = command.optsWithGlobals<ChangeOptions>();
+      const options = command.optsWithGlobals<ChangeOptions & ConfirmationOptions>();
+      if (options.yes !== true && options.dryRun !== true)
+        throw unconfirmed(["No data is lost, but partitions cannot be merged again."]);
       await changeMembers(terminal, options, "SPLIT-PARTITIONS", [String(count)]);
       if (options.dryRun !== true && options.json !== true) terminal.out(`There are ${count} partitions.\n`);
     });

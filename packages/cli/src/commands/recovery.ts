@@ -2,13 +2,10 @@
 import type { Command } from "commander";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS, tellEach } from "../client/each-member.ts";
+import { type ConfirmationOptions, unconfirmed, withConfirmation } from "../shell/confirmation.ts";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
 import { serversToAsk } from "./servers.ts";
-
-interface KeepOptions extends CommonOptions {
-  readonly yes?: true;
-}
 
 const RISK = "Keys that were deleted since these copies were made may return.";
 
@@ -16,27 +13,27 @@ export function addRecovery(program: Command, terminal: Terminal): void {
   const recovery = program
     .command("recovery")
     .description("decide about members that were restored from copies");
-  withCommonOptions(recovery.command("keep"))
+  withConfirmation(withCommonOptions(recovery.command("keep")))
     .summary("keep outdated copies of partitions of which no newer replica is left")
     .description(`keep outdated copies of partitions of which no newer replica is left. ${RISK}`)
-    .option("--yes", "do it; otherwise it only says what would be kept")
-    .action(async (options: KeepOptions) => {
+    .action(async (options: CommonOptions & ConfirmationOptions) => {
       const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
       const isKept = options.yes === true;
       const told = await tellEach(servers, isKept ? keepAt : heldAt);
       const members = told.map(({ member, answer }) => ({ name: member.name, partitions: answer }));
+      const lines = members.flatMap(({ name, partitions }) => {
+        if (partitions === null) return [`${name} does not answer; if it has newer data, start it`];
+        return partitions === 0
+          ? []
+          : [`${name} ${isKept ? "keeps" : "may have the last copy of"} ${partitions} partitions`];
+      });
+      const isNeeded = members.some(({ partitions }) => (partitions ?? 0) > 0);
+      if (isNeeded && !isKept) throw unconfirmed([...lines, RISK]);
       if (options.json === true) return printJson(terminal, { isKept, members });
-      for (const { name, partitions } of members) {
-        if (partitions === null) terminal.out(`${name} does not answer; if it has newer data, start it\n`);
-        else if (partitions > 0)
-          terminal.out(
-            `${name} ${isKept ? "keeps" : "may have the last copy of"} ${partitions} partitions\n`,
-          );
-      }
-      if (members.every(({ partitions }) => (partitions ?? 0) === 0))
-        terminal.out("No member waits for this decision. Nothing was changed.\n");
-      else if (isKept) terminal.out(`${RISK} Wait for the members with: kvorum restart-safe --wait\n`);
-      else terminal.out(`${RISK} Nothing was changed. To keep the copies: kvorum recovery keep --yes\n`);
+      const end = isNeeded
+        ? `${RISK} Wait for the members with: kvorum restart-safe --wait`
+        : "No member waits for this decision. Nothing was changed.";
+      terminal.out(`${[...lines, end].join("\n")}\n`);
     });
 }
 

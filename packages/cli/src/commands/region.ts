@@ -4,6 +4,12 @@ import type { Command } from "commander";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { askAdmin } from "../client/ask.ts";
 import { ADMIN_MS } from "../client/each-member.ts";
+import {
+  type ConfirmationOptions,
+  givenUpLine,
+  unconfirmed,
+  withConfirmation,
+} from "../shell/confirmation.ts";
 import { usage } from "../shell/failure.ts";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { table } from "../output/table.ts";
@@ -13,10 +19,6 @@ import { serversToAsk } from "./servers.ts";
 
 const CHANGE_MS = 60_000;
 const LOOK_EVERY_MS = 500;
-
-interface LostOptions extends CommonOptions {
-  readonly yes?: true;
-}
 
 export function addRegion(program: Command, terminal: Terminal): void {
   const region = program.command("region").description("regions, which come and go while the cluster serves");
@@ -53,14 +55,13 @@ export function addRegion(program: Command, terminal: Terminal): void {
       await askAdmin(servers, CHANGE_MS, "REMOVE-REGION", [name]);
       return report(terminal, options, name, await settled(terminal, others, name));
     });
-  withCommonOptions(region.command("lost"))
+  withConfirmation(withCommonOptions(region.command("lost")))
     .summary("go on without a region that will never return")
     .description(
       "go on without a region that will never return: the others forget deleted keys again, and one of them decides conditional writes if this one did",
     )
     .argument("<name>")
-    .option("--yes", "do it; otherwise it only says what is lost")
-    .action(async (name: string, options: LostOptions) => {
+    .action(async (name: string, options: CommonOptions & ConfirmationOptions) => {
       const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
       const all = (await askAdmin(servers, ADMIN_MS, "MEMBERS")).value;
       const names = all.filter((member) => member.region === name).map((member) => member.name);
@@ -72,8 +73,12 @@ export function addRegion(program: Command, terminal: Terminal): void {
       if (options.yes === true) return changeMembers(terminal, options, "ABANDON-MEMBERS", names);
       const known = (await askAdmin(servers, ADMIN_MS, "NAMESPACES")).value;
       const namespaces = known.filter(({ regions }) => regions?.join() === name).map((each) => each.name);
-      if (options.json === true) printJson(terminal, { region: name, members: names, namespaces });
-      else terminal.out(lossText(name, names, namespaces));
+      throw unconfirmed([
+        givenUpLine(names),
+        ...(namespaces.length === 0
+          ? []
+          : [`No other region has these namespaces, so they would be lost: ${namespaces.join(", ")}.`]),
+      ]);
     });
 }
 
@@ -108,15 +113,4 @@ function stateText({ name, state, other, hosts, hostsNeeded }: Regions[number]):
   if (state === "serves") return "serves clients";
   const next = `start ${hostsNeeded - hosts} more with kvorum start --join, then: kvorum region add ${name}`;
   return `can be joined, and has members on ${hosts} of ${hostsNeeded} hosts; ${next}`;
-}
-
-function lossText(region: string, names: readonly string[], namespaces: readonly string[]): string {
-  return [
-    `${region} has ${names.join(", ")}. What it wrote last and had not sent to another region is gone.`,
-    ...(namespaces.length === 0
-      ? []
-      : [`No other region has these namespaces: ${namespaces.join(", ")}. They are lost.`]),
-    "Nothing was changed. If these machines can never return, add --yes. Their data is worthless from then on.",
-    "",
-  ].join("\n");
 }

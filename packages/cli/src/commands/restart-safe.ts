@@ -1,9 +1,10 @@
-/** `kvorum restart-safe`: would every key stay readable and writable while a member is restarted? */
+/** `kvorum restart-safe`: would every key stay readable and writable while a member is restarted? A yes reserves the restart. */
+import { randomUUID } from "node:crypto";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { entryOf, membersNamed } from "@kvorum/core/terms";
 import type { Command } from "commander";
-import { askAdmin } from "../client/ask.ts";
-import { ADMIN_MS, type MemberRow } from "../client/each-member.ts";
+import { type AdminReply, askAdmin } from "../client/ask.ts";
+import { ADMIN_MS, type MemberRow, hangs } from "../client/each-member.ts";
 import { EXIT, type ExitCode, Failure, usage, wordsOf } from "../shell/failure.ts";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
@@ -11,6 +12,7 @@ import { serversToAsk } from "./servers.ts";
 
 interface SafeOptions extends CommonOptions {
   readonly wait?: true;
+  readonly dryRun?: true;
 }
 
 interface Verdict {
@@ -18,7 +20,12 @@ interface Verdict {
   readonly safe: boolean;
   /** Why a restart is unsafe; empty if it is safe. */
   readonly reasons: readonly string[];
+  /** How long the restart is reserved, in ms; 0 if it is not. */
+  readonly leaseMs: number;
 }
+
+type Members = AdminReply<"MEMBERS">;
+type Answer = AdminAnswers["RESTART-SAFE"] & { readonly name: string };
 
 const ASK_AGAIN_MS = 500;
 
@@ -26,9 +33,14 @@ export function addRestartSafe(program: Command, terminal: Terminal, done: (code
   withCommonOptions(program.command("restart-safe"))
     .argument("[member]", "name, id or host; all members, one at a time, if there is none")
     .option("--wait", "until it is safe")
-    .description("would every key stay readable and writable while a member is restarted?")
+    .option("--dry-run", "only ask, and reserve nothing")
+    .summary("would every key stay readable and writable while a member is restarted?")
+    .description(
+      "would every key stay readable and writable while a member is restarted? After a yes for one member, other askers count it as down until it has restarted, for at most a minute",
+    )
     .action(async (wanted: string | undefined, options: SafeOptions) => {
       const servers = serversToAsk({ server: options.server ?? null, dir: options.dir, env: terminal.env });
+      const isReserved = wanted !== undefined && options.dryRun !== true;
       let told = "";
       const tell = (text: string): void => {
         if (text !== told) terminal.err(`waiting: ${text}`);
@@ -36,12 +48,14 @@ export function addRestartSafe(program: Command, terminal: Terminal, done: (code
       };
       for (;;) {
         const members = await membersOf(servers, options.wait === true ? tell : null);
-        const names = namesOf(members, wanted);
+        const names = namesOf(members.value, wanted);
         if (names.length === 0)
           throw usage(
-            `there is no member ${wanted}; there are ${members.map(({ name }) => name).join(", ")}`,
+            `there is no member ${wanted}; there are ${members.value.map(({ name }) => name).join(", ")}`,
           );
-        const verdicts = await Promise.all(names.map((name) => judge(members, name)));
+        const verdicts = await Promise.all(
+          names.map((name) => (isReserved ? reserve : judge)(members, name)),
+        );
         const unsafe = verdicts.filter(({ safe }) => !safe);
         if (unsafe.length === 0 || options.wait !== true) {
           if (options.json === true) printJson(terminal, verdicts);
@@ -50,7 +64,8 @@ export function addRestartSafe(program: Command, terminal: Terminal, done: (code
           return;
         }
         tell(textOf(unsafe));
-        await new Promise((resolve) => setTimeout(resolve, ASK_AGAIN_MS));
+        // The delay is random, so that two askers who have both withdrawn do not meet again.
+        await new Promise((resolve) => setTimeout(resolve, ASK_AGAIN_MS * (1 + Math.random())));
       }
     });
 }
@@ -66,10 +81,10 @@ function namesOf(members: readonly MemberRow[], wanted: string | undefined): str
 async function membersOf(
   servers: readonly string[],
   tell: ((text: string) => void) | null,
-): Promise<readonly MemberRow[]> {
+): Promise<Members> {
   for (;;) {
     try {
-      return (await askAdmin(servers, ADMIN_MS, "MEMBERS")).value;
+      return await askAdmin(servers, ADMIN_MS, "MEMBERS");
     } catch (error) {
       if (tell === null || !(error instanceof Failure) || error.exitCode !== EXIT.unreachable) throw error;
       tell(`${error.message}; ${error.next}\n`);
@@ -79,25 +94,63 @@ async function membersOf(
 }
 
 /**
- * Asks every member whether `member` can be restarted. Each judges only its own partitions and links, so all must
+ * Takes the member's restart lease if a restart is safe. The verdict that counts is the one after the lease was taken: of two
+ * concurrent askers, at least one then sees the lease of the other, and withdraws.
+ */
+async function reserve(members: Members, member: string): Promise<Verdict> {
+  const before = await judge(members, member);
+  if (!before.safe) return before;
+  const holder = randomUUID();
+  // A member that its peers do not reach is counted as down without a lease.
+  const stopping = membersNamed(members.value, member).filter(({ reachable }) => reachable);
+  const tell = (verb: string) =>
+    Promise.allSettled(
+      stopping.map(({ resp }) => askAdmin([resp], ADMIN_MS, "RESTART-LEASE", [verb, holder])),
+    );
+  const taken = await tell("TAKE");
+  const failures = taken.flatMap((each) =>
+    each.status === "rejected" ? [`its restart could not be reserved (${wordsOf(each.reason)})`] : [],
+  );
+  const reasons = failures.length > 0 ? failures : (await judge(members, member)).reasons;
+  if (reasons.length === 0)
+    return { ...before, leaseMs: taken[0]?.status === "fulfilled" ? taken[0].value.value.leaseMs : 0 };
+  await tell("RELEASE");
+  return { ...before, safe: false, reasons };
+}
+
+/** Judges a restart of `member`. Other members whose restart is reserved count as down. */
+async function judge(members: Members, member: string): Promise<Verdict> {
+  const stopping = membersNamed(members.value, member).map(({ name }) => name);
+  const told = await askEach(members, [member]);
+  let reasons = reasonsAgainst(stopping, told);
+  const leased = told
+    .filter(({ name, isLeased }) => isLeased && !stopping.includes(name))
+    .map(({ name }) => name);
+  if (reasons.length === 0 && leased.length > 0) {
+    reasons = reasonsAgainst(stopping, await askEach(members, [member, ...leased]));
+    if (reasons.length > 0) reasons.unshift(`a restart of ${leased.join(", ")} is reserved`);
+  }
+  return { member, safe: reasons.length === 0, reasons, leaseMs: 0 };
+}
+
+/**
+ * Asks every member whether it can do without the members in `names`. Each judges only its own partitions and links, so all must
  * answer. The exception is a member that its peers also see as down: their answers already account for it.
  */
-async function judge(members: readonly MemberRow[], member: string): Promise<Verdict> {
-  const told = await Promise.all(
-    members.map(async ({ name, resp, reachable }) => {
+function askEach({ value, server }: Members, names: readonly string[]): Promise<Answer[]> {
+  return Promise.all(
+    value.map(async (row) => {
+      const { name, resp, reachable } = row;
+      const silent = { name, missing: [], hasCorruptBlock: false, isLeased: false };
       try {
-        return { name, ...(await askAdmin([resp], ADMIN_MS, "RESTART-SAFE", [member])).value };
+        if (!reachable && (await hangs(row, server))) return silent;
+        return { name, ...(await askAdmin([resp], ADMIN_MS, "RESTART-SAFE", names)).value };
       } catch (error) {
-        const silence = `${name} does not say whether it can do without ${member} (${wordsOf(error)})`;
-        return { name, missing: reachable ? [silence] : [], hasCorruptBlock: false };
+        const text = `${name} does not say whether it can do without ${names.join(", ")} (${wordsOf(error)})`;
+        return { ...silent, missing: reachable ? [text] : [] };
       }
     }),
   );
-  const reasons = reasonsAgainst(
-    membersNamed(members, member).map(({ name }) => name),
-    told,
-  );
-  return { member, safe: reasons.length === 0, reasons };
 }
 
 /**
@@ -106,7 +159,7 @@ async function judge(members: readonly MemberRow[], member: string): Promise<Ver
  */
 export function reasonsAgainst(
   stopping: readonly string[],
-  told: readonly (AdminAnswers["RESTART-SAFE"] & { readonly name: string })[],
+  told: readonly Omit<Answer, "isLeased">[],
 ): string[] {
   const corrupt = told.filter(({ hasCorruptBlock }) => hasCorruptBlock).map(({ name }) => name);
   const blocks = (corrupt.some((name) => stopping.includes(name)) ? [] : corrupt).map(
@@ -117,8 +170,9 @@ export function reasonsAgainst(
 
 function textOf(verdicts: readonly Verdict[]): string {
   return verdicts
-    .map(({ member, safe, reasons }) => {
-      const text = safe ? "can be restarted" : `must stay: ${reasons.join("; ")}`;
+    .map(({ member, safe, reasons, leaseMs }) => {
+      const within = leaseMs === 0 ? "" : ` within ${leaseMs / 1_000} s`;
+      const text = safe ? `can be restarted${within}` : `must stay: ${reasons.join("; ")}`;
       return `${member} ${text}\n`;
     })
     .join("");

@@ -3,6 +3,7 @@ import type { Command } from "commander";
 import { joinCluster, joinTrial } from "../client/join.ts";
 import { runHost } from "../host/run-host.ts";
 import { movesText } from "../output/moves.ts";
+import { withConfirmation } from "../shell/confirmation.ts";
 import { EXIT, Failure, type ExitCode, withConfigErrors } from "../shell/failure.ts";
 import { printJson, type Terminal } from "../shell/terminal.ts";
 import { choiceOf, withMemberOptions, type MemberOptions } from "./member-choice.ts";
@@ -11,19 +12,23 @@ interface StartOptions extends MemberOptions {
   readonly config: string;
   readonly join?: string;
   readonly replace?: string;
+  readonly yes?: true;
   readonly dryRun?: true;
   readonly json?: true;
 }
 
 export function addStart(program: Command, terminal: Terminal, done: (code: ExitCode) => void): void {
-  withMemberOptions(program.command("start"))
+  withConfirmation(withMemberOptions(program.command("start")))
     .description("run one member of a cluster that a configuration file lists")
     .requiredOption("--config <file>", "its kvorum.yaml")
     .option(
       "--join <server>",
       "HOST:PORT of a member of a running cluster that this one joins; comes before join in the file",
     )
-    .option("--replace <member>", "when it joins: the member whose place it takes, which is lost for ever")
+    .option(
+      "--replace <member>",
+      "when it joins: the member whose place it takes, which is lost for ever; needs --yes",
+    )
     .option("--dry-run", "only say what would move if it joined")
     .option("--json", "with --dry-run: as JSON")
     .addHelpText(
@@ -45,9 +50,9 @@ export function addStart(program: Command, terminal: Terminal, done: (code: Exit
         "member's data, ...); 70 it had to stop at once.",
       ].join("\n"),
     )
-    .action(async ({ config, join, replace, dryRun, json, ...options }: StartOptions) => {
+    .action(async ({ config, join, replace, yes, dryRun, json, ...options }: StartOptions) => {
       const choice = choiceOf(config, options, terminal.env);
-      const way = { servers: join === undefined ? [] : [join], replace, env: terminal.env };
+      const way = { servers: join === undefined ? [] : [join], replace, yes, env: terminal.env };
       if (dryRun === true) {
         const trial = await joinTrial(choice, way);
         if (trial === null)

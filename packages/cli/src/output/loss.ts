@@ -1,5 +1,6 @@
 /** Estimates the data loss from abandoning several members. */
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
+import { givenUpLine } from "../shell/confirmation.ts";
 import { usage } from "../shell/failure.ts";
 
 export interface Loss {
@@ -43,14 +44,20 @@ export function lossOf(
   };
 }
 
-export function lossText({ partitions, gone, withoutQuorum, hostsMissing }: Loss): string {
-  return [
-    `${gone} of ${partitions} partitions are on these members alone: their keys would be gone.`,
-    `${withoutQuorum} more have no quorum without them: writes that only these members had would be gone, and reads fail until other members have copied the rest.`,
-    ...(hostsMissing === 0
-      ? []
-      : [`Too few hosts would be left: keys lack replicas until you add members on ${hostsMissing} more.`]),
-    "Nothing was changed. If these machines can never return, add --yes. Their data is worthless from then on.",
-    "",
-  ].join("\n");
+export function lossLines(
+  names: readonly string[],
+  { partitions, gone, withoutQuorum, hostsMissing }: Loss,
+): string[] {
+  const lines = [
+    [gone, `${gone} of ${partitions} partitions have no other replica: their keys would be lost.`],
+    [
+      withoutQuorum,
+      `${withoutQuorum} of ${partitions} partitions would have no quorum: their reads fail until other members have copied them.`,
+    ],
+    [
+      hostsMissing,
+      `Too few hosts would be left: keys lack replicas until you add members on ${hostsMissing} more.`,
+    ],
+  ] as const;
+  return [givenUpLine(names), ...lines.filter(([count]) => count > 0).map(([, line]) => line)];
 }

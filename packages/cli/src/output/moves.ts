@@ -18,12 +18,13 @@ export function unfinished(advice: readonly Advice[]): Advice[] {
   return advice.filter(({ kind }) => kind === "add-members" || kind === "step-refused");
 }
 
-/** Whether `advice` offers to give up only members that have just joined and hold no partition yet. */
+/** Whether `advice` is only about silent members that have just joined and hold no partition yet. */
 export function isAboutNewcomers(advice: Advice, { members }: Moves): boolean {
   const newcomers = members
     .filter(({ partitions, goal }) => partitions === 0 && goal > 0)
     .map(({ name }) => name);
-  return advice.kind === "remove-lost" && advice.members.every((name) => newcomers.includes(name));
+  const isSilent = advice.kind === "start" || advice.kind === "remove-lost";
+  return isSilent && advice.members.every((name) => newcomers.includes(name));
 }
 
 export function movesText(moves: Moves, advice: readonly Advice[] = []): string {

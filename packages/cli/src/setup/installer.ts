@@ -2,7 +2,6 @@
  * The shell script that installs one member on its machine (ADR 78). The script contains the member's files, and is piped through
  * ssh, so no copy of a secret stays behind.
  */
-import { RELEASE } from "@kvorum/server";
 
 export interface MemberFiles {
   readonly cluster: string;
@@ -19,7 +18,6 @@ export interface MemberFiles {
 const PREAMBLE = `set -eu
 # Node.js must be where systemd looks for it.
 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
-package=./kvorum-${RELEASE}.tgz
 program=/opt/kvorum/lib/node_modules/kvorum
 etc=/etc/kvorum
 
@@ -40,11 +38,14 @@ put() {
   mv "$1.new" "$1"
 }
 
-# An installed release stays as it is: an upgrade needs a rolling restart.
+# An installed release stays as it is: an upgrade needs a rolling restart. The script names no release, because it is also used
+# after upgrades, to replace a lost machine.
 install_program() {
   if [ ! -x /opt/kvorum/bin/kvorum ]; then
-    [ -e $package ] || fail "$package is not in $PWD; copy it there, and run this again"
-    npm install --global --offline --ignore-scripts --loglevel error --prefix /opt/kvorum $package >/dev/null
+    set -- ./kvorum-[0-9]*.tgz
+    [ -e "$1" ] || fail "no package kvorum-VERSION.tgz is in $PWD; copy the one that the cluster runs there, and run this again"
+    [ $# = 1 ] || fail "several packages are in $PWD ($*); keep only the one that the cluster runs, and run this again"
+    npm install --global --offline --ignore-scripts --loglevel error --prefix /opt/kvorum "$1" >/dev/null
   fi
   cd /
   /opt/kvorum/bin/kvorum --version >/dev/null

@@ -71,6 +71,8 @@ export interface Limits {
   readonly distantPingsMax: number;
   /** A peer that has answered nothing for this long is passed over until it answers again. */
   readonly suspectAfterMs: number;
+  /** The operator is not advised to give a member up before it has been away for this long. */
+  readonly lostAfterMs: number;
   readonly handshakeMsMax: number;
   readonly redialMsMin: number;
   readonly redialMsMax: number;
@@ -186,6 +188,7 @@ export const DEFAULT_LIMITS: Limits = {
   pingEveryMs: 100,
   distantPingsMax: 20,
   suspectAfterMs: 600,
+  lostAfterMs: 600_000,
   handshakeMsMax: 5_000,
   redialMsMin: 50,
   redialMsMax: 1_000,

@@ -311,6 +311,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
       self: this.id,
       topology: this.topology.current,
       links: this.#links,
+      lostAfterMs: this.limits.lostAfterMs,
       isRecovering: this.#recovery.isActive,
       held: this.#recovery.held,
       isDiskFull: this.#admission.isDiskFull,

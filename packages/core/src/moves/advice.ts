@@ -14,6 +14,8 @@ import { lostAmong } from "../topology/lost-replicas.ts";
 
 /** A piece of advice, as plain data for JSON. Members and regions are given by name, as the commands expect them. */
 export type Advice =
+  /** The `members` do not answer, but have not been away for long. Start them. */
+  | { readonly kind: "start"; readonly members: readonly string[] }
   /** The `members` do not answer. Start them, or if they are lost for good, replace or remove them one by one. */
   | { readonly kind: "remove-lost"; readonly members: readonly string[] }
   /** The `members` do not answer, and too few are left to decide a removal. If they are lost for good, abandon them all at once. */
@@ -49,7 +51,12 @@ export interface AdviceSources {
   readonly self: MemberId;
   readonly topology: Topology;
   /** `linked` says whether a peer is connected, `reachable` whether it also counts in quorums. A recovering peer does not. */
-  readonly links: { linked(peer: MemberId): boolean; reachable(peer: MemberId): boolean };
+  readonly links: {
+    linked(peer: MemberId): boolean;
+    reachable(peer: MemberId): boolean;
+    downMs(peer: MemberId): number;
+  };
+  readonly lostAfterMs: number;
   readonly isRecovering: boolean;
   /** Number of partitions that this member holds back after a restore because they may be the last copy (`RestoreCheck`). */
   readonly held: number;
@@ -78,8 +85,16 @@ function aboutSilentMembers(sources: AdviceSources): Advice[] {
   const isRegionGone = fromAll(topology).some((seen) =>
     localMembers(seen).filter(isExpected).every(isSilent),
   );
-  const kind = isRegionGone || !canDecide(sources) ? "abandon" : "remove-lost";
-  return [{ kind, members: namesOf(silent) }];
+  const overdue = silent.filter(({ id }) => links.downMs(id) >= sources.lostAfterMs);
+  const recent = silent.filter((member) => !overdue.includes(member));
+  // Members are abandoned all at once, so that has to wait for the one that fell silent last.
+  if (isRegionGone || !canDecide(sources))
+    return [{ kind: recent.length > 0 ? "start" : "abandon", members: namesOf(silent) }];
+  const advice = [
+    { kind: "start", members: namesOf(recent) },
+    { kind: "remove-lost", members: namesOf(overdue) },
+  ] as const;
+  return advice.filter(({ members }) => members.length > 0);
 }
 
 /**

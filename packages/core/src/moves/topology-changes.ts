@@ -118,11 +118,20 @@ export class TopologyChanges {
 
   changeMembers(change: TopologyRequest, timeoutMs: number, ended: ChangeEnded): void {
     const alive = this.parts.topology.members.filter(
-      ({ id, state }) => state !== "lost" && this.#isHere(id) && givenUpBy(change).includes(id),
+      ({ id, state }) => state !== "lost" && this.#isHere(id) && removedBy(change, "lost").includes(id),
+    );
+    const absent = this.parts.topology.members.filter(
+      ({ id, state }) => state === undefined && !this.#isHere(id) && removedBy(change, "leaves").includes(id),
     );
     const double = change.kind === "add" ? this.#runningElsewhere(change.wish) : undefined;
     // Refuse to give up members that still answer. A mistyped name would otherwise lose the data that only they have.
     if (alive.length > 0) ended("INVALID", `these answer still: ${namesOf(alive)}; stop them first`);
+    // A member hands its data over and confirms its departure itself, so the removal of a silent one would never end.
+    else if (absent.length > 0)
+      ended(
+        "INVALID",
+        `these do not answer, and cannot hand their data over: ${namesOf(absent)}; nothing was changed; start them first, or, only if they can never return, add --lost`,
+      );
     else if (double !== undefined)
       ended(
         "INVALID",
@@ -423,11 +432,12 @@ function writeOf(
   };
 }
 
-/** The members that `change` declares lost. */
-function givenUpBy(change: TopologyRequest): readonly MemberId[] {
-  if (change.kind === "several") return change.changes.flatMap(givenUpBy);
+/** The members that `change` puts into `state`. */
+function removedBy(change: TopologyRequest, state: "leaves" | "lost"): readonly MemberId[] {
+  if (change.kind === "several") return change.changes.flatMap((each) => removedBy(each, state));
+  if (change.kind === "remove") return change.state === state ? [change.member] : [];
+  if (state === "leaves") return [];
   if (change.kind === "abandon") return change.members;
-  if (change.kind === "remove" && change.state === "lost") return [change.member];
   return change.kind === "add" && change.replaces !== null ? [change.replaces] : [];
 }
 

@@ -182,6 +182,12 @@ export class PeerLinks
     this.#memory.endRecovery(acceptorFloor, lastIdOf(this.#parts.topology));
   }
 
+  /** How long the peer has had no foreground link, in ms. 0 while it has one. */
+  downMs(id: MemberId): number {
+    const peer = this.peers.get(id);
+    return peer?.links.foreground === null ? this.#nowMs() - peer.downSinceMs : 0;
+  }
+
   /** The reason for the latest refusal of a caller missing from our topology; empty if there was none since `sinceMs`. */
   unlistedCallerSince(sinceMs: number): string {
     const { text, atMs } = this.#handshake.unlistedCaller;
@@ -294,6 +300,7 @@ export class PeerLinks
     for (const { id, name } of topology.members) {
       if (id === self || this.peers.has(id)) continue;
       const peer = new Peer(id, name);
+      peer.downSinceMs = this.#nowMs();
       this.peers.set(id, peer);
       if (this.#started && !this.#stopped) this.#meet(peer);
     }
@@ -607,6 +614,7 @@ export class PeerLinks
     peer.downReason = reason;
     if (!wasUp) return;
     peer.suspect = false;
+    peer.downSinceMs = this.#nowMs();
     // A peer that was empty or recovering reconnects when it begins to serve.
     if (isRoutine || link.isRecovering) {
       const text = `the connection to ${peer.title} has ended, as is usual while a member starts or recovers: ${reason}`;

@@ -47,6 +47,8 @@ export class Peer {
   /** Why the last handshake with this peer was refused, by either side; empty if it was not. */
   refusal = "";
   downReason = "not connected yet";
+  /** When the last foreground link ended, or this member learnt of the peer, in monotonic ms. */
+  downSinceMs = 0;
   /**
    * The session (random process id) of the peer's newest link, and the last synced journal round that this process
    * reported. Both are 0 before the first link.

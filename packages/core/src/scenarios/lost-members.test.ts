@@ -106,3 +106,34 @@ test("a removed member keeps its links while it answers its last clients", () =>
   cluster.run(3_000);
   expect(isListed()).toBe(false);
 });
+
+test("giving members up is advised only after a long absence, and a lost majority only after that of all", () => {
+  const cluster = new TestCluster(5, { lostAfterMs: 5_000 });
+  const advice = () => cluster.at(1).member?.advice();
+  cluster.at(5).crash();
+  cluster.run(3_000);
+  expect(advice()).toEqual([{ kind: "start", members: ["member-5"] }]);
+  cluster.at(5).boot();
+  cluster.run(2_000);
+  cluster.at(5).crash();
+  cluster.run(3_000);
+  expect(advice()).toEqual([{ kind: "start", members: ["member-5"] }]);
+  cluster.run(3_000);
+  expect(advice()).toEqual([{ kind: "remove-lost", members: ["member-5"] }]);
+  for (const id of [3, 4]) cluster.at(id).crash();
+  const members = ["member-3", "member-4", "member-5"];
+  cluster.run(3_000);
+  expect(advice()).toEqual([{ kind: "start", members }]);
+  cluster.run(3_000);
+  expect(advice()).toEqual([{ kind: "abandon", members }]);
+});
+
+test("a member that does not answer cannot be asked to leave", () => {
+  const cluster = new TestCluster(4);
+  cluster.at(4).crash();
+  cluster.run(1_000);
+  expect(cluster.change(1, { kind: "remove", member: 4, state: "leaves" })).toMatch(
+    /^INVALID these do not answer/,
+  );
+  expect(cluster.at(1).member?.topology.members[3]?.state).toBeUndefined();
+});

@@ -64,6 +64,7 @@ const limits = z.strictObject({
   timeoutMsDefault: limit("timeoutMsDefault", 1, DEFAULT_LIMITS.timeoutMsMax),
   maxClockDriftMs: limit("maxClockDriftMs", DEFAULT_LIMITS.clockReserveMs + 1, 3_600_000),
   diskStallMs: limit("diskStallMs", 500, 3_600_000),
+  lostAfterMs: limit("lostAfterMs", 0, 86_400_000),
   diskReserveBytes: limit("diskReserveBytes", 0, 2 ** 50),
   journalKeepBytesMax: limit("journalKeepBytesMax", 0, 2 ** 50),
   backgroundOpsMax: limit("backgroundOpsMax", 1, 1_000_000),

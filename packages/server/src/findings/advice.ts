@@ -7,13 +7,12 @@ export type Advice = AdminAnswers["ADVICE"][number];
 /** Returns a paragraph that names the problem and the next step. */
 export function adviceText(advice: Advice): string {
   switch (advice.kind) {
+    case "start":
+      return `${startText(advice.members)} Then check again: kvorum status`;
     case "remove-lost": {
-      // A member's name stands for all its processes, so they need not be listed beside it.
-      const all = new Set(advice.members);
-      const members = advice.members.filter((each) => entryOf(each) === each || !all.has(entryOf(each)));
+      const members = entriesOf(advice.members);
       const name = members.length === 1 ? members.join() : "NAME";
-      const each = members.length === 1 ? "If it is lost for ever" : "For each that is lost for ever";
-      return `Start ${members.join(", ")}, or look for a hung machine or a broken network. ${each}, start a new member with --replace ${name}, or go on without it: kvorum member remove ${name} --lost`;
+      return `${startText(members)} Only if ${members.length === 1 ? "it" : "one"} can never return, start a new member with --replace ${name}, or see what would be lost without it: kvorum member remove ${name} --lost`;
     }
     case "abandon":
       return `Start ${advice.members.join(", ")}: too few members are left to decide changes. Only if none can ever return, see what would be lost: kvorum member abandon ${advice.members.join(" ")}`;
@@ -31,12 +30,21 @@ export function adviceText(advice: Advice): string {
     case "resume-moves":
       return `Moves are paused, so no member copies what ${advice.members.join(", ")} had. Go on with: kvorum moves resume`;
     case "keep-copy":
-      return `${advice.member} may have the last copy of ${advice.partitions} partitions. If no member has newer data, keep it; keys that were deleted since the copy was made may return: kvorum recovery keep --yes`;
+      return `${advice.member} may have the last copy of ${advice.partitions} partitions. Start any member that has newer data. Only if there is none, see what keeping the copy would risk: kvorum recovery keep`;
     case "free-disk":
       return `The disk of ${advice.member} is down to its reserve (diskReserveBytes), so it takes no new values. Free space, delete keys, or add a member: kvorum start --config FILE --join HOST:PORT`;
     case "step-refused":
       return `${advice.member} cannot get the next step of a change decided, and keeps trying. ${advice.code}: ${advice.text}`;
   }
+}
+
+/** A member's name stands for all its processes, so they need not be listed beside it. */
+function entriesOf(names: readonly string[]): string[] {
+  return names.filter((each) => entryOf(each) === each || !names.includes(entryOf(each)));
+}
+
+function startText(names: readonly string[]): string {
+  return `Start ${entriesOf(names).join(", ")}, or look for a hung machine or a broken network.`;
 }
 
 /**
@@ -51,6 +59,6 @@ export function mergedAdvice(lists: readonly (readonly Advice[])[]): Advice[] {
 /** Names of the members that `advice` reports as unreachable. */
 export function missedIn(advice: readonly Advice[]): readonly string[] {
   return advice.flatMap((each) =>
-    each.kind === "remove-lost" || each.kind === "abandon" ? each.members : [],
+    each.kind === "start" || each.kind === "remove-lost" || each.kind === "abandon" ? each.members : [],
   );
 }

@@ -42,13 +42,14 @@ const NAMES_SHOWN = 5;
 
 /**
  * Computes the answer of `/readyz`. `certificate` is this member's certificate status, null without TLS. `stopping` is
- * the member whose restart is in question.
+ * the member whose restart is in question, and `leaving` are others that are about to stop.
  */
 export function readiness(
   member: MemberApi,
   wanted: ReadyFor,
   certificate: CertificateStatus | null = null,
   stopping: MemberId = member.id,
+  leaving: readonly MemberId[] = [],
 ): Readiness {
   const { name, state, peers, recovery, disk, maintenance } = member.status();
   const missing: Readiness["missing"][number][] = [];
@@ -68,7 +69,7 @@ export function readiness(
   }
   const gone = wanted === "restart" ? stopping : null;
   if (gone === member.id && certificate !== null) missing.push(...certificateObstacles(name, certificate));
-  missing.push(...shortNamespaces(member, gone).map((text) => ({ code: "quorum" as const, text })));
+  missing.push(...shortNamespaces(member, gone, leaving).map((text) => ({ code: "quorum" as const, text })));
   if (gone !== null)
     missing.push(
       ...arrears(member, name, maintenance, gone).map((text) => ({ code: "behind" as const, text })),
@@ -128,13 +129,13 @@ function isCutOff(member: MemberApi): boolean {
 }
 
 /**
- * Describes the namespaces in which a partition lacks a quorum, counting `gone` as down too. One sentence per
+ * Describes the namespaces in which a partition lacks a quorum, counting `gone` and `leaving` as down too. One sentence per
  * replication factor `n`.
  */
-function shortNamespaces(member: MemberApi, gone: MemberId | null): string[] {
+function shortNamespaces(member: MemberApi, gone: MemberId | null, leaving: readonly MemberId[]): string[] {
   const { topology } = member;
   const up = new Set(topology.members.map(({ id }) => id).filter((id) => member.reachable(id)));
-  if (gone !== null) up.delete(gone);
+  if (gone !== null) for (const id of [gone, ...leaving]) up.delete(id);
   const namesByN = new Map<number, string[]>();
   const region = regionOf(topology, member.id);
   const own = topology.namespaces.filter((info) => isIn(info, region));

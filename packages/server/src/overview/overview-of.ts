@@ -41,6 +41,13 @@ export function overviewOf(
   });
   const { wrong, next, look, refused, well } = findingsOf(seen, placement, adviceOf(member, reports));
   const names = regionNames(topology);
+  const withoutQuorum = new Set(
+    fromAll(topology)
+      .flatMap(({ preferenceLists }) => preferenceLists)
+      .flatMap(({ replicas }) =>
+        2 * replicas.filter((id) => serving.has(id)).length > replicas.length ? [] : replicas,
+      ),
+  );
   return {
     cluster: topology.cluster,
     epoch: topology.epoch,
@@ -50,6 +57,7 @@ export function overviewOf(
     members: seen.map(({ member: row, report }) => ({
       ...row,
       condition: report?.status.state ?? "silent",
+      hasQuorum: !withoutQuorum.has(row.id),
       readsPerSecond: report?.rates.reads ?? 0,
       writesPerSecond: report?.rates.writes ?? 0,
       dataBytes: report?.status.process.dataBytes ?? null,

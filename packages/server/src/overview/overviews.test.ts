@@ -5,10 +5,11 @@ import { ADMIN_ANSWERS } from "../resp/commands/admin/answers.ts";
 import { COMMANDS } from "../resp/commands/table.ts";
 import { MemoryMember, testMember } from "../resp/memory-member.fixture.ts";
 import { testHost } from "../resp/resp-server.fixture.ts";
+import { CommandMeter, columnOfError } from "../resp/session/command-meter.ts";
 import { Overviews } from "./overviews.ts";
 import { hotKeysFor, trimmed } from "./report.ts";
 import { IN_FLIGHT_MAX } from "./survey.ts";
-import { TrafficRecorder } from "./traffic.ts";
+import { TrafficRecorder, pointOf } from "./traffic.ts";
 
 beforeEach(() => void vi.useFakeTimers({ now: 1_800_000_000_000 }));
 afterEach(() => void vi.useRealTimers());
@@ -74,6 +75,7 @@ class World {
         outcomes: [],
         rejected: 0,
         latency: histogram.read(0),
+        failed: new FixedHistogram(1).read(0),
       }));
     const traffic = new TrafficRecorder({ read }, COMMANDS.commands, member);
     traffic.start();
@@ -184,3 +186,32 @@ test.each([
     expect(await busy()).toEqual(expected);
   },
 );
+
+test("a member whose partitions lack a quorum is not shown as well", async () => {
+  const world = new World(3);
+  const hasQuorum = async () =>
+    ADMIN_ANSWERS.OVERVIEW.parse(await world.answer(world.gatherer.overview())).members[0]?.hasQuorum;
+  expect(await hasQuorum()).toBe(true);
+  for (const id of [2, 3]) for (const set of [world.paused, world.suspected]) set.add(id);
+  await vi.advanceTimersByTimeAsync(10_000);
+  expect(await hasQuorum()).toBe(false);
+});
+
+test("failed requests count neither as served nor towards the latency", async () => {
+  const meter = new CommandMeter(COMMANDS, { event: () => undefined, fatal: () => undefined }, 0, () =>
+    Date.now(),
+  );
+  const traffic = new TrafficRecorder(meter, COMMANDS.commands, { nowMs: () => Date.now() });
+  traffic.start();
+  const get = COMMANDS.find(Buffer.from("GET"))?.row ?? 0;
+  for (const served of [1, 0]) {
+    for (let i = 0; i < 100; i++) meter.ended(get, columnOfError("QUORUM too few"), Date.now());
+    if (served > 0) meter.ended(get, columnOfError("WRONGTYPE another type"), Date.now() - 40);
+    meter.onTurnEnd();
+    await vi.advanceTimersByTimeAsync(2_000);
+  }
+  const [some, none] = traffic.since("fine", 0).map(([, sample]) => pointOf(sample, 1_000));
+  expect(some).toMatchObject({ reads: { perSecond: 1 }, failedPerSecond: 100 });
+  expect(some?.reads.p50Ms).toBeGreaterThan(20);
+  expect(none).toMatchObject({ reads: { perSecond: 0, p50Ms: null }, failedPerSecond: 100 });
+});

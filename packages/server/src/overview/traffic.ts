@@ -2,8 +2,8 @@
  * The last hour of requests, as counts in latency buckets for each step of time. Counts of several members can be added, and
  * percentiles are taken from the sums: an average of percentiles would be no percentile.
  */
-import { type MemberApi, OUTCOMES } from "@kvorum/core";
-import { BUCKET_SECONDS } from "../observability/fixed-histogram.ts";
+import type { MemberApi } from "@kvorum/core";
+import { BUCKET_SECONDS, type BucketCounts } from "../observability/fixed-histogram.ts";
 import type { AdminAnswers } from "../resp/commands/admin/answers.ts";
 import type { CommandInfo } from "../resp/session/command-info.ts";
 import type { CommandMeter } from "../resp/session/command-meter.ts";
@@ -15,7 +15,7 @@ export const RESOLUTIONS = {
 } as const;
 export type Resolution = keyof typeof RESOLUTIONS;
 
-/** The requests of one step. `reads` and `writes` have a count for each latency bucket; missing counts are 0. */
+/** The requests of one step. `reads` and `writes` count the served ones for each latency bucket; missing counts are 0. */
 export interface Sample {
   readonly reads: readonly number[];
   readonly writes: readonly number[];
@@ -23,9 +23,6 @@ export interface Sample {
 }
 
 const NO_REQUESTS: Sample = { reads: [], writes: [], failed: 0 };
-
-/** The errors that are the cluster's fault. A wrong argument or a condition that does not hold is an answer. */
-const FAILURES = new Set(Object.values(OUTCOMES).flatMap(({ http, resp }) => (http >= 500 ? [resp] : [])));
 
 /** Returns `a + sign * b`. */
 function combined(a: Sample, b: Sample, sign: 1 | -1): Sample {
@@ -57,7 +54,7 @@ export class Series {
   }
 
   add(step: number, sample: Sample): void {
-    if (sample.reads.length + sample.writes.length > 0)
+    if (sample.reads.length + sample.writes.length + sample.failed > 0)
       this.#samples.set(step, combined(this.at(step), sample, 1));
   }
 
@@ -143,20 +140,19 @@ export class TrafficRecorder {
 
   #read(): Sample {
     let total = NO_REQUESTS;
-    for (const { command, latency, outcomes } of this.#meter.read()) {
+    for (const { command, latency, failed } of this.#meter.read()) {
       const kind = this.#kinds.get(command);
       if (kind === undefined) continue;
-      const buckets = [...latency.cumulative, latency.count].map(
-        (count, i, all) => count - (all[i - 1] ?? 0),
-      );
-      const failed = outcomes.reduce(
-        (sum, { outcome, count }) => sum + (FAILURES.has(outcome) ? count : 0),
-        0,
-      );
-      total = combined(total, { ...NO_REQUESTS, [kind]: buckets, failed }, 1);
+      total = combined(total, { ...NO_REQUESTS, [kind]: bucketsOf(latency), failed: failed.count }, 1);
+      // Refusals are fast and clients repeat them, so they would make an outage look like more and quicker service.
+      total = combined(total, { ...NO_REQUESTS, [kind]: bucketsOf(failed) }, -1);
     }
     return total;
   }
+}
+
+function bucketsOf({ cumulative, count }: BucketCounts): number[] {
+  return [...cumulative, count].map((upTo, i, all) => upTo - (all[i - 1] ?? 0));
 }
 
 type Point = Omit<AdminAnswers["HISTORY"]["points"][number], "atMs">;

@@ -34,6 +34,7 @@ import type { Flushable, Resumable } from "../admission/turn-end.ts";
 import type { FrontendStats } from "./session/frontend-stats.ts";
 import { KnownScripts } from "./session/known-scripts.ts";
 import { RedisPrograms } from "../programs/programs.ts";
+import { RestartLease } from "./session/restart-lease.ts";
 import { RefusedCommands } from "./session/refused-commands.ts";
 import { SharedCounts } from "./session/shared-counts.ts";
 import { Statistics } from "./session/statistics.ts";
@@ -119,6 +120,7 @@ export class RespServer implements CommandContext {
     bytesOut: 0,
   };
   readonly meter: CommandMeter;
+  readonly restartLease = new RestartLease(() => this.nowMs());
   readonly refused = new RefusedCommands(() => this.nowMs());
   readonly statistics: Statistics;
   readonly overviews: Overviews;

@@ -50,6 +50,8 @@ function isFinished(world: World): boolean {
 function follow(world: World, api: MemberApi, advice: Advice, replaces: boolean): void {
   const command = (change: TopologyRequest): void => api.changeMembers(change, COMMAND_MS, () => undefined);
   switch (advice.kind) {
+    case "start":
+      return void lostAfterStarting(world, advice.members);
     case "remove-lost": {
       const [member] = lostAfterStarting(world, advice.members);
       if (member !== undefined && replaces) join(world, world.member(api.id), member);

@@ -326,6 +326,8 @@ function drawLimits(random: Prng, valueBytesMax: number, looksOften: boolean): L
     redialMsMin: pick(random, [1, 50]),
     // Heartbeats make up most of the events of an idle cluster.
     pingEveryMs: 200,
+    // Idle minutes before a member is given up would only make runs longer.
+    lostAfterMs: 1_000,
     // Keep tombstones for longer than a normal run. Checkers recognize old writes in the contexts of later ones, and
     // contexts shrink when deletes are forgotten. Dedicated schedules test forgetting.
     recordAgeMsMax: 3_600_000,

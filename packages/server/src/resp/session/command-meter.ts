@@ -19,6 +19,11 @@ const COLUMN_OF_WORD: ReadonlyMap<string, number> = new Map(
   CODES.map((code) => [OUTCOMES[code].resp, OUTCOMES[code].wire]),
 );
 
+/** The errors that are the cluster's fault. A wrong argument or a condition that does not hold is an answer. */
+const IS_FAILURE = Uint8Array.from({ length: COLUMNS }, (_, column) =>
+  Number(CODES.some((code) => OUTCOMES[code].wire === column && OUTCOMES[code].http >= 500)),
+);
+
 /** Maps an error reply to its outcome column by its first word. Redis error codes that match no kvorum outcome count as `ERR`. */
 export function columnOfError(text: string): number {
   const space = text.indexOf(" ");
@@ -36,6 +41,8 @@ export interface CommandCounts {
   /** Number of calls that were rejected without running, for example for wrong arguments or an exceeded limit. */
   readonly rejected: number;
   readonly latency: BucketCounts;
+  /** The part of `latency` that belongs to commands that the cluster failed to serve. */
+  readonly failed: BucketCounts;
 }
 
 export class CommandMeter {
@@ -47,6 +54,7 @@ export class CommandMeter {
   readonly #counts: Float64Array;
   readonly #rejected: Float64Array;
   readonly #latencies: FixedHistogram;
+  readonly #failed: FixedHistogram;
   readonly #rarely = new Rarely();
   /** Commands that finished in this turn: the index of each one's counter (`row * COLUMNS + column`), and its start time. */
   readonly #endedAt = new Int32Array(ENDED_MAX);
@@ -65,6 +73,7 @@ export class CommandMeter {
     this.#counts = new Float64Array(names.length * COLUMNS);
     this.#rejected = new Float64Array(names.length);
     this.#latencies = new FixedHistogram(names.length);
+    this.#failed = new FixedHistogram(names.length);
   }
 
   /** The duration from which a command counts as slow; 0 if none does. */
@@ -106,7 +115,13 @@ export class CommandMeter {
       const outcomes = CODES.map((code) => ({ outcome: OUTCOMES[code].resp, at: OUTCOMES[code].wire }))
         .map(({ outcome, at }) => ({ outcome, count: this.#counts[row * COLUMNS + at] ?? 0 }))
         .filter(({ count }) => count > 0);
-      found.push({ command, outcomes, rejected: this.#rejected[row] ?? 0, latency });
+      found.push({
+        command,
+        outcomes,
+        rejected: this.#rejected[row] ?? 0,
+        latency,
+        failed: this.#failed.read(row),
+      });
     }
     return found.toSorted((a, b) => (a.command < b.command ? -1 : 1));
   }
@@ -120,6 +135,7 @@ export class CommandMeter {
       const row = Math.floor(at / COLUMNS);
       this.#counts[at] = (this.#counts[at] ?? 0) + 1;
       this.#latencies.add(row, tookMs);
+      if (IS_FAILURE[at % COLUMNS] === 1) this.#failed.add(row, tookMs);
       if (tookMs >= this.#slowMs) this.#tellSlow(row, at % COLUMNS, tookMs, nowMs);
     }
     this.#ended = 0;

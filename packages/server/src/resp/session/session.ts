@@ -25,6 +25,7 @@ import type { Transaction } from "./transaction.ts";
 import type { RedisPrograms } from "../../programs/programs.ts";
 import type { SharedCounts } from "./shared-counts.ts";
 import type { Protocol, ReplyWriter } from "../protocol/reply-writer.ts";
+import type { RestartLease } from "./restart-lease.ts";
 import type { RefusedCommands } from "./refused-commands.ts";
 import type { RequestDefaults } from "./request-defaults.ts";
 import type { Statistics } from "./statistics.ts";
@@ -115,6 +116,7 @@ export interface ServerContext extends TurnEnd {
   readonly stats: FrontendStats;
   readonly meter: CommandMeter;
   readonly refused: RefusedCommands;
+  readonly restartLease: RestartLease;
   readonly statistics: Statistics;
   /** Gathers the replies of `KV.ADMIN OVERVIEW` and `HISTORY`, whose types belong to a higher layer. */
   readonly overviews: { overview(): Promise<object>; history(spanMs: number): Promise<object> };

@@ -77,6 +77,7 @@ function countsSince(now: CommandCounts, then: CommandCounts): CommandCounts {
       .filter(({ count }) => count > 0),
     rejected: now.rejected - then.rejected,
     latency: bucketsSince(now.latency, then.latency),
+    failed: bucketsSince(now.failed, then.failed),
   };
 }
 

@@ -16,9 +16,7 @@ import {
   type NamespaceId,
   type PreferenceList,
   type Topology,
-  membersNamed,
 } from "@kvorum/core";
-import { readiness } from "../../../http/readiness.ts";
 import type { HostStatus } from "../../../observability/host-status.ts";
 import type { Refusal } from "../../../observability/refused.ts";
 import { argument, latin1, utf8 } from "../../protocol/arguments.ts";
@@ -38,6 +36,7 @@ import { membersOf } from "./members-of.ts";
 import { changeNamespace, namespacesOf } from "./namespaces-of.ts";
 import { replyHistory, replyOverview } from "./overview.ts";
 import { changeRegions, regionsOf } from "./regions-of.ts";
+import { leaseRestart, restartSafe } from "./restart.ts";
 import { exchangesOf, hintsOf, replyAnswer, replyPartitions, replyVerified } from "./admin-copies.ts";
 
 /** The reply of `KV.ADMIN STATUS`. */
@@ -165,7 +164,14 @@ const VERBS: ReadonlyMap<string, Verb> = new Map<string, Verb>([
     "HINTS",
     { word: "never", run: ({ frontend }, slot) => replyAnswer(slot, "HINTS", hintsOf(frontend.member)) },
   ],
-  ["RESTART-SAFE", { word: "always", run: restartSafe }],
+  [
+    "RESTART-SAFE",
+    { word: "many", run: ({ frontend }, slot, _, words) => restartSafe(frontend, slot, words) },
+  ],
+  [
+    "RESTART-LEASE",
+    { word: "many", run: ({ frontend }, slot, _, words) => leaseRestart(frontend, slot, words) },
+  ],
   ["PARTITIONS", { word: "maybe", run: replyPartitions }],
   ["VERIFY", { word: "many", run: replyVerified }],
   [
@@ -245,18 +251,6 @@ function compact(session: Session, slot: ReplySlot): void {
   audit(session, "KV.ADMIN COMPACT");
   session.frontend.space.compactAll();
   replyAnswer(slot, "COMPACT", session.frontend.space.status);
-}
-
-function restartSafe({ frontend: { member, host } }: Session, slot: ReplySlot, word: Bytes | null): void {
-  const name = utf8(word ?? NO_BYTES);
-  const stopping = membersNamed(member.topology.members, name);
-  if (stopping.length === 0) slot.error("ERR there is no member of this name; KV.ADMIN MEMBERS lists them");
-  else {
-    const { certificate, hasCorruptBlock } = host();
-    // Members of one host have no partition in common, so each can be judged alone.
-    const missing = stopping.flatMap(({ id }) => readiness(member, "restart", certificate, id).missing);
-    replyAnswer(slot, "RESTART-SAFE", { missing: missing.map(({ text }) => text), hasCorruptBlock });
-  }
 }
 
 export function statusOf({ member, release, host, stats, refused }: ServerContext): AdminStatus {

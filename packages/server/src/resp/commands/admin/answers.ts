@@ -44,7 +44,10 @@ const member = z.object({
 
 /** An action that an operator has to take. The type `Advice` in core documents each kind. */
 const advice = z.discriminatedUnion("kind", [
-  z.object({ kind: z.enum(["remove-lost", "abandon", "await-repair", "resume-moves"]), members: list(text) }),
+  z.object({
+    kind: z.enum(["start", "remove-lost", "abandon", "await-repair", "resume-moves"]),
+    members: list(text),
+  }),
   z.object({ kind: z.literal("add-members"), region: text, count: number, replicas: number, left: number }),
   z.object({ kind: z.literal("keep-copy"), member: text, partitions: number }),
   z.object({ kind: z.literal("free-disk"), member: text }),
@@ -320,10 +323,11 @@ const overview = z.object({
   verdict: z.object({ level: z.enum(["well", "tight", "failing"]), text, detail: text }),
   /** As in `kvorum status`. */
   findings: z.object({ wrong: texts, next: texts, look: texts, refused: texts, well: texts }),
-  /** `condition` is the `state` of the member's status, or `silent`. */
+  /** `condition` is the `state` of the member's status, or `silent`. `hasQuorum` is false if one of its partitions lacks a quorum. */
   members: list(
     member.extend({
       condition: text,
+      hasQuorum: z.boolean(),
       readsPerSecond: number,
       writesPerSecond: number,
       dataBytes: number.nullable(),
@@ -403,7 +407,8 @@ export const ADMIN_ANSWERS = {
    * Reasons why keys would lose their quorum if the named member stopped, as far as the replying member can see. Empty
    * if a restart is safe. `hasCorruptBlock` is about the replying member's engine.
    */
-  "RESTART-SAFE": z.object({ missing: list(text), hasCorruptBlock: z.boolean() }),
+  "RESTART-SAFE": z.object({ missing: list(text), hasCorruptBlock: z.boolean(), isLeased: z.boolean() }),
+  "RESTART-LEASE": z.object({ leaseMs: number }),
   /** Actions that an operator has to take, as far as the replying member can see. */
   ADVICE: list(advice),
   "ADD-REGION": list(regionState),

@@ -1,0 +1,35 @@
+/**
+ * A member's announcement that it is about to be restarted, for `kvorum restart-safe`. An asker takes the lease of its member before
+ * it looks at the leases of the others, so of two concurrent askers at least one sees the other. The lease is kept in this process
+ * only, and so ends with the restart.
+ */
+
+/** The time that an asker has to stop the member. */
+export const RESTART_LEASE_MS = 60_000;
+const HOLDERS_MAX = 64;
+
+export class RestartLease {
+  readonly #nowMs: () => number;
+  /** When the lease ends for each holder, oldest first. Two askers may hold it at once, and one must not release the other's. */
+  readonly #endsMs = new Map<string, number>();
+
+  constructor(nowMs: () => number) {
+    this.#nowMs = nowMs;
+  }
+
+  get isHeld(): boolean {
+    return [...this.#endsMs.values()].some((endMs) => endMs > this.#nowMs());
+  }
+
+  /** Takes or renews the lease. */
+  take(holder: string): void {
+    this.release(holder);
+    this.#endsMs.set(holder, this.#nowMs() + RESTART_LEASE_MS);
+    const [oldest = ""] = this.#endsMs.keys();
+    if (this.#endsMs.size > HOLDERS_MAX) this.release(oldest);
+  }
+
+  release(holder: string): void {
+    this.#endsMs.delete(holder);
+  }
+}
