@@ -73,6 +73,11 @@ describe.each([
     expectNone(violationsOf({ ...trial, family: EXPIRIES }, crowds(128)));
   });
 
+  test("of several commands that set an expiry in the past, only one finds the key", () => {
+    const samples = stringSamples("EXPIRE $key -1", "GETDEL $key", "SET $key $value");
+    expectNone(violationsOf(trial, (planner) => Array.from({ length: 64 }, () => planner.crowd(samples))));
+  });
+
   test("WATCH beside changes of the expiry", () => {
     expectNone(violationsOf({ ...trial, family: EXPIRIES }, watchers(128)));
   });

@@ -220,7 +220,7 @@ const STRING_SAMPLES: readonly Sample[] = [
   sample("KV.DEL $key", { ...LOOSE, ...EXISTED }),
 
   sample("EXPIRE $key $s"),
-  sample("EXPIRE $key -1", LOOSE),
+  sample("EXPIRE $key -1"),
   sample("PEXPIRE $key $ms"),
   sample("EXPIREAT $key $at-s"),
   sample("PEXPIREAT $key $at-ms"),

@@ -78,12 +78,45 @@ describe("after a partition between two regions", () => {
     ["SET k 7", `EVAL ${RELEASE} 1 k 7`, 1],
     ["SET k 7", "DELEX k IFEQ 7", 1],
     ["SET k 7", "SET k 8 IFEQ 7", "OK"],
-    ["SET k 7", "EXPIRE k 100 NX", 1],
+    ["SET k 7", "EXPIRE k 0", 1],
   ];
   const ROWS = [NEAR, FAR].flatMap((member) =>
     CASES.map(([written, command, reply]) => ({ member, written, command, reply })),
   );
   const on = (text: string, key: string): string => text.replaceAll(/ k\b/g, ` ${key}`);
+
+  test("a command that changes only the expiry undoes no delete, and keeps siblings and the context", () => {
+    const RENEW = "return(redis.call('get',KEYS[1]))and(redis.call('pexpire',KEYS[1],900000))";
+    const commands = [
+      ...["", " XX", " GT"].map((option) => `EXPIRE k 900${option}`),
+      "EXPIRE k 100 LT",
+      "MULTI ; PERSIST k ; EXEC",
+      "WATCH k ; MULTI ; GETEX k EX 900 ; EXEC",
+      `EVAL ${RENEW} 1 k`,
+    ];
+    const cluster = new Cluster({ members: 6, regions: 2 });
+    const context = (key: string): unknown =>
+      (cluster.ask(NEAR, `KV.GET ${key}`) as { context: unknown }).context;
+    const keysOf = (at: number) => [`deleted${at}`, `written${at}`] as const;
+    for (const at of commands.keys()) for (const key of keysOf(at)) cluster.ask(NEAR, `SET ${key} 1 EX 500`);
+    cluster.heal();
+    cluster.cutOff([4, 5, 6]);
+    for (const [at, command] of commands.entries()) {
+      const [deleted, written] = keysOf(at);
+      const before = context(written);
+      for (const key of keysOf(at)) cluster.ask(NEAR, on(command, key));
+      expect([command, context(written)]).toEqual([command, before]);
+      expect(cluster.ask(NEAR, `TTL ${written}`)).not.toBeCloseTo(490, -2);
+      expect(cluster.ask(FAR, `SET ${written} 2 ; DEL ${deleted}`)).toBe(1);
+    }
+    cluster.heal();
+    for (const [at, command] of commands.entries())
+      expect([command, ...keysOf(at).map((key) => cluster.siblings(NEAR, key))]).toEqual([
+        command,
+        [],
+        ["2"],
+      ]);
+  });
 
   test("each command runs on the newest sibling, in either region, and the ledger keeps the other", () => {
     const cluster = new Cluster({ members: 6, regions: 2 });
@@ -105,7 +138,7 @@ describe("after a partition between two regions", () => {
     }
 
     // Commands that change no value leave the siblings to a client that can merge them.
-    const harmless = ["SET kread 8 NX", `EVAL ${RELEASE} 1 kread 5`, "PERSIST kread", "EXPIRE kread 100"];
+    const harmless = ["SET kread 8 NX", `EVAL ${RELEASE} 1 kread 5`, "PERSIST kread", "EXPIRE kread 100 NX"];
     expect(harmless.map((command) => cluster.ask(NEAR, command))).toEqual([null, null, 1, 1]);
     expect(cluster.ask(NEAR, "KV.PUT kread 8 IFVALUE 7")).toMatch(/^-CONFLICT the key has 2 siblings/);
     expect(cluster.siblings(NEAR, "kread")).toEqual(["5", "7"]);

@@ -21,6 +21,8 @@ export interface Applied {
    * overrides such a change, as SET does (ADR 56).
    */
   readonly keepsLife: boolean;
+  /** True if only the expiry was set. The key's versions then stay, as with EXPIRE, so that no concurrent delete is undone. */
+  readonly isExpiryOnly?: boolean;
   /** The answer for the client, including errors of the program. */
   readonly reply: Bytes;
   /** Estimated CPU time of the run, in µs. A proposer ends a batch when these add up, so that other work gets its turn. */

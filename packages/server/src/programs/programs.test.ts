@@ -142,6 +142,8 @@ test.each([
   ["set k 2 keepttl", { keepsLife: true }],
   ["pttl k; set k 2", { keepsLife: true }],
   ["del k; hset k f 1; ttl k", { keepsLife: false }],
+  ["get k; expire k 100 nx", { keepsLife: true, isExpiryOnly: true }],
+  ["expire k 100; incr k", { keepsLife: true, isExpiryOnly: false }],
 ])("%s tells whether it keeps a concurrent change of the expiry", (text, relation) => {
   expect(run(text.split("; ").map((each) => each.split(" ")))).toMatchObject(relation);
 });

@@ -108,7 +108,7 @@ export function judge(
     return { ...unwritten, code: "CONDITION", bytes: found(record, request, live) };
 
   if (change === "touch")
-    return touched(record, request, { ...unwritten, bytes: found(record, request, live) }, rules);
+    return touched(record, request.expiryMs, { ...unwritten, bytes: found(record, request, live) }, rules);
 
   const applied = changeOf(request, live, rules.programs, nowMs);
   const { after, reply, costUs } = applied;
@@ -116,6 +116,8 @@ export function judge(
     return { ...unwritten, bytes: change === "apply" ? reply : found(record, request, live), costUs };
   if (rules.isDiskFull && change === "apply" && storesMore(after, live))
     return { ...refused("DISKFULL"), costUs };
+  if (applied.isExpiryOnly === true && after !== null)
+    return touched(record, after.expiryMs, { ...unwritten, bytes: reply, costUs }, rules);
   const clock = rules.mint(latestClock(record));
   if (clock === 0) return null;
   // A fingerprint covers the expiry, so the write has read it, and must not undo an amendment that it has not seen.
@@ -135,12 +137,12 @@ export function judge(
 }
 
 /**
- * Decides EXPIRE, PERSIST or GETEX. The result is an amendment, which keeps the versions and their dots, so that it makes no sibling
+ * Decides a change of the expiry alone. The result is an amendment, which keeps the versions and their dots, so that it makes no sibling
  * and undoes no delete in another region. `unchanged` is the verdict if the expiry is already as requested.
  */
 function touched(
   record: Bytes | null,
-  { expiryMs }: ForwardedConditional,
+  expiryMs: number,
   unchanged: Verdict,
   { self, nowMs, mint }: BatchRules,
 ): Verdict | null {
@@ -150,7 +152,7 @@ function touched(
   if (clock === 0) return null;
   const amended = amend(record, nowMs, expiryMs, { clock, member: self });
   const written = new Written({ ...version, expiryMs }, amended, seenOf(amended, nowMs));
-  return { ...unchanged, clock, written, costUs: amended.length / BYTES_PER_US };
+  return { ...unchanged, clock, written, costUs: (unchanged.costUs ?? 0) + amended.length / BYTES_PER_US };
 }
 
 /** Whether `after` is new content that is no shorter than the `live` value that it replaces. */

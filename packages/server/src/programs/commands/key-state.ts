@@ -43,6 +43,7 @@ export class KeyState {
   /** The decoded hash or set. If not null, it replaces the value in `#held`. */
   #entries: Entries | null = null;
   #isChanged = false;
+  #isExpirySet = false;
   /** Whether the old value has been deleted or overwritten together with its expiry. */
   #isNewLife = false;
   #isExpiryRead = false;
@@ -143,7 +144,7 @@ export class KeyState {
 
   /** What the commands have made of the key. Throws `Abort` if a hash or set has grown beyond the limit. */
   result(reply: Bytes): Applied {
-    const after = this.#isChanged ? this.#encoded() : "same";
+    const after = this.#isChanged || this.#isExpirySet ? this.#encoded() : "same";
     const most = Math.min(this.limits.collectionBytesMax, this.limits.valueBytesMax);
     if (after !== null && after !== "same" && after.type !== "string") {
       const { type, value } = after;
@@ -155,7 +156,13 @@ export class KeyState {
     }
     // Commands that have read the expiry are ordered before a concurrent EXPIRE, even if they replace the value.
     const keepsLife = !this.#isNewLife || this.#isExpiryRead;
-    return { after, keepsLife, reply, costUs: this.costUs };
+    return {
+      after,
+      keepsLife,
+      isExpiryOnly: this.#isExpirySet && !this.#isChanged,
+      reply,
+      costUs: this.costUs,
+    };
   }
 
   #encoded(): Held | null {
@@ -167,7 +174,7 @@ export class KeyState {
   #setExpiry(expiryMs: number): void {
     if (this.#held === null) return;
     this.#held = { ...this.#held, expiryMs };
-    this.#isChanged = true;
+    this.#isExpirySet = true;
   }
 
   #expect(type: ValueType): void {

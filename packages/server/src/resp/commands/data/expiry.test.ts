@@ -46,6 +46,13 @@ test.each([
     [words, YES],
     ["exists k", NO],
   ]);
+  expect(frontend.member.asked).toContain("conditional none apply k");
+  // With another W it is a plain delete, as it is outside the deciding region.
+  await expectConversation(frontend, [
+    ["kv.defaults w 1", OK],
+    ["set k v", OK],
+    [words, YES],
+  ]);
   expect(frontend.member.asked).toContain("delete k");
 });
 

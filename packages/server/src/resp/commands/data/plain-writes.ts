@@ -2,7 +2,7 @@
  * The route of writes whose effect does not depend on the old value: SET, DEL, EXPIRE and their like. They need no proposer, so
  * they work in a region that is cut off (ADR 55 and 56). Core still has the proposer decide an EXPIRE where it can (ADR 81).
  */
-import type { Bytes, PutResult } from "@kvorum/core";
+import { type Bytes, type PutResult, QUORUM, decisionOf } from "@kvorum/core";
 import { type ExpiryClock, type ExpiryTime, expiryTime } from "../../../programs/commands/expiry-time.ts";
 import { SYNTAX_ERROR, wrongArity } from "../../../programs/commands/key-command.ts";
 import { WRONG_TYPE } from "../../../programs/commands/key-state.ts";
@@ -122,17 +122,29 @@ function del(session: Session, slot: ReplySlot, args: readonly Bytes[]): boolean
 }
 
 /** Changes the expiry, or with `NO_EXPIRY` removes it. A time that has passed deletes the key. */
-function expire(session: Session, slot: ReplySlot, args: readonly Bytes[], time: ExpiryTime): true {
+function expire(session: Session, slot: ReplySlot, args: readonly Bytes[], time: ExpiryTime): boolean {
   const { member } = session.frontend;
   const { error, expiryMs } = time;
+  const isPast = time !== NO_EXPIRY && expiryMs <= member.nowMs();
   if (error !== "") slot.error(error);
+  else if (isPast && usesPaxos(session)) return false;
   else {
-    if (time !== NO_EXPIRY && expiryMs <= member.nowMs())
-      fillDelete(slot.putCall, session, argument(args, 1));
+    if (isPast) fillDelete(slot.putCall, session, argument(args, 1));
     else fillExpire(slot.putCall, session, argument(args, 1), expiryMs);
     slot.put(member, replyExisted);
   }
   return true;
+}
+
+/** Whether the proposer decides this connection's changes of an expiry. Their replies are then exact, unlike that of DEL. */
+function usesPaxos({ frontend: { member }, namespace, defaults }: Session): boolean {
+  const { topology } = member;
+  const { region, from } = decisionOf(
+    topology,
+    topology.namespaces.find(({ id }) => id === namespace),
+  );
+  const isOnlyRegion = (topology.regions ?? []).length === 0;
+  return defaults.w === QUORUM && from === undefined && (isOnlyRegion || region === topology.region);
 }
 
 /** GETEX with a time that has passed is a conditional write: it must return exactly the value that it deletes. */
