@@ -15,6 +15,7 @@ import { metricsText } from "./metrics/metrics.ts";
 import { RELEASE } from "./release.ts";
 import { RespServer } from "./resp/server.ts";
 import { refusals } from "./observability/refusals.ts";
+import type { ConnectionLimits } from "./storage/open-files.ts";
 import { USERS_FILE } from "./storage/own-place.ts";
 import type { RedisPrograms } from "./programs/programs.ts";
 import type { Compactor } from "./storage/space-reclaimer.ts";
@@ -31,6 +32,7 @@ interface FrontendParts {
   readonly engine: { readonly hasCorruptBlock: boolean };
   readonly space: Compactor;
   readonly programs: RedisPrograms;
+  readonly connections: ConnectionLimits;
   /** Returns the bytes sent and received on links to each peer; see `TcpTransport.carried`. */
   readonly carried: () => ReadonlyMap<MemberId, number>;
 }
@@ -55,6 +57,7 @@ export class Frontends {
     carried,
     space,
     programs,
+    connections,
   }: FrontendParts) {
     const { certificates, firstPassword } = credentials;
     const data = new DataSize(config.dir);
@@ -65,7 +68,7 @@ export class Frontends {
     const doorOf = (listener: "redis" | "http"): DoorMaker | null =>
       certificates === null || config.tls === null
         ? null
-        : clientDoor(certificates, config.tls, refusals(log, listener));
+        : clientDoor(certificates, config.tls, refusals(log, listener), connections.handshakes);
     const resp = new RespServer({
       member,
       programs,
@@ -75,7 +78,7 @@ export class Frontends {
       space,
       slowRequestMs,
       allowFlush,
-      limits,
+      limits: { ...limits, connectionsMax: connections.clients, turnedAwayMax: connections.turnedAway },
       door: doorOf("redis"),
       firstPassword,
       usersFile: join(config.dir, USERS_FILE),
@@ -88,7 +91,13 @@ export class Frontends {
     this.#loop = loop;
     this.#resp = resp;
     this.#gate = new Gate(resp);
-    const http = { member, events: log, metrics, certificates, limits: { requestMs: limits.requestMsMax } };
+    const http = {
+      member,
+      events: log,
+      metrics,
+      certificates,
+      limits: { requestMs: limits.requestMsMax, outsideMax: connections.httpOutside },
+    };
     this.#http = new HttpServer({ ...http, gate: this.#gate, door: doorOf("http") });
   }
 

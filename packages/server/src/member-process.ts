@@ -28,10 +28,19 @@ import { RELEASE } from "./release.ts";
 import { StartRefusal } from "./start-refusal.ts";
 import { openStorage, type OpenedStorage } from "./storage/open-storage.ts";
 import { engineSizesOf, memoryWarning } from "./config/memory.ts";
-import { engineFilesMax, openFilesWarning } from "./storage/open-files.ts";
+import { respLimits } from "./config/limits.ts";
+import { HTTP_LIMITS } from "./http/limits.ts";
+import { HANDSHAKES_MAX } from "./tls/client-door.ts";
+import { DiskReserve } from "./storage/disk-reserve.ts";
+import {
+  type ConnectionLimits,
+  engineFilesMax,
+  fitConnections,
+  openFilesWarning,
+} from "./storage/open-files.ts";
 import { SpaceReclaimer } from "./storage/space-reclaimer.ts";
 import { NameLookup } from "./transport/name-lookup.ts";
-import { TcpTransport } from "./transport/tcp-transport.ts";
+import { TCP_LIMITS, TcpTransport } from "./transport/tcp-transport.ts";
 import { Turn } from "./transport/turn.ts";
 
 export interface RunningMember {
@@ -127,12 +136,15 @@ function warnOfUnusedOverrides({ config, log }: StartParts, { topology }: Member
 
 async function assemble(parts: StartParts): Promise<RunningMember> {
   const { config, log, turn, opened, credentials, isStopAsked } = parts;
-  const [{ storage }, { certificates }, overrides] = [opened, credentials, config.peerOverrides];
+  const [{ storage, engine }, { certificates }, overrides] = [opened, credentials, config.peerOverrides];
   const [disk, names] = [new FreeDisk(config.dir), new NameLookup()];
+  const reserve = new DiskReserve({ dir: config.dir, engine, disk, limits: config.limits, events: log });
   let member: Member | null = null;
   const isFar = farTest(config, () => member?.topology ?? config.topology);
   const onRefused = refusals(log, "peers");
-  const transport = new TcpTransport({ ...credentials, turn, overrides, names, onRefused, isFar });
+  const connections = connectionLimitsOf(config, log);
+  const limits = { strangersMax: connections.peerStrangers };
+  const transport = new TcpTransport({ ...credentials, turn, overrides, names, onRefused, isFar, limits });
   const alarm = new TimerAlarm(systemClock, () => {
     try {
       member?.onAlarm();
@@ -156,24 +168,17 @@ async function assemble(parts: StartParts): Promise<RunningMember> {
     storage,
     transport,
     events: log,
-    freeDiskBytes: () => disk.bytes,
+    freeDiskBytes: () => reserve.freeBytes,
     doubt: opened.doubt,
   });
   member = booted;
   transport.attach(booted);
   warnOfUnusedOverrides(parts, booted);
   const space = reclaimerOf(booted, opened, log, config);
-  const shared = { config, credentials, log, turn, disk, space, programs, engine: opened.engine };
+  const shared = { config, credentials, log, turn, disk, space, programs, connections, engine };
   const frontends = new Frontends({ ...shared, member: booted, carried: () => transport.carried() });
-  const leave = (): Promise<void> =>
-    leaveCluster({
-      opened,
-      turn,
-      transport,
-      booted,
-      frontends,
-      end: () => [alarm, disk, certificates, space].forEach((each) => each?.stop()),
-    });
+  const end = (): void => [alarm, disk, reserve, certificates, space].forEach((each) => each?.stop());
+  const leave = (): Promise<void> => leaveCluster({ opened, turn, transport, booted, frontends, end });
   const missing = (): string[] => readiness(booted, "traffic").missing.map(({ text }) => text);
   const stop = async (): Promise<void> => {
     await leave();
@@ -194,6 +199,23 @@ async function assemble(parts: StartParts): Promise<RunningMember> {
     throw error;
   }
   return { missing, stop, callAt: (peer, address) => transport.callAt(peer, address) };
+}
+
+function connectionLimitsOf({ limits, clients }: MemberConfig, log: Log): ConnectionLimits {
+  const { connectionsMax, turnedAwayMax } = respLimits(limits, clients);
+  const fitted = fitConnections({
+    clients: connectionsMax,
+    turnedAway: turnedAwayMax,
+    httpOutside: HTTP_LIMITS.outsideMax,
+    handshakes: HANDSHAKES_MAX,
+    peerStrangers: TCP_LIMITS.strangersMax,
+  });
+  if (fitted.clients < connectionsMax) {
+    const text = `this member accepts at most ${fitted.clients} clients instead of ${connectionsMax} (connectionsMax); for all of them, raise the limit of open files (LimitNOFILE, ulimit -n) to ${4 * connectionsMax}`;
+    const level = 2 * fitted.clients < connectionsMax ? "warn" : "info";
+    log.event(level, "connections-limited", text, { connections: fitted.clients });
+  }
+  return fitted;
 }
 
 function reclaimerOf(

@@ -66,6 +66,8 @@ interface Run {
 
 const NAME = /^[A-Za-z0-9._-]{1,64}$/;
 const CURSOR = /^(\d{1,10})\.(\d{1,10})\.(\d{1,15})$/;
+/** Reads of one feed that may be in progress at a member. Each may have its own `FeedReader`, with a page of every journal. */
+const READS_MAX = 8;
 const CURSORS_KEPT = 256;
 const LOOK_EVERY_MS = 50;
 const CHECK_EVERY_MS = 1_000;
@@ -75,6 +77,8 @@ const CHANGE_MS = 5_000;
 export class Feeds {
   readonly #parts: FeedsParts;
   readonly #runs = new Map<string, Run>();
+  /** The number of reads in progress, by the name of the feed. */
+  readonly #reads = new Map<string, number>();
 
   constructor(parts: FeedsParts) {
     this.#parts = parts;
@@ -117,6 +121,23 @@ export class Feeds {
   }
 
   *read(request: FeedReadRequest): Task<FeedPage> {
+    const count = (this.#reads.get(request.name) ?? 0) + 1;
+    if (count > READS_MAX)
+      throw failure(
+        "OVERLOADED",
+        `${READS_MAX} reads of this feed are in progress, the limit; send one at a time`,
+      );
+    this.#reads.set(request.name, count);
+    try {
+      return yield* this.#read(request);
+    } finally {
+      const left = (this.#reads.get(request.name) ?? 1) - 1;
+      if (left === 0) this.#reads.delete(request.name);
+      else this.#reads.set(request.name, left);
+    }
+  }
+
+  *#read(request: FeedReadRequest): Task<FeedPage> {
     const { timers } = this.#parts;
     this.#checkServed(request.namespace);
     const untilMs = timers.nowMs() + request.blockMs;

@@ -10,6 +10,7 @@ export const CLOSE_REASONS = [
   "protocol",
   "http",
   "kill",
+  "unauthenticated",
   "unfinishedTotalBytesMax",
   "outputBytesMax",
   "outputTotalBytesMax",

@@ -283,3 +283,32 @@ test("connections beyond the limit are told so, some at a time", async () => {
   ]);
   expect(await first.ask(request("PING"), PONG)).toBe(PONG);
 });
+
+test("at the limit, the oldest connection that has not logged in makes room for a new one", async () => {
+  const { server, port } = await startFrontend({ resp: { connectionsMax: 3 }, firstPassword: "secret" });
+  await server.users.start();
+  const logIn = async (): Promise<TestClient> => {
+    const client = await TestClient.connect(port);
+    expect(await client.ask(request("AUTH", "secret"), "+OK\r\n")).toBe("+OK\r\n");
+    return client;
+  };
+  const first = await logIn();
+  const silent = [await TestClient.connect(port), await TestClient.connect(port)];
+  for (const each of silent) {
+    await logIn();
+    expect(await each.untilEnd()).toBe("");
+  }
+  expect(await (await TestClient.connect(port)).untilEnd()).toBe("-ERR max number of clients reached\r\n");
+  expect(await first.ask(request("PING"), PONG)).toBe(PONG);
+});
+
+test.each(["CLIENT SETNAME", "CLIENT SETINFO lib-name", "CLIENT SETINFO lib-ver", "HELLO 2 SETNAME"])(
+  "%s does not keep a long text",
+  async (command) => {
+    const client = await TestClient.connect((await startFrontend()).port);
+    const refusal = "-TOOLARGE the name is 1025 bytes, the limit is 1024\r\n";
+    client.send(request(...command.split(" "), "n".repeat(KIB + 1)));
+    client.send(request("QUIT"));
+    expect(await client.untilEnd()).toBe(`${refusal}+OK\r\n`);
+  },
+);

@@ -132,6 +132,8 @@ export class RespServer implements CommandContext {
   readonly #server: Server;
   readonly #door: ReturnType<DoorMaker> | null;
   readonly #connections = new Set<Connection>();
+  /** Connections that had not logged in when they were opened, oldest first. Those that have since are removed lazily. */
+  readonly #unauthenticated = new Set<Connection>();
   /** The connections on which HTTP requests run, each with the client that holds their bodies and responses. */
   readonly #local = new Map<Connection, Holder>();
   readonly #holders = (): Holder[] => [...this.#connections, ...this.#local.values()];
@@ -347,10 +349,23 @@ export class RespServer implements CommandContext {
 
   /** Counts a new client, and returns whether `connectionsMax` admits it. */
   #hasRoom(): boolean {
+    if (this.#connections.size >= this.limits.connectionsMax) this.#closeUnauthenticated();
     const hasRoom = this.#connections.size < this.limits.connectionsMax;
     this.stats.connectionsReceived++;
     if (!hasRoom) this.stats.connectionsRefused++;
     return hasRoom;
+  }
+
+  /** Closes the oldest connection that has not logged in, so that holding connections open keeps no user out. */
+  #closeUnauthenticated(): void {
+    for (const oldest of this.#unauthenticated) {
+      this.#unauthenticated.delete(oldest);
+      if (oldest.user.rights?.isKnown !== false) continue;
+      const text = `client has not logged in, and ${this.#fullText}`;
+      (this.#local.get(oldest) ?? oldest).closeNow("unauthenticated", text);
+      oldest.destroy();
+      return;
+    }
   }
 
   get #fullText(): string {
@@ -363,6 +378,7 @@ export class RespServer implements CommandContext {
     const onGone = (gone: Connection): void => this.#onGone(gone);
     const connection = new Connection(this, stream, socket, this.#nextId++, namespace, guest, onGone);
     this.#connections.add(connection);
+    if (guest.rights?.isKnown === false) this.#unauthenticated.add(connection);
     this.stats.connections++;
     return connection;
   }
@@ -393,6 +409,7 @@ export class RespServer implements CommandContext {
   #onGone(connection: Connection): void {
     if (this.#connections.delete(connection)) this.stats.connections--;
     this.#local.delete(connection);
+    this.#unauthenticated.delete(connection);
     this.walks.lists.forget(connection.id);
     this.walks.pages.forget(connection.id);
     this.counts.forget(connection.id);

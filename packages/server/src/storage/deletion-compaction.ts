@@ -7,6 +7,7 @@
  * `space-reclaimer.ts`.
  */
 import type RocksDB from "rocksdb-native";
+import { compactionRoom } from "./compaction-room.ts";
 
 /** `ROWS` deleted rows trigger a compaction immediately; `ROWS_AT_REST` suffice after `REST_MS` without a deletion. */
 const ROWS = 65_536;
@@ -20,6 +21,7 @@ const LAST_KEY = new Uint8Array([0xff]);
 
 export class DeletionCompaction {
   readonly #db: RocksDB;
+  readonly #freeDiskBytes: () => Promise<number>;
   /** Rows that were deleted since the last compaction. */
   #rows = 0;
   /** Value of `#rows` at which the next compaction is considered. Grows while the database is too large for one to pay off. */
@@ -27,8 +29,9 @@ export class DeletionCompaction {
   #isBusy = false;
   #timer: NodeJS.Timeout | null = null;
 
-  constructor(db: RocksDB) {
+  constructor(db: RocksDB, freeDiskBytes: () => Promise<number>) {
     this.#db = db;
+    this.#freeDiskBytes = freeDiskBytes;
   }
 
   note(rows: number): void {
@@ -61,7 +64,10 @@ export class DeletionCompaction {
   async #compact(): Promise<void> {
     const rows = this.#rows;
     const bytes = await this.#db.approximateSize(FIRST_KEY, LAST_KEY);
-    if (bytes > Math.min(BYTES_MAX, rows * BYTES_OF_ROW)) {
+    if (
+      bytes > Math.min(BYTES_MAX, rows * BYTES_OF_ROW) ||
+      compactionRoom(bytes) > (await this.#freeDiskBytes())
+    ) {
       this.#enough = Math.max(ROWS, 2 * rows);
       return;
     }

@@ -1,7 +1,7 @@
 import { readFileSync, readdirSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { engineFilesMax, openFilesWarning } from "./open-files.ts";
+import { engineFilesMax, fitConnections, openFilesWarning } from "./open-files.ts";
 import { RocksEngine, openRocksEngine } from "./rocks-engine.ts";
 import { temporaryDirectory } from "./temporary-directory.fixture.ts";
 
@@ -22,6 +22,26 @@ test("the engine gets half of the limit of open files, and the operator is warne
   expect(openFilesWarning(30 * GB, 512)).toMatch(
     /about 448 files .* \(LimitNOFILE, ulimit -n\) to at least 1792/,
   );
+});
+
+test.each([
+  [256, 66],
+  [1_024, 258],
+  [4_096, 1_026],
+  [65_536, 10_000],
+])("a limit of %i open files leaves room for %i clients", (soft, clients) => {
+  const wanted = {
+    clients: 10_000,
+    turnedAway: 128,
+    httpOutside: 1_024,
+    handshakes: 512,
+    peerStrangers: 256,
+  };
+  const got = fitConnections(wanted, limitsOf(soft));
+  const sockets = got.clients + got.turnedAway + got.httpOutside + 2 * (got.handshakes + got.peerStrangers);
+  expect(got.clients).toBe(clients);
+  expect(sockets + engineFilesMax(limitsOf(soft))).toBeLessThanOrEqual((7 / 8) * soft);
+  expect(fitConnections(wanted, "")).toEqual(wanted);
 });
 
 test.skipIf(engineFilesMax() < 2 * FILES)(

@@ -1,6 +1,8 @@
 /**
- * How many table files the engine may keep open. A read of a file that is not open loads its whole index and filter first,
- * hundreds of kilobytes. So the engine should keep all files open, but it must leave descriptors for clients and peers.
+ * Divides the process's limit of open files among the storage engine, the member's own files and links, and connections. A member
+ * that cannot open a file must stop, so connections never get more than their share (ADR 86).
+ *
+ * The engine gets half. A read of a table file that is not open loads its whole index and filter first, hundreds of kilobytes.
  */
 import { readFileSync } from "node:fs";
 
@@ -13,10 +15,51 @@ const FILE_BYTES = 64 * 1024 * 1024;
 /** Warn at this fraction of the engine's open-file limit, before reads get slow. */
 const WARNING_SHARE = 0.8;
 
+/** An eighth of the limit, up to this many, is left for Node, the journal, and four links with each other member. */
+const OWN_FILES_MAX = 2_048;
+
+/** How many connections of each kind may be open. */
+export interface ConnectionLimits {
+  /** Clients of RESP, and those of HTTP that have asked for a key. */
+  readonly clients: number;
+  /** Clients beyond that limit that are being sent the error. */
+  readonly turnedAway: number;
+  /** Other HTTP connections. */
+  readonly httpOutside: number;
+  /** Unfinished TLS handshakes, at each of the two client ports. */
+  readonly handshakes: number;
+  /** Unauthenticated connections at the peer port, with TLS and without, each. */
+  readonly peerStrangers: number;
+}
+
 /** How many files the engine may keep open: half of the process's limit. `limits` is the text of `/proc/self/limits`. */
 export function engineFilesMax(limits = ownLimits()): number {
+  return Math.min(FILES_MAX, Math.floor((softLimitIn(limits) ?? LIMIT_UNKNOWN) / 2));
+}
+
+/** Lowers the `wanted` limits until they fit into the process's limit of open files, if that is known. */
+export function fitConnections(wanted: ConnectionLimits, limits = ownLimits()): ConnectionLimits {
+  const all = softLimitIn(limits);
+  if (all === null) return wanted;
+  // The six groups of connections that are not clients get an eighth of the limit together.
+  const fit = (count: number): number => Math.max(1, Math.min(count, Math.floor(all / 48)));
+  const [turnedAway, httpOutside] = [fit(wanted.turnedAway), fit(wanted.httpOutside)];
+  const [handshakes, peerStrangers] = [fit(wanted.handshakes), fit(wanted.peerStrangers)];
+  const own = Math.min(OWN_FILES_MAX, Math.floor(all / 8));
+  const left =
+    all - engineFilesMax(limits) - own - turnedAway - httpOutside - 2 * (handshakes + peerStrangers);
+  return {
+    clients: Math.max(1, Math.min(wanted.clients, left)),
+    turnedAway,
+    httpOutside,
+    handshakes,
+    peerStrangers,
+  };
+}
+
+function softLimitIn(limits: string): number | null {
   const soft = /^Max open files +(\d+)/m.exec(limits)?.[1];
-  return Math.min(FILES_MAX, Math.floor(Number(soft ?? LIMIT_UNKNOWN) / 2));
+  return soft === undefined ? null : Number(soft);
 }
 
 /**

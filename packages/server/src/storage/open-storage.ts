@@ -6,6 +6,7 @@
  *     DIR/spare-*.log                   the journal's next segments
  *     DIR/engine/                       RocksDB
  *     DIR/engine-gaps                   marker: after a power cut, the engine may lack writes older than its newest
+ *     DIR/ballast                       space that a start on a full disk frees
  *     DIR/place                         marker that tells the original directory from a copy
  *     DIR/process-N/                    the directories of further members on this host
  */
@@ -28,6 +29,7 @@ import { PROCESS_DIR } from "../config/processes.ts";
 import type { EngineSizes } from "../config/memory.ts";
 import { REBUILD_FILES, noteCorruption, rebuildIfCorrupt } from "./engine-rebuild.ts";
 import type { EngineRefusal } from "./engine-refusal.ts";
+import { BALLAST_FILE, releaseBallastIfFull } from "./disk-reserve.ts";
 import { NodeFiles } from "./node-files.ts";
 import {
   JOINED_FILE,
@@ -49,6 +51,7 @@ const GAPS_FILE = "engine-gaps";
 const UNCLAIMED = new Set([
   "engine",
   `${IDENTITY_FILE}.tmp`,
+  BALLAST_FILE,
   PLACE_FILE,
   JOINED_FILE,
   USERS_FILE,
@@ -113,6 +116,7 @@ function refusedIfCorrupt(
 async function tryOpen(options: OpenStorageOptions): Promise<OpenedStorage | RefusedStorage | "corrupt"> {
   const place = prepareDirectory(options.dir);
   if (typeof place !== "string") return place;
+  releaseBallastIfFull(place, options.events);
   const { onInput, sizes, wrapFiles = sameFiles } = options;
   const path = join(place, "engine");
   const createIfMissing = !existsSync(join(place, IDENTITY_FILE));

@@ -2,6 +2,7 @@
  * Implements the `Engine` port with RocksDB. Native calls run in a thread pool and may be reordered, so only one write
  * batch is in flight at a time. RocksDB's write-ahead log is never fsynced, because the journal provides durability.
  */
+import { statfs } from "node:fs/promises";
 import { type Bytes, type Engine, type EngineError, type EngineHandler, transientCopy } from "@kvorum/core";
 import type RocksDB from "rocksdb-native";
 import { type EngineSizes, MEMORY_BYTES, engineSizesOf } from "../config/memory.ts";
@@ -75,6 +76,7 @@ export async function openRocksEngine(options: RocksOptions): Promise<RocksEngin
 
 export class RocksEngine implements Engine {
   readonly #db: RocksDB;
+  readonly #path: string;
   readonly #onAnswered: () => void;
   readonly #onCorruption: (text: string) => void;
   readonly #writer: RocksDB.WriteBatch;
@@ -86,12 +88,13 @@ export class RocksEngine implements Engine {
   /** Whether a block has failed its checksum. Its rows stay unreadable until the next start rebuilds the engine. */
   hasCorruptBlock = false;
 
-  constructor(db: RocksDB, { onAnswered, onCorruption }: RocksOptions) {
+  constructor(db: RocksDB, { path, onAnswered, onCorruption }: RocksOptions) {
+    this.#path = path;
     this.#db = db;
     this.#onAnswered = onAnswered;
     this.#onCorruption = onCorruption;
     this.#writer = db.write({ capacity: WRITE_CAPACITY });
-    this.#deletions = new DeletionCompaction(db);
+    this.#deletions = new DeletionCompaction(db, () => this.freeDiskBytes());
   }
 
   write(
@@ -162,6 +165,17 @@ export class RocksEngine implements Engine {
   /** The memory that the indexes and filters of the open files take. */
   async indexBytes(): Promise<number> {
     return Number(await this.#db.getProperty("rocksdb.estimate-table-readers-mem"));
+  }
+
+  /** The free space of the engine's disk at this moment. */
+  async freeDiskBytes(): Promise<number> {
+    const { bavail, bsize } = await statfs(this.#path);
+    return bavail * bsize;
+  }
+
+  /** Whether a flush or a compaction has failed since the engine was opened. */
+  async hasFailedInBackground(): Promise<boolean> {
+    return Number(await this.#db.getProperty("rocksdb.background-errors")) > 0;
   }
 
   /** Compacts a key range, dropping overwritten and deleted rows. Reads and writes continue meanwhile. */

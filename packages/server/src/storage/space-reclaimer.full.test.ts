@@ -11,6 +11,11 @@ const VALUE_BYTES = 20_000;
 const ROWS = 1_024;
 const KEYS = Array.from({ length: ROWS }, (_, i) => Uint8Array.of(...slotStart((i * SLOTS) / ROWS), 1));
 
+const ROOMY = {
+  freeDiskBytes: () => Promise.resolve(Infinity),
+  hasFailedInBackground: () => Promise.resolve(false),
+};
+
 function ended(call: (handler: Parameters<RocksEngine["flush"]>[0]) => void): Promise<void> {
   return new Promise((resolve) => call({ onEngine: () => resolve(), onRows: () => undefined }));
 }
@@ -44,6 +49,7 @@ async function afterLooks(
   let compactions = 0;
   const reclaimer = new SpaceReclaimer({
     engine: {
+      ...ROOMY,
       fileBytes: (from, to) => engine.fileBytes(from, to),
       compact: (from, to) => {
         compactions++;
@@ -93,6 +99,7 @@ test("of a terabyte, only the ranges that are dead are rewritten, each in a step
   const compacted: number[] = [];
   const reclaimer = new SpaceReclaimer({
     engine: {
+      ...ROOMY,
       fileBytes: (from, to) =>
         Promise.resolve(to[0] !== 0xff ? rangeBytes : from[0] === 0 ? 256 * rangeBytes : 0),
       compact: ([, high = 0, low = 0]) => Promise.resolve(void compacted.push(256 * high + low)),
@@ -106,3 +113,31 @@ test("of a terabyte, only the ranges that are dead are rewritten, each in a step
   await reclaimer.look();
   expect(compacted).toEqual([640, 704]);
 });
+
+test.each([
+  { freeMb: 1_200, hasFailed: false, steps: 4 },
+  { freeMb: 300, hasFailed: false, steps: 1 },
+  { freeMb: 300, hasFailed: true, steps: 0 },
+  { freeMb: 200, hasFailed: false, steps: 0 },
+])(
+  "1,000 MB, of which 100 are live, are compacted only if that fits: %j",
+  async ({ freeMb, hasFailed, steps }) => {
+    let compactions = 0;
+    const reclaimer = new SpaceReclaimer({
+      engine: {
+        fileBytes: (from, to) =>
+          Promise.resolve(to[0] !== 0xff ? (1_000 * MB) / 256 : from[0] === 0 ? 1_000 * MB : 0),
+        compact: () => Promise.resolve(void compactions++),
+        freeDiskBytes: () => Promise.resolve(freeMb * MB),
+        hasFailedInBackground: () => Promise.resolve(hasFailed),
+      },
+      recordBytes: () => (100 * MB) / 256,
+      otherBytes: () => 0,
+      warnings: () => Promise.resolve({}),
+      events: { event: () => undefined, fatal: () => undefined },
+    });
+    onTestFinished(() => reclaimer.stop());
+    await reclaimer.look();
+    expect(compactions).toBe(steps);
+  },
+);

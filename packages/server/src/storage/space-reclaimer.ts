@@ -8,10 +8,11 @@
  * works for any size of value or engine, and after a restart.
  */
 import { type Bytes, type Events, SLOTS, type SlotRange, slotStart } from "@kvorum/core";
+import { compactionRoom } from "./compaction-room.ts";
 import { type RocksEngine, errorOf } from "./rocks-engine.ts";
 
 export interface ReclaimerParts {
-  readonly engine: Pick<RocksEngine, "fileBytes" | "compact">;
+  readonly engine: Pick<RocksEngine, "fileBytes" | "compact" | "freeDiskBytes" | "hasFailedInBackground">;
   /** Returns the bytes of live records in `slots`, or null while that is unknown. */
   readonly recordBytes: (slots: SlotRange) => number | null;
   /** Returns the bytes of live rows other than records: hints, the backlog for other regions, and the conflict ledger. */
@@ -55,6 +56,8 @@ const DEAD_BYTES_AT_REST = 4 * MIB;
 const DEAD_BYTES_BUSY = 512 * MIB;
 /** Neighbouring ranges share files, so they are compacted together in steps of up to this size. A shutdown waits for one step. */
 const STEP_BYTES = 256 * MIB;
+/** Table files are at most this much larger than the live rows in them, because of keys, indexes and filters. */
+const FILE_FACTOR = 1.25;
 
 const FIRST_KEY = Uint8Array.of(0);
 const LAST_KEY = Uint8Array.of(0xff);
@@ -148,13 +151,34 @@ export class SpaceReclaimer {
   async #compact(ranges: readonly Range[]): Promise<void> {
     for (const step of stepsOf(this.#ranges, ranges)) {
       if (this.#isStopped) throw new Error("the member stops");
-      // Read the live bytes before compacting, so that records deleted during the step are not mistaken for overhead.
-      const liveBytes = step.map((range) => range.liveBytes() ?? Infinity);
-      await this.#parts.engine.compact(step[0]?.from ?? FIRST_KEY, step.at(-1)?.to ?? LAST_KEY);
-      await this.#measure(step);
-      for (const [i, range] of step.entries())
-        range.overheadBytes = Math.max(0, range.fileBytes - (liveBytes[i] ?? 0));
+      // A step also rewrites the files that only overlap it, with their dead rows, so it may write as much as the engine has.
+      const neededBytes = compactionRoom(await this.#engineBytes());
+      if (neededBytes > (await this.#parts.engine.freeDiskBytes())) return this.#compactAtOnce(neededBytes);
+      await this.#compactStep(step);
     }
+  }
+
+  /** Compacts everything in one step, which writes only the live rows. Throws if there is no room even for that. */
+  async #compactAtOnce(stepBytes: number): Promise<void> {
+    const { engine } = this.#parts;
+    const liveBytes = this.#ranges.reduce((sum, range) => sum + (range.liveBytes() ?? Infinity), 0);
+    // After a failure, RocksDB itself demands room for a compaction's whole input.
+    const isStrict = await engine.hasFailedInBackground();
+    const neededBytes = isStrict ? stepBytes : Math.min(stepBytes, compactionRoom(FILE_FACTOR * liveBytes));
+    const freeBytes = await engine.freeDiskBytes();
+    if (neededBytes <= freeBytes) return this.#compactStep(this.#ranges);
+    throw new Error(
+      `it needs ${Math.ceil(neededBytes / 1e6)} MB of free disk space, and ${Math.floor(freeBytes / 1e6)} MB are free; first delete more keys or free space, as "A full disk" in docs/operating.md describes`,
+    );
+  }
+
+  async #compactStep(step: readonly Range[]): Promise<void> {
+    // Read the live bytes before compacting, so that records deleted during the step are not mistaken for overhead.
+    const liveBytes = step.map((range) => range.liveBytes() ?? Infinity);
+    await this.#parts.engine.compact(step[0]?.from ?? FIRST_KEY, step.at(-1)?.to ?? LAST_KEY);
+    await this.#measure(step);
+    for (const [i, range] of step.entries())
+      range.overheadBytes = Math.max(0, range.fileBytes - (liveBytes[i] ?? 0));
   }
 
   async #measure(ranges: readonly Range[]): Promise<void> {

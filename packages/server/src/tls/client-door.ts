@@ -6,7 +6,7 @@ import type { Certificates } from "./certificates.ts";
 import { Door } from "./door.ts";
 
 /** Limit on connections that have not finished their handshake. A further connection closes the oldest. */
-const PENDING_MAX = 512;
+export const HANDSHAKES_MAX = 512;
 const HANDSHAKE_MS_MAX = 10_000;
 
 /** Creates the `Door` of one listener. `onClient` receives each connection that the door admits. */
@@ -16,13 +16,14 @@ export function clientDoor(
   certificates: Certificates,
   { mode, clientCertificates }: Pick<TlsConfig, "mode" | "clientCertificates">,
   onRefused: (reason: string, address: string) => void,
+  pendingMax = HANDSHAKES_MAX,
 ): DoorMaker {
   const requestCert = clientCertificates !== "none";
   return (onClient) =>
     new Door({
       certificates,
       options: { requestCert, rejectUnauthorized: clientCertificates === "require" },
-      pendingMax: PENDING_MAX,
+      pendingMax,
       handshakeMsMax: HANDSHAKE_MS_MAX,
       onRefused,
       onPlain: mode === "prefer" ? onClient : null,

@@ -38,7 +38,7 @@ export interface TcpLimits {
   readonly stuckMsMax: number;
 }
 
-const TCP_LIMITS: TcpLimits = {
+export const TCP_LIMITS: TcpLimits = {
   unsentBytesMax: DEFAULT_LIMITS.peerUnsentBytesMax,
   // Large enough for all members of a large cluster to dial at once.
   strangersMax: 256,

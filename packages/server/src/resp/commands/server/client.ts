@@ -1,13 +1,13 @@
 /** CLIENT: information about connections. */
 import type { Bytes } from "@kvorum/core";
-import { argument, isNameText, latin1 } from "../../protocol/arguments.ts";
+import { argument, latin1 } from "../../protocol/arguments.ts";
 import type { Command } from "../../session/command.ts";
 import { isWord } from "../../protocol/command-table.ts";
 import type { ReplySlot } from "../../session/reply-slot.ts";
 import type { Session } from "../../session/session.ts";
 import { container } from "../../session/subcommands.ts";
 import { clientInfo, clientKill, clientList } from "./client-list.ts";
-import { BAD_CLIENT_NAME } from "./connection.ts";
+import { nameError } from "./connection.ts";
 
 const flags: readonly string[] = ["noscript", "loading", "stale"];
 const adminFlags: readonly string[] = ["admin", ...flags];
@@ -130,8 +130,9 @@ function getName(session: Session, slot: ReplySlot): void {
 
 function setName(session: Session, slot: ReplySlot, args: readonly Bytes[]): void {
   const name = argument(args, 2);
-  if (!isNameText(name)) {
-    slot.error(BAD_CLIENT_NAME);
+  const error = nameError(name);
+  if (error !== "") {
+    slot.error(error);
     return;
   }
   session.name = latin1(name);
@@ -146,10 +147,9 @@ function setInfo(session: Session, slot: ReplySlot, args: readonly Bytes[]): voi
     slot.error(`ERR Unrecognized option '${latin1(attribute.subarray(0, 128))}'`);
     return;
   }
-  if (!isNameText(value)) {
-    slot.error(
-      `ERR ${isName ? "lib-name" : "lib-ver"} cannot contain spaces, newlines or special characters.`,
-    );
+  const error = nameError(value, isName ? "lib-name" : "lib-ver");
+  if (error !== "") {
+    slot.error(error);
     return;
   }
   if (isName) session.libraryName = latin1(value);

@@ -12,7 +12,15 @@ import { obstacle } from "../kv/namespaces.ts";
 import { auth, logIn } from "./login.ts";
 import { REDIS_VERSION } from "../../protocol/redis-version.ts";
 
-export const BAD_CLIENT_NAME = "ERR Client names cannot contain spaces, newlines or special characters.";
+/** Limit on a connection's name, and on the name and the version of its library. No budget counts their memory. */
+const NAME_BYTES_MAX = 1_024;
+
+/** Returns the error reply for a name that a connection may not have, or "". `subject` begins Redis's text. */
+export function nameError(name: Bytes, subject = "Client names"): string {
+  if (name.length > NAME_BYTES_MAX)
+    return `TOOLARGE the name is ${name.length} bytes, the limit is ${NAME_BYTES_MAX}`;
+  return isNameText(name) ? "" : `ERR ${subject} cannot contain spaces, newlines or special characters.`;
+}
 
 const flags: readonly string[] = ["noscript", "loading", "stale", "fast"];
 const group = "connection";
@@ -191,7 +199,8 @@ function helloOptions(session: Session, args: readonly Bytes[]): HelloOptions {
     if (!isWord(option, "setname") || given === undefined) {
       return refused(`ERR Syntax error in HELLO option '${latin1(option.subarray(0, 128))}'`);
     }
-    if (!isNameText(given)) return refused(BAD_CLIENT_NAME);
+    const error = nameError(given);
+    if (error !== "") return refused(error);
     name = latin1(given);
     i++;
   }

@@ -1,4 +1,4 @@
-/** What Redis commands may store while disks are full, and what scripts can make a cluster store. Runs in virtual time. */
+/** What Redis commands may store while disks are full, and what scripts and feeds can make a cluster hold. Runs in virtual time. */
 import { describe, expect, test } from "vitest";
 import { digestOf } from "../../packages/server/src/programs/lua/engine.ts";
 import { type Reply, readReply } from "../processes/raw-replies.fixture.ts";
@@ -118,4 +118,20 @@ describe("scripts", () => {
     expect(ask(site, 1, ["SCRIPT", "LOAD", "return 5"], ["EVALSHA", digest, "0"])).toBe(5);
     expect(ask(site, 2, ["EVALSHA", digest, "0"])).toBe("NOSCRIPT");
   });
+});
+
+test("a member runs at most 8 reads of a feed at a time", () => {
+  const site = new VirtualSite({ seed: 1, members: 3 });
+  expect(ask(site, 1, ["KV.FEED", "CREATE", "f"])).toBe("OK");
+  const [, cursor = ""] =
+    /(\d+\.\d+\.\d+)/.exec(site.ask(site.connect(1), [["KV.FEED", "READ", "f"]]).join()) ?? [];
+  const read = ["KV.FEED", "READ", "f", "CURSOR", cursor, "BLOCK", "2000"];
+  for (let round = 0; round < 2; round++) {
+    const replies: string[] = [];
+    site.run<void>((done) => {
+      for (let client = 0; client < 30; client++)
+        site.connect(1).send([read], (reply) => (replies.push(reply) === 30 ? done() : undefined));
+    });
+    expect(replies.filter((reply) => reply.startsWith("-OVERLOADED"))).toHaveLength(22);
+  }
 });

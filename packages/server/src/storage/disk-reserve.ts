@@ -1,0 +1,90 @@
+/**
+ * Keeps the space that a member needs to get out of a full disk (ADR 86). Deleted data leaves the disk only through a compaction,
+ * which writes its new files before it removes the old ones. So the room for one does not count as free. And a start writes files
+ * too, so a disk that is getting full gets a *ballast* file, which a start removes if it needs the space.
+ */
+import { randomBytes } from "node:crypto";
+import { existsSync, rmSync, statSync, statfsSync } from "node:fs";
+import { rm, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import type { Events, Limits } from "@kvorum/core";
+import { compactionRoom } from "./compaction-room.ts";
+import type { RocksEngine } from "./rocks-engine.ts";
+
+const MIB = 1024 * 1024;
+export const BALLAST_FILE = "ballast";
+/** Enough for a start, and then for deletes and a small compaction. */
+const BALLAST_BYTES = 128 * MIB;
+/** The ballast is written when clients have less than this left. Most disks never get that full, and are spared the file. */
+const SCARCE_BYTES = 1024 * MIB;
+const EVERY_MS = 1_000;
+
+interface ReserveParts {
+  readonly dir: string;
+  readonly engine: Pick<RocksEngine, "fileBytes">;
+  readonly disk: { readonly bytes: number };
+  readonly limits: Pick<Limits, "diskReserveBytes">;
+  readonly events: Events;
+}
+
+export class DiskReserve {
+  readonly #parts: ReserveParts;
+  readonly #timer: NodeJS.Timeout;
+  #roomBytes = compactionRoom(0);
+  #hasBallast: boolean;
+
+  constructor(parts: ReserveParts) {
+    this.#parts = parts;
+    this.#hasBallast =
+      statSync(join(parts.dir, BALLAST_FILE), { throwIfNoEntry: false })?.size === BALLAST_BYTES;
+    // Ignore a failure here: the same fault fails the next write, which reports it.
+    this.#timer = setInterval(() => void this.#check().catch(() => undefined), EVERY_MS).unref();
+  }
+
+  /**
+   * The free space as core sees it: without the room for a compaction, so that new values are refused while that room is left.
+   * The writes that may use the reserve are limited only by the space that is really free.
+   */
+  get freeBytes(): number {
+    const { disk, limits } = this.#parts;
+    return Math.max(disk.bytes - this.#roomBytes, Math.min(disk.bytes, limits.diskReserveBytes));
+  }
+
+  stop(): void {
+    clearInterval(this.#timer);
+  }
+
+  async #check(): Promise<void> {
+    const { dir, engine, limits, events } = this.#parts;
+    this.#roomBytes = compactionRoom(await engine.fileBytes(Uint8Array.of(0), Uint8Array.of(0xff)));
+    const leftBytes = this.freeBytes - limits.diskReserveBytes;
+    if (this.#hasBallast || leftBytes < BALLAST_BYTES || leftBytes > SCARCE_BYTES) return;
+    this.#hasBallast = true;
+    const path = join(dir, BALLAST_FILE);
+    // Random bytes take their space on a file system that compresses, too.
+    const chunk = randomBytes(MIB);
+    try {
+      await writeFile(
+        path,
+        Array.from({ length: BALLAST_BYTES / MIB }, () => chunk),
+        { mode: 0o600 },
+      );
+      const text = `the disk is getting full; ${path} now holds ${BALLAST_BYTES / MIB} MiB, which a start on a full disk frees`;
+      events.event("warn", "ballast-created", text, {});
+    } catch {
+      await rm(path, { force: true });
+      this.#hasBallast = false;
+    }
+  }
+}
+
+/** Removes the ballast of the data directory `dir` if a start may not find enough space otherwise. */
+export function releaseBallastIfFull(dir: string, events: Events): void {
+  const path = join(dir, BALLAST_FILE);
+  if (!existsSync(path)) return;
+  const { bavail, bsize } = statfsSync(dir);
+  if (bavail * bsize >= BALLAST_BYTES) return;
+  rmSync(path);
+  const text = `the disk is full, so ${path} was removed to make room; delete keys and run kvorum compact, or add disk space`;
+  events.event("warn", "ballast-released", text, {});
+}

@@ -1,0 +1,184 @@
+/** Lets clients use up a member's open files and its disk. The tests of the disk mount a small tmpfs, and are skipped without root. */
+import { execFileSync, spawnSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { mkdirSync, statfsSync, writeFileSync } from "node:fs";
+import { connect } from "node:net";
+import { claimPorts, eventually } from "@kvorum/testkit";
+import type { Redis } from "ioredis";
+import { afterAll, describe, expect, onTestFinished, test } from "vitest";
+import { type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { clientAt } from "./site.fixture.ts";
+
+const MB = 1e6;
+const VALUE = randomBytes(100_000);
+const canMount = spawnSync("unshare", ["--mount", "mount", "-t", "tmpfs", "none", "/mnt"]).status === 0;
+
+const ports = await claimPorts();
+afterAll(() => ports.release());
+const [RESP, HTTP, PEER] = [ports.base + 1, ports.base + 101, ports.base + 201];
+
+/** A cluster of one member, whose data directory is `disk/data`. */
+class Machine {
+  readonly shop = new Workshop();
+  readonly #disk = this.shop.path("disk");
+  readonly #password: string | null;
+  #member: Running | null = null;
+
+  constructor({ diskBytes = 0, password = null as string | null }) {
+    this.#password = password;
+    mkdirSync(this.#disk);
+    if (diskBytes > 0) execFileSync("mount", ["-t", "tmpfs", "-o", `size=${diskBytes}`, "none", this.#disk]);
+    onTestFinished(async () => {
+      await this.kill();
+      if (diskBytes > 0) execFileSync("umount", ["--lazy", this.#disk]);
+      this.shop.dispose();
+    });
+    const addresses = `resp: "127.0.0.1:${RESP}", http: "127.0.0.1:${HTTP}", peer: "127.0.0.1:${PEER}"`;
+    const lines = [
+      "cluster: orchard\nself: 1\ndir: disk/data",
+      `members: [{ id: 1, name: m1, host: h1, ${addresses} }]`,
+      `limits: { diskReserveBytes: ${64 * MB}, timeoutMsDefault: 60000 }`,
+      password === null ? "" : "passwordFile: password",
+    ];
+    writeFileSync(this.shop.path("password"), password ?? "", { mode: 0o600 });
+    writeFileSync(this.shop.path("kvorum.yaml"), `${lines.join("\n")}\n`);
+  }
+
+  /** Starts the member after the shell command `shell`, initializes the cluster the first time, and returns a client. */
+  async start(shell = "true"): Promise<Redis> {
+    const isFirst = this.#member === null;
+    const member = this.shop.begin(["start", "--config", "kvorum.yaml"], { shell });
+    this.#member = member;
+    if (isFirst) await this.shop.init(["--config", "kvorum.yaml"]);
+    await Promise.race([
+      member.says("m1 is ready"),
+      member.ended.then(({ err }) => Promise.reject(new Error(`the member has ended:\n${err}`))),
+    ]);
+    return this.client();
+  }
+
+  client(): Redis {
+    return clientAt(RESP, { password: this.#password ?? undefined, retryStrategy: () => null });
+  }
+
+  async kill(): Promise<void> {
+    await this.#member?.stop("SIGKILL");
+  }
+
+  get log(): string {
+    return this.#member?.err ?? "";
+  }
+
+  compact(): ReturnType<Workshop["run"]> {
+    return this.shop.run("compact", "--config", "kvorum.yaml");
+  }
+
+  /** Lets a file of another program take all of the disk but `freeBytes`. */
+  fillUpTo(freeBytes: number): void {
+    const { bavail, bsize } = statfsSync(this.#disk);
+    execFileSync("fallocate", ["-l", String(bavail * bsize - freeBytes), `${this.#disk}/foreign`]);
+  }
+}
+
+/** Writes the keys `0`, `1` and so on, until `count` are written or one is refused. Returns the keys and the error. */
+async function fill(client: Redis, count: number): Promise<{ keys: string[]; error: string }> {
+  const keys: string[] = [];
+  try {
+    while (keys.length < count) {
+      await client.set(String(keys.length), VALUE);
+      keys.push(String(keys.length));
+    }
+    return { keys, error: "" };
+  } catch (error) {
+    return { keys, error: String(error) };
+  }
+}
+
+/** Deletes keys, then scans, which waits until all writes have reached the storage engine. */
+async function remove(client: Redis, keys: readonly string[]): Promise<void> {
+  expect(await client.del(...keys)).toBe(keys.length);
+  await client.scan(0, "COUNT", 10_000);
+}
+
+/** Opens connections that send nothing. Resolves when each has connected or failed. */
+async function holdOpen(port: number, count: number): Promise<void> {
+  const open = (ended: () => void): void => {
+    const socket = connect(port, "127.0.0.1", ended).on("error", ended);
+    onTestFinished(() => void socket.destroy());
+  };
+  for (let opened = 0; opened < count; opened += 100)
+    await Promise.all(Array.from({ length: 100 }, () => new Promise<void>((resolve) => open(resolve))));
+}
+
+describe("with a limit of 1,024 open files, and 1,100 silent connections to each port", () => {
+  async function attacked(password: string | null): Promise<[Machine, Redis]> {
+    const machine = new Machine({ password });
+    const client = await machine.start("ulimit -n 1024");
+    await client.ping();
+    for (const port of [RESP, HTTP, PEER]) await holdOpen(port, 1_100);
+    return [machine, client];
+  }
+
+  test("a member still opens the files that 80 MB of writes need", async () => {
+    const [machine, client] = await attacked(null);
+    expect((await fill(client, 800)).error).toBe("");
+    expect(await client.config("GET", "maxclients")).toEqual(["maxclients", "258"]);
+    expect(machine.log).toMatch(/connections-limited.*at most 258/);
+  });
+
+  test("a user with a password still logs in, and health checks are answered", async () => {
+    const [machine, client] = await attacked("long secret");
+    expect(await Promise.all([client.ping(), machine.client().ping()])).toEqual(["PONG", "PONG"]);
+    expect((await fetch(`http://127.0.0.1:${HTTP}/healthz`)).status).toBe(200);
+  });
+});
+
+describe.skipIf(!canMount)("on a small disk", () => {
+  const isEven = (key: string): boolean => Number(key) % 2 === 0;
+
+  test("a compaction without room is refused, however often, and works after more deletes", async () => {
+    const machine = new Machine({ diskBytes: 900 * MB });
+    const client = await machine.start();
+    const { keys, error } = await fill(client, 1_400);
+    expect([error, (await machine.compact()).code]).toEqual(["", 0]);
+    await remove(client, keys.filter(isEven));
+    machine.fillUpTo(30 * MB);
+    for (let tries = 0; tries < 3; tries++) {
+      const { code, out } = await machine.compact();
+      expect([code, out]).toEqual([1, expect.stringMatching(/needs \d+ MB of free disk space/)]);
+    }
+    expect(await client.getBuffer("1")).toEqual(VALUE);
+    await remove(
+      client,
+      keys.filter((key) => !isEven(key)),
+    );
+    // The restart frees the ballast.
+    await machine.kill();
+    const again = await machine.start();
+    expect((await machine.compact()).code).toBe(0);
+    await eventually(() => again.set("more", VALUE));
+  });
+
+  test("a client that has filled the disk frees it by deleting half of its keys", async () => {
+    const machine = new Machine({ diskBytes: 900 * MB });
+    const client = await machine.start();
+    const { keys, error } = await fill(client, Infinity);
+    expect(error).toContain("DISKFULL");
+    await remove(client, keys.filter(isEven));
+    expect((await machine.compact()).code).toBe(0);
+    await eventually(() => client.set("more", VALUE));
+    expect(await client.getBuffer("1")).toEqual(VALUE);
+  });
+
+  test("a member starts on a disk without a free byte, and serves reads and deletes", async () => {
+    const machine = new Machine({ diskBytes: 600 * MB });
+    const { keys } = await fill(await machine.start(), 300);
+    await eventually(() => expect(machine.log).toContain("ballast-created"));
+    await machine.kill();
+    machine.fillUpTo(0);
+    const client = await machine.start();
+    expect(await client.getBuffer("299")).toEqual(VALUE);
+    await remove(client, keys);
+    expect((await machine.compact()).code).toBe(0);
+  });
+});
