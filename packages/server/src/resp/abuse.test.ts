@@ -2,9 +2,13 @@
  * Tests the shared memory budgets and the timeouts over real sockets: at a limit everything works, and beyond it a
  * client is refused or closed.
  */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { untilTrue } from "@kvorum/testkit";
 import { describe, expect, test } from "vitest";
+import { accountsText, newAccount } from "../access/account.ts";
+import { temporaryDirectory } from "../storage/temporary-directory.fixture.ts";
 import { TestClient, request, settle, startFrontend, type TestFrontend } from "./resp-server.fixture.ts";
 
 const KIB = 1024;
@@ -312,3 +316,23 @@ test.each(["CLIENT SETNAME", "CLIENT SETINFO lib-name", "CLIENT SETINFO lib-ver"
     expect(await client.untilEnd()).toBe(`${refusal}+OK\r\n`);
   },
 );
+
+test("a refused WATCH does not keep its oversized key, and EXEC still fails", async () => {
+  const { server, port } = await startFrontend();
+  const client = await TestClient.connect(port);
+  const refusal = "-TOOLARGE key is 1000000 bytes, the limit is 4096 (keyBytesMax)\r\n";
+  expect(await client.ask(request("WATCH", "k".repeat(1_000_000)), refusal)).toBe(refusal);
+  expect([...server.sessions()].map(({ transaction }) => transaction.watched?.key.length)).toEqual([4 * KIB]);
+  client.send("MULTI\r\nSET a 1\r\nEXEC\r\nQUIT\r\n");
+  expect(await client.untilEnd()).toContain("-EXECABORT");
+});
+
+test("a cluster takes no user beyond the 1,000th, and a user no rule beyond the 256th", async () => {
+  const usersFile = join(temporaryDirectory(), "users");
+  writeFileSync(usersFile, accountsText(Array.from({ length: 1_000 }, (_, i) => newAccount(`user-${i}`))));
+  const client = await TestClient.connect((await startFrontend({ usersFile })).port);
+  client.send(request("ACL", "SETUSER", "one-more"));
+  client.send(request("ACL", "SETUSER", "user-0", ...Array.from({ length: 257 }, (_, i) => `~key-${i}`)));
+  client.send(request("QUIT"));
+  expect(await client.untilEnd()).toMatch(/^-LIMIT .* 1000 users\r\n-.* 256 .*\r\n\+OK/);
+});

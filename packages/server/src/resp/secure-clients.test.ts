@@ -1,4 +1,5 @@
 /** Tests RESP and HTTP clients with and without TLS. */
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { get } from "node:https";
 import { connect, type Socket } from "node:net";
@@ -23,10 +24,15 @@ interface Stand {
   readonly refused: string[];
 }
 
-async function stand(choice: Choice): Promise<Stand> {
+async function stand(choice: Choice, pendingMax?: number): Promise<Stand> {
   const authority = await TestAuthority.make(["apple"]);
   const refused: string[] = [];
-  const door = clientDoor(await authority.of("apple"), choice, (reason) => void refused.push(reason));
+  const door = clientDoor(
+    await authority.of("apple"),
+    choice,
+    (reason) => void refused.push(reason),
+    pendingMax,
+  );
   return { authority, ca: readFileSync(authority.filesOf("apple").ca), door, refused };
 }
 
@@ -60,6 +66,19 @@ test("a client speaks TLS or hears nothing", async () => {
   expect(await ping(securely(port, { ca, maxVersion: "TLSv1.2" }))).toBe("+PONG\r\n");
   expect(await ping(connect(port, "127.0.0.1"))).toBe("");
   expect(refused).toEqual(["it does not speak TLS"]);
+});
+
+test("unfinished handshakes beyond the limit are closed, oldest first, and keep no client out", async () => {
+  const { ca, door } = await stand(REQUIRED, 2);
+  const { port } = await startFrontend({ door });
+  const stalled: Promise<string>[] = [];
+  for (const start of ["\u0016", "", "\u0016\u0003"]) {
+    const socket = connect(port, "127.0.0.1");
+    stalled.push(answerTo(socket, start, "never"));
+    await once(socket, "connect");
+  }
+  expect(await ping(securely(port, { ca }))).toBe("+PONG\r\n");
+  expect(await Promise.all(stalled.slice(0, 2))).toEqual(["", ""]);
 });
 
 test("while clients change over, both kinds are served at one port", async () => {

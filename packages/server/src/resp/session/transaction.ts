@@ -1,5 +1,5 @@
 /** What a connection has queued since MULTI, and the key that it watches. `commands/server/transactions.ts` runs them. */
-import { type Bytes, type NamespaceId, bytesEqual, copyBytes } from "@kvorum/core";
+import { type Bytes, DEFAULT_LIMITS, type NamespaceId, bytesEqual, copyBytes } from "@kvorum/core";
 import { keysAmong } from "../../access/key-flags.ts";
 import { KEY_COMMANDS } from "../../programs/commands/table.ts";
 import type { RespLimits } from "../../config/limits.ts";
@@ -65,7 +65,8 @@ export class Transaction {
     if (first === undefined) return null;
     const watch = (this.watched ??= {
       namespace,
-      key: copyBytes(first),
+      // A refused WATCH may name a key of any size, and no budget counts this copy.
+      key: copyBytes(first.subarray(0, DEFAULT_LIMITS.keyBytesMax)),
       fingerprint: null,
       absentMs: Infinity,
       hasOthers: false,
