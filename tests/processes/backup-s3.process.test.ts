@@ -1,7 +1,8 @@
 /** Backs up to a real S3 server that throttles, breaks connections off and loses objects, with the temporary credentials of a role. */
+import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { createServer, request } from "node:http";
-import { DeleteObjectCommand, ListObjectsV2Command, S3Client } from "@aws-sdk/client-s3";
+import { promisify } from "node:util";
 import { until } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
 import { hasS3Server, startS3Server } from "./s3-server.fixture.ts";
@@ -43,6 +44,26 @@ async function startProxy(own: number, port: number, keys: Record<string, string
   return counts;
 }
 
+/** Sends a request for the bucket straight to the server, and returns the body of the reply. */
+async function ask(keys: Record<string, string>, method: string, path: string): Promise<string> {
+  const login = [
+    "--aws-sigv4",
+    "aws:amz:garage:s3",
+    "--user",
+    `${keys["AWS_ACCESS_KEY_ID"]}:${keys["AWS_SECRET_ACCESS_KEY"]}`,
+  ];
+  const words = [
+    "--fail",
+    "--silent",
+    "-X",
+    method,
+    "-H",
+    "x-amz-content-sha256: UNSIGNED-PAYLOAD",
+    ...login,
+  ];
+  return (await promisify(execFile)("curl", [...words, `${keys["AWS_ENDPOINT_URL"]}/backups${path}`])).stdout;
+}
+
 test.skipIf(!hasS3Server)("a backup and a restore outlast throttling and an expiry rule", async () => {
   const site = await Site.start("--members", "1");
   const keys = await startS3Server(site.shop.root, site.base + 60, "backups");
@@ -61,25 +82,15 @@ test.skipIf(!hasS3Server)("a backup and a restore outlast throttling and an expi
   await backup.says("the backup is complete");
 
   // Garage applies its lifecycle rules only once a day, so the test deletes the oldest objects as such a rule would.
-  const direct = new S3Client({
-    region: "garage",
-    endpoint: keys["AWS_ENDPOINT_URL"] ?? "",
-    forcePathStyle: true,
-    credentials: {
-      accessKeyId: keys["AWS_ACCESS_KEY_ID"] ?? "",
-      secretAccessKey: keys["AWS_SECRET_ACCESS_KEY"] ?? "",
-    },
-  });
-  const list = async () =>
-    (await direct.send(new ListObjectsV2Command({ Bucket: "backups" }))).Contents ?? [];
-  const expired = (await list()).filter(({ Key = "" }) => /archive\.json|\/users\/|\/base\/00/.test(Key));
+  const oldest = async (): Promise<string[]> =>
+    (await ask(keys, "GET", "?list-type=2")).match(
+      /(?<=<Key>)shop\/(archive\.json|[^<]*\/(users\/|base\/00)[^<]*)/g,
+    ) ?? [];
+  const expired = await oldest();
   expect(expired).toHaveLength(12);
-  for (const { Key } of expired) await direct.send(new DeleteObjectCommand({ Bucket: "backups", Key }));
+  for (const name of expired) await ask(keys, "DELETE", `/${name}`);
   await backup.says("objects have disappeared from the archive");
-  await until("the backup has put everything back", async () => {
-    const names = (await list()).map(({ Key = "" }) => Key);
-    return names.filter((name) => /archive\.json|\/users\/|\/base\/00/.test(name)).length >= 12;
-  });
+  await until("the backup has put everything back", async () => (await oldest()).length >= 12);
   await site.backedUp(1);
 
   const restored = await begin("restore --from s3://backups/shop --at latest --into again").ended;
