@@ -55,7 +55,7 @@ export class Timeline {
   /** Steps back that corrected the clock, and steps back that made it wrong. */
   readonly #corrections: ClockStep[] = [];
   readonly #errors: ClockStep[] = [];
-  /** The periods in which the archive cannot tell which writes came before an instant. Their ends are excluded. */
+  /** The periods in which the archive cannot tell which writes came before an instant. */
   readonly uncertain: { readonly fromMs: number; readonly toMs: number }[] = [];
 
   constructor(steps: readonly ClockStep[]) {

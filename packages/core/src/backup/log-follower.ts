@@ -7,6 +7,7 @@ import { type MemberId, memberOf } from "../model/member.ts";
 import type { Topology } from "../model/topology.ts";
 import type { Moment } from "../ports/journal-tail.ts";
 import { regionNames } from "../ring/regions.ts";
+import { HLC_TICKS } from "../version/hlc.ts";
 import { type Archive, type Chunk, type ChunkHead, type Lane, chunkHead, chunkName } from "./archive.ts";
 import type { Chain } from "./catalogue.ts";
 import { ChunkBuffer } from "./chunk-buffer.ts";
@@ -33,6 +34,8 @@ const CHUNK_BYTES = 16 * 1024 * 1024;
 const ASK_EVERY_MS = 400;
 const STEP_MS = 100;
 const RETRY_MS = 1_000;
+/** A step of the clock that is older than all bases still tells that a base was taken while the clock was wrong. */
+const STEPS_KEPT_MS = 7 * 86_400_000;
 /** Limits the pages that can arrive after the buffer is full. */
 const ASKING_MAX = 32;
 
@@ -72,10 +75,10 @@ export class LogFollower {
     this.#saved = this.#positions();
   }
 
-  /** Forgets the gaps and the steps of the clock that ended before `stamp`. */
+  /** Forgets the gaps that ended before `stamp`, and the steps of the clock from long before. */
   forget(stamp: number): void {
     this.coverage.forgetGaps(stamp);
-    this.#steps = this.#steps.filter(({ to }) => to.stamp >= stamp);
+    this.#steps = this.#steps.filter(({ to }) => to.stamp >= stamp - STEPS_KEPT_MS * HLC_TICKS);
   }
 
   get loggedBytes(): number {

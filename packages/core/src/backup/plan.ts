@@ -171,7 +171,7 @@ export function assess(
       .filter(([, ms]) => ms === 0 || ms < (isLatest ? atMs - LANE_LAG_MS : atMs))
       .map(([region, completeMs]) => ({ region, completeMs })),
     uncertain: uncertainPeriods(catalogue).filter(({ fromMs, toMs }) =>
-      instants.some((ms) => fromMs < ms && ms < toMs),
+      instants.some((ms) => fromMs <= ms && ms <= toMs),
     ),
     isIntact,
   };

@@ -3,7 +3,15 @@
  * between runs clients empty the target or write to it. The rule of ADR 84 is checked after each run: a client's write is never
  * undone, and every key in which the target differs from the archive's newest state is named.
  */
-import { EMPTY_BYTES, LATEST, type Prng, SLOTS, type Version, compareBytes } from "@kvorum/core";
+import {
+  EMPTY_BYTES,
+  LATEST,
+  type Prng,
+  SLOTS,
+  type Version,
+  compareBytes,
+  isLiveVersion,
+} from "@kvorum/core";
 import { NAMESPACE, keyBytes, keyText } from "../workloads/key-bytes.ts";
 import { MemoryTarget } from "../workloads/memory-target.ts";
 import type { CoreCode } from "../world/core-code.ts";
@@ -120,7 +128,8 @@ export class RestoreRuns {
         this.#policy,
         Math.max(nowMs, choice.atMs),
       );
-      const isRight = textOf(this.target.keys.get(key)) === textOf(wanted) || named.has(key);
+      const found = this.target.keys.get(key)?.filter((version) => isLiveVersion(version, nowMs));
+      const isRight = textOf(found) === textOf(wanted) || named.has(key);
       return isRight ? [] : [`a restore has left ${key} different from the archive, and has not named it`];
     });
   }

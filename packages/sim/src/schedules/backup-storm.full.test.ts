@@ -3,7 +3,8 @@ import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
 import { backupStorm } from "../storms/backups.ts";
 
-// The seeds choose: tight limits of journals, growth from one member without lost journals, and changes of regions.
-test.each([11, 12, 14])("storm %i restores what was acknowledged", (seed) => {
+// The seeds choose: tight limits of journals, growth from one member without lost journals, changes of regions with a forked
+// log, and bases that are taken while the clocks are behind.
+test.each([11, 12, 14, 23])("storm %i restores what was acknowledged", (seed) => {
   expect(backupStorm(seed, core)).toEqual([]);
 });
