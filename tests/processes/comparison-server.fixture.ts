@@ -149,13 +149,8 @@ const command: readonly Step[] = [
 const config: readonly Step[] = [
   ...equal("config", "config foo", "config get"),
   ...equal("config get save", "config get nosuch", "config get maxmemory", "config get maxmemory-policy"),
-  ...equal(
-    "config get timeout",
-    "config get maxclients",
-    "config get requirepass",
-    "config get SAVE",
-    "config get tcp-keepalive",
-  ),
+  ...equal("config get timeout", "config get requirepass", "config get SAVE", "config get tcp-keepalive"),
+  ...like("each lowers it to fit the limit of open files", "config get maxclients"),
   ...equal("config get sav?", "config get [s]ave", "config get timeou* nosuch", 'config get ""'),
   ...differs(
     VALUES,

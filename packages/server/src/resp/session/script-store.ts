@@ -24,6 +24,7 @@ const HEADER_BYTES = 5;
 /** A member may write this much to the store at once, and then at this rate. Journals that are kept for a backup hold every write. */
 const BURST_BYTES = BUCKETS * BUCKET_BYTES_MAX;
 const BYTES_PER_MS = 128;
+/** A script is usable without the store, so its client waits only briefly. A flush has the usual timeout of a request. */
 const TIMEOUT_MS = 1_000;
 /** Attempts to change a bucket that other members change at the same time. */
 const TRIES_MAX = 8;
@@ -107,7 +108,8 @@ export class ScriptStore {
   }
 
   #apply(bucket: number, batch: Batch, triesLeft: number, done: Batch["waiters"][number]): void {
-    this.#ask(bucket, { want: "before" }, (read, stored) => {
+    const timeoutMs = batch.isFlush ? this.#member.limits.timeoutMsDefault : TIMEOUT_MS;
+    this.#ask(bucket, { want: "before", timeoutMs }, (read, stored) => {
       if (read.code !== "OK") return done(read, new Map());
       const scripts = decoded(batch.isFlush || stored === null ? EMPTY_BYTES : stored);
       for (const [digest, script] of batch.added) insert(scripts, digest, script);
@@ -119,7 +121,7 @@ export class ScriptStore {
       const condition =
         stored === null ? { condition: "absent" as const } : { condition: "value" as const, operand: stored };
       const change = value.length === 0 ? "delete" : "put";
-      this.#ask(bucket, { ...condition, change, value }, (outcome) => {
+      this.#ask(bucket, { ...condition, change, value, timeoutMs }, (outcome) => {
         if (outcome.code !== "CONDITION") done(outcome, scripts);
         else if (triesLeft > 1) this.#apply(bucket, batch, triesLeft - 1, done);
         else done(CONTESTED, scripts);
@@ -137,17 +139,11 @@ export class ScriptStore {
 
   #ask(
     bucket: number,
-    parts: Partial<ConditionalRequest>,
+    parts: Partial<ConditionalRequest> & Pick<ConditionalRequest, "timeoutMs">,
     done: (outcome: StoreOutcome, before: Bytes | null) => void,
   ): void {
     const key = Buffer.from(`${SCRIPTS_PREFIX}${bucket}`);
-    const request = {
-      ...BLANK_CONDITIONAL,
-      namespace: SYSTEM_NAMESPACE,
-      key,
-      timeoutMs: TIMEOUT_MS,
-      ...parts,
-    };
+    const request = { ...BLANK_CONDITIONAL, namespace: SYSTEM_NAMESPACE, key, ...parts };
     // Copy the value: the result is valid only until this callback returns.
     const onConditional = (_tag: number, { code, text, bytes }: ConditionalResult): void =>
       done({ code, text }, bytes === null ? null : Buffer.from(bytes));
