@@ -71,7 +71,8 @@ test("backup, restore, undo, import, export and feed", async () => {
   await store.flushall();
   await site.backedUp(1);
   await store.call("ACL", "SETUSER", "keeper", "+@write");
-  await reader.run("--at");
+  // The keeper had no right to write at that instant, and a restore changes no user that exists.
+  expect(complaintOf(await reader.begin("--at").ended, 6)).toMatch(/incomplete:\n {2}user keeper exists.*\n$/);
   expect(await contentsOf(store)).toEqual(before);
   await reader.run("--prefix user:");
   expect(Object.keys(await site.contents(2, "before")).toSorted()).toEqual(["user:42", "user:43"]);
