@@ -72,7 +72,9 @@ test("backup, restore, undo, import, export and feed", async () => {
   await site.backedUp(1);
   await store.call("ACL", "SETUSER", "keeper", "+@write");
   // The keeper had no right to write at that instant, and a restore changes no user that exists.
-  expect(complaintOf(await reader.begin("--at").ended, 6)).toMatch(/incomplete:\n {2}user keeper exists.*\n$/);
+  expect(complaintOf(await reader.begin("--at").ended, 6)).toMatch(
+    /incomplete:\n {2}user keeper exists.*\n$/,
+  );
   expect(await contentsOf(store)).toEqual(before);
   await reader.run("--prefix user:");
   expect(Object.keys(await site.contents(2, "before")).toSorted()).toEqual(["user:42", "user:43"]);

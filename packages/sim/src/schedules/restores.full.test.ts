@@ -168,6 +168,6 @@ test("the copy of a cluster's first member, from when it was alone, answers noth
 });
 
 // In the last seed, restored members copy from each other before they meet the only member that knows the last order.
-test.each([1, 2, 3, 4, 5, 6, 7, 8, 1_798_305_646_016])("storm of restores, seed %i", (seed) => {
+test.each([1, 2, 3, 4, 5, 6, 7, 8, 6_500_193, 1_798_305_646_016])("storm of restores, seed %i", (seed) => {
   expect(restoreStorm(seed, core)).toEqual([]);
 });

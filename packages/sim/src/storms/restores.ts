@@ -89,12 +89,14 @@ class RestoreStorm {
       [...this.#copies].filter(([id]) => memberIds.includes(id) && (isAll || random.below(2) === 0)),
     );
     // If all members that store a namespace are restored, give one a current copy. Otherwise none might know of the last order,
-    // or of a member's removal, and the operator would have to abandon that member.
-    for (const { id } of restores.namespaces) {
-      const members = restores.membersWith(id);
+    // or of a member's removal, and the operator would have to abandon that member. The same goes for the members that a partition
+    // lists, because only they hear its orders.
+    const { regions = [], preferenceLists } = this.#world.latestTopology;
+    const listed =
+      regions.length === 0 ? preferenceLists.map((list) => [...list.replicas, ...list.fallbacks]) : [];
+    for (const members of [...restores.namespaces.map(({ id }) => restores.membersWith(id)), ...listed])
       if (members.every((member) => chosen.has(member) && chosen.get(member) === this.#copies.get(member)))
         chosen.set(...restores.copy(this.#pick(members)));
-    }
     restores.restore(chosen);
     return restores.judge();
   }
