@@ -87,7 +87,7 @@ test("backup, restore, undo, import, export and feed", async () => {
   await site.backedUp(1);
   expect(await reader.run("backup log")).toMatch(/puts +deletes\n/);
   expect(await reader.run("history")).toMatch(/ann\n.*deleted.*\n.*ann\n.*deleted/);
-  expect((await reader.begin("--undo").ended).out).toContain("Nothing was written");
+  expect(complaintOf(await reader.begin("--undo").ended, 4)).toContain("nothing was changed");
   expect(await store.get("junk")).toBe("1");
   expect(complaintOf(await reader.begin("--yes").ended, 6)).toContain("default: user:43");
   expect(await contentsOf(store)).toEqual({ ...before, "user:43": "since until -1" });
@@ -120,6 +120,7 @@ test("backup, restore, undo, import, export and feed", async () => {
   const consumed = reader.begin("--exec");
   await consumed.says('{"key":"user:44","value":"eve"}');
   await consumed.stop();
+  expect(complaintOf(await site.begin("feed search --drop").ended, 4)).toContain("would never get");
   await reader.run("--drop");
   expect(reader.left).toEqual([]);
 });

@@ -115,6 +115,19 @@ test("an undo and a history keep types, also where the bytes are the same", asyn
   expect(await site.contents(2)).toEqual({ ...before, retyped: "hash a=b until -1" });
 });
 
+test("a backup is forgotten only with --yes", async () => {
+  const site = await Site.start();
+  const running = site.begin(RUN);
+  await running.says(COMPLETE);
+  await running.stop();
+  const [name = ""] = /archive-\w+/.exec((await site.begin("status").ended).out) ?? [];
+  expect(complaintOf(await site.begin(`backup forget ${name}`).ended, 4)).toContain("would have a gap");
+  await site.run(`backup forget ${name} --yes`);
+  expect(complaintOf(await site.begin(`backup forget ${name} --yes`).ended, 1)).toContain(
+    "there is no backup",
+  );
+});
+
 test("two disks that are lost unread make a gap, which is refused and then closed", async () => {
   const site = await Site.start();
   const first = site.begin(RUN);

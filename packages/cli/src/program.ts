@@ -49,7 +49,7 @@ KVORUM_SERVER; else those of the cluster in ./.kvorum (or --dir), then
 
 Exit codes: 0 yes; 1 no (absent, differs, a condition does not hold); 2 usage or
 configuration; 3 no member could be reached; 4 refused, or a limit; 5 the
-outcome is unknown.`;
+outcome is unknown; 6 the result is incomplete.`;
 
 /**
  * Runs one command line (`argv` excludes `node` and the script) and returns the exit code. User errors are reported, not thrown.

@@ -50,7 +50,7 @@ async function withBackup<T>(
   } finally {
     await backup.stop();
     const id = (await stage.status(0))?.backups[0]?.name.replace("backup:", "") ?? "";
-    await runProgram(process.execPath, commandOf(stage, "backup", "forget", id));
+    await runProgram(process.execPath, commandOf(stage, "backup", "forget", id, "--yes"));
   }
 }
 

@@ -2,6 +2,7 @@
 import { writeFile } from "node:fs/promises";
 import { type Command, Option } from "commander";
 import type { RunOptions } from "../archive/run-backup.ts";
+import { type ConfirmationOptions, unconfirmed, withConfirmation } from "../shell/confirmation.ts";
 import { EXIT, type ExitCode, Failure, usage, wordsOf } from "../shell/failure.ts";
 import {
   type CommonOptions,
@@ -60,11 +61,11 @@ export function addBackup(program: Command, terminal: Terminal, done: (code: Exi
       );
     });
   addInspection(backup, terminal, done);
-  withCommonOptions(backup.command("forget"))
+  withConfirmation(withCommonOptions(backup.command("forget")))
     .summary("stop keeping journals for a backup that has ended")
     .description("stop keeping journals for a backup that has ended for good; its archive stays as it is")
     .argument("<name>", "as in kvorum status")
-    .action((name: string, options: CommonOptions) => forget(name, options, terminal));
+    .action((name: string, options: CommonOptions & ConfirmationOptions) => forget(name, options, terminal));
   backup
     .command("key")
     .description("write a new private key to a file, and print its public key")
@@ -98,7 +99,11 @@ function addInspection(backup: Command, terminal: Terminal, done: (code: ExitCod
     });
 }
 
-function forget(name: string, options: CommonOptions, terminal: Terminal): Promise<void> {
+function forget(
+  name: string,
+  options: CommonOptions & ConfirmationOptions,
+  terminal: Terminal,
+): Promise<void> {
   return withLink(options, terminal, async (link) => {
     const { readers = [] } = await link.topology();
     const backups = readers.flatMap(
@@ -112,6 +117,10 @@ function forget(name: string, options: CommonOptions, terminal: Terminal): Promi
     const known = [...new Set(backups.map(({ id }) => id))].join(", ") || "none";
     if (own.length === 0)
       throw new Failure(EXIT.no, "ABSENT", `there is no backup ${name}; the cluster has: ${known}`);
+    if (options.yes !== true)
+      throw unconfirmed([
+        `Members would delete the changes that backup ${name} has not read yet. If it ran again, its archive would have a gap.`,
+      ]);
     for (const reader of own) await link.admin("REMOVE-BACKUP", reader.name, reader.region);
     terminal.out(
       options.json === true

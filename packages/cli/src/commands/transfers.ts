@@ -3,6 +3,7 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 import type { ImportOptions } from "../transfer/import-redis.ts";
 import type { FeedOptions } from "../transfer/print-feed.ts";
 import type { RestoreOptions } from "../transfer/restore.ts";
+import { withConfirmation } from "../shell/confirmation.ts";
 import { type ExitCode, usage } from "../shell/failure.ts";
 import {
   type CommonOptions,
@@ -63,7 +64,7 @@ export function addTransfers(program: Command, terminal: Terminal, done: (code: 
       const { exportKeys } = await import("../transfer/files.ts");
       done(await withLink(options, terminal, (link) => exportKeys(link, options, terminal)));
     });
-  withKeyOptions(program.command("feed"))
+  withConfirmation(withKeyOptions(program.command("feed")))
     .summary("print the keys that change, resumably")
     .description(
       "print the state of each key that changes, as NDJSON, from where the feed's last reader stopped",
@@ -79,7 +80,9 @@ export function addTransfers(program: Command, terminal: Terminal, done: (code: 
         "give each batch to this shell command, and acknowledge it if that exits with 0",
       ).conflicts(["create", "drop"]),
     )
-    .addOption(new Option("--drop", "remove the feed").conflicts("create"))
+    .addOption(
+      new Option("--drop", "remove the feed, with its unread changes; needs --yes").conflicts("create"),
+    )
     .action(async (name: string, options: CommonOptions & FeedOptions) => {
       if (options.create !== true && (options.snapshot ?? options.match ?? options.slots) !== undefined)
         throw usage("--snapshot, --match and --slots go with --create");
@@ -89,7 +92,7 @@ export function addTransfers(program: Command, terminal: Terminal, done: (code: 
 }
 
 function addRestore(program: Command, terminal: Terminal, done: (code: ExitCode) => void): void {
-  withCommonOptions(withArchiveOptions(program.command("restore")))
+  withConfirmation(withCommonOptions(withArchiveOptions(program.command("restore"))))
     .summary("restore a backup to any instant, or take changes back")
     .description(
       "fill empty namespaces with the keys of an instant, or take back the changes of a period in place; the same command continues",
@@ -98,11 +101,10 @@ function addRestore(program: Command, terminal: Terminal, done: (code: ExitCode)
       text === "latest" ? text : instant(text),
     )
     .addOption(
-      new Option("--undo <from..to>", "take back what changed in this time and not since")
+      new Option("--undo <from..to>", "take back what changed in this time and not since; needs --yes")
         .argParser(periodOf)
         .conflicts(["at", "into"]),
     )
-    .option("--yes", "with --undo: do it; otherwise it only says what it would do")
     .option("--namespace <name>", "only this one of the archive")
     .option("--into <name>", "the namespace to fill, if it is another")
     .option("--prefix <text>", "only keys that begin so")

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Connection, Words } from "../client/connection.ts";
 import { CALL_MS, type RegionLink, mayPass } from "../client/region-link.ts";
 import { ReplyMap } from "../client/reply-map.ts";
+import { unconfirmed } from "../shell/confirmation.ts";
 import { EXIT, Failure, wordsOf } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { lineOf } from "./formats.ts";
@@ -18,6 +19,7 @@ export interface FeedOptions {
   readonly drop?: boolean;
   readonly snapshot?: boolean;
   readonly exec?: string;
+  readonly yes?: true;
   readonly match?: string;
   readonly slots?: { readonly first: number; readonly last: number };
 }
@@ -43,6 +45,10 @@ export async function runFeed(
 ): Promise<void> {
   const { namespace = "default", match, slots } = options;
   if (options.drop === true) {
+    if (options.yes !== true)
+      throw unconfirmed([
+        `The reader of feed ${name} would never get the changes that it has not acknowledged.`,
+      ]);
     const existed = await callIn(link, namespace, ["KV.FEED", "DROP", name]);
     if (existed === 0) throw new Failure(EXIT.no, "ABSENT", `there is no feed ${name}`);
     return terminal.out(`feed ${name} is dropped\n`);

@@ -28,6 +28,7 @@ import type { RegionLink } from "../client/region-link.ts";
 import { ReplyMap } from "../client/reply-map.ts";
 import { awaited, bufferOf, promised } from "../client/tasks.ts";
 import { exactText } from "../output/printable.ts";
+import { unconfirmed } from "../shell/confirmation.ts";
 import { EXIT, type ExitCode, Failure, usage } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { conclude } from "./conclude.ts";
@@ -98,10 +99,15 @@ export async function undo(
     `  ${counts.restored} keys ${options.yes === true ? "have" : "would get"} their earlier values back`,
     `  ${counts.deleted} keys that were made then ${options.yes === true ? "are" : "would be"} deleted`,
     ...(counts.already === 0 ? [] : [`  ${counts.already} keys are as they were already`]),
-    ...(options.yes === true ? [] : ["Nothing was written. To do it, add --yes."]),
   ];
   const json = { isWritten: options.yes === true, ...counts };
-  return conclude(terminal, options, { text: `${lines.join("\n")}\n`, json }, omissions);
+  const code = conclude(terminal, options, { text: `${lines.join("\n")}\n`, json }, omissions);
+  if (options.yes === true) return code;
+  // The JSON document above already says that nothing was written, and a second one would break its readers.
+  if (options.json === true) return EXIT.refused;
+  throw unconfirmed([
+    `The current values of ${counts.restored + counts.deleted} keys would be replaced or deleted.`,
+  ]);
 }
 
 /** Waits until the backup has all changes up to the end of `period`, which is the present. */

@@ -30,7 +30,8 @@ test("the newest report of a reader counts, since a member that has restarted ha
 });
 
 test.each([
-  [told([backup("a", 61)]), /^backup a is complete until 1m 1s ago; .* kvorum backup forget a$/],
+  [told([backup("a", 61)]), /^backup a is complete until 1m 1s ago; see what kvorum backup run prints$/],
+  [told([backup("a", 601)]), /^backup a is complete until 10m 1s ago; .* kvorum backup forget a$/],
   [told([backup("a", -3_600)]), /^backup a last reported while the clocks were ahead; /],
   [told([backup("a", null)]), /^backup a has not reported that it is complete; /],
   [told([backup("a", 5, 9 * DAY_S)]), /^backup a was drilled 9d ago; run kvorum backup verify --drill$/],

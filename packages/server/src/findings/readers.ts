@@ -11,7 +11,8 @@ interface Told {
 /** A backup stores a chunk every 10 seconds, and a drill is due every day. */
 const BACKUP_AGE_MS_MAX = 60_000;
 const DRILL_AGE_MS_MAX = 8 * 86_400_000;
-const FEED_AGE_MS_MAX = 600_000;
+/** Removing a reader cannot be undone, so the advice mentions it only after this time. */
+const ABANDONED_MS = 600_000;
 
 /** The name of a backup process that follows only some slots ends in `.FIRST-LAST`. */
 const PART = /^(.*)\.(\d+)-(\d+)$/;
@@ -35,6 +36,7 @@ export function readersOf(told: readonly Told[]): { readonly look: string[]; rea
       const drilled = drilledMs === 0 ? "has not been drilled" : `was drilled ${ago(drilledMs)}`;
       const state =
         completeMs === 0 ? "has not reported that it is complete" : `is complete until ${ago(completeMs)}`;
+      const forget = `; if it has ended for good: kvorum backup forget ${whole.slice(whole.indexOf(":") + 1)}`;
       const lacking = firstSlotLacking([...parts.keys()]);
       if (lacking < SLOTS)
         look.push(`${title} has no process for slot ${lacking}; start kvorum backup run with these --slots`);
@@ -42,14 +44,14 @@ export function readersOf(told: readonly Told[]): { readonly look: string[]; rea
         look.push(`${title} last reported while the clocks were ahead; see what kvorum backup run prints`);
       else if (nowMs - completeMs > BACKUP_AGE_MS_MAX)
         look.push(
-          `${title} ${state}; see what kvorum backup run prints; if it has ended for good: kvorum backup forget ${whole.slice(whole.indexOf(":") + 1)}`,
+          `${title} ${state}; see what kvorum backup run prints${nowMs - completeMs > ABANDONED_MS ? forget : ""}`,
         );
       else if (drilledMs > 0 && nowMs - drilledMs > DRILL_AGE_MS_MAX)
         look.push(`${title} ${drilled}; run kvorum backup verify --drill`);
       else well.push(`${title} ${state}, and ${drilled}`);
     }
     for (const [name, completeMs] of newestOf(statuses.flatMap((status) => status.feeds))) {
-      if (nowMs - completeMs <= FEED_AGE_MS_MAX) continue;
+      if (nowMs - completeMs <= ABANDONED_MS) continue;
       const state =
         completeMs === 0
           ? "has not been read since the members started"
