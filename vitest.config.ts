@@ -16,6 +16,7 @@ const HANG_MS = 2_400_000;
 const endings = {
   quick: [".smoke.test.ts"],
   full: [".full.test.ts", ".process.test.ts", ".cluster.test.ts"],
+  nightly: [".nightly.test.ts"],
   soak: [".soak.test.ts"],
 };
 
@@ -73,6 +74,7 @@ const full = [
   project("full", files(".full.test.ts")),
   project("processes", files(".process.test.ts")),
   project("cluster", files(".cluster.test.ts")),
+  project("nightly", files(".nightly.test.ts")),
 ];
 const sets = { quick, full, soak: [project("soak", files(".soak.test.ts"), { isAlone: true })] };
 

@@ -3,6 +3,7 @@
  * random seeds rarely reach.
  */
 import * as core from "@kvorum/core";
+import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { type Patch, loadPatchedCore } from "../mutants/patched-core.ts";
 import type { CoreCode } from "../world/core-code.ts";
@@ -17,6 +18,6 @@ export interface Schedule {
 export function testPlanted(schedules: readonly Schedule[]): void {
   test.each(schedules)("planted: $bug", async ({ patches, run }) => {
     expect(run(core)).toEqual([]);
-    expect(run(await loadPatchedCore(patches))).not.toEqual([]);
+    if (IS_NIGHTLY) expect(run(await loadPatchedCore(patches))).not.toEqual([]);
   });
 }
