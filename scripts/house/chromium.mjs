@@ -3,9 +3,9 @@ import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { chromium } from "playwright-core";
 
-export const CHROMIUM = (process.env["PATH"] ?? "")
+const CHROMIUM = (process.env["PATH"] ?? "")
   .split(delimiter)
-  .flatMap((folder) => ["chromium", "chromium-browser", "google-chrome"].map((name) => join(folder, name)))
+  .map((folder) => join(folder, "chromium"))
   .find((path) => existsSync(path));
 
 /** @param {number} timeout */

@@ -3,6 +3,7 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { IS_NIGHTLY, needs } from "@kvorum/testkit";
 import { expect, it, test } from "vitest";
 import { OUTCOMES } from "@kvorum/core";
 import { isCode, isTestCode, listFiles, read, root } from "../house/sources.ts";
@@ -106,20 +107,21 @@ test("the unit starts a member with options that the command has", () => {
   expect(unit).toMatch(/^RestrictAddressFamilies=.*AF_NETLINK/m);
 });
 
-const analyzer = "systemd-analyze";
-const systemd = spawnSync(analyzer, ["--version"]).status === 0;
-
-test.skipIf(!systemd)("systemd finds nothing wrong with the unit", () => {
-  const verify = (text: string): string => {
-    const folder = mkdtempSync(join(tmpdir(), "kvorum-unit-"));
-    const path = join(folder, "kvorum.service");
-    writeFileSync(path, text.replaceAll("/opt/kvorum/bin/kvorum", join(root, "packages/cli/bin/kvorum.js")));
-    const { stdout, stderr, status } = spawnSync(analyzer, ["verify", path], { encoding: "utf8" });
-    rmSync(folder, { recursive: true });
-    // Keep only messages about kvorum: the machine's other units may have problems too.
-    const ours = `${stdout}${stderr}`.split("\n").filter((line) => line.includes("kvorum"));
-    return status === 0 ? ours.join("\n") : `status ${status}: ${ours.join("\n")}`;
-  };
-  expect(verify(unit)).toBe("");
-  expect(verify(unit.replace("ProtectClock", "ProtectWatch"))).toContain("ProtectWatch");
-});
+if (IS_NIGHTLY)
+  test("systemd finds nothing wrong with the unit", needs("systemd"), () => {
+    const verify = (text: string): string => {
+      const folder = mkdtempSync(join(tmpdir(), "kvorum-unit-"));
+      const path = join(folder, "kvorum.service");
+      writeFileSync(
+        path,
+        text.replaceAll("/opt/kvorum/bin/kvorum", join(root, "packages/cli/bin/kvorum.js")),
+      );
+      const { stdout, stderr, status } = spawnSync("systemd-analyze", ["verify", path], { encoding: "utf8" });
+      rmSync(folder, { recursive: true });
+      // Keep only messages about kvorum: the machine's other units may have problems too.
+      const ours = `${stdout}${stderr}`.split("\n").filter((line) => line.includes("kvorum"));
+      return status === 0 ? ours.join("\n") : `status ${status}: ${ours.join("\n")}`;
+    };
+    expect(verify(unit)).toBe("");
+    expect(verify(unit.replace("ProtectClock", "ProtectWatch"))).toContain("ProtectWatch");
+  });

@@ -4,7 +4,7 @@
  */
 import { connect } from "node:net";
 import { Prng } from "@kvorum/core";
-import { LocalCluster, orHang, until, RedisServer, redisServerVersion } from "@kvorum/testkit";
+import { LocalCluster, needs, orHang, RedisServer, until } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
 import { Planner } from "./plans.fixture.ts";
 import { type History, Player } from "./play.fixture.ts";
@@ -93,7 +93,7 @@ async function expectLawful(site: Site, system: "redis" | "kvorum", silences = (
   });
 }
 
-test.runIf(redisServerVersion().startsWith("7."))("Redis keeps the law, without any exception", async () => {
+test("Redis keeps the law, without any exception", needs("redis-server"), async () => {
   const redis = await RedisServer.start();
   onTestFinished(() => redis.dispose());
   await expectLawful(realSite([redis.port], []), "redis");

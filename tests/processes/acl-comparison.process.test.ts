@@ -3,7 +3,7 @@
  * commands, keys and passwords. Also checks that a client that selects another database never reaches database 0.
  */
 import { createHash } from "node:crypto";
-import { LocalCluster, RedisServer, redisServerVersion } from "@kvorum/testkit";
+import { LocalCluster, needs, RedisServer } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 
@@ -99,7 +99,7 @@ function connect(port: number, db = 0): Redis {
   return client;
 }
 
-describe.skipIf(!redisServerVersion().startsWith("7."))("beside a real redis-server", () => {
+describe("beside a real redis-server", needs("redis-server"), () => {
   let redis: RedisServer;
   beforeAll(async () => {
     redis = await RedisServer.start();

@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { installedPackage, RedisServer } from "@kvorum/testkit";
+import { installedPackage, needs, RedisServer } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
 import { Running } from "../../packages/cli/src/kvorum-process.fixture.ts";
-import { hasS3Server, startS3Server } from "./s3-server.fixture.ts";
+import { startS3Server } from "./s3-server.fixture.ts";
 import { Site, clientAt, complaintOf, contentsOf, quietInstant } from "./site.fixture.ts";
 
 const { launcher, folder } = await installedPackage();
@@ -125,7 +125,7 @@ test("backup, restore, undo, import, export and feed", async () => {
   expect(reader.left).toEqual([]);
 });
 
-test.skipIf(!hasS3Server)("an encrypted archive in S3", async () => {
+test("an encrypted archive in S3", needs("garage"), async () => {
   const site = await Site.start();
   const env = await startS3Server(site.shop.root, site.base + 60, "backups");
   const [store, reader] = [await site.client(1), new Reader(site, blocks.filter(isOfS3), env)];

@@ -3,9 +3,9 @@ import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { createServer, request } from "node:http";
 import { promisify } from "node:util";
-import { until } from "@kvorum/testkit";
+import { needs, until } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
-import { hasS3Server, startS3Server } from "./s3-server.fixture.ts";
+import { startS3Server } from "./s3-server.fixture.ts";
 import { Site } from "./site.fixture.ts";
 
 const TOKEN = "a-session-token";
@@ -64,7 +64,7 @@ async function ask(keys: Record<string, string>, method: string, path: string): 
   return (await promisify(execFile)("curl", [...words, `${keys["AWS_ENDPOINT_URL"]}/backups${path}`])).stdout;
 }
 
-test.skipIf(!hasS3Server)("a backup and a restore outlast throttling and an expiry rule", async () => {
+test("a backup and a restore outlast throttling and an expiry rule", needs("garage", "curl"), async () => {
   const site = await Site.start("--members", "1");
   const keys = await startS3Server(site.shop.root, site.base + 60, "backups");
   const counts = await startProxy(site.base + 62, site.base + 60, keys);

@@ -2,11 +2,11 @@
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { eventually } from "@kvorum/testkit";
+import { eventually, needs } from "@kvorum/testkit";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Pods } from "./chart-pods.fixture.ts";
-import { hasHelm, render } from "./chart.fixture.ts";
-import { blockWith, buildImage, hasContainers, output, podman, soon } from "./containers.fixture.ts";
+import { render } from "./chart.fixture.ts";
+import { blockWith, buildImage, output, podman, soon } from "./containers.fixture.ts";
 
 const NAME = `kvorum-pods-${process.pid}`;
 const IMAGE = `localhost/${NAME}:test`;
@@ -15,7 +15,7 @@ const KEYS = Array.from({ length: 300 }, (_, at) =>
   JSON.stringify({ key: `key:${at}`, value: `value ${at}` }),
 );
 
-describe.skipIf(!hasHelm || !hasContainers)("the chart's pods", () => {
+describe("the chart's pods", needs("helm", "containers"), () => {
   let dir: string;
   let pods: Pods;
 

@@ -1,11 +1,8 @@
 /** Renders the chart of the installed package, and describes the parts of Kubernetes objects that tests read. */
-import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { installedPackage } from "@kvorum/testkit";
 import { parseAllDocuments } from "yaml";
 import { output } from "./containers.fixture.ts";
-
-export const hasHelm = spawnSync("helm", ["version"]).status === 0;
 
 /** The values that every installation needs, named as in docs/kubernetes.md. */
 export const REQUIRED = "image.repository=kvorum,passwordSecret=kvorum-password,tls.secret=kvorum-tls";

@@ -1,21 +1,18 @@
 /** Checks the Helm chart of the installed package with Helm and with a real API server. chart-pods.process.test.ts runs its pods. */
-import { spawn, spawnSync } from "node:child_process";
+import { spawn } from "node:child_process";
 import { generateKeyPairSync, randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { RELEASE } from "@kvorum/server";
-import { claimPorts, eventually, installedPackage } from "@kvorum/testkit";
+import { claimPorts, eventually, installedPackage, needs } from "@kvorum/testkit";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { parse } from "yaml";
 import { read } from "../house/sources.ts";
-import { REQUIRED, chartFolder, hasHelm, ofKind, render } from "./chart.fixture.ts";
+import { REQUIRED, chartFolder, ofKind, render } from "./chart.fixture.ts";
 import { blockWith, output, soon } from "./containers.fixture.ts";
 
-const hasApiServer = ["etcd", "kube-apiserver", "kubectl"].every(
-  (program) => spawnSync(program, ["--help"]).error === undefined,
-);
 /** Values that turn on all parts of the chart that need no operator. */
 const MORE =
   "zones={a,b,c},backup.to=/backup/a,backup.claim=c,backup.envSecret=e,image.pullSecrets={p},storage.className=s," +
@@ -31,7 +28,7 @@ test("the chart, the Compose file and their pages name this release", () => {
   expect(new Set(texts.match(/(?<=kvorum[:-])\d+\.\d+\.\d+(-\w+\.\d+)?/g))).toEqual(new Set([RELEASE]));
 });
 
-describe.skipIf(!hasHelm)("the chart", () => {
+describe("the chart", needs("helm"), () => {
   test("passes helm lint", async () => {
     const said = await output("helm", [
       "lint",
@@ -75,8 +72,9 @@ describe.skipIf(!hasHelm)("the chart", () => {
     });
   });
 
-  test.skipIf(!hasApiServer)(
+  test(
     "is accepted by an API server at the level restricted, and founds once",
+    needs("etcd", "kubernetes"),
     async () => {
       const dir = mkdtempSync(join(tmpdir(), "kvorum-chart-"));
       onTestFinished(() => rmSync(dir, { recursive: true }));

@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { promisify } from "node:util";
 import { slotOf } from "@kvorum/core";
-import { type LocalCluster, until } from "@kvorum/testkit";
+import { type LocalCluster, needs, until } from "@kvorum/testkit";
 import { Cluster, Redis } from "ioredis";
 import { createClient, createCluster, RESP_TYPES } from "redis";
 import { beforeAll, describe, expect, onTestFinished, test } from "vitest";
@@ -32,7 +32,7 @@ async function piped(input: string | Buffer, ...words: string[]): Promise<string
   return (await child).stdout.trimEnd();
 }
 
-describe("redis-cli", () => {
+describe("redis-cli", needs("redis-tools"), () => {
   test("what the README shows", async () => {
     expect(await cli(1, "set", "greeting", "hello")).toBe("OK");
     expect(await cli(3, "get", "greeting")).toBe("hello");

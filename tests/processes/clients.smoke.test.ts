@@ -2,15 +2,14 @@
  * Popular Redis clients write to three members while one member is killed with -9 and restarted. Every client must keep
  * working, and every acknowledged write must be readable at every member.
  */
-import { spawn, spawnSync, type ChildProcess } from "node:child_process";
+import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
-import { LocalCluster, pause, until } from "@kvorum/testkit";
+import { LocalCluster, needs, pause, PYTHON, until } from "@kvorum/testkit";
 import { Cluster } from "ioredis";
 import { createClient } from "redis";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { PYTHON, hasRedisPy } from "./redis-py-found.fixture.ts";
 import { succeeds } from "./requests.fixture.ts";
 
 const VICTIM = 2;
@@ -70,23 +69,24 @@ function asking(child: ChildProcess): (line: string) => Promise<boolean> {
 
 let cluster: LocalCluster;
 const writers = ["redis-cli", "ioredis", "node-redis", "redis-py"].map((name) => new Writer(name));
-const has = {
-  "redis-cli": spawnSync("redis-cli", ["--version"]).status === 0,
-  "redis-py": hasRedisPy,
+const options: Record<string, { skip: boolean }> = {
+  "redis-cli": needs("redis-tools"),
+  "redis-py": needs("redis-py"),
 };
+const isWanted = (name: string): boolean => options[name]?.skip !== true;
 
 beforeAll(async () => {
   cluster = await LocalCluster.start();
   const ports = cluster.members.map((member) => cluster.port(member));
   const [cli, io, node, py] = writers;
   const children: ChildProcess[] = [];
-  if (has["redis-cli"]) {
+  if (isWanted("redis-cli")) {
     const child = spawn("redis-cli", ["-p", String(ports[0])], { stdio: ["pipe", "pipe", "ignore"] });
     children.push(child);
     const ask = asking(child);
     cli?.run((key, value) => ask(`SET ${key} ${value}`));
   }
-  if (has["redis-py"]) {
+  if (isWanted("redis-py")) {
     const child = spawn(PYTHON, [script, String(ports[2])], { stdio: ["pipe", "pipe", "inherit"] });
     children.push(child);
     const ask = asking(child);
@@ -100,7 +100,7 @@ beforeAll(async () => {
   await nodeRedis.connect();
   node?.run((key, value) => succeeds(nodeRedis.set(key, value)));
 
-  const present = writers.filter(({ name }) => (has as Record<string, boolean>)[name] !== false);
+  const present = writers.filter(({ name }) => isWanted(name));
   const allGoOn = (): Promise<unknown> => Promise.all(present.map((writer) => writer.goesOn()));
   await allGoOn();
   await cluster.do("kill", VICTIM);
@@ -116,7 +116,7 @@ beforeAll(async () => {
 afterAll(() => cluster.dispose());
 
 for (const { name, acked } of writers) {
-  test.skipIf((has as Record<string, boolean>)[name] === false)(`${name} loses nothing`, async () => {
+  test(`${name} loses nothing`, options[name] ?? {}, async () => {
     expect(acked.length).toBeGreaterThanOrEqual(3 * ENOUGH);
     for (const member of cluster.members) {
       const client = await cluster.connected(member);

@@ -4,18 +4,18 @@
  */
 import { readFileSync } from "node:fs";
 import { ADMIN_ANSWERS } from "@kvorum/server/admin-answers";
-import { HANG_MS, claimPorts, eventually, installedPackage } from "@kvorum/testkit";
+import { claimPorts, eventually, HANG_MS, installedPackage, needs } from "@kvorum/testkit";
 import axe from "axe-core";
 import { Redis } from "ioredis";
 import type { Browser, Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
-import { CHROMIUM, launchChromium } from "../../scripts/house/chromium.mjs";
+import { launchChromium } from "../../scripts/house/chromium.mjs";
 import { thousandMembers } from "./console.fixture.ts";
 
 const WELL = "All keys are readable and writable; one more member may fail.";
 
-describe.skipIf(CHROMIUM === undefined)("the console (skipped unless chromium is on the PATH)", () => {
+describe("the console", needs("chromium"), () => {
   let shop: Workshop;
   let dev: Running;
   let browser: Browser;

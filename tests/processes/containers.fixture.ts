@@ -1,16 +1,9 @@
 /** Builds the image of the installed package with Podman, for the tests of `deploy`. */
-import { execFile, spawnSync } from "node:child_process";
+import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { eventually, installedPackage, pause } from "@kvorum/testkit";
-
-/** The base of the image. Tests pull nothing, so it must be in Podman's store. */
-const NODE_IMAGE = process.env["KVORUM_TEST_NODE_IMAGE"] ?? "node:24-slim";
-
-/** The tests give files to the containers' user, which needs root. */
-export const hasContainers =
-  process.getuid?.() === 0 && spawnSync("podman", ["image", "exists", NODE_IMAGE]).status === 0;
+import { eventually, installedPackage, NODE_IMAGE, pause } from "@kvorum/testkit";
 
 /** Runs a program and resolves to its stdout. Rejects with its output if it fails. */
 export async function output(

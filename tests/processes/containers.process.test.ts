@@ -1,18 +1,17 @@
 /** Runs the image and the Compose file of the package with Podman, as docs/containers.md says. */
-import { spawn, spawnSync } from "node:child_process";
+import { spawn } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { claimPorts, until } from "@kvorum/testkit";
+import { claimPorts, needs, until } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { blockWith, buildImage, hasContainers, output, podman, soon } from "./containers.fixture.ts";
+import { blockWith, buildImage, output, podman, soon } from "./containers.fixture.ts";
 
-const hasCompose = spawnSync("docker-compose", ["version"]).status === 0;
 const NAME = `kvorum-test-${process.pid}`;
 const IMAGE = `localhost/${NAME}`;
 
-describe.skipIf(!hasContainers)("the image", () => {
+describe("the image", needs("containers"), () => {
   let dir: string;
   beforeAll(async () => {
     dir = mkdtempSync(join(tmpdir(), "kvorum-containers-"));
@@ -42,7 +41,7 @@ describe.skipIf(!hasContainers)("the image", () => {
     expect(await podman("inspect", "--format", "{{.State.ExitCode}}", NAME)).toBe("0\n");
   });
 
-  test.skipIf(!hasCompose)("makes a secure cluster with Compose, which is founded once", async () => {
+  test("makes a secure cluster with Compose, which is founded once", needs("docker-compose"), async () => {
     const socket = join(dir, "podman.sock");
     const service = spawn("podman", ["system", "service", "--time=0", `unix://${socket}`], {
       stdio: "ignore",

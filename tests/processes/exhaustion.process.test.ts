@@ -1,9 +1,9 @@
-/** Lets clients use up a member's open files and its disk. The tests of the disk mount a small tmpfs, and are skipped without root. */
-import { execFileSync, spawnSync } from "node:child_process";
+/** Lets clients use up a member's open files and its disk. The tests of the disk mount a small tmpfs. */
+import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { mkdirSync, statfsSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
-import { claimPorts, eventually } from "@kvorum/testkit";
+import { claimPorts, eventually, needs } from "@kvorum/testkit";
 import type { Redis } from "ioredis";
 import { afterAll, describe, expect, onTestFinished, test } from "vitest";
 import { type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
@@ -11,7 +11,6 @@ import { clientAt } from "./site.fixture.ts";
 
 const MB = 1e6;
 const VALUE = randomBytes(100_000);
-const canMount = spawnSync("unshare", ["--mount", "mount", "-t", "tmpfs", "none", "/mnt"]).status === 0;
 
 const ports = await claimPorts();
 afterAll(() => ports.release());
@@ -133,7 +132,7 @@ describe("with a limit of 1,024 open files, and 1,100 silent connections to each
   });
 });
 
-describe.skipIf(!canMount)("on a small disk", () => {
+describe("on a small disk", needs("mounts"), () => {
   const isEven = (key: string): boolean => Number(key) % 2 === 0;
 
   test("a compaction without room is refused, however often, and works after more deletes", async () => {

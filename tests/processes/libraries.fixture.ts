@@ -1,10 +1,10 @@
 /** The table of docs/libraries.md, the pinned versions of its libraries, and their installation. */
-import { execFile, spawnSync } from "node:child_process";
+import { execFile } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
+import { PYTHON } from "@kvorum/testkit";
 import { read, root } from "../house/sources.ts";
-import { PYTHON } from "./redis-py-found.fixture.ts";
 
 const FOLDER = "tests/processes/libraries";
 const folder = join(root, FOLDER);
@@ -41,11 +41,6 @@ export function checkOf({ name, isPython }: Library): [string, ...string[]] {
   return isPython
     ? [python, join(folder, "checks.py"), name]
     : [process.execPath, join(folder, "checks.mjs"), name];
-}
-
-/** Whether the pinned packages of Python can be installed. Debian has `ensurepip` in the package python3-venv. */
-export function hasPython(): boolean {
-  return spawnSync(PYTHON, ["-c", "import ensurepip, sys; assert sys.version_info >= (3, 11)"]).status === 0;
 }
 
 /** Installs the libraries, unless the same versions are there already. */

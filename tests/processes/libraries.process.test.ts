@@ -8,13 +8,13 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { text } from "node:stream/consumers";
-import { LocalCluster, eventually, orHang } from "@kvorum/testkit";
+import { eventually, LocalCluster, needs, orHang } from "@kvorum/testkit";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { LIBRARIES, checkOf, hasPython, installLibraries } from "./libraries.fixture.ts";
+import { LIBRARIES, checkOf, installLibraries } from "./libraries.fixture.ts";
 import { field } from "./requests.fixture.ts";
 
 const HUNG = 3;
-const withPython = hasPython();
+const withPython = !needs("python-venv").skip;
 
 let cluster: LocalCluster;
 /** For each member, a hash tag whose keys have that member as their first replica, and so as their proposer. */
@@ -40,19 +40,21 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.dispose());
 
-test.for(LIBRARIES)("$name", async (library, { skip }) => {
-  skip(library.isPython && !withPython);
-  await cluster.mend();
-  const database = library.needsBatch ? 1 : 0;
-  const urls = cluster.others(HUNG).map((member) => `redis://127.0.0.1:${cluster.port(member)}/${database}`);
-  const [program, ...words] = checkOf(library);
-  const check = spawn(program, [...words, ...urls, ...tags.values()]);
-  onTestFinished(() => void check.kill("SIGKILL"));
-  const ended = Promise.all([once(check, "exit"), text(check.stderr)]);
-  await orHang("the first round has ended", Promise.race([once(check.stdout, "data"), ended]));
-  await cluster.do("pause", HUNG);
-  check.stdin.end();
-  const [, errors] = await orHang("the last round has ended", ended);
-  expect({ code: check.exitCode, errors }).toEqual({ code: 0, errors: "" });
-  expect(cluster.died()).toEqual([]);
-});
+for (const library of LIBRARIES)
+  test(`${library.name} works`, library.isPython ? needs("python-venv") : {}, async () => {
+    await cluster.mend();
+    const database = library.needsBatch ? 1 : 0;
+    const urls = cluster
+      .others(HUNG)
+      .map((member) => `redis://127.0.0.1:${cluster.port(member)}/${database}`);
+    const [program, ...words] = checkOf(library);
+    const check = spawn(program, [...words, ...urls, ...tags.values()]);
+    onTestFinished(() => void check.kill("SIGKILL"));
+    const ended = Promise.all([once(check, "exit"), text(check.stderr)]);
+    await orHang("the first round has ended", Promise.race([once(check.stdout, "data"), ended]));
+    await cluster.do("pause", HUNG);
+    check.stdin.end();
+    const [, errors] = await orHang("the last round has ended", ended);
+    expect({ code: check.exitCode, errors }).toEqual({ code: 0, errors: "" });
+    expect(cluster.died()).toEqual([]);
+  });

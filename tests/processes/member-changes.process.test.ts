@@ -6,13 +6,12 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { claimPorts, installedPackage } from "@kvorum/testkit";
+import { claimPorts, installedPackage, needs, PYTHON } from "@kvorum/testkit";
 import { Cluster, Redis } from "ioredis";
 import { createCluster } from "redis";
 import { afterAll, expect, test } from "vitest";
 import { Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
 import { NODE_REDIS_DEFAULTS, ioredisLoad, nodeRedisLoad, notExcused } from "./client-load.fixture.ts";
-import { PYTHON, hasRedisPy } from "./redis-py-found.fixture.ts";
 
 const KEYS = 500;
 const HOST = "127.0.0.1";
@@ -54,7 +53,7 @@ function beginRedisPy(port: number): () => Promise<string> {
   };
 }
 
-test("members are added and removed, and no request fails", async () => {
+test("members are added and removed, and no request fails", needs("redis-py"), async () => {
   const dev = await shop.dev("--port-base", String(ports.base));
   const port = (id: number) => ports.base + id;
   const first = new Redis(port(1), HOST);
@@ -65,7 +64,7 @@ test("members are added and removed, and no request fails", async () => {
     ...NODE_REDIS_DEFAULTS,
   });
   const loads = [ioredisLoad("ioredis", ioredis), await nodeRedisLoad("node-redis", nodeRedis)];
-  const redisPy = hasRedisPy ? beginRedisPy(port(1)) : null;
+  const redisPy = beginRedisPy(port(1));
   const allGoOn = () => Promise.all(loads.map((load) => load.goesOn()));
   await allGoOn();
   const grow = async (name: string) => {
@@ -99,10 +98,8 @@ test("members are added and removed, and no request fails", async () => {
   const left = await joined.ended;
   expect(left.code).toBe(4);
   const logs = [left.err, ...shop.devJson().members.map(({ log }) => readFileSync(log, "utf8"))];
-  if (redisPy !== null) {
-    const said = notExcused((await redisPy()).trim().split("\n"), logs.join(""));
-    expect(said).toEqual(["ready", expect.stringMatching(/^[0-9]{2,} rounds$/)]);
-  }
+  const said = notExcused((await redisPy()).trim().split("\n"), logs.join(""));
+  expect(said).toEqual(["ready", expect.stringMatching(/^[0-9]{2,} rounds$/)]);
   for (const load of loads) load.expectFailures();
   expect((await shop.run("dev", "kill", "member-4")).code).toBe(0);
   rmSync(shop.devJson().members.find(({ id }) => id === 4)?.data ?? "", { recursive: true });

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { eventually } from "@kvorum/testkit";
+import { eventually, IS_NIGHTLY, needs } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
 import { readExposition } from "../../packages/server/src/observability/exposition.fixture.ts";
 import { read, root } from "../house/sources.ts";
@@ -66,33 +66,33 @@ test("every alert has a case in which it fires", () => {
   expect(names.filter((name) => !tests.includes(`"${name}"`))).toEqual([]);
 });
 
-const hasPromtool = spawnSync("promtool", ["--version"]).status === 0;
-
 function promtool(...words: string[]): string {
   const { status, stdout, stderr } = spawnSync("promtool", words, { cwd: root, encoding: "utf8" });
   return status === 0 ? "" : `${stdout}${stderr}`;
 }
 
-test.skipIf(!hasPromtool)("Prometheus takes the alerts, and they fire when they should", () => {
-  expect(promtool("check", "rules", "docs/examples/alerts.yaml")).toBe("");
-  expect(promtool("test", "rules", "docs/examples/alerts.test.yaml")).toBe("");
-});
+if (IS_NIGHTLY) {
+  test("Prometheus takes the alerts, and they fire when they should", needs("promtool"), () => {
+    expect(promtool("check", "rules", "docs/examples/alerts.yaml")).toBe("");
+    expect(promtool("test", "rules", "docs/examples/alerts.test.yaml")).toBe("");
+  });
 
-test.skipIf(!hasPromtool)("Prometheus takes every query of the dashboard", () => {
-  const { panels } = JSON.parse(read("docs/examples/dashboard.json")) as {
-    panels: { targets?: { expr: string }[] }[];
-  };
-  const queries = panels.flatMap(({ targets = [] }) => targets.map(({ expr }) => expr));
-  expect(queries.length).toBeGreaterThan(20);
-  const rules = queries.map((expr, index) => ({
-    record: `query:${index}`,
-    expr: expr.replaceAll("$__rate_interval", "1m"),
-  }));
-  const folder = mkdtempSync(join(tmpdir(), "kvorum-dashboard-"));
-  const path = join(folder, "queries.yaml");
-  // JSON is valid YAML.
-  writeFileSync(path, JSON.stringify({ groups: [{ name: "dashboard", rules }] }));
-  const found = promtool("check", "rules", path);
-  rmSync(folder, { recursive: true });
-  expect(found).toBe("");
-});
+  test("Prometheus takes every query of the dashboard", needs("promtool"), () => {
+    const { panels } = JSON.parse(read("docs/examples/dashboard.json")) as {
+      panels: { targets?: { expr: string }[] }[];
+    };
+    const queries = panels.flatMap(({ targets = [] }) => targets.map(({ expr }) => expr));
+    expect(queries.length).toBeGreaterThan(20);
+    const rules = queries.map((expr, index) => ({
+      record: `query:${index}`,
+      expr: expr.replaceAll("$__rate_interval", "1m"),
+    }));
+    const folder = mkdtempSync(join(tmpdir(), "kvorum-dashboard-"));
+    const path = join(folder, "queries.yaml");
+    // JSON is valid YAML.
+    writeFileSync(path, JSON.stringify({ groups: [{ name: "dashboard", rules }] }));
+    const found = promtool("check", "rules", path);
+    rmSync(folder, { recursive: true });
+    expect(found).toBe("");
+  });
+}

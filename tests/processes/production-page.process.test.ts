@@ -1,10 +1,9 @@
 /** Runs the commands of docs/production.md as they are written, with the package, on simulated machines. */
 import { cpSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import { eventually, installedPackage } from "@kvorum/testkit";
+import { eventually, installedPackage, needs } from "@kvorum/testkit";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
-import { whyNoNetworks } from "../../packages/cli/src/network-lab.fixture.ts";
 import { Machines } from "./machines.fixture.ts";
 
 const NAMES = ["db-1", "db-2", "db-3", "db-4"];
@@ -58,7 +57,7 @@ test("the page has ten commands, and three for a fourth machine", () => {
   expect([...three, ...fourth].filter((line) => /[;&|]/.test(line))).toEqual([]);
 });
 
-describe.skipIf(whyNoNetworks() !== "")("on machines", () => {
+describe("on machines", needs("network-namespaces"), () => {
   const shop = new Workshop();
   beforeAll(() => {
     machines = new Machines(shop, [...NAMES, "db-5"]);

@@ -2,7 +2,7 @@
  * Sends the same commands to a real redis-server and to a cluster of three members. Every reply must match byte for
  * byte, unless it is listed as a difference with a reason. A listed difference that does not occur also fails the test.
  */
-import { LocalCluster, RedisServer, redisServerVersion } from "@kvorum/testkit";
+import { LocalCluster, needs, RedisServer } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { DUMPED_VALUES, DUMP_SCRIPTS } from "./comparison-dump.fixture.ts";
@@ -12,8 +12,6 @@ import { TYPE_SCRIPTS } from "./comparison-types.fixture.ts";
 import { VALUE_SCRIPTS } from "./comparison-values.fixture.ts";
 import { RawConnection, request } from "./raw-replies.fixture.ts";
 import { clientAt, contentsOf } from "./site.fixture.ts";
-
-const hasRedis = redisServerVersion().startsWith("7.");
 
 interface Difference {
   readonly said: string;
@@ -83,7 +81,7 @@ const UNLIKE: ReadonlyMap<string, string> = new Map([
   ["dbsize", "it asks every member, and is not fast"],
 ]);
 
-describe.skipIf(!hasRedis)("beside a real redis-server", () => {
+describe("beside a real redis-server", needs("redis-server"), () => {
   let redis: RedisServer;
   let cluster: LocalCluster;
 

@@ -2,9 +2,9 @@
 import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import { needs, PYTHON } from "@kvorum/testkit";
 import type { LocalCluster } from "@kvorum/testkit";
 import { beforeAll, describe, expect, test } from "vitest";
-import { PYTHON, hasRedisPy } from "./redis-py-found.fixture.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
 
 const run = promisify(execFile);
@@ -12,7 +12,7 @@ const run = promisify(execFile);
 const script = fileURLToPath(new URL("redis-py.fixture.py", import.meta.url));
 const pipelines = fileURLToPath(new URL("redis-py-pipelines.fixture.py", import.meta.url));
 
-describe.skipIf(!hasRedisPy)("redis-py", () => {
+describe("redis-py", needs("redis-py"), () => {
   let cluster: LocalCluster;
   beforeAll(async () => {
     cluster = await sharedCluster();

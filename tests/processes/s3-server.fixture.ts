@@ -1,12 +1,10 @@
-/** Runs Garage, a real S3 server, for one test. CONTRIBUTING.md says how it is installed. */
-import { execFile, spawn, spawnSync } from "node:child_process";
+/** Runs Garage, a real S3 server, for one test. */
+import { execFile, spawn } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { eventually } from "@kvorum/testkit";
 import { onTestFinished } from "vitest";
-
-export const hasS3Server = spawnSync("garage", ["--version"]).status === 0;
 
 const [KEY_ID, SECRET] = [`GK${"1".repeat(24)}`, "2".repeat(64)];
 

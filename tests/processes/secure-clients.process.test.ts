@@ -1,14 +1,13 @@
 /** Tests unmodified clients over TLS with a password, in standalone and in cluster mode. */
-import { execFile, spawnSync } from "node:child_process";
+import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { claimPorts, installedPackage, until } from "@kvorum/testkit";
+import { claimPorts, installedPackage, IS_NIGHTLY, needs, PYTHON, until } from "@kvorum/testkit";
 import { Cluster, Redis } from "ioredis";
 import { createClient, createCluster } from "redis";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
-import { PYTHON, hasRedisPy } from "./redis-py-found.fixture.ts";
 
 const HOST = "127.0.0.1";
 const KEYS = 50;
@@ -21,15 +20,6 @@ const addresses = [1, 2, 3].map((id) => ({ host: HOST, port: ports.base + id }))
 const authority = shop.path(".kvorum", "certs", "ca.pem");
 const passwordFile = shop.path(".kvorum", "password");
 let secret = { tls: { ca: "" }, password: "" };
-
-/** The go-redis test program, built only if Go and go-redis are present. Run `go mod download` in this folder to get go-redis. */
-const goFolder = fileURLToPath(new URL("go-redis", import.meta.url));
-const goProgram = shop.path("go-redis");
-const hasGoRedis =
-  spawnSync("go", ["build", "-o", goProgram, "."], {
-    cwd: goFolder,
-    env: { ...process.env, GOPROXY: "off", GOFLAGS: "-mod=readonly" },
-  }).status === 0;
 
 beforeAll(async () => {
   await shop.dev("--secure", "--port-base", String(ports.base));
@@ -54,7 +44,7 @@ async function expectToWork(name: string, client: Client): Promise<void> {
   expect(await Promise.all(keys.map((key) => client.get(key)))).toEqual(keys);
 }
 
-test("redis-cli", async () => {
+test("redis-cli", needs("redis-tools"), async () => {
   const words = ["--tls", "--cacert", authority, "-p", String(ports.base + 1)];
   const env = { ...process.env, REDISCLI_AUTH: secret.password };
   expect(await run("redis-cli", [...words, "SET", "cli", "1"], { env })).toEqual({
@@ -92,16 +82,21 @@ test("node-redis", async () => {
   cluster.destroy();
 });
 
-test.skipIf(!hasRedisPy)("redis-py", async () => {
+test("redis-py", needs("redis-py"), async () => {
   const script = fileURLToPath(new URL("redis-py-secure.fixture.py", import.meta.url));
   const words = addresses.map(({ port }) => String(port));
   expect(await run(PYTHON, [script, authority, passwordFile, ...words])).toEqual(SILENT);
 });
 
-test.skipIf(!hasGoRedis)("go-redis", async () => {
-  const words = addresses.map(({ host, port }) => `${host}:${port}`);
-  expect(await run(goProgram, [authority, passwordFile, ...words])).toEqual(SILENT);
-});
+if (IS_NIGHTLY)
+  test("go-redis", needs("go"), async () => {
+    const goProgram = shop.path("go-redis");
+    await run("go", ["build", "-buildvcs=false", "-o", goProgram, "."], {
+      cwd: fileURLToPath(new URL("go-redis", import.meta.url)),
+    });
+    const words = addresses.map(({ host, port }) => `${host}:${port}`);
+    expect(await run(goProgram, [authority, passwordFile, ...words])).toEqual(SILENT);
+  });
 
 test("a user that was made while a member was down can log in there, also after all have started again", async () => {
   const say = async (...words: string[]): Promise<void> => {

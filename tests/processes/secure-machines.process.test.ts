@@ -7,10 +7,10 @@ import { spawn, type ChildProcess } from "node:child_process";
 import { readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
-import { eventually, installedPackage, until } from "@kvorum/testkit";
+import { eventually, installedPackage, needs, until } from "@kvorum/testkit";
 import { afterAll, expect, test } from "vitest";
 import { type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
-import { NetworkLab, whyNoNetworks } from "../../packages/cli/src/network-lab.fixture.ts";
+import { NetworkLab } from "../../packages/cli/src/network-lab.fixture.ts";
 import { makeCertificateFiles } from "../../packages/server/src/tls/certificate-files.ts";
 import { notExcused } from "./client-load.fixture.ts";
 
@@ -91,12 +91,7 @@ function descriptors({ pid }: Running): number {
   return readdirSync(`/proc/${pid}/fd`).length;
 }
 
-const missing = whyNoNetworks();
-
-test("machines with certificates and users keep what they acknowledge, and strangers get nothing", async ({
-  skip,
-}) => {
-  skip(missing !== "", missing);
+test("secure machines lose no write, and strangers get nothing", needs("network-namespaces"), async () => {
   const lab = new NetworkLab(shop.path("hosts"));
   try {
     for (const [at, name] of MEMBERS.entries()) lab.add(name, `10.78.0.${at + 1}`);

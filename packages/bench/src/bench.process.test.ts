@@ -4,8 +4,8 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { needs } from "@kvorum/testkit";
 import { afterAll, expect, it } from "vitest";
-import { firstLineOf } from "./processes/run-program.ts";
 import type { Evidence } from "./runs/run-evidence.ts";
 import type { SlowMember } from "./runs/run-slow-member.ts";
 
@@ -13,13 +13,11 @@ const main = fileURLToPath(new URL("../dist/main.js", import.meta.url));
 const dir = mkdtempSync(join(tmpdir(), "kvorum-bench-test-"));
 afterAll(() => rmSync(dir, { recursive: true, force: true }));
 
-const noTool = firstLineOf("redis-benchmark", ["--version"]) === null;
-
 function bench(...words: string[]) {
   return spawnSync(process.execPath, [main, ...words], { encoding: "utf8", timeout: 240_000 });
 }
 
-it.skipIf(noTool)("measures rows in rounds, writes them down, and cleans up", () => {
+it("measures rows in rounds, writes them down, and cleans up", needs("redis-tools"), () => {
   const json = join(dir, "run.json");
   const data = mkdtempSync(join(dir, "data-"));
   const words = ["--only", "echo", "--rounds", "2", "--seconds", "0.2", "--json", json];
@@ -98,11 +96,7 @@ it("measures clients of the other members while one member hangs", () => {
   expect(codes).not.toContain("ERR");
 });
 
-const noEtcd = ["etcd", "etcdctl"].some(
-  (program) => firstLineOf(program, [program === "etcd" ? "--version" : "version"]) === null,
-);
-
-it.skipIf(noEtcd)("sets kvorum beside etcd, and floods it", () => {
+it("sets kvorum beside etcd, and floods it", needs("etcd"), () => {
   const json = join(dir, "evidence.json");
   const words = ["evidence", "--quick", "--only", "etcd", "--rounds", "1", "--seconds", "0.6"];
   const { status, stdout, stderr } = bench(...words, "--json", json, "--dir", dir);

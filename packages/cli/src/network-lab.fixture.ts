@@ -3,20 +3,6 @@ import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { killNow } from "@kvorum/testkit";
 
-/** Returns why network namespaces cannot be used on this machine, or an empty string if they can. */
-export function whyNoNetworks(): string {
-  const name = `kv${process.pid}-try`;
-  try {
-    ip("netns", "add", name);
-    ip("netns", "exec", name, "mount", "--bind", "/etc/hosts", "/etc/hosts");
-    return "";
-  } catch (error) {
-    return `network namespaces are not permitted: ${error instanceof Error ? error.message.trim() : String(error)}`;
-  } finally {
-    remove(name);
-  }
-}
-
 export class NetworkLab {
   readonly #prefix = `kv${process.pid}`;
   readonly #switch = `${this.#prefix}-switch`;

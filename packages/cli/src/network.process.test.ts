@@ -1,9 +1,9 @@
 /** Tests a cluster on three simulated machines with a client on a fourth: a shared configuration, host names and failing links. */
 import { writeFileSync } from "node:fs";
-import { eventually } from "@kvorum/testkit";
+import { eventually, needs } from "@kvorum/testkit";
 import { afterAll, expect, test } from "vitest";
 import { Workshop, type Ended, type Running } from "./kvorum-process.fixture.ts";
-import { NetworkLab, whyNoNetworks } from "./network-lab.fixture.ts";
+import { NetworkLab } from "./network-lab.fixture.ts";
 
 const MEMBERS = ["apple", "pear", "plum"] as const;
 const shop = new Workshop();
@@ -21,10 +21,7 @@ function writeConfig(): string {
   return path;
 }
 
-const missing = whyNoNetworks();
-
-test("writes go on while a member's link is cut, and the member catches up", async ({ skip }) => {
-  skip(missing !== "", missing);
+test("a cut link stops no write, and the member catches up", needs("network-namespaces"), async () => {
   const lab = new NetworkLab(shop.path("hosts"));
   try {
     for (const [at, name] of MEMBERS.entries()) lab.add(name, `10.77.0.${at + 1}`);

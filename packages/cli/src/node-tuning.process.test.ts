@@ -38,12 +38,14 @@ test("a member has eight threads in its pool, unless the user sets another numbe
   expect(threads - (await started("UV_THREADPOOL_SIZE=3")).threads).toBe(5);
 });
 
-test.skipIf(!("execve" in process))("it sizes the heap and the arenas, unless the user does", async () => {
-  const tuned = await started();
-  expect(tuned.words).toContain("--max-semi-space-size=32");
-  expect(tuned.env).toContain("MALLOC_ARENA_MAX=2");
-  const ownHeap = await started("NODE_OPTIONS=--max_semi_space_size=8");
-  expect(ownHeap.words).not.toContain("semi");
-  expect(ownHeap.env).toContain("MALLOC_ARENA_MAX=2");
-  expect((await started("MALLOC_ARENA_MAX=4")).env).toContain("MALLOC_ARENA_MAX=4");
-});
+// Node has `process.execve` since 22.15.
+if ("execve" in process)
+  test("it sizes the heap and the arenas, unless the user does", async () => {
+    const tuned = await started();
+    expect(tuned.words).toContain("--max-semi-space-size=32");
+    expect(tuned.env).toContain("MALLOC_ARENA_MAX=2");
+    const ownHeap = await started("NODE_OPTIONS=--max_semi_space_size=8");
+    expect(ownHeap.words).not.toContain("semi");
+    expect(ownHeap.env).toContain("MALLOC_ARENA_MAX=2");
+    expect((await started("MALLOC_ARENA_MAX=4")).env).toContain("MALLOC_ARENA_MAX=4");
+  });

@@ -5,5 +5,6 @@ export { LocalCluster, type ControlReply, type LocalClusterOptions, type Verb } 
 export { claimPorts, type PortBlock } from "./ports.ts";
 export { commandLineOf, killNow, processesOf } from "./processes.ts";
 export { RedisServer, redisServerVersion } from "./redis-server.ts";
+export { needs, NODE_IMAGE, PYTHON } from "./requirements.ts";
 export { IS_NIGHTLY } from "./sets.ts";
 export { HANG_MS, eventually, orHang, pause, until, untilTrue } from "./waiting.ts";

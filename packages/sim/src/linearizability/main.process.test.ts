@@ -3,10 +3,9 @@ import { execFile } from "node:child_process";
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { redisServerVersion } from "@kvorum/testkit";
+import { needs } from "@kvorum/testkit";
 import { describe, expect, test } from "vitest";
 import { type Patch, patched } from "../mutants/patched-core.ts";
-import { missingTools } from "./porcupine.ts";
 
 const MAIN = fileURLToPath(new URL("../../dist/linearizability/main.js", import.meta.url));
 
@@ -38,8 +37,8 @@ test("without Go, the command says how to get it", async () => {
   expect(code).toBe(2);
 });
 
-describe.skipIf(missingTools() !== "")("with Go", () => {
-  test.skipIf(redisServerVersion() === "")("Redis is accepted", async () => {
+describe("with Go", needs("go"), () => {
+  test("Redis is accepted", needs("redis-server"), async () => {
     const { code, output } = await run("--redis --minutes 0.05");
     expect(output).toMatch(/\n\d{4,} operations, \d+ keys, 0 faults, 0 failed\n$/);
     expect(code).toBe(0);

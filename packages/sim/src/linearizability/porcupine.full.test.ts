@@ -2,9 +2,10 @@
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { needs } from "@kvorum/testkit";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { Command, Request } from "./history.ts";
-import { buildChecker, check, type CheckOptions, missingTools } from "./porcupine.ts";
+import { buildChecker, check, type CheckOptions } from "./porcupine.ts";
 
 const FORMS: Readonly<Record<string, Request["form"]>> = {
   MULTI: "transaction",
@@ -86,7 +87,7 @@ const EXCEPTIONS: Readonly<Record<string, readonly string[]>> = {
   "two concurrent DELs both return 1": ["SET a -> OK", "5-9 DEL -> 1", "5-9 DEL -> 1"],
 };
 
-describe.skipIf(missingTools() !== "")("porcupine with the model of Redis", () => {
+describe("porcupine with the model of Redis", needs("go"), () => {
   let folder = "";
   beforeAll(async () => {
     folder = mkdtempSync(join(tmpdir(), "kvorum-history-"));

@@ -1,0 +1,96 @@
+/**
+ * What tests need from the machine. A test whose requirement is missing fails and says how to get it, so that a green run never
+ * hides a test that did not run. `KVORUM_TEST_WITHOUT=garage,root` asks to skip the tests that need those.
+ */
+import { spawnSync } from "node:child_process";
+
+/** The system's Python, because that is where Debian installs redis-py. */
+export const PYTHON = "/usr/bin/python3";
+
+/** The base of the container image. Tests pull nothing, so it must be in Podman's store. */
+export const NODE_IMAGE = process.env["KVORUM_TEST_NODE_IMAGE"] ?? "node:24-slim";
+
+interface Requirement {
+  /** A shell command that succeeds if the requirement is met. */
+  readonly probe: string;
+  readonly advice: string;
+  /** Whether `KVORUM_TEST_WITHOUT=root` covers it too. */
+  readonly needsRoot?: true;
+}
+
+function programs(advice: string, ...names: string[]): Requirement {
+  return { probe: names.map((name) => `command -v ${name}`).join(" && "), advice };
+}
+
+function debian(packages: string): string {
+  return `apt-get install ${packages}`;
+}
+
+function condaForge(packages: string): string {
+  return `run .ci/install-nightly, or install ${packages} from conda-forge and put it on the PATH`;
+}
+
+const REQUIREMENTS = {
+  chromium: programs(debian("chromium fonts-dejavu-core"), "chromium"),
+  containers: {
+    probe: `[ "$(id -u)" = 0 ] && podman image exists ${NODE_IMAGE}`,
+    advice: `be root, ${debian("podman crun netavark aardvark-dns")}, and podman pull ${NODE_IMAGE}`,
+    needsRoot: true,
+  },
+  curl: programs(debian("curl"), "curl"),
+  "docker-compose": programs(condaForge("docker-compose"), "docker-compose"),
+  etcd: programs(condaForge("etcd"), "etcd", "etcdctl"),
+  garage: programs(condaForge("garage"), "garage"),
+  go: programs(debian("golang-go ca-certificates"), "go"),
+  helm: programs(condaForge("kubernetes-helm"), "helm"),
+  kubernetes: programs(condaForge("kubernetes-server and kubernetes-client"), "kube-apiserver", "kubectl"),
+  mounts: {
+    probe: "unshare --mount mount -t tmpfs none /mnt",
+    advice: `be root (in a container: a privileged one), and ${debian("mount util-linux")}`,
+    needsRoot: true,
+  },
+  "network-namespaces": {
+    probe:
+      "ip netns add kv$$ && trap 'ip netns delete kv$$' EXIT && ip netns exec kv$$ mount --bind /etc/hosts /etc/hosts",
+    advice: `be root (in a container: a privileged one), and ${debian("iproute2 mount")}`,
+    needsRoot: true,
+  },
+  "open-files": { probe: '[ "$(ulimit -n)" -ge 4096 ]', advice: "raise the hard limit: ulimit -n 4096" },
+  openssl: programs(debian("openssl"), "openssl"),
+  promtool: programs(debian("prometheus"), "promtool"),
+  "python-venv": {
+    probe: `${PYTHON} -c 'import ensurepip, sys; assert sys.version_info >= (3, 11)'`,
+    advice: `${debian("python3-venv")}, for Python 3.11 or newer`,
+  },
+  "redis-py": { probe: `${PYTHON} -c 'import redis'`, advice: debian("python3-redis") },
+  "redis-server": {
+    probe: "redis-server --version | grep -F ' v=7.'",
+    advice: `${debian("redis-server")}, or install redis-server=7 from conda-forge; replies are compared with Redis 7`,
+  },
+  "redis-tools": programs(debian("redis-tools"), "redis-cli", "redis-benchmark"),
+  strace: { probe: "strace -o /dev/null true", advice: `${debian("strace")}, and allow ptrace` },
+  systemd: programs(debian("systemd"), "systemd-analyze"),
+} satisfies Record<string, Requirement>;
+
+type Name = keyof typeof REQUIREMENTS;
+
+/**
+ * Returns the options of a test or suite that needs `names`: `test("…", needs("garage"), …)`. Throws if one is missing, unless
+ * `KVORUM_TEST_WITHOUT` asks to skip the test.
+ */
+export function needs(...names: Name[]): { readonly skip: boolean } {
+  const without = (process.env["KVORUM_TEST_WITHOUT"] ?? "").split(",").filter((name) => name !== "");
+  const known = ["root", ...Object.keys(REQUIREMENTS)];
+  const unknown = without.find((name) => !known.includes(name));
+  if (unknown !== undefined)
+    throw new Error(`KVORUM_TEST_WITHOUT names "${unknown}", which is none of: ${known.join(", ")}`);
+  const needed = names.map((name): Requirement & { name: Name } => ({ name, ...REQUIREMENTS[name] }));
+  if (needed.some(({ name, needsRoot }) => without.includes(name) || (needsRoot && without.includes("root"))))
+    return { skip: true };
+  const missing = needed.find(({ probe }) => spawnSync("/bin/sh", ["-c", probe]).status !== 0);
+  if (missing === undefined) return { skip: false };
+  const { name, advice } = missing;
+  throw new Error(
+    `A test needs ${name}, which this machine lacks. To get it: ${advice}. To skip such tests, set KVORUM_TEST_WITHOUT=${name}.`,
+  );
+}
