@@ -1,4 +1,4 @@
-/** Checks that the page on libraries names the versions that `tests/processes/libraries.process.test.ts` runs. */
+/** Checks that the page on libraries names the versions that `tests/processes/libraries.nightly.test.ts` runs. */
 import { expect, test } from "vitest";
 import { LIBRARIES } from "../processes/libraries.fixture.ts";
 

@@ -1,4 +1,4 @@
-/** Checks what `kvorum setup` writes and refuses. tests/processes/production-page.process.test.ts runs the installers. */
+/** Checks what `kvorum setup` writes and refuses. tests/processes/production-page.nightly.test.ts runs the installers. */
 import { X509Certificate } from "node:crypto";
 import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";

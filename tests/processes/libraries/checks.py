@@ -1,4 +1,4 @@
-"""Checks of the libraries for Python; `../libraries.process.test.ts` says how they are run.
+"""Checks of the libraries for Python; `../libraries.nightly.test.ts` says how they are run.
 
 Arguments: the name of a check, the URLs of two members, and one hash tag for each proposer.
 Libraries swallow errors, so every effect is read back, mostly at the other member.

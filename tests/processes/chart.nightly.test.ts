@@ -1,4 +1,4 @@
-/** Checks the Helm chart of the installed package with Helm and with a real API server. chart-pods.process.test.ts runs its pods. */
+/** Checks the Helm chart of the installed package with Helm and with a real API server. chart-pods.nightly.test.ts runs its pods. */
 import { spawn } from "node:child_process";
 import { generateKeyPairSync, randomUUID } from "node:crypto";
 import { once } from "node:events";
