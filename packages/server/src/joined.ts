@@ -2,7 +2,7 @@
  * Joining a running cluster. The cluster's reply (the new member's id, the agreed topology and the other members'
  * addresses) is saved in the data directory, because no configuration file can contain it.
  */
-import { existsSync, mkdirSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import {
   DEFAULT_LIMITS,
@@ -21,7 +21,8 @@ import { ConfigError, type MemberConfig } from "./config/member-config.ts";
 import { LISTS_ITSELF_ALONE } from "./config/parse-config.ts";
 import { credentialsOf } from "./credentials.ts";
 import { StartRefusal } from "./start-refusal.ts";
-import { JOINED_FILE, writeDurably } from "./storage/own-place.ts";
+import { makeDirectoryDurably, writeDurably } from "./files/durable.ts";
+import { JOINED_FILE } from "./storage/own-place.ts";
 
 type Joined = AdminAnswers["ADD-MEMBER"];
 
@@ -70,7 +71,7 @@ export async function joiningMember(
     throw error instanceof StartRefusal ? problem(choice.config, error.message) : error;
   });
   try {
-    mkdirSync(dir, { recursive: true, mode: 0o700 });
+    makeDirectoryDurably(dir);
   } catch (error) {
     throw problem(choice.config, `the data directory ${dir} cannot be made (${String(error)})`);
   }

@@ -58,6 +58,18 @@ function directoryAt(root: string): Blobs {
     if (hasObjects && !(await readdir(root)).some(isObjectName))
       throw new Error("it has become empty; is its disk mounted?");
   };
+  /** The folders that this process has synced up to the root. Another `put`, or a killed process, may have made one without that. */
+  const durable = new Set<string>();
+  /** Makes the entries of `folder` durable, and `folder` itself. `made` is the highest folder that has just been made. */
+  const syncFolders = async (folder: string, made: string | undefined): Promise<void> => {
+    if (made !== undefined) durable.clear();
+    const highest = made !== undefined && made.length <= root.length ? dirname(made) : root;
+    for (let each = folder; ; each = dirname(each)) {
+      await synced(each, null);
+      if (each === highest || durable.has(folder)) break;
+    }
+    durable.add(folder);
+  };
   const list = async (prefix: string): Promise<string[]> => {
     const names: string[] = [];
     for (const entry of (await unlessAbsent(readdir(join(root, prefix), { withFileTypes: true }))) ?? []) {
@@ -88,10 +100,7 @@ function directoryAt(root: string): Blobs {
       } finally {
         await rm(draft, { force: true });
       }
-      for (let folder = dirname(path); ; folder = dirname(folder)) {
-        await synced(folder, null);
-        if (made === undefined || folder === dirname(made)) break;
-      }
+      await syncFolders(dirname(path), made);
       [isWriter, hasObjects] = [true, true];
     },
     async get(name) {

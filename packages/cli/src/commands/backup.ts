@@ -1,5 +1,7 @@
 /** `kvorum backup`: runs a backup, and looks into its archive. See docs/backup.md. */
-import { writeFile } from "node:fs/promises";
+import { writeFileSync } from "node:fs";
+import { dirname } from "node:path";
+import { syncDirectory } from "@kvorum/server/durable-files";
 import { type Command, Option } from "commander";
 import type { RunOptions } from "../archive/run-backup.ts";
 import { type ConfirmationOptions, unconfirmed, withConfirmation } from "../shell/confirmation.ts";
@@ -135,7 +137,13 @@ async function makeKey(file: string, terminal: Terminal): Promise<void> {
   const identity = await generateX25519Identity();
   const recipient = await identityToRecipient(identity);
   try {
-    await writeFile(file, `# public key: ${recipient}\n${identity}\n`, { flag: "wx", mode: 0o600 });
+    writeFileSync(file, `# public key: ${recipient}\n${identity}\n`, {
+      flag: "wx",
+      mode: 0o600,
+      flush: true,
+    });
+    // An archive that is encrypted for this key cannot be read without it.
+    syncDirectory(dirname(file));
   } catch (error) {
     throw usage(`${file} cannot be made: ${wordsOf(error)}`);
   }

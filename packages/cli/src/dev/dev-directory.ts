@@ -2,7 +2,8 @@
 import { createHash } from "node:crypto";
 import { lstatSync, mkdirSync, readdirSync, realpathSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
+import { dirname, join, resolve } from "node:path";
+import { syncDirectory } from "@kvorum/server/durable-files";
 import { EXIT, Failure, systemCodeOf, usage, wordsOf } from "../shell/failure.ts";
 
 /** The settings file marks a directory as a cluster's, so it is the first file to be written and the last to be removed. */
@@ -128,9 +129,10 @@ function directoryFailure(root: string, error: unknown): Failure {
   return new Failure(EXIT.refused, code, `cannot use ${root}: ${wordsOf(error)}`, "give another with --dir");
 }
 
-/** Replaces a file atomically, so that readers see either the old or the new text. */
+/** Replaces a file atomically and durably, so that readers see either the old or the new text. */
 export function writeWhole(path: string, text: string): void {
   const temporary = `${path}.${process.pid}.tmp`;
   writeFileSync(temporary, text, { mode: 0o600, flush: true });
   renameSync(temporary, path);
+  syncDirectory(dirname(path));
 }

@@ -7,11 +7,12 @@
  *     NAME.sh           the installer of a member, made again from the files above at each run
  */
 import { randomBytes } from "node:crypto";
-import { existsSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { addressText } from "@kvorum/core";
 import { certificateNeeds, parseConfigText } from "@kvorum/server";
 import { makeCertificateFiles } from "@kvorum/server/certificate-files";
+import { makeDirectoryDurably } from "@kvorum/server/durable-files";
 import { writeWhole } from "../dev/dev-directory.ts";
 import { EXIT, Failure, usage } from "../shell/failure.ts";
 import { installerText } from "./installer.ts";
@@ -70,7 +71,7 @@ export async function setUp(wish: SetupWish): Promise<SetUpMember[]> {
   for (const { name, text } of files)
     await parseConfigText({ source: name, text, baseDir: dir, self: FIRST });
 
-  mkdirSync(dir, { recursive: true, mode: 0o700 });
+  makeDirectoryDurably(dir);
   await certify(wish, [...known, ...added.map(({ name, address }) => ({ name, hosts: [address] }))]);
   if (!existsSync(join(dir, "password")))
     writeWhole(join(dir, "password"), `${randomBytes(16).toString("hex")}\n`);

@@ -35,7 +35,9 @@ put() {
     cp -p "$1" "$1.old"
     echo "$1 has changed, and takes effect when the member restarts; the former file is $1.old"
   fi
+  sync "$1.new"
   mv "$1.new" "$1"
+  sync "\${1%/*}"
 }
 
 # An installed release stays as it is: an upgrade needs a rolling restart. The script names no release, because it is also used

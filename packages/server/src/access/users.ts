@@ -2,8 +2,9 @@
  * This member's view of the cluster's users. The member polls for changes and keeps a copy on its own disk, so that
  * after a restart it can authenticate clients even without the other members.
  */
-import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import type { Events, MemberApi } from "@kvorum/core";
+import { writeDurably } from "../files/durable.ts";
 import {
   type Account,
   accountsText,
@@ -157,8 +158,7 @@ export class Users {
     const { file } = this.#parts;
     if (file === null) return;
     try {
-      writeFileSync(`${file}.tmp`, accountsText(accounts), { mode: 0o600, flush: true });
-      renameSync(`${file}.tmp`, file);
+      writeDurably(file, () => accountsText(accounts));
     } catch (error) {
       this.#tell(`the copy of the users cannot be written: ${String(error)}`);
     }

@@ -1,6 +1,8 @@
 /** Loads the secret that all members of a cluster share, or creates it at the first start. */
 import { randomBytes } from "node:crypto";
 import { linkSync, readFileSync, unlinkSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
+import { syncDirectory } from "../files/durable.ts";
 import { unreadableFile } from "./unreadable-file.ts";
 
 const SECRET_BYTES = 32;
@@ -39,6 +41,7 @@ function make(path: string): string {
     } finally {
       unlinkSync(draft);
     }
+    syncDirectory(dirname(path));
     return readFileSync(path, "utf8");
   } catch (error) {
     throw new Error(

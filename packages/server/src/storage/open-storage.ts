@@ -10,7 +10,7 @@
  *     DIR/place                         marker that tells the original directory from a copy
  *     DIR/process-N/                    the directories of further members on this host
  */
-import { existsSync, mkdirSync, readdirSync, realpathSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, realpathSync, rmSync } from "node:fs";
 import { unlink } from "node:fs/promises";
 import { join } from "node:path";
 import {
@@ -27,23 +27,15 @@ import {
 } from "@kvorum/core";
 import { PROCESS_DIR } from "../config/processes.ts";
 import type { EngineSizes } from "../config/memory.ts";
+import { makeDirectoryDurably, writeDurably } from "../files/durable.ts";
 import { REBUILD_FILES, noteCorruption, rebuildIfCorrupt } from "./engine-rebuild.ts";
 import type { EngineRefusal } from "./engine-refusal.ts";
 import { BALLAST_FILE, releaseBallastIfFull } from "./disk-reserve.ts";
 import { NodeFiles } from "./node-files.ts";
-import {
-  JOINED_FILE,
-  PLACE_FILE,
-  USERS_FILE,
-  doubtAbout,
-  keepRenewingMark,
-  noteLoss,
-  writeDurably,
-} from "./own-place.ts";
+import { JOINED_FILE, PLACE_FILE, USERS_FILE, doubtAbout, keepRenewingMark, noteLoss } from "./own-place.ts";
 import { openRocksEngine, type RocksEngine } from "./rocks-engine.ts";
 import { staggerOf } from "./stagger.ts";
 
-const DIR_MODE = 0o700;
 const GAPS_FILE = "engine-gaps";
 /**
  * Names allowed, besides a secret file, in a directory that has no identity yet: leftovers of an earlier start, and `lost+found`.
@@ -176,7 +168,7 @@ async function tryOpen(options: OpenStorageOptions): Promise<OpenedStorage | Ref
  */
 function prepareDirectory(dir: string): string | RefusedStorage {
   try {
-    mkdirSync(dir, { recursive: true, mode: DIR_MODE });
+    makeDirectoryDurably(dir);
     const place = realpathSync(dir);
     const strangers = existsSync(join(place, IDENTITY_FILE))
       ? []

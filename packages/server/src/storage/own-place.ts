@@ -8,19 +8,11 @@
  * `rsync` skips a file that never changes, and a `chown -R` at each container start would trigger a recovery, which
  * needs all other members.
  */
-import {
-  type BigIntStats,
-  closeSync,
-  fstatSync,
-  fsyncSync,
-  openSync,
-  readFileSync,
-  renameSync,
-  writeSync,
-} from "node:fs";
+import { type BigIntStats, closeSync, fstatSync, openSync, readFileSync } from "node:fs";
 import { type FileHandle, open, readFile, rename, rm, stat } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import type { Doubt, SlotRange } from "@kvorum/core";
+import { writeDurably } from "../files/durable.ts";
 
 export const PLACE_FILE = "place";
 /** File with the cluster's reply to this member's join request; see `joined.ts`. */
@@ -134,29 +126,6 @@ function readMark(path: string): { readonly text: string; readonly own: string }
   }
   try {
     return { text: readFileSync(descriptor, "latin1"), own: markOf(descriptor) };
-  } finally {
-    closeSync(descriptor);
-  }
-}
-
-/** Replaces a file atomically and durably: writes a temporary file, fsyncs it, renames it, and fsyncs the directory. */
-export function writeDurably(path: string, textOf: (descriptor: number) => string): void {
-  const descriptor = openSync(`${path}.tmp`, "w", 0o600);
-  try {
-    writeSync(descriptor, textOf(descriptor));
-    fsyncSync(descriptor);
-  } finally {
-    closeSync(descriptor);
-  }
-  renameSync(`${path}.tmp`, path);
-  syncDirectory(dirname(path));
-}
-
-/** Fsyncs a directory, so that files created, renamed or removed in it survive a power cut. */
-export function syncDirectory(dir: string): void {
-  const descriptor = openSync(dir, "r");
-  try {
-    fsyncSync(descriptor);
   } finally {
     closeSync(descriptor);
   }

@@ -1,7 +1,8 @@
 /** Writes a cluster's certificate directory: `ca.pem`, its key `ca.key`, and `NAME.pem` and `NAME.key` for each member. */
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { CA_FILE } from "../config/tls-config.ts";
+import { makeDirectoryDurably, writeDurably } from "../files/durable.ts";
 import { type CertificateWish, type KeyPair, makeAuthority, makeCertificate } from "./authority.ts";
 
 export interface FilesWish {
@@ -21,7 +22,7 @@ export interface FilesWish {
  */
 export async function makeCertificateFiles(wish: FilesWish): Promise<string[]> {
   const { dir, cluster, days, certificates, renew, newAuthority } = wish;
-  mkdirSync(dir, { recursive: true, mode: 0o700 });
+  makeDirectoryDurably(dir);
   const made: string[] = [];
   const caPath = join(dir, CA_FILE);
   const caKeyPath = join(dir, "ca.key");
@@ -29,16 +30,16 @@ export async function makeCertificateFiles(wish: FilesWish): Promise<string[]> {
   let authority: KeyPair;
   if (former === "" || newAuthority) {
     authority = await makeAuthority(cluster);
-    replace(caKeyPath, authority.key, 0o600);
-    replace(caPath, authority.cert + former, 0o644);
+    writeDurably(caKeyPath, () => authority.key);
+    writeDurably(caPath, () => authority.cert + former, 0o644);
     made.push("ca.key", CA_FILE);
   } else authority = { cert: former, key: readFileSync(caKeyPath, "utf8") };
   for (const each of certificates) {
     const stem = fileStem(each);
     if (existsSync(join(dir, `${stem}.pem`)) && !renew) continue;
     const { cert, key } = await makeCertificate(authority, { ...each, cluster, days });
-    replace(join(dir, `${stem}.key`), key, 0o600);
-    replace(join(dir, `${stem}.pem`), cert, 0o644);
+    writeDurably(join(dir, `${stem}.key`), () => key);
+    writeDurably(join(dir, `${stem}.pem`), () => cert, 0o644);
     made.push(`${stem}.key`, `${stem}.pem`);
   }
   return made;
@@ -46,10 +47,4 @@ export async function makeCertificateFiles(wish: FilesWish): Promise<string[]> {
 
 function fileStem({ use, name }: Pick<CertificateWish, "use" | "name">): string {
   return use === "member" ? name : `${use}-${name}`;
-}
-
-/** Replaces a file atomically, so that a concurrent reader sees either the old or the new content. */
-function replace(path: string, text: string, mode: number): void {
-  writeFileSync(`${path}.tmp`, text, { mode, flush: true });
-  renameSync(`${path}.tmp`, path);
 }
