@@ -1,17 +1,11 @@
 /** The command line of the benchmarks. */
 import { Command, CommanderError } from "commander";
-import { addBackground } from "./commands/background.ts";
 import { addCompare } from "./commands/compare.ts";
 import { progress, seconds, wholeNumber } from "./commands/common-flags.ts";
 import { addScale } from "./commands/scale.ts";
-import { addDeletes } from "./commands/deletes.ts";
 import { addEvidence } from "./commands/evidence.ts";
 import { addFaults } from "./commands/faults.ts";
 import { addAvailability, addMembers } from "./commands/members.ts";
-import { addMicro } from "./commands/micro.ts";
-import { addOpenLoop } from "./commands/open-loop.ts";
-import { addRegions } from "./commands/regions.ts";
-import { addTrees } from "./commands/trees.ts";
 import { BenchFailure, EXIT, type ExitCode } from "./processes/failure.ts";
 
 const afterHelp = `
@@ -54,15 +48,9 @@ function build(done: (code: ExitCode) => void): Command {
     .exitOverride();
   addCompare(program, done);
   addEvidence(program, done);
-  addOpenLoop(program, done);
   addFaults(program, done);
-  addBackground(program, done);
   addScale(program, done);
   addMembers(program, done);
   addAvailability(program, done);
-  addDeletes(program, done);
-  addMicro(program, done);
-  addRegions(program, done);
-  addTrees(program, done);
   return program;
 }

@@ -13,7 +13,6 @@ const FULL = { rounds: 3, seconds: 10, keys: 100_000, massKeys: 1_000_000 };
 const SLOW_QUICK = { rounds: 1, seconds: 3, keys: 500, warmUp: 10 };
 const SLOW_FULL = { rounds: 5, seconds: 5, keys: 10_000, warmUp: 900 };
 
-const HALF = 0.5;
 const SLOW_PER_SECOND = 500;
 
 interface FaultsFlags extends CommonFlags {
@@ -87,7 +86,6 @@ async function faults(flags: FaultsFlags): Promise<ExitCode> {
       only: flags.only ?? [],
       perSecond: flags.rate ?? null,
       isSecure: flags.tls === true,
-      share: HALF,
       onProgress: progress,
     }),
   );

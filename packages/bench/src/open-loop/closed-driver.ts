@@ -63,12 +63,7 @@ export class ClosedDriver implements CallHandler {
     }
   }
 
-  onEnd(call: Call, error: string | null, nowMs: number): void {
-    if (error === null && call.kind === "modify") {
-      call.kind = "write";
-      this.#send(call, nowMs);
-      return;
-    }
+  onEnd(_call: Call, error: string | null): void {
     this.#outstanding--;
     if (error === null) {
       this.#answered++;

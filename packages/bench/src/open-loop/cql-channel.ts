@@ -23,9 +23,7 @@ const UPDATE = "UPDATE bench.pairs SET v = :v WHERE k = :k";
 
 const STATEMENTS: Readonly<Record<RequestKind, string>> = {
   read: SELECT,
-  modify: SELECT,
   write: UPDATE,
-  discard: UPDATE,
   delete: "DELETE FROM bench.pairs WHERE k = :k",
   // Cassandra can change a TTL only by rewriting the value.
   expire: `UPDATE bench.pairs USING TTL ${TTL_SECONDS} SET v = :v WHERE k = :k`,

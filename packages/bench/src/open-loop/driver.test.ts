@@ -71,18 +71,6 @@ describe("open loop", () => {
     expect(report.lateness.maxMs).toBeCloseTo(300, 0);
   });
 
-  it("a modification is a read, then a write, and one latency", () => {
-    const { server, recorder, driver } = start(1, 1, "modify");
-    driver.onTick(0);
-    server.answer(10);
-    expect(driver.outstanding).toBe(1);
-    server.answer(30);
-    expect(server.kinds).toEqual(["modify", "write"]);
-    const [phase] = recorder.report(1000).phases;
-    expect(phase?.count).toBe(1);
-    expect(phase?.maxMs).toBeCloseTo(30, 1);
-  });
-
   it("errors are counted by code, and have no latency", () => {
     const { server, recorder, driver } = start(1000, 0.003);
     driver.onTick(2);

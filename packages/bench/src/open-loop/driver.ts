@@ -3,7 +3,7 @@
  * uses no clock or socket directly, so a test can simulate a stall to the millisecond.
  */
 import type { KeyChooser } from "./key-chooser.ts";
-import { SECOND, type RequestKind } from "./mix.ts";
+import type { RequestKind } from "./mix.ts";
 import type { Recorder } from "./recorder.ts";
 import type { Schedule } from "./schedule.ts";
 
@@ -16,8 +16,7 @@ export interface CallHandler {
 export class Call {
   readonly dueMs: number;
   readonly key: number;
-  /** The current step. A `modify` becomes a `write` after its read, and a `discard` becomes a `delete` after its write. */
-  kind: RequestKind;
+  readonly kind: RequestKind;
   readonly handler: CallHandler;
 
   constructor(dueMs: number, key: number, kind: RequestKind, handler: CallHandler) {
@@ -87,18 +86,8 @@ export class Driver implements CallHandler {
 
   onEnd(call: Call, error: string | null, nowMs: number): void {
     const { recorder } = this.#parts;
-    const second = SECOND[call.kind];
-    if (error === null && second !== undefined) {
-      const channel = this.#pick(call.key);
-      if (channel !== null) {
-        call.kind = second;
-        channel.send(call, nowMs);
-        return;
-      }
-    }
     this.#outstanding--;
     if (error !== null) recorder.failed(call.dueMs, error, nowMs);
-    else if (second !== undefined) recorder.failed(call.dueMs, "UNREACHABLE", nowMs);
     else recorder.answered(call.dueMs, nowMs, call.kind);
   }
 

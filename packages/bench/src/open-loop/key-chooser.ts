@@ -1,10 +1,8 @@
 /** Chooses the key of each request: uniformly, or by Zipf's law as in YCSB. */
 import type { Random } from "@kvorum/core";
 
-export const DISTRIBUTIONS = ["uniform", "zipfian"] as const;
-
 /** `hot` always picks the same key, which lies outside the key range of the other distributions. */
-export type Distribution = (typeof DISTRIBUTIONS)[number] | "hot";
+export type Distribution = "uniform" | "zipfian" | "hot";
 
 /** The skew that YCSB uses. The hottest of a million keys gets 1 request in 15. */
 export const ZIPF_SKEW = 0.99;

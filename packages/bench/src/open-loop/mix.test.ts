@@ -1,8 +1,8 @@
 import { Prng } from "@kvorum/core";
 import { expect, it } from "vitest";
-import { drawKind, MIX_NAMES, MIXES } from "./mix.ts";
+import { drawKind, MIXES } from "./mix.ts";
 
-it.each([...MIX_NAMES, "discard", "commands"] as const)("%s has the parts that its name says", (name) => {
+it.each(["50/50", "commands"] as const)("%s has the parts that its name says", (name) => {
   const mix = MIXES[name];
   const random = new Prng(3);
   const draws = 100_000;

@@ -39,7 +39,6 @@ function wordsOf({ kind, key: index }: Pick<Call, "kind" | "key">, value: string
   const key = keyName(index);
   switch (kind) {
     case "write":
-    case "discard":
       return ["SET", key, value];
     case "delete":
       return ["DEL", key];

@@ -1,6 +1,6 @@
 /** `npm run bench -- faults`: sends requests at a constant rate, half the cluster's capacity, while faults are injected. */
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { KvorumCluster, type KvorumOptions } from "../systems/kvorum.ts";
+import { KvorumCluster } from "../systems/kvorum.ts";
 import { pidsOf, type Ground } from "../systems/system.ts";
 import { SCENARIOS, type FaultGoal, type Scenario, type Stage } from "../faults/scenarios.ts";
 import { DriverProcess, targetOf } from "../open-loop/driver-process.ts";
@@ -23,13 +23,10 @@ export interface FaultsOptions {
   readonly massKeys: number;
   /** Run only the scenarios whose name contains one of these strings. If empty, all scenarios. */
   readonly only: readonly string[];
-  /** Request rate. If null, the rate is `share` times the cluster's measured capacity. */
+  /** Request rate. If null, the rate is half of the cluster's measured capacity. */
   readonly perSecond: number | null;
-  readonly share: number;
   /** Whether members use TLS with each other. Clients may connect with or without it. */
   readonly isSecure?: boolean;
-  /** Overrides of the members' default limits. */
-  readonly limits?: NonNullable<KvorumOptions["limits"]>;
   readonly onProgress: (text: string) => void;
 }
 
@@ -66,7 +63,6 @@ export async function runFaults(ground: Ground, options: FaultsOptions): Promise
   try {
     const cluster = await KvorumCluster.start(ground, {
       flags: ["--import", hooks],
-      limits: options.limits ?? {},
       clients: { surplusMsMax: SURPLUS_MS_MAX },
       isSecure: options.isSecure === true,
     });
@@ -82,7 +78,7 @@ export async function runFaults(ground: Ground, options: FaultsOptions): Promise
     // Discard the first capacity measurement, during which the members' JIT is still warming up.
     await driver.capacity(target, load, WARM_UP_SECONDS);
     const capacity = await driver.capacity(target, load, WARM_UP_SECONDS);
-    const perSecond = options.perSecond ?? Math.max(1, Math.round(capacity * options.share));
+    const perSecond = options.perSecond ?? Math.max(1, Math.round(capacity / 2));
     onProgress(`${perSecond} requests a second`);
     const parts = { ...options, work: ground.work, cluster, driver, loader, target, load, perSecond };
     const stage = stageOf(parts, found);

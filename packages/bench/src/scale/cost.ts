@@ -1,7 +1,7 @@
 /** The costs that the parts of `npm run bench -- scale` report, and their shared sizes and loads. */
 import type { DriverLoad } from "../open-loop/plan.ts";
 import type { Ground } from "../systems/system.ts";
-import { filledRow, keyName } from "../trees/filled-rows.ts";
+import { filledRow, keyName } from "./filled-rows.ts";
 
 /** A measured cost, which is a line of the table. `perTerabyte` is the cost for a member with that many terabytes; null if the size does not matter. */
 export interface Cost {

@@ -4,7 +4,7 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { type Bytes, type EngineError, type EngineHandler, SLOTS, treeSpace } from "@kvorum/core";
 import { type RocksEngine, openRocksEngine } from "@kvorum/server/parts";
-import { filledRow, keyName, keyOfName } from "../trees/filled-rows.ts";
+import { filledRow, keyName, keyOfName } from "./filled-rows.ts";
 
 export interface Fill {
   readonly keys: number;

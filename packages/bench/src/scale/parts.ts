@@ -5,7 +5,7 @@ import { residentBytesOf } from "../processes/cpu-time.ts";
 import { pause } from "../processes/pause.ts";
 import { grouped } from "../report/markdown.ts";
 import { ask, askJson } from "../systems/ask.ts";
-import { targetOf } from "../runs/run-regions.ts";
+import type { DriverTarget } from "../open-loop/plan.ts";
 import { FarRegions } from "../systems/far-regions.ts";
 import { backupCost, backupMemory } from "./backup.ts";
 import { KB, MB, PER_SECOND, type Part, hoursFrom, loadOf, rowBytes } from "./cost.ts";
@@ -145,10 +145,14 @@ const catchUp: Part = (ground, share, report) =>
     });
   });
 
+function targetOf({ ports }: FarRegions): DriverTarget {
+  return { ports, slots: [], connectionsOfEach: 20 };
+}
+
 const region: Part = async (ground, share, report) => {
   const keys = Math.ceil(share * 500_000);
   const [regions, driver] = [
-    await FarRegions.start(ground, 50, null, "outage"),
+    await FarRegions.start(ground, 50, "outage"),
     await DriverProcess.start(ground.work),
   ];
   try {
@@ -157,7 +161,7 @@ const region: Part = async (ground, share, report) => {
     await pause(5_000);
     await regions.heal();
     const startMs = performance.now();
-    await regions.untilOwed(0);
+    await regions.untilCaughtUp();
     const measured = `${grouped((1000 * keys) / (performance.now() - startMs))} keys/s`;
     report({
       what: "a region catching up, idle",

@@ -1,8 +1,7 @@
 /**
  * Starts two regions of three members with `kvorum dev`, which delays the traffic between them. In production the
- * second region would have its own machines, so here it runs at low CPU priority, and optionally on another disk.
+ * second region would have its own machines, so here it runs at low CPU priority.
  */
-import { rmSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { ADMIN_ANSWERS } from "@kvorum/server/admin-answers";
@@ -10,7 +9,6 @@ import { BenchFailure } from "../processes/failure.ts";
 import { pause } from "../processes/pause.ts";
 import { runProgram } from "../processes/run-program.ts";
 import { type ServerCommand, ServerProcess } from "../processes/server-process.ts";
-import { WorkDirectory } from "../processes/work-directory.ts";
 import { yieldCpu } from "../processes/yield-cpu.ts";
 import { askJson } from "./ask.ts";
 import type { Ground } from "./system.ts";
@@ -21,31 +19,15 @@ const LOOK_EVERY_MS = 100;
 const LEVEL_MS_MAX = 1_800_000;
 const program = fileURLToPath(import.meta.resolve("kvorum/bin/kvorum.js"));
 
-/** Writes that the first region has not yet delivered to the second, and its memory use, summed over its members. */
-export interface Backlog {
-  readonly keys: number;
-  /** Disk space taken by the references to undelivered keys. */
-  readonly bytes: number;
-  readonly residentBytes: number;
-}
-
 export class FarRegions {
   /** Client ports of the members of the first region. */
   readonly ports: readonly number[];
-  readonly #command: ServerCommand;
   readonly #dir: string;
   readonly #base: number;
-  /** Directory for the second region's data. If null, that data is in the run's work directory. */
-  readonly #far: WorkDirectory | null;
-  #dev: ServerProcess;
+  readonly #dev: ServerProcess;
 
-  /** `latencyMs` is the round-trip time between the regions. `farDir`, unless null, holds the data of the second region. */
-  static async start(
-    { work, ports }: Ground,
-    latencyMs: number,
-    farDir: string | null,
-    name: string,
-  ): Promise<FarRegions> {
+  /** `latencyMs` is the round-trip time between the regions. */
+  static async start({ work, ports }: Ground, latencyMs: number, name: string): Promise<FarRegions> {
     const base = await ports.base(REGIONS * MEMBERS);
     const dir = join(work.root, name);
     const size = ["--regions", String(REGIONS), "--members", String(MEMBERS), "--port-base", String(base)];
@@ -59,10 +41,9 @@ export class FarRegions {
       },
       dir,
       base,
-      farDir === null ? null : new WorkDirectory(farDir),
     );
     try {
-      await regions.#begin();
+      await regions.#dev.answers(() => regions.#isWhole());
       for (const { process: host } of await statusesOf(regions.#portsOf(1))) yieldCpu(host.pid);
     } catch (error) {
       await regions.stop();
@@ -71,29 +52,11 @@ export class FarRegions {
     return regions;
   }
 
-  private constructor(command: ServerCommand, dir: string, base: number, far: WorkDirectory | null) {
-    this.#command = command;
+  private constructor(command: ServerCommand, dir: string, base: number) {
     this.#dir = dir;
     this.#base = base;
-    this.#far = far;
     this.#dev = new ServerProcess(command);
     this.ports = this.#portsOf(0);
-  }
-
-  async #begin(): Promise<void> {
-    await this.#dev.answers(() => this.#isWhole());
-    if (this.#far === null) return;
-    // `kvorum dev` has now created its directory. Restart it without data, with the second region's data directories
-    // symlinked into `#far`.
-    await this.#dev.stop();
-    for (let member = 1; member <= REGIONS * MEMBERS; member++) {
-      const name = `member-${member}`;
-      const data = join(this.#dir, "data", name);
-      rmSync(data, { recursive: true });
-      if (member > MEMBERS) symlinkSync(this.#far.make(name), data);
-    }
-    this.#dev = new ServerProcess(this.#command);
-    await this.#dev.answers(() => this.#isWhole());
   }
 
   #portsOf(region: number): number[] {
@@ -109,23 +72,14 @@ export class FarRegions {
     return this.#say("heal");
   }
 
-  async backlog(): Promise<Backlog> {
-    const all = await statusesOf(this.ports);
-    const sum = (of: (status: (typeof all)[number]) => number): number =>
-      all.reduce((total, one) => total + of(one), 0);
-    const owed = (of: "keys" | "bytes"): number =>
-      sum(({ maintenance }) => maintenance.regions.reduce((total, region) => total + region[of], 0));
-    return {
-      keys: owed("keys"),
-      bytes: owed("bytes"),
-      residentBytes: sum(({ process: { residentBytes } }) => residentBytes),
-    };
-  }
-
-  /** Resolves when the backlog for the second region is at most `keysMax` keys. */
-  async untilOwed(keysMax: number): Promise<void> {
+  /** Resolves when the first region has delivered all writes to the second. */
+  async untilCaughtUp(): Promise<void> {
+    const isBehind = async (): Promise<boolean> =>
+      (await statusesOf(this.ports)).some(({ maintenance }) =>
+        maintenance.regions.some(({ keys }) => keys > 0),
+      );
     const untilMs = performance.now() + LEVEL_MS_MAX;
-    while ((await this.backlog()).keys > keysMax) {
+    while (await isBehind()) {
       if (performance.now() > untilMs) throw new BenchFailure("LEVEL", "the regions do not become level");
       await pause(LOOK_EVERY_MS);
     }
@@ -133,7 +87,6 @@ export class FarRegions {
 
   async stop(): Promise<void> {
     await this.#dev.stop();
-    this.#far?.remove();
   }
 
   async #isWhole(): Promise<boolean> {

@@ -7,6 +7,7 @@ import { fileURLToPath } from "node:url";
 import { needs } from "@kvorum/testkit";
 import { afterAll, expect, it } from "vitest";
 import type { Evidence } from "./runs/run-evidence.ts";
+import type { Faults } from "./runs/run-faults.ts";
 import type { SlowMember } from "./runs/run-slow-member.ts";
 
 const main = fileURLToPath(new URL("../dist/main.js", import.meta.url));
@@ -40,30 +41,13 @@ it("measures rows in rounds, writes them down, and cleans up", needs("redis-tool
 it("drives a store with constant arrivals", () => {
   const json = join(dir, "open.json");
   const data = mkdtempSync(join(dir, "data-"));
-  const words = [
-    "open-loop",
-    "--quick",
-    "--only",
-    "kvorum",
-    "--rate",
-    "200",
-    "--rounds",
-    "1",
-    "--seconds",
-    "0.5",
-  ];
+  const words = ["faults", "--quick", "--only", "nothing", "--rate", "200", "--seconds", "0.5"];
   const { status, stderr } = bench(...words, "--json", json, "--dir", data);
   if (status !== 0) throw new Error(`the run ended with code ${status}:\n${stderr}`);
-  const run = JSON.parse(readFileSync(json, "utf8")) as {
-    rows: { system: string; reports: { phases: { count: number; errors: number }[] }[] }[];
-  };
-  expect(run.rows.map(({ system }) => system)).toEqual(["kvorum", "kvorum", "kvorum"]);
-  for (const { reports } of run.rows) {
-    const [phase] = reports.flatMap(({ phases }) => phases);
-    // Every scheduled request must be counted, as a reply or as an error: 200 a second for 0.5 s.
-    if (phase === undefined) throw new Error(stderr);
-    expect(phase.count + phase.errors).toBe(100);
-  }
+  const { rows } = JSON.parse(readFileSync(json, "utf8")) as Faults;
+  const phases = rows.flatMap(({ reports }) => reports.flatMap((report) => report.phases));
+  // Every scheduled request must be counted, as a reply or as an error: 200 a second in three phases of at least 0.5 s.
+  expect(phases.reduce((sum, { count, errors }) => sum + count + errors, 0)).toBeGreaterThanOrEqual(290);
   expect(readdirSync(data)).toEqual([]);
 });
 
@@ -112,18 +96,12 @@ it("sets kvorum beside etcd, and floods it", needs("etcd"), () => {
   expect(overloads.waiting[0]?.sentPerSecond).toBeGreaterThan(0);
 });
 
-it("measures functions one by one", () => {
-  const { status, stdout } = bench("micro", "--only", "slotOf", "--seconds", "0.01", "--dir", dir);
-  expect(status).toBe(0);
-  expect(stdout).toMatch(/^\| slotOf +\| a key of 16 bytes \| +[0-9.]+ \|/m);
-});
-
 it("says what is wrong with a command line", () => {
   const { status, stderr } = bench("--rounds", "none");
   expect(status).toBe(2);
   expect(stderr).toContain("It takes a whole number from 1.");
   expect(bench("evidence", "--only", "mongo").stderr).toContain('no store has "mongo" in its name');
-  const nowhere = bench("micro", "--dir", join(dir, "nowhere"));
+  const nowhere = bench("faults", "--dir", join(dir, "nowhere"));
   expect(nowhere.status).toBe(2);
   expect(nowhere.stderr).toMatch(/DIRECTORY: no directory can be made in .*; name another one with --dir/);
 });
