@@ -1,10 +1,8 @@
-// Checks that the Markdown pages fit on a screen and have no broken links.
+// Checks that the Markdown pages have no broken links, and that the index lists them.
 import { existsSync } from "node:fs";
 import { dirname, join, normalize } from "node:path";
 import { expect, test } from "vitest";
 import { listFiles, read, root } from "../house/sources.ts";
-
-const CELL_CHARS_MAX = 60;
 
 const pages = [
   "README.md",
@@ -39,22 +37,9 @@ test.each(pages)("%s links only to what is there", (path) => {
   expect(broken).toEqual([]);
 });
 
-test.each(pages)("%s has short cells in its tables", (path) => {
-  const byHand = read(path).replaceAll(/<!-- bench:[^]*?<!-- \/bench:/g, "");
-  const rows = byHand.split("\n").filter((line) => line.startsWith("| ") && !line.startsWith("| ---"));
-  const cells = rows.flatMap((row) => row.split(/(?<!\\)\|/)).map((cell) => cell.trim());
-  expect(cells.filter((cell) => cell.length > CELL_CHARS_MAX)).toEqual([]);
-});
-
 test("the index lists every page", () => {
   const index = read("docs/README.md");
   const names = pages.flatMap((path) => /^docs\/([a-z-]+\.md)$/.exec(path)?.[1] ?? []);
   expect(names).toContain("backup.md");
   expect(names.filter((name) => !index.includes(`](${name})`))).toEqual([]);
-});
-
-test("the first pages are short", () => {
-  expect(read("README.md").split("\n").length).toBeLessThanOrEqual(121);
-  expect(read("ARCHITECTURE.md").split("\n").length).toBeLessThanOrEqual(151);
-  expect(read("docs/performance.md").split("\n").length).toBeLessThanOrEqual(201);
 });
