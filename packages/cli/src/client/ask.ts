@@ -1,6 +1,7 @@
 /** Sends a command to a list of members, one after another, until one answers. */
 import { currentAccess } from "./access.ts";
-import { Connection, PING_MS, Unanswered, type Reply } from "./connection.ts";
+import { type Connection, PING_MS, Unanswered, type Reply } from "./connection.ts";
+import { Failover } from "./failover.ts";
 import { EXIT, Failure, wordsOf } from "../shell/failure.ts";
 import type { AdminAnswers, AdminVerb } from "@kvorum/server/admin-answers";
 import { parseJson } from "../shell/json.ts";
@@ -29,21 +30,21 @@ export interface Answer {
 
 export async function ask(servers: readonly string[], question: Question): Promise<Answer> {
   const reasons = new Map<string, string>();
-  let left = servers;
-  for (const pingMs of [PING_MS, SLOW_PING_MS]) {
-    const silent: string[] = [];
-    for (const server of left) {
-      try {
-        return { server, reply: await askOne(server, question, pingMs) };
-      } catch (error) {
-        reasons.set(server, wordsOf(passedOver(error, question)));
-        if (error instanceof Unanswered && error.isSilent && !error.sent) silent.push(server);
-      }
-    }
-    left = silent;
-  }
-  const tried = [...reasons.values()].join("; ");
-  throw new Unreachable(tried);
+  const onFailure = (error: unknown, server: string): boolean => {
+    reasons.set(server, wordsOf(passedOver(error, question)));
+    return error instanceof Unanswered && error.isSilent && !error.sent;
+  };
+  const send = async (connection: Connection, pingMs: number): Promise<Answer> => {
+    if (question.namespace !== undefined) await connection.use(question.namespace, pingMs);
+    const reply = await connection.call(question.timeoutMs, question.name, ...question.words);
+    return { server: connection.server, reply };
+  };
+  const failover = new Failover();
+  const answer = await failover
+    .atFirst(servers, { timeoutsMs: [PING_MS, SLOW_PING_MS], onFailure }, send)
+    .finally(() => failover.close());
+  if (answer === null) throw new Unreachable([...reasons.values()].join("; "));
+  return answer;
 }
 
 /** Thrown when no member answers. `cause` is the likely reason, so that a command can give advice that fits its own options. */
@@ -91,16 +92,6 @@ function passedOver(error: unknown, { repeatable }: Question): unknown {
     );
   }
   return error;
-}
-
-async function askOne(server: string, question: Question, pingMs: number): Promise<Reply> {
-  const connection = await Connection.open(server, pingMs);
-  try {
-    if (question.namespace !== undefined) await connection.use(question.namespace, pingMs);
-    return await connection.call(question.timeoutMs, question.name, ...question.words);
-  } finally {
-    connection.close();
-  }
 }
 
 /** A reply to `KV.ADMIN`. `value` is validated against the schema; `json` is the complete reply as received. */

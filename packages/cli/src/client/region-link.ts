@@ -19,15 +19,15 @@ import {
 import type { AdminAnswers, AdminVerb } from "@kvorum/server/admin-answers";
 import { EXIT, Failure, wordsOf } from "../shell/failure.ts";
 import { askAdmin } from "./ask.ts";
-import { Connection, type Reply, Unanswered } from "./connection.ts";
+import { type Connection, type Reply, Unanswered } from "./connection.ts";
 import { ADMIN_MS } from "./each-member.ts";
+import { Failover } from "./failover.ts";
 import { bufferOf, plainBytes } from "./tasks.ts";
 
 /** Longer than a member works on any request of these commands. */
 export const CALL_MS = 15_000;
 const CONNECT_MS = 3_000;
-/** A member that has failed is passed over for this long, and a request is given up after `PATIENCE_MS`. */
-const REST_MS = 2_000;
+/** A request is given up after this long. */
 const PATIENCE_MS = 60_000;
 /** Requests go to at most this many members, which is enough to keep one process busy. */
 const SPREAD_MAX = 16;
@@ -40,10 +40,7 @@ export class RegionLink {
   readonly #first: string;
   #addresses = new Map<number, string>();
   #spread: string[] = [];
-  readonly #connections = new Map<string, Promise<Connection>>();
-  readonly #failedMs = new Map<string, number>();
-  #turn = 0;
-  #isClosed = false;
+  readonly #failover = new Failover();
 
   /** Runs `use` with a link to the region of the first of `servers` that answers. */
   static async with<Result>(
@@ -63,7 +60,7 @@ export class RegionLink {
       await link.#learnAddresses([server]);
       return await use(link);
     } finally {
-      link.#close();
+      link.#failover.close();
     }
   }
 
@@ -98,21 +95,23 @@ export class RegionLink {
   async journal(member: number, request: JournalRequest): Promise<JournalPage> {
     // A member that has moved to another address is in no new topology.
     const known = this.#addresses.get(member);
-    if (known === undefined || this.#failedMs.has(known)) await this.#learnAddresses(this.#servers());
+    if (known === undefined || this.#failover.hasFailed(known)) await this.#learnAddresses(this.#servers());
     const server = this.#addresses.get(member);
     if (server === undefined)
       throw new Failure(EXIT.unreachable, "UNREACHABLE", "it has not started yet, or has been removed");
     const words = bufferOf(encode(readJournal.request, request));
     return pageOf(
       readJournal.reply,
-      await this.#at(server, (connection) => connection.call(CALL_MS, "KV.JOURNAL", words)),
+      await this.#failover.at(server, CONNECT_MS, (connection) =>
+        connection.call(CALL_MS, "KV.JOURNAL", words),
+      ),
     );
   }
 
   /** `namespace` is the name of the requested namespace, if it is one. */
   async export(request: ExportRequest, namespace?: string): Promise<ExportPage> {
     const words = bufferOf(encode(exportFormat.request, request));
-    const reply = await this.#at(this.#next(), async (connection) => {
+    const reply = await this.atAny(async (connection) => {
       if (namespace !== undefined) await connection.use(namespace, CALL_MS);
       return connection.call(CALL_MS, "KV.EXPORT", words);
     });
@@ -121,7 +120,8 @@ export class RegionLink {
 
   /** Runs `use` with a connection to the next member in turn. */
   atAny<Result>(use: (connection: Connection) => Promise<Result>): Promise<Result> {
-    return this.#at(this.#next(), use);
+    const [next = this.#first] = this.#failover.inTurn(this.#spread);
+    return this.#failover.at(next, CONNECT_MS, use);
   }
 
   /** Repeats `attempt` for up to a minute while it fails for a reason that may pass. It must be safe to repeat. */
@@ -131,7 +131,7 @@ export class RegionLink {
       try {
         return await attempt();
       } catch (error) {
-        if (!mayPass(error) || this.#isClosed) throw error;
+        if (!mayPass(error) || this.#failover.isClosed) throw error;
         if (performance.now() > untilMs)
           throw error instanceof Failure
             ? error
@@ -161,46 +161,8 @@ export class RegionLink {
     this.#spread = [...new Set([this.#first, ...others])].slice(0, SPREAD_MAX);
   }
 
-  /** The addresses to ask, those that have not failed lately first. */
   #servers(): string[] {
-    const failedMs = (server: string): number => this.#failedMs.get(server) ?? -Infinity;
-    return this.#spread.toSorted((a, b) => Math.sign(failedMs(a) - failedMs(b)) || 0);
-  }
-
-  #next(): string {
-    const rested = this.#spread.filter(
-      (server) => performance.now() - (this.#failedMs.get(server) ?? -Infinity) > REST_MS,
-    );
-    return rested[this.#turn++ % Math.max(1, rested.length)] ?? this.#servers()[0] ?? this.#first;
-  }
-
-  async #at<Result>(server: string, use: (connection: Connection) => Promise<Result>): Promise<Result> {
-    if (this.#isClosed) throw new Unanswered(server, "the command has ended", false);
-    const opening = this.#connections.get(server) ?? Connection.open(server, CONNECT_MS);
-    this.#connections.set(server, opening);
-    let connection: Connection | undefined;
-    try {
-      connection = await opening;
-      const result = await use(connection);
-      this.#failedMs.delete(server);
-      return result;
-    } catch (error) {
-      if (error instanceof Unanswered || connection === undefined) {
-        this.#failedMs.set(server, performance.now());
-        if (this.#connections.get(server) === opening) this.#connections.delete(server);
-        connection?.close();
-      }
-      throw error;
-    }
-  }
-
-  #close(): void {
-    this.#isClosed = true;
-    for (const opening of this.#connections.values())
-      opening.then(
-        (connection) => connection.close(),
-        () => undefined,
-      );
+    return this.#failover.byHealth(this.#spread);
   }
 }
 

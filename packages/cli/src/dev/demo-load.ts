@@ -3,7 +3,8 @@
  * with several addresses: a request that one member does not answer, or refuses, is repeated at the next. That is harmless for these
  * reads and writes. A request has failed when no member has served it.
  */
-import { Connection, Unanswered, type Words } from "../client/connection.ts";
+import type { Words } from "../client/connection.ts";
+import { Failover } from "../client/failover.ts";
 import { wordsOf } from "../shell/failure.ts";
 
 export interface LoadCounts {
@@ -21,19 +22,15 @@ const EVERY_MS = 20;
 /** Requests begun every `EVERY_MS`, of which the first is a write. */
 const AT_ONCE = 4;
 const IN_FLIGHT_MAX = 1_000;
-/** How long each member has to answer in the first round, and in the second, which is for a machine so busy that all are slow. */
-const PATIENCES_MS = [1_000, 6_000];
-/** A member that has failed a request is asked last for this long. */
-const SHUNNED_MS = 2_000;
+/** How long each member has to answer, in the first pass and in the second. */
+const TIMEOUTS_MS = [1_000, 6_000];
 
 export class DemoLoad {
   readonly counts: LoadCounts = { requests: 0, repeated: 0, waiting: 0, failed: 0, lastError: "" };
   readonly #servers: () => readonly string[];
-  readonly #connections = new Map<string, Promise<Connection>>();
-  readonly #shunnedUntilMs = new Map<string, number>();
+  readonly #failover = new Failover();
   readonly #timer: NodeJS.Timeout;
   #begun = 0;
-  #isStopped = false;
 
   /** Starts the load. `servers` returns the addresses of all members, whatever their state: an application would not know it. */
   constructor(servers: () => readonly string[]) {
@@ -42,9 +39,8 @@ export class DemoLoad {
   }
 
   stop(): void {
-    this.#isStopped = true;
     clearInterval(this.#timer);
-    for (const server of this.#connections.keys()) this.#disconnect(server);
+    this.#failover.close();
   }
 
   #beginSome(): void {
@@ -55,56 +51,26 @@ export class DemoLoad {
     }
   }
 
-  async #request(words: Words): Promise<void> {
-    const all = this.#servers();
-    const first = this.#begun++ % all.length;
-    const isShunned = (server: string): number =>
-      Number((this.#shunnedUntilMs.get(server) ?? 0) > performance.now());
-    const servers = [...all.slice(first), ...all.slice(0, first)].toSorted(
-      (a, b) => isShunned(a) - isShunned(b),
-    );
-    let error = "";
-    let isRepeated = false;
-    const attempts = PATIENCES_MS.flatMap((patienceMs) => servers.map((server) => ({ server, patienceMs })));
-    for (const [at, { server, patienceMs }] of attempts.entries()) {
-      if (this.#isStopped) return;
-      if (at === 1) {
-        isRepeated = true;
+  async #request([name, ...words]: Words): Promise<void> {
+    const errors: string[] = [];
+    const onFailure = (error: unknown): boolean => {
+      if (errors.push(wordsOf(error)) === 1) {
         this.counts.repeated++;
         this.counts.waiting++;
       }
-      error = await this.#ask(server, patienceMs, words);
-      if (error === "") break;
-    }
-    this.counts.requests++;
-    if (isRepeated) this.counts.waiting--;
-    if (error === "") return;
-    this.counts.failed++;
-    this.counts.lastError = error;
-  }
-
-  /** Resolves to an error text, or to "" on success. */
-  async #ask(server: string, patienceMs: number, [name, ...words]: Words): Promise<string> {
-    const opened = this.#connections.get(server) ?? Connection.open(server, patienceMs);
-    this.#connections.set(server, opened);
-    const connection = await opened.catch(wordsOf);
-    try {
-      if (typeof connection === "string") throw new Unanswered(server, "cannot be reached", false);
-      await connection.call(patienceMs, name, ...words);
-      return "";
-    } catch (error) {
-      this.#shunnedUntilMs.set(server, performance.now() + SHUNNED_MS);
-      if (error instanceof Unanswered && !error.isSilent && this.#connections.get(server) === opened)
-        this.#disconnect(server);
-      return wordsOf(error);
-    }
-  }
-
-  #disconnect(server: string): void {
-    void this.#connections.get(server)?.then(
-      (connection) => connection.close(),
-      () => undefined,
+      return true;
+    };
+    this.#begun++;
+    const served = await this.#failover.atFirst(
+      this.#failover.inTurn(this.#servers()),
+      { timeoutsMs: TIMEOUTS_MS, onFailure },
+      (connection, timeoutMs) => connection.call(timeoutMs, name, ...words).then(() => true),
     );
-    this.#connections.delete(server);
+    if (this.#failover.isClosed) return;
+    this.counts.requests++;
+    if (errors.length > 0) this.counts.waiting--;
+    if (served !== null) return;
+    this.counts.failed++;
+    this.counts.lastError = errors.at(-1) ?? "";
   }
 }
