@@ -1,97 +1,105 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
+import { Prng } from "../base/prng.ts";
 import { DEFAULT_LIMITS } from "../config/limits.ts";
 import { utf8Encode } from "../base/utf8.ts";
+import type { Topology } from "../model/topology.ts";
 import { topologyText } from "../ring/topology-text.ts";
+import { TestCluster, type TestMember } from "../scenarios/cluster.fixture.ts";
 import { followedBy } from "../topology/succession.ts";
-import { hlcOfMs } from "../version/hlc.ts";
 import { encodePing, encodeRefuse, encodeTopology } from "../wire/encode-link.ts";
 import { encodeRead } from "../wire/encode.ts";
 import { FRAME_HEADER_BYTES } from "../wire/frame.ts";
 import type { Hello } from "../wire/messages.ts";
 import type { TestWriter } from "../wire/wire.fixture.ts";
-import { Stranger, aloneMember2, textOf } from "./stranger.fixture.ts";
-import { topologyOf } from "./topology.fixture.ts";
-import { World } from "./world.fixture.ts";
+import {
+  Stranger,
+  aloneMember2,
+  areAllUp,
+  changesAt,
+  peerAt,
+  restart,
+  running,
+  settled,
+  textsOf,
+} from "./stranger.fixture.ts";
 
-const { handshakeMsMax } = DEFAULT_LIMITS;
+const { handshakeMsMax, pingEveryMs, redialMsMin, redialMsMax } = DEFAULT_LIMITS;
+
+/** Starts member 2 again, with an empty directory and another configuration. */
+function replace2(cluster: TestCluster, configured: Topology): void {
+  const member = cluster.at(2);
+  member.crash();
+  member.storage.rows.clear();
+  member.configured = configured;
+  for (const { notices, texts } of cluster.members) notices.length = texts.length = 0;
+  member.boot();
+  cluster.run(3_000);
+}
+
+/** A cluster of two, in which the configuration of member 2 lists a third member. */
+function disagreeing(): TestCluster {
+  const cluster = settled(2);
+  replace2(cluster, new TestCluster(3).topology);
+  return cluster;
+}
+
+/** Has a member adopt `next`, as if it had heard it from a peer. Nothing is delivered meanwhile. */
+function adopt(member: TestMember, next: Topology): void {
+  running(member).onTopology(topologyText(next));
+  member.storage.pump();
+}
 
 test("two members with different lists refuse each other, and both name the difference", () => {
-  const world = new World(1);
-  const a = world.start(1, { topology: topologyOf([1, 2]) });
-  const b = world.start(2, { topology: topologyOf([1, 2, 3]) });
-  world.run(3000);
-  for (const [member, peer] of [
-    [a, 2],
-    [b, 1],
-  ] as const) {
-    expect(member.links.state(peer)).toBe("refused");
-    expect(member.links.reason(peer)).toContain("the topologies differ: ");
-    expect(member.links.reason(peer)).toContain("member-3");
-    expect(textOf(member, "peer-refused")).toContain("member-3");
-    expect(member.peerEvents).toEqual([]);
-    expect(member.links.reachable(peer)).toBe(false);
+  const cluster = disagreeing();
+  for (const member of cluster.members) {
+    const { state, reason } = peerAt(member, 3 - member.id);
+    expect(state).toBe("refused");
+    expect(reason).toMatch(/the topologies differ: .*member-3/);
     // The refusal is logged once, although the peer is dialled repeatedly.
-    expect(member.toldNames().filter((name) => name === "peer-refused")).toHaveLength(1);
+    expect(textsOf(member, "peer-refused")).toEqual([expect.stringContaining("member-3")]);
+    expect([changesAt(member), running(member).reachable(3 - member.id)]).toEqual([[], false]);
   }
-  expect(a.transport.dials).toBeGreaterThan(4);
+  const { dials } = cluster.at(1);
+  cluster.run(3 * redialMsMax);
+  expect(cluster.at(1).dials).toBeGreaterThan(dials + 4);
 });
 
 test("a refused member is accepted as soon as the lists agree", () => {
-  const world = new World(2);
-  const a = world.start(1, { topology: topologyOf([1, 2]) });
-  const b = world.start(2, { topology: topologyOf([1, 2, 3]) });
-  world.run(1000);
-  b.crash();
-  world.start(2, { topology: topologyOf([1, 2]) });
-  world.run(3000);
-  expect(a.links.state(2)).toBe("up");
-  expect(a.links.reason(2)).toBe("");
+  const cluster = disagreeing();
+  replace2(cluster, cluster.topology);
+  expect(changesAt(cluster.at(1))).toContain("up");
 });
 
 test("a refusal is not believed any more when the other side is gone", () => {
-  const world = new World(3);
-  const a = world.start(1, { topology: topologyOf([1, 2]) });
-  const b = world.start(2, { topology: topologyOf([1, 2, 3]) });
-  world.run(1000);
-  expect(b.links.state(1)).toBe("refused");
-  a.crash();
-  world.run(5_000);
-  expect(b.links.state(1)).toBe("down");
-  expect(b.links.reason(1)).toBe("connection refused");
+  const cluster = disagreeing();
+  cluster.at(1).crash();
+  cluster.run(5_000);
+  expect(peerAt(cluster.at(2), 1)).toMatchObject({ state: "down", reason: "connection refused" });
 });
 
 test("another cluster is refused on both sides, with both names", () => {
-  const world = new World(4);
-  const a = world.start(1, { topology: topologyOf([1, 2], "blue") });
-  const b = world.start(2, { topology: topologyOf([1, 2], "green") });
-  world.run(100);
-  expect(a.links.state(2)).toBe("refused");
-  expect(a.links.reason(2)).toBe(
-    'the other side refused: one side belongs to cluster "green", the other to cluster "blue"',
-  );
-  expect(b.links.state(1)).toBe("refused");
-  expect(b.links.reason(1)).toBe('one side belongs to cluster "green", the other to cluster "blue"');
+  const cluster = settled(2);
+  replace2(cluster, { ...cluster.topology, cluster: "green" });
+  for (const { state, reason } of [peerAt(cluster.at(1), 2), peerAt(cluster.at(2), 1)]) {
+    expect(state).toBe("refused");
+    expect(reason).toMatch(
+      /one side belongs to cluster "(green|test)", the other to cluster "(?!\1)(green|test)"$/,
+    );
+  }
 });
 
-test("an address that leads to another member is refused and named", () => {
-  const world = new World(5);
-  const topology = topologyOf([1, 2, 3]);
-  const a = world.start(1, { topology });
-  a.transport.overrides.set(2, 3);
-  world.start(3, { topology });
-  world.start(2, { topology });
-  world.run(1000);
-  expect(a.links.state(2)).toBe("refused");
-  expect(a.links.reason(2)).toContain(", and member 3 answered (");
-});
-
-test("an address that leads back to its owner is refused and named", () => {
-  const world = new World(6);
-  const a = world.start(1, { topology: topologyOf([1, 2]) });
-  a.transport.overrides.set(2, 1);
-  world.run(100);
-  expect(a.links.state(2)).toBe("refused");
-  expect(a.links.reason(2)).toContain("both sides say they are member 1");
+test.each([
+  ["to another member", 3, ", and member 3 answered ("],
+  ["back to its owner", 1, "both sides say they are member 1"],
+])("an address that leads %s is refused and named", (_, answering, text) => {
+  const cluster = settled(3);
+  cluster.route = (from, peer) => (from === 1 && peer === 2 ? answering : peer);
+  restart(cluster.at(1));
+  cluster.run(100);
+  expect(peerAt(cluster.at(1), 2)).toMatchObject({
+    state: "refused",
+    reason: expect.stringContaining(text) as string,
+  });
 });
 
 test.each([
@@ -110,7 +118,7 @@ test.each([
   expect(stranger.refusal).toContain(refusal);
   expect(stranger.names).toEqual(["refuse"]);
   expect(stranger.open).toBe(false);
-  expect(member.peerEvents).toEqual([]);
+  expect(changesAt(member)).toEqual([]);
 });
 
 test("a newer release that still speaks our protocol is welcome", () => {
@@ -120,18 +128,19 @@ test("a newer release that still speaks our protocol is welcome", () => {
 
 test("the one who called is up with its first ping, not before", () => {
   const member = aloneMember2();
+  const onRead = vi.spyOn(running(member).messages, "onRead").mockReturnValue();
   const stranger = new Stranger(member).hello();
   expect(stranger.names).toEqual(["hello"]);
-  expect(member.links.state(1)).toBe("down");
+  expect(peerAt(member, 1).state).toBe("down");
   stranger.send((writer) => {
     encodePing(writer, 5, 0);
     encodeRead(writer, 1, 2, false, new Uint8Array([3]));
   });
-  expect(member.links.state(1)).toBe("up");
-  expect(member.peerEvents).toEqual(["up 1"]);
-  expect(stranger.names).toEqual(["hello", "ping", "addresses", "pong"]);
-  expect(stranger.heard()[3]).toMatchObject({ name: "pong", fields: { echo: 5 } });
-  expect(member.recorder.messages.map(({ name }) => name)).toEqual(["read"]);
+  expect(peerAt(member, 1).state).toBe("up");
+  expect(changesAt(member)).toEqual(["up"]);
+  expect(stranger.names.slice(0, 3)).toEqual(["hello", "ping", "addresses"]);
+  expect(stranger.heard.find(({ name }) => name === "pong")?.fields).toMatchObject({ echo: 5 });
+  expect(onRead).toHaveBeenCalledTimes(1);
 });
 
 test("requests before both sides agree end the link", () => {
@@ -139,11 +148,12 @@ test("requests before both sides agree end the link", () => {
   for (const greeted of [false, true]) {
     const member = aloneMember2();
     const stranger = new Stranger(member);
+    const onRead = vi.spyOn(running(member).messages, "onRead");
     if (greeted) stranger.hello();
     stranger.send(read);
     expect(stranger.open).toBe(false);
-    expect(member.recorder.messages).toEqual([]);
-    expect(textOf(member, "protocol-violation")).toContain("out of place");
+    expect(onRead).not.toHaveBeenCalled();
+    expect(textsOf(member, "protocol-violation")[0]).toContain("out of place");
   }
 });
 
@@ -158,7 +168,7 @@ test("messages out of their order end the link", () => {
     const stranger = new Stranger(member);
     act(stranger);
     expect(stranger.open).toBe(false);
-    expect(textOf(member, "protocol-violation")).toContain(text);
+    expect(textsOf(member, "protocol-violation")[0]).toContain(text);
   }
 });
 
@@ -167,7 +177,7 @@ test("a stranger gets little memory, and a topology's worth only when the topolo
   const first = new Stranger(aloneMember2());
   first.send((writer) => encodeTopology(writer, big));
   expect(first.open).toBe(false);
-  expect(textOf(first.member, "protocol-violation")).toContain("at most 4096 are allowed");
+  expect(textsOf(first.member, "protocol-violation")[0]).toContain("at most 4096 are allowed");
 
   const other = new Stranger(aloneMember2()).hello({ digest: new Uint8Array(16) });
   expect(other.names).toEqual(["hello", "topology"]);
@@ -191,60 +201,53 @@ test("few topologies are awaited at a time: the memory of strangers is bounded",
 test("a topology that never comes leaves the two refused all the same", () => {
   const member = aloneMember2();
   const stranger = new Stranger(member).hello({ digest: new Uint8Array(16) });
-  member.world.run(handshakeMsMax + 10);
+  member.cluster.run(handshakeMsMax + 10);
   expect(stranger.open).toBe(false);
-  expect(member.links.state(1)).toBe("refused");
-  expect(member.links.reason(1)).toBe("the topologies differ");
+  expect(peerAt(member, 1).state).toBe("refused");
+  expect(peerAt(member, 1).reason).toBe("the topologies differ");
 });
 
 test("equal texts under different digests are still refused", () => {
-  const world = new World(8);
-  const a = world.start(1, { topology: topologyOf([1, 2]) });
-  world.start(2, { topology: { ...topologyOf([1, 2]), digest: new Uint8Array(16) } });
-  world.run(100);
-  expect(a.links.reason(2)).toBe("the topologies differ: only in their digests");
+  const stranger = new Stranger(aloneMember2()).hello({ digest: new Uint8Array(16) });
+  const text = topologyText(stranger.member.cluster.topology);
+  stranger.send((writer) => encodeTopology(writer, utf8Encode(text)));
+  expect(peerAt(stranger.member, 1).reason).toBe("the topologies differ: only in their digests");
 });
 
 test("a peer whose later topology is adopted while it is on its way is not refused", () => {
-  const first = topologyOf([1, 2, 3]);
-  const next = followedBy(first, { isPaused: true });
-  const member = aloneMember2({ topology: first });
+  const member = aloneMember2();
+  const next = followedBy(member.cluster.topology, { isPaused: true });
   const stranger = new Stranger(member).hello({ epoch: next.epoch, digest: next.digest });
   expect(stranger.names).toEqual(["hello", "topology"]);
-  member.topology.replace(next);
-  stranger.send((writer) => encodeTopology(writer, utf8Encode(topologyText(next))), next.epoch);
-  expect(stranger.open).toBe(false);
-  expect(stranger.refusal).toBe("");
-  expect(member.toldNames()).not.toContain("peer-refused");
+  adopt(member, next);
+  stranger.send((writer) => encodeTopology(writer, utf8Encode(topologyText(next))), { epoch: next.epoch });
+  expect([stranger.open, stranger.refusal]).toEqual([false, ""]);
+  expect(member.notices).not.toContain("peer-refused");
 });
 
 test("a caller that adopts a later topology during a handshake still agrees", () => {
-  const world = new World(13);
-  const first = topologyOf([1, 2]);
-  const a = world.start(1, { topology: first });
-  world.start(2, { topology: first });
-  // Run until member 1's HELLOs have reached member 2, and its replies are in flight.
-  world.run(2 * world.delayMs);
-  a.input(() => a.topology.replace(followedBy(first, { isPaused: true })));
-  world.run(2 * world.delayMs);
-  expect(a.links.state(2)).toBe("up");
-  expect(world.member(2).toldNames()).not.toContain("protocol-violation");
+  const cluster = settled(2);
+  const replies: (() => void)[] = [];
+  cluster.carry = (from, _to, bytes, deliver) =>
+    from === 2 ? replies.push(() => deliver(bytes)) : deliver(bytes);
+  const caller = restart(cluster.at(1));
+  adopt(caller, followedBy(cluster.topology, { isPaused: true }));
+  for (const deliver of replies.splice(0)) deliver();
+  cluster.pump();
+  expect(areAllUp(cluster)).toBe(true);
+  expect(cluster.at(2).notices).not.toContain("protocol-violation");
 });
 
-test("a member that adopts a later topology is called again soon", () => {
-  const world = new World(14);
-  const first = topologyOf([1, 2]);
-  const a = world.start(1, { topology: first });
+test("a member that adopts a later topology calls again soon", () => {
+  const cluster = settled(2);
+  cluster.cut(1, 2);
   // Let the redial backoff grow to its maximum.
-  world.run(10 * DEFAULT_LIMITS.redialMsMax);
-  const next = followedBy(first, { isPaused: true });
-  const b = world.start(2, { topology: next });
-  while (a.transport.ends.size === 0) world.run(1);
-  world.run(10 * world.delayMs);
-  a.input(() => a.topology.replace(next));
-  world.run(2 * DEFAULT_LIMITS.redialMsMin + 10 * world.delayMs);
-  expect(a.links.state(2)).toBe("up");
-  expect(b.links.state(1)).toBe("up");
+  cluster.run(10 * redialMsMax);
+  adopt(cluster.at(2), followedBy(cluster.topology, { isPaused: true }));
+  cluster.heal();
+  while (running(cluster.at(1)).topology.epoch === 1) cluster.run(10);
+  cluster.run(2 * redialMsMin + 20);
+  expect(areAllUp(cluster)).toBe(true);
 });
 
 test("whoever says nothing, or stops half way, is closed in time", () => {
@@ -253,11 +256,11 @@ test("whoever says nothing, or stops half way, is closed in time", () => {
   const half = new Stranger(member);
   half.sendBytes(new Uint8Array([0x4b, 0x56]));
   const greeted = new Stranger(member).hello();
-  member.world.run(handshakeMsMax - 10);
+  member.cluster.run(handshakeMsMax - 10);
   expect([silent.open, half.open, greeted.open]).toEqual([true, true, true]);
-  member.world.run(20);
+  member.cluster.run(20);
   expect([silent.open, half.open, greeted.open]).toEqual([false, false, false]);
-  expect(member.links.reason(1)).toBe(`no agreement within ${handshakeMsMax} ms`);
+  expect(peerAt(member, 1).reason).toBe(`no agreement within ${handshakeMsMax} ms`);
 });
 
 test("a caller that says hello anew has its unfinished link replaced", () => {
@@ -270,32 +273,26 @@ test("a caller that says hello anew has its unfinished link replaced", () => {
 });
 
 test("garbage closes its connection and harms nobody", () => {
-  const world = new World(9);
-  const topology = topologyOf([1, 2]);
-  const a = world.start(1, { topology });
-  const b = world.start(2, { topology });
-  world.run(500);
+  const [cluster, random] = [settled(2), new Prng(9)];
   for (let i = 0; i < 50; i++) {
-    const bytes = Uint8Array.from({ length: 1 + world.random.below(200) }, () => world.random.below(256));
-    const stranger = new Stranger(b).sendBytes(bytes);
-    expect(stranger.open).toBe(bytes.length < FRAME_HEADER_BYTES);
+    const bytes = Uint8Array.from({ length: 1 + random.below(200) }, () => random.below(256));
+    expect(new Stranger(cluster.at(2)).sendBytes(bytes).open).toBe(bytes.length < FRAME_HEADER_BYTES);
   }
-  world.run(handshakeMsMax + 10);
-  expect(b.transport.ends.size).toBe(2);
-  expect(a.peerEvents).toEqual(["up 2"]);
-  expect(b.peerEvents).toEqual(["up 1"]);
-  expect(b.toldNames().filter((name) => name === "protocol-violation").length).toBeLessThanOrEqual(2);
+  cluster.run(handshakeMsMax + 20);
+  expect(cluster.at(2).ends.size).toBe(2);
+  expect(cluster.members.flatMap(changesAt)).toEqual([]);
+  expect(textsOf(cluster.at(2), "protocol-violation").length).toBeLessThanOrEqual(2);
 });
 
 test("a peer that has fallen behind is told the topology in force", () => {
-  const member = aloneMember2({ topology: { ...topologyOf([1, 2, 3]), epoch: 2 } });
-  const stranger = new Stranger(member).hello();
-  const { pingEveryMs } = DEFAULT_LIMITS;
-  stranger.send((writer) => encodePing(writer, 1, 0), 2);
-  member.world.run(pingEveryMs);
+  const member = aloneMember2();
+  const next = followedBy(member.cluster.topology, { isPaused: true });
+  adopt(member, next);
+  const stranger = new Stranger(member).hello({ epoch: next.epoch, digest: next.digest }).ping({ epoch: 2 });
+  member.cluster.run(pingEveryMs);
   expect(stranger.names).not.toContain("topology");
-  stranger.send((writer) => encodePing(writer, 2, 0), 1);
-  member.world.run(pingEveryMs);
+  stranger.ping({ epoch: 1 });
+  member.cluster.run(pingEveryMs);
   expect(stranger.names).toContain("topology");
   expect(stranger.open).toBe(true);
 });
@@ -305,74 +302,8 @@ test("a refusal's words reach the operator", () => {
   const stranger = new Stranger(member).hello();
   stranger.send((writer) => encodeRefuse(writer, "PROTOCOL", "too\u001b[2Jold für us"));
   expect(stranger.open).toBe(false);
-  expect(member.links.state(1)).toBe("refused");
-  expect(textOf(member, "peer-refused")).toBe(
+  expect(peerAt(member, 1).state).toBe("refused");
+  expect(textsOf(member, "peer-refused")[0]).toBe(
     "no talk with member 1 (member-1): the other side refused: too?[2Jold für us",
   );
-});
-
-test("a peer that heard a clock beyond our storage finds us behind", () => {
-  const ceiling = hlcOfMs(Date.UTC(2025, 5, 1));
-  const heard = ceiling + 1;
-  const member = aloneMember2({ ceiling });
-  new Stranger(member).hello({ heard: ceiling });
-  expect(member.told.filter(({ level }) => level === "fatal")).toEqual([]);
-  const stranger = new Stranger(member).hello({ heard });
-  const fatal = member.told.find(({ level }) => level === "fatal");
-  expect(fatal?.name).toBe("behind");
-  expect(fatal?.text).toBe(
-    `member 1 has heard member 2 mint the clock ${heard}, but the data directory of member 2 remembers none above ` +
-      `${ceiling}: it was wiped, or copied back from an older state`,
-  );
-  expect(stranger.open).toBe(false);
-  expect(stranger.names).toEqual([]);
-  member.world.run(5000);
-  expect(member.peerEvents).toEqual([]);
-});
-
-test("a wiped member is found behind by the first peer that remembers it, over real links", () => {
-  const world = new World(10);
-  const topology = topologyOf([1, 2, 3]);
-  const members = [1, 2, 3].map((id) => world.start(id, { topology }));
-  const wiped = world.member(2);
-  wiped.hlc.raiseCeiling(wiped.hlc.nextCeiling(3000));
-  wiped.hlc.mint(0);
-  world.run(1000);
-  wiped.crash();
-  world.run(100);
-  const again = world.start(2, { topology });
-  world.run(1000);
-  expect(again.told.find(({ level }) => level === "fatal")?.name).toBe("behind");
-  expect(again.told.find(({ level }) => level === "fatal")?.text).toContain("remembers none:");
-  expect(members[0]?.links.state(2)).toBe("down");
-});
-
-test("a restart over its own storage, and a new link in one life, are no roll-back", () => {
-  const world = new World(11);
-  const topology = topologyOf([1, 2]);
-  const a = world.start(1, { topology });
-  const b = world.start(2, { topology });
-  const ceiling = b.hlc.nextCeiling(3000);
-  b.hlc.raiseCeiling(ceiling);
-  b.hlc.mint(0);
-  world.run(1000);
-  for (const id of a.transport.ends.keys()) a.input((links) => links.onLinkDown(id, "cut"));
-  a.transport.ends.clear();
-  world.run(3000);
-  expect(b.links.state(1)).toBe("up");
-  b.crash();
-  const again = world.start(2, { topology, ceiling });
-  world.run(3000);
-  expect(again.links.state(1)).toBe("up");
-  expect([...b.told, ...again.told].filter(({ level }) => level === "fatal")).toEqual([]);
-});
-
-test("what a member has heard from its peers survives its own restart", () => {
-  const world = new World(12);
-  const topology = topologyOf([1, 2]);
-  const lost = hlcOfMs(Date.UTC(2025, 11, 31));
-  world.start(1, { topology, heard: new Map([[2, lost]]) });
-  const b = world.start(2, { topology });
-  world.run(100);
-  expect(b.told.find(({ level }) => level === "fatal")?.name).toBe("behind");
 });

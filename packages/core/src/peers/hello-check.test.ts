@@ -8,7 +8,6 @@ import { type Hello, PROTOCOL_MAX, PROTOCOL_MIN } from "../wire/messages.ts";
 import { HelloCheck, type HelloCheckParts } from "./hello-check.ts";
 import { PeerMemory } from "./memory.ts";
 import { topologyOf } from "./topology.fixture.ts";
-import { directoryIdOf } from "./world.fixture.ts";
 
 const NOON = Date.UTC(2026, 4, 9, 12);
 const CEILING = hlcOfMs(NOON - 3_600_000);
@@ -17,6 +16,8 @@ const OTHER = 7;
 const FORMER = 6;
 
 const START_ROUND = 40;
+
+const directoryIdOf = (id: number): number => 100 + id;
 
 /** HELLO fields with a clock and a journal round that are newer than member 2's directory. */
 const LATER = { heard: CEILING + 1, heardSession: 8, heardRound: START_ROUND + 1 };

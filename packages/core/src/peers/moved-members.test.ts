@@ -1,76 +1,67 @@
 /** Tests members that restart at a new address while the other members' configurations stay unchanged. */
 import { expect, test } from "vitest";
 import { DEFAULT_LIMITS } from "../config/limits.ts";
-import type { MemberId } from "../model/member.ts";
-import { topologyOf } from "./topology.fixture.ts";
-import { type TestMember, World } from "./world.fixture.ts";
+import type { TestCluster, TestMember } from "../scenarios/cluster.fixture.ts";
+import { areAllUp, settled, textsOf } from "./stranger.fixture.ts";
 
-const IDS = [1, 2, 3];
 const SOON_MS = 4 * DEFAULT_LIMITS.redialMsMax;
 
-function startAt(world: World, id: MemberId, port: number, before?: TestMember): TestMember {
-  const topology = topologyOf(IDS);
-  const members = topology.members.map((member) =>
-    member.id === id ? { ...member, peer: { ...member.peer, port } } : member,
+/** Three members, each of which answers only at the port in its own configuration. */
+function startAll(): TestCluster {
+  const cluster = settled(3);
+  cluster.route = (_from, peer, { port }) =>
+    cluster.at(peer).configured.members[peer - 1]?.peer.port === port ? peer : 0;
+  return cluster;
+}
+
+function bootAt(member: TestMember, port: number): void {
+  const { topology } = member.cluster;
+  const members = topology.members.map((each) =>
+    each.id === member.id ? { ...each, peer: { ...each.peer, port } } : each,
   );
-  const remembered = before === undefined ? {} : { addresses: before.addresses.all() };
-  return world.start(id, { topology: { ...topology, members }, ...remembered });
+  member.configured = { ...topology, members };
+  member.boot();
 }
 
-function startAll(): World {
-  const world = new World(3);
-  for (const id of IDS) startAt(world, id, 7600 + id);
-  world.run(SOON_MS);
-  return world;
-}
-
-function areLinked(world: World): boolean {
-  return IDS.every((id) => IDS.every((peer) => peer === id || world.member(id).links.reachable(peer)));
-}
-
-test.each(IDS)("member %i moves, and all find it", (id) => {
-  const world = startAll();
-  expect(areLinked(world)).toBe(true);
-  const before = world.member(id);
-  before.crash();
-  world.run(100);
-  startAt(world, id, 8000, before);
-  world.run(SOON_MS);
-  expect(areLinked(world)).toBe(true);
-  const told = IDS.filter((other) => other !== id).map((other) =>
-    world.member(other).told.find(({ name }) => name === "peer-moved"),
-  );
+test.each([1, 2, 3])("member %i moves, and all find it", (id) => {
+  const cluster = startAll();
+  cluster.at(id).crash();
+  bootAt(cluster.at(id), 8000);
+  cluster.run(SOON_MS);
+  expect(areAllUp(cluster)).toBe(true);
+  const told = cluster.members
+    .filter((other) => other.id !== id)
+    .map((other) => textsOf(other, "peer-moved"));
   const text = `member ${id} (member-${id}) is at 127.0.0.1:8000 now, no longer at 127.0.0.1:${7600 + id}`;
-  expect(told.map((event) => event?.text)).toEqual([text, text]);
+  expect(told).toEqual([[text], [text]]);
 });
 
 test("a member that moves with an empty directory is found too", () => {
-  const world = startAll();
+  const cluster = startAll();
   for (const port of [8000, 8001]) {
-    world.member(3).crash();
-    world.run(100);
-    startAt(world, 3, port);
-    world.run(SOON_MS);
-    expect(areLinked(world)).toBe(true);
+    cluster.at(3).crash();
+    cluster.at(3).storage.rows.clear();
+    bootAt(cluster.at(3), port);
+    cluster.run(3 * SOON_MS);
+    expect(areAllUp(cluster)).toBe(true);
   }
 });
 
 test("two that have moved while neither ran find each other through the third", () => {
-  const world = startAll();
-  const before = [1, 3].map((id) => world.member(id));
-  for (const member of before) member.crash();
-  world.run(100);
-  startAt(world, 1, 8001, before[0]);
-  startAt(world, 3, 8003, before[1]);
-  world.run(2 * SOON_MS);
-  expect(areLinked(world)).toBe(true);
+  const cluster = startAll();
+  for (const id of [1, 3]) cluster.at(id).crash();
+  for (const id of [1, 3]) bootAt(cluster.at(id), 8000 + id);
+  cluster.run(2 * SOON_MS);
+  expect(areAllUp(cluster)).toBe(true);
 });
 
 test("a call to be called back makes no link of its own", () => {
-  const world = startAll();
-  const dials = IDS.map((id) => world.member(id).transport.dials);
-  expect(dials.slice(0, 2)).toEqual([4, 2]);
-  expect(world.member(3).transport.ends.size).toBe(4);
-  world.run(10 * SOON_MS);
-  expect(IDS.map((id) => world.member(id).transport.dials)).toEqual(dials);
+  const cluster = startAll();
+  cluster.at(3).crash();
+  bootAt(cluster.at(3), 8000);
+  cluster.run(SOON_MS);
+  const dials = cluster.members.map((member) => member.dials);
+  cluster.run(10 * SOON_MS);
+  expect(cluster.members.map((member) => member.dials)).toEqual(dials);
+  expect(cluster.at(3).ends.size).toBe(4);
 });

@@ -16,7 +16,7 @@ import type {
   PutResult,
   ReadRepair,
 } from "../coordinator/request/request.ts";
-import type { MemberId, MemberInfo } from "../model/member.ts";
+import type { Address, MemberId, MemberInfo } from "../model/member.ts";
 import type { ConflictPolicy } from "../model/namespace.ts";
 import type { Topology } from "../model/topology.ts";
 import type { Events } from "../ports/events.ts";
@@ -39,6 +39,8 @@ interface End {
   readonly writer: TestWriter;
   readonly lane: Lane;
   other: End | null;
+  /** Gets what the owner sends, if the other side is no member. */
+  readonly receive?: (bytes: Bytes) => void;
 }
 
 export class TestMember {
@@ -46,7 +48,12 @@ export class TestMember {
   readonly storage = new HeldStorage();
   readonly fatals: string[] = [];
   readonly notices: string[] = [];
+  /** The text of each of `notices`. */
+  readonly texts: string[] = [];
   readonly cluster: TestCluster;
+  /** The topology of the member's configuration, which its next boot reads. */
+  configured: Topology;
+  dials = 0;
   readonly ends = new Map<LinkId, End>();
   alarmMs = Infinity;
   wallOffsetMs = 0;
@@ -64,22 +71,27 @@ export class TestMember {
   constructor(id: MemberId, cluster: TestCluster) {
     this.id = id;
     this.cluster = cluster;
+    this.configured = cluster.topology;
+  }
+
+  wallMs(): number {
+    return this.cluster.nowMs + 1_700_000_000_000 + this.wallOffsetMs;
   }
 
   boot(): void {
     const { cluster } = this;
     const events: Events = {
-      event: (_level, name) => this.notices.push(name),
+      event: (_level, name, text) => {
+        this.notices.push(name);
+        this.texts.push(text);
+      },
       fatal: (code) => this.fatals.push(code),
     };
     const parts = {
       self: this.id,
-      topology: cluster.topology,
+      topology: this.configured,
       limits: cluster.limits,
-      clock: {
-        wallMs: () => cluster.nowMs + 1_700_000_000_000 + this.wallOffsetMs,
-        monoMs: () => cluster.nowMs,
-      },
+      clock: { wallMs: () => this.wallMs(), monoMs: () => cluster.nowMs },
       alarm: { wakeAt: (monoMs: number) => (this.alarmMs = monoMs) },
       random: new Prng(this.id + 100 * this.#boots++),
       programs: TOY_PROGRAMS,
@@ -131,6 +143,11 @@ export class TestCluster {
   readonly #cuts = new Set<string>();
   /** Hook called with whole frames of one link, just before the receiver gets them. */
   onDelivery: ((from: MemberId, to: MemberId, bytes: Bytes) => void) | null = null;
+  /** Carries bytes from one member to another. A test may replace it, to drop, delay, split or change them. */
+  carry = (_from: MemberId, _to: MemberId, bytes: Bytes, deliver: (bytes: Bytes) => void): unknown =>
+    deliver(bytes);
+  /** The member that answers when `peer` is dialled at `address`, or 0 if none does. A test may replace it. */
+  route = (_from: MemberId, peer: MemberId, _address: Address): MemberId => peer;
   nowMs = 1_000;
   #links = 0;
 
@@ -256,7 +273,7 @@ export class TestCluster {
 
   transportOf(owner: TestMember): Transport {
     return {
-      dial: (peer, lane) => this.#dial(owner, peer, lane),
+      dial: (peer, lane, address) => this.#dial(owner, peer, lane, address),
       writer: (link) => {
         const end = owner.ends.get(link);
         return end === undefined || owner.fullLanes.includes(end.lane) ? null : end.writer;
@@ -282,12 +299,23 @@ export class TestCluster {
     this.#deliver(end, end.writer.take());
   }
 
-  #deliver({ owner, other }: End, bytes: Bytes): void {
+  /** Opens a connection to `owner` from outside the cluster. `receive` gets what the member sends on it. */
+  accept(owner: TestMember, receive: (bytes: Bytes) => void): LinkId {
+    const link = ++this.#links;
+    owner.ends.set(link, { link, owner, writer: new TestWriter(), lane: "foreground", other: null, receive });
+    owner.member?.onLinkUp(link, 0, null);
+    return link;
+  }
+
+  #deliver({ owner, other, receive }: End, bytes: Bytes): void {
+    receive?.(bytes);
     if (other === null || other.owner.member === null) return;
     this.onDelivery?.(owner.id, other.owner.id, bytes);
-    const read = (): void => other.owner.member?.onLinkBytes(other.link, bytes);
-    if (other.owner.isAsleep) other.owner.unread.push(read);
-    else read();
+    this.carry(owner.id, other.owner.id, bytes, (carried) => {
+      const read = (): void => other.owner.member?.onLinkBytes(other.link, carried);
+      if (other.owner.isAsleep) other.owner.unread.push(read);
+      else read();
+    });
   }
 
   cutLink(owner: TestMember, link: LinkId): void {
@@ -386,9 +414,10 @@ export class TestCluster {
     return answer;
   }
 
-  #dial(owner: TestMember, peer: MemberId, lane: Lane): void {
-    const other = this.at(peer);
-    if (other.member === null || this.#cuts.has(pair(owner.id, peer))) {
+  #dial(owner: TestMember, peer: MemberId, lane: Lane, address: Address): void {
+    const other = this.members[this.route(owner.id, peer, address) - 1];
+    owner.dials++;
+    if (other === undefined || other.member === null || this.#cuts.has(pair(owner.id, peer))) {
       owner.member?.onDialFailed(peer, lane, "connection refused");
       return;
     }
