@@ -1,15 +1,18 @@
 /**
  * Checks that writes acknowledged as fsynced survive power loss. At each cut the journal loses unsynced data, torn at
- * any sector, and RocksDB loses its write-ahead log. A third of the cuts hit all members at once.
+ * any sector, and RocksDB loses its write-ahead log. A third of the cuts hit all members at once. These members have a simulated file
+ * layer; syncs/syncs.process.test.ts checks that the real one syncs.
  */
 import { DEFAULT_LIMITS, type Member, Prng, formTopology } from "@kvorum/core";
-import { pause, until } from "@kvorum/testkit";
+import { IS_NIGHTLY, pause, until } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
 import { Ledger, valueOf } from "./ledger.fixture.ts";
 import { PoweredMember } from "./power-cut.fixture.ts";
 import type { PowerSite } from "./power-life.fixture.ts";
 
-const ROUNDS = 50;
+const ROUNDS = IS_NIGHTLY ? 100 : 20;
+/** A search for something that happens in many rounds gives up after this many. */
+const ROUNDS_MAX = 200;
 const WRITERS = 12;
 const KEYS_OF_EACH = 16;
 const ACKS_A_ROUND = 40;
@@ -50,12 +53,12 @@ class PowerTrial {
     this.members = this.site.topology.members.map(({ id }) => new PoweredMember(id, this.site));
   }
 
-  /** Runs `count` rounds of load and power cuts. Returns the errors of the first round that has any. */
-  async rounds(count: number): Promise<string[]> {
+  /** Runs rounds of load and power cuts until `isEnough`. Returns the errors of the first round that has any. */
+  async rounds(isEnough: (rounds: number) => boolean): Promise<string[]> {
     await Promise.all(this.members.map((member) => member.start()));
     await this.#met();
     const found: string[] = [];
-    for (let round = 1; round <= count && found.length === 0; round++) {
+    for (let round = 1; round <= ROUNDS_MAX && !isEnough(round - 1) && found.length === 0; round++) {
       await this.#loadAndCut();
       found.push(...this.site.mishaps);
       if (found.length > 0) break;
@@ -173,7 +176,8 @@ function keyOf(writer: number, index: number): string {
 test(`${ROUNDS} power cuts lose nothing that was acknowledged`, async () => {
   const trial = new PowerTrial(false);
   onTestFinished(() => trial.end());
-  expect(await trial.rounds(ROUNDS)).toEqual([]);
+  const isTorn = (): boolean => trial.members.some(({ cutBytes }) => cutBytes > 0);
+  expect(await trial.rounds((rounds) => rounds >= ROUNDS && isTorn())).toEqual([]);
   const { acked, unknown, refused } = trial.ledger;
   const recovered = trial.members.reduce((sum, { recoveredEntries }) => sum + recoveredEntries, 0);
   const torn = trial.members.reduce((sum, { cutBytes }) => sum + cutBytes, 0);
@@ -196,5 +200,5 @@ test("a member that starts again and again does not run away from the time of da
 test("power cuts with a datasync that lies lose something", async () => {
   const trial = new PowerTrial(true);
   onTestFinished(() => trial.end());
-  expect(await trial.rounds(ROUNDS)).not.toEqual([]);
+  expect(await trial.rounds(() => false)).not.toEqual([]);
 });
