@@ -4,6 +4,7 @@ import { OUTCOMES } from "@kvorum/core/terms";
 import { ask } from "./ask.ts";
 import { Connection, failureOf, Unanswered } from "./connection.ts";
 import { tellEach } from "./each-member.ts";
+import { Failover } from "./failover.ts";
 import { memberRow } from "./member-row.fixture.ts";
 import { EXIT, Failure } from "../shell/failure.ts";
 
@@ -146,4 +147,33 @@ test.each([
   });
   const told = await tellEach([witness], (server) => Promise.resolve(server));
   expect(told.filter(({ answer }) => answer !== null)).toHaveLength(asked);
+});
+
+describe("failover", () => {
+  const PATIENT_MS = 600_000;
+
+  test("members take turns, and one that has failed comes last", async () => {
+    const [failover, dead] = [new Failover(), "127.0.0.1:1"];
+    await expect(failover.at(dead, PATIENT_MS, () => Promise.resolve())).rejects.toThrow(Unanswered);
+    expect(failover.byHealth([dead, "a", "b"])).toEqual(["a", "b", dead]);
+    const turns = [1, 2, 3].map(() => failover.inTurn(["a", "b"]).join());
+    expect(turns).toEqual(["a,b", "b,a", "a,b"]);
+  });
+
+  test("a connection is shared until a reply is missing, and closed when its last request has ended", async () => {
+    const server = await fake((name) => (name === "ping" ? "+PONG\r\n" : ""));
+    const failover = new Failover();
+    const used = (): Promise<Connection> => failover.at(server, PATIENT_MS, (each) => Promise.resolve(each));
+    const first = await used();
+    await failover.at(server, PATIENT_MS, async (connection) => {
+      expect(connection).toBe(first);
+      const silent = failover.at(server, PATIENT_MS, () => Promise.reject(new Unanswered(server, "", true)));
+      await expect(silent).rejects.toThrow(Unanswered);
+      expect(await used()).not.toBe(first);
+      expect(await first.call(PATIENT_MS, "PING")).toEqual(Buffer.from("PONG"));
+    });
+    await expect(first.call(PATIENT_MS, "PING")).rejects.toThrow(Unanswered);
+    failover.close();
+    await expect(used()).rejects.toThrow("the command has ended");
+  });
 });
