@@ -162,7 +162,14 @@ export {
   stripesIn,
 } from "./backup/archive.ts";
 export { Backup } from "./backup/backup.ts";
-export { type Catalogue, type Period, endMsOf, periodsOf, readCatalogue } from "./backup/catalogue.ts";
+export {
+  type Catalogue,
+  type Period,
+  endMsOf,
+  lackingBases,
+  periodsOf,
+  readCatalogue,
+} from "./backup/catalogue.ts";
 export { type Choice, choose, namespacesNamed, usersAt, warningsOf } from "./backup/choice.ts";
 export { Omissions } from "./backup/omissions.ts";
 export { LATEST, assess, groupsOf, uncertainPeriods } from "./backup/plan.ts";

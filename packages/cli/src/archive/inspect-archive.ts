@@ -9,6 +9,7 @@ import {
   endMsOf,
   hasLive,
   historyOf,
+  lackingBases,
   laneName,
   liveValues,
   namespaceOfRecordKey,
@@ -50,17 +51,13 @@ export async function verifyArchive(
   const onProgress = (done: number, count: number): void =>
     progress.show((100 * done) / count, `${(objects = done)} objects`);
   const errors = await promised(
-    checkObjects(
-      catalogue,
-      (name) => (archive.isReadable ? archive.body(name) : archive.head(name)),
-      onProgress,
-    ),
+    checkObjects(archive, catalogue, archive.isReadable ? "body" : "head", onProgress),
   ).finally(() => progress.end());
   const periods = completePeriods(catalogue, namespaces);
   const [ids, stepped] = [namespaces.map(({ id }) => id), uncertainPeriods(catalogue)];
   const wrong = [
     ...errors.map(({ message }) => message),
-    ...catalogue.missing.map((name) => `${archive.url}/${name} is missing`),
+    ...[...catalogue.missing, ...lackingBases(catalogue)].map((name) => `${archive.url}/${name} is missing`),
     ...catalogue.foreign.map((name) => `${archive.url}/${name} is no object of a backup`),
     ...(periods.length === 0
       ? ["the archive is complete for no time"]
@@ -93,6 +90,7 @@ export async function verifyArchive(
       drilled?.different.length === 0
         ? `  ${drilledText(drilled)}`
         : `  last drilled: ${drilledMs === 0 ? "never" : instantText(drilledMs)}`,
+      ...(link !== null && drilled === null ? ["  the drill was not run, because of what is wrong"] : []),
     ];
     terminal.out(`${lines.join("\n")}\n`);
   }

@@ -21,7 +21,7 @@ export const ALL_SLOTS = { first: 0, last: SLOTS - 1 };
 const ADVICE: Readonly<Record<string, string>> = {
   FOREIGN: "move them out of the archive; if one was renamed, give it its name back",
   INCOMPLETE:
-    "choose a time that kvorum backup verify lists, or add --incomplete to take what there is, which may lack writes and deletes",
+    "if objects are missing, put them back from a copy; otherwise choose a time that kvorum backup verify lists, or add --incomplete to take what there is, which may lack writes and deletes",
 };
 
 function advised<Value>(decide: () => Value): Value {

@@ -85,7 +85,7 @@ export async function restore(
         onProgress: (phase, share) =>
           show(share, phase === "writing" ? `${written()} keys` : "comparing with the earlier run"),
       });
-      await promised(job.run()).catch(adviseIfNotEmpty);
+      await promised(job.run()).catch((error: unknown) => advise(error, written()));
       return job.counts;
     }),
   );
@@ -102,14 +102,17 @@ export async function restore(
   return conclude(terminal, options, { text: `${lines.join("\n")}\n`, json }, omissions);
 }
 
-function adviseIfNotEmpty(error: unknown): never {
-  if (!(error instanceof Failure) || error.code !== "NOTEMPTY") throw error;
-  throw new Failure(
-    EXIT.refused,
-    error.code,
-    error.message,
-    "restore beside it with --namespace NAME --into OTHER, or take changes back in place with --undo",
-  );
+function advise(error: unknown, written: number): never {
+  if (!(error instanceof Failure)) throw error;
+  const { exitCode, code, message, next } = error;
+  if (code === "NOTEMPTY") {
+    const advice =
+      "restore beside it with --namespace NAME --into OTHER, or take changes back in place with --undo";
+    throw new Failure(EXIT.refused, code, message, advice);
+  }
+  if (written === 0) throw error;
+  const advice = `${next || "correct that"}; then run the same command to continue, because the target is only partly restored`;
+  throw new Failure(exitCode, code, message, advice);
 }
 
 function targetOf(
@@ -158,7 +161,6 @@ async function restoreUsers(
 ): Promise<string[]> {
   try {
     const document = await promised(usersAt(archive, catalogue, instant));
-    if (document === null) throw new Failure(EXIT.refused, "MISSING", "the archive has no list of them");
     const reply = await link.persist(() =>
       link.atAny((connection) => connection.call(CALL_MS, "ACL", "IMPORT", bufferOf(document))),
     );

@@ -8,8 +8,9 @@
  *     REGION.FIRST-LAST/log/SEQUENCE-ID-PARENT-PRIOR-HIGH-LOW-SUM
  *     REGION.FIRST-LAST/base/STRIPE-START-ID-PART-SUM                                         all parts but the last
  *     REGION.FIRST-LAST/base/STRIPE-START-ID-PART-BEGAN-FROM-ENDED-ENDED-BYTES-LOGGED-SUM     the last part, written last
- *     REGION.FIRST-LAST/users/STAMP-TIME-SUM                                                  the cluster's users from then on
+ *     REGION.FIRST-LAST/users/STAMP-TIME-PRIOR-SUM                                            the cluster's users from then on
  *     drills/TIME
+ *     damaged/NAME                                                                            the object NAME was found damaged
  *
  * SUM is a checksum of the name. A restore skips objects by their names, so it has to notice a wrong name without reading the object.
  */
@@ -87,6 +88,8 @@ export interface ChunkHead {
   /** The regions that the cluster has. */
   readonly regions: readonly string[];
   readonly steps: readonly ClockStep[];
+  /** The stamp of the lane's latest list of users; 0 if there is none. */
+  readonly usersStamp: number;
 }
 
 export const chunkHead = fields<ChunkHead>({
@@ -96,7 +99,13 @@ export const chunkHead = fields<ChunkHead>({
   beganMs: u64,
   regions: list(text, 0xffff),
   steps: clockSteps,
+  usersStamp: u64,
 });
+
+/** A list of the users. It names the stamp of the list before it, or 0, so that a lost list is noticed. */
+export interface UserList extends Moment {
+  readonly prior: number;
+}
 
 /** A part of a base. Its body is a list of `BasePage`s. */
 export interface Part {
@@ -142,9 +151,10 @@ const BASE_FIELDS = [
   "bytes",
   "loggedBytes",
 ] as const;
-const USERS_FIELDS = ["stamp", "ms"] as const;
+const USERS_FIELDS = ["stamp", "ms", "prior"] as const;
 
 export const DRILLS = "drills/";
+export const DAMAGED = "damaged/";
 
 function withSum(prefix: string, numbers: readonly number[]): string {
   const name = `${prefix}${numbers.join("-")}`;
@@ -159,8 +169,8 @@ export function chunkName(lane: Lane, chunk: Chunk): string {
   );
 }
 
-export function usersName(lane: Lane, { stamp, ms }: Moment): string {
-  return withSum(`${laneName(lane)}/users/`, [stamp, ms]);
+export function usersName(lane: Lane, { stamp, ms, prior }: UserList): string {
+  return withSum(`${laneName(lane)}/users/`, [stamp, ms, prior]);
 }
 
 export function logPrefix(lane: Lane, sequence: number): string {
@@ -189,7 +199,7 @@ export type Named = { readonly lane: Lane } & (
   | { readonly kind: "chunk"; readonly chunk: Chunk }
   | { readonly kind: "part"; readonly part: Part }
   | { readonly kind: "base"; readonly base: Base }
-  | { readonly kind: "users"; readonly at: Moment }
+  | { readonly kind: "users"; readonly at: UserList }
 );
 
 const NAME = /^([\w.-]+)\.(\d{1,5})-(\d{1,5})\/(log|base|users)\/(\d{1,16}(?:-\d{1,16})*)$/;

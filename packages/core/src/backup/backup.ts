@@ -174,9 +174,12 @@ export class Backup {
       const body = yield* attempt(region.users());
       this.#troubles.note("the list of users", body);
       if (body instanceof TaskError || (this.#users !== null && bytesEqual(body, this.#users.body))) continue;
-      const name = usersName(lane, log.now);
-      if (!((yield* attempt(archive.put(name, EMPTY_BYTES, body))) instanceof TaskError))
-        this.#users = { name, body };
+      // Lists are ordered by their stamps, so no two may have the same.
+      if (log.now.stamp === log.usersStamp) continue;
+      const list = { ...log.now, prior: log.usersStamp };
+      const name = usersName(lane, list);
+      if ((yield* attempt(archive.put(name, EMPTY_BYTES, body))) instanceof TaskError) continue;
+      [this.#users, log.usersStamp] = [{ name, body }, list.stamp];
     }
   }
 
@@ -283,12 +286,15 @@ export class Backup {
     const { archive, host, lane, keepMs, onAudited } = this.#parts;
     const [believed, users, hasLog] = [this.#newestBases(), this.#users, this.#head !== null];
     this.#unlisted = [];
-    const { lanes, foreign, drilledMs } = yield* readCatalogue(archive, lane);
+    const { lanes, foreign, damaged, drilledMs } = yield* readCatalogue(archive, lane);
     const [contents] = lanes;
     const hadBadObject = this.#hasBadObject;
-    this.#hasBadObject = foreign.length > 0;
+    this.#hasBadObject = foreign.length + damaged.length > 0;
     if (this.#hasBadObject && !hadBadObject) {
-      const text = `restores refuse the archive, because no backup wrote ${foreign[0]}; move it out, or give it its name back`;
+      const text =
+        foreign.length > 0
+          ? `restores refuse the archive, because no backup wrote ${foreign[0]}; move it out, or give it its name back`
+          : `${damaged[0]} is damaged; put it back from a copy and run kvorum backup verify, or move it out`;
       host.events.event("error", "backup-bad-object", text, {});
     }
     this.drilledMs = Math.max(this.drilledMs, drilledMs);

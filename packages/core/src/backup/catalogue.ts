@@ -2,7 +2,6 @@
 import type { Task } from "../base/task.ts";
 import { type FollowedNamespace, NEVER, completeUntil } from "../changes/coverage.ts";
 import type { NamespaceId } from "../model/namespace.ts";
-import type { Moment } from "../ports/journal-tail.ts";
 import type { SlotRange } from "../ring/placement.ts";
 import { msOfHlc } from "../version/hlc.ts";
 import {
@@ -10,9 +9,11 @@ import {
   type Base,
   type Chunk,
   type ChunkHead,
+  DAMAGED,
   DRILLS,
   type Lane,
   type Part,
+  type UserList,
   basePrefix,
   chunkHead,
   chunkName,
@@ -40,8 +41,8 @@ export interface LaneContents extends Lane {
   readonly bases: Base[];
   /** All parts of bases, whole or not. */
   readonly parts: (Part | Base)[];
-  /** The moments at which the users were stored, newest first. */
-  readonly users: Moment[];
+  /** Newest first. */
+  readonly users: UserList[];
   timeline: Timeline;
 }
 
@@ -51,6 +52,8 @@ export interface Catalogue {
   /** Objects that no backup has written, and the beginnings of the names of objects that other objects refer to in vain. */
   readonly foreign: readonly string[];
   readonly missing: readonly string[];
+  /** Objects that a drill or a verification has found damaged, and that are still there. */
+  readonly damaged: readonly string[];
   /** When the last drill succeeded, in ms since 1970; 0 if none has. */
   readonly drilledMs: number;
 }
@@ -64,13 +67,13 @@ export interface Period {
 /** Lists the archive, or one lane of it. Throws `TaskError`. */
 export function* readCatalogue(archive: Archive, only: Lane | null = null): Task<Catalogue> {
   const names = yield* archive.list(only === null ? "" : `${laneName(only)}/`);
-  const drills = only === null ? names : yield* archive.list(DRILLS);
+  const notes = only === null ? names : [...(yield* archive.list(DRILLS)), ...(yield* archive.list(DAMAGED))];
   const lanes = new Map<string, LaneContents>();
   const foreign: string[] = [];
   for (const name of names) {
     const named = parseName(name);
     if (named === null) {
-      if (!(drillMsOf(name) > 0)) foreign.push(name);
+      if (!(drillMsOf(name) > 0) && !name.startsWith(DAMAGED)) foreign.push(name);
       continue;
     }
     const lane = lanes.get(laneName(named.lane)) ?? {
@@ -98,9 +101,21 @@ export function* readCatalogue(archive: Archive, only: Lane | null = null): Task
       missing.push(...lacking);
     }
     missing.push(...(yield* readChains(archive, lane)));
+    // Pruning removes the oldest lists of users.
+    for (const stamp of absentUserLists(lane))
+      if (stamp > (lane.users.at(-1)?.stamp ?? 0)) missing.push(`${laneName(lane)}/users/${stamp}-*`);
   }
-  const drilledMs = Math.max(0, ...drills.map(drillMsOf).filter((ms) => ms > 0));
-  return { stripes: archive.stripes, lanes: [...lanes.values()], foreign, missing, drilledMs };
+  const drilledMs = Math.max(0, ...notes.map(drillMsOf).filter((ms) => ms > 0));
+  const noted = new Set(notes);
+  const damaged = names.filter((name) => noted.has(DAMAGED + name));
+  return { stripes: archive.stripes, lanes: [...lanes.values()], foreign, missing, damaged, drilledMs };
+}
+
+/** The stamps of the lists of users that other objects of the lane refer to, but that it does not have. */
+export function absentUserLists({ users, chains }: LaneContents): number[] {
+  const stamps = new Set([...users.map(({ prior }) => prior), ...chains.map(({ head }) => head.usersStamp)]);
+  for (const { stamp } of users) stamps.delete(stamp);
+  return [...stamps].filter((stamp) => stamp > 0);
 }
 
 function drillMsOf(name: string): number {

@@ -5,7 +5,14 @@ import { type Task, TaskError } from "../base/task.ts";
 import { type FollowedNamespace, NEVER } from "../changes/coverage.ts";
 import type { SlotRange } from "../ring/placement.ts";
 import { type Archive, usersName } from "./archive.ts";
-import { type Catalogue, type Period, lackingBases, namespacesOf, periodsOf } from "./catalogue.ts";
+import {
+  type Catalogue,
+  type Period,
+  absentUserLists,
+  lackingBases,
+  namespacesOf,
+  periodsOf,
+} from "./catalogue.ts";
 import type { Omissions } from "./omissions.ts";
 import { type Assessment, LATEST, assess } from "./plan.ts";
 
@@ -93,13 +100,24 @@ export function namespacesNamed(catalogue: Catalogue, name: string | null): Foll
   return named;
 }
 
-/** Reads the document of the users as it was at an instant; null if the archive has none. Throws `TaskError`. */
-export function* usersAt(archive: Archive, { lanes }: Catalogue, atMs: number): Task<Bytes | null> {
+/** Reads the document of the users as it was at an instant. Throws `TaskError`, with `MISSING` if the archive may lack it. */
+export function* usersAt(archive: Archive, { lanes }: Catalogue, atMs: number): Task<Bytes> {
   const stored = lanes
     .flatMap((lane) => lane.users.map((at) => ({ lane, at })))
     .sort((a, b) => b.at.stamp - a.at.stamp);
-  const found = stored.find(({ lane, at }) => lane.timeline.timeOf(at) <= atMs) ?? stored.at(-1);
-  return found === undefined ? null : yield* archive.body(usersName(found.lane, found.at));
+  const before = stored.find(({ lane, at }) => lane.timeline.timeOf(at) <= atMs);
+  const after = stored.findLast(({ at }) => at.stamp > (before?.at.stamp ?? 0));
+  const found = before ?? after;
+  // An older list would bring back users that were deleted, with their passwords.
+  const isOutdated = lanes
+    .flatMap(absentUserLists)
+    .some((stamp) => stamp > (before?.at.stamp ?? 0) && stamp < (after?.at.stamp ?? Infinity));
+  if (found === undefined || isOutdated)
+    throw new TaskError(
+      "MISSING",
+      "the archive lacks their list for that time; put it back from a copy, and run the command again",
+    );
+  return yield* archive.body(usersName(found.lane, found.at));
 }
 
 /** The error names the nearest periods for which the archive is complete. */

@@ -13,6 +13,7 @@ import { bucketStart, namespaceOfRecordKey, slotOfRecordKey, slotStart } from ".
 import { mergeRecords, sameRecord } from "../version/reconcile.ts";
 import { type Archive, DRILLS } from "./archive.ts";
 import { type Catalogue, namespacesOf, periodsOf, readCatalogue } from "./catalogue.ts";
+import { notingDamage } from "./inspect.ts";
 import type { BackedUpRegion, BackupHost } from "./ports.ts";
 import { type Replayed, type Spill, replay } from "./replay.ts";
 import { liveValues, sameValues } from "./values.ts";
@@ -85,7 +86,7 @@ export function* drill(parts: DrillParts, wanted: SlotRange): Task<Drilled> {
       instants: [sample.fromMs, sample.toMs],
       accepts: (key: Bytes) => compareBytes(key, sample.end) < 0,
     };
-    yield* replay(archive, catalogue, wish, spill, function* ({ keys }: Replayed) {
+    yield* replay(notingDamage(archive), catalogue, wish, spill, function* ({ keys }: Replayed) {
       for (const { key, records } of keys) compare(key, records[0] ?? null, records[1] ?? null);
       // A backup that drills has to go on reading journals between two buckets.
       yield* parts.host.sleep(0);

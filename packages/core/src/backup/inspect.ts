@@ -1,12 +1,21 @@
 /** Answers questions about an archive's contents. Every function throws `TaskError`. */
-import { type Bytes, bytesEqual } from "../base/bytes.ts";
+import { type Bytes, EMPTY_BYTES, bytesEqual } from "../base/bytes.ts";
 import { type Task, TaskError, attempt } from "../base/task.ts";
 import { type Change, readChanges } from "../changes/journal-call.ts";
 import { SLOTS } from "../ring/slot.ts";
 import { slotOfRecordKey } from "../storage/keyspace.ts";
 import { msOfHlc } from "../version/hlc.ts";
 import { mergeRecords, sameRecord } from "../version/reconcile.ts";
-import { type Archive, basePages, chunkName, decoded, partName, partNames, usersName } from "./archive.ts";
+import {
+  type Archive,
+  DAMAGED,
+  basePages,
+  chunkName,
+  decoded,
+  partName,
+  partNames,
+  usersName,
+} from "./archive.ts";
 import { type Catalogue, type Period, timeOfBase } from "./catalogue.ts";
 
 /** The hybrid clock of a journal entry is never this far behind its time. */
@@ -65,10 +74,26 @@ export function* historyOf(
   return states;
 }
 
-/** Reads every object of the lanes with `read`, and returns the errors of those that are not sound. */
+/**
+ * The same archive, but it leaves a note beside each damaged object that is read, from which the backup process learns that it is not
+ * complete. A reader that may not write goes on without the note.
+ */
+export function notingDamage(archive: Archive): Archive {
+  function* read(part: "head" | "body", name: string): Task<Bytes> {
+    const outcome = yield* attempt(archive[part](name));
+    if (!(outcome instanceof TaskError)) return outcome;
+    if (["DAMAGED", "FOREIGN"].includes(outcome.code))
+      yield* attempt(archive.put(DAMAGED + name, EMPTY_BYTES, EMPTY_BYTES));
+    throw outcome;
+  }
+  return { ...archive, head: (name) => read("head", name), body: (name) => read("body", name) };
+}
+
+/** Reads that part of every object of the lanes, and returns the errors of those that are not sound. Updates the notes of damage. */
 export function* checkObjects(
+  archive: Archive,
   { lanes }: Catalogue,
-  read: (name: string) => Task<unknown>,
+  part: "head" | "body",
   onProgress: (done: number, count: number) => void,
 ): Task<TaskError[]> {
   const names = lanes.flatMap((lane) => [
@@ -77,13 +102,18 @@ export function* checkObjects(
     ...lane.users.map((at) => usersName(lane, at)),
   ]);
   const errors: TaskError[] = [];
+  const [noting, outdatedNotes] = [notingDamage(archive), new Set(yield* archive.list(DAMAGED))];
   for (const [at, name] of names.entries()) {
-    const outcome = yield* attempt(read(name));
+    const outcome = yield* attempt(noting[part](name));
     if (outcome instanceof TaskError && !["DAMAGED", "FOREIGN", "MISSING"].includes(outcome.code))
       throw outcome;
     // An object that has gone since the listing was pruned. The catalogue names those that are missed.
-    if (outcome instanceof TaskError && outcome.code !== "MISSING") errors.push(outcome);
+    if (outcome instanceof TaskError && outcome.code !== "MISSING") {
+      errors.push(outcome);
+      outdatedNotes.delete(DAMAGED + name);
+    }
     onProgress(at + 1, names.length);
   }
+  for (const note of outdatedNotes) yield* attempt(archive.remove(note));
   return errors;
 }

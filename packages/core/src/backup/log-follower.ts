@@ -45,6 +45,8 @@ export class LogFollower {
   readonly coverage: Coverage;
   /** The latest moment and epoch that a member has reported. */
   now: Moment = { stamp: 0, ms: 0 };
+  /** The stamp of the latest list of users that was stored. */
+  usersStamp: number;
   #epoch = 0;
   #topology: Topology | null = null;
   /** True if a member does not know the reader, so that it may have to be listed again. */
@@ -71,6 +73,7 @@ export class LogFollower {
     this.#beganMs = chain?.head.beganMs ?? 0;
     this.#regions = chain?.head.regions ?? [];
     this.#steps = chain?.head.steps ?? [];
+    this.usersStamp = chain?.head.usersStamp ?? 0;
     this.#readings = new Map([...this.coverage.cursors].map(([member, { through }]) => [member, through]));
     this.#saved = this.#positions();
   }
@@ -232,6 +235,7 @@ export class LogFollower {
       beganMs: this.#beganMs,
       regions: this.#regions,
       steps: this.#steps,
+      usersStamp: this.usersStamp,
     };
     const positions = this.#positions();
     for (;;) {

@@ -154,7 +154,9 @@ export function assess(
   const period = { fromMs: instants[0] ?? 0, toMs: instants.at(-1) ?? 0 };
   assert(period.fromMs <= period.toMs, "the instants of a restore ascend");
   const isLatest = period.toMs === LATEST;
-  const atMs = isLatest ? Math.max(0, ...catalogue.lanes.map(endMsOf)) : period.toMs;
+  // A drill proves that the log once reached that far, unless the clock was wrong. A partial copy of the archive may end earlier.
+  const drilledMs = uncertainPeriods(catalogue).length === 0 ? catalogue.drilledMs : 0;
+  const atMs = isLatest ? Math.max(drilledMs, ...catalogue.lanes.map(endMsOf)) : period.toMs;
   const regions = new Map<string, number>();
   let isIntact = true;
   for (const namespace of namespaces)

@@ -29,7 +29,9 @@ export function* prune(archive: Archive, lane: LaneContents, since: Moment): Tas
     if (isSuperseded && !keptIds.has(`${stripe} ${startMs} ${id}`))
       yield* archive.remove(partName(lane, part));
   }
-  for (const at of lane.users.filter(isOld).slice(1)) yield* archive.remove(usersName(lane, at));
+  const earliest = Math.min(...kept.map(({ endedStamp }) => endedStamp));
+  for (const at of lane.users.filter((list) => isOld(list) && list.stamp <= earliest).slice(1))
+    yield* archive.remove(usersName(lane, at));
   const neededFrom = kept.length === 0 ? 0 : Math.min(...kept.map(({ logFrom }) => logFrom));
   // Sequence numbers do not tell which fork is in use: an abandoned one may be longer.
   const inUse = lane.chains.filter(({ head }, at) => at === 0 || !isOld(head.coverage.looked));

@@ -69,6 +69,21 @@ export class Restored {
     }
   }
 
+  /** The list of users that the command would restore at an instant, as text; null if it says that it has none. */
+  usersAt(instant: number): string | null {
+    try {
+      return this.#run(this.#code.usersAt(this.#port, this.#catalogue, instant)).join();
+    } catch (error) {
+      if (error instanceof this.#code.TaskError) return null;
+      throw error;
+    }
+  }
+
+  /** Reads every object, as `kvorum backup verify` does. */
+  verify(): void {
+    this.#run(this.#code.checkObjects(this.#port, this.#catalogue, "body", () => undefined));
+  }
+
   /** Whether a restore to the instant would exit with 0. */
   vouchesFor(instant: number): boolean {
     const omissions = new this.#code.Omissions();

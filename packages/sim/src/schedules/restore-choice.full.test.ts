@@ -202,6 +202,64 @@ function renamed(code: CoreCode): readonly string[] {
   ];
 }
 
+/** A verification finds an object damaged. The backup is not complete until the object is put back and verified, or moved out. */
+function damaged(code: CoreCode): readonly string[] {
+  const scene = new Scene(code);
+  const name = [...scene.archive.objects.keys()].find((each) => each.includes("/base/")) ?? "";
+  const isComplete = (change: () => unknown): boolean => {
+    change();
+    scene.restored().verify();
+    scene.world.pass(15_000);
+    return scene.backup.reportedMs > 0;
+  };
+  const changes = [
+    () => scene.archive.damaged.add(name),
+    () => scene.archive.damaged.clear(),
+    () => scene.archive.damaged.add(name),
+    () => scene.archive.objects.delete(name),
+  ];
+  const states = changes.map(isComplete).join();
+  return states === "false,true,false,true"
+    ? scene.mustRestoreLatest()
+    : [`the backup is complete: ${states}`];
+}
+
+/** The users change three times. Whichever list is lost, no time may get the users of another. */
+function lostUsers(code: CoreCode): readonly string[] {
+  const scene = new Scene(code);
+  const instants = [1, 2, 3].map((version) => {
+    scene.backup.users = Uint8Array.of(version);
+    scene.world.pass(4_000);
+    return scene.nowMs - 1_000;
+  });
+  const lists = [...scene.archive.objects].filter(([name]) => name.includes("/users/")).slice(1);
+  expect(lists).toHaveLength(3);
+  return lists.flatMap(([name, object], lost) => {
+    scene.archive.objects.delete(name);
+    const found = instants.map((atMs) => scene.restored().usersAt(atMs));
+    scene.archive.objects.set(name, object);
+    const isRight = found.every(
+      (users, at) => users === (at > lost ? `${at + 1}` : null) || users === `${at + 1}`,
+    );
+    return isRight ? [] : [`without list ${lost + 1}, the users are ${found.join(", ")}`];
+  });
+}
+
+/** A copy of the archive has the note of a drill, but not the chunks from the half minute before it. */
+function partialCopy(code: CoreCode): readonly string[] {
+  const scene = new Scene(code);
+  scene.put(1, "key");
+  const copied = new Set(scene.archive.objects.keys());
+  scene.world.pass(30_000);
+  scene.archive.objects.set(`drills/${Math.floor(scene.nowMs) - 3_000}`, {
+    head: new Uint8Array(0),
+    body: new Uint8Array(0),
+  });
+  const problems = scene.mustRestoreLatest();
+  scene.removeObjects((name) => name.includes("/log/") && !copied.has(name));
+  return [...problems, ...scene.mustNotVouch(LATEST)];
+}
+
 /** The archive is full, and the backup is restarted with a shorter time to keep. */
 function fullArchive(code: CoreCode): readonly string[] {
   const scene = new Scene(code, 3, 1, 20_000);
@@ -315,6 +373,21 @@ testPlanted([
     bug: "a backup overlooks a name that restores refuse",
     patches: [patch(BACKUP, "foreign.length > 0", "false")],
     run: renamed,
+  },
+  {
+    bug: "a backup does not learn of damage that a verification has found",
+    patches: [patch(BACKUP, "foreign.length + damaged.length", "foreign.length")],
+    run: damaged,
+  },
+  {
+    bug: "an older list of users stands in for a lost one",
+    patches: [patch("backup/choice.js", " || isOutdated", "")],
+    run: lostUsers,
+  },
+  {
+    bug: "a log that ends before the last drill counts as complete",
+    patches: [patch(PLAN, "Math.max(drilledMs, ", "Math.max(0, ")],
+    run: partialCopy,
   },
   {
     bug: "pruning waits for a new base",

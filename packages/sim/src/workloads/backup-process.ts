@@ -32,6 +32,8 @@ export class MemoryArchive {
   isDown = false;
   /** While this is set, nothing can be stored, but objects can be read and removed. */
   isFull = false;
+  /** The names of objects that fail their checksum. */
+  readonly damaged = new Set<string>();
 
   constructor(code: CoreCode) {
     this.#code = code;
@@ -51,6 +53,7 @@ export class MemoryArchive {
     const get = (name: string): { readonly head: Bytes; readonly body: Bytes } => {
       const object = this.objects.get(name);
       if (object === undefined) throw new TaskError("MISSING", `${name} is missing`);
+      if (this.damaged.has(name)) throw new TaskError("DAMAGED", `${name} is damaged`);
       return object;
     };
     return {
@@ -78,6 +81,8 @@ export class BackupProcess {
   #backup: Backup | null = null;
   keepMs = 3_600_000;
   everyMs = 1_000;
+  /** Stands for the cluster's users, which the simulated members do not have. */
+  users = new Uint8Array(0);
   /** Members whose journals the backup cannot reach. */
   readonly blind = new Set<MemberId>();
   /** If set, the member that is asked for the pages of bases. While it is 0, none answers. */
@@ -170,7 +175,7 @@ export class BackupProcess {
         onPage(member, page);
         return page;
       },
-      users: () => remote.at(anyone(), () => wait<Bytes>((resume) => resume(new Uint8Array(0)))),
+      users: () => remote.at(anyone(), () => wait<Bytes>((resume) => resume(this.users))),
       export: (request) =>
         this.exporter === 0
           ? refuse()
