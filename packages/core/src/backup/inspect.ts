@@ -89,11 +89,11 @@ export function notingDamage(archive: Archive): Archive {
   return { ...archive, head: (name) => read("head", name), body: (name) => read("body", name) };
 }
 
-/** Reads that part of every object of the lanes, and returns the errors of those that are not sound. Updates the notes of damage. */
+/** Reads that section of every object of the lanes, and returns the errors of those that are not sound. Updates the notes of damage. */
 export function* checkObjects(
   archive: Archive,
   { lanes }: Catalogue,
-  part: "head" | "body",
+  section: "head" | "body",
   onProgress: (done: number, count: number) => void,
 ): Task<TaskError[]> {
   const names = lanes.flatMap((lane) => [
@@ -104,7 +104,7 @@ export function* checkObjects(
   const errors: TaskError[] = [];
   const [noting, outdatedNotes] = [notingDamage(archive), new Set(yield* archive.list(DAMAGED))];
   for (const [at, name] of names.entries()) {
-    const outcome = yield* attempt(noting[part](name));
+    const outcome = yield* attempt(noting[section](name));
     if (outcome instanceof TaskError && !["DAMAGED", "FOREIGN", "MISSING"].includes(outcome.code))
       throw outcome;
     // An object that has gone since the listing was pruned. The catalogue names those that are missed.
