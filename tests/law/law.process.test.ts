@@ -4,8 +4,10 @@
  */
 import { connect } from "node:net";
 import { Prng } from "@kvorum/core";
-import { LocalCluster, needs, orHang, RedisServer, until } from "@kvorum/testkit";
+import { IS_NIGHTLY, LocalCluster, needs, orHang, RedisServer } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
+import { RealClock } from "../../packages/sim/src/processes/real-clock.ts";
+import { type Failure, Stalls } from "../../packages/sim/src/processes/stalls.ts";
 import { Planner } from "./plans.fixture.ts";
 import { type History, Player } from "./play.fixture.ts";
 import { LIMITER_TTL, type Limited, counted, limit } from "./recipes.fixture.ts";
@@ -13,48 +15,52 @@ import { FAMILIES, SIBLINGS } from "./samples.fixture.ts";
 import { Line, type Site } from "./site.fixture.ts";
 import { JUDGE, expectNone } from "./virtual-law.fixture.ts";
 
+const clock = new RealClock();
+/** kvorum gets only every nth pair: real processes are slow, and `law.full.test.ts` covers all pairs on the same code. */
+const PAIRS_EVERY = IS_NIGHTLY ? 5 : 40;
+const CROWDS = IS_NIGHTLY ? 40 : 10;
+
+interface RealSite extends Site {
+  /** The requests that got too few answers, each with the words of its pipeline. */
+  readonly failures: readonly (Failure & { readonly words: readonly string[] })[];
+}
+
 /** A `Site` of real servers on `ports`. Each new connection sends the commands in `first` before any other. */
-function realSite(ports: readonly number[], first: readonly (readonly string[])[]): Site {
+function realSite(ports: readonly number[], first: readonly (readonly string[])[]): RealSite {
+  const failures: RealSite["failures"][number][] = [];
+  class WatchedLine extends Line {
+    override send(...[commands, onReply]: Parameters<Line["send"]>): void {
+      const fromUs = clock.nowUs;
+      super.send(commands, (reply, index) => {
+        if (/^-(QUORUM|TIMEOUT|UNKNOWN) /.test(reply))
+          failures.push({ error: reply, fromUs, toUs: clock.nowUs, words: commands.flat() });
+        onReply(reply, index);
+      });
+    }
+  }
   return {
+    failures,
     members: ports.length,
     expiryUs: 20_000,
     connect(member) {
       const socket = connect({ port: ports[member - 1] ?? 0, host: "127.0.0.1", noDelay: true });
       onTestFinished(() => void socket.destroy());
-      const line = new Line((bytes) => socket.write(bytes));
+      const line = new WatchedLine((bytes) => socket.write(bytes));
       socket.setEncoding("latin1").on("data", (text: string) => line.receive(text));
       line.send([["HELLO", "3"], ...first], () => undefined);
       return line;
     },
-    nowUs: () => 1000 * performance.now(),
+    nowUs: () => clock.nowUs,
     wallMs: () => Date.now(),
     after: (delayUs, then) => void (delayUs < 1000 ? setImmediate(then) : setTimeout(then, delayUs / 1000)),
   };
 }
 
 /**
- * Runs `check`, and retries a failure only if members logged a stall or a suspected peer meanwhile. Linearizability is promised
- * only while a majority answers, and on an overloaded machine members consider each other down. `silences` counts such log lines.
+ * Plays every plan once, and resolves to a function that judges the result. The law holds only while a majority answers, so that
+ * function leaves out each key on which a request failed. The caller must check that a stall explains those failures.
  */
-async function expectWhileAnswering(silences: () => number, check: () => Promise<void>): Promise<void> {
-  let failure: unknown;
-  await until(
-    () => `this passes, or fails without a silent member: ${String(failure)}`,
-    async () => {
-      const before = silences();
-      try {
-        await check();
-        return true;
-      } catch (error) {
-        if (silences() === before) throw error;
-        failure = error;
-        return false;
-      }
-    },
-  );
-}
-
-async function expectLawful(site: Site, system: "redis" | "kvorum", silences = () => 0): Promise<void> {
+async function play(site: RealSite, system: "redis" | "kvorum"): Promise<() => void> {
   const members = Array.from({ length: site.members }, (_, index) => index + 1);
   const isRedis = system === "redis";
   const plans = FAMILIES.flatMap((family) => {
@@ -67,46 +73,47 @@ async function expectLawful(site: Site, system: "redis" | "kvorum", silences = (
       last: isRedis ? [] : [SIBLINGS],
     });
     return [
-      // For kvorum, run only every fifth pair: real processes are slow, and `law.full.test.ts` covers all pairs on the same code.
-      ...planner.pairs.filter((_, at) => isRedis || at % 5 === 0).map((pair) => planner.race(pair)),
-      ...Array.from({ length: 40 }, () => planner.crowd()),
+      ...planner.pairs.filter((_, at) => isRedis || at % PAIRS_EVERY === 0).map((pair) => planner.race(pair)),
+      ...Array.from({ length: CROWDS }, () => planner.crowd()),
     ];
   });
-  const player = new Player(site);
-  while (plans.length > 0) {
-    const some = plans.splice(0, 128);
-    await expectWhileAnswering(silences, async () => {
-      const played = new Promise<History[]>((done) => player.play(some, 32, done));
-      const histories = await orHang("every command has its reply", played);
-      expectNone(JUDGE.violations(histories, isRedis ? "strict" : "with exceptions"));
-    });
+  const played = new Promise<History[]>((done) => new Player(site).play(plans, 32, done));
+  const histories = await orHang("every command has its reply", played);
+  const limiters: (Limited & { key: string })[] = [];
+  for (const key of ["limit-1", "limit-2", "limit-3", "limit-4", "limit-5"]) {
+    const limited = new Promise<Limited>((done) => limit(site, key, 10, done));
+    limiters.push({ key, ...(await orHang("the limiter has its replies", limited)) });
   }
-  let windows = 0;
-  await expectWhileAnswering(silences, async () => {
-    for (let left = 5; left > 0; left--) {
-      const limited = new Promise<Limited>((done) => limit(site, `limit-${windows++}`, 10, done));
-      expect(await orHang("the limiter has its replies", limited)).toEqual({
-        counts: counted(60),
-        ttl: expect.stringMatching(LIMITER_TTL) as string,
-      });
+  const failed = new Set(site.failures.flatMap(({ words }) => words));
+  const isAnswered = ({ key }: { key: string }): boolean => !failed.has(key);
+  return () => {
+    expect(histories.some(isAnswered)).toBe(true);
+    expectNone(JUDGE.violations(histories.filter(isAnswered), isRedis ? "strict" : "with exceptions"));
+    for (const { counts, ttl } of limiters.filter(isAnswered)) {
+      expect(counts).toEqual(counted(60));
+      expect(ttl).toMatch(LIMITER_TTL);
     }
-  });
+  };
 }
 
 test("Redis keeps the law, without any exception", needs("redis-server"), async () => {
   const redis = await RedisServer.start();
   onTestFinished(() => redis.dispose());
-  await expectLawful(realSite([redis.port], []), "redis");
+  const expectLawful = await play(realSite([redis.port], []), "redis");
+  expectLawful();
 });
 
 test("five real members keep the law", async () => {
   const cluster = await LocalCluster.start({ members: 5 });
   onTestFinished(() => cluster.dispose());
   const ports = cluster.members.map((member) => cluster.port(member));
-  const silences = (): number =>
-    cluster.members
-      .flatMap((member) => cluster.logOf(member, Infinity).split("\n"))
-      .filter((line) => /(peer|disk|loop)-(suspect|speaks|stalled|resumed)/.test(line)).length;
-  // Use a long request timeout, so that a busy machine does not cause failures.
-  await expectLawful(realSite(ports, [["KV.DEFAULTS", "TIMEOUT", "60000"]]), "kvorum", silences);
+  // The law does not cover writes that fallbacks hold. The long timeout keeps a busy machine from causing failures.
+  const site = realSite(ports, [["KV.DEFAULTS", "FALLBACKS", "deny", "TIMEOUT", "60000"]]);
+  const stalls = new Stalls();
+  const over = new AbortController();
+  const watching = stalls.watch(cluster.root, clock, over.signal);
+  const expectLawful = await play(site, "kvorum").finally(() => over.abort());
+  await watching;
+  expect(site.failures.filter((failure) => !stalls.excuses(failure))).toEqual([]);
+  expectLawful();
 });

@@ -1,42 +1,33 @@
 /**
- * Rounds of kill -9 under load. Each round kills one, two or all members, restarts them and reads every key. With more members than
+ * Rounds of kill -9 under load. Each round kills one, two or all members, and restarts them. With more members than
  * replicas, partitions move meanwhile, and a single victim is in turn a partition's receiver, its sender, or the planner of moves.
  */
 import { type LocalCluster, pause } from "@kvorum/testkit";
 import type { Redis } from "ioredis";
-import { Load } from "./load.fixture.ts";
+import { expect } from "vitest";
+import { expectNoViolations, loadOn } from "./load.fixture.ts";
 
 const ACKS_BEFORE = 100;
 const ACKS_WITHOUT = 60;
 const PAUSE_MS_MAX = 60;
 
-export interface KillReport {
-  readonly lost: readonly string[];
-  readonly acked: number;
-  readonly died: readonly number[];
-  readonly summary: string;
-}
-
-export async function killRounds(cluster: LocalCluster, rounds: number): Promise<KillReport> {
-  const load = new Load(cluster, { writers: 16, keysOfEach: 14, sets: 12 });
-  const lost: string[] = [];
-  for (let round = 1; round <= rounds && lost.length === 0; round++) {
-    load.run();
-    await load.progresses(ACKS_BEFORE);
+export async function expectKillsLoseNothing(cluster: LocalCluster, rounds: number): Promise<void> {
+  const load = loadOn(cluster);
+  load.start();
+  for (let round = 1; round <= rounds; round++) {
+    await load.acknowledges(ACKS_BEFORE);
     await weigh(cluster, 1 + (round % cluster.members.length), round % 3 === 0 ? 300 : 30);
     const victims = await victimsOf(cluster, round);
     await pause(Math.random() * PAUSE_MS_MAX);
     await cluster.do("kill", ...victims);
     // With only one member down, the survivors are a quorum and must keep acknowledging writes.
-    if (victims.length === 1) await load.progresses(ACKS_WITHOUT);
+    if (victims.length === 1) await load.acknowledges(ACKS_WITHOUT);
     else await pause(Math.random() * PAUSE_MS_MAX);
     await cluster.do("start", ...victims);
     await cluster.serves();
-    if (round % 2 === 0) await load.progresses(ACKS_WITHOUT);
-    await load.rest();
-    for (const complaint of await load.complaints()) lost.push(`round ${round}: ${complaint}`);
   }
-  return { lost, acked: load.acked, died: cluster.died(), summary: `${rounds} rounds: ${load.summary()}` };
+  await expectNoViolations(load);
+  expect(cluster.died()).toEqual([]);
 }
 
 /** Changes a member's weight, and with it its share of the data, so that partitions start to move. */

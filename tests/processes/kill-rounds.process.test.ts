@@ -1,19 +1,17 @@
 /** Checks that acknowledged writes survive kill -9 of any members, also while partitions move between them. */
 import { ADMIN_ANSWERS } from "@kvorum/server/admin-answers";
-import { LocalCluster, until } from "@kvorum/testkit";
+import { IS_NIGHTLY, LocalCluster, until } from "@kvorum/testkit";
 import type { Redis } from "ioredis";
-import { expect, onTestFinished, test } from "vitest";
-import { killRounds } from "./kill-rounds.fixture.ts";
+import { onTestFinished, test } from "vitest";
+import { expectKillsLoseNothing } from "./kill-rounds.fixture.ts";
 
-const ROUNDS = 8;
+/** Five rounds have each kind of victim once. */
+const ROUNDS = IS_NIGHTLY ? 20 : 5;
 
 test(`${ROUNDS} rounds of kill -9 under load lose nothing that was acknowledged`, async () => {
-  const cluster = await LocalCluster.start({ members: 5 });
+  const cluster = await LocalCluster.start({ members: IS_NIGHTLY ? 5 : 4 });
   onTestFinished(() => cluster.dispose());
-  const { lost, acked } = await killRounds(cluster, ROUNDS);
-  expect(lost).toEqual([]);
-  expect(cluster.died()).toEqual([]);
-  expect(acked).toBeGreaterThanOrEqual(ROUNDS * 100);
+  await expectKillsLoseNothing(cluster, ROUNDS);
   const client = await cluster.connected(1);
   await until("all partitions have arrived", async () => {
     const moves = String(await client.call("KV.ADMIN", "MOVES"));

@@ -48,11 +48,6 @@ export class Ledger {
     return ++this.#entry(key).lastNumber;
   }
 
-  /** The number of the last acknowledged write. A read that starts now must not return an older one. */
-  ackedNumber(key: string): number {
-    return this.#entry(key).ackedNumber;
-  }
-
   onAcked(key: string, number: number, value: Value): void {
     const entry = this.#entry(key);
     entry.ackedNumber = number;
@@ -85,26 +80,6 @@ export class Ledger {
     return this.#says(key, found, "has LOST what");
   }
 
-  /** Checks a read that started when write number `since` was the last acknowledged. Returns an error message, or null if valid. */
-  readComplaint(key: string, since: number, found: Value): string | null {
-    const { lastNumber } = this.#entry(key);
-    if (found === null) {
-      const removed = this.#wasNothing(key, since);
-      return removed ? null : this.#says(key, [], `was absent after write ${since} and`);
-    }
-    const number = numberOf(key, found);
-    if (number >= since && number <= lastNumber) return null;
-    // A write with an unknown outcome may survive a later delete, if no replica that the delete reached had it yet.
-    if (this.#entry(key).unknown.has(number) && this.#wasNothing(key, since)) return null;
-    return this.#says(key, [found], `was read as write ${number} after write ${since} and`);
-  }
-
-  #wasNothing(key: string, since: number): boolean {
-    const { acked, ackedNumber, unknown } = this.#entry(key);
-    if (since === 0 || (acked === null && ackedNumber >= since)) return true;
-    return [...unknown].some(([number, value]) => number > since && value === null);
-  }
-
   #says(key: string, found: readonly string[], what: string): string {
     const { acked, ackedNumber, unknown } = this.#entry(key);
     const open = [...unknown].map(([number, value]) => `${number}: ${shown(value)}`).join(", ");
@@ -124,54 +99,7 @@ export function valueOf(key: string, number: number, length: number): string {
   return head.padEnd(length, String.fromCharCode(97 + (number % 26)));
 }
 
-/** Extracts the write number from a value built by `valueOf`. Throws if any character is wrong. */
-export function numberOf(key: string, value: string): number {
-  const [, name, number, length] = /^([^#]*)#(\d+)#(\d+)\|/.exec(value) ?? [];
-  const whole = name === key && value === valueOf(key, Number(number), Number(length));
-  if (!whole) throw new Error(`${key} holds what nobody wrote: ${shown(value)}`);
-  return Number(number);
-}
-
 function shown(value: Value): string {
   if (value === null) return "nothing";
   return value.length > 40 ? `${value.slice(0, 30)}… (${value.length})` : value;
-}
-
-/** Like `Ledger`, for keys that hold sets of elements, which many clients concurrently read, add to and write back. */
-export class SetLedger {
-  readonly #sets = new Map<string, { acked: Set<string>; unknown: Set<string> }>();
-  acked = 0;
-  unknown = 0;
-  refused = 0;
-
-  constructor(keys: readonly string[]) {
-    for (const key of keys) this.#sets.set(key, { acked: new Set(), unknown: new Set() });
-  }
-
-  get keys(): string[] {
-    return [...this.#sets.keys()];
-  }
-
-  onAcked(key: string, element: string): void {
-    this.#sets.get(key)?.acked.add(element);
-    this.acked++;
-  }
-
-  onUnknown(key: string, element: string): void {
-    this.#sets.get(key)?.unknown.add(element);
-    this.unknown++;
-  }
-
-  onRefused(): void {
-    this.refused++;
-  }
-
-  complaint(key: string, found: ReadonlySet<string>): string | null {
-    const { acked = new Set<string>(), unknown = new Set<string>() } = this.#sets.get(key) ?? {};
-    const lost = [...acked].filter((element) => !found.has(element));
-    if (lost.length > 0) return `${key} has LOST ${lost.join(" ")} of ${acked.size} acknowledged elements`;
-    const strangers = [...found].filter((element) => !acked.has(element) && !unknown.has(element));
-    if (strangers.length > 0) return `${key} holds ${strangers.join(" ")}, which were refused`;
-    return null;
-  }
 }

@@ -1,6 +1,6 @@
-/** Checks that the test ledger detects lost and stale writes. Otherwise the tests that rely on it would prove nothing. */
+/** Checks that the test ledger detects lost writes. Otherwise the tests that rely on it would prove nothing. */
 import { describe, expect, test } from "vitest";
-import { Ledger, SetLedger, numberOf, valueOf } from "./ledger.fixture.ts";
+import { Ledger, valueOf } from "./ledger.fixture.ts";
 
 const [one, two, three] = [1, 2, 3].map((number) => valueOf("k", number, 30)) as [string, string, string];
 
@@ -56,30 +56,4 @@ describe("what all replicas hold", () => {
     expect(kept.complaint("k", [])).toBeNull();
     expect(kept.complaint("k", [two])).toContain("#2#");
   });
-});
-
-describe("what one read shows", () => {
-  test("nothing older than what was acknowledged when it began", () => {
-    expect(ledger().readComplaint("k", 2, two)).toBeNull();
-    expect(ledger().readComplaint("k", 1, one)).toBeNull();
-    expect(ledger().readComplaint("k", 2, one)).toContain("after write 2");
-    expect(ledger().readComplaint("k", 2, null)).toContain("absent");
-    expect(new Ledger(["k"]).readComplaint("k", 0, null)).toBeNull();
-  });
-
-  test("nor a value of which a character is wrong", () => {
-    expect(numberOf("k", two)).toBe(2);
-    expect(() => numberOf("k", `${two.slice(0, -1)}?`)).toThrow("nobody wrote");
-    expect(() => numberOf("k", valueOf("other", 2, 30))).toThrow("nobody wrote");
-  });
-});
-
-test("a set has every acknowledged element, and no refused one", () => {
-  const sets = new SetLedger(["s"]);
-  sets.onAcked("s", "a");
-  sets.onUnknown("s", "b");
-  expect(sets.complaint("s", new Set(["a"]))).toBeNull();
-  expect(sets.complaint("s", new Set(["a", "b"]))).toBeNull();
-  expect(sets.complaint("s", new Set(["b"]))).toContain("LOST a");
-  expect(sets.complaint("s", new Set(["a", "c"]))).toContain("refused");
 });

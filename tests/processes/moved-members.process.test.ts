@@ -8,7 +8,7 @@ import { claimPorts, eventually, installedPackage, until } from "@kvorum/testkit
 import { Cluster, Redis } from "ioredis";
 import { afterAll, expect, test } from "vitest";
 import { type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
-import { ioredisLoad } from "./client-load.fixture.ts";
+import { expectNoViolations, ioredis, libraryLoad } from "./load.fixture.ts";
 
 const IDS = [1, 2, 3];
 const HOST = "127.0.0.1";
@@ -30,8 +30,6 @@ function portsOf(id: number, moves: number): { peer: number; resp: number; http:
 class Members {
   readonly #moves = new Map(IDS.map((id) => [id, 0]));
   readonly #running = new Map<number, Running>();
-  /** Log output of the member processes that have exited. */
-  #logs = "";
 
   /** Starts a member. With `isNew` it is on a new machine, whose configuration lists the current addresses of all members. */
   start(id: number, isNew = false): void {
@@ -47,12 +45,7 @@ class Members {
 
   async end(id: number, signal: "SIGTERM" | "SIGKILL"): Promise<void> {
     this.#running.get(id)?.child.kill(signal);
-    const ended = await this.#running.get(id)?.ended;
-    this.#logs += ended?.err ?? "";
-  }
-
-  get logs(): string {
-    return this.#logs + [...this.#running.values()].map(({ err }) => err).join("");
+    await this.#running.get(id)?.ended;
   }
 
   move(id: number): void {
@@ -85,7 +78,8 @@ test("members move one by one, and no request fails", async () => {
   await members.areTogether();
   const nodes = IDS.map((id) => ({ host: HOST, port: members.respOf(id) }));
   const client = new Cluster(nodes);
-  const load = ioredisLoad("ioredis cluster", client);
+  const load = libraryLoad(shop.root);
+  load.add("ioredis-cluster", ioredis(client));
   await load.goesOn();
   for (const id of IDS) {
     await members.end(id, "SIGTERM");
@@ -97,7 +91,8 @@ test("members move one by one, and no request fails", async () => {
     await until(`ioredis knows where member ${id} is`, isKnown);
     await load.goesOn();
   }
-  expect(await load.stop(members.logs)).toEqual([]);
+  await expectNoViolations(load);
+  client.disconnect();
 
   // Restart all members. Their configurations have only outdated peer addresses, so they must use those in their data directories.
   await Promise.all(IDS.map((id) => members.end(id, "SIGTERM")));

@@ -1,27 +1,25 @@
 /** Tests reads and writes during network partitions, in which links go silent instead of being closed. */
 import type { LocalCluster } from "@kvorum/testkit";
-import { afterEach, beforeEach, expect, test } from "vitest";
-import { Prober } from "./prober.fixture.ts";
+import { beforeEach, expect, test } from "vitest";
+import type { Load } from "../../packages/sim/src/processes/load.ts";
+import { expectNoViolations, loadOn } from "./load.fixture.ts";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
 
 let cluster: LocalCluster;
-let prober: Prober;
+let load: Load;
 beforeEach(async () => {
   cluster = await sharedCluster();
-  prober = await Prober.make(cluster);
-  await prober.run(cluster.members);
-  await prober.reaches("OK", cluster.members);
+  load = loadOn(cluster);
+  load.start();
+  await load.acknowledges(50);
 });
-afterEach(() => prober.rest());
 
 /** Heals the links under load. Then requests must succeed through every member, with no lost write and no stale read. */
 async function expectWhole(): Promise<void> {
   await cluster.heal();
   await cluster.serves();
-  await prober.reaches("OK", cluster.members);
-  await prober.rest();
-  expect(prober.stale).toEqual([]);
-  expect(await prober.complaints()).toEqual([]);
+  await load.acknowledges(100);
+  await expectNoViolations(load);
   expect(cluster.died()).toEqual([]);
 }
 
@@ -30,16 +28,15 @@ test.each([
   ["one does not hear the other", true],
 ])("two members, %s: reads and writes go on through every member", async (_how, isOneWay) => {
   await cluster.cut(1, 2, isOneWay);
-  await prober.reaches("OK", cluster.members);
+  await load.reaches("OK");
   await expectWhole();
 });
 
 test("a member that is alone refuses, and the others go on, also when one is killed and started meanwhile", async () => {
   await cluster.cut(1, 3);
   await cluster.cut(2, 3);
-  await prober.reaches("QUORUM", [3]);
-  await prober.reaches("OK", [1, 2]);
-  await prober.rest();
+  await load.reaches("QUORUM", [3]);
+  await load.reaches("OK", [1, 2]);
 
   // The cut must persist when a member restarts. Test both sides: the member that dials, and the member that accepts.
   for (const victim of [3, 1]) {
@@ -47,9 +44,8 @@ test("a member that is alone refuses, and the others go on, also when one is kil
     await cluster.do("start", victim);
   }
   await cluster.serves([1, 2]);
-  await prober.run(cluster.members);
-  await prober.reaches("QUORUM", [3]);
-  await prober.reaches("OK", [1, 2]);
+  await load.reaches("QUORUM", [3]);
+  await load.reaches("OK", [1, 2]);
   await expectWhole();
 });
 
@@ -60,7 +56,7 @@ test("links that are cut for moments only", async () => {
     [3, 1],
   ] as const) {
     await cluster.cut(from, to);
-    await prober.readAll([1]);
+    await load.acknowledges(20);
     await cluster.heal();
   }
   await expectWhole();

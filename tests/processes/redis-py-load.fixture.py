@@ -1,33 +1,16 @@
-"""Writes and reads with redis-py until standard input ends. Prints each thing that fails, then how many rounds."""
+"""Sends commands with redis-py, for `inProcess` in load.fixture.ts."""
 
-import select
+import json
 import sys
-import time
 
 import redis
 
-client = redis.Redis(port=int(sys.argv[1]))
-
-
-def late(key, value):
-    """What client-load.fixture.ts says of a write that a later read has found."""
-    for _ in range(60):
-        if client.get(key) == value.encode():
-            return " until hints are delivered"
-        time.sleep(1)
-    return ""
-
-
-rounds = 0
-print("ready", flush=True)
-while not select.select([sys.stdin], [], [], 0)[0]:
-    rounds += 1
-    key, value = f"redis-py-{rounds % 500}", str(rounds)
+client = redis.Redis(port=int(sys.argv[1]), decode_responses=True)
+client.response_callbacks.clear()
+for line in sys.stdin:
+    number, *command = json.loads(line)
     try:
-        client.set(key, value)
-        found = client.get(key)
-        if found != value.encode():
-            print(f"{found} instead of {value}{late(key, value)}", flush=True)
+        answer = [number, None, client.execute_command(*command)]
     except redis.RedisError as error:
-        print(type(error).__name__, error, flush=True)
-print(f"{rounds} rounds")
+        answer = [number, str(error), None]
+    print(json.dumps(answer), flush=True)

@@ -42,25 +42,6 @@ export function succeeds(request: Promise<unknown>): Promise<boolean> {
   );
 }
 
-/** Narrows a GET reply to a string or null. Throws for any other type. */
-export function bulkOf(reply: unknown): string | null {
-  if (reply === null || typeof reply === "string") return reply;
-  throw new Error(`GET answered ${JSON.stringify(reply)}`);
-}
-
-export interface Versions {
-  /** The values of the live versions, newest first. */
-  readonly values: readonly string[];
-  readonly context: string;
-}
-
-/** Parses a KV.GET reply in its RESP2 form, in which maps are flat lists of names and values. */
-export function versionsOf(reply: unknown): Versions {
-  const versions = field(reply, "versions");
-  const values = Array.isArray(versions) ? versions.map((version) => String(field(version, "value"))) : [];
-  return { values, context: String(field(reply, "context")) };
-}
-
 export function field(map: unknown, name: string): unknown {
   if (!Array.isArray(map)) throw new Error(`no map with ${name}: ${JSON.stringify(map)}`);
   const list: readonly unknown[] = map;

@@ -8,7 +8,7 @@ import { Cluster, Redis } from "ioredis";
 import { createCluster } from "redis";
 import { afterAll, expect, test } from "vitest";
 import { type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
-import { ioredisLoad, nodeRedisLoad } from "./client-load.fixture.ts";
+import { expectNoViolations, ioredis, libraryLoad, nodeRedis } from "./load.fixture.ts";
 
 const IDS = [1, 2, 3];
 const HOST = "127.0.0.1";
@@ -22,9 +22,6 @@ afterAll(() => {
 
 const config = shop.path("kvorum.yaml");
 const running = new Map<number, Running>();
-/** Every member process started so far, including those that have exited. */
-const started: Running[] = [];
-const logs = (): string => started.map(({ err }) => err).join("");
 const respOf = (id: number): number => ports.base + 100 + id;
 const secure = (): { ca: Buffer } => ({ ca: readFileSync(shop.path("certs", "ca.pem")) });
 
@@ -36,9 +33,7 @@ function start(id: number, tls: string): void {
   });
   writeFileSync(config, `cluster: secure\nlog: { level: info }\n${tls}\nmembers:\n${members.join("")}`);
   const words = ["start", "--config", config, "--self", `m${id}`, "--dir", shop.path(`m${id}`)];
-  const member = shop.begin(words);
-  running.set(id, member);
-  started.push(member);
+  running.set(id, shop.begin(words));
 }
 
 /** Resolves when each member is linked to all others. */
@@ -65,12 +60,14 @@ test("a cluster gets TLS, users and other certificates, and no request fails", a
   await shop.init(["--config", config]);
   await areTogether(false);
   const nodes = IDS.map((id) => ({ host: HOST, port: respOf(id) }));
-  const plain = ioredisLoad("without TLS", new Cluster(nodes));
-  await plain.goesOn();
+  const load = libraryLoad(shop.root);
+  const plain = new Cluster(nodes);
+  load.add("plaintext", ioredis(plain));
+  await load.goesOn();
 
   expect((await shop.run("certs", "create")).code).toBe(0);
   await restartEach("tls: { mode: prefer }", false);
-  await plain.goesOn();
+  await load.goesOn();
 
   const login = { username: "shop", password: "a shop's password" };
   const admin = new Redis(respOf(1), HOST);
@@ -81,12 +78,14 @@ test("a cluster gets TLS, users and other certificates, and no request fails", a
     rootNodes: nodes.map(({ host, port }) => ({ url: `rediss://${host}:${port}` })),
     defaults: { socket: { tls: true, ...secure() }, ...login },
   });
-  const loads = [ioredisLoad("ioredis", client), await nodeRedisLoad("node-redis", other)];
-  for (const load of loads) await load.goesOn();
-  expect(await plain.stop(logs())).toEqual([]);
+  load.add("ioredis", ioredis(client));
+  load.add("node-redis", await nodeRedis(other));
+  await load.goesOn();
+  await load.remove("plaintext");
+  plain.disconnect();
   writeFileSync(shop.path("password"), "the first password\n");
   await restartEach("tls: {}\npasswordFile: password", true);
-  for (const load of loads) await load.goesOn();
+  await load.goesOn();
 
   const told = (count: number): Promise<void> =>
     until(`all members use the ${count}. certificates`, () =>
@@ -95,7 +94,7 @@ test("a cluster gets TLS, users and other certificates, and no request fails", a
   for (const [index, option] of ["--new-authority", "--renew"].entries()) {
     expect((await shop.run("certs", "create", option)).code).toBe(0);
     await told(index + 1);
-    for (const load of loads) await load.goesOn();
+    await load.goesOn();
   }
   const fresh = new Redis(respOf(2), HOST, { tls: secure(), ...login });
   expect(await fresh.ping()).toBe("PONG");
@@ -109,7 +108,7 @@ test("a cluster gets TLS, users and other certificates, and no request fails", a
     shop.path("certs", "ca.pem"),
   );
   expect(stranger).toMatchObject({ code: 4, out: "" });
-  for (const load of loads) expect(await load.stop(logs())).toEqual([]);
+  await expectNoViolations(load);
   for (const { child } of running.values()) child.kill("SIGTERM");
   await shop.expectNothingLeft();
 });

@@ -3,16 +3,15 @@
  * fails, a machine changes its address, and the CA and all certificates are replaced. No acknowledged write may be
  * lost. An intruder on a fifth machine must get no data and use little memory.
  */
-import { spawn, type ChildProcess } from "node:child_process";
+import { spawn } from "node:child_process";
 import { readFileSync, readdirSync, writeFileSync } from "node:fs";
-import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { eventually, installedPackage, needs, until } from "@kvorum/testkit";
-import { afterAll, expect, test } from "vitest";
-import { type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
+import { afterAll, expect, onTestFinished, test } from "vitest";
+import { Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
 import { NetworkLab } from "../../packages/cli/src/network-lab.fixture.ts";
 import { makeCertificateFiles } from "../../packages/server/src/tls/certificate-files.ts";
-import { notExcused } from "./client-load.fixture.ts";
+import { expectNoViolations, inProcess, libraryLoad } from "./load.fixture.ts";
 
 const MEMBERS = ["apple", "pear", "plum"] as const;
 const PASSWORD = "the first password";
@@ -22,11 +21,7 @@ const SOCKETS_MAX = 2 * 512 + 256 + 20;
 const MEMORY_BYTES_MAX = 128 * 1024 * 1024;
 
 const shop = new Workshop((await installedPackage()).launcher);
-const children: ChildProcess[] = [];
-afterAll(() => {
-  for (const child of children) child.kill("SIGKILL");
-  shop.dispose();
-});
+afterAll(() => shop.dispose());
 
 function writeConfig(): string {
   const members = MEMBERS.map(
@@ -41,45 +36,11 @@ function writeConfig(): string {
   return path;
 }
 
-/** A script that runs on one of the simulated machines, and is controlled by lines on its stdin and stdout. */
-class Talk {
-  readonly child: ChildProcess;
-  readonly lines: string[] = [];
-
-  constructor(through: readonly string[], script: string, ...words: string[]) {
-    const path = fileURLToPath(new URL(script, import.meta.url));
-    const [file = "", ...rest] = [...through, process.execPath, path, ...words];
-    this.child = spawn(file, rest, { stdio: ["pipe", "pipe", "inherit"] });
-    children.push(this.child);
-    if (this.child.stdout !== null)
-      createInterface({ input: this.child.stdout }).on("line", (line) => this.lines.push(line));
-  }
-
-  async hears(word: string): Promise<string> {
-    const find = (): string | undefined => this.lines.find((line) => line.includes(word));
-    await until(`it says ${word}`, () => {
-      if (this.child.exitCode !== null) throw new Error(`it has ended: ${this.lines.slice(-3).join()}`);
-      return find() !== undefined;
-    });
-    const found = find() ?? "";
-    this.lines.length = 0;
-    return found;
-  }
-
-  async ask(line: string, word: string): Promise<Record<string, unknown>> {
-    this.lines.length = 0;
-    this.child.stdin?.write(`${line}\n`);
-    return JSON.parse(await this.hears(word)) as Record<string, unknown>;
-  }
-
-  /** Waits until 200 more writes have been acknowledged. Earlier reports are dropped, or they would count too. */
-  async goesOn(): Promise<void> {
-    this.lines.length = 0;
-    const now = async (): Promise<number> =>
-      (JSON.parse(await this.hears('"acked"')) as { acked: number }).acked;
-    const wanted = (await now()) + 200;
-    while ((await now()) < wanted);
-  }
+/** The command that runs a script of this folder on one of the simulated machines. */
+function scriptOn(through: readonly string[], script: string, ...words: string[]): [string, ...string[]] {
+  const path = fileURLToPath(new URL(script, import.meta.url));
+  const [file = "", ...rest] = [...through, process.execPath, path, ...words];
+  return [file, ...rest];
 }
 
 function residentBytes({ pid }: Running): number {
@@ -115,25 +76,26 @@ test("secure machines lose no write, and strangers get nothing", needs("network-
         expect(out).not.toContain("insecure");
       });
     await untilWhole();
-    const load = new Talk(lab.on("client"), "secure-load.fixture.mjs", ca, PASSWORD, ...MEMBERS);
+    const load = libraryLoad(shop.root);
+    load.add(
+      "shop",
+      inProcess(...scriptOn(lab.on("client"), "secure-load.fixture.mjs", ca, PASSWORD, ...MEMBERS)),
+    );
     await load.goesOn();
 
-    lab.link("plum", "down");
-    await load.goesOn();
-    lab.link("plum", "up");
-    await untilWhole();
-    // Wait for new connections: until the old ones have been silent for a while, `status` still calls the cluster whole.
-    const reconnects = (): number => members.get("pear")?.err.split('"peer-up"').length ?? 0;
-    const reconnected = reconnects() + MEMBERS.length - 1;
-    lab.move("pear", "10.78.0.22");
-    await until("pear has reconnected", () => reconnects() >= reconnected);
-    await untilWhole();
-    await load.goesOn();
+    await load.mayFailDuring(async () => {
+      lab.link("plum", "down");
+      await load.goesOn();
+      lab.link("plum", "up");
+      await untilWhole();
+      // Wait for new connections: until the old ones have been silent for a while, `status` still calls the cluster whole.
+      const reconnects = (): number => members.get("pear")?.err.split('"peer-up"').length ?? 0;
+      const reconnected = reconnects() + MEMBERS.length - 1;
+      lab.move("pear", "10.78.0.22");
+      await until("pear has reconnected", () => reconnects() >= reconnected);
+      await untilWhole();
+    });
 
-    await load.ask("mark", '"errors"');
-    const logged = [...members.values()].map(({ err }) => err.length);
-    const logsSince = (): string =>
-      [...members.values()].map(({ err }, at) => err.slice(logged[at])).join("");
     for (const [index, option] of ["--new-authority", "--renew"].entries()) {
       expect((await shop.run("certs", "create", option)).code).toBe(0);
       await until("all members use the new files", () =>
@@ -141,8 +103,6 @@ test("secure machines lose no write, and strangers get nothing", needs("network-
       );
       await load.goesOn();
     }
-    const { errors: failed } = await load.ask("mark", '"errors"');
-    expect(notExcused(failed as readonly string[], logsSince())).toEqual([]);
 
     const plum = members.get("plum");
     if (plum === undefined) throw new Error("plum runs");
@@ -154,16 +114,16 @@ test("secure machines lose no write, and strangers get nothing", needs("network-
     await makeCertificateFiles({ ...own, cluster: "elsewhere", certificates: as("foreign"), days: 1 });
     const stems = [shop.path("other", "apple"), shop.path("certs", "expired"), shop.path("certs", "foreign")];
     const before = { bytes: residentBytes(plum), descriptors: descriptors(plum) };
-    const stranger = new Talk(lab.on("stranger"), "stranger.fixture.mjs", "plum", ...stems);
-    expect(await stranger.hears("busy")).toBe('busy ""');
+    const [file, ...args] = scriptOn(lab.on("stranger"), "stranger.fixture.mjs", "plum", ...stems);
+    const stranger = new Running(spawn(file, args));
+    onTestFinished(() => void stranger.child.kill("SIGKILL"));
+    await stranger.says("busy");
+    expect(stranger.out).toContain('busy ""\n');
     await load.goesOn();
     expect(descriptors(plum) - before.descriptors).toBeLessThanOrEqual(SOCKETS_MAX);
     expect(residentBytes(plum) - before.bytes).toBeLessThan(MEMORY_BYTES_MAX);
     stranger.child.stdin?.end();
-    const { errors, lost, acked } = await load.ask("stop", '"lost"');
-    expect(notExcused(errors as readonly string[], logsSince())).toEqual([]);
-    expect(lost).toBe(0);
-    expect(acked).toBeGreaterThan(1_000);
+    await expectNoViolations(load);
 
     for (const { child } of members.values()) child.kill("SIGTERM");
     for (const member of members.values()) expect((await member.ended).code).toBe(0);

@@ -40,7 +40,7 @@ export interface Operation {
    * Whether the operation was sent after all members that it needs had healed. If so, it must succeed or fail with a
    * code in `excuses`.
    */
-  readonly isAfterHealing: boolean;
+  isAfterHealing: boolean;
   readonly excuses: readonly string[];
   readonly invokedUs: number;
   /**

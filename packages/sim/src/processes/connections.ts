@@ -21,9 +21,9 @@ export class Connections implements Wire {
     this.#parts = parts;
   }
 
-  /** Starts connecting `client` to all members. Lost connections are retried indefinitely. */
-  open(client: number): void {
-    for (const member of this.#parts.members) {
+  /** Starts connecting `client` to `members`. Lost connections are retried indefinitely. */
+  open(client: number, members = this.#parts.members): void {
+    for (const member of members) {
       const redis = new Redis(this.#parts.portOf(member), "127.0.0.1", {
         protocol: 2,
         // Make the first retry immediate, so that a client that hung up can reconnect at once.

@@ -1,5 +1,6 @@
 import { Prng } from "@kvorum/core";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { checkLiveness } from "../checkers/liveness.ts";
 import { judgeHistory } from "../runs/judge.ts";
 import type { Operation } from "../history/history.ts";
 import { Client } from "../workloads/client.ts";
@@ -9,7 +10,8 @@ import { FinalRound } from "./final-round.ts";
 import { LosingWire, MemoryWire } from "./memory-wire.fixture.ts";
 import { ProcessStage } from "./process-stage.ts";
 import { RealClock } from "./real-clock.ts";
-import type { Wire } from "./wire.ts";
+import { Stalls } from "./stalls.ts";
+import { ErrorReply, type Wire } from "./wire.ts";
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
@@ -177,6 +179,20 @@ async function judged(wire: Wire, read: (operation: Operation) => void = () => u
   await writing;
   return [...new Set(violations.map(({ checker }) => checker))].toSorted();
 }
+
+test("of two requests that fail after healing, a stall excuses only the one that it overlaps", async () => {
+  const stage = stageOn({
+    send: () => Promise.reject(new ErrorReply("QUORUM fewer replicas can be reached")),
+    hangUp: () => undefined,
+    wasHeldUp: () => false,
+  });
+  const stalls = new Stalls();
+  await ask(stage, { isAfterHealing: true });
+  stalls.recorded.push({ fromUs: 0, toUs: stage.nowUs });
+  const [later] = await ask(stage, { isAfterHealing: true });
+  stage.excuse(stalls);
+  expect(checkLiveness(stage).map(({ operations }) => operations)).toEqual([[later.id]]);
+});
 
 describe("the checkers, through the stage of real processes,", () => {
   test("find nothing where nothing is wrong", async () => {

@@ -11,6 +11,7 @@ import type { OpenSerial, SerialRequest, SerialStage } from "../workloads/serial
 import { SerialCall } from "./serial-call.ts";
 import { ProcessCall, type CallParts } from "./process-call.ts";
 import type { RealClock } from "./real-clock.ts";
+import type { Failure, Stalls } from "./stalls.ts";
 import type { Wire } from "./wire.ts";
 
 export interface ProcessStageParts {
@@ -38,6 +39,8 @@ export class ProcessStage implements Stage, SerialStage, History {
   readonly #callParts: CallParts;
   readonly #calls = new Set<ProcessCall | SerialCall>();
   readonly #timers = new Set<NodeJS.Timeout>();
+  /** The operations that had to succeed and did not. */
+  readonly #failures = new Map<Operation | OpenSerial, Failure>();
   #idle: (() => void)[] = [];
 
   constructor({ wire, clock, prefix, replicas }: ProcessStageParts) {
@@ -70,17 +73,34 @@ export class ProcessStage implements Stage, SerialStage, History {
     // Workloads on real members use no TTLs: an expired value is hidden from clients, so it would look like a lost write.
     const operation = beginOperation(id, wish, this.#clock.nowUs, []);
     this.operations.push(operation);
-    this.#calls.add(new ProcessCall(this.#callParts, operation, wish, asker));
+    const onEnded = (_: Operation, token: string): void => {
+      this.#noteFailure(operation);
+      asker.onEnded(operation, token);
+    };
+    this.#calls.add(new ProcessCall(this.#callParts, operation, wish, { onEnded }));
     return operation;
   }
 
   askSerial(request: SerialRequest): void {
     const onEnded = (operation: OpenSerial): void => {
+      this.#noteFailure(operation);
       this.#onEnd(call);
       request.onEnded(operation);
     };
     const call = new SerialCall(this.#callParts, { ...request, onEnded });
     this.#calls.add(call);
+  }
+
+  /** Withdraws the demand that an operation succeed, if a stall of the machine explains its failure. */
+  excuse(stalls: Stalls): void {
+    for (const [operation, failure] of this.#failures)
+      if (stalls.excuses(failure)) operation.isAfterHealing = false;
+  }
+
+  #noteFailure(operation: Operation | OpenSerial): void {
+    const { isAfterHealing, ending, code, invokedUs } = operation;
+    if (isAfterHealing && ending !== "ok")
+      this.#failures.set(operation, { error: code, fromUs: invokedUs, toUs: this.#clock.nowUs });
   }
 
   #onEnd(call: ProcessCall | SerialCall): void {

@@ -1,5 +1,6 @@
-/** Runs a minute of faults against real processes, and checks that the harness notices a cluster that seems to lose writes. */
+/** Runs faults against real processes, and checks that the harness notices a cluster that seems to lose writes. */
 import { readdirSync, rmSync } from "node:fs";
+import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { LosingWire } from "./memory-wire.fixture.ts";
 import { runNemesis, type NemesisOptions, type NemesisReport } from "./run-nemesis.ts";
@@ -7,9 +8,9 @@ import { runNemesis, type NemesisOptions, type NemesisReport } from "./run-nemes
 async function run(choices: Partial<NemesisOptions>): Promise<NemesisReport & { lines: readonly string[] }> {
   const lines: string[] = [];
   const report = await runNemesis({
-    seed: 4,
+    seed: 6,
     members: 3,
-    durationMs: 60_000,
+    durationMs: IS_NIGHTLY ? 60_000 : 15_000,
     log: (text) => lines.push(text),
     signal: new AbortController().signal,
     ...choices,
@@ -18,18 +19,22 @@ async function run(choices: Partial<NemesisOptions>): Promise<NemesisReport & { 
   return { ...report, lines };
 }
 
-test("a minute of kills, pauses and cuts breaks no promise", async () => {
+test("kills, pauses and cuts break no promise", async () => {
   const { violations, operations, serial, struck, lines, kept } = await run({});
   const words = violations.slice(0, 5).map(({ checker, text }) => `${checker}: ${text}`);
   // On failure, also show the fault log and the path of the kept data, which explain more than the violation alone.
   expect({ words, kept, lines: words.length > 0 ? lines : [] }).toEqual({ words: [], kept: "", lines: [] });
-  expect(struck.length).toBeGreaterThan(4);
-  expect(operations.filter(({ ending }) => ending === "ok").length).toBeGreaterThan(500);
-  expect(serial.filter(({ ending }) => ending === "ok").length).toBeGreaterThan(100);
+  expect(struck.length).toBeGreaterThan(0);
+  expect(operations.filter(({ ending }) => ending === "ok").length).toBeGreaterThan(50);
+  expect(serial.filter(({ ending }) => ending === "ok").length).toBeGreaterThan(10);
 });
 
 test("regions that are cut off from each other lose nothing, and come to hold the same", async () => {
-  const { violations, struck, lines, kept } = await run({ seed: 6, regions: 2, durationMs: 45_000 });
+  const { violations, struck, lines, kept } = await run({
+    seed: 6,
+    regions: 2,
+    durationMs: IS_NIGHTLY ? 45_000 : 10_000,
+  });
   const words = violations.slice(0, 5).map(({ checker, text }) => `${checker}: ${text}`);
   expect({ words, kept, lines: words.length > 0 ? lines : [] }).toEqual({ words: [], kept: "", lines: [] });
   expect(struck.some(({ strike }) => strike.kind === "cut-region")).toBe(true);

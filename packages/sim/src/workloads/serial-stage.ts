@@ -35,7 +35,7 @@ export interface SerialStage {
 
 /** Appends a new, running operation to the stage's serial history and returns it. */
 export function beginSerial(
-  { serial, nowUs }: SerialStage,
+  { serial, nowUs }: Pick<SerialStage, "serial" | "nowUs">,
   client: number,
   key: string,
   action: RegisterAction,

@@ -6,13 +6,13 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { appendFileSync, existsSync, readFileSync, writeFileSync } from "node:fs";
+import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { claimPorts, corruptBlock, eventually, installedPackage, orHang } from "@kvorum/testkit";
 import { Cluster } from "ioredis";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import { Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
-import { ioredisLoad } from "./client-load.fixture.ts";
+import { expectNoViolations, ioredis, libraryLoad } from "./load.fixture.ts";
 
 const HOST = "127.0.0.1";
 const PASSWORD = "the first password";
@@ -178,11 +178,6 @@ class Orchard {
     return new Cluster(nodes, { redisOptions: { tls, password: PASSWORD } });
   }
 
-  get logs(): string {
-    const paths = MACHINES.map((machine) => this.shop.path(`${machine}.log`));
-    return paths.map((path) => (existsSync(path) ? readFileSync(path, "utf8") : "")).join("");
-  }
-
   /** The names of the members and the value of `kept`, once the cluster is healthy and all replicas are equal. */
   async outcome(): Promise<{ names: string[]; kept: string }> {
     await eventually(() => this.shell("kvorum status"));
@@ -202,14 +197,17 @@ test.each<Kind>([{ members: "founders", isSecure: false }, ...SECURE])(
   async (kind) => {
     const orchard = new Orchard(kind);
     await orchard.plant();
-    const load = ioredisLoad("ioredis", orchard.client());
+    const load = libraryLoad(orchard.shop.root, { deniesFallbacks: true });
+    const client = orchard.client();
+    load.add("ioredis", ioredis(client));
     for (const heading of ["Rolling restart", "A lost disk", "More or fewer members", "Another machine"]) {
       await orchard.shell("kvorum restart-safe --wait");
       await load.goesOn();
       await orchard.follow(heading);
     }
     await load.goesOn();
-    expect(await load.stop(orchard.logs)).toEqual([]);
+    await expectNoViolations(load);
+    client.disconnect();
     await orchard.shell("lose quince; echo --replace quince --yes >plum.options");
     await orchard.follow("A lost machine");
     // Section "The cluster's secret": change it on one founder and two joined members. Members with certificates use no secret.
@@ -260,7 +258,7 @@ async function corruptEngine(orchard: Orchard): Promise<void> {
     const said = await orchard.shell("kvorum verify || :; kvorum status || :");
     expect(said).toContain("the storage engine of pear has a corrupt block");
   });
-  expect(orchard.logs).toContain('"engine-corrupt"');
+  expect(readFileSync(orchard.shop.path("pear.log"), "utf8")).toContain('"engine-corrupt"');
   await orchard.follow("Corrupt data");
   await eventually(() => orchard.shell("kvorum status; kvorum verify"));
 }

@@ -1,0 +1,42 @@
+import { expect, test } from "vitest";
+import { Stalls } from "./stalls.ts";
+
+/** Stalls as recorded from looks at these times, when one member had waited this long for a CPU. Both are in ms. */
+function seen(
+  ...looks: (readonly [atMs: number, waitedMs: number])[]
+): (fromMs: number, toMs: number, error?: string) => boolean {
+  const stalls = new Stalls();
+  for (const [atMs, waitedMs] of looks)
+    stalls.observe({ atUs: atMs * 1_000, waitedUs: new Map([[7, waitedMs * 1_000]]) });
+  return (fromMs, toMs, error = "QUORUM too few replicas") =>
+    stalls.excuses({ error, fromUs: fromMs * 1_000, toUs: toMs * 1_000 });
+}
+
+function punctual(waitedMs: (look: number) => number): [number, number][] {
+  return Array.from({ length: 50 }, (_, look) => [look * 100, waitedMs(look)]);
+}
+
+test("an error is excused only if its request overlaps the stall", () => {
+  const excuses = seen([900, 0], [1_000, 0], [2_000, 0], [2_100, 0]);
+  expect([
+    excuses(900, 1_001),
+    excuses(1_500, 1_501),
+    excuses(2_150, 9_000),
+    excuses(0, 9_000),
+  ]).not.toContain(false);
+  expect([excuses(0, 999), excuses(2_201, 9_000)]).toEqual([false, false]);
+});
+
+test.each(["NOAUTH Authentication required", "ERR unknown command", "DISKFULL", "SILENCE"])(
+  "no stall excuses %s",
+  (error) => expect(seen([0, 0], [1_000, 0])(0, 1_000, error)).toBe(false),
+);
+
+test("a member that gets a CPU half of the time is not stalled, however long it has waited before", () => {
+  expect(seen(...punctual((look) => 60_000 + look * 50))(0, 5_000)).toBe(false);
+});
+
+test("a member that waits a second for a CPU is stalled during that second", () => {
+  const excuses = seen(...punctual((look) => (look < 30 ? 0 : 1_000)));
+  expect([excuses(0, 1_900), excuses(2_100, 2_101), excuses(3_500, 5_000)]).toEqual([false, true, false]);
+});

@@ -1,0 +1,95 @@
+/**
+ * Records when the machine stalls, which is the only excuse for a request that must succeed and fails. Stalls are measured from
+ * outside the members, and never taken from their logs: a member that blocks itself or suspects a healthy peer has a bug.
+ */
+import { readFileSync } from "node:fs";
+import { open } from "node:fs/promises";
+import { join } from "node:path";
+import { commandLineOf, processesOf } from "@kvorum/testkit";
+import type { RealClock } from "./real-clock.ts";
+import { sleep } from "./sleep.ts";
+
+const LOOK_EVERY_MS = 100;
+/** Searching all processes is expensive, so it happens only at every nth look. */
+const SEARCH_EVERY = 10;
+/** The shortest delay that counts as a stall: half the silence after which members suspect each other. */
+const STALL_US = 300_000;
+/** A member is stalled if it waits for a CPU for `STALL_US` within about this time. */
+const WINDOW_US = 350_000;
+/** A stall counts as lasting this much longer, because a suspected member must first answer a ping again. */
+const RECOVERY_US = 200_000;
+/** The errors that a stall can cause: too few answers, a deadline, or a connection that was closed or given up. */
+const STALL_ERRORS = /\b(QUORUM|TIMEOUT|UNKNOWN|LOST)\b|closed|timed out|ECONNRESET|EPIPE/;
+
+/** A request that ended in an error. */
+export interface Failure {
+  readonly error: string;
+  readonly fromUs: number;
+  readonly toUs: number;
+}
+
+interface Look {
+  readonly atUs: number;
+  /** By process id, how long each member has waited for a CPU since its start. */
+  readonly waitedUs: ReadonlyMap<number, number>;
+}
+
+export class Stalls {
+  readonly recorded: { readonly fromUs: number; toUs: number }[] = [];
+  #looks: Look[] = [];
+
+  /** Records a stall if this look is late, or if a member has mostly waited for a CPU since the last few looks. */
+  observe(look: Look): void {
+    const { atUs, waitedUs } = look;
+    const lastUs = this.#looks.at(-1)?.atUs ?? atUs;
+    this.#looks = this.#looks.filter((earlier) => earlier.atUs >= Math.min(lastUs, atUs - WINDOW_US));
+    if (atUs - lastUs >= LOOK_EVERY_MS * 1_000 + STALL_US) this.#record(lastUs, atUs);
+    for (const [pid, totalUs] of waitedUs) {
+      const first = this.#looks.find((earlier) => earlier.waitedUs.has(pid));
+      const sinceUs = totalUs - (first?.waitedUs.get(pid) ?? totalUs);
+      // The kernel counts a wait only when it ends, so the wait may have begun before the first look.
+      if (sinceUs >= STALL_US) this.#record((first?.atUs ?? atUs) - Math.max(0, sinceUs - WINDOW_US), atUs);
+    }
+    this.#looks.push(look);
+  }
+
+  excuses({ error, fromUs, toUs }: Failure): boolean {
+    return (
+      STALL_ERRORS.test(error) && this.recorded.some((stall) => stall.fromUs <= toUs && fromUs <= stall.toUs)
+    );
+  }
+
+  /**
+   * Watches this process, the disk of `directory`, and the members whose command line names that directory. Each look syncs a
+   * file, so a slow disk makes it late. The last look comes after `signal` is aborted.
+   */
+  async watch(directory: string, clock: RealClock, signal: AbortSignal): Promise<void> {
+    const file = await open(join(directory, "stall-probe"), "w");
+    let pids: number[] = [];
+    for (let look = 0, isLast = false; !isLast; look++) {
+      isLast = signal.aborted;
+      if (look % SEARCH_EVERY === 0)
+        pids = processesOf(directory).filter((pid) => commandLineOf(pid).includes(" --config "));
+      this.observe({ atUs: clock.nowUs, waitedUs: new Map(pids.flatMap(waitOf)) });
+      await sleep(LOOK_EVERY_MS, signal);
+      await file.write("x", 0);
+      await file.datasync();
+    }
+    await file.close();
+  }
+
+  #record(fromUs: number, atUs: number): void {
+    const last = this.recorded.at(-1);
+    if (last !== undefined && last.fromUs <= fromUs && fromUs <= last.toUs) last.toUs = atUs + RECOVERY_US;
+    else this.recorded.push({ fromUs, toUs: atUs + RECOVERY_US });
+  }
+}
+
+/** How long the main thread of a process has been ready to run without getting a CPU. Empty if the process has exited. */
+function waitOf(pid: number): [pid: number, waitedUs: number][] {
+  try {
+    return [[pid, Number(readFileSync(`/proc/${pid}/schedstat`, "utf8").split(" ")[1]) / 1_000]];
+  } catch {
+    return [];
+  }
+}
