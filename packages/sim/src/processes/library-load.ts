@@ -106,13 +106,6 @@ export class LibraryLoad {
   async violations(): Promise<Violation[]> {
     await Promise.all(this.#users.map(({ name }) => this.remove(name)));
     await this.close();
-    console.log(
-      "DBG",
-      this.#serial.length,
-      this.#clock.nowUs / 1e6,
-      this.stalls.recorded.reduce((s, e) => s + e.toUs - e.fromUs, 0) / 1e6,
-      this.#failures,
-    );
     const failed = this.#failures
       .filter((failure) => !this.stalls.excuses(failure))
       .map(({ error, fromUs, toUs }) => `${error}: ${seconds(fromUs)} to ${seconds(toUs)} s`);
@@ -162,7 +155,9 @@ export class LibraryLoad {
       operation.endedUs = this.#clock.nowUs;
     } catch (cause) {
       operation.ending = "unknown";
-      const error = `${action.kind} ${key}: ${String(cause)}`;
+      // Some errors of node-redis have no message, and only their class tells what happened.
+      const text = cause instanceof Error ? cause.message || cause.constructor.name : String(cause);
+      const error = `${action.kind} ${key}: ${text}`;
       if (!mayFail) this.#failures.push({ error, fromUs: operation.invokedUs, toUs: this.#clock.nowUs });
     }
     return operation.ending === "ok";

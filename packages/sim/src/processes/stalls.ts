@@ -19,7 +19,8 @@ const WINDOW_US = 350_000;
 /** A stall counts as lasting this much longer, because a suspected member must first answer a ping again. */
 const RECOVERY_US = 200_000;
 /** The errors that a stall can cause: too few answers, a deadline, or a connection that was closed or given up. */
-const STALL_ERRORS = /\b(QUORUM|TIMEOUT|UNKNOWN|LOST)\b|closed|timed out|ECONNRESET|EPIPE/;
+const STALL_ERRORS =
+  /\b(QUORUM|TIMEOUT|UNKNOWN|LOST)\b|closed|Disconnects client|timed out|TimeoutError|ECONNRESET|EPIPE/;
 
 /** A request that ended in an error. */
 export interface Failure {
