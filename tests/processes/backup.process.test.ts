@@ -1,7 +1,7 @@
 /** Backups of real clusters through failures and changes, and restores of them. Every key is compared. */
 import { cpSync, readFileSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { killNow, pause, processesOf, until } from "@kvorum/testkit";
+import { IS_NIGHTLY, killNow, processesOf, until } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { Site, complaintOf, quietInstant, underLoad } from "./site.fixture.ts";
 
@@ -40,11 +40,10 @@ async function replaceFirst(site: Site): Promise<void> {
 test("a backup outlives kills, a replaced member, a split and an absent archive, and fills five members", async () => {
   const source = await Site.start();
   const [archive, client] = [source.shop.path("archive"), await source.client(3)];
-  await fill(source, 3, 5_000);
-  let [backup, marginPassed] = [source.begin(RUN), Promise.resolve()];
+  await fill(source, 3, IS_NIGHTLY ? 5_000 : 2_000);
+  let backup = source.begin(RUN);
   await underLoad(client, async () => {
     await backup.says(COMPLETE);
-    marginPassed = pause(MARGIN_MS);
     await backup.stop("SIGKILL");
     await source.run("dev kill 2");
     backup = source.begin(RUN);
@@ -56,7 +55,7 @@ test("a backup outlives kills, a replaced member, a split and an absent archive,
     renameSync(`${archive}-away`, archive);
   });
   const [early, earlier] = [await quietInstant(), await source.contents(3)];
-  await marginPassed;
+  await source.shop.clock.fastForward(MARGIN_MS);
   await source.backedUp(3);
   await underLoad(client, async () => {
     await source.run("dev kill 1");
@@ -95,7 +94,7 @@ test("a backup outlives kills, a replaced member, a split and an absent archive,
 });
 
 test("an undo and a history keep types, also where the bytes are the same", async () => {
-  const site = await Site.start();
+  const site = await Site.start("--members", "1");
   const client = await site.client(1);
   await site.begin(RUN).says(COMPLETE);
   await client.hset("user", "name", "ann");
@@ -109,14 +108,14 @@ test("an undo and a history keep types, also where the bytes are the same", asyn
   await site.backedUp(1);
   expect(await site.run("backup history user --from archive")).toContain('hash {"name": "ann"}');
   await site.run(`restore --from archive --at ${from} --into before`);
-  expect(await site.contents(2, "before")).toEqual(before);
+  expect(await site.contents(1, "before")).toEqual(before);
   const undone = await site.begin(`restore --from archive --undo ${from}..${to} --yes`).ended;
   expect(complaintOf(undone, 6)).toContain("1 keys have changed since");
-  expect(await site.contents(2)).toEqual({ ...before, retyped: "hash a=b until -1" });
+  expect(await site.contents(1)).toEqual({ ...before, retyped: "hash a=b until -1" });
 });
 
 test("a backup is forgotten only with --yes", async () => {
-  const site = await Site.start();
+  const site = await Site.start("--members", "1");
   const running = site.begin(RUN);
   await running.says(COMPLETE);
   await running.stop();
@@ -150,22 +149,23 @@ test("two disks that are lost unread make a gap, which is refused and then close
   expect(await site.contents(1, "closed")).toEqual(await site.contents(3));
 });
 
-test("a process in each region backs up writes that have not crossed", async () => {
-  const site = await Site.start("--regions", "2");
-  const backups = [1, 4].map((member) => site.begin(`${RUN} --server 127.0.0.1:${site.base + member}`));
-  for (const backup of backups) await backup.says(COMPLETE);
-  await site.run("dev partition region-2");
-  await (await site.client(1)).set("west", "1");
-  await (await site.client(4)).set("east", "2");
-  const instant = await quietInstant();
-  await Promise.all([site.backedUp(1), site.backedUp(4)]);
-  await site.run("dev heal");
-  await site.run(`restore --from archive --at ${instant} --into both`);
-  expect(Object.keys(await site.contents(1, "both")).toSorted()).toEqual(["east", "west"]);
-});
+if (IS_NIGHTLY)
+  test("a process in each region backs up writes that have not crossed", async () => {
+    const site = await Site.start("--regions", "2");
+    const backups = [1, 4].map((member) => site.begin(`${RUN} --server 127.0.0.1:${site.base + member}`));
+    for (const backup of backups) await backup.says(COMPLETE);
+    await site.run("dev partition region-2");
+    await (await site.client(1)).set("west", "1");
+    await (await site.client(4)).set("east", "2");
+    const instant = await quietInstant();
+    await Promise.all([site.backedUp(1), site.backedUp(4)]);
+    await site.run("dev heal");
+    await site.run(`restore --from archive --at ${instant} --into both`);
+    expect(Object.keys(await site.contents(1, "both")).toSorted()).toEqual(["east", "west"]);
+  });
 
 test("bad objects, keys, times and targets are refused by name, and nothing wrong is written", async () => {
-  const site = await Site.start();
+  const site = await Site.start("--members", "1");
   await fill(site, 1, 2_000);
   const recipient = (await site.run("backup key right.key")).trim();
   await site.run("backup key wrong.key");

@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { rmSync, writeFileSync } from "node:fs";
-import { claimPorts, eventually, installedPackage } from "@kvorum/testkit";
+import { DEFAULT_LIMITS } from "@kvorum/core";
+import { claimPorts, eventually, installedPackage, IS_NIGHTLY } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { afterAll, afterEach, beforeEach, expect, test } from "vitest";
 import { type Ended, type Running, Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
@@ -18,9 +19,6 @@ const AT_RESERVE = `limits: { diskReserveBytes: ${2 ** 50} }\n`;
 const { launcher } = await installedPackage();
 const ports = await claimPorts();
 afterAll(() => ports.release());
-
-/** Makes members advise at once what they otherwise advise after a long absence. */
-const IMPATIENT = "limits: { lostAfterMs: 0 }\n";
 
 interface Machine {
   /** Number of the machine, which selects its ports and data directory. Default: the member's id. */
@@ -74,10 +72,11 @@ class Site {
     return this.shop.run(...words, "--server", `${HOST}:${ports.base + 1}`);
   }
 
-  /** Waits until the output of `kvorum status` matches `advice`, and returns the matched text. */
-  async advises(advice: RegExp): Promise<string> {
+  /** Waits until the output of `kvorum status` matches `advice`, and returns the matched text. `jumpMs` pass before each look. */
+  async advises(advice: RegExp, jumpMs = 0): Promise<string> {
     let said = "";
     await eventually(async () => {
+      this.shop.clock.jump(jumpMs);
       const { out } = await this.kvorum("status");
       const text = out.replaceAll(/\n {3,}/g, " ");
       assert.match(text, advice);
@@ -132,9 +131,11 @@ afterEach(async () => {
 });
 
 test("a lost majority: two of three", async () => {
-  await site.found(IMPATIENT);
+  await site.found();
   await Promise.all([site.lose(2), site.lose(3)]);
-  const [, ...abandon] = (await site.advises(/kvorum member abandon m2 m3/)).split(" ");
+  const [, ...abandon] = (
+    await site.advises(/kvorum member abandon m2 m3/, DEFAULT_LIMITS.lostAfterMs)
+  ).split(" ");
   const early = await site.begin(4).ended;
   expect(early.err).toMatch(/QUORUM[^]*kvorum status says what to do/);
   const loss =
@@ -181,9 +182,9 @@ test("a backup is put over the old files, and the members that could tell are lo
 });
 
 test("a lost machine: its successor dies during the move, and the next one has its address", async () => {
-  await site.found(IMPATIENT);
+  await site.found();
   await site.lose(3);
-  await site.advises(/--replace m3/);
+  await site.advises(/--replace m3/, DEFAULT_LIMITS.lostAfterMs);
   const unconfirmed = await site.begin(4, { options: ["--replace", "m3"] }).ended;
   expect(unconfirmed).toMatchObject({ code: 4, err: textLike(/m3 could never return[^]*--yes/) });
   const client = site.client(1);
@@ -193,7 +194,7 @@ test("a lost machine: its successor dies during the move, and the next one has i
   for (let epoch = 0; epoch < 4 && starting.child.exitCode === null;)
     ({ epoch } = JSON.parse(String(await client.call("KV.ADMIN", "STATUS"))) as { epoch: number });
   expect((await starting.stop("SIGKILL")).code).toBeNull();
-  await site.advises(/--replace m4/);
+  await site.advises(/--replace m4/, DEFAULT_LIMITS.lostAfterMs);
   await site.servesAll(2);
   await site.start(5, { at: 4, options: ["--replace", "m4", "--yes"] });
   await site.movesEnd("m5");
@@ -202,25 +203,26 @@ test("a lost machine: its successor dies during the move, and the next one has i
   await site.servesAll(4);
 });
 
-test("a member that has just fallen silent is not given up by following the advice", async () => {
-  await site.found();
-  await site.start(4);
-  await site.movesEnd("m4");
-  await site.stop(4);
-  await site.advises(/Start m4, or look for a hung machine or a broken network. Then check again/);
-  expect((await site.kvorum("status")).out).not.toMatch(/--lost|--replace|abandon/);
-  const refused = (text: RegExp) => ({ code: 4, err: textLike(text) });
-  expect(await site.kvorum("member", "remove", "m4", "--lost")).toMatchObject(
-    refused(/m4 could never return/),
-  );
-  expect(await site.kvorum("member", "remove", "m4")).toMatchObject(
-    refused(/cannot hand their data over: m4/),
-  );
-  expect(await site.kvorum("partitions", "split", "512")).toMatchObject(refused(/cannot be merged again/));
-  await site.start(4);
-  await site.becomesHealthy();
-  expect((await site.kvorum("moves")).out).toContain("Every member has its share");
-});
+if (IS_NIGHTLY)
+  test("a member that has just fallen silent is not given up by following the advice", async () => {
+    await site.found();
+    await site.start(4);
+    await site.movesEnd("m4");
+    await site.stop(4);
+    await site.advises(/Start m4, or look for a hung machine or a broken network. Then check again/);
+    expect((await site.kvorum("status")).out).not.toMatch(/--lost|--replace|abandon/);
+    const refused = (text: RegExp) => ({ code: 4, err: textLike(text) });
+    expect(await site.kvorum("member", "remove", "m4", "--lost")).toMatchObject(
+      refused(/m4 could never return/),
+    );
+    expect(await site.kvorum("member", "remove", "m4")).toMatchObject(
+      refused(/cannot hand their data over: m4/),
+    );
+    expect(await site.kvorum("partitions", "split", "512")).toMatchObject(refused(/cannot be merged again/));
+    await site.start(4);
+    await site.becomesHealthy();
+    expect((await site.kvorum("moves")).out).toContain("Every member has its share");
+  });
 
 test("of several askers, only one may restart its member, and the next one after that restart", async () => {
   await site.found();
@@ -257,17 +259,18 @@ test("full disks: keys can be deleted, and a member can be added", async () => {
   expect(await Promise.all(KEYS.map((key) => newcomer.get(key)))).toEqual([null, ...KEYS.slice(1)]);
 });
 
-test("small limits for clients; then a member that joined loses its machine", async () => {
-  const lines = "limits: { valueBytesMax: 1024 }\n";
-  await site.found(lines);
-  await site.start(4, { lines });
-  await site.movesEnd("m4");
-  const double = await site.begin(4, { at: 5, lines }).ended;
-  expect(double.err).toContain("there is a member m4 already, and it runs at");
-  await site.lose(4);
-  await site.advises(/Start m4/);
-  await site.start(4, { at: 5, lines });
-  expect((await site.kvorum("restart-safe", "--wait")).code).toBe(0);
-  await site.becomesHealthy();
-  await site.servesAll(5);
-});
+if (IS_NIGHTLY)
+  test("small limits for clients; then a member that joined loses its machine", async () => {
+    const lines = "limits: { valueBytesMax: 1024 }\n";
+    await site.found(lines);
+    await site.start(4, { lines });
+    await site.movesEnd("m4");
+    const double = await site.begin(4, { at: 5, lines }).ended;
+    expect(double.err).toContain("there is a member m4 already, and it runs at");
+    await site.lose(4);
+    await site.advises(/Start m4/);
+    await site.start(4, { at: 5, lines });
+    expect((await site.kvorum("restart-safe", "--wait")).code).toBe(0);
+    await site.becomesHealthy();
+    await site.servesAll(5);
+  });

@@ -51,7 +51,7 @@ test("a member has every metric and every label that they name", async () => {
     const wanted = selected(read(path));
     expect(wanted.length).toBeGreaterThan(15);
     // Skip metrics of regions and goals, which an idle single-region cluster lacks, and certificate metrics, which
-    // secure-advice.process.test.ts covers.
+    // secure-advice.nightly.test.ts covers.
     const missing = wanted.filter(
       (name) => !offered.has(name) && !/^kvorum_(region|certificate|goal)_/.test(name),
     );

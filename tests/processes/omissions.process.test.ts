@@ -62,7 +62,7 @@ test("a restore has the writes of a region whose backup ends first, and warns if
   await site.backedUp(2);
   await backups[1]?.stop("SIGKILL");
   const instant = await quietInstant();
-  await until(
+  await site.shop.clock.fastForwardUntil(
     "the archive warns",
     async () => (await site.begin("backup verify --from archive").ended).code === 1,
   );

@@ -1,13 +1,12 @@
 /**
  * Tests section "Copies of a data directory" of docs/operating.md, with copies that predate tombstones the cluster has since
- * removed. Real members wait three minutes before removing tombstones, so the tests run concurrently and are mostly idle.
+ * removed.
  */
 import { spawnSync } from "node:child_process";
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
-import { LocalCluster, installedPackage, until } from "@kvorum/testkit";
-import { test } from "vitest";
+import { installedPackage, IS_NIGHTLY, LocalCluster, until } from "@kvorum/testkit";
+import { expect, onTestFinished, test } from "vitest";
 
 const { launcher } = await installedPackage();
 const named = (prefix: string, length: number): string[] =>
@@ -17,7 +16,7 @@ const DELETED = named("deleted", 100);
 
 function kvorum(cluster: LocalCluster, ...words: string[]): string {
   const all = [launcher, ...words, "--dir", cluster.root];
-  const { stdout, stderr } = spawnSync(process.execPath, all, { encoding: "utf8" });
+  const { stdout, stderr } = spawnSync(process.execPath, all, { encoding: "utf8", env: cluster.clock.env });
   return `${stdout}${stderr}`.replaceAll(/\n {3,}/g, " ");
 }
 
@@ -50,11 +49,11 @@ async function forget(cluster: LocalCluster): Promise<void> {
   const clients = await Promise.all(cluster.members.map((member) => cluster.connected(member)));
   await clients[0]?.call("KV.DEFAULTS", "TIMEOUT", "60000");
   await clients[0]?.del(DELETED);
-  for (let forgotten = 0; forgotten < DELETED.length; await sleep(2_000)) {
+  await cluster.clock.fastForwardUntil("the tombstones are removed", async () => {
     const texts = await Promise.all(clients.map((client) => client.call("KV.ADMIN", "STATUS")));
     const counts = texts.map((text) => JSON.parse(String(text)) as { forgetting: { forgotten: number } });
-    forgotten = counts.reduce((sum, { forgetting }) => sum + forgetting.forgotten, 0);
-  }
+    return counts.reduce((sum, { forgetting }) => sum + forgetting.forgotten, 0) >= DELETED.length;
+  });
 }
 
 async function countOf(cluster: LocalCluster, keys: readonly string[], member = 1): Promise<number> {
@@ -63,10 +62,7 @@ async function countOf(cluster: LocalCluster, keys: readonly string[], member = 
   return (await Promise.all(keys.map((key) => client.get(key)))).filter((value) => value !== null).length;
 }
 
-test.concurrent("members that are all restored from copies of different ages lose no key", async ({
-  expect,
-  onTestFinished,
-}) => {
+test("members that are all restored from copies of different ages lose no key", async () => {
   const cluster = await filled(5);
   onTestFinished(() => cluster.dispose());
   for (const member of [1, 2, 3, 4]) await copy(cluster, member);
@@ -90,10 +86,7 @@ test.concurrent("members that are all restored from copies of different ages los
   expect(await countOf(cluster, KEPT)).toBe(KEPT.length);
 });
 
-test.concurrent("a copy brings no deleted key back when all other members have been exchanged", async ({
-  expect,
-  onTestFinished,
-}) => {
+if (IS_NIGHTLY) test("a copy brings no deleted key back when all other members have been exchanged", async () => {
   const cluster = await filled(3);
   onTestFinished(() => cluster.dispose());
   await copy(cluster, 1);
@@ -107,10 +100,7 @@ test.concurrent("a copy brings no deleted key back when all other members have b
   expect(cluster.logOf(1, 200)).toContain("copy-outdated");
 });
 
-test.concurrent("copies bring no deleted key back when the cluster has got a second region since", async ({
-  expect,
-  onTestFinished,
-}) => {
+test("copies bring no deleted key back when the cluster has got a second region since", async () => {
   const cluster = await filled(3);
   onTestFinished(() => cluster.dispose());
   for (const member of cluster.members) await copy(cluster, member);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { claimPorts, eventually, installedPackage, pause, until } from "@kvorum/testkit";
+import { claimPorts, eventually, installedPackage, pause, TestClock, until } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { onTestFinished } from "vitest";
 import { DevDirectory } from "../../packages/cli/src/dev/dev-directory.ts";
@@ -13,6 +13,19 @@ export type Contents = Record<string, string>;
 
 /** Far more than the error of a restore's instant. */
 const QUIET_MS = 1_000;
+
+let current: TestClock | null = null;
+
+/** All sites of one test share a clock, so that an instant in the archive of one means the same to the others. */
+function clockOfTest(): TestClock {
+  if (current !== null) return current;
+  const clock = new TestClock();
+  onTestFinished(() => {
+    clock.dispose();
+    current = null;
+  });
+  return (current = clock);
+}
 
 export class Site {
   readonly shop: Workshop;
@@ -27,7 +40,7 @@ export class Site {
   /** As `start`, but first unpacks `tarball` into the working directory. */
   static async startFrom(tarball: string | null, ...words: string[]): Promise<Site> {
     const [{ launcher }, ports] = [await installedPackage(), await claimPorts()];
-    const site = new Site(new Workshop(launcher), ports.base, words.includes("--secure"));
+    const site = new Site(new Workshop(launcher, clockOfTest()), ports.base, words.includes("--secure"));
     onTestFinished(() => {
       site.shop.dispose();
       ports.release();
@@ -68,7 +81,7 @@ export class Site {
 
   /** Waits until a member reports that its backup can restore the present. */
   async backedUp(member: number): Promise<void> {
-    const [client, nowMs] = [await this.client(member), Date.now()];
+    const [client, nowMs] = [await this.client(member), this.shop.clock.nowMs()];
     await until("the backup is complete", async () => {
       await pause(200);
       const { backups } = JSON.parse(String(await client.call("KV.ADMIN", "STATUS"))) as {
@@ -97,7 +110,11 @@ export async function contentsOf(client: Redis): Promise<Contents> {
     const [value, expiryMs] = await Promise.all([valueText(client, key), client.pexpiretime(key)]);
     return value === null ? [] : [[key.toString("latin1"), `${value} until ${expiryMs}`]];
   };
-  return Object.fromEntries((await Promise.all((await client.keysBuffer("*")).map(entryOf))).flat());
+  // Page by page: on a busy machine, KEYS and a burst of reads exceed their time limits.
+  const entries: [string, string][] = [];
+  for await (const keys of client.scanBufferStream({ count: 200 }) as AsyncIterable<Buffer[]>)
+    entries.push(...(await Promise.all(keys.map(entryOf))).flat());
+  return Object.fromEntries(entries);
 }
 
 /** A string as it is, and a hash or set as its type and its sorted entries. Null if the key has gone. */
@@ -116,7 +133,7 @@ async function valueText(client: Redis, key: Buffer): Promise<string | null> {
 /** An instant that no write is near, as the commands take it. */
 export async function quietInstant(): Promise<string> {
   await pause(QUIET_MS);
-  const instant = new Date().toISOString();
+  const instant = new Date(clockOfTest().nowMs()).toISOString();
   await pause(QUIET_MS);
   return instant;
 }

@@ -3,7 +3,7 @@ import { execFile, spawn } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { eventually, pause, until, RedisServer } from "@kvorum/testkit";
+import { eventually, IS_NIGHTLY, pause, RedisServer, until } from "@kvorum/testkit";
 import { Cluster } from "ioredis";
 import { expect, onTestFinished, test } from "vitest";
 import { Running } from "../../packages/cli/src/kvorum-process.fixture.ts";
@@ -71,7 +71,7 @@ test("a Redis Cluster is counted, imported and followed under load", async () =>
 });
 
 test("an export keeps bytes, types, expiries and siblings, and a bad line is named", async () => {
-  const site = await Site.start("--namespace", "copy:siblings");
+  const site = await Site.start("--members", "1", "--namespace", "copy:siblings");
   const store = await site.client(1);
   await store.set(Buffer.from([0, 255, 10]), Buffer.from([254, 0]), "EX", 86_400);
   await store.set("", "");
@@ -92,7 +92,7 @@ test("an export keeps bytes, types, expiries and siblings, and a bad line is nam
   writeFileSync(site.shop.path("keys"), `${lines}{"key":"no value"}\n`);
   expect(complaintOf(await site.begin("import keys --namespace copy").ended, 2)).toMatch("line 6");
   expect(await site.run("export --namespace copy")).toBe(lines);
-  expect(await site.contents(2, "copy")).toEqual(await contentsOf(store));
+  expect(await site.contents(1, "copy")).toEqual(await contentsOf(store));
 
   const port = await startRedis();
   const exporting = site.begin("export --format resp");
@@ -106,37 +106,38 @@ test("an export keeps bytes, types, expiries and siblings, and a bad line is nam
   expect(await site.run("conflicts cart")).toContain('set {"tea"}');
 });
 
-test("the example keeps a copy equal while it and members are killed", async () => {
-  const [site, port] = [await Site.start(), await startRedis()];
-  const [store, copy] = [await site.client(3), clientAt(port)];
-  const script = fileURLToPath(new URL("../../docs/examples/mirror.mjs", import.meta.url));
-  const urls = [port, ...[1, 2, 3].map((member) => site.base + member)].map(
-    (each) => `redis://127.0.0.1:${each}`,
-  );
-  let mirror: Running | null = null;
-  onTestFinished(() => void mirror?.child.kill("SIGKILL"));
-  const restart = async (): Promise<void> => {
-    await mirror?.stop("SIGKILL");
-    mirror = new Running(spawn(process.execPath, [script, ...urls]));
-    const mark = String(await eventually(() => store.incr("mark")));
-    await until(
-      () => `the copy has the mark; ${mirror?.err}`,
-      async () => (await copy.get("mark")) === mark,
+if (IS_NIGHTLY)
+  test("the example keeps a copy equal while it and members are killed", async () => {
+    const [site, port] = [await Site.start(), await startRedis()];
+    const [store, copy] = [await site.client(3), clientAt(port)];
+    const script = fileURLToPath(new URL("../../docs/examples/mirror.mjs", import.meta.url));
+    const urls = [port, ...[1, 2, 3].map((member) => site.base + member)].map(
+      (each) => `redis://127.0.0.1:${each}`,
     );
-  };
-  await store.set("before", "the feed");
-  await underLoad(store, async () => {
-    await restart();
-    for (const member of [1, 2]) {
-      await site.run(`dev kill ${member}`);
+    let mirror: Running | null = null;
+    onTestFinished(() => void mirror?.child.kill("SIGKILL"));
+    const restart = async (): Promise<void> => {
+      await mirror?.stop("SIGKILL");
+      mirror = new Running(spawn(process.execPath, [script, ...urls]));
+      const mark = String(await eventually(() => store.incr("mark")));
+      await until(
+        () => `the copy has the mark; ${mirror?.err}`,
+        async () => (await copy.get("mark")) === mark,
+      );
+    };
+    await store.set("before", "the feed");
+    await underLoad(store, async () => {
       await restart();
-      await site.run(`dev start ${member}`);
-      await site.run("restart-safe --wait");
-    }
-    await site.run("dev add");
-    await site.run("moves --wait");
+      for (const member of [1, 2]) {
+        await site.run(`dev kill ${member}`);
+        await restart();
+        await site.run(`dev start ${member}`);
+        await site.run("restart-safe --wait");
+      }
+      await site.run("dev add");
+      await site.run("moves --wait");
+    });
+    await pause(200);
+    const wanted = await contentsOf(store);
+    await eventually(async () => expect(await contentsOf(copy)).toEqual(wanted));
   });
-  await pause(200);
-  const wanted = await contentsOf(store);
-  await eventually(async () => expect(await contentsOf(copy)).toEqual(wanted));
-});

@@ -14,7 +14,7 @@ import {
   connect,
   json,
 } from "@kvorum/client";
-import { LocalCluster, claimPorts, eventually, pause, until } from "@kvorum/testkit";
+import { claimPorts, eventually, IS_NIGHTLY, LocalCluster, pause, until } from "@kvorum/testkit";
 import { Redis } from "ioredis";
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { Workshop } from "../../packages/cli/src/kvorum-process.fixture.ts";
@@ -335,30 +335,31 @@ describe("with three members", () => {
     await expect(store.get("closing")).rejects.toMatchObject(refused("CLOSED"));
   });
 
-  test("the page and the example compile and run with the installed package", async () => {
-    const folder = await projectWithClient();
-    const code = [...read("docs/client.md").matchAll(/```ts\n([^]*?)```/g)]
-      .map(([, block]) => block)
-      .join("");
-    const ported = code.replaceAll(/127\.0\.0\.1:740(\d)/g, (_, member) => at(Number(member)));
-    writeFileSync(join(folder, "page.ts"), ported.replace("connect({", `$& timeoutMs: ${TIMEOUT_MS},`));
-    writeFileSync(join(folder, "cart.mjs"), read("docs/examples/cart.mjs"));
-    const compiler = join(root, "node_modules", "typescript", "bin", "tsc");
-    const options =
-      "--strict --allowJs --checkJs --module nodenext --target es2023 --types node --outDir out";
-    expect(await printed(folder, compiler, ...options.split(" "), "page.ts", "cart.mjs")).toBe("");
+  if (IS_NIGHTLY)
+    test("the page and the example compile and run with the installed package", async () => {
+      const folder = await projectWithClient();
+      const code = [...read("docs/client.md").matchAll(/```ts\n([^]*?)```/g)]
+        .map(([, block]) => block)
+        .join("");
+      const ported = code.replaceAll(/127\.0\.0\.1:740(\d)/g, (_, member) => at(Number(member)));
+      writeFileSync(join(folder, "page.ts"), ported.replace("connect({", `$& timeoutMs: ${TIMEOUT_MS},`));
+      writeFileSync(join(folder, "cart.mjs"), read("docs/examples/cart.mjs"));
+      const compiler = join(root, "node_modules", "typescript", "bin", "tsc");
+      const options =
+        "--strict --allowJs --checkJs --module nodenext --target es2023 --types node --outDir out";
+      expect(await printed(folder, compiler, ...options.split(" "), "page.ts", "cart.mjs")).toBe("");
 
-    const promised = [...code.matchAll(/console\.log.*\/\/ (.*\n)/g)].map(([, line]) => line).join("");
-    expect(await printed(folder, "out/page.js")).toBe(promised);
-    expect((await printed(folder, "cart.mjs", String(cluster.port(0)), cluster.root)).split("\n")).toEqual([
-      "before: apples, bread",
-      "laptop: bread, cheese",
-      "phone: apples, bread, dates",
-      "stored: siblings",
-      "after: bread, cheese, dates",
-      "",
-    ]);
-  });
+      const promised = [...code.matchAll(/console\.log.*\/\/ (.*\n)/g)].map(([, line]) => line).join("");
+      expect(await printed(folder, "out/page.js")).toBe(promised);
+      expect((await printed(folder, "cart.mjs", String(cluster.port(0)), cluster.root)).split("\n")).toEqual([
+        "before: apples, bread",
+        "laptop: bread, cheese",
+        "phone: apples, bread, dates",
+        "stored: siblings",
+        "after: bread, cheese, dates",
+        "",
+      ]);
+    });
 
   test("a member that is added gets requests", async () => {
     const store = await open();
@@ -406,35 +407,36 @@ test("with TLS, a restricted user works in its namespace, and a refused login or
   await expect(open({ ...login, tls: {} })).rejects.toThrow(/^UNAVAILABLE .*certificate/);
 });
 
-test("a client keeps to one region, queues its updates of a key, and ends those that hang", async () => {
-  const two = await LocalCluster.start({ members: 1, regions: 2, options: ["--wan-latency-ms", "100"] });
-  onTestFinished(() => two.dispose());
-  const store = await open({
-    seeds: [1, 2].map((member) => `127.0.0.1:${two.port(member)}`),
-    discover: false,
+if (IS_NIGHTLY)
+  test("a client keeps to one region, queues its updates of a key, and ends those that hang", async () => {
+    const two = await LocalCluster.start({ members: 1, regions: 2, options: ["--wan-latency-ms", "100"] });
+    onTestFinished(() => two.dispose());
+    const store = await open({
+      seeds: [1, 2].map((member) => `127.0.0.1:${two.port(member)}`),
+      discover: false,
+    });
+    const regions = new Set<string>();
+    for (const round of numbers(20)) {
+      regions.add((await store.put("own", `${round}`)).regions.join());
+      await pause(50);
+    }
+    expect(regions.size).toBe(1);
+
+    let calls = 0;
+    const counters = store.as(json<number>());
+    const count = (before = 0): number => (calls++, before + 1);
+    await Promise.all(numbers(20).map(() => counters.update("count", count)));
+    expect(calls).toBe(20);
+
+    const never = (): Promise<number> => new Promise(() => undefined);
+    await expect(counters.update("count", never, { timeoutMs: 1_000 })).rejects.toMatchObject(
+      refused("TIMEOUT"),
+    );
+    await expect(counters.update("count", never, { signal: AbortSignal.timeout(500) })).rejects.toMatchObject(
+      refused("ABORTED"),
+    );
+    await expect(store.put("\ud800", "v")).rejects.toMatchObject(refused("ERR"));
+    const last = counters.update("count", (before) => pause(100).then(() => count(before)));
+    await store.close();
+    expect((await last).value).toBe(21);
   });
-  const regions = new Set<string>();
-  for (const round of numbers(20)) {
-    regions.add((await store.put("own", `${round}`)).regions.join());
-    await pause(50);
-  }
-  expect(regions.size).toBe(1);
-
-  let calls = 0;
-  const counters = store.as(json<number>());
-  const count = (before = 0): number => (calls++, before + 1);
-  await Promise.all(numbers(20).map(() => counters.update("count", count)));
-  expect(calls).toBe(20);
-
-  const never = (): Promise<number> => new Promise(() => undefined);
-  await expect(counters.update("count", never, { timeoutMs: 1_000 })).rejects.toMatchObject(
-    refused("TIMEOUT"),
-  );
-  await expect(counters.update("count", never, { signal: AbortSignal.timeout(500) })).rejects.toMatchObject(
-    refused("ABORTED"),
-  );
-  await expect(store.put("\ud800", "v")).rejects.toMatchObject(refused("ERR"));
-  const last = counters.update("count", (before) => pause(100).then(() => count(before)));
-  await store.close();
-  expect((await last).value).toBe(21);
-});

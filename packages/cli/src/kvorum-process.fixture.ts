@@ -7,6 +7,7 @@ import {
   HANG_MS,
   killNow,
   processesOf,
+  TestClock,
 } from "@kvorum/testkit";
 import { spawn, type ChildProcess } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -76,11 +77,18 @@ export interface DevJson {
 export class Workshop {
   readonly root = mkdtempSync(join(tmpdir(), "kvorum-process-"));
   readonly launcher: string;
+  readonly clock: TestClock;
+  readonly #ownsClock: boolean;
   readonly #children: ChildProcess[] = [];
 
-  /** `launcher` is the path of the `kvorum` script. Tests of the documents pass the one from `installedPackage`. */
-  constructor(launcher = CHECKOUT_LAUNCHER) {
+  /**
+   * `launcher` is the path of the `kvorum` script. Tests of the documents pass the one from `installedPackage`. `clock` is for
+   * clusters that must agree on the time.
+   */
+  constructor(launcher = CHECKOUT_LAUNCHER, clock?: TestClock) {
     this.launcher = launcher;
+    this.clock = clock ?? new TestClock();
+    this.#ownsClock = clock === undefined;
   }
 
   path(...names: string[]): string {
@@ -102,7 +110,7 @@ export class Workshop {
       cwd: this.root,
       stdio: ["ignore", "pipe", "pipe"],
       detached: options.ownGroup === true,
-      env: { ...process.env, KVORUM_SERVER: "" },
+      env: { ...this.clock.env, KVORUM_SERVER: "" },
     });
     this.#children.push(child);
     return new Running(child);
@@ -164,6 +172,7 @@ export class Workshop {
   dispose(): void {
     this.#killAll();
     rmSync(this.root, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 });
+    if (this.#ownsClock) this.clock.dispose();
   }
 
   #killAll(): void {

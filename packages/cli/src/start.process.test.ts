@@ -1,7 +1,7 @@
 /** Tests `kvorum start`: running single members from configuration files, and the errors that prevent a start. */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { connect, createServer, type Server } from "node:net";
-import { claimPorts, eventually, HANG_MS } from "@kvorum/testkit";
+import { claimPorts, eventually, HANG_MS, IS_NIGHTLY } from "@kvorum/testkit";
 import { afterAll, afterEach, describe, expect, test } from "vitest";
 import { foundCluster } from "./client/found.ts";
 import { Workshop, type Running } from "./kvorum-process.fixture.ts";
@@ -84,15 +84,16 @@ describe("a member of its own", () => {
     await stop(member);
   });
 
-  test("warns of an entry of peerOverrides for an id that no member has", async () => {
-    const path = config("override.yaml", {
-      self: 1,
-      more: `peerOverrides: { 9: "127.0.0.1:${base + 2}" }\n`,
+  if (IS_NIGHTLY)
+    test("warns of an entry of peerOverrides for an id that no member has", async () => {
+      const path = config("override.yaml", {
+        self: 1,
+        more: `peerOverrides: { 9: "127.0.0.1:${base + 2}" }\n`,
+      });
+      const member = await start(path, "override");
+      await stop(member);
+      expect((await member.ended).err).toMatch(/"override-unused".*peerOverrides names the id 9/);
     });
-    const member = await start(path, "override");
-    await stop(member);
-    expect((await member.ended).err).toMatch(/"override-unused".*peerOverrides names the id 9/);
-  });
 
   test("serves, stops on TERM, INT and HUP, and finds its data again", async () => {
     const path = config("alone.yaml", { self: 1 });
@@ -142,30 +143,31 @@ describe("a member of its own", () => {
     await stop(again);
   });
 
-  test("reaches a peer through a proxy that only it knows of", async () => {
-    const passed: number[] = [];
-    const proxy: Server = createServer((socket) => {
-      const onward = connect(base + 2, "127.0.0.1");
-      socket.on("data", (chunk) => passed.push(chunk.length));
-      for (const end of [socket, onward]) end.on("error", () => {});
-      socket.pipe(onward).pipe(socket);
+  if (IS_NIGHTLY)
+    test("reaches a peer through a proxy that only it knows of", async () => {
+      const passed: number[] = [];
+      const proxy: Server = createServer((socket) => {
+        const onward = connect(base + 2, "127.0.0.1");
+        socket.on("data", (chunk) => passed.push(chunk.length));
+        for (const end of [socket, onward]) end.on("error", () => {});
+        socket.pipe(onward).pipe(socket);
+      });
+      await new Promise<void>((resolve) => proxy.listen(base + 19, "127.0.0.1", resolve));
+      const more = `peerOverrides: { m2: "127.0.0.1:${base + 19}" }\n`;
+      const paths = [
+        config("proxied.yaml", { self: 1, members: 2, more }),
+        config("plain.yaml", { self: 2, members: 2 }),
+      ];
+      const [first, second] = await Promise.all(paths.map((path, i) => start(path, `proxied-${i + 1}`)));
+      if (first === undefined || second === undefined) throw new Error("two members have started");
+      await shop.init(["--server", respOf(1)]);
+      await eventually(async () => expect((await shop.run("status", "--server", respOf(1))).code).toBe(0));
+      expect((await shop.run("put", "a", "b", "--w", "all", "--server", respOf(1))).code).toBe(0);
+      expect(passed.length).toBeGreaterThan(0);
+      await stop(first);
+      await stop(second);
+      proxy.close();
     });
-    await new Promise<void>((resolve) => proxy.listen(base + 19, "127.0.0.1", resolve));
-    const more = `peerOverrides: { m2: "127.0.0.1:${base + 19}" }\n`;
-    const paths = [
-      config("proxied.yaml", { self: 1, members: 2, more }),
-      config("plain.yaml", { self: 2, members: 2 }),
-    ];
-    const [first, second] = await Promise.all(paths.map((path, i) => start(path, `proxied-${i + 1}`)));
-    if (first === undefined || second === undefined) throw new Error("two members have started");
-    await shop.init(["--server", respOf(1)]);
-    await eventually(async () => expect((await shop.run("status", "--server", respOf(1))).code).toBe(0));
-    expect((await shop.run("put", "a", "b", "--w", "all", "--server", respOf(1))).code).toBe(0);
-    expect(passed.length).toBeGreaterThan(0);
-    await stop(first);
-    await stop(second);
-    proxy.close();
-  });
 });
 
 describe("a configuration that cannot be used ends with 2 and clear words", () => {
@@ -243,39 +245,47 @@ describe("a member that may not start ends with 4 and clear words", () => {
     expect(cluster.err).toContain("not to the cluster 'other'");
   });
 
-  test("because the directory holds something else, or is none", async () => {
-    mkdirSync(shop.path("foreign", "thesis"), { recursive: true });
-    const path = config("foreign.yaml", { self: 1 });
-    const foreign = await shop.run("start", "--config", path, "--dir", shop.path("foreign"));
-    expect(foreign.code).toBe(4);
-    expect(foreign.err).toContain("holds other files (thesis)");
-    const none = await shop.run("start", "--config", path, "--dir", path);
-    expect(none.code).toBe(4);
-    expect(none.err).toContain("cannot be used");
-    const joining = await shop.run("start", "--config", path, "--dir", path, "--join", "127.0.0.1:1");
-    expect(joining.code).toBe(2);
-    expect(joining.err).toContain("cannot be made");
-  });
+  if (IS_NIGHTLY)
+    test("because the directory holds something else, or is none", async () => {
+      mkdirSync(shop.path("foreign", "thesis"), { recursive: true });
+      const path = config("foreign.yaml", { self: 1 });
+      const foreign = await shop.run("start", "--config", path, "--dir", shop.path("foreign"));
+      expect(foreign.code).toBe(4);
+      expect(foreign.err).toContain("holds other files (thesis)");
+      const none = await shop.run("start", "--config", path, "--dir", path);
+      expect(none.code).toBe(4);
+      expect(none.err).toContain("cannot be used");
+      const joining = await shop.run("start", "--config", path, "--dir", path, "--join", "127.0.0.1:1");
+      expect(joining.code).toBe(2);
+      expect(joining.err).toContain("cannot be made");
+    });
 
-  test.each([
-    ["peer", 1, "peers"],
-    ["resp", 6, "redis"],
-    ["http", 11, "http"],
-  ] as const)(
-    "because another process has its %s port, and its data is free again",
-    async (frontend, offset, use) => {
-      const port = base + offset;
-      // Hang up on callers: closing the server would wait for a connection that stays open.
-      const holder = createServer((socket) => socket.destroy());
-      await new Promise<void>((resolve) => holder.listen(port, "127.0.0.1", resolve));
-      const path = config(`${frontend}.yaml`, { self: 1 });
-      const { code, err } = await shop.run("start", "--config", path, "--dir", shop.path(`${frontend}-port`));
-      expect(code).toBe(4);
-      expect(err).toMatch(new RegExp(`127\\.0\\.0\\.1:${port} \\(${use}\\) is in use by another process`));
-      await new Promise((resolve) => holder.close(resolve));
-      await stop(await start(path, `${frontend}-port`));
-    },
-  );
+  if (IS_NIGHTLY)
+    test.each([
+      ["peer", 1, "peers"],
+      ["resp", 6, "redis"],
+      ["http", 11, "http"],
+    ] as const)(
+      "because another process has its %s port, and its data is free again",
+      async (frontend, offset, use) => {
+        const port = base + offset;
+        // Hang up on callers: closing the server would wait for a connection that stays open.
+        const holder = createServer((socket) => socket.destroy());
+        await new Promise<void>((resolve) => holder.listen(port, "127.0.0.1", resolve));
+        const path = config(`${frontend}.yaml`, { self: 1 });
+        const { code, err } = await shop.run(
+          "start",
+          "--config",
+          path,
+          "--dir",
+          shop.path(`${frontend}-port`),
+        );
+        expect(code).toBe(4);
+        expect(err).toMatch(new RegExp(`127\\.0\\.0\\.1:${port} \\(${use}\\) is in use by another process`));
+        await new Promise((resolve) => holder.close(resolve));
+        await stop(await start(path, `${frontend}-port`));
+      },
+    );
 });
 
 describe("members that were given different lists", () => {

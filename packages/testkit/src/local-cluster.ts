@@ -12,20 +12,21 @@ import { Redis } from "ioredis";
 import { CHECKOUT_LAUNCHER } from "./launchers.ts";
 import { claimPorts, type PortBlock } from "./ports.ts";
 import { killNow, processesOf } from "./processes.ts";
+import { TestClock } from "./test-clock.ts";
 import { orHang, until } from "./waiting.ts";
 
 const ADDED = "# added\n";
 
 /**
  * Shell script that cleans up if the test process dies. It exits when it reads "over" from stdin. If stdin closes
- * first, it stops the supervisor (pid `$1`), waits for it to exit, and removes the directory `$2`.
+ * first, it stops the supervisor (pid `$1`), waits for it to exit, and removes the directories `$2` and `$3`.
  */
 const WATCHDOG = `
   read -r word; [ "$word" = over ] && exit
   lives() { grep -qF "$2" "/proc/$1/cmdline" 2>/dev/null; }
   lives "$1" "$2" && kill -TERM "$1"
   while lives "$1" "$2"; do sleep 0.1; done
-  rm -rf "$2"`;
+  rm -rf "$2" "$3"`;
 
 export type Verb = "kill" | "start" | "pause" | "resume" | "stop";
 
@@ -55,6 +56,7 @@ export class LocalCluster {
   readonly members: readonly number[];
   /** The directory that holds the cluster's data and logs. */
   readonly root = mkdtempSync(join(tmpdir(), "kvorum-cluster-"));
+  readonly clock = new TestClock();
   readonly #ports: PortBlock;
   readonly #supervisor: ChildProcess;
   readonly #watchdog: ChildProcess;
@@ -83,11 +85,12 @@ export class LocalCluster {
     // Use a separate process group, so that Ctrl-C reaches only this process and the cluster is then shut down cleanly.
     this.#supervisor = spawn(process.execPath, [launcher, ...words], {
       cwd: this.root,
+      env: this.clock.env,
       stdio: ["ignore", "pipe", "pipe"],
       detached: true,
     });
     const pid = String(this.#supervisor.pid ?? 0);
-    this.#watchdog = spawn("/bin/sh", ["-c", WATCHDOG, "watchdog", pid, this.root], {
+    this.#watchdog = spawn("/bin/sh", ["-c", WATCHDOG, "watchdog", pid, this.root, this.clock.folder], {
       stdio: ["pipe", "ignore", "ignore"],
       detached: true,
     });
@@ -198,6 +201,7 @@ export class LocalCluster {
     await until("no process of the cluster is left", () => this.#processes().length === 0);
     this.#watchdog.stdin?.end("over\n");
     this.#ports.release();
+    this.clock.dispose();
   }
 
   /** Stops everything and removes data and logs. */

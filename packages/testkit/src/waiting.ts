@@ -8,12 +8,18 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 export const HANG_MS = 600_000;
 
 const LOOK_EVERY_MS = 10;
+const REST_MS_MAX = 1_000;
 
 export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-function hang(what: string | (() => string), hangMs: number, cause?: unknown): Error {
+/** Pauses for as long as the last look took, within bounds, so that polling a command does not occupy a whole core. */
+function rest(lookedMs: number): Promise<void> {
+  return pause(Math.min(Math.max(performance.now() - lookedMs, LOOK_EVERY_MS), REST_MS_MAX));
+}
+
+export function hang(what: string | (() => string), hangMs: number, cause?: unknown): Error {
   const condition = typeof what === "string" ? what : what();
   return new Error(`hangs: waited ${hangMs / 1000} s until ${condition}`, { cause });
 }
@@ -27,9 +33,9 @@ export async function until(
   hangMs = HANG_MS,
 ): Promise<void> {
   const untilMs = performance.now() + hangMs;
-  while (!(await isSo())) {
+  for (let lookedMs = performance.now(); !(await isSo()); lookedMs = performance.now()) {
     if (performance.now() > untilMs) throw hang(what, hangMs);
-    await pause(LOOK_EVERY_MS);
+    await rest(lookedMs);
   }
 }
 
@@ -46,12 +52,13 @@ export async function untilTrue(isSo: () => boolean, hangMs = HANG_MS): Promise<
 export async function eventually<T>(attempt: () => T | Promise<T>, hangMs = HANG_MS): Promise<T> {
   const untilMs = performance.now() + hangMs;
   for (;;) {
+    const lookedMs = performance.now();
     try {
       return await attempt();
     } catch (error) {
       if (performance.now() > untilMs) throw hang(`this succeeds: ${String(attempt)}`, hangMs, error);
     }
-    await pause(LOOK_EVERY_MS);
+    await rest(lookedMs);
   }
 }
 

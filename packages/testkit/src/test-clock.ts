@@ -1,0 +1,88 @@
+/**
+ * The clock of all processes of one test cluster: members, backups and commands. It runs in real time, except while the test waits
+ * for one of production's long periods, such as the three minutes before a tombstone is removed. Then it runs `TIME_SCALE` times as
+ * fast, by jumping ahead for all processes at once, as if their machines had been suspended.
+ *
+ * Smaller limits would not do: the long periods are multiples of the longest timeout of a request, which a busy machine needs. A
+ * jump does expire the requests in flight, so a test must stop its load first.
+ */
+import { chmodSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { hang, HANG_MS, pause } from "./waiting.ts";
+
+const TIME_SCALE = 40;
+/** The real time between two jumps, in which members exchange heartbeats and finish their background requests. */
+const REST_MS = 250;
+/** Less than `maxClockDriftMs`, because a process may notice a jump a millisecond after another. */
+const JUMP_MS = (TIME_SCALE - 1) * REST_MS;
+
+/**
+ * Adds the length of the file `skipped` to the wall clock and the monotonic clock of a process. A file's length changes atomically,
+ * and is cheap to read. Timers are unaffected, but a member looks at all of its deadlines with every heartbeat.
+ */
+const PRELOAD = `
+const { fstatSync, openSync } = require("node:fs");
+const file = openSync(__dirname + "/skipped");
+const [wallMs, monoMs] = [Date.now, performance.now.bind(performance)];
+let [skippedMs, readMs] = [0, -Infinity];
+function skipped(nowMs) {
+  if (nowMs - readMs >= 1) [skippedMs, readMs] = [fstatSync(file).size, nowMs];
+  return skippedMs;
+}
+Date.now = () => wallMs() + skipped(monoMs());
+performance.now = () => {
+  const nowMs = monoMs();
+  return nowMs + skipped(nowMs);
+};`;
+
+export class TestClock {
+  readonly folder = mkdtempSync(join(tmpdir(), "kvorum-clock-"));
+  #skippedMs = 0;
+
+  constructor() {
+    // Some tests run a member as another user.
+    chmodSync(this.folder, 0o755);
+    writeFileSync(join(this.folder, "preload.cjs"), PRELOAD);
+    writeFileSync(join(this.folder, "skipped"), "");
+  }
+
+  /** The environment of a process that follows this clock. Its children follow it too. */
+  get env(): NodeJS.ProcessEnv {
+    const own = `--require=${JSON.stringify(join(this.folder, "preload.cjs"))}`;
+    return { ...process.env, NODE_OPTIONS: `${own} ${process.env["NODE_OPTIONS"] ?? ""}` };
+  }
+
+  /** What `Date.now()` returns in the processes. */
+  nowMs(): number {
+    return Date.now() + this.#skippedMs;
+  }
+
+  /** Jumps ahead at once. For a period in which nothing needs to happen, such as the absence of a member. */
+  jump(ms: number): void {
+    this.#skippedMs += Math.ceil(ms);
+    truncateSync(join(this.folder, "skipped"), this.#skippedMs);
+  }
+
+  /** Like `until`, at `TIME_SCALE`. `isSo` never runs during a jump. */
+  async fastForwardUntil(what: string, isSo: () => boolean | Promise<boolean>): Promise<void> {
+    const beganMs = performance.now();
+    while (!(await isSo())) {
+      const waitedMs = performance.now() - beganMs;
+      if (waitedMs > HANG_MS) throw hang(what, HANG_MS);
+      this.jump(JUMP_MS);
+      // The rests grow, so that background requests finish between two jumps even on a very busy machine.
+      await pause(Math.max(REST_MS, waitedMs / 40));
+    }
+  }
+
+  /** Lets at least `ms` pass, at `TIME_SCALE`. */
+  fastForward(ms: number): Promise<void> {
+    const endMs = this.nowMs() + ms;
+    return this.fastForwardUntil(`${ms} ms have passed`, () => this.nowMs() >= endMs);
+  }
+
+  dispose(): void {
+    rmSync(this.folder, { recursive: true, force: true });
+  }
+}
