@@ -1,19 +1,11 @@
 /** Backups of real clusters through failures and changes, and restores of them. Every key is compared. */
-import { cpSync, readFileSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { renameSync, rmSync, writeFileSync } from "node:fs";
 import { IS_NIGHTLY, killNow, processesOf, until } from "@kvorum/testkit";
 import { expect, test } from "vitest";
-import { Site, complaintOf, quietInstant, underLoad } from "./site.fixture.ts";
+import { COMPLETE, RUN, Site, complaintOf, quietInstant, underLoad } from "./site.fixture.ts";
 
-const RUN = "backup run --to archive --every 1s";
 /** Until the log is longer than the margin of 70 s (ADR 71), a single lost member makes a gap. */
 const MARGIN_MS = 75_000;
-const COMPLETE = "the backup is complete";
-
-async function fill(site: Site, member: number, count: number): Promise<void> {
-  const client = await site.client(member);
-  await Promise.all(Array.from({ length: count }, (_, at) => client.set(`old:${at}`, `value ${at}`)));
-}
 
 async function loseDisk(site: Site, member: number): Promise<void> {
   await site.run(`dev kill ${member}`);
@@ -40,7 +32,7 @@ async function replaceFirst(site: Site): Promise<void> {
 test("a backup outlives kills, a replaced member, a split and an absent archive, and fills five members", async () => {
   const source = await Site.start();
   const [archive, client] = [source.shop.path("archive"), await source.client(3)];
-  await fill(source, 3, IS_NIGHTLY ? 5_000 : 2_000);
+  await source.fill(3, IS_NIGHTLY ? 5_000 : 2_000);
   let backup = source.begin(RUN);
   await underLoad(client, async () => {
     await backup.says(COMPLETE);
@@ -93,40 +85,6 @@ test("a backup outlives kills, a replaced member, a split and an absent archive,
   expect(await target.contents(4, "earlier")).toEqual(earlier);
 });
 
-test("an undo and a history keep types, also where the bytes are the same", async () => {
-  const site = await Site.start("--members", "1");
-  const client = await site.client(1);
-  await site.begin(RUN).says(COMPLETE);
-  await client.hset("user", "name", "ann");
-  await client.expire("user", 86_400);
-  for (const key of ["tags", "retyped"]) await client.sadd(key, "a", "b");
-  const [from, before] = [await quietInstant(), await site.contents(1)];
-  await client.set("user", "a string");
-  for (const key of ["tags", "retyped"]) await client.del(key);
-  const to = await quietInstant();
-  await client.hset("retyped", "a", "b");
-  await site.backedUp(1);
-  expect(await site.run("backup history user --from archive")).toContain('hash {"name": "ann"}');
-  await site.run(`restore --from archive --at ${from} --into before`);
-  expect(await site.contents(1, "before")).toEqual(before);
-  const undone = await site.begin(`restore --from archive --undo ${from}..${to} --yes`).ended;
-  expect(complaintOf(undone, 6)).toContain("1 keys have changed since");
-  expect(await site.contents(1)).toEqual({ ...before, retyped: "hash a=b until -1" });
-});
-
-test("a backup is forgotten only with --yes", async () => {
-  const site = await Site.start("--members", "1");
-  const running = site.begin(RUN);
-  await running.says(COMPLETE);
-  await running.stop();
-  const [name = ""] = /archive-\w+/.exec((await site.begin("status").ended).out) ?? [];
-  expect(complaintOf(await site.begin(`backup forget ${name}`).ended, 4)).toContain("would have a gap");
-  await site.run(`backup forget ${name} --yes`);
-  expect(complaintOf(await site.begin(`backup forget ${name} --yes`).ended, 1)).toContain(
-    "there is no backup",
-  );
-});
-
 test("two disks that are lost unread make a gap, which is refused and then closed", async () => {
   const site = await Site.start();
   const first = site.begin(RUN);
@@ -136,7 +94,7 @@ test("two disks that are lost unread make a gap, which is refused and then close
   expect(metrics).toMatch(/^kvorum_backup_complete_seconds\{backup="backup:archive-\w+"\} [1-9]/m);
   expect(metrics).toMatch(/^kvorum_backup_drilled_seconds\{backup="backup:archive-\w+"\} [1-9]/m);
   await first.stop();
-  await fill(site, 3, 200);
+  await site.fill(3, 200);
   const inGap = await quietInstant();
   await loseDisk(site, 1);
   await loseDisk(site, 2);
@@ -163,87 +121,3 @@ if (IS_NIGHTLY)
     await site.run(`restore --from archive --at ${instant} --into both`);
     expect(Object.keys(await site.contents(1, "both")).toSorted()).toEqual(["east", "west"]);
   });
-
-test("bad objects, keys, times and targets are refused by name, and nothing wrong is written", async () => {
-  const site = await Site.start("--members", "1");
-  await fill(site, 1, 2_000);
-  const recipient = (await site.run("backup key right.key")).trim();
-  await site.run("backup key wrong.key");
-  const backup = site.begin(`${RUN} --recipient ${recipient}`);
-  await backup.says(COMPLETE);
-  await (await site.client(1)).mset({ "old:1": "secret", "old:2": "secret" });
-  const [instant, right] = [await quietInstant(), await site.contents(1)];
-  await site.backedUp(1);
-  await backup.stop();
-  const bad = site.shop.path("bad");
-  const namesIn = (folder: string): string[] => {
-    const path = join(bad, "region-1.0-16383", folder);
-    return readdirSync(path)
-      .toSorted()
-      .map((name) => join(path, name));
-  };
-  /** The chunk of the two writes is the only one with a time in its name. */
-  const chunk = (): string => namesIn("log").findLast((path) => !/-0-0-\d+$/.test(path)) ?? "";
-  const base = (): string => namesIn("base")[100] ?? "";
-  const flip = (path: string): void =>
-    writeFileSync(
-      path,
-      readFileSync(path).map((byte, at, { length }) => (at === length >> 1 ? ~byte : byte)),
-    );
-  const usual = `--identity right.key --at ${instant}`;
-  const cases: [spoil: () => unknown, options: string, said: RegExp][] = [
-    [() => flip(chunk()), usual, /log\/\S+ is damaged/],
-    [() => flip(base()), usual, /base\/100-\S+ is damaged/],
-    [
-      () => writeFileSync(base(), readFileSync(base()).subarray(0, statSync(base()).size - 40)),
-      usual,
-      /base\/100-\S+ is truncated/,
-    ],
-    [() => rmSync(chunk()), usual, /not complete .* lacks \S+log\//],
-    [() => rmSync(base()), usual, /not complete .* lacks \S+base\/100-/],
-    [() => cpSync(namesIn("base")[7] ?? "", base()), usual, /base\/100-\S+ belongs elsewhere/],
-    [() => writeFileSync(join(bad, "notes.txt"), ""), usual, /no backup wrote: notes\.txt/],
-    [() => null, `--at ${instant}`, /is encrypted for age1/],
-    [() => null, `--identity wrong.key --at ${instant}`, /wrong\.key is the wrong key/],
-    [() => null, "--identity right.key --at 2020-01-01T00:00:00Z", /not complete at 2020.*, but from /],
-  ];
-  for (const [at, [spoil, options, said]] of cases.entries()) {
-    rmSync(bad, { recursive: true, force: true });
-    cpSync(site.shop.path("archive"), bad, { recursive: true });
-    spoil();
-    await site.run(`namespace create case-${at}`);
-    const refused = await site.begin(`restore --from bad --into case-${at} ${options}`).ended;
-    expect(complaintOf(refused, 4)).toMatch(said);
-    expect(right).toMatchObject(await site.contents(1, `case-${at}`));
-    if (options === usual)
-      expect([at, (await site.begin("backup verify --from bad --identity right.key").ended).code]).toEqual([
-        at,
-        1,
-      ]);
-  }
-  // With the object back, the same command finishes what was refused half-way.
-  await site.run(`restore --from archive --into case-1 ${usual}`);
-  expect(await site.contents(1, "case-1")).toEqual(right);
-  expect((await site.begin(`restore --from archive ${usual}`).ended).err).toContain("default is not empty");
-  const other = await Site.start("--members", "1");
-  expect((await other.begin(`backup run --to ${site.shop.path("archive")}`).ended).err).toContain(
-    "another cluster",
-  );
-});
-
-test("a restore into a new cluster brings back the settings of namespaces", async () => {
-  const source = await Site.start("--members", "1");
-  await source.run("namespace set default --several-keys batch");
-  await source.run("namespace create cache --database 1");
-  await source.begin(RUN).says(COMPLETE);
-  await source.backedUp(1);
-  const target = await Site.start("--members", "1");
-  await target.run(`restore --from ${source.shop.path("archive")} --at latest`);
-  await target.run(`restore --from ${source.shop.path("archive")} --at latest --namespace cache --into copy`);
-  const client = await target.client(1);
-  expect(JSON.parse(String(await client.call("KV.ADMIN", "NAMESPACES")))).toMatchObject([
-    { name: "default", severalKeys: "batch", database: null },
-    { name: "cache", severalKeys: "refuse", database: 1 },
-    { name: "copy", severalKeys: "refuse", database: null },
-  ]);
-});

@@ -181,27 +181,28 @@ test("a backup is put over the old files, and the members that could tell are lo
   await site.servesAll(4);
 });
 
-test("a lost machine: its successor dies during the move, and the next one has its address", async () => {
-  await site.found();
-  await site.lose(3);
-  await site.advises(/--replace m3/, DEFAULT_LIMITS.lostAfterMs);
-  const unconfirmed = await site.begin(4, { options: ["--replace", "m3"] }).ended;
-  expect(unconfirmed).toMatchObject({ code: 4, err: textLike(/m3 could never return[^]*--yes/) });
-  const client = site.client(1);
-  const starting = site.begin(4, { options: ["--replace", "m3", "--yes"] });
-  // Wait for epoch 4, in which the new member starts to count in quorums (2 adds it, in 3 it copies). Poll without a
-  // delay, because that stage is short.
-  for (let epoch = 0; epoch < 4 && starting.child.exitCode === null;)
-    ({ epoch } = JSON.parse(String(await client.call("KV.ADMIN", "STATUS"))) as { epoch: number });
-  expect((await starting.stop("SIGKILL")).code).toBeNull();
-  await site.advises(/--replace m4/, DEFAULT_LIMITS.lostAfterMs);
-  await site.servesAll(2);
-  await site.start(5, { at: 4, options: ["--replace", "m4", "--yes"] });
-  await site.movesEnd("m5");
-  await site.becomesHealthy();
-  await site.stop(1);
-  await site.servesAll(4);
-});
+if (IS_NIGHTLY)
+  test("a lost machine: its successor dies during the move, and the next one has its address", async () => {
+    await site.found();
+    await site.lose(3);
+    await site.advises(/--replace m3/, DEFAULT_LIMITS.lostAfterMs);
+    const unconfirmed = await site.begin(4, { options: ["--replace", "m3"] }).ended;
+    expect(unconfirmed).toMatchObject({ code: 4, err: textLike(/m3 could never return[^]*--yes/) });
+    const client = site.client(1);
+    const starting = site.begin(4, { options: ["--replace", "m3", "--yes"] });
+    // Wait for epoch 4, in which the new member starts to count in quorums (2 adds it, in 3 it copies). Poll without a
+    // delay, because that stage is short.
+    for (let epoch = 0; epoch < 4 && starting.child.exitCode === null;)
+      ({ epoch } = JSON.parse(String(await client.call("KV.ADMIN", "STATUS"))) as { epoch: number });
+    expect((await starting.stop("SIGKILL")).code).toBeNull();
+    await site.advises(/--replace m4/, DEFAULT_LIMITS.lostAfterMs);
+    await site.servesAll(2);
+    await site.start(5, { at: 4, options: ["--replace", "m4", "--yes"] });
+    await site.movesEnd("m5");
+    await site.becomesHealthy();
+    await site.stop(1);
+    await site.servesAll(4);
+  });
 
 if (IS_NIGHTLY)
   test("a member that has just fallen silent is not given up by following the advice", async () => {
@@ -245,19 +246,20 @@ test("of several askers, only one may restart its member, and the next one after
   expect((await ask(first, "--wait", "--dry-run")).err).not.toContain("reserved");
 });
 
-test("full disks: keys can be deleted, and a member can be added", async () => {
-  await site.found();
-  await Promise.all(FOUNDERS.map((id) => site.stop(id)));
-  await Promise.all(FOUNDERS.map((id) => site.start(id, { lines: AT_RESERVE })));
-  await site.advises(/The disk of m3 is down to its reserve/);
-  const client = site.client(2);
-  await expect(client.set("key-0", "more")).rejects.toThrow("DISKFULL");
-  expect(await client.del("key-0")).toBe(1);
-  await site.start(4);
-  await site.movesEnd("m4");
-  const newcomer = site.client(4);
-  expect(await Promise.all(KEYS.map((key) => newcomer.get(key)))).toEqual([null, ...KEYS.slice(1)]);
-});
+if (IS_NIGHTLY)
+  test("full disks: keys can be deleted, and a member can be added", async () => {
+    await site.found();
+    await Promise.all(FOUNDERS.map((id) => site.stop(id)));
+    await Promise.all(FOUNDERS.map((id) => site.start(id, { lines: AT_RESERVE })));
+    await site.advises(/The disk of m3 is down to its reserve/);
+    const client = site.client(2);
+    await expect(client.set("key-0", "more")).rejects.toThrow("DISKFULL");
+    expect(await client.del("key-0")).toBe(1);
+    await site.start(4);
+    await site.movesEnd("m4");
+    const newcomer = site.client(4);
+    expect(await Promise.all(KEYS.map((key) => newcomer.get(key)))).toEqual([null, ...KEYS.slice(1)]);
+  });
 
 if (IS_NIGHTLY)
   test("small limits for clients; then a member that joined loses its machine", async () => {

@@ -6,10 +6,8 @@ import { promisify } from "node:util";
 import { RedisServer, eventually, installedPackage, until } from "@kvorum/testkit";
 import type { Redis } from "ioredis";
 import { expect, onTestFinished, test } from "vitest";
-import { Site, clientAt, complaintOf, contentsOf, quietInstant } from "./site.fixture.ts";
+import { COMPLETE, RUN, Site, clientAt, complaintOf, contentsOf, quietInstant } from "./site.fixture.ts";
 
-const RUN = "backup run --to archive --every 1s";
-const COMPLETE = "the backup is complete";
 const INCOMPLETE = 6;
 
 async function fill(client: Redis, prefix: string, count: number, value = "old"): Promise<void> {

@@ -86,7 +86,7 @@ test("members that are all restored from copies of different ages lose no key", 
   expect(await countOf(cluster, KEPT)).toBe(KEPT.length);
 });
 
-if (IS_NIGHTLY) test("a copy brings no deleted key back when all other members have been exchanged", async () => {
+test("a copy brings no deleted key back when all other members have been exchanged", async () => {
   const cluster = await filled(3);
   onTestFinished(() => cluster.dispose());
   await copy(cluster, 1);
@@ -100,20 +100,21 @@ if (IS_NIGHTLY) test("a copy brings no deleted key back when all other members h
   expect(cluster.logOf(1, 200)).toContain("copy-outdated");
 });
 
-test("copies bring no deleted key back when the cluster has got a second region since", async () => {
-  const cluster = await filled(3);
-  onTestFinished(() => cluster.dispose());
-  for (const member of cluster.members) await copy(cluster, member);
-  await forget(cluster);
-  kvorum(cluster, "region", "add", "asia");
-  for (const _ of [4, 5, 6])
-    expect(await cluster.ask({ verb: "add", region: "asia" })).toMatchObject({ ok: true });
-  kvorum(cluster, "region", "add", "asia");
-  expect(kvorum(cluster, "region", "list")).toMatch(/asia +3 +serves clients/);
-  await putBack(cluster, cluster.members);
-  await cluster.serves([1, 2, 3, 4, 5, 6]);
-  for (const member of [1, 4]) {
-    const counts = [await countOf(cluster, KEPT, member), await countOf(cluster, DELETED, member)];
-    expect(counts, `kept and deleted keys at member ${member}`).toEqual([KEPT.length, 0]);
-  }
-});
+if (IS_NIGHTLY)
+  test("copies bring no deleted key back when the cluster has got a second region since", async () => {
+    const cluster = await filled(3);
+    onTestFinished(() => cluster.dispose());
+    for (const member of cluster.members) await copy(cluster, member);
+    await forget(cluster);
+    kvorum(cluster, "region", "add", "asia");
+    for (const _ of [4, 5, 6])
+      expect(await cluster.ask({ verb: "add", region: "asia" })).toMatchObject({ ok: true });
+    kvorum(cluster, "region", "add", "asia");
+    expect(kvorum(cluster, "region", "list")).toMatch(/asia +3 +serves clients/);
+    await putBack(cluster, cluster.members);
+    await cluster.serves([1, 2, 3, 4, 5, 6]);
+    for (const member of [1, 4]) {
+      const counts = [await countOf(cluster, KEPT, member), await countOf(cluster, DELETED, member)];
+      expect(counts, `kept and deleted keys at member ${member}`).toEqual([KEPT.length, 0]);
+    }
+  });

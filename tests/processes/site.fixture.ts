@@ -11,6 +11,10 @@ import { type Ended, type Running, Workshop } from "../../packages/cli/src/kvoru
 /** Keys with their values and instants of expiry, all as Latin-1 text. */
 export type Contents = Record<string, string>;
 
+/** The command that runs a backup, and what it says when it has caught up. */
+export const RUN = "backup run --to archive --every 1s";
+export const COMPLETE = "the backup is complete";
+
 /** Far more than the error of a restore's instant. */
 const QUIET_MS = 1_000;
 
@@ -73,6 +77,13 @@ export class Site {
     const client = clientAt(this.base + member, access);
     await client.call("KV.USE", namespace);
     return client;
+  }
+
+  /** Writes the keys `old:0`, `old:1` and so on. */
+  async fill(member: number, count: number): Promise<void> {
+    const client = await this.client(member);
+    await client.call("KV.DEFAULTS", "TIMEOUT", "60000");
+    await Promise.all(Array.from({ length: count }, (_, at) => client.set(`old:${at}`, `value ${at}`)));
   }
 
   async contents(member: number, namespace?: string): Promise<Contents> {

@@ -288,27 +288,30 @@ describe("a member that may not start ends with 4 and clear words", () => {
     );
 });
 
-describe("members that were given different lists", () => {
-  test("refuse each other and name the difference, and serve nobody half a truth", async () => {
-    const first = await start(config("light.yaml", { self: 1, members: 2, weight: 100 }), "different-1");
-    const second = await start(config("heavy.yaml", { self: 2, members: 2, weight: 200 }), "different-2");
-    await eventually(async () => {
-      const { code, out } = await shop.run("status", "--server", respOf(1));
-      expect(code).toBe(1);
-      expect(out.replaceAll(/\s+/g, " ")).toMatch(/do not agree on the topology: m1 \/ m2; .*weight/);
+if (IS_NIGHTLY)
+  describe("members that were given different lists", () => {
+    test("refuse each other and name the difference, and serve nobody half a truth", async () => {
+      const first = await start(config("light.yaml", { self: 1, members: 2, weight: 100 }), "different-1");
+      const second = await start(config("heavy.yaml", { self: 2, members: 2, weight: 200 }), "different-2");
+      await eventually(async () => {
+        const { code, out } = await shop.run("status", "--server", respOf(1));
+        expect(code).toBe(1);
+        expect(out.replaceAll(/\s+/g, " ")).toMatch(/do not agree on the topology: m1 \/ m2; .*weight/);
+      });
+      const init = await shop.run("init", "--wait-seconds", "0", "--server", respOf(1));
+      expect(init.code).toBe(4);
+      expect(init.err).toMatch(
+        /nothing was changed: m1 \(here\) and m2 \(there\) refuse each other: .*weight/,
+      );
+      const { code, err } = await shop.run("put", "a", "b", "--w", "all", "--server", respOf(1));
+      expect(code).toBe(3);
+      expect(err).toMatch(/LOADING: .*nothing was written/);
+      for (const member of [first, second]) {
+        expect(member.err).toContain("weight");
+        await stop(member);
+      }
     });
-    const init = await shop.run("init", "--wait-seconds", "0", "--server", respOf(1));
-    expect(init.code).toBe(4);
-    expect(init.err).toMatch(/nothing was changed: m1 \(here\) and m2 \(there\) refuse each other: .*weight/);
-    const { code, err } = await shop.run("put", "a", "b", "--w", "all", "--server", respOf(1));
-    expect(code).toBe(3);
-    expect(err).toMatch(/LOADING: .*nothing was written/);
-    for (const member of [first, second]) {
-      expect(member.err).toContain("weight");
-      await stop(member);
-    }
   });
-});
 
 describe("a disk that is full", () => {
   test("down to the reserve: writes are refused, reads go on", async () => {

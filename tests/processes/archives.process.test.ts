@@ -1,0 +1,123 @@
+/** What the commands on an archive restore, undo and refuse. backup.process.test.ts makes archives during failures. */
+import { cpSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { COMPLETE, RUN, Site, complaintOf, quietInstant } from "./site.fixture.ts";
+
+test("an undo and a history keep types, also where the bytes are the same", async () => {
+  const site = await Site.start("--members", "1");
+  const client = await site.client(1);
+  await site.begin(RUN).says(COMPLETE);
+  await client.hset("user", "name", "ann");
+  await client.expire("user", 86_400);
+  for (const key of ["tags", "retyped"]) await client.sadd(key, "a", "b");
+  const [from, before] = [await quietInstant(), await site.contents(1)];
+  await client.set("user", "a string");
+  for (const key of ["tags", "retyped"]) await client.del(key);
+  const to = await quietInstant();
+  await client.hset("retyped", "a", "b");
+  await site.backedUp(1);
+  expect(await site.run("backup history user --from archive")).toContain('hash {"name": "ann"}');
+  await site.run(`restore --from archive --at ${from} --into before`);
+  expect(await site.contents(1, "before")).toEqual(before);
+  const undone = await site.begin(`restore --from archive --undo ${from}..${to} --yes`).ended;
+  expect(complaintOf(undone, 6)).toContain("1 keys have changed since");
+  expect(await site.contents(1)).toEqual({ ...before, retyped: "hash a=b until -1" });
+});
+
+test("a backup is forgotten only with --yes", async () => {
+  const site = await Site.start("--members", "1");
+  const running = site.begin(RUN);
+  await running.says(COMPLETE);
+  await running.stop();
+  const [name = ""] = /archive-\w+/.exec((await site.begin("status").ended).out) ?? [];
+  expect(complaintOf(await site.begin(`backup forget ${name}`).ended, 4)).toContain("would have a gap");
+  await site.run(`backup forget ${name} --yes`);
+  expect(complaintOf(await site.begin(`backup forget ${name} --yes`).ended, 1)).toContain(
+    "there is no backup",
+  );
+});
+
+test("bad objects, keys, times and targets are refused by name, and nothing wrong is written", async () => {
+  const site = await Site.start("--members", "1");
+  await site.fill(1, 2_000);
+  const recipient = (await site.run("backup key right.key")).trim();
+  await site.run("backup key wrong.key");
+  const backup = site.begin(`${RUN} --recipient ${recipient}`);
+  await backup.says(COMPLETE);
+  await (await site.client(1)).mset({ "old:1": "secret", "old:2": "secret" });
+  const [instant, right] = [await quietInstant(), await site.contents(1)];
+  await site.backedUp(1);
+  await backup.stop();
+  const bad = site.shop.path("bad");
+  const namesIn = (folder: string): string[] => {
+    const path = join(bad, "region-1.0-16383", folder);
+    return readdirSync(path)
+      .toSorted()
+      .map((name) => join(path, name));
+  };
+  /** The chunk of the two writes is the only one with a time in its name. */
+  const chunk = (): string => namesIn("log").findLast((path) => !/-0-0-\d+$/.test(path)) ?? "";
+  const base = (): string => namesIn("base")[100] ?? "";
+  const flip = (path: string): void =>
+    writeFileSync(
+      path,
+      readFileSync(path).map((byte, at, { length }) => (at === length >> 1 ? ~byte : byte)),
+    );
+  const usual = `--identity right.key --at ${instant}`;
+  const cases: [spoil: () => unknown, options: string, said: RegExp][] = [
+    [() => flip(chunk()), usual, /log\/\S+ is damaged/],
+    [() => flip(base()), usual, /base\/100-\S+ is damaged/],
+    [
+      () => writeFileSync(base(), readFileSync(base()).subarray(0, statSync(base()).size - 40)),
+      usual,
+      /base\/100-\S+ is truncated/,
+    ],
+    [() => rmSync(chunk()), usual, /not complete .* lacks \S+log\//],
+    [() => rmSync(base()), usual, /not complete .* lacks \S+base\/100-/],
+    [() => cpSync(namesIn("base")[7] ?? "", base()), usual, /base\/100-\S+ belongs elsewhere/],
+    [() => writeFileSync(join(bad, "notes.txt"), ""), usual, /no backup wrote: notes\.txt/],
+    [() => null, `--at ${instant}`, /is encrypted for age1/],
+    [() => null, `--identity wrong.key --at ${instant}`, /wrong\.key is the wrong key/],
+    [() => null, "--identity right.key --at 2020-01-01T00:00:00Z", /not complete at 2020.*, but from /],
+  ];
+  for (const [at, [spoil, options, said]] of cases.entries()) {
+    rmSync(bad, { recursive: true, force: true });
+    cpSync(site.shop.path("archive"), bad, { recursive: true });
+    spoil();
+    await site.run(`namespace create case-${at}`);
+    const refused = await site.begin(`restore --from bad --into case-${at} ${options}`).ended;
+    expect(complaintOf(refused, 4)).toMatch(said);
+    expect(right).toMatchObject(await site.contents(1, `case-${at}`));
+    if (options === usual)
+      expect([at, (await site.begin("backup verify --from bad --identity right.key").ended).code]).toEqual([
+        at,
+        1,
+      ]);
+  }
+  // With the object back, the same command finishes what was refused half-way.
+  await site.run(`restore --from archive --into case-1 ${usual}`);
+  expect(await site.contents(1, "case-1")).toEqual(right);
+  expect((await site.begin(`restore --from archive ${usual}`).ended).err).toContain("default is not empty");
+  const other = await Site.start("--members", "1");
+  expect((await other.begin(`backup run --to ${site.shop.path("archive")}`).ended).err).toContain(
+    "another cluster",
+  );
+});
+
+test("a restore into a new cluster brings back the settings of namespaces", async () => {
+  const source = await Site.start("--members", "1");
+  await source.run("namespace set default --several-keys batch");
+  await source.run("namespace create cache --database 1");
+  await source.begin(RUN).says(COMPLETE);
+  await source.backedUp(1);
+  const target = await Site.start("--members", "1");
+  await target.run(`restore --from ${source.shop.path("archive")} --at latest`);
+  await target.run(`restore --from ${source.shop.path("archive")} --at latest --namespace cache --into copy`);
+  const client = await target.client(1);
+  expect(JSON.parse(String(await client.call("KV.ADMIN", "NAMESPACES")))).toMatchObject([
+    { name: "default", severalKeys: "batch", database: null },
+    { name: "cache", severalKeys: "refuse", database: 1 },
+    { name: "copy", severalKeys: "refuse", database: null },
+  ]);
+});
