@@ -46,7 +46,7 @@ class Reader {
   }
 }
 
-test("backup, restore, undo, import, export and feed", async () => {
+test("backup, restore, undo, import, export and feed", needs("redis-server", "redis-tools"), async () => {
   const [site, redis] = [await Site.start("--secure", "--allow-flush"), await RedisServer.start()];
   onTestFinished(() => redis.dispose());
   const [store, old] = [await site.client(1), clientAt(redis.port)];

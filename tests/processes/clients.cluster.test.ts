@@ -71,6 +71,7 @@ describe("redis-cli", needs("redis-tools"), () => {
 
 test.each([[[]], [["-P", "16"]], [["--cluster"]], [["--cluster", "-P", "16"]]])(
   "redis-benchmark %j",
+  needs("redis-tools"),
   async (words) => {
     const sizes = ["-t", "set,get", "-n", "3000", "-r", "1000", "-c", "20", "-q"];
     const { stdout, stderr } = await run("redis-benchmark", [

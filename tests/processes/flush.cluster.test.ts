@@ -1,7 +1,7 @@
 /** Tests FLUSHALL and FLUSHDB with redis-cli against three real members that allow them, also while members are down. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import { type LocalCluster, until } from "@kvorum/testkit";
+import { type LocalCluster, needs, until } from "@kvorum/testkit";
 import { beforeAll, expect, test } from "vitest";
 import { sharedCluster } from "./shared-cluster.fixture.ts";
 
@@ -34,35 +34,43 @@ async function fill(): Promise<void> {
   client.disconnect();
 }
 
-test("every key of the namespace goes, at every member, and no key of another", async () => {
-  await fill();
-  expect(await cli(2, "KV.USE carts\nSET cart apples\n")).toBe("OK\nOK");
-  expect(await cli(1, "FLUSHALL\n")).toBe("OK");
-  for (const member of cluster.members) {
-    expect(await cli(member, "GET key:7\nKEYS *\nPING\n")).toBe("\n\nPONG");
-    expect(await cli(member, "KV.USE carts\nGET cart\nKEYS *\n")).toBe("OK\napples\ncart");
-  }
-  expect(cluster.logOf(1)).toContain('"event":"flush"');
-  expect(await cli(3, "KV.USE carts\nFLUSHDB ASYNC\nKEYS *\nFLUSHDB\n")).toBe("OK\nOK\n\nOK");
-});
+test(
+  "every key of the namespace goes, at every member, and no key of another",
+  needs("redis-tools"),
+  async () => {
+    await fill();
+    expect(await cli(2, "KV.USE carts\nSET cart apples\n")).toBe("OK\nOK");
+    expect(await cli(1, "FLUSHALL\n")).toBe("OK");
+    for (const member of cluster.members) {
+      expect(await cli(member, "GET key:7\nKEYS *\nPING\n")).toBe("\n\nPONG");
+      expect(await cli(member, "KV.USE carts\nGET cart\nKEYS *\n")).toBe("OK\napples\ncart");
+    }
+    expect(cluster.logOf(1)).toContain('"event":"flush"');
+    expect(await cli(3, "KV.USE carts\nFLUSHDB ASYNC\nKEYS *\nFLUSHDB\n")).toBe("OK\nOK\n\nOK");
+  },
+);
 
-test("it goes on without one member, and what that one has missed does not come back", async () => {
-  await fill();
-  await cluster.do("kill", 2);
-  await until("both have noticed", async () => (await cli(1, "FLUSHDB\n")) === "OK");
-  await cluster.do("start", 2);
-  await cluster.serves();
-  expect(await cli(2, "GET key:7\nEXISTS key:1 key:2 key:3\nPING\n")).toBe("\n0\nPONG");
-  // Retry on timeout: `KEYS` also has to scan the tombstones, which can be too slow on a busy machine.
-  let keys = "";
-  await until("all are gone through", async () => {
-    keys = await cli(2, "KEYS *\n");
-    return !keys.startsWith("TIMEOUT");
-  });
-  expect(keys).toBe("");
-});
+test(
+  "it goes on without one member, and what that one has missed does not come back",
+  needs("redis-tools"),
+  async () => {
+    await fill();
+    await cluster.do("kill", 2);
+    await until("both have noticed", async () => (await cli(1, "FLUSHDB\n")) === "OK");
+    await cluster.do("start", 2);
+    await cluster.serves();
+    expect(await cli(2, "GET key:7\nEXISTS key:1 key:2 key:3\nPING\n")).toBe("\n0\nPONG");
+    // Retry on timeout: `KEYS` also has to scan the tombstones, which can be too slow on a busy machine.
+    let keys = "";
+    await until("all are gone through", async () => {
+      keys = await cli(2, "KEYS *\n");
+      return !keys.startsWith("TIMEOUT");
+    });
+    expect(keys).toBe("");
+  },
+);
 
-test("without a quorum nothing is deleted, and the error is definite", async () => {
+test("without a quorum nothing is deleted, and the error is definite", needs("redis-tools"), async () => {
   await fill();
   await cluster.do("kill", 2, 3);
   await until("it has noticed", async () => (await cli(1, "GET key:7\n")).startsWith("QUORUM"));

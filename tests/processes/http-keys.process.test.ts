@@ -2,7 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { eventually, installedPackage, IS_NIGHTLY, until } from "@kvorum/testkit";
+import { eventually, installedPackage, IS_NIGHTLY, needs, until } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { Site } from "./site.fixture.ts";
 
@@ -15,32 +15,36 @@ function at(site: Site, member: number, path: string, init: RequestInit = {}): P
 const etagOf = (response: Response): string => response.headers.get("etag") ?? "";
 
 if (IS_NIGHTLY)
-  test("the commands of the page do what their comments say, with TLS and a password", async () => {
-    const site = await Site.start("--secure");
-    const page = readFileSync(join(folder, "docs", "http.md"), "utf8");
-    const lines = [...page.matchAll(/^```sh\n(.*?)\n```$/gms)].flatMap(([, block = ""]) =>
-      block.split(/\n(?! )/),
-    );
-    const script = [
-      'curl() { command curl --cacert .kvorum/certs/ca.pem -u "default:$(cat .kvorum/password)" "$@"; }',
-      ...lines.map(
-        (line) =>
-          `${line.replace(/localhost:750(\d)/, (_, id) => `https://127.0.0.1:${site.base + 100 + Number(id)}`)}\nprintf '\\0'`,
-      ),
-    ];
-    const printed = execFileSync("bash", ["-ec", script.join("\n")], {
-      cwd: site.shop.root,
-      encoding: "utf8",
-    }).split("\0");
-    expect(lines.length).toBeGreaterThan(15);
-    for (const [index, line] of lines.entries()) {
-      const [, comment] = / # (.*)$/.exec(line) ?? [];
-      expect([line, printed[index]]).toEqual([
-        line,
-        comment === undefined ? "" : expect.stringContaining(comment),
-      ]);
-    }
-  });
+  test(
+    "the commands of the page do what their comments say, with TLS and a password",
+    needs("curl"),
+    async () => {
+      const site = await Site.start("--secure");
+      const page = readFileSync(join(folder, "docs", "http.md"), "utf8");
+      const lines = [...page.matchAll(/^```sh\n(.*?)\n```$/gms)].flatMap(([, block = ""]) =>
+        block.split(/\n(?! )/),
+      );
+      const script = [
+        'curl() { command curl --cacert .kvorum/certs/ca.pem -u "default:$(cat .kvorum/password)" "$@"; }',
+        ...lines.map(
+          (line) =>
+            `${line.replace(/localhost:750(\d)/, (_, id) => `https://127.0.0.1:${site.base + 100 + Number(id)}`)}\nprintf '\\0'`,
+        ),
+      ];
+      const printed = execFileSync("bash", ["-ec", script.join("\n")], {
+        cwd: site.shop.root,
+        encoding: "utf8",
+      }).split("\0");
+      expect(lines.length).toBeGreaterThan(15);
+      for (const [index, line] of lines.entries()) {
+        const [, comment] = / # (.*)$/.exec(line) ?? [];
+        expect([line, printed[index]]).toEqual([
+          line,
+          comment === undefined ? "" : expect.stringContaining(comment),
+        ]);
+      }
+    },
+  );
 
 test("any bytes, receipts, entity tags and listings agree with what Redis clients see", async () => {
   const site = await Site.start("--namespace", "exact:strong", "--namespace", "last:lww");
@@ -176,50 +180,54 @@ if (IS_NIGHTLY)
   });
 
 if (IS_NIGHTLY)
-  test("the controls of kvorum dev obey the console's page and no other, and its load survives a member", async () => {
-    const site = await Site.start("--demo");
-    const own = `http://127.0.0.1:${site.base + 100}`;
-    const json = { "content-type": "application/json" };
-    const act = (verb: string, headers: Record<string, string> = json, origin = own): Promise<Response> =>
-      fetch(`${origin}/dev/action`, {
-        method: "POST",
-        headers,
-        body: JSON.stringify({ verb, member: "member-1" }),
-      });
-    type State = {
-      members: { state: string }[];
-      isolated: string[];
-      load: { requests: number; repeated: number; failed: number };
-    };
-    const state = async (): Promise<State> => (await (await fetch(`${own}/dev/state`)).json()) as State;
-    const goesOn = async (): Promise<void> => {
-      const { requests } = (await state()).load;
-      await until("the load goes on", async () => (await state()).load.requests > requests + 200);
-      expect((await fetch(`${own}/v1/kv/default/demo:1`)).status).toBe(200);
-    };
+  test(
+    "the controls of kvorum dev obey the console's page and no other, and its load survives a member",
+    needs("curl"),
+    async () => {
+      const site = await Site.start("--demo");
+      const own = `http://127.0.0.1:${site.base + 100}`;
+      const json = { "content-type": "application/json" };
+      const act = (verb: string, headers: Record<string, string> = json, origin = own): Promise<Response> =>
+        fetch(`${origin}/dev/action`, {
+          method: "POST",
+          headers,
+          body: JSON.stringify({ verb, member: "member-1" }),
+        });
+      type State = {
+        members: { state: string }[];
+        isolated: string[];
+        load: { requests: number; repeated: number; failed: number };
+      };
+      const state = async (): Promise<State> => (await (await fetch(`${own}/dev/state`)).json()) as State;
+      const goesOn = async (): Promise<void> => {
+        const { requests } = (await state()).load;
+        await until("the load goes on", async () => (await state()).load.requests > requests + 200);
+        expect((await fetch(`${own}/v1/kv/default/demo:1`)).status).toBe(200);
+      };
 
-    expect((await act("kill", { ...json, origin: "https://evil.example" })).status).toBe(403);
-    expect((await act("kill", { ...json, "sec-fetch-site": "same-site" })).status).toBe(403);
-    expect((await act("kill", { "content-type": "text/plain" })).status).toBe(415);
-    expect((await act("kill", json, `http://127.0.0.1:${site.base + 101}`)).status).toBe(404);
-    expect(
-      execFileSync("curl", ["-s", "-H", "Host: evil.example", `${own}/dev/state`], { encoding: "utf8" }),
-    ).toContain("421");
-    expect((await state()).members.map((member) => member.state)).toEqual(["up", "up", "up"]);
+      expect((await act("kill", { ...json, origin: "https://evil.example" })).status).toBe(403);
+      expect((await act("kill", { ...json, "sec-fetch-site": "same-site" })).status).toBe(403);
+      expect((await act("kill", { "content-type": "text/plain" })).status).toBe(415);
+      expect((await act("kill", json, `http://127.0.0.1:${site.base + 101}`)).status).toBe(404);
+      expect(
+        execFileSync("curl", ["-s", "-H", "Host: evil.example", `${own}/dev/state`], { encoding: "utf8" }),
+      ).toContain("421");
+      expect((await state()).members.map((member) => member.state)).toEqual(["up", "up", "up"]);
 
-    await goesOn();
-    for (const [fault, remedy] of [
-      ["pause", "resume"],
-      ["isolate", "heal"],
-      ["kill", "start"],
-    ] as const) {
-      expect(await (await act(fault, { ...json, origin: own })).json()).toMatchObject({ ok: true });
-      expect((await state()).isolated).toEqual(fault === "isolate" ? ["member-1"] : []);
       await goesOn();
-      expect(await (await act(remedy)).json()).toMatchObject({ ok: true });
-    }
-    expect((await state()).load.repeated).toBeGreaterThan(0);
-    for (const member of [1, 2, 3]) await site.run(`dev kill ${member}`);
-    await until("requests fail", async () => (await state()).load.failed > 0);
-    expect((await fetch(`${own}/healthz`)).status).toBe(503);
-  });
+      for (const [fault, remedy] of [
+        ["pause", "resume"],
+        ["isolate", "heal"],
+        ["kill", "start"],
+      ] as const) {
+        expect(await (await act(fault, { ...json, origin: own })).json()).toMatchObject({ ok: true });
+        expect((await state()).isolated).toEqual(fault === "isolate" ? ["member-1"] : []);
+        await goesOn();
+        expect(await (await act(remedy)).json()).toMatchObject({ ok: true });
+      }
+      expect((await state()).load.repeated).toBeGreaterThan(0);
+      for (const member of [1, 2, 3]) await site.run(`dev kill ${member}`);
+      await until("requests fail", async () => (await state()).load.failed > 0);
+      expect((await fetch(`${own}/healthz`)).status).toBe(503);
+    },
+  );

@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { readFileSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { RedisServer, eventually, installedPackage, until } from "@kvorum/testkit";
+import { eventually, installedPackage, needs, RedisServer, until } from "@kvorum/testkit";
 import type { Redis } from "ioredis";
 import { expect, onTestFinished, test } from "vitest";
 import { COMPLETE, RUN, Site, clientAt, complaintOf, contentsOf, quietInstant } from "./site.fixture.ts";
@@ -112,23 +112,27 @@ test("users come back, lost siblings are named, and the archive needs no archive
   expect(complaintOf(await target.begin(`${restore} --into renamed`).ended, 4)).toMatch("no backup wrote");
 });
 
-test("an import names every key that it skips or that is refused, and other databases", async () => {
-  const [site, server] = [await Site.start("--members", "1"), await RedisServer.start()];
-  onTestFinished(() => server.dispose());
-  const redis = clientAt(server.port);
-  await fill(redis, "plain", 100);
-  await fill(redis, "ancient", 100);
-  for (const key of await redis.keys("ancient:*")) await redis.expire(key, 200 * 365 * 86_400);
-  await redis.rpush("a-list", "1");
-  await clientAt(server.port, { db: 3 }).set("elsewhere", "1");
-  const command = `import redis://127.0.0.1:${server.port}`;
-  const complaint = complaintOf(await site.begin(`${command} --skip-unsupported`).ended, INCOMPLETE);
-  expect(complaint).toMatch(/100 keys were refused .*:\n {4}default: ancient:/);
-  expect(complaint).toMatch(/1 keys are of a type .*:\n {4}default: a-list/);
-  expect(complaint).toMatch("database 3 has 1 keys");
-  await redis.del("a-list", ...(await redis.keys("ancient:*")));
-  expect(await site.run(`${command}/0 --skip-unsupported`)).toBe("imported 100 keys\n");
-});
+test(
+  "an import names every key that it skips or that is refused, and other databases",
+  needs("redis-server"),
+  async () => {
+    const [site, server] = [await Site.start("--members", "1"), await RedisServer.start()];
+    onTestFinished(() => server.dispose());
+    const redis = clientAt(server.port);
+    await fill(redis, "plain", 100);
+    await fill(redis, "ancient", 100);
+    for (const key of await redis.keys("ancient:*")) await redis.expire(key, 200 * 365 * 86_400);
+    await redis.rpush("a-list", "1");
+    await clientAt(server.port, { db: 3 }).set("elsewhere", "1");
+    const command = `import redis://127.0.0.1:${server.port}`;
+    const complaint = complaintOf(await site.begin(`${command} --skip-unsupported`).ended, INCOMPLETE);
+    expect(complaint).toMatch(/100 keys were refused .*:\n {4}default: ancient:/);
+    expect(complaint).toMatch(/1 keys are of a type .*:\n {4}default: a-list/);
+    expect(complaint).toMatch("database 3 has 1 keys");
+    await redis.del("a-list", ...(await redis.keys("ancient:*")));
+    expect(await site.run(`${command}/0 --skip-unsupported`)).toBe("imported 100 keys\n");
+  },
+);
 
 test("a feed delivers again what a consumer has not confirmed", async () => {
   const [site, { launcher }] = [await Site.start("--members", "1"), await installedPackage()];

@@ -1,6 +1,7 @@
 /** Scans all keys of a real cluster with popular clients, also while the member being asked dies and returns. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
+import { needs } from "@kvorum/testkit";
 import type { LocalCluster } from "@kvorum/testkit";
 import { Cluster, type Redis } from "ioredis";
 import { createClient, createCluster } from "redis";
@@ -44,22 +45,26 @@ async function scanStream(from: Redis): Promise<string[]> {
   return found;
 }
 
-test("redis-cli --scan shows each of them once, from a member that was not written to", async () => {
-  const pipe = `redis-cli -p ${cluster.port(2)} --scan --pattern 'user:*' | sort`;
-  const twice = await run("/bin/sh", ["-c", `${pipe} | uniq -d | wc -l`]);
-  expect(twice.stdout.trim()).toBe("0");
-  const all = await run("/bin/sh", ["-c", `${pipe} | wc -l`]);
-  expect(all.stdout.trim()).toBe(String(KEYS));
-  const incluster = await run("redis-cli", [
-    "-c",
-    "-p",
-    String(cluster.port(3)),
-    "--scan",
-    "--pattern",
-    "other:*",
-  ]);
-  expect(incluster.stdout.trim().split("\n")).toHaveLength(OTHERS);
-});
+test(
+  "redis-cli --scan shows each of them once, from a member that was not written to",
+  needs("redis-tools"),
+  async () => {
+    const pipe = `redis-cli -p ${cluster.port(2)} --scan --pattern 'user:*' | sort`;
+    const twice = await run("/bin/sh", ["-c", `${pipe} | uniq -d | wc -l`]);
+    expect(twice.stdout.trim()).toBe("0");
+    const all = await run("/bin/sh", ["-c", `${pipe} | wc -l`]);
+    expect(all.stdout.trim()).toBe(String(KEYS));
+    const incluster = await run("redis-cli", [
+      "-c",
+      "-p",
+      String(cluster.port(3)),
+      "--scan",
+      "--pattern",
+      "other:*",
+    ]);
+    expect(incluster.stdout.trim().split("\n")).toHaveLength(OTHERS);
+  },
+);
 
 test("a scan goes on at another member when its own is killed, and at that one when it has returned", async () => {
   const found: string[] = [];

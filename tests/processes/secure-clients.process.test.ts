@@ -98,22 +98,26 @@ if (IS_NIGHTLY)
     expect(await run(goProgram, [authority, passwordFile, ...words])).toEqual(SILENT);
   });
 
-test("a user that was made while a member was down can log in there, also after all have started again", async () => {
-  const say = async (...words: string[]): Promise<void> => {
-    expect(await shop.run("dev", ...words)).toMatchObject({ code: 0 });
-  };
-  const asAnn = async (port: number): Promise<string> => {
-    const words = ["--tls", "--cacert", authority, "-p", String(port), "--user", "ann", "ACL", "WHOAMI"];
-    return (await run("redis-cli", words, { env: { ...process.env, REDISCLI_AUTH: "apples" } })).stdout;
-  };
-  await say("kill", "3");
-  const first = new Redis({ ...addresses[0], ...secret });
-  expect(await first.call("ACL", "SETUSER", "ann", "on", ">apples", "~*", "+@all")).toBe("OK");
-  first.disconnect();
-  await say("start", "3");
-  await until("member 3 knows ann", async () => (await asAnn(ports.base + 3)) === "ann\n");
-  for (const id of ["1", "2", "3"]) await say("kill", id);
-  for (const id of ["1", "2", "3"]) await say("start", id);
-  for (const { port } of addresses)
-    await until("ann can log in again", async () => (await asAnn(port)) === "ann\n");
-});
+test(
+  "a user that was made while a member was down can log in there, also after all have started again",
+  needs("redis-tools"),
+  async () => {
+    const say = async (...words: string[]): Promise<void> => {
+      expect(await shop.run("dev", ...words)).toMatchObject({ code: 0 });
+    };
+    const asAnn = async (port: number): Promise<string> => {
+      const words = ["--tls", "--cacert", authority, "-p", String(port), "--user", "ann", "ACL", "WHOAMI"];
+      return (await run("redis-cli", words, { env: { ...process.env, REDISCLI_AUTH: "apples" } })).stdout;
+    };
+    await say("kill", "3");
+    const first = new Redis({ ...addresses[0], ...secret });
+    expect(await first.call("ACL", "SETUSER", "ann", "on", ">apples", "~*", "+@all")).toBe("OK");
+    first.disconnect();
+    await say("start", "3");
+    await until("member 3 knows ann", async () => (await asAnn(ports.base + 3)) === "ann\n");
+    for (const id of ["1", "2", "3"]) await say("kill", id);
+    for (const id of ["1", "2", "3"]) await say("start", id);
+    for (const { port } of addresses)
+      await until("ann can log in again", async () => (await asAnn(port)) === "ann\n");
+  },
+);

@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { promisify } from "node:util";
-import { claimPorts, installedPackage } from "@kvorum/testkit";
+import { claimPorts, installedPackage, needs } from "@kvorum/testkit";
 import { afterAll, expect, test } from "vitest";
 import { Workshop } from "./kvorum-process.fixture.ts";
 
@@ -18,7 +18,7 @@ afterAll(() => {
   ports.release();
 });
 
-test("the package installs offline, and its cluster takes writes", async () => {
+test("the package installs offline, and its cluster takes writes", needs("redis-tools"), async () => {
   const { out } = await shop.run("--version");
   expect(out).toMatch(/^[1-9]?\d+\.\d+\.\d+(-beta\.\d+)?\n$/);
   expect(basename(tarball)).toBe(`kvorum-${out.trim()}.tgz`);

@@ -41,6 +41,7 @@ const head = {
   beganMs: 0,
   regions: [],
   steps: [],
+  usersStamp: 0,
 };
 const chunk = `kvorumbk${["label", "manifest", latin1(deflateRawSync(encode(chunkHead, head)))].map(withLength).join("")}`;
 const request = { reader: "b", from: position, saved: position, slots: { first: 0, last: 1 }, keysOf: 0 };

@@ -1,7 +1,7 @@
 import { X509Certificate } from "node:crypto";
 import { appendFileSync, copyFileSync, readFileSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { until } from "@kvorum/testkit";
+import { needs, until } from "@kvorum/testkit";
 import { expect, onTestFinished, test } from "vitest";
 import { Certificates } from "./certificates.ts";
 import { TestAuthority } from "./certificates.fixture.ts";
@@ -78,25 +78,33 @@ test.each<[string, (dir: string) => void, string]>([
     (dir) => copyFileSync(join(dir, "ca.key"), join(dir, "apple.key")),
     "no certificate and its key",
   ],
-])("%s is refused at a start, and a running member keeps what it has", async (_what, spoil, words) => {
-  const authority = await TestAuthority.make(["apple"]);
-  const { certificates, checked } = await watched(authority);
-  const { context } = certificates;
-  spoil(authority.dir);
-  expect(certificates.status().isUnchecked).toBe(true);
-  expect(await checked()).toMatch(new RegExp(`^certificates-unusable: .*${words}`));
-  expect(certificates.context).toBe(context);
-  expect(certificates.status().problem).toContain(words);
-  await expect(authority.of("apple")).rejects.toThrow(words);
-});
+])(
+  "%s is refused at a start, and a running member keeps what it has",
+  needs("openssl"),
+  async (_what, spoil, words) => {
+    const authority = await TestAuthority.make(["apple"]);
+    const { certificates, checked } = await watched(authority);
+    const { context } = certificates;
+    spoil(authority.dir);
+    expect(certificates.status().isUnchecked).toBe(true);
+    expect(await checked()).toMatch(new RegExp(`^certificates-unusable: .*${words}`));
+    expect(certificates.context).toBe(context);
+    expect(certificates.status().problem).toContain(words);
+    await expect(authority.of("apple")).rejects.toThrow(words);
+  },
+);
 
-test("an intermediate after the member's certificate completes the chain, which ends when its first link does", async () => {
-  const authority = await TestAuthority.make([]);
-  byIntermediate(authority.dir);
-  appendFileSync(authority.filesOf("apple").cert, readFileSync(authority.filesOf("middle").cert));
-  const { endsMs } = (await authority.of("apple")).status();
-  expect(Math.round((endsMs - Date.now()) / DAY_MS)).toBe(20);
-});
+test(
+  "an intermediate after the member's certificate completes the chain, which ends when its first link does",
+  needs("openssl"),
+  async () => {
+    const authority = await TestAuthority.make([]);
+    byIntermediate(authority.dir);
+    appendFileSync(authority.filesOf("apple").cert, readFileSync(authority.filesOf("middle").cert));
+    const { endsMs } = (await authority.of("apple")).status();
+    expect(Math.round((endsMs - Date.now()) / DAY_MS)).toBe(20);
+  },
+);
 
 test("good files are taken into use, also after bad ones", async () => {
   const authority = await TestAuthority.make(["apple"]);
@@ -111,21 +119,25 @@ test("good files are taken into use, also after bad ones", async () => {
   expect(certificates.status()).toEqual({ endsMs, problem: "", isUnchecked: false });
 });
 
-test("files of another authority, good in themselves, are used only step by step, as their errors advise", async () => {
-  const authority = await TestAuthority.make(["apple"]);
-  const { certificates, checked } = await watched(authority);
-  const { ca, cert } = authority.filesOf("apple");
-  const [formerCa, formerCert] = [readFileSync(ca), readFileSync(cert)];
-  issue(authority.dir, { stem: "ca", extensions: AUTHORITY });
-  issue(authority.dir, { stem: "apple", by: "ca", extensions: APPLE });
-  expect(await checked()).toContain("keep both authorities in it");
-  expect(certificates.options).toMatchObject({ ca: formerCa, cert: formerCert });
+test(
+  "files of another authority, good in themselves, are used only step by step, as their errors advise",
+  needs("openssl"),
+  async () => {
+    const authority = await TestAuthority.make(["apple"]);
+    const { certificates, checked } = await watched(authority);
+    const { ca, cert } = authority.filesOf("apple");
+    const [formerCa, formerCert] = [readFileSync(ca), readFileSync(cert)];
+    issue(authority.dir, { stem: "ca", extensions: AUTHORITY });
+    issue(authority.dir, { stem: "apple", by: "ca", extensions: APPLE });
+    expect(await checked()).toContain("keep both authorities in it");
+    expect(certificates.options).toMatchObject({ ca: formerCa, cert: formerCert });
 
-  appendFileSync(ca, formerCa);
-  expect(await checked()).toContain(`run: touch ${cert}`);
-  expect(certificates.options).toMatchObject({ ca: readFileSync(ca), cert: formerCert });
+    appendFileSync(ca, formerCa);
+    expect(await checked()).toContain(`run: touch ${cert}`);
+    expect(certificates.options).toMatchObject({ ca: readFileSync(ca), cert: formerCert });
 
-  utimesSync(cert, new Date(), new Date());
-  expect(await checked()).toContain("certificates-read");
-  expect(certificates.options.cert).toEqual(readFileSync(cert));
-});
+    utimesSync(cert, new Date(), new Date());
+    expect(await checked()).toContain("certificates-read");
+    expect(certificates.options.cert).toEqual(readFileSync(cert));
+  },
+);
