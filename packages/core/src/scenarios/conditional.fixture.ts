@@ -1,7 +1,9 @@
 /** Helpers that run conditional writes and serial reads on a test cluster. */
+import type { Bytes } from "../base/bytes.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
 import type { ConditionalRequest, ConditionalResult } from "../coordinator/request/conditional.ts";
 import type { MemberId } from "../model/member.ts";
+import { decodeAcceptorRow } from "../paxos/acceptor-row.ts";
 import type { Answer, TestCluster } from "./cluster.fixture.ts";
 
 export interface Wish extends Partial<Omit<ConditionalRequest, "key" | "value" | "operand">> {
@@ -58,4 +60,9 @@ export function increment(cluster: TestCluster, at: MemberId, key: string, by = 
 
 export function serial(cluster: TestCluster, at: MemberId, key: string): string {
   return decide(cluster, at, key, { want: "record" });
+}
+
+/** Whether a stored row is that of an acceptor with an accepted value. */
+export function isAccepted(row: Bytes): boolean {
+  return (decodeAcceptorRow(row)?.record.length ?? 0) > 0;
 }

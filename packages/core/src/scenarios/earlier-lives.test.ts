@@ -5,6 +5,7 @@ import { expect, it } from "vitest";
 import { latin1Decode } from "../base/utf8.ts";
 import type { GetResult } from "../coordinator/request/request.ts";
 import { type Answer, TestCluster, keysAt } from "./cluster.fixture.ts";
+import { increment, isAccepted, propose } from "./conditional.fixture.ts";
 
 it("a reply to a write of its earlier life does not acknowledge another write", () => {
   const cluster = new TestCluster(3);
@@ -52,4 +53,23 @@ it("a reply to a read of its earlier life is not taken for the value of another 
   cluster.run(100);
   const values = answers.map(({ result }) => latin1Decode(result?.newestLive()?.value ?? new Uint8Array()));
   expect(values).not.toContain("the value of another key");
+});
+
+it("the vote of an acceptor that has lost its disk since does not decide a conditional write", () => {
+  const cluster = new TestCluster(3);
+  const [key = ""] = keysAt(cluster, 1, 1);
+  expect(increment(cluster, 1, key)).toBe("OK 1");
+  // Members 1 and 3 promise, but are slow to accept.
+  const [, third] = [1, 3].map((id) => cluster.at(id).storage.holdRows(key, isAccepted));
+  propose(cluster, 1, key, { change: "apply", value: "increment 1", timeoutMs: 5_000 });
+  cluster.run(10);
+  const second = cluster.at(2);
+  second.crash();
+  second.storage.rows.clear();
+  second.boot();
+  while (!second.notices.includes("recovering")) cluster.run(10);
+  cluster.run(300);
+  third?.release();
+  cluster.pump();
+  expect(cluster.values(3, key, 1)).toEqual(["1"]);
 });

@@ -138,3 +138,38 @@ describe("a replica keeps references for another", () => {
     expect(cluster.explain(1, key).equal).toBe(true);
   });
 });
+
+it("a replica acknowledges a hint only when it would survive a power cut", () => {
+  const cluster = hinting(3);
+  const key = keyAt(cluster, 1);
+  cluster.isolate(3);
+  cluster.set(1, key, "v");
+  cluster.heal();
+  while (hintsAt(cluster, 1, 3)?.references !== 0) cluster.run(10);
+  cluster.restart(3);
+  expect(heldAt(cluster, 3, key)).toBe(1);
+});
+
+it("a fallback keeps a copy that a newer write changes while the delivered one is being removed", () => {
+  const cluster = hinting(4);
+  const { replicas, fallbacks } = cluster.explain(1, "k");
+  const [[coordinator = 0, , away = 0], [holder = 0]] = [replicas, fallbacks];
+  const manner = { w: 3, fallbacks: "allow", timeoutMs: 5_000 } as const;
+  cluster.isolate(away);
+  cluster.set(coordinator, "k", "first", manner);
+  // After a restart the copy is not cached, so both the newer write and the removal wait for the disk.
+  cluster.restart(holder);
+  const delivery = cluster.at(away).storage.holdRows("k");
+  cluster.heal();
+  for (const id of replicas) cluster.cut(id, away);
+  while (delivery.waiting.length === 0) cluster.run(10);
+  cluster.at(holder).storage.silent = true;
+  const second = cluster.put(coordinator, "k", "second", manner);
+  cluster.run(20);
+  delivery.release();
+  cluster.run(20);
+  cluster.at(holder).storage.silent = false;
+  expect(cluster.wait(second).receipt?.fallbacks).toEqual([holder]);
+  cluster.run(5_000);
+  expect(cluster.values(away, "k", 1)).toEqual(["second"]);
+});

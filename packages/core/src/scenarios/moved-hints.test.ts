@@ -84,3 +84,57 @@ test("is not kept for a replica of before, though it was written down after the 
   cluster.run(20_000);
   expect(kept()).toEqual([]);
 });
+
+test("goes to the new replica if the old one was still writing it when it was replaced", () => {
+  const cluster = new TestCluster(4, { hintsMax: DEFAULT_LIMITS.hintsMax, fallbacksMax: 1 });
+  const { topology } = cluster;
+  const { replicas, fallbacks } = cluster.explain(1, "k");
+  const [[coordinator = 0, , leaver = 0], [newcomer = 0]] = [replicas, fallbacks];
+  cluster.isolate(leaver);
+  cluster.set(coordinator, "k", "v");
+  const { storage } = cluster.at(leaver);
+  // Only this record waits for the disk, so that the member can still store the next topology.
+  const late = storage.holdRows("k");
+  cluster.heal();
+  while (late.waiting.length === 0) cluster.run(10);
+  const at = partitionOfSlot(slotOf(latin1Encode("k")), topology.preferenceLists.length);
+  const preferenceLists = topology.preferenceLists.with(at, {
+    replicas: replicas.with(2, newcomer),
+    fallbacks: [],
+    since: 2,
+  });
+  const next = followedBy(topology, { preferenceLists, isPaused: true });
+  // The holder of the hint reads the reply before it has the new topology.
+  cluster.at(coordinator).isAsleep = true;
+  cluster.at(leaver).member?.onTopology(topologyText(next));
+  cluster.pump();
+  late.release();
+  cluster.pump();
+  cluster.at(coordinator).isAsleep = false;
+  cluster.run(20_000);
+  const view = cluster.explain(coordinator, "k").views.find(({ member }) => member === newcomer);
+  expect(view?.versions).toHaveLength(1);
+});
+
+test("keeps the member that has it from leaving", () => {
+  const cluster = new TestCluster(5, {
+    hintsMax: DEFAULT_LIMITS.hintsMax,
+    fallbacksMax: 2,
+    hintRetryMsMax: 500,
+  });
+  const { replicas, fallbacks } = cluster.explain(1, "k");
+  const [[coordinator = 0, , away = 0], [holder = 0]] = [replicas, fallbacks];
+  cluster.isolate(away);
+  cluster.set(coordinator, "k", "v", { w: 3, fallbacks: "allow" });
+  // The replica cannot store the copy, but takes part in the moves.
+  const { member } = cluster.at(holder);
+  const { storage } = cluster.at(away);
+  const late = storage.holdRows("k");
+  cluster.heal(3_000);
+  expect(cluster.change(coordinator, { kind: "remove", member: holder, state: "leaves" })).toMatch(/^OK/);
+  cluster.run(60_000);
+  expect([member?.topology.members[holder - 1]?.state, cluster.at(holder).fatals]).toEqual(["leaves", []]);
+  late.release();
+  cluster.run(200_000);
+  expect(cluster.at(holder).fatals).toEqual(["removed"]);
+});

@@ -15,7 +15,7 @@ import { acceptorKey, isRecordKey, recordKey } from "../storage/keyspace.ts";
 import { hlcOfMs } from "../version/hlc.ts";
 import { followedBy } from "../topology/succession.ts";
 import { TestCluster } from "./cluster.fixture.ts";
-import { increment, propose, said } from "./conditional.fixture.ts";
+import { increment, isAccepted, propose, said } from "./conditional.fixture.ts";
 
 /** Finds a key whose replicas are members 1, 2 and 3, in that order. */
 function movingKey(cluster: TestCluster): string {
@@ -31,7 +31,7 @@ function storageKeyOf(key: string): Bytes {
 }
 
 /**
- * Gives every member a new topology with `list` for `partition`. With `isMoving`, the list's `since` advances, which
+ * Gives every member that is awake a new topology with `list` for `partition`. With `isMoving`, the list's `since` advances, which
  * fences earlier requests.
  */
 function adopt(cluster: TestCluster, partition: number, list: PreferenceList, isMoving = true): void {
@@ -41,12 +41,13 @@ function adopt(cluster: TestCluster, partition: number, list: PreferenceList, is
   const next = { ...list, since: isMoving ? epoch : since };
   const preferenceLists = before.preferenceLists.with(partition, next);
   const text = topologyText(followedBy(before, { preferenceLists, isPaused: true }));
-  for (const { member, storage } of cluster.members) {
+  const awake = cluster.members.filter(({ isAsleep }) => !isAsleep);
+  for (const { member, storage } of awake) {
     member?.onTopology(text);
     member?.onTurnEnd();
     storage.pump();
   }
-  for (const { member } of cluster.members) expect(member?.topology.epoch).toBe(epoch);
+  for (const { member } of awake) expect(member?.topology.epoch).toBe(epoch);
 }
 
 /** Copies all records of member `id` to member 4's disk. */
@@ -271,4 +272,23 @@ test("what a member has handed over counts in no other region as there", () => {
   while (isThere(first)) cluster.run(10);
   cluster.heal(5_000);
   expect([write.result?.code, elsewhere.some(isThere)]).toEqual(["UNKNOWN", false]);
+});
+
+test("an acceptor whose partition moves while it writes does not complete a majority", () => {
+  const cluster = new TestCluster(4);
+  const key = movingKey(cluster);
+  expect(increment(cluster, 1, key)).toBe("OK 1");
+  for (const id of [3, 4]) cluster.cut(1, id);
+  const late = cluster.at(2).storage.holdRows(key, isAccepted);
+  const first = propose(cluster, 1, key, { change: "apply", value: "increment 10", timeoutMs: 5_000 });
+  while (late.waiting.length === 0) cluster.run(10);
+  // The proposer reads the acceptor's reply before it has the new topology.
+  cluster.at(1).isAsleep = true;
+  replace(cluster, key, 1);
+  const second = increment(cluster, 3, key);
+  late.release();
+  cluster.pump();
+  cluster.at(1).isAsleep = false;
+  cluster.heal(6_000);
+  expect([second, said(first), ...cluster.values(3, key, ALL)]).toEqual(["OK 2", "OK 12", "12"]);
 });

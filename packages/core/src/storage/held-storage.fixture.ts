@@ -39,6 +39,25 @@ export class HeldStorage implements Storage {
     return this.#appends.length;
   }
 
+  /** Holds back the appends whose key ends with `suffix` and whose value passes `isHeld`, until `release`. Other appends go on. */
+  holdRows(
+    suffix: string,
+    isHeld: (value: Bytes) => boolean = () => true,
+  ): { readonly waiting: readonly unknown[]; release(): void } {
+    const append = this.append.bind(this);
+    const waiting: Parameters<typeof append>[] = [];
+    this.append = (key, value, ...rest) => {
+      if (value !== null && latin1Decode(key).endsWith(suffix) && isHeld(value))
+        waiting.push([copyBytes(key), copyBytes(value), ...rest]);
+      else append(key, value, ...rest);
+    };
+    const release = (): void => {
+      this.append = append;
+      for (const asked of waiting.splice(0)) append(...asked);
+    };
+    return { waiting, release };
+  }
+
   append(
     key: Bytes,
     value: Bytes | null,
