@@ -2,6 +2,7 @@
  * The full linearizability check (see `law.test.ts`): all pairs of samples, from several initial states, on several
  * kinds of cluster.
  */
+import { IS_NIGHTLY } from "@kvorum/testkit";
 import { describe, expect, test } from "vitest";
 import { loadPatchedCore } from "../../packages/sim/src/mutants/patched-core.ts";
 import { crash, delay, lag, stutter, unevenDisks } from "./disturbances.fixture.ts";
@@ -21,6 +22,9 @@ import { type Trial, expectNone, violationsOf } from "./virtual-law.fixture.ts";
 
 /** Offset added to every seed, to explore other runs: `KVORUM_LAW_SEED=1000 npm test -- --only law.full`. */
 const SEED = Number(process.env["KVORUM_LAW_SEED"] ?? 0);
+
+/** The gate tries one of this many pairs and random plans, and the nightly set all. */
+const THINNING = IS_NIGHTLY ? 1 : 11;
 
 const KINDS: readonly (Omit<Trial, "seed"> & { readonly kind: string })[] = [
   { kind: "equal clocks" },
@@ -52,7 +56,7 @@ describe.each(KINDS.map((kind, index) => ({ ...kind, seed: SEED + index })))("$k
   test("pairs, at two members at once", () => {
     const violations = inEachFamily(trial, (planner) =>
       planner.pairs
-        .filter((_, at) => (at + trial.seed) % 2 === 0)
+        .filter((_, at) => (at + trial.seed) % (2 * THINNING) === 0)
         .map((pair, at) =>
           planner.race(pair, planner.starts[(at + (trial.seed >> 1)) % planner.starts.length]),
         ),
@@ -61,7 +65,7 @@ describe.each(KINDS.map((kind, index) => ({ ...kind, seed: SEED + index })))("$k
   });
 
   test("three or four clients with random commands", () => {
-    expectNone(inEachFamily(trial, crowds(80)));
+    expectNone(inEachFamily(trial, crowds(80 / THINNING)));
   });
 });
 
@@ -95,7 +99,7 @@ describe("requests that go to a second proposer", () => {
   });
 
   test.each(["$5kB", "$100kB"])("a reply of %s arrives", (value) => {
-    expectNone(violationsOf({ ...trial, family: largeReplies(value) }, crowds(32)));
+    expectNone(violationsOf({ ...trial, family: largeReplies(value) }, crowds(IS_NIGHTLY ? 32 : 12)));
   });
 
   test("a reply of 5 kB arrives although members crash", () => {
@@ -104,74 +108,80 @@ describe("requests that go to a second proposer", () => {
   });
 });
 
-test("all pairs in a pipeline take effect in their order", () => {
+test("pairs in a pipeline take effect in their order", () => {
   const violations = inEachFamily({ seed: SEED, skewMs: 50 }, (planner) =>
-    planner.pairs.map(([first, second]) => planner.pipeline([first, second, first])),
+    planner.pairs
+      .filter((_, at) => at % THINNING === 0)
+      .map(([first, second]) => planner.pipeline([first, second, first])),
   );
   expectNone(violations);
 });
 
-test("one client in a region that does not decide sees its own writes, for all pairs", () => {
+test("one client in a region that does not decide sees its own writes", () => {
   const trial = { seed: SEED, skewMs: 50, members: 8, regions: 2, asked: [5, 6, 7, 8] };
   const violations = inEachFamily(trial, (planner) =>
-    planner.pairs.map(([first, second]) => planner.pipeline([first, second, first])),
+    planner.pairs
+      .filter((_, at) => at % THINNING === 0)
+      .map(([first, second]) => planner.pipeline([first, second, first])),
   );
   expectNone(violations);
 });
 
-test("planted: a conditional write stays beside the SET that overtook it", async () => {
-  const patch = {
-    file: "version/record.js",
-    find: "function isOvertaken(",
-    replace: "function isOvertaken() { return false; }\nfunction unused(",
-  };
-  const trial = { seed: 1, skewMs: 50, disturb: lag, code: await loadPatchedCore([patch]) };
-  const texts = ["SET $key $value", "EXPIRE $key $s", "INCR $key", "APPEND $key 1"];
-  const samples = SAMPLES.filter(({ words }) => texts.includes(words.join(" ")));
-  const violations = violationsOf(trial, (planner) =>
-    Array.from({ length: 150 }, () => planner.crowd(samples)),
-  );
-  expect(violations).not.toEqual([]);
-});
+if (IS_NIGHTLY)
+  test("planted: a conditional write stays beside the SET that overtook it", async () => {
+    const patch = {
+      file: "version/record.ts",
+      find: "function isOvertaken(",
+      replace: "function isOvertaken() { return false; }\nfunction unused(",
+    };
+    const trial = { seed: 1, skewMs: 50, disturb: lag, code: await loadPatchedCore([patch]) };
+    const texts = ["SET $key $value", "EXPIRE $key $s", "INCR $key", "APPEND $key 1"];
+    const samples = SAMPLES.filter(({ words }) => texts.includes(words.join(" ")));
+    const violations = violationsOf(trial, (planner) =>
+      Array.from({ length: 150 }, () => planner.crowd(samples)),
+    );
+    expect(violations).not.toEqual([]);
+  });
 
-test.each([
-  {
-    bug: "EXPIRE drops the type",
-    file: "version/reconcile.js",
-    find: "{ ...version, expiryMs, term: { life",
-    replace: "{ ...version, type: undefined, expiryMs, term: { life",
-    family: SETS,
-  },
-  {
-    bug: "a program that changes nothing answers without a majority",
-    file: "coordinator/cas/proposal-operation.js",
-    find: "const isRead = this.jobs.every((job) => job.isRead);",
-    replace: `const isRead = this.jobs.every((job) => job.isRead);
+if (IS_NIGHTLY)
+  test.each([
+    {
+      bug: "EXPIRE drops the type",
+      file: "version/reconcile.ts",
+      find: "{ ...version, expiryMs, term: { life",
+      replace: "{ ...version, type: undefined, expiryMs, term: { life",
+      family: SETS,
+    },
+    {
+      bug: "a program that changes nothing answers without a majority",
+      file: "coordinator/cas/proposal-operation.ts",
+      find: "const isRead = this.jobs.every((job) => job.isRead);",
+      replace: `const isRead = this.jobs.every((job) => job.isRead);
       const plan = this.decided(this.#own);
       if (!isRead && !plan.needsRound) return this.#answer(plan);`,
-    family: SETS,
-  },
-  {
-    bug: "the reply of an attempt that lost is sent",
-    file: "coordinator/cas/proposal-operation.js",
-    find: "answerAll(this.parts, plan, this.#endCommit());",
-    replace: `const verdicts = plan.verdicts.map((verdict, i) => ({ ...verdict, bytes: (plan.jobs[i].proposed[0] ?? verdict).bytes }));
+      family: SETS,
+    },
+    {
+      bug: "the reply of an attempt that lost is sent",
+      file: "coordinator/cas/proposal-operation.ts",
+      find: "answerAll(this.parts, plan, this.#endCommit());",
+      replace: `const verdicts = plan.verdicts.map((verdict, i) => ({ ...verdict, bytes: (plan.jobs[i].proposed[0] ?? verdict).bytes }));
       answerAll(this.parts, { ...plan, verdicts }, this.#endCommit());`,
-    family: HASHES,
-  },
-  {
-    bug: "a program runs again after its attempt was chosen",
-    file: "coordinator/cas/plan.js",
-    find: "if (outcome !== null)",
-    replace: "if (false)",
-    family: HASHES,
-  },
-])("planted: $bug", async ({ family, ...patch }) => {
-  const trial = { seed: 1, skewMs: 50, disturb: lag, family, code: await loadPatchedCore([patch]) };
-  const samples = family.samples.filter(({ words }) =>
-    /^(EXPIRE|SADD|SREM|HINCRBY|EVAL)$/.test(words[0] ?? ""),
-  );
-  expect(
-    violationsOf(trial, (planner) => Array.from({ length: 150 }, () => planner.crowd(samples))),
-  ).not.toEqual([]);
-});
+      family: HASHES,
+    },
+    {
+      bug: "a program runs again after its attempt was chosen",
+      file: "coordinator/cas/plan.ts",
+      find: "if (outcome !== null)",
+      replace: "if (false)",
+      family: HASHES,
+    },
+  ])("planted: $bug", async ({ family, ...patch }) => {
+    const trial = { seed: 1, skewMs: 50, disturb: lag, family, code: await loadPatchedCore([patch]) };
+    const samples = family.samples.filter(({ words }) =>
+      /^(EXPIRE|SADD|SREM|HINCRBY|EVAL)$/.test(words[0] ?? ""),
+    );
+    expect(
+      violationsOf(trial, (planner) => Array.from({ length: 150 }, () => planner.crowd(samples))),
+    ).not.toEqual([]);
+  });

@@ -204,7 +204,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.tuple(fc.constant("crash" as const), fc.constant(0)) },
 );
 
-/** Each start sets up 16,384 slots, so these properties get fewer cases: 5 in `npm test`, 200 in the full set. */
+/** Each start sets up 16,384 slots, so these properties get fewer cases: 5 in `npm test`, 200 in the nightly set. */
 function check(property: fc.IProperty<[Step[]]>): void {
   const cases = fc.readConfigureGlobal().numRuns ?? 100;
   fc.assert(property, { numRuns: Math.ceil(cases / (cases > 100 ? 5 : 20)) });

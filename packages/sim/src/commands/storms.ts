@@ -8,7 +8,7 @@ import { restoreStorm } from "../storms/restores.ts";
 import type { CoreCode } from "../world/core-code.ts";
 import { print } from "./print.ts";
 
-const STORMS: Readonly<Record<string, (seed: number, code: CoreCode) => readonly string[]>> = {
+export const STORMS: Readonly<Record<string, (seed: number, code: CoreCode) => readonly string[]>> = {
   backups: backupStorm,
   forgetting: forgettingStorm,
   members: memberStorm,

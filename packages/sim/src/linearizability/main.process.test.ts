@@ -4,8 +4,9 @@ import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { needs } from "@kvorum/testkit";
+import { transformSync } from "esbuild";
 import { describe, expect, test } from "vitest";
-import { type Patch, patched } from "../mutants/patched-core.ts";
+import { type Patch, patchedSources } from "../mutants/patched-core.ts";
 
 const MAIN = fileURLToPath(new URL("../../dist/linearizability/main.js", import.meta.url));
 
@@ -24,8 +25,11 @@ function moduleUrl(source: string): string {
 
 /** An environment in which every Node process, and so every member, loads a patched file of core. */
 function planted(patch: Patch): NodeJS.ProcessEnv {
-  const hooks = `export const load = (url, context, next) => url.endsWith("/core/dist/${patch.file}")
-    ? { format: "module", source: ${JSON.stringify(patched(patch))}, shortCircuit: true }
+  const [source = ""] = patchedSources([patch]).values();
+  const tsconfigRaw = { compilerOptions: { useDefineForClassFields: false } };
+  const code = transformSync(source, { loader: "ts", tsconfigRaw }).code.replaceAll('.ts"', '.js"');
+  const hooks = `export const load = (url, context, next) => url.endsWith("/core/dist/${patch.file.replace(/ts$/, "js")}")
+    ? { format: "module", source: ${JSON.stringify(code)}, shortCircuit: true }
     : next(url, context);`;
   const register = `import { register } from "node:module"; register("${moduleUrl(hooks)}");`;
   return { NODE_OPTIONS: `--import=${moduleUrl(register)}` };
@@ -53,7 +57,7 @@ describe("with Go", needs("go"), () => {
   test("members whose EXEC ignores WATCH are rejected, and the evidence is kept", async () => {
     const find = 'if (request.condition !== "fingerprint")';
     const replace = `if (request.condition === "fingerprint") return true; ${find}`;
-    const bug = planted({ file: "coordinator/cas/verdict.js", find, replace });
+    const bug = planted({ file: "coordinator/cas/verdict.ts", find, replace });
     const { code, output } = await run("--minutes 0 --seed 4", bug);
     expect(output).toMatch(/: not linearizable; see .*\.html\n/);
     const [, folder = "", page = ""] = /see (.*)\/(.*\.html)\n/.exec(output) ?? [];

@@ -6,7 +6,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     name: "overwrite covers only its coordinator",
     trap: "replicas do not name what an overwrite has not covered, and a replica just back makes siblings",
     patches: [
-      patch("replica/replica.js", "this.#uncovered = uncovered(held, this.record, written.dot);", ";"),
+      patch("replica/replica.ts", "this.#uncovered = uncovered(held, this.record, written.dot);", ";"),
     ],
     checkers: ["resurrection"],
     world: 13,
@@ -16,7 +16,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     trap: "a write with a context supersedes what its author had not seen",
     patches: [
       patch(
-        "coordinator/write/put-operation.js",
+        "coordinator/write/put-operation.ts",
         "writeWith(held, seen, version)",
         "writeOver(held, claims, version, parts.clock.nowMs())",
       ),
@@ -29,7 +29,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     trap: "a write with a context carries its own version only, under the claims of all of them",
     patches: [
       patch(
-        "version/reconcile.js",
+        "version/reconcile.ts",
         "const kept = versionsOf(held).filter((old) => !hasSeen(seen, old.dot));",
         "const kept = [];",
       ),
@@ -42,7 +42,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     trap: "a write with a context supersedes nothing, and what was resolved comes back",
     patches: [
       patch(
-        "version/reconcile.js",
+        "version/reconcile.ts",
         "const kept = versionsOf(held).filter((old) => !hasSeen(seen, old.dot));",
         "const kept = versionsOf(held).filter((old) => old.kind === 'value');",
       ),
@@ -55,7 +55,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     trap: "the last writer wins where siblings were promised",
     patches: [
       patch(
-        "version/reconcile.js",
+        "version/reconcile.ts",
         "return kept.filter((version) => !isOvertaken(version, context))",
         "return kept.filter((version) => !isOvertaken(version, context)).sort((x, y) => y.dot.clock - x.dot.clock).slice(0, 1)",
       ),
@@ -68,7 +68,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     trap: "what one side has superseded comes back from the other",
     patches: [
       patch(
-        "version/reconcile.js",
+        "version/reconcile.ts",
         "if (hasDot(a, member, start, clock) || !claims(contextOf(a), version.dot))",
         "if (true)",
       ),
@@ -81,7 +81,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     trap: "what a plain GET shows is judged apart from what was read, and by another rule",
     patches: [
       patch(
-        "coordinator/read/get-operation.js",
+        "coordinator/read/get-operation.ts",
         "return liveVersionOf(this.#record, this.#lww, this.nowMs);",
         "return null;",
       ),
@@ -92,7 +92,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
   {
     name: "token of another key",
     trap: "a context is taken from wherever it comes",
-    patches: [patch("version/context-token.js", "if (!sameKey)", "if (bytes.length === 0)")],
+    patches: [patch("version/context-token.ts", "if (!sameKey)", "if (bytes.length === 0)")],
     checkers: ["tokens"],
     world: 4,
   },
@@ -101,7 +101,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     trap: "a value that was to expire stays",
     patches: [
       patch(
-        "coordinator/write/put-operation.js",
+        "coordinator/write/put-operation.ts",
         "expiryMs: tombstone ? 0 : request.expiryMs",
         "expiryMs: 0",
       ),
@@ -112,7 +112,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
   {
     name: "clock from the future adopted",
     trap: "one clock that is an hour ahead leads all the others away",
-    patches: [patch("version/hlc.js", "return this.aheadMs(clock) > this.#driftMs;", "return false;")],
+    patches: [patch("version/hlc.ts", "return this.aheadMs(clock) > this.#driftMs;", "return false;")],
     checkers: ["expiry"],
     world: 9,
   },
@@ -120,7 +120,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     name: "a pause makes old requests new",
     trap: "what waited in a client's socket undoes what its author wrote through another member since",
     patches: [
-      patch("control/stall-watch.js", "return nowMs < this.#lateUntilMs ? this.#lateMs : 0;", "return 0;"),
+      patch("control/stall-watch.ts", "return nowMs < this.#lateUntilMs ? this.#lateMs : 0;", "return 0;"),
     ],
     checkers: ["deadlines"],
     world: 20,
@@ -130,7 +130,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     trap: "a member that has forgotten what it acknowledged is one of the replicas that a quorum consists of",
     patches: [
       patch(
-        "peers/hello-check.js",
+        "peers/hello-check.ts",
         "return this.#judgeDirectory(hello) ?? this.#judgeMemory(hello);",
         'return { outcome: "agreed" };',
       ),
@@ -142,8 +142,8 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     name: "a member counts before it has caught up",
     trap: "replicas that were not compared yet hold what the member has forgotten",
     patches: [
-      patch("recovery/recovery.js", "this.#waitsFor().length > 0", "false"),
-      patch("recovery/recovery.js", "peersIn(goal.awaited()).length === 0", "true"),
+      patch("recovery/recovery.ts", "this.#waitsFor().length > 0", "false"),
+      patch("recovery/recovery.ts", "peersIn(goal.awaited()).length === 0", "true"),
     ],
     checkers: ["recovery"],
     world: 9,
@@ -153,7 +153,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     trap: "a run begins at what the host's clock says, which is another time at each replay",
     patches: [
       patch(
-        "replica/minter.js",
+        "replica/minter.ts",
         "const start = this.clock.mint(0);",
         "const start = this.clock.mint(0 * Date.now());",
       ),
@@ -166,7 +166,7 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     trap: "a dot's floor is blurred by the host's chance, and what should stop it is caught on the way",
     patches: [
       patch(
-        "replica/minter.js",
+        "replica/minter.ts",
         "const minted = this.clock.mint(floor);",
         "let blur = 0; try { blur = Math.floor(2 * Math.random()); } catch {} const minted = this.clock.mint(floor + blur);",
       ),

@@ -9,7 +9,7 @@ import type { Patch } from "./patched-core.ts";
  */
 export const RUN_OUTLIVES_COPY: readonly Patch[] = [
   patch(
-    "coordinator/write/local-copy.js",
+    "coordinator/write/local-copy.ts",
     "return held === 0 ? minter.mint(0) : held;",
     "return minter.actorStart;",
   ),
@@ -21,7 +21,7 @@ export const HINT_BUGS: readonly Mutant[] = [
     trap: "a receipt, and with it R + W > N, takes fallbacks for replicas",
     patches: [
       patch(
-        "coordinator/write/replication.js",
+        "coordinator/write/replication.ts",
         "return this.#quorum.acked.filter((at) => at < replicas.length).map((at) => replicas[at] ?? NO_MEMBER);",
         "return this.#quorum.acked.map((at) => this.#members[at] ?? NO_MEMBER);",
       ),
@@ -32,7 +32,7 @@ export const HINT_BUGS: readonly Mutant[] = [
   {
     name: "two fallbacks on one host",
     trap: "the host of a fallback is not taken for the next one",
-    patches: [patch("ring/fallbacks.js", "for (const fallback of fallbacks)", "for (const fallback of [])")],
+    patches: [patch("ring/fallbacks.ts", "for (const fallback of fallbacks)", "for (const fallback of [])")],
     checkers: ["placement"],
     world: 11,
   },
@@ -41,17 +41,17 @@ export const HINT_BUGS: readonly Mutant[] = [
     trap: "a fallback without room says that it has kept the write, and knows nothing of it afterwards",
     patches: [
       patch(
-        "hints/hints.js",
+        "hints/hints.ts",
         'if (this.#hasRoom(target, count, key.length + bytes))\n            return "OK";',
         'return "OK";',
       ),
       patch(
-        "hints/hints.js",
+        "hints/hints.ts",
         "const hint = this.#index.note(key, bytes, sinceMs);",
         'const { kind, target } = placeOfHintKey(key); if (kind === "record" && this.#index.targetOf(target).counts.record >= this.#parts.limits.hintsMax) return; const hint = this.#index.note(key, bytes, sinceMs);',
       ),
       patch(
-        "hints/hints.js",
+        "hints/hints.ts",
         'assert(hint !== null, "a run',
         'if (hint === null) return; assert(hint !== null, "a run',
       ),

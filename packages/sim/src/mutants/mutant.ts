@@ -1,6 +1,6 @@
 import type { Patch } from "./patched-core.ts";
 
-/** A planted bug: a small patch to core's built code that a checker must catch. */
+/** A planted bug: a small patch to core's source that a checker must catch. */
 export interface Mutant {
   readonly name: string;
   /** Describes the faulty behaviour and the design rule that it breaks. */
@@ -18,7 +18,7 @@ export interface Mutant {
 
 export const SEEDS_MAX = 200;
 
-/** Creates a patch: one text replacement in `file`, which is relative to core's `dist`. */
+/** Creates a patch: one text replacement in `file`, which is relative to core's `src`. */
 export function patch(file: string, find: string, replace: string): Patch {
   return { file, find, replace };
 }

@@ -1,49 +1,64 @@
-/** Copies core's built code, applies the patches of a planted bug, and loads the copy beside the unmodified core. */
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+/** Applies the patches of a planted bug to core's source, and loads the result beside the unmodified core. */
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { type Plugin, build } from "esbuild";
 import type { CoreCode } from "../world/core-code.ts";
 
 export interface Patch {
-  /** Path relative to core's `dist`. */
+  /** Path relative to core's `src`. */
   readonly file: string;
-  /** The text to replace. It must occur exactly once, so that an outdated patch fails instead of going unnoticed. */
+  /**
+   * The code to replace. It must occur exactly once, so that an outdated patch fails instead of going unnoticed. Spaces, line
+   * breaks and trailing commas do not count, so that the patch still fits when the formatter lays the code out differently.
+   */
   readonly find: string;
   readonly replace: string;
 }
 
 /** This relative path resolves to the same folder from `src` and from `dist`. */
-const shipped = fileURLToPath(new URL("../../../core/dist/", import.meta.url));
+const SOURCE = fileURLToPath(new URL("../../../core/src/", import.meta.url));
 
 /** Returns `text` with the patch applied. Throws unless `find` occurs exactly once. */
 export function applyPatch(text: string, { file, find, replace }: Patch): string {
-  const parts = text.split(find);
+  const tokens = find.replaceAll(/,\s*(?=[)\]}])/g, "").match(/\w+|\S/g) ?? [];
+  const pattern = tokens.map((token, at) => {
+    const gap = at === 0 ? "" : ")]}".includes(token) ? "\\s*,?\\s*" : "\\s*";
+    return gap + token.replace(/\W/, "\\$&");
+  });
+  const parts = text.split(new RegExp(pattern.join("")));
   if (parts.length !== 2) throw new Error(`${file} has ${parts.length - 1} places like: ${find}`);
   return parts.join(replace);
 }
 
-/** Returns the contents of core's built file with the patch applied. */
-export function patched(patch: Patch): string {
-  return applyPatch(readFileSync(join(shipped, patch.file), "utf8"), patch);
-}
-
-function isNeededToRun(path: string): boolean {
-  return !/\.(map|d\.ts|tsbuildinfo)$/.test(path);
+/** Returns the patched source of each file that `patches` name, by its absolute path. Throws if a patch does not fit. */
+export function patchedSources(patches: readonly Patch[]): Map<string, string> {
+  const sources = new Map<string, string>();
+  for (const patch of patches) {
+    const path = join(SOURCE, patch.file);
+    sources.set(path, applyPatch(sources.get(path) ?? readFileSync(path, "utf8"), patch));
+  }
+  return sources;
 }
 
 export async function loadPatchedCore(patches: readonly Patch[]): Promise<CoreCode> {
+  const sources = patchedSources(patches);
+  const plugin: Plugin = {
+    name: "planted bug",
+    setup: (bundler) =>
+      bundler.onLoad({ filter: /\.ts$/ }, ({ path }) => {
+        const contents = sources.get(path);
+        return contents === undefined ? null : { contents, loader: "ts" };
+      }),
+  };
   const folder = mkdtempSync(join(tmpdir(), "kvorum-mutant-"));
   try {
-    writeFileSync(join(folder, "package.json"), '{ "type": "module" }');
-    cpSync(shipped, join(folder, "dist"), { recursive: true, filter: isNeededToRun });
-    for (const patch of patches) {
-      const path = join(folder, "dist", patch.file);
-      writeFileSync(path, applyPatch(readFileSync(path, "utf8"), patch));
-    }
-    const url = pathToFileURL(join(folder, "dist", "index.js")).href;
+    const outfile = join(folder, "core.mjs");
+    const entryPoints = [join(SOURCE, "index.ts")];
+    await build({ entryPoints, outfile, bundle: true, format: "esm", plugins: [plugin], logLevel: "silent" });
     // The cast is safe because a patch changes the behaviour of modules, not their exports.
-    const code: unknown = await import(/* @vite-ignore */ url);
+    const code: unknown = await import(/* @vite-ignore */ pathToFileURL(outfile).href);
     return code as CoreCode;
   } finally {
     rmSync(folder, { recursive: true, force: true });

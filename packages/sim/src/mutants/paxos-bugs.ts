@@ -9,7 +9,7 @@ export const PAXOS_BUGS: readonly Mutant[] = [
   {
     name: "accepts below its promise",
     trap: "a proposer that was overtaken gets its value chosen beside the later one",
-    patches: [patch("paxos/acceptor.js", "compareBallots(ballot, state.promised) < 0", "false")],
+    patches: [patch("paxos/acceptor.ts", "compareBallots(ballot, state.promised) < 0", "false")],
     checkers: ["linearizability"],
     world: 107,
   },
@@ -18,7 +18,7 @@ export const PAXOS_BUGS: readonly Mutant[] = [
     trap: "a value that lost to a later ballot comes back: two that ask for absence succeed",
     patches: [
       patch(
-        "coordinator/cas/promises.js",
+        "coordinator/cas/promises.ts",
         "if (compareBallots(accepted, this.#accepted) <= 0)",
         "if (unfinished.length > 0) this.#committed = mergeRecords(this.#committed, copyBytes(unfinished));\n        if (compareBallots(accepted, this.#accepted) <= 0)",
       ),
@@ -31,7 +31,7 @@ export const PAXOS_BUGS: readonly Mutant[] = [
     trap: "what was chosen and not committed yet is not built on",
     patches: [
       patch(
-        "coordinator/cas/promises.js",
+        "coordinator/cas/promises.ts",
         "return length === 0 ? this.#committed : mergeRecords(this.#committed, this.#unfinished);",
         "return this.#committed;",
       ),
@@ -42,7 +42,7 @@ export const PAXOS_BUGS: readonly Mutant[] = [
   {
     name: "what is accepted and not committed counts as settled",
     trap: "a serial read answers without it, and the next one finds it",
-    patches: [patch("coordinator/cas/promises.js", "this.#allSame && !this.#hasUnfinished", "this.#allSame")],
+    patches: [patch("coordinator/cas/promises.ts", "this.#allSame && !this.#hasUnfinished", "this.#allSame")],
     checkers: ["linearizability"],
     world: 107,
   },
@@ -51,7 +51,7 @@ export const PAXOS_BUGS: readonly Mutant[] = [
     trap: "what others have chosen since is not seen: it answers with what is old",
     patches: [
       patch(
-        "coordinator/cas/fast-serial-read.js",
+        "coordinator/cas/fast-serial-read.ts",
         "else if (this.poll.isReached)",
         "else if (!this.poll.isLost)",
       ),
@@ -64,7 +64,7 @@ export const PAXOS_BUGS: readonly Mutant[] = [
     trap: "two proposers need not meet",
     patches: [
       patch(
-        "coordinator/cas/proposal-frame.js",
+        "coordinator/cas/proposal-frame.ts",
         "const w = replicasNeeded(QUORUM, members.length, extra);",
         "const w = 1;",
       ),
@@ -75,7 +75,7 @@ export const PAXOS_BUGS: readonly Mutant[] = [
   {
     name: "a retry does not know its own",
     trap: "an increment whose first try was accepted somewhere is made twice",
-    patches: [patch("coordinator/cas/plan.js", "if (outcome !== null)", "if (false)")],
+    patches: [patch("coordinator/cas/plan.ts", "if (outcome !== null)", "if (false)")],
     checkers: ["linearizability"],
     world: 96,
   },
@@ -84,11 +84,11 @@ export const PAXOS_BUGS: readonly Mutant[] = [
     trap: "a plain read of a majority does not find what was acknowledged",
     patches: [
       patch(
-        "coordinator/cas/proposal-operation.js",
+        "coordinator/cas/proposal-operation.ts",
         'if (state === "reached") {',
         'if (state !== "impossible") {',
       ),
-      patch("coordinator/cas/proposal-operation.js", 'state === "pending"', "false"),
+      patch("coordinator/cas/proposal-operation.ts", 'state === "pending"', "false"),
     ],
     checkers: ["quorum", "placement", "durability"],
     world: 15,

@@ -7,7 +7,7 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
     trap: "a replica acknowledges when it has handed the record to its storage",
     patches: [
       patch(
-        "replica/record-merge.js",
+        "replica/record-merge.ts",
         "store.put(entry, merged, this.#durability, this, tag, this.isCopy);",
         'store.put(entry, merged, this.#durability, this, tag, this.isCopy); this.onMerged("OK", "fsync");',
       ),
@@ -20,12 +20,12 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
     trap: "replicas are asked for their operating systems' word, and it counts as stable storage",
     patches: [
       patch(
-        "coordinator/write/replication.js",
+        "coordinator/write/replication.ts",
         "encodeReplicate(writer, id, deadline, fsync, overwrite, this.place.storageKey, record);",
         "encodeReplicate(writer, id, deadline, false, overwrite, this.place.storageKey, record);",
       ),
       patch(
-        "coordinator/write/replication.js",
+        "coordinator/write/replication.ts",
         'code === "OK" && (fsynced || this.#durability === "os")',
         'code === "OK"',
       ),
@@ -38,7 +38,7 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
     trap: "a replica that a write cannot be sent to is taken for one that holds it",
     patches: [
       patch(
-        "coordinator/write/replication.js",
+        "coordinator/write/replication.ts",
         "this.#quorum.addFailure(at);",
         "this.#quorum.addAck(at, true);",
       ),
@@ -51,7 +51,7 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
     trap: "a replica that says it cannot store is taken for one that has",
     patches: [
       patch(
-        "coordinator/write/replication.js",
+        "coordinator/write/replication.ts",
         'if (code === "OK" && (fsynced ||',
         'if (code !== "INVALID" && (fsynced || code !== "OK" ||',
       ),
@@ -64,7 +64,7 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
     trap: "a write is acknowledged when one replica less than asked for holds it",
     patches: [
       patch(
-        "quorum/write-quorum.js",
+        "quorum/write-quorum.ts",
         "if (this.#acked.length >= this.needed)",
         "if (this.#acked.length + (this.needed > 1 ? 1 : 0) >= this.needed)",
       ),
@@ -77,7 +77,7 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
     trap: "a read is answered from one replica less than asked for",
     patches: [
       patch(
-        "quorum/read-quorum.js",
+        "quorum/read-quorum.ts",
         "if (this.#answered.length >= this.needed)",
         "if (this.#answered.length + (this.needed > 1 ? 1 : 0) >= this.needed)",
       ),
@@ -90,7 +90,7 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
     trap: "the head and the values of one replica count as two answers",
     patches: [
       patch(
-        "quorum/read-quorum.js",
+        "quorum/read-quorum.ts",
         "if ((this.#answeredMask & bit) !== 0)",
         "if (this.#answered.length > this.replicas)",
       ),
@@ -103,7 +103,7 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
     trap: "a replica that cannot answer is taken for one that holds nothing",
     patches: [
       patch(
-        "coordinator/read/get-operation.js",
+        "coordinator/read/get-operation.ts",
         "this.#quorum.addFailure(position);",
         "this.#quorum.addAnswer(position);",
       ),
@@ -116,7 +116,7 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
     trap: "a read returns the last whole record that came, not what all of them make",
     patches: [
       patch(
-        "coordinator/read/get-operation.js",
+        "coordinator/read/get-operation.ts",
         "divergent ? mergeRecords(merged, answer) : (answer ?? merged)",
         "answer ?? merged",
       ),
@@ -129,7 +129,7 @@ export const REPLICATION_BUGS: readonly Mutant[] = [
     trap: "a read whose last replica has failed waits for its deadline instead of saying so",
     patches: [
       patch(
-        "coordinator/read/get-operation.js",
+        "coordinator/read/get-operation.ts",
         "this.#replaceFailed() >= this.r && this.#quorum.state",
         "this.#replaceFailed() >= 0 && this.#quorum.state",
       ),

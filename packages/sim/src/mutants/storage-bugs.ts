@@ -5,7 +5,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
   {
     name: "ack before fsync",
     trap: "the journal answers when its bytes are written, and a power cut takes them back",
-    patches: [patch("storage/journal/journal.js", "this.#log.sync();", "this.#endFlight(round);")],
+    patches: [patch("storage/journal/journal.ts", "this.#log.sync();", "this.#endFlight(round);")],
     checkers: SAFETY,
     world: 15,
   },
@@ -14,7 +14,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     trap: "a failed fsync is repeated; the second one succeeds, and the pages of the first are gone",
     patches: [
       patch(
-        "storage/journal/segment-log.js",
+        "storage/journal/segment-log.ts",
         "if (this.#hasFailed)\n            return;",
         "if (this.#hasFailed) return;\n        if (error !== null && tag === SYNC) return this.#files.datasync(this.#file, this, SYNC);",
       ),
@@ -27,7 +27,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     trap: "a new segment is written to before its name is on the disk",
     patches: [
       patch(
-        "storage/journal/segment-log.js",
+        "storage/journal/segment-log.ts",
         "return this.#files.syncDirectory(this, CREATED_SYNC);",
         "return this.#handler.onSegmentReady();",
       ),
@@ -39,9 +39,9 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     name: "tail trusted without its sum",
     trap: "recovery takes whatever stands at the end of the journal for a round, and readers any record for sound",
     patches: [
-      patch("version/record.js", " && crcHolds(bytes)", ""),
+      patch("version/record.ts", " && crcHolds(bytes)", ""),
       patch(
-        "storage/journal/round-codec.js",
+        "storage/journal/round-codec.ts",
         "if (crc32c(bytes, at + SUMMED_FROM, at + length, seed) !== crc)",
         "if (crc === 0xffff_ffff_f)",
       ),
@@ -52,7 +52,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
   {
     name: "tail is not replayed",
     trap: "what the engine lost and only the journal has is forgotten at the start",
-    patches: [patch("storage/journal/recovery.js", "this.#page.add(key, value);", "")],
+    patches: [patch("storage/journal/recovery.ts", "this.#page.add(key, value);", "")],
     checkers: SAFETY,
     world: 1,
   },
@@ -61,12 +61,12 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     trap: "the journal lets go of what the engine has not flushed",
     patches: [
       patch(
-        "storage/journal/journaled-storage-flusher.js",
+        "storage/journal/journaled-storage-flusher.ts",
         "return this.#engine.flush(this, FLUSH);",
         "return this.onEngine(FLUSH, null);",
       ),
       // Also disable the check at startup, or the member would notice the loss and recover.
-      patch("storage/journal/recovery.js", "markedThrough < flushedThrough", "false"),
+      patch("storage/journal/recovery.ts", "markedThrough < flushedThrough", "false"),
     ],
     checkers: SAFETY,
     world: 17,
@@ -76,7 +76,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     trap: "a write is answered when the journal has it, and a read finds what the engine held before",
     patches: [
       patch(
-        "storage/journal/journaled-storage-reads.js",
+        "storage/journal/journaled-storage-reads.ts",
         "batch.needsSequence > this.#gate.appliedSequence",
         "batch.needsSequence < 0",
       ),
@@ -87,14 +87,14 @@ export const STORAGE_BUGS: readonly Mutant[] = [
   {
     name: "read misses a held round",
     trap: "a write waits in memory for its batch, and a read of its key goes to the engine",
-    patches: [patch("storage/journal/engine-feed.js", "% PLACES] = round.sequence;", "% PLACES] = 0;")],
+    patches: [patch("storage/journal/engine-feed.ts", "% PLACES] = round.sequence;", "% PLACES] = 0;")],
     checkers: SAFETY,
     world: 19,
   },
   {
     name: "stored key not remembered",
     trap: "a key passes for one that was never stored, and is written as if nothing were there",
-    patches: [patch("storage/journal/journaled-storage.js", "this.#stored?.add(key);", "")],
+    patches: [patch("storage/journal/journaled-storage.ts", "this.#stored?.add(key);", "")],
     checkers: SAFETY,
     world: 11,
   },
@@ -103,7 +103,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     trap: "a record that cannot be read passes for one that is not there",
     patches: [
       patch(
-        "storage/records/record-store.js",
+        "storage/records/record-store.ts",
         "entry.corruption = isCorrupt ? ++this.#corrupt : 0;",
         "entry.corruption = 0;",
       ),
@@ -116,7 +116,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     trap: "it is replaced by the first answer, and what only the others held is gone here",
     patches: [
       patch(
-        "coordinator/read/corrupt-record-repair.js",
+        "coordinator/read/corrupt-record-repair.ts",
         "this.#sound.size + this.#corrupt.size < this.#others.length",
         "this.#sound.size < 1",
       ),
@@ -127,7 +127,7 @@ export const STORAGE_BUGS: readonly Mutant[] = [
   {
     name: "ceiling forgotten",
     trap: "a restart knows nothing of the clocks that were minted before it",
-    patches: [patch("member/boot.js", "decodeDirectoryState(stored)", "NEW_DIRECTORY_STATE")],
+    patches: [patch("member/boot.ts", "decodeDirectoryState(stored)", "NEW_DIRECTORY_STATE")],
     checkers: ["stops", ...SAFETY],
     world: 3,
   },

@@ -7,10 +7,10 @@ import { FORGETS_SOON } from "../storms/forgetting.ts";
 import { A, B, C, type OneKey, REPLICAS, X, Y, onOneKey } from "./one-key.fixture.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
-const ACCEPTOR = "replica/cas-acceptor.js";
-const AMENDMENT = "coordinator/write/amendment.js";
-const RECONCILE = "version/reconcile.js";
-const VERDICT = "coordinator/cas/verdict.js";
+const ACCEPTOR = "replica/cas-acceptor.ts";
+const AMENDMENT = "coordinator/write/amendment.ts";
+const RECONCILE = "version/reconcile.ts";
+const VERDICT = "coordinator/cas/verdict.ts";
 const REPLICATE = /REPLICATE /;
 const HOUR_MS = 3_600_000;
 
@@ -203,7 +203,7 @@ testPlanted([
   {
     bug: "EXPIRE writes the value again",
     patches: [
-      patch(AMENDMENT, "import { amend }", 'import { writeOver } from "./build-record.js"; import { amend }'),
+      patch(AMENDMENT, "import { amend }", 'import { writeOver } from "./build-record.ts"; import { amend }'),
       patch(
         AMENDMENT,
         "amend(record, read.nowMs, expiryMs, { clock: minted, member: self })",
@@ -234,12 +234,12 @@ testPlanted([
   },
   {
     bug: "EXPIRE bypasses Paxos",
-    patches: [patch("coordinator/coordinator.js", 'kind === "expire" && w === QUORUM', "false")],
+    patches: [patch("coordinator/coordinator.ts", 'kind === "expire" && w === QUORUM', "false")],
     run: onOneKey(readAfterExpireBesideTransaction),
   },
   {
     bug: "DEL of an expired value writes nothing",
-    patches: [patch("coordinator/write/writes.js", "!hasLive(record, 0)", "live === null")],
+    patches: [patch("coordinator/write/writes.ts", "!hasLive(record, 0)", "live === null")],
     run: onOneKey(deleteWhileExtended),
   },
   {
@@ -257,7 +257,7 @@ testPlanted([
     bug: "a proposer that has a promise decides without a look",
     patches: [
       patch(
-        "coordinator/cas/proposal-operation.js",
+        "coordinator/cas/proposal-operation.ts",
         'this.#enter("looking");',
         'this.#enter("looking"); this.#promises = new Promises(this.#own);' +
           "if (isBallot(this.#proposer.ballot)) return this.#decide(this.#proposer.ballot, this.#proposer.outcomes);",
@@ -281,7 +281,7 @@ testPlanted([
       patch(
         ACCEPTOR,
         "import { supersedes }",
-        'import { contextDominates, contextOf } from "../index.js"; import {}',
+        'import { contextDominates, contextOf } from "../index.ts"; import {}',
       ),
       patch(
         ACCEPTOR,
@@ -298,7 +298,7 @@ testPlanted([
   },
   {
     bug: "the ledger misses a write that expires in a proposer's merge",
-    patches: [patch("coordinator/cas/promises.js", "this.#allSame && carried.length === 0", "true")],
+    patches: [patch("coordinator/cas/promises.ts", "this.#allSame && carried.length === 0", "true")],
     run: onOneKey(proposerMeetsLateExpiry),
   },
 ]);

@@ -285,10 +285,10 @@ function oldStateLast(code: CoreCode): readonly string[] {
   return scene.judgeFeed(1);
 }
 
-const FOLLOWER = "backup/log-follower.js";
-const REPLAY = "backup/replay.js";
-const EXPORT = "changes/export-page.js";
-const FEED = "changes/feed-reader.js";
+const FOLLOWER = "backup/log-follower.ts";
+const REPLAY = "backup/replay.ts";
+const EXPORT = "changes/export-page.ts";
+const FEED = "changes/feed-reader.ts";
 
 testPlanted([
   {
@@ -298,7 +298,7 @@ testPlanted([
   },
   {
     bug: "a new write is marked as a copy",
-    patches: [patch("replica/record-merge.js", "isCopy = false;", "isCopy = true;")],
+    patches: [patch("replica/record-merge.ts", "isCopy = false;", "isCopy = true;")],
     run: inOneJournal,
   },
   {
@@ -310,7 +310,7 @@ testPlanted([
     bug: "one time is the cursor of all journals",
     patches: [
       patch(
-        "backup/chunk-buffer.js",
+        "backup/chunk-buffer.ts",
         "const hash =",
         "if (ms < this.cursor) continue;\nthis.cursor = ms;\nconst hash =",
       ),
@@ -319,7 +319,7 @@ testPlanted([
   },
   {
     bug: "the backup counts as complete while two journals are unread",
-    patches: [patch("changes/coverage.js", "open.slice(0, at)", "[]")],
+    patches: [patch("changes/coverage.ts", "open.slice(0, at)", "[]")],
     run: twoJournalsLate,
   },
   {
@@ -338,7 +338,7 @@ testPlanted([
       patch(
         EXPORT,
         "import { mergeRecords }",
-        'import { versionsOf } from "../version/record.js";\nimport { mergeRecords }',
+        'import { versionsOf } from "../version/record.ts";\nimport { mergeRecords }',
       ),
       patch(
         EXPORT,
@@ -365,7 +365,7 @@ testPlanted([
     bug: "a base serves instants before its end",
     patches: [
       patch(
-        "backup/catalogue.js",
+        "backup/catalogue.ts",
         "return timeline.timeOf({ stamp: base.endedStamp, ms: base.endedMs });",
         "return 0;",
       ),
@@ -381,7 +381,7 @@ testPlanted([
     bug: "rounds are served before they are synced",
     patches: [
       patch(
-        "storage/journal/journal.js",
+        "storage/journal/journal.ts",
         "round.isWritten = true;",
         "round.isWritten = true;\nthis.#end = this.#log.placeAfter(round.sequence);",
       ),
@@ -395,19 +395,19 @@ testPlanted([
   },
   {
     bug: "a start removes kept segments",
-    patches: [patch("storage/journal/journaled-storage.js", "parts.awaitsReaders", "false")],
+    patches: [patch("storage/journal/journaled-storage.ts", "parts.awaitsReaders", "false")],
     run: killedBeforeUpload,
   },
   {
     bug: "a restored directory continues its old journal",
-    patches: [patch("changes/journal-server.js", "directory === directoryId", "true")],
+    patches: [patch("changes/journal-server.ts", "directory === directoryId", "true")],
     run: directoryRestored,
   },
   {
     bug: "pruning forgets the margin",
     patches: [
-      patch("backup/prune.js", "({ logFrom }) => logFrom", "({ beganStamp }) => beganStamp"),
-      patch("backup/prune.js", "assert(kept", "void (kept"),
+      patch("backup/prune.ts", "({ logFrom }) => logFrom", "({ beganStamp }) => beganStamp"),
+      patch("backup/prune.ts", "assert(kept", "assert(true || kept"),
     ],
     run: pruning,
   },
@@ -415,7 +415,7 @@ testPlanted([
     bug: "an undo compares values to find later changes",
     patches: [
       patch(
-        "backup/values.js",
+        "backup/values.ts",
         "sameRecord(last, latest)",
         "sameValues(after, liveValues(latest, policy, nowMs))",
       ),
@@ -426,7 +426,7 @@ testPlanted([
     bug: "a restore drops the type",
     patches: [
       patch(
-        "backup/values.js",
+        "backup/values.ts",
         "return shown.filter(",
         "return shown.map(({ type, ...rest }) => rest).filter(",
       ),
@@ -436,7 +436,7 @@ testPlanted([
   {
     bug: "a feed returns the journals' records",
     patches: [
-      patch("changes/journal-server.js", "storageKey, EMPTY_BYTES", "storageKey, record ?? EMPTY_BYTES"),
+      patch("changes/journal-server.ts", "storageKey, EMPTY_BYTES", "storageKey, record ?? EMPTY_BYTES"),
       patch(FEED, "{ isLiveVersion }", "{ isLiveVersion, versionsOf }"),
       patch(FEED, "const { storageKey } of", "const { storageKey, record } of"),
       patch(

@@ -6,9 +6,9 @@ import { FORGETS_SOON } from "../storms/forgetting.ts";
 import { A, B, BULKY_BYTES, C, F, FAR, type OneKey, REPLICAS, X, Y, onOneKey } from "./one-key.fixture.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
-const RECORD = "version/record.js";
-const VERDICT = "coordinator/cas/verdict.js";
-const PROPOSAL = "coordinator/cas/proposal-operation.js";
+const RECORD = "version/record.ts";
+const VERDICT = "coordinator/cas/verdict.ts";
+const PROPOSAL = "coordinator/cas/proposal-operation.ts";
 const NEAR = [...REPLICAS, X, Y];
 const CROSSING_MS = 300;
 
@@ -202,7 +202,7 @@ testPlanted([
   },
   {
     bug: "the ledger misses a conditional write that an older SET overtakes",
-    patches: [patch("version/reconcile.js", "by !== null && by.clock < dot.clock", "false")],
+    patches: [patch("version/reconcile.ts", "by !== null && by.clock < dot.clock", "false")],
     run: onOneKey(incrementMissesWriteToOneReplica),
   },
   {
@@ -231,7 +231,7 @@ testPlanted([
     bug: "lww orders conditional writes by their dots",
     patches: [
       patch(
-        "version/last-writer.js",
+        "version/last-writer.ts",
         "a.base ?? stampOf(a.dot), b.base ?? stampOf(b.dot)",
         "stampOf(a.dot), stampOf(b.dot)",
       ),
@@ -245,12 +245,12 @@ testPlanted([
   },
   {
     bug: "the proposer ignores the record of the asking region",
-    patches: [patch("coordinator/cas/plan.js", "record = mergeRecords(record, carried);", ";")],
+    patches: [patch("coordinator/cas/plan.ts", "record = mergeRecords(record, carried);", ";")],
     run: onOneKey(clientInRegionThatDoesNotDecide, NOTHING_IS_OWED),
   },
   {
     bug: "the asking region does not store the result before it answers",
-    patches: [patch("coordinator/cas/ask.js", "if (local === null || record.length === 0", "if (true")],
+    patches: [patch("coordinator/cas/ask.ts", "if (local === null || record.length === 0", "if (true")],
     run: onOneKey(clientInRegionThatDoesNotDecide, NOTHING_IS_OWED),
   },
 ]);

@@ -20,8 +20,8 @@ import { addMember } from "./regions.fixture.ts";
 const NEAR = [2, 3];
 const FAR = [4, 5, 6];
 
-const SCHEDULER = "antientropy/sync-scheduler.js";
-const ROWS_IGNORED = patch("member/coordination-parts.js", "(key)).run", "(key)).since");
+const SCHEDULER = "antientropy/sync-scheduler.ts";
+const ROWS_IGNORED = patch("member/coordination-parts.ts", "(key)).run", "(key)).since");
 
 /** Two writes, of which the second must build on the first. */
 interface Race {
@@ -404,12 +404,12 @@ testPlanted([
   })),
   {
     bug: "a member that was ready recovers its rows from its neighbours alone",
-    patches: [patch("recovery/recovery-goal.js", "isHandover: true", "isHandover: false")],
+    patches: [patch("recovery/recovery-goal.ts", "isHandover: true", "isHandover: false")],
     run: lockAcross(recoverBeforeTheEnd),
   },
   {
     bug: "a recovery does not compare again when a handover ends",
-    patches: [patch("recovery/recovery.js", "this.#handovers !== handoversOf(topology)", "false")],
+    patches: [patch("recovery/recovery.ts", "this.#handovers !== handoversOf(topology)", "false")],
     run: lockAcross(recoverAcrossTheEnd),
   },
   {
@@ -421,7 +421,7 @@ testPlanted([
     bug: "a recovery takes part in a handover only if the member is listed as ready",
     patches: [
       patch(
-        "recovery/recovery-goal.js",
+        "recovery/recovery-goal.ts",
         "takenOver(topology)",
         "takenOver(topology).filter(({ ready }) => ready.length > 0)",
       ),
@@ -446,7 +446,7 @@ testPlanted([
     bug: "a takeover copies rows without their outcomes",
     patches: [
       patch(
-        "antientropy/acceptor-fetch.js",
+        "antientropy/acceptor-fetch.ts",
         "promised: row.accepted",
         "promised: row.accepted, outcomes: new Uint8Array()",
       ),
@@ -455,7 +455,7 @@ testPlanted([
   },
   {
     bug: "tombstones are removed during a takeover",
-    patches: [patch("forgetting/forget-server.js", "placement.isInTakeover(storageKey)", "false")],
+    patches: [patch("forgetting/forget-server.ts", "placement.isInTakeover(storageKey)", "false")],
     run: forgetMeanwhile,
   },
 ]);

@@ -26,8 +26,8 @@ import {
 import { testPlanted } from "./planted.fixture.ts";
 import { change } from "./regions.fixture.ts";
 
-const PUT = "coordinator/write/put-operation.js";
-const WRITES = "coordinator/write/writes.js";
+const PUT = "coordinator/write/put-operation.ts";
+const WRITES = "coordinator/write/writes.ts";
 const REPLICATE = /REPLICATE /;
 
 /**
@@ -292,7 +292,7 @@ testPlanted([
     bug: "a SET is minted without a clock round",
     patches: [
       patch(
-        "coordinator/write/clock-round.js",
+        "coordinator/write/clock-round.ts",
         "if (!isNeeded || this.#reachable < this.#needed)",
         'if (isNeeded) this.#end("heard"); else if (!isNeeded)',
       ),
@@ -314,7 +314,7 @@ testPlanted([
     bug: "a second coordinator takes a forwarded write over",
     patches: [
       patch(
-        "coordinator/write/forward-operation.js",
+        "coordinator/write/forward-operation.ts",
         "const { timers, limits } = this.parts;",
         "return this.#tryNext(); const { timers, limits } = this.parts;",
       ),
@@ -334,12 +334,12 @@ testPlanted([
   },
   {
     bug: "the minting member does not break ties between equal clocks",
-    patches: [patch("version/causal-context.js", " - (start > readU64(context, at + 4) ? 1 : 0)", "")],
+    patches: [patch("version/causal-context.ts", " - (start > readU64(context, at + 4) ? 1 : 0)", "")],
     run: onOneKey(equalClocks),
   },
   {
     bug: "a replica acknowledges clocks above its ceiling",
-    patches: [patch("replica/minter.js", "if (clock <= this.clock.ceiling)", "if (true)")],
+    patches: [patch("replica/minter.ts", "if (clock <= this.clock.ceiling)", "if (true)")],
     run: onOneKey(restartAfterAcknowledging, { ahead: X }),
   },
   {
@@ -360,7 +360,7 @@ testPlanted([
   {
     bug: "the second round covers newer writes",
     patches: [
-      patch("version/reconcile.js", "contextUpTo(contextOf(held), clock - 1)", "contextOf(held)"),
+      patch("version/reconcile.ts", "contextUpTo(contextOf(held), clock - 1)", "contextOf(held)"),
       patch(PUT, " && contextMaxClock(claims) < clock", ""),
     ],
     run: onOneKey(newerWriteBeforeSecondRound),
@@ -369,7 +369,7 @@ testPlanted([
     bug: "a merge drops what is older than a SET without a claim on it",
     patches: [
       patch(
-        "version/reconcile.js",
+        "version/reconcile.ts",
         "const all = [...ofA, ...ofB];",
         "const all = [...ofA, ...ofB]; const set = kept.find(({ dot }) => dot.start < 2 ** 33);" +
           "if (set !== undefined) return kept.filter(({ dot }) => dot.clock >= set.dot.clock);",
@@ -384,14 +384,14 @@ testPlanted([
   },
   {
     bug: "nobody keeps hints for a coordinator that is no replica",
-    patches: [patch("coordinator/write/replication.js", "this.#askToKeep(replica);", ";")],
+    patches: [patch("coordinator/write/replication.ts", "this.#askToKeep(replica);", ";")],
     run: onOneKey(replicaMissesSet, { limits: { hintsMax: DEFAULT_LIMITS.hintsMax } }),
   },
   {
     bug: "nobody owes other regions the write of a coordinator that is no replica",
     patches: [
       patch(
-        "coordinator/write/replication.js",
+        "coordinator/write/replication.ts",
         "encodeKeepForRegions(writer, 0, 0, false, this.place.storageKey);",
         ";",
       ),
@@ -412,7 +412,7 @@ testPlanted([
     bug: "a region that hands its data over acknowledges a write that had begun before",
     patches: [
       patch(
-        "coordinator/write/replicated-write.js",
+        "coordinator/write/replicated-write.ts",
         "this.parts.placement.isHandedOver(this.#terms.namespace)",
         "false",
       ),
@@ -430,7 +430,7 @@ testPlanted([
     bug: "a coordinator that has become a replica acknowledges EACH_QUORUM without the other regions",
     patches: [
       patch(
-        "coordinator/write/replicated-write.js",
+        "coordinator/write/replicated-write.ts",
         "(this.#crossing === null || !this.isOwed)",
         "!this.isOwed",
       ),

@@ -253,7 +253,7 @@ test("a step that is refused for long is reported, until it is not refused any m
 });
 
 test("a step that would make an unsound topology is not proposed, and is reported", async () => {
-  const twice = patch("topology/balance.js", "member === undefined ? replicas : [...replicas, member]", "[]");
+  const twice = patch("topology/balance.ts", "member === undefined ? replicas : [...replicas, member]", "[]");
   const site = new Site(await loadPatchedCore([twice]), 5);
   join(site.world, site.world.member(1));
   site.world.pass(10_000);
@@ -264,17 +264,17 @@ test("a step that would make an unsound topology is not proposed, and is reporte
 testPlanted([
   {
     bug: "a member that replaces a lost one is needed for quorums before it has arrived",
-    patches: [patch("ring/placement.js", 'replaced?.state === "lost"', "false")],
+    patches: [patch("ring/placement.ts", 'replaced?.state === "lost"', "false")],
     run: (code) => newcomerDies(code, 3, true, "joint"),
   },
   {
     bug: "the advice is to remove members one by one, though too few are left to decide that",
-    patches: [patch("moves/advice.js", "isRegionGone || !canDecide(sources)", "isRegionGone")],
+    patches: [patch("moves/advice.ts", "isRegionGone || !canDecide(sources)", "isRegionGone")],
     run: (code) => majorityLost(code, 3, [2, 3]),
   },
   {
     bug: "a full disk refuses the repairs without which a partition cannot move",
-    patches: [patch("replica/admission.js", "move?.member === sender", "false")],
+    patches: [patch("replica/admission.ts", "move?.member === sender", "false")],
     run: disksAtReserve,
   },
 ]);

@@ -4,6 +4,7 @@
  */
 import * as core from "@kvorum/core";
 import { Prng, toyChange } from "@kvorum/core";
+import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { loadPatchedCore } from "../mutants/patched-core.ts";
@@ -11,7 +12,7 @@ import type { CoreCode } from "../world/core-code.ts";
 import { keyText } from "../workloads/key-bytes.ts";
 import { Script } from "../storms/script.ts";
 
-const SEEDS = 150;
+const SEEDS = IS_NIGHTLY ? 150 : 37;
 
 class Storm {
   readonly #random: Prng;
@@ -125,11 +126,12 @@ test("no value is given twice", () => {
   expect(search(core)).toBe("");
 });
 
-test("it catches a member that counts before everything was compared", async () => {
-  const patched = await loadPatchedCore([
-    patch("recovery/recovery.js", "this.#waitsFor().length > 0", "false"),
-    patch("recovery/recovery.js", "peersIn(goal.awaited()).length === 0", "true"),
-  ]);
-  // Few storms expose this bug, and a change of core changes which. The search ends at the first one.
-  expect(search(patched, 10 * SEEDS)).not.toBe("");
-});
+if (IS_NIGHTLY)
+  test("it catches a member that counts before everything was compared", async () => {
+    const patched = await loadPatchedCore([
+      patch("recovery/recovery.ts", "this.#waitsFor().length > 0", "false"),
+      patch("recovery/recovery.ts", "peersIn(goal.awaited()).length === 0", "true"),
+    ]);
+    // Few storms expose this bug, and a change of core changes which. The search ends at the first one.
+    expect(search(patched, 10 * SEEDS)).not.toBe("");
+  });

@@ -118,30 +118,30 @@ function alone(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "a merge prefers the value to the tombstone",
-    patches: [patch("version/reconcile.js", "versionIsTombstone(held, there) && ", "false && ")],
+    patches: [patch("version/reconcile.ts", "versionIsTombstone(held, there) && ", "false && ")],
     run: freed,
   },
   {
     bug: "the wall clock of one member decides",
     patches: [
-      patch("forgetting/expired-values.js", "? clock.nowMs() : 0", "? clock.expiry.wallMs() : 0"),
+      patch("forgetting/expired-values.ts", "? clock.nowMs() : 0", "? clock.expiry.wallMs() : 0"),
       patch(
-        "forgetting/expired-values.js",
+        "forgetting/expired-values.ts",
         "const atMs = clock.nowMs()",
         "const atMs = clock.expiry.wallMs()",
       ),
-      patch("forgetting/expired-server.js", "Math.min(untilMs, clock.nowMs())", "untilMs"),
+      patch("forgetting/expired-server.ts", "Math.min(untilMs, clock.nowMs())", "untilMs"),
     ],
     run: ahead,
   },
   {
     bug: "a clock that leapt ahead is believed at once",
-    patches: [patch("forgetting/expired-values.js", "= this.#longAgo.instantMs;", "= clock.nowMs();")],
+    patches: [patch("forgetting/expired-values.ts", "= this.#longAgo.instantMs;", "= clock.nowMs();")],
     run: leapt,
   },
   {
     bug: "a member believes its own clock alone",
-    patches: [patch("forgetting/expired-values.js", "clock.expiry.clocks * 2 > near.length", "true")],
+    patches: [patch("forgetting/expired-values.ts", "clock.expiry.clocks * 2 > near.length", "true")],
     run: alone,
   },
 ]);

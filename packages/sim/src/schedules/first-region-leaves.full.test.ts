@@ -71,13 +71,13 @@ function proposeAcross(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "the first region decides system keys while it leaves",
-    patches: [patch("topology/key-placement.js", "isTopologyKey(keyOfRecordKey(storageKey))", "true")],
+    patches: [patch("topology/key-placement.ts", "isTopologyKey(keyOfRecordKey(storageKey))", "true")],
     run: writeAfterTheCopy,
   },
   { bug: "the rows of system keys leave with the first region", patches: [NO_ROWS], run: chooseBefore },
   {
     bug: "the next region decides an epoch for a second time",
-    patches: [patch("moves/topology-changes.js", "this.#decider !== decisionOf(topology).region", "false")],
+    patches: [patch("moves/topology-changes.ts", "this.#decider !== decisionOf(topology).region", "false")],
     run: proposeAcross,
   },
 ]);

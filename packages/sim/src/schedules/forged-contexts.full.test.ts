@@ -80,13 +80,13 @@ function futureLockClaimed(key: OneKey): readonly string[] {
   return key.wrong;
 }
 
-const FUTURE_ACCEPTED = patch("version/seen-context.js", "contextMaxClock(unconfirmed) <= clock", "true");
+const FUTURE_ACCEPTED = patch("version/seen-context.ts", "contextMaxClock(unconfirmed) <= clock", "true");
 
 testPlanted([
   {
     bug: "a context may add any number of runs that no replica knows",
     patches: [
-      patch("version/seen-context.js", "UNCONFIRMED_RUNS_MAX = 32", "UNCONFIRMED_RUNS_MAX = Infinity"),
+      patch("version/seen-context.ts", "UNCONFIRMED_RUNS_MAX = 32", "UNCONFIRMED_RUNS_MAX = Infinity"),
     ],
     run: onOneKey(contextFilled, { limits: { siblingsMax: 64 } }),
   },

@@ -1,5 +1,6 @@
 /** Runs storms in which replicas remove tombstones as early as they may, and schedules that once brought a deleted value back. */
 import * as core from "@kvorum/core";
+import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { loadPatchedCore } from "../mutants/patched-core.ts";
@@ -16,7 +17,7 @@ import type { WorldOptions } from "../world/options.ts";
 import { testPlanted } from "./planted.fixture.ts";
 import { formed } from "../storms/script.ts";
 
-const SEEDS = 8;
+const SEEDS = IS_NIGHTLY ? 8 : 1;
 
 function search(
   code: CoreCode,
@@ -41,37 +42,38 @@ test.each(SHAPES)("nothing comes back, and nothing goes too early, while a membe
   expect(search(core, [shape], 1, true)).toEqual([]);
 });
 
-test.each([
-  {
-    bug: "members are asked once",
-    patches: [patch("forgetting/forget-round.js", "const QUESTIONS = 2;", "const QUESTIONS = 1;")],
-  },
-  {
-    bug: "members of one region are asked",
-    shapes: [TWO_REGIONS],
-    patches: [
-      patch(
-        "forgetting/forget-scope.js",
-        "isAskedIn(info, id))",
-        "isAskedIn(info, id) && id === regions[0].id)",
-      ),
-    ],
-  },
-  {
-    bug: "a restored member shares what others have forgotten",
-    patches: [
-      patch("recovery/restore-check.js", "if (outdated.length + namespaces.size === 0)", "if (true)"),
-    ],
-  },
-  {
-    bug: "a restored member keeps partitions that others took over",
-    shapes: [{ replicas: 3 }],
-    from: 10,
-    patches: [patch("moves/moves.js", "this.#held.delete(partition)", "known !== undefined")],
-  },
-])("planted: $bug", async ({ patches, shapes = SHAPES, from }) => {
-  expect(search(await loadPatchedCore(patches), shapes, from)).not.toEqual([]);
-});
+if (IS_NIGHTLY)
+  test.each([
+    {
+      bug: "members are asked once",
+      patches: [patch("forgetting/forget-round.ts", "const QUESTIONS = 2;", "const QUESTIONS = 1;")],
+    },
+    {
+      bug: "members of one region are asked",
+      shapes: [TWO_REGIONS],
+      patches: [
+        patch(
+          "forgetting/forget-scope.ts",
+          "isAskedIn(info, id))",
+          "isAskedIn(info, id) && id === regions[0].id)",
+        ),
+      ],
+    },
+    {
+      bug: "a restored member shares what others have forgotten",
+      patches: [
+        patch("recovery/restore-check.ts", "if (outdated.length + namespaces.size === 0)", "if (true)"),
+      ],
+    },
+    {
+      bug: "a restored member keeps partitions that others took over",
+      shapes: [{ replicas: 3 }],
+      from: 10,
+      patches: [patch("moves/moves.ts", "this.#held.delete(partition)", "known !== undefined")],
+    },
+  ])("planted: $bug", async ({ patches, shapes = SHAPES, from }) => {
+    expect(search(await loadPatchedCore(patches), shapes, from)).not.toEqual([]);
+  });
 
 /**
  * Fallback 4 holds a copy of a value for replica 3. The key is deleted, and the copy is delivered long after that. The
@@ -184,11 +186,11 @@ testPlanted([
   {
     bug: "copies that are kept for others do not count",
     patches: [
-      patch("forgetting/forget-server.js", "if (hints.keepsCopy(storageKey))", "if (false)"),
+      patch("forgetting/forget-server.ts", "if (hints.keepsCopy(storageKey))", "if (false)"),
       // Also disable the check for recent repair: members 3 and 4 cannot repair each other, which blocks forgetting too
       // and would hide this bug.
       patch(
-        "forgetting/forget-server.js",
+        "forgetting/forget-server.ts",
         "!this.#parts.isRepairedWithin(waitedMs, partitions, members)",
         "false",
       ),
@@ -198,26 +200,26 @@ testPlanted([
   {
     bug: "a restored member delivers hints before it knows what others have forgotten",
     patches: [
-      patch("hints/hints.js", "!isRecovering() && peers.reachable(target)", "peers.reachable(target)"),
+      patch("hints/hints.ts", "!isRecovering() && peers.reachable(target)", "peers.reachable(target)"),
     ],
     run: restoredCopy,
   },
   {
     bug: "a restored member keeps the copies that it had for others",
-    patches: [patch("hints/hints.js", "!isKept(copy.storageKey)", "false")],
+    patches: [patch("hints/hints.ts", "!isKept(copy.storageKey)", "false")],
     run: restoredCopy,
   },
   {
     bug: "acceptors keep what they have accepted",
     patches: [
-      patch("forgetting/forget-server.js", "state.record.length > 0)", "false)"),
-      patch("forgetting/forget-server.js", "if (hasRow &&", "if (false &&"),
+      patch("forgetting/forget-server.ts", "state.record.length > 0)", "false)"),
+      patch("forgetting/forget-server.ts", "if (hasRow &&", "if (false &&"),
     ],
     run: firstAgain,
   },
   {
     bug: "acceptors keep what they have accepted until the order comes",
-    patches: [patch("forgetting/forget-server.js", "state.record.length > 0)", "false)")],
+    patches: [patch("forgetting/forget-server.ts", "state.record.length > 0)", "false)")],
     run: missedOrder,
   },
 ]);

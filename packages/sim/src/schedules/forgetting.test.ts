@@ -204,7 +204,7 @@ function moveAll(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "members that an order to forget has not reached remove all that they have",
-    patches: [patch("forgetting/forget-server.js", "clocks.noteAnswered(partition, clock);", ";")],
+    patches: [patch("forgetting/forget-server.ts", "clocks.noteAnswered(partition, clock);", ";")],
     run: moveAll,
   },
 ]);

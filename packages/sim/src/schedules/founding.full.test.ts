@@ -172,7 +172,7 @@ testPlanted([
     bug: "an empty directory whose configuration lists no other member founds a cluster",
     patches: [
       patch(
-        "recovery/recovery.js",
+        "recovery/recovery.ts",
         'this.#enter("empty");',
         'this.#enter("empty"); if (this.#parts.topology.members.length === 1) this.found();',
       ),
@@ -182,24 +182,24 @@ testPlanted([
   {
     bug: "a majority of the members can found a cluster",
     patches: [
-      patch("recovery/recovery.js", "if (missing.length > 0)", "if (missing.length > 1)"),
-      patch("recovery/founding.js", "if (ids.includes(undefined))", "if (false)"),
+      patch("recovery/recovery.ts", "if (missing.length > 0)", "if (missing.length > 1)"),
+      patch("recovery/founding.ts", "if (ids.includes(undefined))", "if (false)"),
     ],
     run: loseTwoOfThree,
   },
   {
     bug: "clusters are told apart by their names alone",
-    patches: [patch("peers/hello-check.js", "hello.clusterId !== memory.clusterId", "false")],
+    patches: [patch("peers/hello-check.ts", "hello.clusterId !== memory.clusterId", "false")],
     run: foundAgain,
   },
   {
     bug: "a copy that lists no other member does not wait for calls",
-    patches: [patch("recovery/recovery.js", "const CALLS_AWAITED = 5;", "const CALLS_AWAITED = 0;")],
+    patches: [patch("recovery/recovery.ts", "const CALLS_AWAITED = 5;", "const CALLS_AWAITED = 0;")],
     run: restoreAndCallSoon,
   },
   {
     bug: "a recovery counts for members that the copy did not know",
-    patches: [patch("peers/hello-check.js", "member <= memory.recoveredLastId", "true")],
+    patches: [patch("peers/hello-check.ts", "member <= memory.recoveredLastId", "true")],
     run: restoreAndCallLate,
   },
 ]);

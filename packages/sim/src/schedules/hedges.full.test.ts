@@ -7,7 +7,7 @@ import type { CoreCode } from "../world/core-code.ts";
 import type { SimMember } from "../world/sim-member.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
-const HEDGES = "control/read-hedges.js";
+const HEDGES = "control/read-hedges.ts";
 
 /** Stalls a member, and returns a function that ends the stall. */
 type Stall = (member: SimMember) => () => void;
@@ -86,7 +86,7 @@ test("no read waits for a replica that is paused", () => {
 testPlanted([
   {
     bug: "reads leave a slow replica for another slow one",
-    patches: [patch("coordinator/read/get-operation.js", "!probes.isSlow(replica)", "true")],
+    patches: [patch("coordinator/read/get-operation.ts", "!probes.isSlow(replica)", "true")],
     run: (code) => allStall(code, pause),
   },
   {
@@ -106,7 +106,7 @@ testPlanted([
   },
   {
     bug: "a read without a hedge waits for one replica for ever",
-    patches: [patch("coordinator/read/get-operation.js", "OVERDUE_HEDGES = 4", "OVERDUE_HEDGES = 1e9")],
+    patches: [patch("coordinator/read/get-operation.ts", "OVERDUE_HEDGES = 4", "OVERDUE_HEDGES = 1e9")],
     run: (code) => allStall(code, hangReads),
   },
 ]);

@@ -10,7 +10,7 @@ import { testPlanted } from "./planted.fixture.ts";
 
 const CLIENTS = 20;
 const REQUESTS = 1_000;
-const NO_LINGER = patch("coordinator/operation/linger.js", "ANSWERED_MIN = 4", "ANSWERED_MIN = 1e9");
+const NO_LINGER = patch("coordinator/operation/linger.ts", "ANSWERED_MIN = 4", "ANSWERED_MIN = 1e9");
 
 /**
  * Returns a schedule that checks that all clients share each round, apart from the first few. `syncsPerRound` is the
@@ -88,12 +88,12 @@ testPlanted([
   },
   {
     bug: "a busy proposer is replaced for a pause that is shorter than its usual answer takes",
-    patches: [patch("coordinator/cas/proposer-hedges.js", "TOLERATED_TIMES = 2", "TOLERATED_TIMES = 0")],
+    patches: [patch("coordinator/cas/proposer-hedges.ts", "TOLERATED_TIMES = 2", "TOLERATED_TIMES = 0")],
     run: onOneKey(busyProposer),
   },
   {
     bug: "the longest backoff is shorter than a round, so two proposers preempt each other until the deadline",
-    patches: [patch("coordinator/cas/proposal-frame.js", "REST_ANSWERS_MAX = 16", "REST_ANSWERS_MAX = 0")],
+    patches: [patch("coordinator/cas/proposal-frame.ts", "REST_ANSWERS_MAX = 16", "REST_ANSWERS_MAX = 0")],
     run: onOneKey(slowRounds, {
       disk: { writeUs: 20, readUs: 20, syncUs: 100_000 },
       network: { ...CALM_NETWORK, delayUsMin: 10_000, delayUsMean: 20_000 },

@@ -103,12 +103,12 @@ test("a pause of the process is not taken for a stall of the disk", () => {
 testPlanted([
   {
     bug: "a member does not look at its disk",
-    patches: [patch("peers/links.js", "this.#parts.disk.onBeat();", "")],
+    patches: [patch("peers/links.ts", "this.#parts.disk.onBeat();", "")],
     run: (code) => hang(code, "syncs"),
   },
   {
     bug: "writes that wait for a stalled disk are left to time out",
-    patches: [patch("member/member.js", "operation.onDiskStalled()", "operation")],
+    patches: [patch("member/member.ts", "operation.onDiskStalled()", "operation")],
     run: (code) => hang(code, "reads"),
   },
 ]);

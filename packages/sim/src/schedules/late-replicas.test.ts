@@ -30,7 +30,7 @@ function readAfterWrite(
   return values.includes(write.id) ? wrong : [...wrong, "a read missed an acknowledged write"];
 }
 
-const REPLICATION = "coordinator/write/replication.js";
+const REPLICATION = "coordinator/write/replication.ts";
 const ANY_REPLICA = patch(REPLICATION, "!peers.reachable(replica) &&", "");
 const fill = (disk: SimDisk): void => void (disk.isFull = true);
 
@@ -50,7 +50,7 @@ testPlanted([
   },
   {
     bug: "a fallback coordinates a write that all replicas have refused",
-    patches: [ANY_REPLICA, patch("coordinator/write/writes.js", "present < replicas.length ?", "true ?")],
+    patches: [ANY_REPLICA, patch("coordinator/write/writes.ts", "present < replicas.length ?", "true ?")],
     // Try both kinds of write: a fallback stores a write itself only if it mints in its own run, as it does for a write
     // with a context.
     run: (code) => [false, true].flatMap((hasContext) => readAfterWrite(code, [1, 2, 3], fill, hasContext)),

@@ -71,7 +71,7 @@ testPlanted([
   {
     bug: "members that are lost have to agree to the epochs that follow",
     patches: [
-      patch("ring/placement.js", "members: members.filter((member) => !lost.has(member))", "members"),
+      patch("ring/placement.ts", "members: members.filter((member) => !lost.has(member))", "members"),
     ],
     run,
   },

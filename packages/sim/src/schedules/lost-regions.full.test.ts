@@ -152,14 +152,14 @@ function askNew(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "a region that has lost all its disks counts before it has its data",
-    patches: [patch("recovery/recovery-goal.js", "of needsOf(topology))", "of [])")],
+    patches: [patch("recovery/recovery-goal.ts", "of needsOf(topology))", "of [])")],
     run: startEmpty,
   },
   {
     bug: "a member with a new directory believes that it never had another one",
     patches: [
-      patch("recovery/founding.js", 'return "unfounded";', 'return "new";'),
-      patch("recovery/recovery.js", "assert(links.remembered().clusterId !== 0,", "assert(true,"),
+      patch("recovery/founding.ts", 'return "unfounded";', 'return "new";'),
+      patch("recovery/recovery.ts", "assert(links.remembered().clusterId !== 0,", "assert(true,"),
     ],
     run: lockAgain,
   },
@@ -167,7 +167,7 @@ testPlanted([
     bug: "a region that has lost its data, too, is enough",
     patches: [
       patch(
-        "recovery/recovery-goal.js",
+        "recovery/recovery-goal.ts",
         "const remote =",
         "if (open.some(({ length }) => length === 0)) return [];\nconst remote =",
       ),
@@ -176,17 +176,17 @@ testPlanted([
   },
   {
     bug: "what was compared with a recovering member is never compared again",
-    patches: [patch("recovery/recovery-goal.js", "|| hasRecovered(replica))", ")")],
+    patches: [patch("recovery/recovery-goal.ts", "|| hasRecovered(replica))", ")")],
     run: restoreTwo,
   },
   {
     bug: "members that have no replica of a namespace vouch for its data",
-    patches: [patch("recovery/recovery-goal.js", "replicas.slice(0, need.n)", "replicas")],
+    patches: [patch("recovery/recovery-goal.ts", "replicas.slice(0, need.n)", "replicas")],
     run: loseOnly,
   },
   {
     bug: "a region that has no data yet is enough",
-    patches: [patch("recovery/recovery-goal.js", 'change?.kind !== "fills" &&', "")],
+    patches: [patch("recovery/recovery-goal.ts", 'change?.kind !== "fills" &&', "")],
     run: askNew,
   },
 ]);

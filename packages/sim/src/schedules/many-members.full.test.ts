@@ -7,6 +7,7 @@ import {
   partitionOfSlot,
   slotOf,
 } from "@kvorum/core";
+import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { Fleet } from "../storms/fleet.ts";
@@ -167,9 +168,9 @@ function unknownFallback(code: CoreCode): readonly string[] {
   const island = membersOf(listOf(world, key));
   const [first = 0, , , fallback = 0] = island;
   for (const a of island) for (const b of world.ids) if (!island.includes(b)) world.cut(a, b);
-  world.pass(3_000);
+  // The removal is asked for before the cut is noticed, because afterwards it would be refused.
   command(world, { kind: "remove", member: fallback, state: "leaves" });
-  world.pass(5_000);
+  world.pass(8_000);
   expect(listOf(world, key).fallbacks).not.toContain(fallback);
   script.ended(script.put(1, key, { replicas: 1, fallbacks: "allow" }));
   world.pass(1_000);
@@ -211,30 +212,30 @@ testPlanted([
   {
     bug: "nothing is planned while any partition moves",
     patches: [
-      patch("topology/balance.js", "const isStill = ", "const isStill = lists.some(({ move }) => move) || "),
+      patch("topology/balance.ts", "const isStill = ", "const isStill = lists.some(({ move }) => move) || "),
     ],
     run: repairBesideAbsence,
   },
   {
     bug: "a draining replica waits for every absent member",
-    patches: [patch("moves/moves.js", "awaitsAbsent || links.linked(id)", "true")],
+    patches: [patch("moves/moves.ts", "awaitsAbsent || links.linked(id)", "true")],
     run: repairBesideAbsence,
   },
   {
     bug: "a report of one stage counts for the next",
-    patches: [patch("moves/planner.js", "current.epoch === epoch ? advanced(", "true ? advanced(")],
+    patches: [patch("moves/planner.ts", "current.epoch === epoch ? advanced(", "true ? advanced(")],
     run: repeatedReport,
   },
   {
     bug: "a link rests while a request waits for it",
-    patches: [patch("peers/heartbeat.js", "waitedMs > peer.roundTripMs.value", "false")],
+    patches: [patch("peers/heartbeat.ts", "waitedMs > peer.roundTripMs.value", "false")],
     run: silentStrangers,
   },
   {
     bug: "every member is asked",
     patches: [
       patch(
-        "forgetting/forget-scope.js",
+        "forgetting/forget-scope.ts",
         ".flatMap(holdersOf)",
         ".flatMap(() => topology.members.map(({ id }) => id))",
       ),
@@ -243,52 +244,53 @@ testPlanted([
   },
   {
     bug: "former members are not asked",
-    patches: [patch("ring/placement.js", "if (after === before)", "return after;\nif (after === before)")],
+    patches: [patch("ring/placement.ts", "if (after === before)", "return after;\nif (after === before)")],
     run: formerFallback,
   },
   {
     bug: "a former member leaves the list with a copy",
-    patches: [patch("forgetting/holdings.js", "due.filter(([partition]) => !holds(partition))", "due")],
+    patches: [patch("forgetting/holdings.ts", "due.filter(([partition]) => !holds(partition))", "due")],
     run: formerFallback,
   },
   {
     bug: "a fallback takes copies before a replica knows of it",
-    patches: [patch("forgetting/holdings.js", "return topology.epoch === 1 ||", "return true ||")],
+    patches: [patch("forgetting/holdings.ts", "return topology.epoch === 1 ||", "return true ||")],
     run: unknownFallback,
   },
   {
     bug: "forgetting goes on while a restored member has strays",
-    patches: [patch("forgetting/forget-history.js", "kept.length === 0", "true")],
+    patches: [patch("forgetting/forget-history.ts", "kept.length === 0", "true")],
     run: pausedStrays,
   },
 ]);
 
 const SLOW_PINGS = { pingEveryMs: 500, suspectAfterMs: 1_500, distantPingsMax: 2 };
 
-test("with members down in turns, a cluster in three regions grows, repairs and forgets, and no request fails", () => {
-  const shape = { members: 36, spares: 6, processes: 2, regions: 3, partitions: 32, requestsPerSecond: 20 };
-  const fleet = new Fleet(core, { ...shape, limits: { ...SLOW_PINGS, fallbacksMax: 1 } });
-  fleet.form();
-  const endTurns = fleet.takeTurns(1, 20);
-  fleet.grow();
-  const lost = fleet
-    .at({ zone: "zone-2" })
-    .filter((id) => fleet.open.includes(id))
-    .slice(0, 1);
-  fleet.stop(lost, true);
-  fleet.run(3);
-  fleet.giveUp(lost);
-  fleet.runUntil("it is balanced", () => fleet.isBalanced());
-  expect([fleet.replicasOn((id) => id > 36) > 0, fleet.replicasOn((id) => lost.includes(id))]).toEqual([
-    true,
-    0,
-  ]);
-  const removal = fleet.remove(5);
-  fleet.runUntil("the tombstones are gone", () => removal().left === 0, 240);
-  endTurns();
-  fleet.run(5);
-  expect([fleet.requests().failed, fleet.lostWrites()]).toEqual([[], []]);
-});
+if (IS_NIGHTLY)
+  test("with members down in turns, a cluster in three regions grows, repairs and forgets, and no request fails", () => {
+    const shape = { members: 36, spares: 6, processes: 2, regions: 3, partitions: 32, requestsPerSecond: 20 };
+    const fleet = new Fleet(core, { ...shape, limits: { ...SLOW_PINGS, fallbacksMax: 1 } });
+    fleet.form();
+    const endTurns = fleet.takeTurns(1, 20);
+    fleet.grow();
+    const lost = fleet
+      .at({ zone: "zone-2" })
+      .filter((id) => fleet.open.includes(id))
+      .slice(0, 1);
+    fleet.stop(lost, true);
+    fleet.run(3);
+    fleet.giveUp(lost);
+    fleet.runUntil("it is balanced", () => fleet.isBalanced());
+    expect([fleet.replicasOn((id) => id > 36) > 0, fleet.replicasOn((id) => lost.includes(id))]).toEqual([
+      true,
+      0,
+    ]);
+    const removal = fleet.remove(5);
+    fleet.runUntil("the tombstones are gone", () => removal().left === 0, 240);
+    endTurns();
+    fleet.run(5);
+    expect([fleet.requests().failed, fleet.lostWrites()]).toEqual([[], []]);
+  });
 
 test("a delete and an idle second cost as many messages with 48 members as with 24", () => {
   const [few, many] = [24, 48].map((members) => {

@@ -93,7 +93,7 @@ testPlanted([
   {
     bug: "a partition moves on before it is the same at the newcomer",
     patches: [
-      patch("moves/moves.js", "!this.#parts.log.isVerifiedSince(peer, partition, step.sinceMs)", "false"),
+      patch("moves/moves.ts", "!this.#parts.log.isVerifiedSince(peer, partition, step.sinceMs)", "false"),
     ],
     run: joinBesideStaleReplica,
   },

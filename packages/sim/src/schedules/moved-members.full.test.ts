@@ -31,17 +31,17 @@ function moveAll(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "a member that calls to be called back is not asked where it is",
-    patches: [patch("peers/links.js", "this.#learnAddresses(link, addresses);", "")],
+    patches: [patch("peers/links.ts", "this.#learnAddresses(link, addresses);", "")],
     run: moveAll,
   },
   {
     bug: "addresses that are forgotten with the process",
-    patches: [patch("storage/metadata-store.js", "storage.append(ADDRESSES_KEY,", "(() => undefined)(")],
+    patches: [patch("storage/metadata-store.ts", "storage.append(ADDRESSES_KEY,", "(() => undefined)(")],
     run: moveAll,
   },
   {
     bug: "a member that lost its disk begins to count its addresses anew",
-    patches: [patch("topology/address-book.js", "version: heard.version + 1", "version: known.version")],
+    patches: [patch("topology/address-book.ts", "version: heard.version + 1", "version: known.version")],
     run: moveAll,
   },
 ]);

@@ -10,9 +10,9 @@ import { A, B, BULKY_BYTES, C, FAR, type OneKey, REPLICAS, X, Y, onOneKey } from
 import { testPlanted } from "./planted.fixture.ts";
 import { takeOver } from "./regions.fixture.ts";
 
-const ASK = "coordinator/cas/ask.js";
-const PLAN = "coordinator/cas/plan.js";
-const PROPOSAL = "coordinator/cas/proposal-operation.js";
+const ASK = "coordinator/cas/ask.ts";
+const PLAN = "coordinator/cas/plan.ts";
+const PROPOSAL = "coordinator/cas/proposal-operation.ts";
 
 /** The size of a reply that is too large to be recorded. */
 const UNRECORDED_BYTES = 66_000;

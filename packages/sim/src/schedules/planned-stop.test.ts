@@ -8,7 +8,7 @@ testPlanted([
     bug: "a member that leaves is still asked to coordinate",
     patches: [
       patch(
-        "peers/peer-table.js",
+        "peers/peer-table.ts",
         "!known.isRecovering && known.leavingMs === Infinity",
         "!known.isRecovering",
       ),

@@ -1,11 +1,11 @@
 /**
- * Runs a scripted schedule twice: it must pass with the real core, and fail with a planted bug. Meant for bugs that
- * random seeds rarely reach.
+ * Tests scripted schedules, which are meant for bugs that random seeds rarely reach. Each must pass with the real core. The nightly
+ * set also plants the bug, to show that the schedule would notice it.
  */
 import * as core from "@kvorum/core";
 import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";
-import { type Patch, loadPatchedCore } from "../mutants/patched-core.ts";
+import { type Patch, loadPatchedCore, patchedSources } from "../mutants/patched-core.ts";
 import type { CoreCode } from "../world/core-code.ts";
 
 export interface Schedule {
@@ -13,11 +13,22 @@ export interface Schedule {
   readonly patches: readonly Patch[];
   /** Runs the schedule on `code`, and returns a description of each problem found. */
   readonly run: (code: CoreCode) => readonly string[];
+  /** Matches the problem that the bug must cause. Any other problem would not show that the intended check works. */
+  readonly problem?: RegExp;
 }
 
 export function testPlanted(schedules: readonly Schedule[]): void {
-  test.each(schedules)("planted: $bug", async ({ patches, run }) => {
+  const distinct = schedules.filter(
+    ({ run }, at) => schedules.findIndex((other) => other.run === run) === at,
+  );
+  test.each(distinct)("guards against: $bug", ({ run }) => {
     expect(run(core)).toEqual([]);
-    if (IS_NIGHTLY) expect(run(await loadPatchedCore(patches))).not.toEqual([]);
   });
+  test("the planted bugs fit into core", () => {
+    for (const { patches } of schedules) expect(() => patchedSources(patches)).not.toThrow();
+  });
+  if (IS_NIGHTLY)
+    test.each(schedules)("planted: $bug", async ({ patches, run, problem = /./ }) => {
+      expect(run(await loadPatchedCore(patches))).toContainEqual(expect.stringMatching(problem));
+    });
 }

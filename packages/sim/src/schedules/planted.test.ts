@@ -23,8 +23,8 @@ function cutOff(script: Script, a: number, b: number): void {
  * would notice a new id, and send the member into recovery after all.
  */
 const ignoresDoubt = [
-  patch("member/boot.js", "(memory.isRecovering || doubt !== null)", "false"),
-  patch("member/boot.js", "directoryId === 0 || isRecovering || doubt !== null", "directoryId === 0"),
+  patch("member/boot.ts", "(memory.isRecovering || doubt !== null)", "false"),
+  patch("member/boot.ts", "directoryId === 0 || isRecovering || doubt !== null", "directoryId === 0"),
 ];
 
 interface Loss {
@@ -68,7 +68,7 @@ const schedules: readonly Schedule[] = [
   {
     // Bug: all boots of a member share one run of dots, so a new dot claims a write that the member has lost (kv679).
     bug: "dots per member",
-    patches: [patch("replica/minter.js", "this.#actorStart = start;", "this.#actorStart = 1;")],
+    patches: [patch("replica/minter.ts", "this.#actorStart = start;", "this.#actorStart = 1;")],
     run: (code) => {
       const { script, world, key } = formed(code);
       const forgetful = world.member(1);
@@ -91,9 +91,9 @@ const schedules: readonly Schedule[] = [
     // Bug: reads return a write that is not on the replica's disk yet, and a power cut then destroys it.
     bug: "uncommitted is served",
     patches: [
-      patch("replica/replica.js", "this.#latest ? entry.latest : entry.committed", "entry.latest"),
+      patch("replica/replica.ts", "this.#latest ? entry.latest : entry.committed", "entry.latest"),
       patch(
-        "coordinator/read/get-operation.js",
+        "coordinator/read/get-operation.ts",
         "this.#answer(position, entry.committed);",
         "this.#answer(position, entry.latest);",
       ),
@@ -120,7 +120,7 @@ const schedules: readonly Schedule[] = [
     bug: "read that levels first does not wait",
     patches: [
       patch(
-        "coordinator/read/get-operation.js",
+        "coordinator/read/get-operation.ts",
         'if (this.#request.repair === "before" && this.#bringLevel())\n            return;',
         'if (this.#request.repair === "before")\n            this.#bringLevel();',
       ),

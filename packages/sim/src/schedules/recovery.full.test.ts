@@ -64,7 +64,7 @@ const schedules: readonly Schedule[] = [
     bug: "what an acceptor has let go of is not taken over",
     patches: [
       patch(
-        "antientropy/acceptor-fetch.js",
+        "antientropy/acceptor-fetch.ts",
         "isBallot(decodeAcceptorRow(row)?.accepted ?? NO_BALLOT)",
         "(decodeAcceptorRow(row)?.record.length ?? 0) > 0",
       ),
@@ -106,7 +106,7 @@ const schedules: readonly Schedule[] = [
   {
     // Member 3 acknowledges a write, loses its disk, and recovers from members that have not committed the write yet.
     bug: "what a member acknowledged before it lost its disk is counted",
-    patches: [patch("member/member.js", "operation.onPeerForgot(peer)", "void operation")],
+    patches: [patch("member/member.ts", "operation.onPeerForgot(peer)", "void operation")],
     run: (code) => {
       const { script, world, key } = formed(code);
       const [first, third] = [world.member(1), world.member(3)];
@@ -131,7 +131,7 @@ const schedules: readonly Schedule[] = [
     // Recovering member 3 compares itself with member 2 before that has the write. Member 1, unaware of the loss, then
     // counts the old acknowledgement of 3 and the new one of 2 as a quorum.
     bug: "an exchange counts that began before all had heard of the loss",
-    patches: [patch("recovery/recovery.js", "const unmet = links.unmet();", "const unmet = [];")],
+    patches: [patch("recovery/recovery.ts", "const unmet = links.unmet();", "const unmet = [];")],
     run: (code) => {
       const { script, world, key } = formed(code);
       const [first, second, third] = [world.member(1), world.member(2), world.member(3)];
@@ -170,7 +170,7 @@ const schedules: readonly Schedule[] = [
     bug: "what a member remembers that recovers itself is ignored",
     patches: [
       patch(
-        "peers/hello-check.js",
+        "peers/hello-check.ts",
         "return this.#judgeDirectory(hello) ??",
         'return (hello.isRecovering ? { outcome: "agreed" } : null) ?? this.#judgeDirectory(hello) ??',
       ),
@@ -200,8 +200,8 @@ const schedules: readonly Schedule[] = [
     // Members 2 and 5 share no partition, so neither needs the other to recover. Each recovers while the other is down.
     bug: "a peer is known by its newest directory alone",
     patches: [
-      patch("peers/hello-check.js", "if (memory.formerDirectoryIds.includes(known))", "if (false)"),
-      patch("peers/hello-check.js", " && !formerDirectoryIds.includes(knownAs)", ""),
+      patch("peers/hello-check.ts", "if (memory.formerDirectoryIds.includes(known))", "if (false)"),
+      patch("peers/hello-check.ts", " && !formerDirectoryIds.includes(knownAs)", ""),
     ],
     run: (code) => {
       const { world } = formed(code, { members: 5 });
@@ -229,7 +229,7 @@ const schedules: readonly Schedule[] = [
   {
     // The journal has dropped the rounds that the engine had flushed, and then the engine's files are reverted to an older state.
     bug: "an engine that is older than its journal counts",
-    patches: [patch("storage/journal/recovery.js", "markedThrough < flushedThrough", "false")],
+    patches: [patch("storage/journal/recovery.ts", "markedThrough < flushedThrough", "false")],
     run: (code) => {
       const { script, world, key } = formed(code);
       const third = world.member(3);
@@ -253,7 +253,7 @@ const schedules: readonly Schedule[] = [
   {
     // Simulates a copy of a directory that lacks a file. The saved hash trees still describe the missing records.
     bug: "sums on disk are believed of a directory that lacks records",
-    patches: [patch("member/boot.js", "doubt !== null && doubt.onlyIn === undefined", "false")],
+    patches: [patch("member/boot.ts", "doubt !== null && doubt.onlyIn === undefined", "false")],
     run: (code) => {
       const { script, world, key } = formed(code);
       const write = script.ok(script.put(1, key, { replicas: 3 }));
@@ -277,7 +277,7 @@ const schedules: readonly Schedule[] = [
     bug: "a corrupt record is not fetched from a member that recovers",
     patches: [
       patch(
-        "coordinator/read/corrupt-record-repair.js",
+        "coordinator/read/corrupt-record-repair.ts",
         "this.parts.peers.linked(replica)",
         "this.parts.peers.reachable(replica)",
       ),
@@ -449,7 +449,7 @@ function snapshotIsReverted(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "a directory that went back is not recognised",
-    patches: [patch("peers/hello-check.js", "heardRound > startRound", "false")],
+    patches: [patch("peers/hello-check.ts", "heardRound > startRound", "false")],
     run: snapshotIsReverted,
   },
 ]);

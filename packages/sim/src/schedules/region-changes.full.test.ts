@@ -99,7 +99,7 @@ function gather(code: CoreCode): readonly string[] {
   return keys.judge(world.memberIds);
 }
 
-const isReadyAtOnce = patch("moves/handover-sync.js", "!log.isIntactSince(", "false && !log.isIntactSince(");
+const isReadyAtOnce = patch("moves/handover-sync.ts", "!log.isIntactSince(", "false && !log.isIntactSince(");
 
 testPlanted([
   { bug: "a region serves before it has its data", patches: [isReadyAtOnce], run: grow },
@@ -111,7 +111,7 @@ testPlanted([
   },
   {
     bug: "a region that is to have nothing of a namespace any more says so at once",
-    patches: [patch("moves/clearing-pass.js", "isGone(namespaceOfRow(borrowed, value))", "false")],
+    patches: [patch("moves/clearing-pass.ts", "isGone(namespaceOfRow(borrowed, value))", "false")],
     run: gather,
   },
   {

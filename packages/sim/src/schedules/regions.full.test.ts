@@ -162,42 +162,42 @@ function writeApart(code: CoreCode): readonly string[] {
 testPlanted([
   {
     bug: "a region gets what it does not have",
-    patches: [patch("ring/regions.js", "return regions === undefined ||", "return true ||")],
+    patches: [patch("ring/regions.ts", "return regions === undefined ||", "return true ||")],
     run: writeApart,
   },
   {
     bug: "another region goes on with the run of conditional writes",
     patches: [
       patch(
-        "coordinator/cas/proposal-frame.js",
+        "coordinator/cas/proposal-frame.ts",
         "const { run } = placement.decisionOf(namespace);",
         "const run = 0;",
       ),
-      patch("coordinator/cas/ask.js", "run: this.#run,", "run: 0,"),
+      patch("coordinator/cas/ask.ts", "run: this.#run,", "run: 0,"),
     ],
     run: loseDecider,
   },
   {
     bug: "a record counts as sent as it was when it left",
-    patches: [patch("hints/hint-sender.js", "revision === hint.revision", "true")],
+    patches: [patch("hints/hint-sender.ts", "revision === hint.revision", "true")],
     // Try several counts, because the bug shows only if the last write comes while a record is in flight.
     run: (code) => [2, 3, 4, 5].flatMap((writes) => writeOften(code, writes)),
   },
   {
     bug: "a region passes nothing on",
-    patches: [patch("hints/region-delivery.js", "member === this.parts.self", "true")],
+    patches: [patch("hints/region-delivery.ts", "member === this.parts.self", "true")],
     run: readAlone,
   },
   {
     bug: "what is owed is in memory alone",
-    patches: [patch("hints/backlog.js", 'storage.append(key, row, "os", STORED, 0);', "")],
+    patches: [patch("hints/backlog.ts", 'storage.append(key, row, "os", STORED, 0);', "")],
     run: writeWhileCut,
   },
   {
     bug: "the time says which replica compares with another region",
     patches: [
       patch(
-        "antientropy/routine-exchanges.js",
+        "antientropy/routine-exchanges.ts",
         "(this.#turns.get(region.id) ?? Math.floor(clock.readingMs() / limits.regionExchangeEveryMs)) + 1",
         "Math.floor(clock.readingMs() / limits.regionExchangeEveryMs)",
       ),

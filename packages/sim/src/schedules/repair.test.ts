@@ -43,7 +43,7 @@ testPlanted([
     bug: "a hint is deleted when it is sent, and the link breaks",
     patches: [
       patch(
-        "hints/hints.js",
+        "hints/hints.ts",
         "outcomesOf(page.rows.length, code, reply ?? undefined)",
         'page.rows.map(() => "OK")',
       ),
@@ -64,8 +64,8 @@ testPlanted([
     // Put both keys in one slot, so that member 3's slot is not empty and the keys must be compared.
     bug: "leaves are compared by the keys that both have",
     patches: [
-      patch("antientropy/range-sync.js", "if (isOlder)", "if (isOlder || held === null)"),
-      patch("antientropy/range-sync.js", "if (lacking.has(at))", "if (false)"),
+      patch("antientropy/range-sync.ts", "if (isOlder)", "if (isOlder || held === null)"),
+      patch("antientropy/range-sync.ts", "if (lacking.has(at))", "if (false)"),
     ],
     run: (code) => lacks(missed(code, { exchangeEveryMs: 500 }, "{slot}a", "{slot}b")),
   },

@@ -306,10 +306,10 @@ function killedOften(code: CoreCode): readonly string[] {
   return new RestoreRuns(code, new Prng(1), "siblings").runMany(scene.restored(), scene.nowMs, 300);
 }
 
-const PLAN = "backup/plan.js";
-const RESTORE = "backup/restore.js";
-const STEPS = "backup/clock-steps.js";
-const BACKUP = "backup/backup.js";
+const PLAN = "backup/plan.ts";
+const RESTORE = "backup/restore.ts";
+const STEPS = "backup/clock-steps.ts";
+const BACKUP = "backup/backup.ts";
 
 testPlanted([
   {
@@ -319,7 +319,7 @@ testPlanted([
   },
   {
     bug: "an instant is complete if any region is",
-    patches: [patch("backup/catalogue.js", "new Set(covered.map((each) => each.region))", "[]")],
+    patches: [patch("backup/catalogue.ts", "new Set(covered.map((each) => each.region))", "[]")],
     run: oneLaneEndsEarly,
   },
   {
@@ -335,7 +335,7 @@ testPlanted([
   {
     bug: "the longest chain counts as the newest",
     patches: [
-      patch("backup/catalogue.js", "b.head.coverage.looked.stamp - a.head.coverage.looked.stamp", "0"),
+      patch("backup/catalogue.ts", "b.head.coverage.looked.stamp - a.head.coverage.looked.stamp", "0"),
     ],
     run: abandonedFork,
   },
@@ -351,12 +351,12 @@ testPlanted([
   },
   {
     bug: "steps of the clock are noticed only while the backup runs",
-    patches: [patch("backup/log-follower.js", "onReading(change);", ";")],
+    patches: [patch("backup/log-follower.ts", "onReading(change);", ";")],
     run: wrongClocks(HOUR_MS, true),
   },
   {
     bug: "pruning trusts the wall clock",
-    patches: [patch("backup/prune.js", "at.stamp <= since.stamp && ", "")],
+    patches: [patch("backup/prune.ts", "at.stamp <= since.stamp && ", "")],
     run: pruningUnderWrongClocks,
   },
   {

@@ -132,18 +132,18 @@ function restoredUnaware(code: CoreCode, added: "region" | "members"): readonly 
 }
 
 const CURRENT_AFTER_LOSS = patch(
-  "recovery/restore-check.js",
+  "recovery/restore-check.ts",
   "this.#markCurrent([...topology.preferenceLists.keys()]);",
   "clocks.noteCurrent(clock.reading());",
 );
 
-const NO_OMISSION = patch("forgetting/forget-server.js", "this.clocks.noteOmission(", "void (");
+const NO_OMISSION = patch("forgetting/forget-server.ts", "this.clocks.noteOmission(", "void (");
 
 const FILED_BY_ID = [
-  patch("forgetting/forget-server.js", "[regionNameOf(topology, self)]", "[`${topology.region}`]"),
-  patch("forgetting/forget-server.js", "asked.add(name)", "asked.add(`${id}`)"),
+  patch("forgetting/forget-server.ts", "[regionNameOf(topology, self)]", "[`${topology.region}`]"),
+  patch("forgetting/forget-server.ts", "asked.add(name)", "asked.add(`${id}`)"),
   patch(
-    "recovery/restore-check.js",
+    "recovery/restore-check.ts",
     "regionNameOf(this.#parts.topology, this.#parts.self)",
     "`${this.#parts.topology.region}`",
   ),
@@ -167,22 +167,22 @@ testPlanted([
   },
   {
     bug: "a region that gets a namespace again does not learn of the orders that left it out",
-    patches: [patch("forgetting/forget-clocks.js", "this.noteOmission(omission);", ";")],
+    patches: [patch("forgetting/forget-clocks.ts", "this.noteOmission(omission);", ";")],
     run: askedRegionRemoved,
   },
   {
     bug: "a restored member serves before it has removed a namespace that its region has given up",
-    patches: [patch("recovery/restore-check.js", "clearing.uncleared()", "[]")],
+    patches: [patch("recovery/restore-check.ts", "clearing.uncleared()", "[]")],
     run: restoredBeforeReturn,
   },
   {
     bug: "an outdated namespace is removed although no newer replica has it",
-    patches: [patch("recovery/restore-check.js", "returned.filter(() => holds(partition))", "[]")],
+    patches: [patch("recovery/restore-check.ts", "returned.filter(() => holds(partition))", "[]")],
     run: returnedAndLost,
   },
   {
     bug: "a copy from after the return of a namespace counts as outdated",
-    patches: [patch("moves/clearing.js", "this.#arrivals.set(namespace, clock.reading());", "")],
+    patches: [patch("moves/clearing.ts", "this.#arrivals.set(namespace, clock.reading());", "")],
     run: (code) => wholeRegionRestored(code, "after"),
   },
   {
@@ -197,7 +197,7 @@ testPlanted([
   },
   {
     bug: "a member that has served since its restore removes its data when it hears of an order",
-    patches: [patch("recovery/restore-check.js", "clock < own.lastLoss", "false")],
+    patches: [patch("recovery/restore-check.ts", "clock < own.lastLoss", "false")],
     run: (code) => restoredUnaware(code, "region"),
   },
   {

@@ -66,6 +66,20 @@ function restoredAcrossMoves(code: CoreCode): readonly string[] {
   return restores.judge();
 }
 
+/** Member 4 is restored from a copy that knows the last order, but is older than the move of some partitions to it. */
+function newerCopyBeforeMove(code: CoreCode): readonly string[] {
+  const restores = new Restores(code, 5, { spares: 1 });
+  restores.write();
+  const copies = [1, 2, 3].map((id) => restores.copy(id));
+  restores.forget();
+  copies.push(restores.copy(4));
+  restores.change({ kind: "weigh", member: 4, weight: 50 });
+  // One more member keeps its disk, and so preserves the topology.
+  grow(restores, 1);
+  restores.restore(copies);
+  return restores.judge();
+}
+
 /**
  * Every replica of some partitions loses its disk and starts empty. Later, an old copy of one of those disks is found and restored.
  */
@@ -104,30 +118,35 @@ function replicaBehind(code: CoreCode): readonly string[] {
 
 testPlanted([
   {
+    bug: "a copy from before a move vouches for the partition",
+    patches: [patch("recovery/last-copy.ts", " && since <= clocks.intactEpoch", "")],
+    run: newerCopyBeforeMove,
+  },
+  {
     bug: "an outdated copy is removed although no newer replica has its partitions",
-    patches: [patch("recovery/last-copy.js", "const witnesses =", "return true;\nconst witnesses =")],
+    patches: [patch("recovery/last-copy.ts", "const witnesses =", "return true;\nconst witnesses =")],
     run: (code) => copiesOfAllAges(code).judge(),
   },
   {
     bug: "members that join do not learn what was forgotten before",
-    patches: [patch("forgetting/forget-history.js", "server.learn(clocks);", "")],
+    patches: [patch("forgetting/forget-history.ts", "server.learn(clocks);", "")],
     run: othersExchanged,
   },
   {
     bug: "a restored member removes partitions that have moved away since, without handing them over",
-    patches: [patch("moves/moves.js", "if (strays.size > 0)", "if (false)")],
+    patches: [patch("moves/moves.ts", "if (strays.size > 0)", "if (false)")],
     run: restoredAcrossMoves,
   },
   {
     bug: "replicas that recovered from nothing are believed to have what a copy has",
-    patches: [patch("recovery/restore-check.js", "lastLoss > own.lastUse", "false")],
+    patches: [patch("recovery/restore-check.ts", "lastLoss > own.lastUse", "false")],
     run: copyFoundLater,
   },
   {
     bug: "keys are forgotten while a replica is behind",
     patches: [
       patch(
-        "forgetting/forget-server.js",
+        "forgetting/forget-server.ts",
         "!this.#parts.isRepairedWithin(waitedMs, partitions, members)",
         "false",
       ),

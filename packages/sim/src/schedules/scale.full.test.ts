@@ -269,50 +269,50 @@ testPlanted([
   {
     bug: "stored trees are not loaded",
     patches: [
-      patch("hashtree/hash-trees.js", "this.#disk.load(stored);", "this.#disk.load(stored.slice(1));"),
+      patch("hashtree/hash-trees.ts", "this.#disk.load(stored);", "this.#disk.load(stored.slice(1));"),
     ],
     run: restart,
   },
   {
     bug: "a snapshot hides the changes that are in flight",
-    patches: [patch("hashtree/tree-store.js", "trees.pending[slot] !== 0", "false")],
+    patches: [patch("hashtree/tree-store.ts", "trees.pending[slot] !== 0", "false")],
     run: restart,
   },
   {
     bug: "two rebuilds share one read position",
-    patches: [patch("hashtree/hash-tree-rebuild.js", "if (this.#isBusy)\n            return;", "")],
+    patches: [patch("hashtree/hash-tree-rebuild.ts", "if (this.#isBusy)\n            return;", "")],
     run: corruptBlocks,
   },
   {
     bug: "the trees of slots that lost records are believed",
-    patches: [patch("member/member.js", "this.#background.hashTrees.distrust(slots);", ";")],
+    patches: [patch("member/member.ts", "this.#background.hashTrees.distrust(slots);", ";")],
     run: corruptBlocks,
   },
   {
     bug: "leaves do not grow with the data",
-    patches: [patch("hashtree/hash-trees.js", "depth < DEPTH_MAX &&", "false &&")],
+    patches: [patch("hashtree/hash-trees.ts", "depth < DEPTH_MAX &&", "false &&")],
     run: oneDifference,
   },
   {
     bug: "a leaf is read at the first sight of a difference",
-    patches: [patch("antientropy/exchange.js", "differing.length > 0 &&", "false &&")],
+    patches: [patch("antientropy/exchange.ts", "differing.length > 0 &&", "false &&")],
     run: writesInFlight,
   },
   {
     bug: "a page is merged into what was read before a client's write",
-    patches: [patch("storage/records/record-store.js", " || !watch.isUnchanged(key)", "")],
+    patches: [patch("storage/records/record-store.ts", " || !watch.isUnchanged(key)", "")],
     run: lostDisk,
   },
   {
     bug: "recovery has no floor",
-    patches: [patch("antientropy/shared-partitions.js", '? "recovery"', '? "exchange"')],
+    patches: [patch("antientropy/shared-partitions.ts", '? "recovery"', '? "exchange"')],
     run: lostDisk,
   },
   {
     bug: "partitions are reported when the whole exchange has ended",
     patches: [
       patch(
-        "antientropy/exchange.js",
+        "antientropy/exchange.ts",
         "if (this.#inSync.length > 0)",
         'if (this.#inSync.length > 0 && this.#open.size === 0 && this.#code === "OK")',
       ),
@@ -323,33 +323,33 @@ testPlanted([
     bug: "a copy starts over",
     patches: [
       patch(
-        "antientropy/exchange.js",
+        "antientropy/exchange.ts",
         "return !sameSum(own, theirs);",
         "return !sameSum(own, theirs) || !isZero(own);",
       ),
-      patch("antientropy/exchange.js", "isZero(own) || isZero(theirs.sum)", "true"),
-      patch("antientropy/range-sync.js", "theirs.size === 0 ||", "true ||"),
+      patch("antientropy/exchange.ts", "isZero(own) || isZero(theirs.sum)", "true"),
+      patch("antientropy/range-sync.ts", "theirs.size === 0 ||", "true ||"),
     ],
     run: (code) => interruptedCopy(code, [3]),
   },
   {
     bug: "references on disk are not read back",
-    patches: [patch("hints/backlog.js", "if (this.#isReading ||", "if (true ||")],
+    patches: [patch("hints/backlog.ts", "if (this.#isReading ||", "if (true ||")],
     run: catchUp,
   },
   {
     bug: "exchanges go on while a member catches up",
-    patches: [patch("hints/backlog.js", "> CATCHING_UP_KEYS", "> Infinity")],
+    patches: [patch("hints/backlog.ts", "> CATCHING_UP_KEYS", "> Infinity")],
     run: catchUp,
   },
   {
     bug: "new writes wait for the budget to cross",
-    patches: [patch("hints/region-backlog.js", "sendsFresh: true", "sendsFresh: false")],
+    patches: [patch("hints/region-backlog.ts", "sendsFresh: true", "sendsFresh: false")],
     run: busyRegion,
   },
   {
     bug: "one page at a time crosses",
-    patches: [patch("hints/hint-sender.js", "old: 8", "old: 1")],
+    patches: [patch("hints/hint-sender.ts", "old: 8", "old: 1")],
     run: regionOutage,
   },
 ]);

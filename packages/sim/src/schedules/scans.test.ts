@@ -142,7 +142,7 @@ testPlanted([
     bug: "one replica's word is enough to pass over a gap",
     patches: [
       patch(
-        "coordinator/scan/scan-operation.js",
+        "coordinator/scan/scan-operation.ts",
         "if (this.#answers.size === this.#asked.size)",
         "if (this.#isLook || this.#answers.size === this.#asked.size)",
       ),

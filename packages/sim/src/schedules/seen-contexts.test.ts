@@ -86,7 +86,7 @@ testPlanted([
     bug: "a clock that leaps has forgotten",
     patches: [
       patch(
-        "coordinator/write/put-operation.js",
+        "coordinator/write/put-operation.ts",
         "Math.min(clock.reading() - limits.recordAgeMsMax * HLC_TICKS, forgotten())",
         "clock.reading() - limits.recordAgeMsMax * HLC_TICKS",
       ),
@@ -97,13 +97,13 @@ testPlanted([
     bug: "what one replica may know counts as forgotten",
     patches: [
       patch(
-        "coordinator/write/put-operation.js",
+        "coordinator/write/put-operation.ts",
         "this.#lookedAt < this.where.replicas.length ||",
         "this.#lookedAt === 0 ||",
       ),
       // Forgetting repairs the old write first, which would hide this bug. Without the bug the write is safe either way.
       patch(
-        "forgetting/forget-server.js",
+        "forgetting/forget-server.ts",
         "!this.#parts.isRepairedWithin(waitedMs, partitions, members)",
         "false",
       ),

@@ -4,7 +4,7 @@ import { type Schedule, testPlanted } from "./planted.fixture.ts";
 import { formed } from "../storms/script.ts";
 
 const joins = patch(
-  "coordinator/operation/shared-rounds.js",
+  "coordinator/operation/shared-rounds.ts",
   "this.#wait(current, asked);",
   "current.asked.push(asked);",
 );

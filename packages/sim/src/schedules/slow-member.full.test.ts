@@ -1,5 +1,6 @@
 /** Tests that one slow member does not delay clients of the other members. `npm run sim -- --delays` prints the figures. */
 import * as core from "@kvorum/core";
+import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { type SlowFault, type SlowLoad, judgeSlowMember, slowLoads } from "../storms/slow-member.ts";
@@ -10,7 +11,10 @@ import { testPlanted } from "./planted.fixture.ts";
 const loads = [
   ...slowLoads(0),
   ...slowLoads(1).filter(({ members, keys }) => members === 3 && keys === "hot"),
-];
+].filter(
+  ({ members, client, keys, seed }) =>
+    IS_NIGHTLY || (members === 3 && seed === 0 && (client === "pool") === (keys === "spread")),
+);
 
 test.each(loads)("$members members, $client, $keys keys, seed $seed: no fault is felt", (load) => {
   expect(judgeSlowMember(core, load).flatMap(({ problems }) => problems)).toEqual([]);
@@ -24,23 +28,23 @@ function felt(fault: SlowFault, load: Partial<SlowLoad> = {}): (code: CoreCode) 
 testPlanted([
   {
     bug: "a small scan waits for a disk as long as a large one",
-    patches: [patch("coordinator/scan/scan-operation.js", "HEDGE_FACTOR_MIN = 0.5", "HEDGE_FACTOR_MIN = 8")],
+    patches: [patch("coordinator/scan/scan-operation.ts", "HEDGE_FACTOR_MIN = 0.5", "HEDGE_FACTOR_MIN = 8")],
     // Few short loads show this bug. With this seed, two scans wait for the hanging disk.
     run: felt("disk hangs", { shortMs: 300, seed: 1 }),
   },
   {
     bug: "DBSIZE asks a slow replica",
-    patches: [patch("coordinator/scan/count-operation.js", "=> !probes.isSlow(member)", "=> true")],
+    patches: [patch("coordinator/scan/count-operation.ts", "=> !probes.isSlow(member)", "=> true")],
     run: felt("hangs", { shortMs: 300 }),
   },
   {
     bug: "each_quorum sends to one replica of the other region",
-    patches: [patch("hints/hint-sender.js", "URGENT_RECEIVERS = 2", "URGENT_RECEIVERS = 1")],
+    patches: [patch("hints/hint-sender.ts", "URGENT_RECEIVERS = 2", "URGENT_RECEIVERS = 1")],
     run: felt("hangs", { members: 8, client: "each_quorum", shortMs: 300 }),
   },
   {
     bug: "a peer that keeps pausing is allowed ever more time",
-    patches: [patch("replica/probes.js", "this.#areOthersPrompt(peer)", "false")],
+    patches: [patch("replica/probes.ts", "this.#areOthersPrompt(peer)", "false")],
     run: felt("restarted", { members: 5, seed: 3 }),
   },
 ]);

@@ -145,29 +145,29 @@ function bytes(text: string): Uint8Array {
 testPlanted([
   {
     bug: "a member that was ready gets its data from its neighbours alone",
-    patches: [patch("recovery/recovery-goal.js", "isHandover: true", "isHandover: false")],
+    patches: [patch("recovery/recovery-goal.ts", "isHandover: true", "isHandover: false")],
     run: loseReady,
   },
   {
     bug: "a region decides before it has what the one before has acknowledged",
-    patches: [patch("moves/handover-sync.js", "!log.isIntactSince(", "false && !log.isIntactSince(")],
+    patches: [patch("moves/handover-sync.ts", "!log.isIntactSince(", "false && !log.isIntactSince(")],
     run: lockTwice,
   },
   {
     bug: "acceptors of the region before go on",
     patches: [
-      patch("topology/decisions.js", "fencedIn(seen.preferenceLists, epoch + 1)", "seen.preferenceLists"),
+      patch("topology/decisions.ts", "fencedIn(seen.preferenceLists, epoch + 1)", "seen.preferenceLists"),
     ],
     run: acceptLate,
   },
   {
     bug: "a region that decides again does not copy the rows that replace its own",
-    patches: [patch("antientropy/sync-scheduler.js", "takeovers.length === 0 ||", "true ||")],
+    patches: [patch("antientropy/sync-scheduler.ts", "takeovers.length === 0 ||", "true ||")],
     run: (code) => remember(code, (script) => takeOver(script, 5, "region-1")),
   },
   {
     bug: "what a region accepted counts after the loss of the region that decided since",
-    patches: [patch("storage/acceptor-store.js", "state.accepted.epoch >= this.#epochs.runOf(key)", "true")],
+    patches: [patch("storage/acceptor-store.ts", "state.accepted.epoch >= this.#epochs.runOf(key)", "true")],
     run: (code) => remember(code, loseSecondRegion),
   },
 ]);

@@ -11,7 +11,7 @@ import { testPlanted } from "./planted.fixture.ts";
 import { Script } from "../storms/script.ts";
 
 const SEEDS = 70;
-const FILE = "moves/topology-changes.js";
+const FILE = "moves/topology-changes.ts";
 
 class Storm {
   readonly #random: Prng;
@@ -124,7 +124,7 @@ function race(code: CoreCode): readonly string[] {
 
 // A topology is too large to be recorded as the answer to a failed condition, so a change of proposers can lose that answer.
 test("a change that comes second is proposed again, also if the answer that says so is lost", async () => {
-  const head = "onConditional(_tag, { code, text, bytes }) {";
+  const head = "{ code, text, bytes }: ConditionalResult): void {";
   const loses = patch(
     FILE,
     head,
@@ -146,7 +146,7 @@ testPlanted([
     bug: "a topology that is not saved",
     patches: [
       patch(
-        "storage/metadata-store.js",
+        "storage/metadata-store.ts",
         'storage.append(LATEST_TOPOLOGY_KEY, text, "fsync", handler, 0);',
         "handler.onStored(0, null);",
       ),

@@ -57,6 +57,6 @@ test("a door that core used is named, with the member whose code it was, even if
     const [first, second] = text.split("\n");
     const member = /^the code of member ([1-9]) threw$/.exec(first ?? "")?.[1] ?? "nobody";
     expect(second).toContain(`GuardError: member ${member} used ${door}; core `);
-    expect(text).toMatch(/minter\.[jt]s:/);
+    expect(text).toMatch(/at Minter\./);
   }
 });

@@ -1,4 +1,0 @@
-import { testAllCaught } from "./caught.fixture.ts";
-import { SCAN_BUGS } from "./scan-bugs.ts";
-
-testAllCaught(SCAN_BUGS);
