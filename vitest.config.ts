@@ -15,7 +15,7 @@ const HANG_MS = 2_400_000;
 /** By the ending of a file, which set it belongs to. CONTRIBUTING.md says what each proves. */
 const endings = {
   quick: [".smoke.test.ts"],
-  full: [".full.test.ts", ".process.test.ts", ".cluster.test.ts"],
+  gate: [".full.test.ts", ".process.test.ts", ".cluster.test.ts"],
   nightly: [".nightly.test.ts"],
   soak: [".soak.test.ts"],
 };
@@ -34,10 +34,10 @@ interface Choices {
 }
 
 const set = process.env["KVORUM_TEST_SET"];
-/** Tests of the full set mostly wait for processes. */
-const workers = availableParallelism() + (set === "full" ? 1 : 0);
+/** Many tests of the larger sets wait for processes. */
+const workers = availableParallelism() + (set === "gate" || set === "nightly" ? 1 : 0);
 
-function project(
+export function project(
   name: string,
   include: string[],
   { exclude = [], cases = 1_000, isAlone = false }: Choices = {},
@@ -50,9 +50,10 @@ function project(
       environment: "node",
       include,
       exclude: ["**/node_modules/**", "**/dist/**", ...exclude],
-      runner: "./scripts/house/deadline-runner.mjs",
+      // The simulator allocates much that dies young.
+      execArgv: ["--max-semi-space-size=32"],
       setupFiles: ["tests/house/properties.ts"],
-      // Copies of built core with a planted bug: Node loads them as they are.
+      // Bundles of core with a planted bug: Node loads them as they are.
       server: { deps: { external: [/kvorum-mutant-/] } },
       env: { KVORUM_PROPERTY_RUNS: process.env["KVORUM_PROPERTY_RUNS"] ?? String(cases) },
       testTimeout: HANG_MS,
@@ -69,18 +70,22 @@ const quick = [
   project("unit", files(".test.ts"), { exclude: files(...Object.values(endings).flat()), cases: 100 }),
   project("smoke", files(".smoke.test.ts")),
 ];
-const full = [
-  project("properties", files(".prop.test.ts")),
+const slow = [
   project("full", files(".full.test.ts")),
   project("processes", files(".process.test.ts")),
   project("cluster", files(".cluster.test.ts")),
+];
+const onlyNightly = [
+  project("properties", files(".prop.test.ts")),
   project("nightly", files(".nightly.test.ts")),
 ];
-const sets = { quick, full, soak: [project("soak", files(".soak.test.ts"), { isAlone: true })] };
+const sets = new Map([
+  ["quick", quick],
+  ["gate", [...quick, ...slow]],
+  ["nightly", [...quick, ...slow, ...onlyNightly]],
+  ["soak", [project("soak", files(".soak.test.ts"), { isAlone: true })]],
+]);
 
 export default defineConfig({
-  test: {
-    sequence: { sequencer: TestOrder },
-    projects: set === "quick" || set === "full" || set === "soak" ? sets[set] : [...quick, ...full],
-  },
+  test: { sequence: { sequencer: TestOrder }, projects: sets.get(set ?? "nightly") ?? [] },
 });

@@ -1,9 +1,9 @@
-// Runs the gates (build, formatter, linter, knip) and the tests. Each counts as one result, and the last line is the
-// total.
-//     npm test                        the gates and the quick set
-//     npm run test:full               the full set: everything that npm test leaves out
-//     npm test -- --minutes 14        npm test, then the tests of the full set that start within 14 minutes
-//     npm test -- --only core         tests of both sets whose path contains "core"
+// Runs the static checks (build, formatter, linter, knip) and a set of tests. Each counts as one result, and the last line is the
+// total. CONTRIBUTING.md describes the sets.
+//     npm test                        the checks and the quick set
+//     npm run test:gate               the checks and the gate, which includes the quick set
+//     npm run test:nightly            the nightly set
+//     npm test -- --only core         tests of all sets whose path contains "core"
 //     npm test -- --only core -t put  further arguments are passed to vitest unchanged
 import { fileURLToPath } from "node:url";
 import { spawn } from "node:child_process";
@@ -18,7 +18,7 @@ const root = fileURLToPath(new URL("..", import.meta.url));
 const startedMs = Date.now();
 const tools = join(root, "node_modules");
 const build = { name: "build", script: join(root, "scripts", "build.mjs"), words: [] };
-const gates = [
+const checks = [
   { name: "oxfmt", script: join(tools, "oxfmt", "bin", "oxfmt"), words: ["--list-different"] },
   { name: "oxlint", script: join(tools, "oxlint", "bin", "oxlint"), words: [] },
   { name: "knip", script: join(tools, "knip", "bin", "knip.js"), words: [] },
@@ -48,8 +48,8 @@ function run(script, words, kept, env = process.env) {
   });
 }
 
-/** @param {{ name: string, script: string, words: readonly string[] }} gate @param {Counts} counts */
-async function runGate({ name, script, words }, counts) {
+/** @param {{ name: string, script: string, words: readonly string[] }} check @param {Counts} counts */
+async function runCheck({ name, script, words }, counts) {
   const fromMs = Date.now();
   const { status, output } = await run(script, words, true);
   const seconds = ((Date.now() - fromMs) / 1000).toFixed(1);
@@ -70,11 +70,8 @@ function readCounts(path) {
   }
 }
 
-/**
- * @param {readonly string[]} words @param {Counts} counts
- * @param {{ set?: string, untilMs?: number }} choices `untilMs`: nothing new begins after that instant
- */
-async function runTests(words, counts, { set, untilMs }) {
+/** @param {readonly string[]} words @param {Counts} counts @param {string} [set] */
+async function runTests(words, counts, set) {
   const folder = mkdtempSync(join(tmpdir(), "kvorum-test-"));
   const path = join(folder, "counts.json");
   const reporter = join(root, "scripts", "house", "progress-reporter.mjs");
@@ -84,7 +81,6 @@ async function runTests(words, counts, { set, untilMs }) {
     KVORUM_TEST_COUNTS: path,
     ...(process.stdout.isTTY ? {} : { NO_COLOR: "1" }),
     ...(set === undefined ? {} : { KVORUM_TEST_SET: set }),
-    ...(untilMs === undefined ? {} : { KVORUM_TEST_UNTIL: String(untilMs) }),
   };
   const { status } = await run(vitest, ["run", `--reporter=${reporter}`, ...words], false, env);
   const found = readCounts(path);
@@ -101,15 +97,18 @@ async function runTests(words, counts, { set, untilMs }) {
 
 /** @param {string[]} words @param {Counts} counts */
 async function runAll(words, counts) {
-  await runGate(build, counts);
+  await runCheck(build, counts);
   const [first = "", ...rest] = words;
-  if (first === "--only") return runTests(rest, counts, {});
-  if (first === "--full") return runTests(rest, counts, { set: "full" });
-  if (first !== "" && first !== "--minutes") return runTests(words, counts, { set: "quick" });
-  await Promise.all(gates.map((gate) => runGate(gate, counts)));
-  await runTests([], counts, { set: "quick" });
-  const untilMs = startedMs + Number(rest[0] ?? 0) * 60_000;
-  if (counts.failed === 0 && Date.now() < untilMs) await runTests([], counts, { set: "full", untilMs });
+  if (first === "--only") return runTests(rest, counts);
+  const [set, filters] =
+    first === "--gate" || first === "--nightly" ? [first.slice(2), rest] : ["quick", words];
+  if (filters.length > 0) return runTests(filters, counts, set);
+  if (set !== "nightly") await Promise.all(checks.map((check) => runCheck(check, counts)));
+  await runTests([], counts, set);
+  if (counts.skipped > 0 && (process.env["KVORUM_TEST_WITHOUT"] ?? "") === "") {
+    console.log("FAILED tests were skipped, although KVORUM_TEST_WITHOUT does not ask for that");
+    counts.failed += 1;
+  }
 }
 
 /** @type {Counts} */
@@ -120,7 +119,7 @@ try {
   console.log(error);
   counts.failed += 1;
 }
-if (counts.skipped > 0)
-  console.log(`${counts.skipped} left out, for want of time or of a program that they need`);
+if (counts.skipped > 0) console.log(`${counts.skipped} skipped`);
+console.log(`took ${((Date.now() - startedMs) / 60_000).toFixed(1)} minutes`);
 console.log(`${counts.passed} passed, ${counts.failed} failed`);
 process.exitCode = counts.failed === 0 ? 0 : 1;

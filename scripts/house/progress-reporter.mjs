@@ -3,6 +3,7 @@
 import { writeFileSync } from "node:fs";
 import { basename } from "node:path";
 import { MinimalReporter } from "vitest/node";
+import { recordDurations } from "./test-order.mjs";
 
 /**
  * @typedef {import("vitest/node").TestModule} TestModule
@@ -87,6 +88,7 @@ export default class ProgressReporter extends MinimalReporter {
     super.onTestRunEnd(modules, errors, reason);
     this.showSkipped(modules);
     this.showSlowest();
+    if (process.env["KVORUM_TEST_RECORD"] === "1") recordDurations(modules);
     const path = process.env["KVORUM_TEST_COUNTS"];
     if (path !== undefined) writeFileSync(path, JSON.stringify(this.counts(modules, errors.length)));
   }

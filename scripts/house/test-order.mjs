@@ -1,57 +1,36 @@
-// Orders the test files. In a run with a deadline, those closest to recently changed files come first. Otherwise the
-// slowest kinds of tests come first, so that no core is left with a long file at the end.
+// Orders the test files by their recorded durations, longest first, so that no core is left with a long file at the end.
+import { readFileSync, writeFileSync, existsSync } from "node:fs";
+import { join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
-import { spawnSync } from "node:child_process";
-import { relative } from "node:path";
 import { BaseSequencer } from "vitest/node";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
+const DURATIONS = join(root, "tests", "house", "durations.json");
 
-const COMMITS = 20;
-const SLOW = [
-  /\.smoke\.test\.ts$/,
-  /^packages\/sim\/src\/runs?\b/,
-  /\.process\.test\.ts$/,
-  /^packages\/sim\//,
-  /\.cluster\.test\.ts$/,
-];
-
-/** @param {string[]} words */
-function git(...words) {
-  return spawnSync("git", words, { cwd: root, encoding: "utf8" }).stdout ?? "";
+/** Seconds on two idle cores, by the path of the file. */
+function recorded() {
+  /** @type {unknown} */
+  const durations = JSON.parse(readFileSync(DURATIONS, "utf8"));
+  return /** @type {Record<string, number>} */ (durations);
 }
 
-/** Files changed by the last `COMMITS` commits or in the working tree. Empty outside a git repository. */
-function changedFiles() {
-  const text = `${git("log", `-${COMMITS}`, "--name-only", "--format=")}\n${git("diff", "--name-only", "HEAD")}`;
-  return [...new Set(text.split("\n"))].filter((path) => path !== "");
-}
-
-/** How many folders two paths share. @param {string} a @param {string} b */
-function nearness(a, b) {
-  const [left, right] = [a.split("/"), b.split("/")];
-  let shared = 0;
-  while (shared < left.length && left[shared] === right[shared]) shared++;
-  return shared;
+/** Records the durations of these files, and forgets files that are gone. @param {readonly import("vitest/node").TestModule[]} modules */
+export function recordDurations(modules) {
+  const durations = recorded();
+  for (const module of modules)
+    durations[relative(root, module.moduleId)] = Math.round(module.diagnostic().duration / 1000);
+  const entries = Object.entries(durations).filter(([path]) => existsSync(join(root, path)));
+  const sorted = Object.fromEntries(entries.toSorted(([a], [b]) => (a < b ? -1 : 1)));
+  writeFileSync(DURATIONS, `${JSON.stringify(sorted, null, 2)}\n`);
 }
 
 export default class TestOrder extends BaseSequencer {
   /** @override @param {import("vitest/node").TestSpecification[]} files */
   async sort(files) {
-    const changed = process.env["KVORUM_TEST_UNTIL"] === undefined ? [] : changedFiles();
-    /** @param {import("vitest/node").TestSpecification} file */
-    const rank = ({ moduleId }) => {
-      const path = relative(root, moduleId);
-      const slow = SLOW.findIndex((pattern) => pattern.test(path));
-      return [-Math.max(0, ...changed.map((other) => nearness(path, other))), slow < 0 ? SLOW.length : slow];
-    };
-    const sorted = await super.sort(files);
-    const ranks = new Map(sorted.map((file) => [file, rank(file)]));
-    return sorted.toSorted((a, b) => {
-      const groups = a.project.config.sequence.groupOrder - b.project.config.sequence.groupOrder;
-      if (groups !== 0) return groups;
-      const [[nearA = 0, slowA = 0], [nearB = 0, slowB = 0]] = [ranks.get(a) ?? [], ranks.get(b) ?? []];
-      return nearA - nearB || slowA - slowB;
-    });
+    const durations = recorded();
+    /** A file without a record is taken to be slow, unless it is a unit test. @param {(typeof files)[number]} file */
+    const seconds = ({ moduleId, project }) =>
+      durations[relative(root, moduleId)] ?? (project.name === "unit" ? 0 : 3_600);
+    return (await super.sort(files)).toSorted((a, b) => seconds(b) - seconds(a));
   }
 }
