@@ -8,6 +8,7 @@ import { decode, readJournal } from "@kvorum/core";
 import { chunkHead } from "../../../packages/core/src/backup/archive.ts";
 import { BALLOT_BYTES } from "../../../packages/core/src/paxos/ballot.ts";
 import { FRAME_HEADER_BYTES, FrameHeader } from "../../../packages/core/src/wire/frame.ts";
+import { REPLICATE_FSYNC } from "../../../packages/core/src/wire/message-flags.ts";
 import * as messages from "../../../packages/core/src/wire/messages.ts";
 import type { Call } from "./strace.fixture.ts";
 import { type Change, TracedDisk } from "./traced-disk.fixture.ts";
@@ -99,13 +100,11 @@ export class SyncOrder {
   }
 
   #onReceive({ path, data, began: at }: Call): void {
-    if (/^(\*\d|PUT )/.test(data)) this.#requests.set(path, { rule: "client", tags: tagsIn(data), at });
+    if (/^(\*\d\r\n\$3\r\nSET|PUT )/i.test(data))
+      this.#requests.set(path, { rule: "client", tags: tagsIn(data), at });
     for (const { type, body } of messagesIn(data)) {
       const reply = REPLIES.get(type);
-      // A PREPARE without a ballot only reads.
-      const isRead =
-        type === messages.PREPARE && body.slice(12, 12 + BALLOT_BYTES) === "\0".repeat(BALLOT_BYTES);
-      if (reply !== undefined && !isRead)
+      if (reply !== undefined && mustSync(type, body))
         this.#requests.set(`${path} ${reply.type} ${body.slice(0, 4)}`, { ...reply, tags: tagsIn(body), at });
     }
   }
@@ -153,7 +152,10 @@ export class SyncOrder {
   #onExit(): void {
     // Tables have the rule about flushes, and so do the segments that a killed process has left.
     const isExempt = (path: string): boolean =>
-      DISPENSABLE.test(path) || path.endsWith(".sst") || (SEGMENT.test(path) && !this.#written.has(path));
+      DISPENSABLE.test(path) ||
+      SPARE.test(path) ||
+      path.endsWith(".sst") ||
+      (SEGMENT.test(path) && !this.#written.has(path));
     for (const [path] of this.#disk.within(this.#root))
       if (!isExempt(path)) this.#require("exit", path, this.#disk.survives(path));
   }
@@ -164,8 +166,8 @@ export class SyncOrder {
     if (kind === "sync" && !this.#synced.has(path)) this.#synced.set(path, call.ended);
     if (kind === "write" && (SEGMENT.test(path) || SPARE.test(path))) return this.#onJournalWrite(call);
     if (isMoved || kind === "remove") this.#beforeRemoval(path);
-    // A rebuild gives up the old engine as it is, and also links the tables that a compaction has not finished.
-    if (isMoved && basename(path) !== "engine" && !path.endsWith(".sst"))
+    // A segment or an engine is renamed when it is given up, and a rebuild also links the tables that a compaction has not finished.
+    if (isMoved && !SEGMENT.test(path) && basename(path) !== "engine" && !path.endsWith(".sst"))
       for (const file of [path, ...this.#disk.within(path).map(([inner]) => inner)])
         if (!DISPENSABLE.test(file)) this.#require("rename", file, this.#disk.hasDurableData(file));
     this.#disk.apply(call);
@@ -231,6 +233,13 @@ export class SyncOrder {
       if (path.endsWith(".sst") && changes.every(({ durableAt }) => durableAt < listedAt))
         for (const tag of tagsIn(textOf(changes))) this.#flushed.add(tag);
   }
+}
+
+/** After the id and the deadline, a REPLICATE has its flags, and a PREPARE its ballot. Without a ballot, it only reads. */
+function mustSync(type: number, body: string): boolean {
+  const rest = Buffer.from(body.slice(12), "latin1");
+  if (type === messages.REPLICATE) return (rest.readUInt8(0) & REPLICATE_FSYNC) !== 0;
+  return type !== messages.PREPARE || rest.subarray(0, BALLOT_BYTES).some((byte) => byte !== 0);
 }
 
 function tagsIn(text: string): string[] {

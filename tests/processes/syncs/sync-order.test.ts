@@ -28,7 +28,7 @@ function frame(type: number, body: string): string {
 }
 
 function betweenMembers(request: number, reply: number): string[] {
-  const [asked, answered] = [frame(request, "id-1, a deadline, tag-1;"), frame(reply, "id-1\0")];
+  const [asked, answered] = [frame(request, "id-1deadline\u0001 tag-1;"), frame(reply, "id-1\0")];
   return [`receive s ${asked}`, "write journal-1.log tag-1;", "sync journal-1.log", `send s ${answered}`];
 }
 
@@ -49,7 +49,12 @@ const release = latin1(encode(readJournal.request, { ...request, completeMs: 0, 
 
 /** Steps are `KIND PATH DATA`. The path `.` is the root, and `s` is a socket. */
 const RIGHT: Readonly<Record<Rule, readonly string[]>> = {
-  client: ["receive s *3 SET tag-1;", "write journal-1.log tag-1;", "sync journal-1.log", "send s +OK"],
+  client: [
+    "receive s *3\r\n$3\r\nSET tag-1;",
+    "write journal-1.log tag-1;",
+    "sync journal-1.log",
+    "send s +OK",
+  ],
   replicate: betweenMembers(messages.REPLICATE, messages.REPLICATED),
   prepare: betweenMembers(messages.PREPARE, messages.PREPARED),
   accept: betweenMembers(messages.ACCEPT, messages.ACCEPTED),
@@ -156,9 +161,9 @@ test("a sync does not cover a write that had not returned when it began", () => 
 
 test("a reply needs the write of its own request, and an error needs none", () => {
   const earlier = ["write journal-1.log tag-1;", "sync journal-1.log"];
-  expect(isBroken("client", callsOf(["receive s *3 SET tag-1;", "send s +OK"]))).toBe(true);
+  expect(isBroken("client", callsOf(["receive s *3\r\n$3\r\nSET tag-1;", "send s +OK"]))).toBe(true);
   expect(isBroken("client", callsOf([...earlier, ...RIGHT.client.toSpliced(2, 1)]))).toBe(true);
-  expect(isBroken("client", callsOf(["receive s *3 SET tag-1;", "send s -TIMEOUT"]))).toBe(false);
+  expect(isBroken("client", callsOf(["receive s *3\r\n$3\r\nSET tag-1;", "send s -TIMEOUT"]))).toBe(false);
 });
 
 test("a flush counts only for the writes that it holds", () => {

@@ -89,7 +89,11 @@ class Pair {
 
   /** Makes a plain and a conditional write over RESP, and a write over HTTP. Each has a key and a value of its own. */
   async write(client: Redis, id: number): Promise<void> {
-    const tagged = (): [string, string] => [`{a}tag-${++this.#tags};`, `tag-${++this.#tags};${PADDING}`];
+    // The engine leaves out the prefix that a key shares with the one before, so keys differ before their tags begin.
+    const tagged = (): [string, string] => [
+      `{a}${++this.#tags}-tag-${this.#tags};`,
+      `tag-${++this.#tags};${PADDING}`,
+    ];
     // On a busy machine, a request can miss its deadline. Only successes promise anything.
     await eventually(() => client.set(...tagged()));
     await eventually(() => client.set(...tagged(), "NX"));
@@ -129,7 +133,11 @@ async function backUp(tracer: Tracer, server: string, write: () => Promise<void>
 /** Prints a feed into a file until it has acknowledged a page, which it has when it prints the next. */
 async function printFeed(tracer: Tracer, server: string, client: Redis): Promise<Call[]> {
   const output = join(tracer.root, "feed.ndjson");
-  await eventually(() => client.call("KV.FEED", "CREATE", "f"));
+  await eventually(async () => {
+    // An attempt that has timed out may have created the feed.
+    await client.call("KV.FEED", "DROP", "f");
+    await client.call("KV.FEED", "CREATE", "f");
+  });
   const feed = tracer.start(`feed f --server ${server}`, { ...QUICK, output });
   for (const key of ["first", "second"]) {
     await eventually(() => client.set(key, "1"));
