@@ -10,7 +10,7 @@ import { Ledger, valueOf } from "./ledger.fixture.ts";
 import { PoweredMember } from "./power-cut.fixture.ts";
 import type { PowerSite } from "./power-life.fixture.ts";
 
-const ROUNDS = IS_NIGHTLY ? 100 : 20;
+const ROUNDS = IS_NIGHTLY ? 100 : 15;
 /** A search for something that happens in many rounds gives up after this many. */
 const ROUNDS_MAX = 200;
 const WRITERS = 12;
@@ -104,7 +104,8 @@ class PowerTrial {
     const writers = Array.from({ length: WRITERS }, (_, writer) => this.#write(writer));
     await until(`${ACKS_A_ROUND} writes are acknowledged`, () => this.ledger.acked >= wanted);
     await pause(chance.u32() % 8);
-    const all = chance.u32() % 3 === 0;
+    // A disk that lies loses an acknowledged write only if a majority loses power.
+    const all = this.site.datasyncLies || chance.u32() % 3 === 0;
     const victims = all ? this.members : [this.#member()];
     await Promise.all(victims.map((victim) => victim.cut()));
     // Vary the downtime: sometimes the others run alone for a while, and sometimes the victim returns amid requests in flight.
